@@ -49,13 +49,7 @@ export type ExpectedRevision = number | "any";
 
 /** The fields of a log entry other than its items. */
 export interface PayloadHead {
-  /**
-   * Selects the rules by which the commands are applied (see `payloadFormat`). Undefined means format 1, in which `min`
-   * and `max` both apply to every add, whatever its sign. Formats from 3 on enforce `Limits.sessionBytesMax`, refuse an add
-   * whose expiry has passed, report `Changed.hold`, and report the limit of a batch that resets last. Format 4 reports
-   * `MetLimit.required` and `Changed.held`, obeys `SetValue.refusesPast`, and reports a change when an add makes a
-   * hold permanent.
-   */
+  /** Selects the `Behavior` with which the commands are applied. Undefined means format 1. */
   readonly format?: Exclude<PayloadFormat, 1> | undefined;
   /** The time since the leader's previous entry, in ms of the leader's monotonic clock; 0 for a term's first entry. */
   readonly elapsed: number;

@@ -41,19 +41,19 @@ export async function readRules(
   { service }: RouteServices,
   wanted: { readonly policy: string; readonly subject?: string },
   purpose: "change" | "inspect",
-): Promise<SubjectRules & { readonly isLegacy: boolean; readonly time: number }> {
+): Promise<SubjectRules & { readonly storesPeriods: boolean; readonly time: number }> {
   await requireLimiter(service);
   const start = wanted.subject === undefined ? `${wanted.policy}:` : `${wanted.policy}:${wanted.subject}:`;
   const permission = wanted.subject === undefined ? "policies" : "customers";
   const need: Need = purpose === "change" ? { permission, start } : inspectionNeed(call, start);
   const read = { ...LINEARIZABLE, needs: () => [need] };
   const { answer } = await readAsCaller(call, service, { kind: "rules", subjects: [wanted] }, read);
-  const { rules, isLegacy, time } = answer;
+  const { rules, storesPeriods, time } = answer;
   return {
     policy: rules[0]?.policy,
     override: rules[0]?.override,
     planned: rules[0]?.planned,
-    isLegacy,
+    storesPeriods,
     time,
   };
 }

@@ -52,8 +52,8 @@ export function withHold(
 }
 
 /** Adds the counter's current `held` to a result, unless that is 0. */
-export function withHeld({ format, writeSet, totals }: CounterTransaction, result: Changed): Changed {
-  if (format < 4 || (!totals.heldCounters && !writeSet.hasChangedHolds)) return result;
+export function withHeld({ behavior, writeSet, totals }: CounterTransaction, result: Changed): Changed {
+  if (!behavior.sumsHolds || (!totals.heldCounters && !writeSet.hasChangedHolds)) return result;
   const held = writeSet.held(writeSet.at(result.key));
   return held === 0n ? result : { ...result, held: clampToInt64(held) };
 }

@@ -4,7 +4,8 @@
  * counter has any.
  */
 
-import { InvariantViolation, NEWEST_FORMATS, SMALL_VALUES_VERSION } from "../../base/index.ts";
+import { InvariantViolation, SMALL_VALUES_VERSION } from "../../base/index.ts";
+import { findBehavior } from "../behavior.ts";
 import type { Change } from "../counters/operations/changes.ts";
 import { type ListedOperation, listedDefinition } from "../counters/operations/list.ts";
 import { EXPIRY_MS_MAX } from "../operations/fields.ts";
@@ -47,9 +48,9 @@ export class ScratchView extends OpenCounters {
     }
     this.#baseRevision = revision;
     // Only the net effect is replicated, so a script can follow the newest rules whatever the cluster's version.
-    const format = NEWEST_FORMATS.payload;
+    const behavior = findBehavior();
     const totals = { time, revision, ends: 0, holdsEnded: 0 };
-    this.#transaction = { format, periods: undefined, totals, writeSet: this };
+    this.#transaction = { behavior, periods: undefined, totals, writeSet: this };
   }
 
   at(key: string): OpenCounter {

@@ -1,6 +1,7 @@
 /** The working state while one log entry is applied: its time, the totals, and the counters changed so far. */
 
-import { assert, type PayloadFormat } from "../../base/index.ts";
+import { assert } from "../../base/index.ts";
+import { type Behavior, findBehavior } from "../behavior.ts";
 import type {
   Changed,
   Limits,
@@ -18,7 +19,7 @@ import { WriteSet } from "./write-set.ts";
 
 /** All that an operation on counters may use. Both a log entry and a script's `ScratchView` provide it. */
 export interface CounterTransaction {
-  readonly format: PayloadFormat;
+  readonly behavior: Behavior;
   readonly periods: PayloadHead["periods"];
   readonly totals: Pick<OpenTotals, "time" | "revision" | "ends" | "holdsEnded" | "heldCounters">;
   readonly writeSet: OpenCounters;
@@ -36,16 +37,16 @@ export interface Transaction extends CounterTransaction {
 
 export function beginTransaction(
   workingSet: WorkingSet,
-  { format: timedFormat, elapsed, time = 0, periods }: PayloadHead,
+  { format, elapsed, time = 0, periods }: PayloadHead,
   limits: Limits,
 ): Transaction {
-  const format = timedFormat ?? 1;
+  const behavior = findBehavior(format ?? 1);
   assert(Number.isSafeInteger(elapsed) && elapsed >= 0, "apply: log time does not run backwards");
   const before = workingSet.totals();
   const now = before.logTime + elapsed;
   const totals = { ...before, logTime: now, time: Math.max(before.time, time) };
-  const writeSet = new WriteSet(workingSet, totals, limits.idsRemoved, format);
-  return { workingSet, limits, format, periods, now, totals, writeSet, sessions: new Map() };
+  const writeSet = new WriteSet(workingSet, totals, limits.idsRemoved, behavior);
+  return { workingSet, limits, behavior, periods, now, totals, writeSet, sessions: new Map() };
 }
 
 export interface OpenSessionRow {

@@ -1,6 +1,7 @@
 /** The counters that one log entry uses, and how its commands have changed them so far. */
 
-import { assert, digestAdd, digestRemove, type PayloadFormat } from "../../base/index.ts";
+import { assert, digestAdd, digestRemove } from "../../base/index.ts";
+import type { Behavior } from "../behavior.ts";
 import type { CounterRows } from "../counters/counter-rows.ts";
 import { expiryRowHash } from "../counters/expiry-rows.ts";
 import { idRowHash } from "../counters/id-rows.ts";
@@ -18,7 +19,7 @@ const NO_CHANGES: NonNullable<OpenCounter["sums"]> = {};
 export class WriteSet extends OpenCounters {
   protected readonly sumsHolds: boolean;
   readonly #logsEvents: boolean;
-  readonly #format: PayloadFormat;
+  readonly #behavior: Behavior;
   readonly #workingSet: WorkingSet;
   readonly #rows: CounterRows;
   readonly #totals: OpenTotals;
@@ -36,17 +37,17 @@ export class WriteSet extends OpenCounters {
 
   /**
    * @param totals - the totals of the log entry. `totals.time` decides which counters have expired.
-   * @param idsRemovable - how many `once` IDs of deleted counters the entry may remove. Payload format 1 removes all.
+   * @param idsRemovable - how many `once` IDs of deleted counters the entry may remove, with `removesIdsGradually`.
    */
-  constructor(workingSet: WorkingSet, totals: OpenTotals, idsRemovable: number, format: PayloadFormat) {
+  constructor(workingSet: WorkingSet, totals: OpenTotals, idsRemovable: number, behavior: Behavior) {
     super();
-    this.sumsHolds = format >= 4 || totals.heldCounters !== undefined;
-    this.#logsEvents = format >= 5 || totals.eventSerial !== undefined;
-    this.#format = format;
+    this.sumsHolds = behavior.sumsHolds || totals.heldCounters !== undefined;
+    this.#logsEvents = behavior.logsEvents || totals.eventSerial !== undefined;
+    this.#behavior = behavior;
     this.#workingSet = workingSet;
     this.#rows = workingSet.counterRows;
     this.#totals = totals;
-    this.idsRemovable = format === 1 ? Number.POSITIVE_INFINITY : idsRemovable;
+    this.idsRemovable = behavior.removesIdsGradually ? idsRemovable : Number.POSITIVE_INFINITY;
   }
 
   /**
@@ -246,7 +247,7 @@ export class WriteSet extends OpenCounters {
     this.#rows.setLacksIds(counter.slot, false);
     if (recorded.length > 1) recorded.sort((a, b) => a.record.position - b.record.position);
     if (recorded.length > 0)
-      this.#workingSet.eventLog.append(this.#totals, counter.key, recorded, this.#format);
+      this.#workingSet.eventLog.append(this.#totals, counter.key, recorded, this.#behavior);
   }
 
   #storeId(set: string, name: string, state: IdState): void {

@@ -3,9 +3,8 @@
  * have a *series* of numbered rows in the table `periods`. One more set, for all policies, has the IDs of each subject's plans.
  */
 
-import type { PayloadFormat } from "../../base/index.ts";
+import type { Behavior } from "../behavior.ts";
 import { closingTime } from "../limiter/closing.ts";
-import { hasSubscriptionRules } from "../limiter/rules.ts";
 import type { Override } from "../limiter/types.ts";
 import type { PlanRows } from "../plans/plan-rows.ts";
 import type { ScheduledChange } from "../plans/types.ts";
@@ -16,8 +15,7 @@ import { Series } from "./series.ts";
 import type { PeriodBounds } from "./types.ts";
 
 export interface HistoryView {
-  /** Selects the rules. */
-  readonly format: PayloadFormat;
+  readonly behavior: Behavior;
   readonly time: number;
   readonly periods: PeriodRows;
   readonly plans: PlanRows;
@@ -151,7 +149,7 @@ export class LimitHistory {
     const series = this.#series(planSeries(id));
     const first = series.read(1);
     // `asOf` can date an assignment before the creation of its plan, as in an import.
-    const isEarlier = first?.serial === id && time <= first.since && hasSubscriptionRules(this.view.format);
+    const isEarlier = first?.serial === id && time <= first.since && this.view.behavior.datesAssignments;
     return isEarlier ? first.after : series.valueBefore(time);
   }
 

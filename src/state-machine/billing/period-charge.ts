@@ -8,7 +8,6 @@ import type { CommandRefusal } from "../apply/transaction.ts";
 import { closingTime, periodClosed } from "../limiter/closing.ts";
 import { findEvent } from "../limiter/limit-events.ts";
 import type { LimitView, LimitWriter, OpenEvent } from "../limiter/meters.ts";
-import { hasSubscriptionRules } from "../limiter/rules.ts";
 import type { Limit } from "../limiter/types.ts";
 import type { PolicySubject } from "./period-rows.ts";
 import { type Located, periodKey, SubjectPeriods } from "./subject-periods.ts";
@@ -74,7 +73,7 @@ export class PeriodCharge {
   #chooseForEvent(own: Located, id: string): Choice | undefined {
     const referrals: string[] = [];
     if (!own.isExpired) this.#addReferrals(referrals, own.covering, id);
-    if (hasSubscriptionRules(this.#view.format)) this.#addReferrals(referrals, own.neighbours, id);
+    if (this.#view.behavior.searchesBothNeighbours) this.#addReferrals(referrals, own.neighbours, id);
     const found = this.#search(own, id, referrals);
     if (found.event.state !== "free") {
       // A settlement in another period needs a referral, which an expired period cannot keep.

@@ -1,6 +1,6 @@
 /** The reads with which a usage report describes the counters that it has scanned. */
 
-import { NEWEST_FORMATS } from "../../base/index.ts";
+import { findBehavior } from "../behavior.ts";
 import { readBalance } from "../credits/read-balance.ts";
 import type { Grouping } from "../event-log/subtotals.ts";
 import { RULES } from "../limiter/rule-rows.ts";
@@ -94,7 +94,7 @@ export function readPeriodAmounts(
   const [rules, rows] = [workingSet.rows(RULES), workingSet.rows(PERIODS)];
   const policy = findLatest(workingSet, query.policy);
   const view = {
-    format: query.format ?? NEWEST_FORMATS.payload,
+    behavior: findBehavior(query.format),
     time,
     periods: rows,
     plans: workingSet.rows(PLANS),

@@ -5,7 +5,6 @@
 
 import { closingTime } from "../limiter/closing.ts";
 import type { LimitView } from "../limiter/meters.ts";
-import { hasSubscriptionRules } from "../limiter/rules.ts";
 import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
 import { longestPeriodMs, mayHaveExpired, readPast } from "./past.ts";
 import type { PolicySubject } from "./period-rows.ts";
@@ -117,7 +116,7 @@ export class SubjectPeriods {
   #isNeighbour(other: StoredPeriod, own: StoredPeriod, time: number): boolean {
     const reachMs = longestPeriodMs(this.#owner.policy) / 3;
     const earliestEnd = Math.min(own.from, time - reachMs);
-    if (!hasSubscriptionRules(this.#view.format))
+    if (!this.#view.behavior.searchesBothNeighbours)
       return other.searchFrom <= time && other.until >= earliestEnd;
     return other.searchUntil >= earliestEnd && other.searchFrom <= Math.max(own.until, time + reachMs);
   }
@@ -149,7 +148,7 @@ export class SubjectPeriods {
     const bounds = { name, from, until, nominalUntil: proposal.nominalUntil };
     const period = this.#create(
       bounds,
-      hasSubscriptionRules(this.#view.format) ? findPaidBounds(from, proposal, near) : {},
+      this.#view.behavior.sharesAllowances ? findPaidBounds(from, proposal, near) : {},
     );
     this.unstored.push(period);
     return period;

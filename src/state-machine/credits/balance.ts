@@ -11,7 +11,6 @@ import type { StoredPeriod } from "../billing/types.ts";
 import type { Draft } from "../encoding/wire.ts";
 import { closingTime } from "../limiter/closing.ts";
 import type { LimitWriter } from "../limiter/meters.ts";
-import { hasSubscriptionRules } from "../limiter/rules.ts";
 import { isLive, OpenAccount } from "./account.ts";
 import { type NoticeAmounts, Notifier } from "./notifier.ts";
 import { addOverage, limitOverages, spansTime, splitOverages, sumOverages } from "./overages.ts";
@@ -113,7 +112,7 @@ export class Balance {
   }
 
   get #datesOverage(): boolean {
-    return hasSubscriptionRules(this.#history.view.format);
+    return this.#history.view.behavior.datesOverage;
   }
 
   get account(): OpenAccount {
@@ -563,7 +562,7 @@ export class Balance {
   }
 
   #undoDraws(amount: bigint): void {
-    const [ledger, isBounded] = [this.#ledger, this.#datesOverage];
+    const [ledger, isBounded] = [this.#ledger, this.#history.view.behavior.limitsRefundedDraws];
     let rest = amount;
     ledger.granted -= rest;
     for (let undone = 0; ledger.lastDraw !== undefined && rest > 0n; undone++) {

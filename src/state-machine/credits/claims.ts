@@ -6,7 +6,6 @@ import type { PolicySubject } from "../billing/period-rows.ts";
 import { periodKey } from "../billing/subject-periods.ts";
 import { closingTime } from "../limiter/closing.ts";
 import type { LimitView } from "../limiter/meters.ts";
-import { hasSubscriptionRules } from "../limiter/rules.ts";
 import type { Balance } from "./balance.ts";
 import { readBalance } from "./read-balance.ts";
 import type { Claim } from "./types.ts";
@@ -27,7 +26,7 @@ export function claimedCredit(
 ): bigint {
   const { owner } = history;
   const claimed = heldBeyond(view, owner, claim);
-  if (claimed === 0n || !hasSubscriptionRules(view.format)) return claimed;
+  if (claimed === 0n || !view.behavior.refreshesClaims) return claimed;
   // The period may have closed, or have got a higher allowance, since the claim was made.
   const period = view.periods.period(owner, claim.name);
   if (period === undefined || closingTime(owner.policy.closings, period.nominalUntil) <= view.time) return 0n;

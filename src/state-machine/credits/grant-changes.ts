@@ -11,7 +11,7 @@ import { EntryState } from "../limiter/entry-state.ts";
 import { isSubjectOutdated, isWideSubject } from "../limiter/ip-subjects.ts";
 import { nextStamp } from "../limiter/rule-changes.ts";
 import { RULES } from "../limiter/rule-rows.ts";
-import { hasSubscriptionRules, NO_POLICY, POLICY_CHANGED } from "../limiter/rules.ts";
+import { NO_POLICY, POLICY_CHANGED } from "../limiter/rules.ts";
 import type { NamedSubject } from "../limiter/types.ts";
 import { EXPIRY_MS_MAX } from "../operations/fields.ts";
 import { CLOCK_SKEW } from "../periods/period-choice.ts";
@@ -101,7 +101,7 @@ function addGrant(
   account.store(state);
   const near = state.periods.near(owner, time);
   // Holds from before the policy's first grant have no claims.
-  for (const period of hasSubscriptionRules(state.format) ? near : []) {
+  for (const period of state.behavior.refreshesClaims ? near : []) {
     if (!state.counter(periodKey(owner, period.name))?.held) continue;
     const balance = openBalance(workingSet, state, owner, period);
     updateClaims(state, owner, period.name, balance);

@@ -4,13 +4,12 @@ import type { HoldChange } from "../apply/open-counters.ts";
 import type { Transaction } from "../apply/transaction.ts";
 import { EntryState } from "../limiter/entry-state.ts";
 import { RULES } from "../limiter/rule-rows.ts";
-import { hasSubscriptionRules } from "../limiter/rules.ts";
 import { updateClaims } from "./claims.ts";
 import { openBalance } from "./stored-balances.ts";
 
 export function payHoldChanges(transaction: Transaction): void {
   const changes = transaction.writeSet.holdChanges.splice(0);
-  if (hasSubscriptionRules(transaction.format)) for (const change of changes) pay(transaction, change);
+  if (transaction.behavior.paysHoldChanges) for (const change of changes) pay(transaction, change);
 }
 
 function pay(transaction: Transaction, { key, recorded, by, at, reserved }: HoldChange): void {

@@ -8,7 +8,7 @@ import { type LimitView, type LimitWriter, readOffset } from "../limiter/meters.
 import { OpenAccount } from "./account.ts";
 import { Balance, type Fragments, type PaidPeriod, type Sharing } from "./balance.ts";
 
-export type BalanceView = Pick<LimitView, "format" | "time" | "periods" | "counter" | "state">;
+export type BalanceView = Pick<LimitView, "behavior" | "time" | "periods" | "counter" | "state">;
 
 /** @param recorded - the usage before a change that the counter already has. */
 export function readBalance(

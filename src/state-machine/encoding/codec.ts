@@ -21,6 +21,7 @@
  */
 
 import { isKnownFormat, NEWEST_FORMATS, plainFault, versionFormats } from "../../base/index.ts";
+import { findBehavior } from "../behavior.ts";
 import type { Command, DecodedPayload, IdempotencyToken, InvalidItem, Item, Payload } from "../commands.ts";
 import { periodsNeeded } from "../counters/operations/changes.ts";
 import { definitionOf, distinctChanges, OPERATION_DECODER, type Operation } from "../operations/all.ts";
@@ -33,12 +34,6 @@ import { WireWriter } from "./wire-writer.ts";
 
 /** The payload format without a time. The later formats share one encoding, and differ in the rules for applying commands. */
 const FORMAT = 1;
-
-/** The first payload format that can have `resetTo`. */
-const CLOCK_RESET_FORMAT = 4;
-
-/** The first payload format that can have `budget`. */
-const BUDGET_FORMAT = 7;
 
 const RUN = 0;
 const COMMAND = 1;
@@ -110,14 +105,15 @@ export function decodePayload(bytes: Uint8Array): DecodedPayload {
     );
   }
   const periods = format === FORMAT ? undefined : wire.decodeOptional(named, decodePeriods);
-  const reset = format >= CLOCK_RESET_FORMAT && Array.isArray(elapsed) ? elapsed : undefined;
+  const { mayResetClock, mayHaveBudget } = findBehavior(format);
+  const reset = mayResetClock && Array.isArray(elapsed) ? elapsed : undefined;
   const payload: Draft<DecodedPayload> = {
     elapsed: wire.decodeCount(reset === undefined ? elapsed : reset[0]),
     items: wire.decodeArray(items).map((item) => decodeLoggedItem(item, periods)),
   };
   if (format === FORMAT) return payload;
   payload.format = format;
-  if (format >= BUDGET_FORMAT && Array.isArray(at)) {
+  if (mayHaveBudget && Array.isArray(at)) {
     payload.time = wire.decodeCount(at[0]);
     payload.budget = wire.decodeCount(at[1]);
   } else if (isSet(at)) payload.time = wire.decodeCount(at);

@@ -3,9 +3,9 @@
  * find events by their position in a statement, and the index finds them by ID.
  */
 
-import { assert, defined, digestAdd, digestRemove, type PayloadFormat } from "../../base/index.ts";
+import { assert, defined, digestAdd, digestRemove } from "../../base/index.ts";
+import type { Behavior } from "../behavior.ts";
 import { SUMS, type SumRows } from "../counters/sum-rows.ts";
-import { hasSubscriptionRules } from "../limiter/rules.ts";
 import { NO_AMOUNTS, type OpenTotals, type Sum, type Totals } from "../types.ts";
 import type { MapRows } from "../working-set/map-rows.ts";
 import type { OpenRows, StoredRows, WorkingSetOptions } from "../working-set/table.ts";
@@ -84,11 +84,8 @@ export class EventLog {
     return events;
   }
 
-  /**
-   * @param events - continue the counter's statement.
-   * @param format - that of the log entry.
-   */
-  append(totals: OpenTotals, key: string, events: readonly RecordedEvent[], format: PayloadFormat): void {
+  /** @param events - continue the counter's statement. */
+  append(totals: OpenTotals, key: string, events: readonly RecordedEvent[], behavior: Behavior): void {
     let serial = totals.eventSerial ?? 0;
     const known = this.chain(key);
     if (known !== undefined) countChain(totals, known, -1);
@@ -103,7 +100,7 @@ export class EventLog {
       totals.digest = digestAdd(totals.digest, this.#log.append(event));
       for (let level = 0; level < levels; level++) links[level] = serial;
       this.#index.add(totals, serial++, first, id);
-      this.#subtotals.count(totals, chain, event, hasSubscriptionRules(format));
+      this.#subtotals.count(totals, chain, event, behavior.keepsLabelsInChain);
       chain.amount += record.by;
     }
     totals.eventSerial = serial;

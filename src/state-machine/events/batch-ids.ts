@@ -45,12 +45,12 @@ export class BatchIds {
       if (earlier?.event !== undefined) return result;
     }
     const losesAmount = isDuplicate && earlier !== undefined && earlier.by !== change.by;
-    return losesAmount && this.#transaction.format >= 6 ? OTHER_AMOUNT : result;
+    return losesAmount && this.#transaction.behavior.refusesOtherAmount ? OTHER_AMOUNT : result;
   }
 
   #isRepeatedOnce(change: Change): boolean {
     if (change.kind !== "add" || change.once === undefined || change.event !== undefined) return false;
-    if (this.#transaction.format < 6 || change.strict === true) return false;
+    if (!this.#transaction.behavior.refusesOtherAmount || change.strict === true) return false;
     const target = findTarget(this.#transaction, change);
     return target !== undefined && this.#transaction.writeSet.id(target.counter, change.once).isPresent;
   }

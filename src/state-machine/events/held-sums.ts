@@ -1,12 +1,12 @@
-/** Adds up the holds that entries before payload format 4 have left. Later entries keep the sums up to date. */
+/** Adds up the holds that entries before cluster version 5 have left. Later entries keep the sums up to date. */
 
 import type { Transaction } from "../apply/transaction.ts";
 import { NO_AMOUNTS, type Sum } from "../types.ts";
 import { idSetName, ownerOf } from "./id-sets.ts";
 
-/** Runs once, in the first entry of format 4 that finds a row in the table of expiries. It reads that whole table. */
-export function sumEarlierHolds({ format, totals, workingSet }: Transaction): void {
-  if (format < 4 || totals.heldCounters !== undefined || totals.ends === 0) return;
+/** Runs once, in the first entry with `sumsHolds` that finds a row in the table of expiries. It reads that whole table. */
+export function sumEarlierHolds({ behavior, totals, workingSet }: Transaction): void {
+  if (!behavior.sumsHolds || totals.heldCounters !== undefined || totals.ends === 0) return;
   const { expiryRows, sumRows } = workingSet;
   const sums = new Map<string, Sum>();
   for (const { key: set, hold } of expiryRows.allHolds()) {

@@ -90,7 +90,8 @@ export function usageRefusal(
     const found = findRule(view, rules, limit);
     if ("code" in found) return { refusal: found, position };
     const { owner, rule } = found;
-    const mayHaveHolds = !view.isLegacy && (rule.algorithm === "fixed" || rule.algorithm === "concurrent");
+    const mayHaveHolds =
+      view.behavior.holdsInWindows && (rule.algorithm === "fixed" || rule.algorithm === "concurrent");
     if (!hasPeriods(limit) && !mayHaveHolds) return { refusal: NO_USAGE, position };
     for (const proposal of [limit.proposal, limit.running])
       if (owner && proposal && !new SubjectPeriods(view, owner).adopt(proposal))
@@ -118,7 +119,7 @@ function openMeter(view: LimitView, limit: Limit, found: FoundRule): Charge | Co
   const meter =
     rule.algorithm === "bucket"
       ? new Bucket(view, key, rule, windowMs, (since) => listRates(view, found, since))
-      : new (view.isLegacy ? WeightedWindow : SlidingWindow)(view, key, rule.max, windowMs);
+      : new (view.behavior.slidesByCallTimes ? SlidingWindow : WeightedWindow)(view, key, rule.max, windowMs);
   return { limit, isEnforced, meter };
 }
 
@@ -130,7 +131,7 @@ function isOutside(
 }
 
 function findRule(view: LimitView, rules: RuleRows, limit: Limit): FoundRule | CommandRefusal {
-  const { time: now, isLegacy } = view;
+  const { time: now, behavior } = view;
   const { at: time = now, periods, proposal, running } = limit;
   if (!("policy" in limit))
     return isOutside(time, periods) ? POLICY_CHANGED : { rule: limit.rule, isEnforced: true };
@@ -141,7 +142,7 @@ function findRule(view: LimitView, rules: RuleRows, limit: Limit): FoundRule | C
   const { subject } = limit;
   const override = findOverrideAt(rules, view.plans, { policy, subject }, view);
   // The cluster version may have changed since the front end resolved the periods.
-  const [resolved, ofOtherVersion] = isLegacy ? [periods, proposal] : [proposal, periods];
+  const [resolved, ofOtherVersion] = behavior.storesPeriods ? [proposal, periods] : [periods, proposal];
   if (ofOtherVersion !== undefined || isOutside(time, resolved) || isOutside(now, running))
     return POLICY_CHANGED;
   if (resolved?.serial !== (settings.unit && calendarSerial(policy, override))) return POLICY_CHANGED;

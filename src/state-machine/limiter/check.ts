@@ -11,7 +11,6 @@ import { type Charge, hasPeriods, openCharge } from "./charges.ts";
 import { classifyCall } from "./limit-events.ts";
 import { type Change, type EventStep, holdExpiry, type LimitView, type Meter, NOT_HELD } from "./meters.ts";
 import type { RuleRows } from "./rule-rows.ts";
-import { hasSubscriptionRules } from "./rules.ts";
 import { FOREVER, isForever } from "./slots.ts";
 import type { Check } from "./types.ts";
 import { availableAmount, type Verdict } from "./verdict.ts";
@@ -52,7 +51,7 @@ export function decide(view: LimitView, rules: RuleRows, check: Check): Decision
       return { refusal: SHARED_COUNT, position: charges.length };
     charges.push(isUsage === true ? { ...charge, isEnforced: false } : charge);
   }
-  const takesSeats = isForever(hold) && hasSubscriptionRules(view.format);
+  const takesSeats = isForever(hold) && view.behavior.hasSeats;
   if (takesSeats && !charges.every(hasSlots))
     return { refusal: ONLY_SLOTS, position: charges.findIndex((charge) => !hasSlots(charge)) };
   if (check.change !== undefined) return changeHolds(view, charges, hold);
@@ -125,13 +124,15 @@ function changeHolds({ time }: LimitView, charges: readonly Charge[], hold: Chec
 }
 
 function count(
-  { time, isLegacy }: LimitView,
+  { time, behavior }: LimitView,
   charges: readonly Charge[],
   check: Check,
   step: EventStep,
 ): Decision {
   const holdsForWindow =
-    !isLegacy && check.hold !== undefined && (check.limits.some(hasPeriods) || charges.some(hasSlots));
+    behavior.holdsInWindows &&
+    check.hold !== undefined &&
+    (check.limits.some(hasPeriods) || charges.some(hasSlots));
   const parts = charges.map((charge) => {
     const call = { check, step, limit: charge.limit, event: charge.event, holdsForWindow };
     const amount = charge.meter.amount(call);
@@ -145,7 +146,8 @@ function count(
     // Even a refusal gives a full window its TTL, because the window would otherwise never end.
     const needsExpiry = wait !== 0 && charge.meter.lacksExpiry === true;
     // A reset applies even if the holds that it leaves exceed the limit.
-    if (!isAllowed && (needsExpiry || (check.resets === true && !isLegacy))) changed.push(charge.meter);
+    if (!isAllowed && (needsExpiry || (check.resets === true && behavior.resetsDespiteHolds)))
+      changed.push(charge.meter);
   }
   const verdicts: Verdict[] = [];
   for (const { charge, call, amount, wait } of parts) {

@@ -7,7 +7,6 @@ import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
 import { PLAN_TIMER, storeScheduledChange } from "../plans/assignments.ts";
 import { LIMIT_STATES, OFFSET_SUFFIX } from "./limit-state-rows.ts";
 import { RULES } from "./rule-rows.ts";
-import { hasSubscriptionRules } from "./rules.ts";
 import { PERIOD_CLEANUP, putState, RULE_CLEANUP, removeState } from "./states.ts";
 import type { LimitState } from "./types.ts";
 
@@ -31,7 +30,7 @@ export function expireState(transaction: Transaction, row: LimitState, limit: nu
   }
   removeState(transaction, row);
   if (kind === PERIOD_TIMER) expirePeriod(transaction, row);
-  if (row.key.endsWith(OFFSET_SUFFIX) && hasSubscriptionRules(transaction.format))
+  if (row.key.endsWith(OFFSET_SUFFIX) && transaction.behavior.keepsPeriodOffsets)
     keepOffset(transaction, row);
   if (kind === PLAN_TIMER) storeScheduledChange(transaction, row.key.slice(1));
   return removed;

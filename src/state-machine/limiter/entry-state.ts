@@ -1,10 +1,10 @@
 /** The state as one check of a log entry reads and changes it. */
 
-import type { PayloadFormat } from "../../base/index.ts";
 import { NEVER } from "../apply/expiry.ts";
 import type { OpenCounter } from "../apply/open-counters.ts";
 import { changedTo, nextRevision } from "../apply/results.ts";
 import type { Transaction } from "../apply/transaction.ts";
+import type { Behavior } from "../behavior.ts";
 import { PERIODS, type PeriodRows, type PolicySubject } from "../billing/period-rows.ts";
 import { putPeriod } from "../billing/period-writes.ts";
 import type { Referral, StoredPeriod } from "../billing/types.ts";
@@ -15,15 +15,13 @@ import { recordEvent } from "../events/events.ts";
 import { PLANS, type PlanRows } from "../plans/plan-rows.ts";
 import type { Changed, SmallValue } from "../types.ts";
 import type { Change, CountedEvent, KnownId, LimitView, LimitWriter } from "./meters.ts";
-import { hasLegacyRules } from "./rules.ts";
 import { liveState, putState } from "./states.ts";
 import type { LimitState } from "./types.ts";
 import type { Slot } from "./verdict.ts";
 
 export class EntryState implements LimitView, LimitWriter {
-  readonly format: PayloadFormat;
+  readonly behavior: Behavior;
   readonly time: number;
-  readonly isLegacy: boolean;
   readonly clockResets: number;
   readonly periods: PeriodRows;
   readonly #transaction: Transaction;
@@ -35,10 +33,9 @@ export class EntryState implements LimitView, LimitWriter {
   #latest: OpenCounter | undefined;
 
   constructor(transaction: Transaction) {
-    const { workingSet, totals, format } = transaction;
-    this.format = format;
+    const { workingSet, totals, behavior } = transaction;
+    this.behavior = behavior;
     this.time = totals.time;
-    this.isLegacy = hasLegacyRules(format);
     this.clockResets = totals.clockResets ?? 0;
     this.periods = workingSet.rows(PERIODS);
     this.#transaction = transaction;

@@ -7,6 +7,7 @@ import { divideUp, greater, lesser } from "../../base/index.ts";
 import type { IdState } from "../apply/open-counters.ts";
 import { overflow } from "../apply/results.ts";
 import type { CommandRefusal } from "../apply/transaction.ts";
+import type { Behavior } from "../behavior.ts";
 import type { HistoryView } from "../billing/limit-history.ts";
 import type { PolicySubject } from "../billing/period-rows.ts";
 import type { Referral, StoredPeriod } from "../billing/types.ts";
@@ -16,7 +17,6 @@ import { EXPIRY_MS_MAX } from "../operations/fields.ts";
 import { isInt64 } from "../proposal/validate.ts";
 import type { CounterRow, EventRecord, Expiry, Period, SmallValue } from "../types.ts";
 import { OFFSET_SUFFIX } from "./limit-state-rows.ts";
-import { hasLateTimers, hasSubscriptionRules } from "./rules.ts";
 import type { Check, Limit, LimitState, Rule } from "./types.ts";
 import type { Slot } from "./verdict.ts";
 
@@ -63,8 +63,6 @@ export interface CountedEvent extends NewEvent {
 export interface LimitView extends HistoryView {
   /** The latest revision of any counter. */
   readonly revision: number;
-  /** See `hasLegacyRules`. */
-  readonly isLegacy: boolean;
   readonly clockResets: number;
   counter(
     key: string,
@@ -136,10 +134,10 @@ export function holdExpiry(time: number, hold: Expiry, event?: OpenEvent): numbe
 }
 
 /** `Meter.amount` for a meter that can remember events. */
-export function eventAmount({ limit, event, check, step }: Call, isLegacy: boolean): bigint | undefined {
+export function eventAmount({ limit, event, check, step }: Call, behavior: Behavior): bigint | undefined {
   if (event === undefined) return step === "settlement" ? undefined : limit.cost;
-  if (event.state === "recorded" || (isLegacy && event.state === "held" && check.hold !== undefined))
-    return undefined;
+  if (event.state === "recorded") return undefined;
+  if (!behavior.resizesRepeatedHold && event.state === "held" && check.hold !== undefined) return undefined;
   // In a window, usage only replaces a hold.
   if (check.isUsage === true && !event.hasPeriod && event.state === "free") return undefined;
   return limit.cost - (event.hold?.hold?.by ?? 0n);
@@ -201,11 +199,11 @@ export class Bucket extends RateMeter implements Meter {
     this.windowMs = max === 0n ? windowMs : toMs(divideUp(burst * this.#unit, max));
     const row = view.state(this.key);
     const rate = row?.rate ?? max;
-    this.#rate = view.isLegacy ? rate : greater(rate, max);
+    this.#rate = view.behavior.keepsLimitHistory ? greater(rate, max) : rate;
     this.#level = 0n;
     // A row from before a clock reset would not drain until the cluster time has caught up with it.
     if (row === undefined || row.since > view.time) return;
-    const spans = view.isLegacy ? [{ since: row.since, max: rate }] : rates(row.since);
+    const spans = view.behavior.keepsLimitHistory ? rates(row.since) : [{ since: row.since, max: rate }];
     let drained = 0n;
     for (const [at, span] of spans.entries())
       drained += BigInt((spans[at + 1]?.since ?? view.time) - span.since) * greater(rate, span.max);
@@ -259,11 +257,11 @@ export interface CounterTarget {
  * finds the row and removes it, before a late cleanup can take it for that window's.
  */
 export function readOffset(
-  view: Pick<LimitView, "format" | "time" | "state">,
+  view: Pick<LimitView, "behavior" | "time" | "state">,
   key: string,
   hasPeriod: boolean,
 ): bigint {
-  const countsIfDue = hasPeriod ? hasSubscriptionRules(view.format) : hasLateTimers(view.format);
+  const countsIfDue = hasPeriod ? view.behavior.keepsPeriodOffsets : view.behavior.toleratesLateTimers;
   return view.state(key + OFFSET_SUFFIX, countsIfDue ? 0 : view.time)?.used ?? 0n;
 }
 
@@ -273,7 +271,7 @@ export class CounterMeter implements Meter {
   readonly capacity: bigint;
   readonly windowMs: number | undefined;
   readonly lacksExpiry: boolean;
-  readonly #isLegacy: boolean;
+  readonly #behavior: Behavior;
   readonly #target: CounterTarget;
   readonly #before: { readonly value: bigint; readonly offset: bigint };
   /** The expiry that a change gives to a counter that has none. */
@@ -303,9 +301,12 @@ export class CounterMeter implements Meter {
     this.#time = view.time;
     this.#newExpiry =
       ttlMs === undefined ? undefined : (period?.nominalUntil ?? period?.until ?? view.time) + ttlMs;
-    this.#isLegacy = view.isLegacy;
+    this.#behavior = view.behavior;
     this.lacksExpiry =
-      !view.isLegacy && windowMs !== undefined && row !== undefined && row.expiresAt === undefined;
+      view.behavior.expiresWindowsWithoutTtl &&
+      windowMs !== undefined &&
+      row !== undefined &&
+      row.expiresAt === undefined;
     this.#expiry = this.lacksExpiry ? this.#newExpiry : row?.expiresAt;
     this.#value = row?.value ?? 0n;
     this.#held = row?.held ?? 0n;
@@ -330,7 +331,7 @@ export class CounterMeter implements Meter {
 
   /** Holds are subtracted again when they end, so a refund must not take their amount too. */
   get #refundable(): bigint {
-    return this.#isLegacy ? this.#value : this.#value - this.#held;
+    return this.#behavior.refundsSpareHolds ? this.#value - this.#held : this.#value;
   }
 
   /** The usage in other counters that a refund can take too. */
@@ -361,7 +362,7 @@ export class CounterMeter implements Meter {
   }
 
   amount(call: Call): bigint | undefined {
-    return eventAmount(call, this.#isLegacy);
+    return eventAmount(call, this.#behavior);
   }
 
   fitsAt(cost: bigint): number | undefined {

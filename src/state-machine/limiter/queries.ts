@@ -1,7 +1,8 @@
 /** Reads of policies, and checks that change nothing. */
 
-import { assert, NEWEST_FORMATS } from "../../base/index.ts";
+import { assert } from "../../base/index.ts";
 import { refused } from "../apply/transaction.ts";
+import { findBehavior } from "../behavior.ts";
 import { PERIODS } from "../billing/period-rows.ts";
 import type { Command } from "../commands.ts";
 import { type Bundle, joinBundles } from "../encoding/bundle.ts";
@@ -21,7 +22,6 @@ import type { CheckLimits } from "./operations/limit.ts";
 import { toRuleOutcome } from "./operations/policy.ts";
 import { decideRuleChange, nextStamp, type PutOverride, type PutPolicy } from "./rule-changes.ts";
 import { type OverridePage, RULES } from "./rule-rows.ts";
-import { hasLegacyRules } from "./rules.ts";
 import { liveState } from "./states.ts";
 import type { Limit, LimitState, Override, Policy } from "./types.ts";
 import { isRefusal } from "./verdict.ts";
@@ -65,7 +65,7 @@ export type LimiterAnswer =
   | {
       readonly kind: "rules";
       readonly rules: readonly SubjectRules[];
-      readonly isLegacy: boolean;
+      readonly storesPeriods: boolean;
       readonly time: number;
       readonly appliedTime: number;
     }
@@ -113,7 +113,7 @@ export function readClaims(workingSet: WorkingSet, query: Query<"claims">, time:
 
 export function readRules(workingSet: WorkingSet, query: Query<"rules">, time: number): Answer<"rules"> {
   const rows = workingSet.rows(RULES);
-  const { format = NEWEST_FORMATS.payload } = query;
+  const behavior = findBehavior(query.format);
   const rules = query.subjects.map(({ policy: name, subject }) => {
     const policy = rows.policy(name);
     if (policy === undefined || subject === undefined)
@@ -121,14 +121,14 @@ export function readRules(workingSet: WorkingSet, query: Query<"rules">, time: n
     const planned = policy.plans ? workingSet.rows(PLANS).limit(policy, subject, time) : undefined;
     return {
       policy,
-      override: findOverrideAt(rows, workingSet.rows(PLANS), { policy, subject }, { time, format }),
+      override: findOverrideAt(rows, workingSet.rows(PLANS), { policy, subject }, { time, behavior }),
       planned,
     };
   });
   return {
     kind: "rules",
     rules,
-    isLegacy: hasLegacyRules(format),
+    storesPeriods: behavior.storesPeriods,
     time,
     appliedTime: workingSet.totals().time,
   };
@@ -139,12 +139,12 @@ export function previewRuleChange(
   query: Query<"ruleChange">,
   time: number,
 ): Answer<"ruleChange"> {
-  const { operation, format = NEWEST_FORMATS.payload } = query;
+  const { operation, format } = query;
   const decision = decideRuleChange(
     workingSet,
     nextStamp({ ...workingSet.totals(), time }),
     operation,
-    format,
+    findBehavior(format),
   );
   return { kind: query.kind, outcome: "code" in decision ? refused(decision) : toRuleOutcome(decision) };
 }
@@ -179,14 +179,13 @@ function preview(
   workingSet: WorkingSet,
   command: LimitCommand,
   time: number,
-  { format = NEWEST_FORMATS.payload }: AsEntry,
+  { format }: AsEntry,
 ): Answer<"limit"> {
   let isCertain = !mayBeRetry(workingSet, command);
   isCertain &&= !command.operation.limits.some((limit) => awaitsNewPeriod(workingSet, limit, time));
   const view: LimitView = {
-    format,
+    behavior: findBehavior(format),
     time,
-    isLegacy: hasLegacyRules(format),
     clockResets: workingSet.totals().clockResets ?? 0,
     periods: workingSet.rows(PERIODS),
     plans: workingSet.rows(PLANS),

@@ -1,7 +1,8 @@
 /** Decides a change of a policy or an override. A log entry and a dry run share this code. */
 
-import { fieldNames, type PayloadFormat, POLICY_FIELDS } from "../../base/index.ts";
+import { fieldNames, POLICY_FIELDS } from "../../base/index.ts";
 import type { CommandRefusal, Transaction } from "../apply/transaction.ts";
+import type { Behavior } from "../behavior.ts";
 import { afterAdoption, lineageSet, withMaxChange, withPast } from "../billing/past.ts";
 import { PERIODS, type PolicySubject } from "../billing/period-rows.ts";
 import { endRunningPeriod, keepsRunningPeriod } from "../billing/period-writes.ts";
@@ -22,7 +23,6 @@ import { mayHaveOverrideRows, RULES, type RuleRows } from "./rule-rows.ts";
 import {
   CALENDARS_MAX,
   calendarSerial,
-  hasLegacyRules,
   NO_POLICY,
   OTHER_SUBJECTS,
   overrideConflict,
@@ -86,14 +86,14 @@ export function decideRuleChange(
   workingSet: WorkingSet,
   stamp: Stamp,
   operation: PutPolicy | PutOverride,
-  format: PayloadFormat,
+  behavior: Behavior,
 ): Decided<RuleResult> {
   const rules = workingSet.rows(RULES);
   if (operation.kind === "override") {
     const policy = rules.policy(operation.policy);
     if (policy === undefined) return NO_POLICY;
     const owner = { policy, subject: operation.subject };
-    const override = findOverrideAt(rules, workingSet.rows(PLANS), owner, { time: stamp.since, format });
+    const override = findOverrideAt(rules, workingSet.rows(PLANS), owner, { time: stamp.since, behavior });
     return isSubjectOutdated(policy.settings, operation)
       ? POLICY_CHANGED
       : decideOverride(workingSet, stamp, { policy, override }, operation);
@@ -207,8 +207,8 @@ function countClosing(totals: OpenTotals, before?: PolicySettings, after?: Polic
 }
 
 /** Ended periods and the refill of buckets depend on earlier limits. */
-export function keepsPast({ format }: Transaction, { settings }: Policy): boolean {
-  return !hasLegacyRules(format) && (settings.unit !== undefined || settings.algorithm === "bucket");
+export function keepsPast({ behavior }: Transaction, { settings }: Policy): boolean {
+  return behavior.keepsLimitHistory && (settings.unit !== undefined || settings.algorithm === "bucket");
 }
 
 /** Returns the policy that the caller must store. */

@@ -1,6 +1,5 @@
 /** Which rules, policies and changes to them are valid. */
 
-import type { PayloadFormat } from "../../base/index.ts";
 import { takesAnchor } from "../periods/periods.ts";
 import type { RefusalCode } from "../types.ts";
 import { closingProblem } from "./closing.ts";
@@ -36,21 +35,6 @@ export const POLICY_CHANGED: RuleRefusal = {
   code: "POLICY_CHANGED",
   detail: "The policy or its period changed while the request was on its way.",
 };
-
-/** Whether entries of this format follow the rules of cluster version 5 (see the folder `legacy`). */
-export function hasLegacyRules(format: PayloadFormat): boolean {
-  return format < 5;
-}
-
-/** Whether entries of this format follow the rules of cluster version 7 for allowances, grants and periods. */
-export function hasSubscriptionRules(format: PayloadFormat): boolean {
-  return format >= 6;
-}
-
-/** Whether entries of this format follow the rules of cluster version 8, under which a timer can run minutes late. */
-export function hasLateTimers(format: PayloadFormat): boolean {
-  return format >= 7;
-}
 
 /** Why the fields of a rule do not fit together. The names are those of the HTTP API. */
 export function ruleProblem(

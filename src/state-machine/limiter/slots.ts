@@ -19,7 +19,6 @@ import {
   NOT_HELD,
   type OpenEvent,
 } from "./meters.ts";
-import { hasSubscriptionRules } from "./rules.ts";
 import type { Slot } from "./verdict.ts";
 
 /** The last segment of the counter's key. */
@@ -61,25 +60,24 @@ export class SlotMeter implements Meter {
     this.key = key;
     this.capacity = max;
     this.used = counter?.held ?? 0n;
-    this.#expiry =
-      counter?.expiresAt ?? (this.used > 0n && hasSubscriptionRules(view.format) ? FOREVER : view.time);
+    this.#expiry = counter?.expiresAt ?? (this.used > 0n && view.behavior.hasSeats ? FOREVER : view.time);
     this.slot = event?.state === "held" ? { id: event.id, until: event.hold?.at ?? 0 } : undefined;
     this.#view = view;
     this.#amount = event?.hold?.hold?.by ?? 0n;
   }
 
   get resetAt(): number | undefined {
-    return this.#expiry === FOREVER && hasSubscriptionRules(this.#view.format) ? undefined : this.#expiry;
+    return this.#expiry === FOREVER && this.#view.behavior.hasSeats ? undefined : this.#expiry;
   }
 
   amount(call: Call): bigint | undefined {
-    if (call.check.hold !== undefined) return eventAmount(call, this.#view.isLegacy);
+    if (call.check.hold !== undefined) return eventAmount(call, this.#view.behavior);
     return endsCall(call) ? (call.event?.state === "held" ? 0n : undefined) : call.limit.cost;
   }
 
   /** Waiting frees no seat. */
   fitsAt(cost: bigint, hold?: Expiry): number | undefined {
-    const isSeat = isForever(hold) && hasSubscriptionRules(this.#view.format);
+    const isSeat = isForever(hold) && this.#view.behavior.hasSeats;
     return cost > this.capacity || isSeat ? undefined : this.#view.time + RETRY_MS;
   }
 

@@ -80,7 +80,8 @@ export function fingerprintInput(operation: Operation): string {
 export function perform(transaction: Transaction, operation: Operation, tenant: string | undefined): Outcome {
   const outcome = definitionOf(operation).apply(transaction, operation, tenant);
   if (transaction.writeSet.holdChanges.length > 0) payHoldChanges(transaction);
-  if (outcome.kind === "done" || outcome.limit === undefined || transaction.format < 4) return outcome;
+  if (outcome.kind === "done" || outcome.limit === undefined || !transaction.behavior.reportsRequiredRanges)
+    return outcome;
   const ranges = requiredRanges(transaction, changesOf(operation));
   if (ranges === undefined) return outcome;
   return { ...outcome, limit: { ...outcome.limit, required: { time: transaction.totals.time, ranges } } };

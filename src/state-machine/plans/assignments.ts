@@ -3,15 +3,16 @@
  * row of limiter state, later stores it, so that the earlier plan can be deleted.
  */
 
-import { defined, type PayloadFormat } from "../../base/index.ts";
+import { defined } from "../../base/index.ts";
 import type { CommandRefusal, Transaction } from "../apply/transaction.ts";
+import type { Behavior } from "../behavior.ts";
 import { withMaxChange } from "../billing/past.ts";
 import { endPeriodAt, endRunningPeriod, fitPeriods, keepsRunningPeriod } from "../billing/period-writes.ts";
 import type { MaxChange, ResolvedAnchor } from "../billing/types.ts";
 import { Backdating, storeSubjectFragments } from "../credits/stored-balances.ts";
 import { type Decided, keepsPast, nextStamp } from "../limiter/rule-changes.ts";
 import { RULES } from "../limiter/rule-rows.ts";
-import { hasLateTimers, hasSubscriptionRules, POLICY_CHANGED } from "../limiter/rules.ts";
+import { POLICY_CHANGED } from "../limiter/rules.ts";
 import { putState } from "../limiter/states.ts";
 import type { Stamp } from "../limiter/types.ts";
 import { takesAnchor } from "../periods/periods.ts";
@@ -98,66 +99,63 @@ export function decideAssignment(
   workingSet: WorkingSet,
   stamp: Stamp,
   operation: Assign,
-  format: PayloadFormat,
+  behavior: Behavior,
 ): Decided<AssignmentResult> {
   const { subject, patch, newPeriod, asOf, policies } = operation;
   const [plans, history] = [workingSet.rows(PLANS), new PlanHistory(workingSet, subject)];
-  const [now, since, isDated] = [
-    stamp.since,
-    findSince(operation, stamp.since),
-    hasSubscriptionRules(format),
-  ];
+  const [now, since] = [stamp.since, findSince(operation, stamp.since)];
+  const { calendarsFollowPlans, datesAssignments, sharesAllowances } = behavior;
   const before = assignmentAt(plans.assignment(subject), now);
   const named = [before, patch].flatMap(listPlans).map((name) => plans.plan(name));
   const concerned = listPolicies(
     ...[...named, ...(since < now ? history.plansSince(since) : [])].map((plan) => plan?.limits),
   );
-  const owners = isDated ? listPolicies(history.calendarPlan(before)?.limits) : [];
+  const owners = calendarsFollowPlans ? listPolicies(history.calendarPlan(before)?.limits) : [];
   if ([...concerned, ...owners].some((policy) => !policies.includes(policy))) return POLICY_CHANGED;
   if (asOf === undefined && newPeriod !== undefined && newPeriod <= (before.newPeriod ?? -1))
     return {
       before,
       after: before,
       startsPeriod: false,
-      isIgnored: isDated || undefined,
+      isIgnored: datesAssignments || undefined,
       store: () => undefined,
     };
   const unknown = listPlans(patch).find((name) => plans.plan(name) === undefined);
   if (unknown !== undefined) return { code: "PLAN_NOT_FOUND", detail: `There is no plan ${unknown}.` };
   const described = applyPatch(before, operation);
   // A cancellation names the anchor, because it may overtake the request that has set it.
-  const hasPlan = isDated && (patch.plan !== undefined || described.plan !== undefined);
+  const hasPlan = datesAssignments && (patch.plan !== undefined || described.plan !== undefined);
   if (assignmentAt(described, now).plan === undefined && !hasPlan && (patch.anchor ?? patch.zone))
     return NO_PLAN;
   const isOutdated = asOf !== undefined && since < history.lastRequest(now);
   const request = { operation, before, described, since, isOutdated, concerned };
-  const change = { ...request, ...findMove(workingSet, request, now, format) };
+  const change = { ...request, ...findMove(workingSet, request, now, behavior) };
   const calendars = decideCalendars(workingSet, stamp, change);
   for (const decision of calendars) if ("code" in decision) return decision;
   const store = (transaction: Transaction): void => {
     if (since < now || (asOf !== undefined && newPeriod !== undefined)) prepareLedgers(transaction, change);
     for (const decision of calendars) if ("store" in decision) decision.store(transaction);
     storeChange(transaction, change, stamp);
-    for (const policy of isDated ? listAnchoredPolicies(workingSet, concerned) : [])
+    for (const policy of sharesAllowances ? listAnchoredPolicies(workingSet, concerned) : [])
       storeSubjectFragments(transaction, { policy, subject }, [since, now]);
   };
   const { after, reached, aligned } = change;
   // The anchor of a scheduled change that is due replaces the request's, and is never aligned.
   const isMoved = change.patch.anchor === patch.anchor && reached.some(({ name }) => !aligned.includes(name));
-  const isNewAnchor = !isDated || after.anchor !== before.anchor || isMoved;
+  const isNewAnchor = !datesAssignments || after.anchor !== before.anchor || isMoved;
   const startsPeriod = newPeriod !== undefined && !isOutdated && isNewAnchor;
-  return { before, after, startsPeriod, isIgnored: isDated ? isOutdated : undefined, store };
+  return { before, after, startsPeriod, isIgnored: datesAssignments ? isOutdated : undefined, store };
 }
 
 function findMove(
   workingSet: WorkingSet,
   { operation, before, described, isOutdated }: Omit<Change, keyof CalendarMove>,
   now: number,
-  format: PayloadFormat,
+  behavior: Behavior,
 ): CalendarMove {
-  const isDated = hasSubscriptionRules(format);
+  const { calendarsFollowPlans } = behavior;
   const { subject, patch, anchors = [] } = operation;
-  const earlier = isDated ? listAnchored(workingSet, [before.plan]) : undefined;
+  const earlier = calendarsFollowPlans ? listAnchored(workingSet, [before.plan]) : undefined;
   // The plan of an outdated request gets the current calendar, as it would if the requests had arrived in order.
   if (isOutdated)
     return {
@@ -172,9 +170,13 @@ function findMove(
   const dueAnchor = due.next === undefined ? described.next?.anchor : undefined;
   // A removal or a cancellation also reaches the policies that the subject leaves.
   const left = (patch.anchor ?? patch.zone) && due.plan !== undefined ? undefined : before.plan;
-  const reached = listAnchored(workingSet, [due.plan, isDated ? described.plan : undefined, left]);
+  const reached = listAnchored(workingSet, [
+    due.plan,
+    calendarsFollowPlans ? described.plan : undefined,
+    left,
+  ]);
   const aligned =
-    dueAnchor === undefined ? listAligned(workingSet, subject, anchors, { time: now, format }) : [];
+    dueAnchor === undefined ? listAligned(workingSet, subject, anchors, { time: now, behavior }) : [];
   const keepsAnchor = reached.length > 0 && reached.every(({ name }) => aligned.includes(name));
   const after = keepsAnchor ? { ...due, anchor: before.anchor ?? due.anchor } : due;
   return {
@@ -243,9 +245,9 @@ function findPlanSince(
 }
 
 function storeChange(transaction: Transaction, change: Change, stamp: Stamp): void {
-  const { workingSet, totals, format } = transaction;
+  const { workingSet, totals, behavior } = transaction;
   const { operation, subject, described, before, after, since, isOutdated } = change;
-  const isDated = hasSubscriptionRules(format);
+  const { datesAssignments } = behavior;
   storeScheduledChange(transaction, subject, stamp);
   if (!isOutdated) unscheduleCalendars(transaction, stamp, change);
   const ends = endPeriods(transaction, change);
@@ -255,7 +257,7 @@ function storeChange(transaction: Transaction, change: Change, stamp: Stamp): vo
     new PlanHistory(workingSet, subject).enter(totals, stamp, planSince, described);
     noteMaxChange(transaction, change.concerned, stamp.since);
   } else if (!isOutdated) {
-    const dated = isDated ? { madeAt: stamp.since, isScheduled: false } : undefined;
+    const dated = datesAssignments ? { madeAt: stamp.since, isScheduled: false } : undefined;
     recordPlan(transaction, subject, after, { ...stamp, since: Math.max(stamp.since, ...ends) }, dated);
   }
   if (isOutdated) return;
@@ -265,7 +267,7 @@ function storeChange(transaction: Transaction, change: Change, stamp: Stamp): vo
   const asOf = [plan, next, anchor, operation.asOf].every((field) => field === undefined)
     ? before.asOf
     : since;
-  putAssignment(transaction, subject, isDated ? { ...after, asOf, serial: stamp.serial } : after);
+  putAssignment(transaction, subject, datesAssignments ? { ...after, asOf, serial: stamp.serial } : after);
 }
 
 /** Returns the times from which the periods that begin now have their limits. */
@@ -297,9 +299,9 @@ export function catchUpSubject(
   transaction: Transaction,
   { policy: name, subject }: { readonly policy: string; readonly subject: string },
 ): void {
-  const { workingSet, totals, format } = transaction;
+  const { workingSet, totals, behavior } = transaction;
   const policy = workingSet.rows(RULES).policy(name);
-  if (!policy?.plans || !takesAnchor(policy.settings.unit) || !hasLateTimers(format)) return;
+  if (!policy?.plans || !takesAnchor(policy.settings.unit) || !behavior.toleratesLateTimers) return;
   const next = workingSet.rows(PLANS).scheduled(subject);
   if (next !== undefined && next.from <= totals.time) storeScheduledChange(transaction, subject);
 }
@@ -310,18 +312,18 @@ export function storeScheduledChange(
   subject: string,
   stamp: Stamp = nextStamp(transaction.totals),
 ): void {
-  const { workingSet, totals, format } = transaction;
+  const { workingSet, totals, behavior } = transaction;
   const stored = workingSet.rows(PLANS).assignment(subject);
   const { next } = stored;
   if (next === undefined || next.from > stamp.since) return;
-  const [after, isDated] = [assignmentAt(stored, stamp.since), hasSubscriptionRules(format)];
-  if (isDated) {
+  const after = assignmentAt(stored, stamp.since);
+  if (behavior.calendarsFollowPlans) {
     const [reached, earlier] = [
       listAnchored(workingSet, [next.plan ?? stored.plan]),
       listAnchored(workingSet, [stored.plan]),
     ];
     const move = { subject, after, patch: { anchor: next.anchor }, reached, aligned: [], earlier };
-    const scheduledAt = hasLateTimers(format) ? next.from : undefined;
+    const scheduledAt = behavior.toleratesLateTimers ? next.from : undefined;
     // A calendar that has changed too often stays as it is.
     for (const decision of decideCalendars(workingSet, stamp, move, scheduledAt))
       if ("store" in decision) decision.store(transaction);
@@ -334,7 +336,7 @@ export function storeScheduledChange(
     subject,
     after,
     { ...stamp, since: next.from },
-    isDated ? { madeAt: next.from, isScheduled: true } : undefined,
+    behavior.datesAssignments ? { madeAt: next.from, isScheduled: true } : undefined,
   );
   putAssignment(transaction, subject, after);
 }

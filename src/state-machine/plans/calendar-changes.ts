@@ -5,7 +5,7 @@ import { endPeriodAt, resumePeriod } from "../billing/period-writes.ts";
 import type { ResolvedAnchor } from "../billing/types.ts";
 import { decideAssignedCalendar } from "../limiter/rule-changes.ts";
 import { RULES } from "../limiter/rule-rows.ts";
-import { CALENDARS_MAX, calendarSerial, hasLateTimers } from "../limiter/rules.ts";
+import { CALENDARS_MAX, calendarSerial } from "../limiter/rules.ts";
 import type { Policy, Stamp } from "../limiter/types.ts";
 import { takesAnchor } from "../periods/periods.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
@@ -125,7 +125,7 @@ export function scheduleCalendars(transaction: Transaction, subject: string, aft
   const { plan, next, zone, anchor } = after;
   // The quotas of the next plan get the subject's calendar, so front ends must not share one among their subjects.
   const hasCalendar =
-    next !== undefined && (zone ?? anchor) !== undefined && hasLateTimers(transaction.format);
+    next !== undefined && (zone ?? anchor) !== undefined && transaction.behavior.toleratesLateTimers;
   const reached = hasCalendar
     ? listAnchored(workingSet, [next.plan ?? plan])
     : listScheduled(workingSet, after);

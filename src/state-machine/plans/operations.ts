@@ -7,14 +7,15 @@
  *     [39, [policy ...], subject, patch, newPeriod?, asOf?, [anchor ...]?]
  */
 
-import { fieldsVersion, type PayloadFormat, PLANS_VERSION, SUBSCRIPTIONS_VERSION } from "../../base/index.ts";
+import { fieldsVersion, PLANS_VERSION, SUBSCRIPTIONS_VERSION } from "../../base/index.ts";
 import { refused, type Transaction } from "../apply/transaction.ts";
+import type { Behavior } from "../behavior.ts";
 import { RESOLVED_ANCHOR, RESOLVED_ANCHOR_BYTES } from "../billing/proposal-codec.ts";
 import * as wire from "../encoding/wire.ts";
 import { decodePolicyName, wireParts } from "../limiter/codec.ts";
 import { decodeSubject } from "../limiter/operations/limit.ts";
 import { nextStamp } from "../limiter/rule-changes.ts";
-import { hasSubscriptionRules, POLICIES_MAX } from "../limiter/rules.ts";
+import { POLICIES_MAX } from "../limiter/rules.ts";
 import type { Stamp } from "../limiter/types.ts";
 import { type Definition, encodedOutcome, NO_KEYS, tupleCodec } from "../operations/definition.ts";
 import { badKey, decodeMs } from "../operations/fields.ts";
@@ -72,7 +73,7 @@ export const PLAN: Definition<PutPlan> = {
 
 export const ASSIGNMENT: Definition<Assign> = {
   tags: [ASSIGNMENT_TAG, DATED_ASSIGNMENT_TAG],
-  version: (operation) => (isDated(operation) ? SUBSCRIPTIONS_VERSION : PLANS_VERSION),
+  version: (operation) => (needsDatedTag(operation) ? SUBSCRIPTIONS_VERSION : PLANS_VERSION),
   bytes: ({ policies, subject, patch, anchors = [] }) =>
     FIXED_BYTES +
     LIMIT_BYTES * policies.length +
@@ -98,13 +99,13 @@ function planVersion({ limits }: Pick<PutPlan, "limits">): number {
   return Math.max(PLANS_VERSION, ...[...(limits?.values() ?? [])].map(fieldsVersion));
 }
 
-function isDated({ asOf, anchors, patch: { next } }: Assign): boolean {
+function needsDatedTag({ asOf, anchors, patch: { next } }: Assign): boolean {
   return (asOf ?? anchors ?? next?.anchor ?? next?.newPeriod) !== undefined;
 }
 
 function encodeAssign(operation: Assign): readonly wire.Wire[] {
   const { policies, subject, patch, newPeriod, asOf, anchors } = operation;
-  const tag = isDated(operation) ? DATED_ASSIGNMENT_TAG : ASSIGNMENT_TAG;
+  const tag = needsDatedTag(operation) ? DATED_ASSIGNMENT_TAG : ASSIGNMENT_TAG;
   return [
     tag,
     policies,
@@ -162,11 +163,11 @@ function decodePolicies(value: unknown, most: number = 4 * PLAN_LIMITS_MAX): str
 }
 
 function applyPlanChange(transaction: Transaction, operation: PutPlan | Assign): Outcome {
-  const { workingSet, totals, format } = transaction;
+  const { workingSet, totals, behavior } = transaction;
   // The timer may be waiting behind others, and its change can move calendars.
-  if (operation.kind === "assignment" && hasSubscriptionRules(format))
+  if (operation.kind === "assignment" && behavior.calendarsFollowPlans)
     storeScheduledChange(transaction, operation.subject);
-  return runPlanChange(workingSet, nextStamp(totals), operation, format, transaction);
+  return runPlanChange(workingSet, nextStamp(totals), operation, behavior, transaction);
 }
 
 /** @param transaction - absent for a dry run. */
@@ -174,13 +175,13 @@ export function runPlanChange(
   workingSet: WorkingSet,
   stamp: Stamp,
   operation: PutPlan | Assign,
-  format: PayloadFormat,
+  behavior: Behavior,
   transaction?: Transaction,
 ): Outcome {
   const decision =
     operation.kind === "plan"
       ? decidePlan(workingSet, stamp, operation)
-      : decideAssignment(workingSet, stamp, operation, format);
+      : decideAssignment(workingSet, stamp, operation, behavior);
   if ("code" in decision) return refused(decision);
   if (transaction !== undefined) decision.store(transaction);
   return toPlanOutcome(decision);

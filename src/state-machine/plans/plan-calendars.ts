@@ -1,9 +1,9 @@
 /** The calendars that a subject gets from its plan without a write to its own rows. */
 
-import type { PayloadFormat } from "../../base/index.ts";
+import type { Behavior } from "../behavior.ts";
 import type { PolicySubject } from "../billing/period-rows.ts";
 import type { RuleRows } from "../limiter/rule-rows.ts";
-import { calendarSerial, hasLateTimers, withCalendar } from "../limiter/rules.ts";
+import { calendarSerial, withCalendar } from "../limiter/rules.ts";
 import type { Calendar, Override, Policy, Stamp } from "../limiter/types.ts";
 import { takesAnchor } from "../periods/periods.ts";
 import type { PlanRows } from "./plan-rows.ts";
@@ -48,7 +48,7 @@ export function scheduledStamp(policy: Policy, override: Override | undefined, s
 
 export interface RulesTime {
   readonly time: number;
-  readonly format: PayloadFormat;
+  readonly behavior: Behavior;
 }
 
 /** Like {@link findOverride}, with the calendar that `storeScheduledChange` would store at this time. A read cannot store it. */
@@ -56,13 +56,13 @@ export function findOverrideAt(
   rules: RuleRows,
   plans: PlanRows,
   owner: PolicySubject,
-  { time, format }: RulesTime,
+  { time, behavior }: RulesTime,
 ): Override | undefined {
   const { policy, subject } = owner;
   const override = findOverride(rules, plans, owner);
   if (!policy.plans || !policy.hasSubjectCalendars || !takesAnchor(policy.settings.unit)) return override;
   const next = plans.scheduled(subject);
-  if (next === undefined || next.from > time || !hasLateTimers(format)) return override;
+  if (next === undefined || next.from > time || !behavior.toleratesLateTimers) return override;
   const { plan, zone, anchor } = plans.assignment(subject);
   const [had, has] = [plan, next.plan ?? plan].map((name) => plans.plan(name)?.limits.has(policy.name));
   const assigned = { zone, anchor: next.anchor ?? anchor };

@@ -5,7 +5,7 @@ import type { CommandRefusal, Transaction } from "../apply/transaction.ts";
 import { planSeries } from "../billing/row-ids.ts";
 import { type Decided, recordMax } from "../limiter/rule-changes.ts";
 import { RULES } from "../limiter/rule-rows.ts";
-import { hasSubscriptionRules, limitProblem, POLICY_CHANGED } from "../limiter/rules.ts";
+import { limitProblem, POLICY_CHANGED } from "../limiter/rules.ts";
 import type { Stamp } from "../limiter/types.ts";
 import { takesAnchor } from "../periods/periods.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
@@ -70,7 +70,7 @@ export function decidePlan(
         (old === undefined || current === undefined) &&
         subjects > 0 &&
         takesAnchor(policy.settings.unit) &&
-        hasSubscriptionRules(transaction.format);
+        transaction.behavior.calendarsFollowPlans;
       rules.putPolicy(totals, policyName, {
         ...recordMax(transaction, policy, planSeries(id), {
           ...stamp,

@@ -1,6 +1,6 @@
 /** Reads of plans and assignments, and dry runs of their changes. */
 
-import { NEWEST_FORMATS } from "../../base/index.ts";
+import { findBehavior } from "../behavior.ts";
 import { estimateEventsRead } from "../credits/stored-balances.ts";
 import { nextStamp } from "../limiter/rule-changes.ts";
 import { RULES } from "../limiter/rule-rows.ts";
@@ -44,12 +44,17 @@ type Answer<Kind> = Extract<PlanAnswer, { readonly kind: Kind }>;
 
 export function previewPlanChange(
   workingSet: WorkingSet,
-  { kind, operation, format = NEWEST_FORMATS.payload }: Query<"planChange">,
+  { kind, operation, format }: Query<"planChange">,
   time: number,
 ): Answer<"planChange"> {
   return {
     kind,
-    outcome: runPlanChange(workingSet, nextStamp({ ...workingSet.totals(), time }), operation, format),
+    outcome: runPlanChange(
+      workingSet,
+      nextStamp({ ...workingSet.totals(), time }),
+      operation,
+      findBehavior(format),
+    ),
   };
 }
 

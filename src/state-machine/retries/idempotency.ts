@@ -70,7 +70,7 @@ function findCounted(
   fingerprint: Hash52,
 ): Outcome | undefined {
   const { token, operation } = request;
-  if (!token.isRetry || transaction.format < 7) return undefined;
+  if (!token.isRetry || !transaction.behavior.replaysAcrossTenants) return undefined;
   for (const tenant of earlierTenants(request.tenant, operation)) {
     const known = transaction.workingSet.outcomeRows.get(storedKey(token.key, tenant));
     if (known === undefined || isExpired(transaction, known)) continue;
@@ -85,10 +85,15 @@ function hasCounted(outcome: Outcome): boolean {
   return outcome.parts?.some(hasCounted) ?? !outcome.verdicts?.some(isRefusal);
 }
 
-function encode({ totals, format }: Transaction, request: Attempt, outcome: Outcome): Uint8Array {
+function encode({ totals, behavior }: Transaction, request: Attempt, outcome: Outcome): Uint8Array {
   const { token, tenant, operation } = request;
   // Other tenants replay this outcome, and an untrusted client can forge a fingerprint.
-  if (format >= 7 && token.kind === "key" && isRestrictedTenant(tenant) && hasCounted(outcome))
+  if (
+    behavior.replaysAcrossTenants &&
+    token.kind === "key" &&
+    isRestrictedTenant(tenant) &&
+    hasCounted(outcome)
+  )
     return encodeWithRequest(outcome, operation);
   return encodeOutcome(outcome, operation, token.isRetry ? "final" : totals.clockResets);
 }
@@ -213,9 +218,9 @@ export function performInSession(transaction: Transaction, request: Attempt<"ses
   return outcome;
 }
 
-function isFull({ format, limits }: Transaction, session: OpenSessionRow): boolean {
+function isFull({ behavior, limits }: Transaction, session: OpenSessionRow): boolean {
   session.bytes ??= sessionBytes(session);
-  return format >= 3 && session.bytes >= limits.sessionBytesMax;
+  return behavior.limitsSessionBytes && session.bytes >= limits.sessionBytesMax;
 }
 
 function putResponse(session: OpenSessionRow, seq: number, response: SessionResponse): void {

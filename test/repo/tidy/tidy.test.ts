@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { leftovers, overviews, silencers } from "./comments.ts";
 import { files, index, links, names, pages, paths, titles } from "./documents.ts";
+import { formatComparisons } from "./formats.ts";
 import { boundaries, projects } from "./layers.ts";
 import { messages } from "./messages.ts";
 import { machinePaths, registries } from "./places.ts";
@@ -20,6 +21,7 @@ const RULES: readonly Rule[] = [
   overviews,
   silencers,
   leftovers,
+  formatComparisons,
   messages,
   titles,
   links,

@@ -3,6 +3,7 @@
 import { Prng } from "../../../src/base/index.ts";
 import { formatAnchor, periodAt } from "../../../src/node/service/calendar.ts";
 import { resolveAnchor } from "../../../src/node/service/index.ts";
+import { findBehavior } from "../../../src/state-machine/behavior.ts";
 import {
   type Assign,
   type AssignmentPatch,
@@ -281,7 +282,12 @@ export function withAnchors(table: WorkingSet, operation: Operation, time: numbe
       (policy &&
         resolveAnchor(
           policy,
-          findOverrideAt(rules, plans, { policy, subject }, { time: table.totals().time, format: 7 }),
+          findOverrideAt(
+            rules,
+            plans,
+            { policy, subject },
+            { time: table.totals().time, behavior: findBehavior() },
+          ),
           calendar,
           time,
         )) ??

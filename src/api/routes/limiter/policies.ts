@@ -100,13 +100,13 @@ const putPolicy = route({
     const settings = { ...DEFAULTS, ...toSettings(fields) } as PolicySettings;
     const problem = policyProblem(settings);
     if (problem !== undefined) throw new ProblemError("INVALID_BODY", problem);
-    const { policy, isLegacy } = await readRules(call, node, { policy: name }, "change");
+    const { policy, storesPeriods } = await readRules(call, node, { policy: name }, "change");
     if (settings.notifyAt !== undefined || settings.algorithm === "concurrent")
       await requireClusterVersion(node.service, PLANS_VERSION, "notifyAt or the algorithm concurrent");
     if (settings.subjects !== undefined)
       await requireClusterVersion(node.service, STORED_PERIODS_VERSION, "a policy with subjects");
     const mayCreate = fields.adopt || (policy === undefined && !(await hasCounters(node.service, name)));
-    const adoption = fields.adopt === true && !isLegacy && ({ adopts: true } as const);
+    const adoption = fields.adopt === true && storesPeriods && ({ adopts: true } as const);
     const operation = { kind: "policy", name, settings, mayCreate, ...adoption } as const;
     return await changeRule(request, { operation, ...describeChange(name, policy) }, node);
   },

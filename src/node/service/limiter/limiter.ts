@@ -89,8 +89,8 @@ export class Limiter {
   readonly #wallClock: () => number;
   /** The cluster time minus the wall clock, as of the last check that was out of date, ms. */
   #skewMs = 0;
-  /** Whether the cluster has not yet reached version 6, as of the last read of rules. */
-  #isLegacy = true;
+  /** Whether the cluster has reached version 6, as of the last read of rules. */
+  #storesPeriods = false;
   readonly #policies = new Map<string, Policy>();
   /** By policy, by policy and subject if the policy has subject calendars, or by a space and `per`. */
   readonly #schedules = new RecentMap<CachedSchedule>();
@@ -222,7 +222,7 @@ export class Limiter {
     if (cached?.schedule === undefined) return limit;
     const now = this.#wallClock() + this.#skewMs;
     const time = limit.at ?? now;
-    if (!this.#isLegacy && "policy" in limit) {
+    if (this.#storesPeriods && "policy" in limit) {
       const proposal = propose(cached, cached.schedule, limit.at === undefined ? "running" : "dated", time);
       // V8 copies an object many times faster if no new field follows the spread.
       if (limit.ifClosed === undefined) return { proposal, ...limit };
@@ -282,8 +282,8 @@ export class Limiter {
     const subjects = named.map(({ policy, subject }) => ({ policy, subject }));
     const read = yield* readStep({ kind: "rules", subjects }, consistency);
     if (!("answer" in read)) return read;
-    const { rules, time, isLegacy } = read.answer;
-    this.#isLegacy &&= isLegacy;
+    const { rules, time, storesPeriods } = read.answer;
+    this.#storesPeriods ||= storesPeriods;
     if (consistency === "linearizable" && time > 0) this.#skewMs = time - this.#wallClock();
     // Subjects without calendars of their own share a schedule, and so its cached periods.
     const shared = new Map<string, CachedSchedule>();

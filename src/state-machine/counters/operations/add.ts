@@ -32,6 +32,7 @@ import {
   withHold,
 } from "../../apply/results.ts";
 import type { CommandRefusal, CounterTransaction } from "../../apply/transaction.ts";
+import type { Behavior } from "../../behavior.ts";
 import * as wire from "../../encoding/wire.ts";
 import { type Draft, isSet, MalformedBytes, wireInt64 } from "../../encoding/wire.ts";
 import type { WireWriter } from "../../encoding/wire-writer.ts";
@@ -427,7 +428,7 @@ function tryAdd(transaction: CounterTransaction, add: Add, base: number): Change
   if (wrongType !== undefined) return wrongType;
   if (add.event !== undefined) return addEvent(transaction, target, add, base);
   const result = addTo(transaction, target, add, base);
-  if (add.expiry?.holds !== true || transaction.format < 3 || "code" in result) return result;
+  if (add.expiry?.holds !== true || !transaction.behavior.reportsHold || "code" in result) return result;
   return withHold(transaction, target.counter, add.once ?? "", result);
 }
 
@@ -522,7 +523,7 @@ function addAmount(
   const expiresAt = expiry === undefined ? NEVER : expiryTime(transaction, expiry, period);
   if (add.at !== undefined && period !== undefined && isTtl(expiry) && expiresAt <= time)
     return eventTooLate(period);
-  const goal = resolve(counter, add, transaction.format);
+  const goal = resolve(counter, add, transaction.behavior);
   if (goal === "unchanged") return report(add, unchanged(counter), 0n);
   if (goal === "overflow") return overflow(counter.value, add.by);
   if (typeof goal !== "bigint") return limitReached(transaction, target, add, goal.passed);
@@ -546,8 +547,18 @@ function isTtl(expiry: Expiry | undefined): boolean {
 }
 
 /** A timestamp in the past would discard the add and bypass its limits. Redis's INCREX (`strict`) allows one. */
-function isRefusedAsPast({ format, totals }: CounterTransaction, { strict }: Add, expiry?: Expiry): boolean {
-  return format >= 3 && strict !== true && expiry !== undefined && "at" in expiry && expiry.at <= totals.time;
+function isRefusedAsPast(
+  { behavior, totals }: CounterTransaction,
+  { strict }: Add,
+  expiry?: Expiry,
+): boolean {
+  return (
+    behavior.refusesExpiredAdd &&
+    strict !== true &&
+    expiry !== undefined &&
+    "at" in expiry &&
+    expiry.at <= totals.time
+  );
 }
 
 function report(
@@ -567,13 +578,9 @@ type Resolution = bigint | "unchanged" | "overflow" | { readonly passed: string 
 
 const ABOVE_MAX = "above the maximum of";
 
-export function resolve(
-  { exists, value }: OpenCounter,
-  add: Add,
-  format: CounterTransaction["format"],
-): Resolution {
+export function resolve({ exists, value }: OpenCounter, add: Add, behavior: Behavior): Resolution {
   const { by, saturate, strict } = add;
-  const { min, max } = limitsInForce(add, format);
+  const { min, max } = limitsInForce(add, behavior);
   const sum = value + by;
   const isAbove = max !== undefined && sum > max;
   const isBelow = min !== undefined && sum < min;
@@ -604,15 +611,15 @@ export function resolve(
 
 /**
  * The limits that apply to an add. Normally `max` applies only to a positive add, and `min` only to a negative add.
- * Both limits apply to an add of 0, to adds in payload format 1, and to adds with the `strict` option. With `strict`,
+ * Both limits apply to an add of 0, to adds without `limitsByDirection`, and to adds with the `strict` option. With `strict`,
  * the limits default to the 64-bit range.
  */
 function limitsInForce(
   { by, min, max, strict }: Add,
-  format: CounterTransaction["format"],
+  behavior: Behavior,
 ): Record<"min" | "max", bigint | undefined> {
   if (strict === true) return { min: min ?? INT64_MIN, max: max ?? INT64_MAX };
-  if (format === 1) return { min, max };
+  if (!behavior.limitsByDirection) return { min, max };
   return { min: by <= 0n ? min : undefined, max: by >= 0n ? max : undefined };
 }
 
@@ -642,7 +649,7 @@ function repeatAdd(
   const { hold } = writeSet.id(counter, id);
   if (hold === undefined) return unchanged(counter);
   if (expiry?.holds !== true) {
-    const isReported = transaction.format >= 4;
+    const isReported = transaction.behavior.reportsKeptHold;
     if (isReported) writeSet.write(counter, counter.value, nextRevision(transaction, counter, base));
     keepHold(transaction, counter, id, heldAmount(hold));
     return isReported
@@ -675,7 +682,7 @@ export function limitReached(
   const sum = digits(value + by);
   const detail = `The counter is at ${digits(value)}; adding ${digits(by)} would bring it to ${sum}, ${passed}.`;
   const code = "LIMIT_REACHED";
-  if (transaction.format === 1) return { code, detail };
+  if (!transaction.behavior.reportsMetLimit) return { code, detail };
   // Report when counting restarts from 0: when the counter expires or the next period begins, whichever comes first.
   // An event with its own timestamp stays in its period, so waiting does not help.
   const at = add.at === undefined ? Math.min(expiry ?? NEVER, period?.until ?? NEVER) : NEVER;

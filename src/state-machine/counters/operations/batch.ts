@@ -198,7 +198,7 @@ function longestWait(
   first: BatchRefusal,
   base: number,
 ): BatchRefusal {
-  if (transaction.format < 3 || first.reason.limit?.expiry === undefined) return first;
+  if (!transaction.behavior.reportsLongestWait || first.reason.limit?.expiry === undefined) return first;
   const resetTime = ({ limit }: CommandRefusal): number =>
     limit === undefined ? 0 : (limit.expiry?.at ?? NEVER);
   let longest = first;

@@ -207,7 +207,11 @@ function applyList(transaction: Transaction, { operations, watched = [] }: List)
     if (currentRevision(counter) !== revision) return refused(mismatch(counter, revision));
   }
   const isLong = operations.length > SMALL_READS_MAX && operations.some(({ kind }) => kind === "read");
-  if (isLong && transaction.format >= 4 && countSmallReads(transaction, operations) > SMALL_READS_MAX)
+  if (
+    isLong &&
+    transaction.behavior.limitsSmallReads &&
+    countSmallReads(transaction, operations) > SMALL_READS_MAX
+  )
     return refused(SMALL_REFUSALS.tooManyReads);
   const parts = operations.map((one) => listedDefinition(one).apply(transaction, one));
   return { kind: "done", results: [], parts, time: transaction.totals.time, replayed: false };

@@ -88,7 +88,7 @@ function tryResizeHold(
   if (difference === 0n && at === hold.at) return withHold(transaction, counter, id, unchanged(counter));
   if (difference !== 0n) {
     const add: Add = { ...change, kind: "add", by: difference };
-    const goal = resolve(counter, add, transaction.format);
+    const goal = resolve(counter, add, transaction.behavior);
     if (goal === "overflow") return overflow(counter.value, difference);
     // A hold stays in its period, so the refusal must not suggest waiting for the next period.
     if (typeof goal === "object")

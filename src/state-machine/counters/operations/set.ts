@@ -117,7 +117,7 @@ function trySet(
   const kept = keepExpiry === true ? counter.expiry : undefined;
   const expiresAt = expiry === undefined ? kept : expiryTime(transaction, expiry, period);
   const hasPassed = expiresAt !== undefined && expiresAt <= transaction.totals.time;
-  if (hasPassed && refusesPast === true && transaction.format >= 4) return EXPIRY_PASSED;
+  if (hasPassed && refusesPast === true && transaction.behavior.refusesExpiredSet) return EXPIRY_PASSED;
   // The sum includes holds that have expired but are not undone yet, because their amounts will still be subtracted.
   const value = withoutHolds ? given + transaction.writeSet.held(counter) : given;
   if (!isInt64(value)) return HOLDS_OVERFLOW;

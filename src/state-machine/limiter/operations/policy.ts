@@ -49,7 +49,6 @@ import {
   type PutPolicy,
   type RuleResult,
 } from "../rule-changes.ts";
-import { hasLegacyRules } from "../rules.ts";
 import { decodeSubject } from "./limit.ts";
 
 const POLICY_TAG = 19;
@@ -173,12 +172,12 @@ function decodeOverride([tag, policy, subject, settings, ...rest]: readonly unkn
 }
 
 function applyRuleChange(transaction: Transaction, operation: PutPolicy | PutOverride): Outcome {
-  const { workingSet, totals, format } = transaction;
+  const { workingSet, totals, behavior } = transaction;
   if (operation.kind === "override") catchUpSubject(transaction, operation);
-  const decision = decideRuleChange(workingSet, nextStamp(totals), operation, format);
+  const decision = decideRuleChange(workingSet, nextStamp(totals), operation, behavior);
   if ("code" in decision) return refused(decision);
   decision.store(transaction);
-  return hasLegacyRules(format) ? done([]) : toRuleOutcome(decision);
+  return behavior.reportsRuleChanges ? toRuleOutcome(decision) : done([]);
 }
 
 export function toRuleOutcome({ overrides, startsPeriod, before, after }: RuleResult): Outcome {

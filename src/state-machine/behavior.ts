@@ -1,0 +1,82 @@
+/** The rules that differ between cluster versions. An old log entry must always replay to the same state. */
+
+import { NEWEST_FORMATS, type PayloadFormat, versionFormats } from "../base/index.ts";
+
+/** The cluster version that brought each rule. Never change a row of a released version. */
+const SINCE_VERSION = {
+  /** `min` does not apply to an increment, nor `max` to a decrement. */
+  limitsByDirection: 3,
+  reportsMetLimit: 3,
+  removesIdsGradually: 3,
+
+  limitsSessionBytes: 4,
+  refusesExpiredAdd: 4,
+  reportsHold: 4,
+  /** A refused batch reports the limit that resets last. */
+  reportsLongestWait: 4,
+
+  limitsSmallReads: 5,
+  mayResetClock: 5,
+  refusesExpiredSet: 5,
+  /** An add that makes a hold permanent counts as a change. */
+  reportsKeptHold: 5,
+  reportsRequiredRanges: 5,
+  sumsHolds: 5,
+
+  expiresWindowsWithoutTtl: 6,
+  /** Fixed windows and slots can have holds that a later check settles. */
+  holdsInWindows: 6,
+  /** Earlier limits are stored, and a bucket refills at the rate of each. */
+  keepsLimitHistory: 6,
+  logsEvents: 6,
+  refundsSpareHolds: 6,
+  reportsRuleChanges: 6,
+  resetsDespiteHolds: 6,
+  resizesRepeatedHold: 6,
+  /** Selects `SlidingWindow` instead of `WeightedWindow`. */
+  slidesByCallTimes: 6,
+  storesPeriods: 6,
+
+  /** A subject's anchor and zone reach the quotas that it gains later, and a scheduled change can move them. */
+  calendarsFollowPlans: 7,
+  /** An assignment records when it was made and from when it applies, so that requests can arrive out of order. */
+  datesAssignments: 7,
+  /** Overage keeps the timestamps of its usage, and usage from after a period's end spills into the next allowance. */
+  datesOverage: 7,
+  /** A slot can be held without an expiry. */
+  hasSeats: 7,
+  keepsLabelsInChain: 7,
+  /** The offset of a reset lasts as long as its period's counter. */
+  keepsPeriodOffsets: 7,
+  limitsRefundedDraws: 7,
+  /** A ledger learns of holds that are confirmed or resized directly on the period's counter. */
+  paysHoldChanges: 7,
+  /** The credit that holds claim follows later grants, raises and closings. */
+  refreshesClaims: 7,
+  /** A batch cannot have one ID with two amounts. */
+  refusesOtherAmount: 7,
+  /** The search for an event's ID includes the next period, and the referrals of both neighbours. */
+  searchesBothNeighbours: 7,
+  /** The fragments of a paid period have one allowance. */
+  sharesAllowances: 7,
+
+  mayHaveBudget: 8,
+  replaysAcrossTenants: 8,
+  /** A dated raise gives back the credit that usage has spent since its `asOf`. */
+  returnsCreditAfterRaise: 8,
+  /** No result depends on whether a due timer has run, which can take minutes. */
+  toleratesLateTimers: 8,
+} as const;
+
+/** The rules that apply to one log entry, or to a read that predicts an entry. */
+export type Behavior = { readonly [Rule in keyof typeof SINCE_VERSION]: boolean };
+
+const BEHAVIORS = Array.from({ length: NEWEST_FORMATS.payload }, (_, at) =>
+  Object.fromEntries(
+    Object.entries(SINCE_VERSION).map(([rule, version]) => [rule, versionFormats(version).payload <= at + 1]),
+  ),
+);
+
+export function findBehavior(format: PayloadFormat = NEWEST_FORMATS.payload): Behavior {
+  return BEHAVIORS[format - 1] as Behavior;
+}
