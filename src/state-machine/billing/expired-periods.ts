@@ -55,7 +55,8 @@ function searchTimers(
   { ends: [first, last], afterTimer }: ExpirySearch,
 ): ExpiryResult {
   const [states, prefix] = [workingSet.rows(LIMIT_STATES), `${PERIOD_TIMER}${lineageSet(policy)}:`];
-  // A TTL that a direct request has shortened is noticed only when its timer is handled.
+  // The search starts at the policy's shortest TTL. If a write to /v1/counters has shortened a TTL further, only the timer
+  // finds that expiry.
   const keepMs = Math.min(...policy.closings.flatMap((closing) => closing.keepMs ?? []));
   const from = afterTimer ?? { at: first + keepMs, key: prefix, dueBy: workingSet.totals().time };
   const { dueBy } = from;
@@ -66,7 +67,7 @@ function searchTimers(
     if (!period?.hadCounter || period.nominalUntil < first || period.nominalUntil > last) return false;
     return workingSet.read(periodKey({ policy, subject }, name)) === undefined;
   };
-  // A timer is set only for the future, so the later reads need not look in memory again.
+  // Timers that are set during the search are due after `dueBy`, so only its first read needs the unflushed rows.
   const unflushed = afterTimer === undefined ? states.unflushedUpTo(dueBy) : [];
   const stored = states.storedAfter(from, READ_ROWS_MAX).filter(({ at }) => at <= dueBy);
   if (unflushed.some(isMissing) || stored.some(isMissing)) return { mayHaveExpired: true };

@@ -48,7 +48,7 @@ export class LimitHistory {
     this.#closedAt = closedAt;
   }
 
-  /** The history as a period knows it. A change with `asOf` does not reach a period that has closed. */
+  /** For a closed period, hides the plan changes made since its closing, so that a late webhook cannot alter its invoice. */
   forPeriod({
     until,
     nominalUntil = until,

@@ -35,7 +35,7 @@ export function changeTime(
   return Math.min(change.since, ...later.map(({ time }) => time));
 }
 
-/** No period closes before its `lateEvents` was set, which may have been under the wrong time. */
+/** After a clock reset, a change of `lateEvents` may be dated in the future, and would close no period until then. */
 export function backdateClosings(policy: Policy, time: number): Policy {
   return {
     ...policy,
@@ -60,7 +60,7 @@ export function afterClockReset(policy: Policy, reset: Milestone): Policy {
 
 export function afterAdoption(deleted: Policy, adoption: Milestone): Policy {
   const { maxChangedAt, removedUntil, adoptions } = readPast(deleted);
-  // A clock reset corrects only the policies that exist.
+  // If the clock was reset while the policy was deleted, the policy's timestamps are still in the future.
   const hasMissedReset = Math.max(maxChangedAt, removedUntil) > adoption.time;
   return withPast(hasMissedReset ? afterClockReset(deleted, adoption) : deleted, adoption.time, {
     adoptions: [...adoptions, adoption].slice(-MILESTONES_MAX),

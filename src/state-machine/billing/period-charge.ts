@@ -20,7 +20,7 @@ interface Choice {
 }
 
 export interface PeriodWrites {
-  /** Stores the periods of counters that had none. Even a refusal does so, which spares later checks their inference. */
+  /** Stores the inferred periods, even if the check is refused, so that the front end need not infer them again. */
   readonly adopt?: ((writer: LimitWriter) => void) | undefined;
   /** Stores the period in which the call has counted. It must follow the limit's meter. */
   readonly store?: ((writer: LimitWriter) => void) | undefined;
@@ -107,7 +107,7 @@ export class PeriodCharge {
       [this.#target(period), ...others.map((other) => this.#target(other))],
       closesAt,
     );
-    // A settlement would give a counter from before `expires` a TTL that has passed, and so delete it.
+    // If the policy got `expires` after the reservation, settling could give the counter a TTL in the past, and delete it.
     const isOverdue = found.event.state === "held" && this.#isOverdue(found.target.period);
     return isOverdue ? { ...found, lateness: eventTooLate(found.target.period) } : found;
   }
@@ -116,7 +116,7 @@ export class PeriodCharge {
     return { key: periodKey(this.#owner, period.name), period };
   }
 
-  /** Expiry comes first, because only a period that has not expired can tell a late event from a duplicate. */
+  /** If a period is both closed and expired, reports the expiry: its IDs are gone, so the event may be a duplicate. */
   #findLateness(own: Located): CommandRefusal | undefined {
     if (this.#isExpired(own)) return eventTooLate(own.period);
     return this.#periods.isClosed(own.period) ? periodClosed(own.period) : undefined;

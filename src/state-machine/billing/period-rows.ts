@@ -58,7 +58,7 @@ export class PeriodRows extends PackedRows {
     this.#cache = new SubjectCache(options, decodeRow);
   }
 
-  /** A check in overage reads the history of its limit, and a refused check stores nothing that could spare the next. */
+  /** A subject in overage reads the history of its limit in every check, even in refused ones, so series are cached. */
   cachedSeries(set: string, name: string): CachedSeries {
     if (this.#seriesCached > SERIES_CACHED_MAX) {
       this.#series.clear();

@@ -75,7 +75,7 @@ export function endRunningPeriod(transaction: Transaction, owner: PolicySubject)
   return since;
 }
 
-/** Keeps the plans from `end` on from covering the earlier fragments. */
+/** When a new paid period starts at `end`, its plan must not cover the overage in the fragments of the old one. */
 function endPaidPeriod({ workingSet, totals }: Transaction, owner: PolicySubject, end: number): void {
   const rows = workingSet.rows(PERIODS);
   for (const period of rows.near(owner, end)) {
@@ -184,7 +184,7 @@ export function resumePeriod({ workingSet, totals }: Transaction, owner: PolicyS
   }
 }
 
-/** A period takes this many rows of its set with it, and leaves the others to later entries. */
+/** Removing a period deletes this many of its referrals, draws and ledger rows at once. Later entries delete the rest. */
 const ROWS_REMOVED = 16;
 
 /** @param timer - a timer that is due, and has been removed. */
@@ -212,7 +212,7 @@ export function expirePeriod(transaction: Transaction, timer: LimitState): void 
       firstExpired: Math.min(firstExpired || end, end),
       lastExpired: Math.max(lastExpired, end),
     });
-  // The wait starts when the expiry is noticed, so that the row survives a jump of the clock.
+  // The row stays for one period after the timer has first run, so that one forward jump of the clock cannot remove it.
   const expiredAt = period.hasExpired ? (period.expiresAt ?? 0) : totals.time;
   const removalAt = Math.max(expiredAt, searchUntil) + longestPeriodMs(policy);
   if (removalAt > totals.time) {

@@ -32,12 +32,12 @@ export type PeriodQuery =
 interface UsedPeriod extends Pick<PeriodBounds, "from" | "until"> {
   readonly subject: string;
   readonly key: string;
-  /** As the scan has found them. They apply only if the counter has expired since. */
+  /** The amounts that the report's scan has read. They are the fallback if the counter has expired since. */
   readonly used: bigint;
   readonly held: bigint;
 }
 
-/** All from one state, so that the parts add up. */
+/** The amounts come from one read, so they add up even if usage arrives during the report. */
 export interface PeriodAmounts extends Pick<UsedPeriod, "used" | "held"> {
   /** The limit just before the end of the period, or now if it has not ended. */
   readonly max: bigint;

@@ -9,7 +9,7 @@ import { changeId } from "./row-ids.ts";
 import type { CachedSeries, MaxChange } from "./types.ts";
 
 /* The state machine applies these limits, so they must be the same on all nodes. */
-/** A range of time has only this many of its latest changes in each series. */
+/** `timesBetween` returns at most this many changes, and drops the oldest. */
 const RANGE_CHANGES_MAX = 16;
 /** A search skips at most this many changes: those made after a period had closed, or those that have kept the plan. */
 const SKIPPED_MAX = 256;
@@ -88,7 +88,7 @@ export class Series {
     for (let number = last; times.length < RANGE_CHANGES_MAX; number--) {
       const change = this.read(number);
       if (change === undefined || change.since <= since) break;
-      // Every webhook enters the history, and most keep the plan.
+      // Most webhooks repeat the current plan. They must not push real changes out of the limited result.
       const earlier = change.madeAt === undefined ? undefined : this.read(number - 1);
       const isRepeat =
         earlier !== undefined && earlier.after === change.after && (earlier.madeAt ?? 0) < madeBefore;

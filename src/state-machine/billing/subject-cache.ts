@@ -47,7 +47,7 @@ export class SubjectCache<Row> {
   #nodes = [this.#root];
   /** The number of each subject's node. */
   #subjects: PackedMap;
-  /** An event reads several rows of its subject. */
+  /** The subject of the last lookup. One event reads several rows of the same subject. */
   #latest: { readonly lineage: number; readonly subject: string; readonly position: number } | undefined;
   #treeBytes = 0;
 

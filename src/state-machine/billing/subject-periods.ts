@@ -78,7 +78,7 @@ export class SubjectPeriods {
     }
     const isExpired =
       covering.some((one) => this.#hasLostIds(one)) || this.#isForgotten(time, proposal, stored);
-    // Cluster version 5 can give a counter the bounds of another time zone than the one in which it has counted.
+    // After a change of zone, an inferred period can have the wrong bounds, so the search for an event also goes by name.
     for (const name of isEvent ? [proposal.name, ...proposal.nearby] : []) {
       const other = this.#named(name);
       if (other?.isInferred && !neighbours.includes(other) && !covering.includes(other))
@@ -112,7 +112,7 @@ export class SubjectPeriods {
     return closingTime(this.#owner.policy.closings, nominalUntil) <= this.#view.time;
   }
 
-  /** Beyond a very short period, the next one is a neighbour too. */
+  /** `newPeriod` can leave a period of a few seconds, so all periods within `reachMs` count, even if they do not touch `own`. */
   #isNeighbour(other: StoredPeriod, own: StoredPeriod, time: number): boolean {
     const reachMs = longestPeriodMs(this.#owner.policy) / 3;
     const earliestEnd = Math.min(own.from, time - reachMs);
@@ -135,7 +135,7 @@ export class SubjectPeriods {
     }
     if (removedUntil <= time) {
       from = Math.max(from, removedUntil);
-      // A removed period may have had this name, and its invoice this key. Time zones differ by less than two days.
+      // A removed period may have been invoiced under this name, so the new one gets a suffix. The margin allows for a change of zone.
       const namedSince =
         proposal.from - (proposal.mayCollide ? longestPeriodMs(policy) + LONGEST_PERIOD_MS.day : 0);
       const mayLackRow =

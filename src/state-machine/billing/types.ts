@@ -65,7 +65,7 @@ export interface PeriodProposal extends PeriodBounds {
 
 /** A clock reset or an adoption. */
 export interface Milestone {
-  /** The changes of rules with a lower serial happened at `time` at the latest. */
+  /** A change of rules with a lower serial happened by `time`, even if a wrong clock has dated it later. */
   readonly serial: number;
   readonly time: number;
 }
@@ -99,7 +99,7 @@ export interface MaxChange {
   readonly madeAt?: number | undefined;
   /** Whether the change comes from `next`, and not from the time of a request. */
   readonly isScheduled?: boolean;
-  /** The name, which outlasts the plan. */
+  /** The plan's name, which usage rows still show after the plan is deleted. */
   readonly plan?: string | undefined;
 }
 

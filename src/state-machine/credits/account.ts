@@ -27,7 +27,7 @@ import {
 const NEVER = Number.MAX_SAFE_INTEGER;
 
 const REFUNDS_ID = "raftally:refunds";
-/** Refunds revive no more grants in an account that lists this many. New grants alone stay below it. */
+/** A refund lists spent grants again, until the account has this many. Only refunds can reach this limit. */
 const LISTED_GRANTS_MAX = 3 * LIVE_GRANTS_MAX;
 
 const EMPTY: Account = { grants: [], ledger: undefined, claims: [], isExhausted: false };
@@ -98,7 +98,7 @@ export class OpenAccount implements Draft<Account> {
     return this.grants.length >= LISTED_GRANTS_MAX;
   }
 
-  /** Returns credit without reading the grants that it came from. Their expiries are thus unknown, so it never expires. */
+  /** Takes the part of a refund that exceeds the limits on draws and listed grants. Its origin is not read, so it never expires. */
   addRefund(refund: bigint, time: number): void {
     const empty = { id: REFUNDS_ID, amount: 0n, left: 0n, since: time, serial: 0, expiresAt: undefined };
     const grant = this.grant(REFUNDS_ID) ?? { ...empty, isVoided: false };

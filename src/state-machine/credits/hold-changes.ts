@@ -1,4 +1,4 @@
-/** Treats a hold that an operation on counters has settled or resized as a limit check would, if its counter is a policy's period. */
+/** Updates a period's ledger and claim when a reservation is settled or resized through /v1/counters instead of a limit check. */
 
 import type { HoldChange } from "../apply/open-counters.ts";
 import type { Transaction } from "../apply/transaction.ts";

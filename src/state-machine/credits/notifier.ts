@@ -54,7 +54,7 @@ export class Notifier {
     return this.#ledger.notified.length < notified.length;
   }
 
-  /** Carried usage may have crossed a threshold before the webhook, without a notice. */
+  /** `before` omits carried usage, so a threshold that was crossed before a late webhook is reported with the next usage. */
   notifyThresholds(amounts: NoticeAmounts, notifiedElsewhere: readonly string[] | undefined): void {
     const { max, before, used } = amounts;
     for (const percent of this.#history.owner.policy.settings.notifyAt ?? []) {
@@ -71,7 +71,7 @@ export class Notifier {
     if (notifyBelow === undefined) return;
     let left: bigint;
     if (!funds.hasEnded(amounts.isNext)) left = amounts.isNext ? funds.roomAt(usedAt) : funds.room;
-    // Late usage concerns the subject only through its grants. The running period has at most its whole allowance left.
+    // A late event of an ended period has spent credit. The running period is not read here, so assume that its allowance is unused.
     else if (hasDrawn) left = this.#history.maxBefore(view.time + 1);
     else return;
     if (owner.policy.hasGrants)

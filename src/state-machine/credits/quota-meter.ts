@@ -31,7 +31,7 @@ export class QuotaMeter extends CounterMeter {
   readonly #checkedAt: number;
   readonly #hasGrants: boolean;
   readonly #maxOverage: bigint;
-  /** Grants cannot be rewound, so a duplicate reports what remains now. */
+  /** A duplicate event reports the usage as of its first delivery. Grants have no history, so `remaining` needs the current holds. */
   #heldBeforeRewind: bigint | undefined;
   /** The amount of the call's reservation, until the call settles it. */
   #reserved: bigint | undefined;
@@ -94,10 +94,12 @@ export class QuotaMeter extends CounterMeter {
     for (const claim of usesGrants ? balance.account.claims : [])
       if (claim.name !== period.name) credit -= claimedCredit(this.#view, history, claim, paidFrom);
     const held = this.#heldBeforeRewind ?? this.held;
-    // The other holds that this period's leftover covers need nothing of the next allowance.
+    // A late webhook has ended this period before the call. Other holds use its room first, and only their rest takes from
+    // the next allowance.
     const taken = isAfterEnd ? greater(this.#reserved ?? 0n, held - balance.room) : held;
     const payable = room + greater(0n, credit);
-    // Usage spends even claimed credit, and thereby leaves its overage to the holds of the other period.
+    // `credit` is negative if usage has spent credit that another period's holds had claimed. Those holds will settle as
+    // overage, so the shortfall counts against `maxOverage` here.
     const overageLeft = greater(0n, this.#maxOverage + lesser(0n, credit)) - balance.debtAt(this.#usedAt);
     return (
       (payable > 0n ? payable + greater(0n, overageLeft) : overageLeft) - taken - (this.capacity - this.used)

@@ -10,7 +10,7 @@ import { Balance, type Fragments, type PaidPeriod, type Sharing } from "./balanc
 
 export type BalanceView = Pick<LimitView, "behavior" | "time" | "periods" | "counter" | "state">;
 
-/** @param recorded - the usage before a change that the counter already has. */
+/** @param recorded - the usage before a settlement, if the counter has that settlement and the ledger does not yet. */
 export function readBalance(
   view: BalanceView,
   limits: LimitHistory,
@@ -95,7 +95,7 @@ function sumFragments(view: BalanceView, limits: LimitHistory, own: PaidPeriod, 
     }
     if (isFragment) sums.held += counter.held ?? 0n;
     const balance = readFragment(view, limits, other, {});
-    // A reset gives the allowance back only to the usage that follows it.
+    // If a later fragment was reset, a late event in `own` predates that reset, and must not get the allowance that it has freed.
     sums.included += !isFragment
       ? balance.spilled
       : other.from > own.from

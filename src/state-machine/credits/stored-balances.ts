@@ -45,7 +45,7 @@ export function storeSubjectFragments(
 /** A time from which a change in the past applies. */
 export interface Boundary {
   readonly time: number;
-  /** Whether the later side has the higher allowance. Usage whose timestamp is unknown counts for the better side. */
+  /** Whether the allowance is taken to rise at `time`. Usage without a timestamp then counts as later, which favours the customer. */
   readonly isRaise: boolean;
 }
 

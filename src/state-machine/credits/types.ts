@@ -34,16 +34,19 @@ export interface Ledger {
   /** The name of the period. */
   readonly name: string;
   readonly granted: bigint;
-  /** An allowance that was raised after `updatedAt` may have paid a part of it. */
+  /** As of `updatedAt`. A later raise of the allowance writes no ledger, so read the current amount from `Balance`. */
   readonly overage: bigint;
   readonly updatedAt: number;
   /** The included usage and the overage from before a reset, which do not count against the allowance. */
   readonly resetIncluded: bigint;
   readonly resetOverage: bigint;
-  /** The draws form a stack, from which refunds take. All but the last have numbered rows. Only its top `granted` is in force. */
+  /**
+   * The number of draws below `lastDraw`, each in its own row. Refunds undo them from the top. A refund that goes to
+   * `raftally:refunds` lowers `granted` and leaves its draws, so the stack can add up to more than `granted`.
+   */
   readonly earlierDraws: number;
   readonly lastDraw: Draw | undefined;
-  /** The percentage and the allowance of each notice. */
+  /** The notices already sent, such as "80 1000" for 80% of 1,000. After an upgrade, the same percentage is reported again. */
   readonly notified: readonly string[];
   /** The overage since the latest reset, oldest first. Cluster version 6 has only its total. */
   readonly overages?: readonly Overage[] | undefined;
@@ -80,7 +83,7 @@ export interface Claim {
 export interface Account {
   /** The grants that have something left, in the order in which they are spent. Expired ones stay for late events. */
   readonly grants: readonly Grant[];
-  /** The ledger that was changed last. It hides the row of its period. */
+  /** The ledger that was changed last. Its period's own ledger row is missing or stale until another ledger replaces it here. */
   readonly ledger: Ledger | undefined;
   readonly claims: readonly Claim[];
   /** Whether a notice has reported since the latest grant that all grants are used up. */

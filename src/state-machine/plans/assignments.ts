@@ -78,7 +78,7 @@ function applyPatch(before: Assignment, { patch, newPeriod }: Assign): Assignmen
   };
 }
 
-/** A new period does not pay for the overage of the one before, so its plan applies from its start at the earliest. */
+/** If `asOf` precedes the anchor of `newPeriod`, the plan applies only from the anchor, or it would cover the old period's overage. */
 function findSince({ asOf, newPeriod, anchors = [] }: Assign, now: number): number {
   const starts = newPeriod === undefined ? [] : anchors.map(({ start }) => start);
   return Math.min(now, Math.max(asOf ?? now, ...starts));
@@ -123,7 +123,7 @@ export function decideAssignment(
   const unknown = listPlans(patch).find((name) => plans.plan(name) === undefined);
   if (unknown !== undefined) return { code: "PLAN_NOT_FOUND", detail: `There is no plan ${unknown}.` };
   const described = applyPatch(before, operation);
-  // A cancellation names the anchor, because it may overtake the request that has set it.
+  // A cancellation can arrive before the webhook that started the subscription, so it may set an anchor without a plan.
   const hasPlan = datesAssignments && (patch.plan !== undefined || described.plan !== undefined);
   if (assignmentAt(described, now).plan === undefined && !hasPlan && (patch.anchor ?? patch.zone))
     return NO_PLAN;
@@ -140,7 +140,7 @@ export function decideAssignment(
       storeSubjectFragments(transaction, { policy, subject }, [since, now]);
   };
   const { after, reached, aligned } = change;
-  // The anchor of a scheduled change that is due replaces the request's, and is never aligned.
+  // If the request arrives after its own `next` is due, the anchor of `next` wins, and the request's anchor moves nothing.
   const isMoved = change.patch.anchor === patch.anchor && reached.some(({ name }) => !aligned.includes(name));
   const isNewAnchor = !datesAssignments || after.anchor !== before.anchor || isMoved;
   const startsPeriod = newPeriod !== undefined && !isOutdated && isNewAnchor;
@@ -168,7 +168,7 @@ function findMove(
     };
   const due = assignmentAt(described, now);
   const dueAnchor = due.next === undefined ? described.next?.anchor : undefined;
-  // A removal or a cancellation also reaches the policies that the subject leaves.
+  // A request that removes the anchor, the zone or the plan also changes the calendars in the old plan's policies.
   const left = (patch.anchor ?? patch.zone) && due.plan !== undefined ? undefined : before.plan;
   const reached = listAnchored(workingSet, [
     due.plan,
@@ -270,7 +270,7 @@ function storeChange(transaction: Transaction, change: Change, stamp: Stamp): vo
   putAssignment(transaction, subject, datesAssignments ? { ...after, asOf, serial: stamp.serial } : after);
 }
 
-/** Returns the times from which the periods that begin now have their limits. */
+/** Ends periods for `newPeriod`. Without `asOf`, returns when the new plan's `max` starts in each policy (see `endRunningPeriod`). */
 function endPeriods(transaction: Transaction, change: Change): number[] {
   const { operation, subject, described, after, reached, aligned, isOutdated } = change;
   const due = isOutdated || after.next !== undefined ? undefined : described.next;
@@ -294,7 +294,7 @@ function endPeriods(transaction: Transaction, change: Change): number[] {
   });
 }
 
-/** Precedes a command that uses a subject's periods in a policy, because the timer may be waiting behind others. */
+/** Stores a due scheduled change before a command uses the subject's periods, because a backlog can delay the change's timer. */
 export function catchUpSubject(
   transaction: Transaction,
   { policy: name, subject }: { readonly policy: string; readonly subject: string },
@@ -324,7 +324,7 @@ export function storeScheduledChange(
     ];
     const move = { subject, after, patch: { anchor: next.anchor }, reached, aligned: [], earlier };
     const scheduledAt = behavior.toleratesLateTimers ? next.from : undefined;
-    // A calendar that has changed too often stays as it is.
+    // A timer has no caller to refuse, so a policy in which the subject has reached `CALENDARS_MAX` keeps its calendar.
     for (const decision of decideCalendars(workingSet, stamp, move, scheduledAt))
       if ("store" in decision) decision.store(transaction);
     for (const policy of next.newPeriod ? reached : [])

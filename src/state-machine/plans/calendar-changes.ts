@@ -57,7 +57,7 @@ export interface CalendarMove {
   /** The policies that get the calendar of `after` if the patch has a field, unless they are `aligned`. */
   readonly reached: readonly Policy[];
   readonly aligned: readonly string[];
-  /** From cluster version 7: the policies of the earlier plan. Any other that is reached gets the calendar even without a patch. */
+  /** With `calendarsFollowPlans`: the old plan's policies. A policy that only the new plan has gets the calendar even without a patch. */
   readonly earlier: readonly Policy[] | undefined;
 }
 
@@ -80,7 +80,7 @@ export function decideCalendars(
     const isGained = earlier?.includes(policy) === false && lacksCalendar(override, after);
     if (reached.includes(policy) && (hasPatch || isGained) && !aligned.includes(policy.name))
       return [decideAssignedCalendar(workingSet, dated, owner, { patch, calendar: after })];
-    // A calendar that came with an edit of the earlier plan must outlast that plan.
+    // If an edit of the old plan added this quota, its calendar is only derived from that plan. Store it before the subject leaves.
     const calendar = override?.assigned;
     if (calendar === undefined || !lacksCalendar(rules.override(policy, subject), calendar)) return [];
     return [decideAssignedCalendar(workingSet, dated, owner, { patch: {}, calendar })];
@@ -123,7 +123,7 @@ export function unscheduleCalendars(
 export function scheduleCalendars(transaction: Transaction, subject: string, after: Assignment): void {
   const { workingSet, totals } = transaction;
   const { plan, next, zone, anchor } = after;
-  // The quotas of the next plan get the subject's calendar, so front ends must not share one among their subjects.
+  // The next plan's quotas will get this subject's calendar, so front ends must stop caching one schedule for all their subjects.
   const hasCalendar =
     next !== undefined && (zone ?? anchor) !== undefined && transaction.behavior.toleratesLateTimers;
   const reached = hasCalendar

@@ -86,7 +86,7 @@ export function decodeAssignmentPatch(value: unknown): AssignmentPatch {
   };
 }
 
-/** A change that release 0.5.0 can read decodes to the same object as there. */
+/** Omits absent fields, so that an entry of release 0.5.0 decodes to the same object as in that release. */
 function decodeNext(value: unknown): ScheduledChange {
   const { anchor, newPeriod, ...next } = NEXT.decode(value);
   return { ...next, ...(anchor !== undefined && { anchor }), ...(newPeriod && { newPeriod }) };

@@ -164,7 +164,7 @@ function decodePolicies(value: unknown, most: number = 4 * PLAN_LIMITS_MAX): str
 
 function applyPlanChange(transaction: Transaction, operation: PutPlan | Assign): Outcome {
   const { workingSet, totals, behavior } = transaction;
-  // The timer may be waiting behind others, and its change can move calendars.
+  // A backlog can delay the timer of a due scheduled change. Store that change first, so that this request sees its calendars.
   if (operation.kind === "assignment" && behavior.calendarsFollowPlans)
     storeScheduledChange(transaction, operation.subject);
   return runPlanChange(workingSet, nextStamp(totals), operation, behavior, transaction);

@@ -8,7 +8,7 @@ import type { Calendar, Override, Policy, Stamp } from "../limiter/types.ts";
 import { takesAnchor } from "../periods/periods.ts";
 import type { PlanRows } from "./plan-rows.ts";
 
-/** Whether an assignment has an anchor or a zone, of which a policy has another copy or none. */
+/** Whether the subject has an anchor or a zone, and the copy in its override for a policy is missing or different. */
 export function lacksCalendar(override: Override | undefined, { zone, anchor }: Calendar): boolean {
   return (
     (zone ?? anchor) !== undefined &&

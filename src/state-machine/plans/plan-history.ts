@@ -102,7 +102,7 @@ export class PlanHistory {
           plan,
         });
     };
-    // A request without `asOf` that has kept the plan is not in the series yet.
+    // If the next request had no `asOf` and kept the plan, it left no row. Add that row, so that this older plan ends there.
     if (until <= now) insert(until, false, this.#series.lastBefore(until + 1) ?? { after: undefined });
     const scheduled = [...later.map((change) => change.since), described.next?.from ?? since];
     const times = scheduled

@@ -52,7 +52,7 @@ export class PlanRows extends PackedRows {
     return [...this.#loaded().values()].sort((a, b) => compareKeys(a.name, b.name));
   }
 
-  /** Its scheduled change may be due (see `assignmentAt`). */
+  /** Returns the row as stored. Use `assignmentAt` to apply a scheduled change that is due. */
   assignment(subject: string): StoredAssignment {
     return ASSIGNMENT_ROW.decode(this.fields(SUBJECT_SET, SUBJECT_MARK + subject) ?? []);
   }
@@ -93,7 +93,7 @@ export class PlanRows extends PackedRows {
       this.#cache.clear();
       this.#cacheBytes = 0;
     }
-    // The subjects share the plan's own string.
+    // Caching the plan's own string saves one copy of the name for each subject.
     this.#cache.set(subject, this.plan(assignment.plan)?.name ?? "");
     this.#cacheBytes += CACHED_SUBJECT_BYTES + subject.length;
     return assignment.plan;

@@ -46,7 +46,7 @@ export interface StoredAssignment extends Assignment {
   readonly serial?: number | undefined;
 }
 
-/** Null removes a field. `plan` also cancels a scheduled change, or a customer who pays would lose the plan with the trial. */
+/** Null removes a field. `plan` also cancels `next`: a customer who subscribes during a trial must keep the plan when the trial ends. */
 export interface AssignmentPatch {
   readonly plan?: string | null | undefined;
   readonly next?: ScheduledChange | null | undefined;
