@@ -85,6 +85,21 @@ it("renews and frees a slot with a limit token, and counts only the check", asyn
   ]);
 });
 
+it.for(Object.keys(POLICIES))(
+  "refuses a negative amount for %s, and can still be settled",
+  async (policy) => {
+    const cluster = await start();
+    const call = await cluster.client.reserve(limits(...Object.keys(POLICIES)));
+    for (const amount of [-500, -1n])
+      expect(await failure(call.settle({ calls: 1, [policy]: amount }))).toMatchObject({
+        code: "INVALID_BODY",
+      });
+    expect(await remaining(cluster, "tokens", "calls", "window", "jobs")).toEqual([90n, 90n, 90n, 0n]);
+    await call.settle({ tokens: 0, calls: 3 });
+    expect(await remaining(cluster, "tokens", "calls", "window", "jobs")).toEqual([100n, 97n, 90n, 10n]);
+  },
+);
+
 it("records nothing for a refused reservation or a misspelled policy", async () => {
   const cluster = await start();
   const first = await cluster.client.reserve(limits("tokens", "jobs"));

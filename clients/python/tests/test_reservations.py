@@ -38,6 +38,24 @@ def test_settles(client: Client, name: str) -> None:
     assert row["parts"] == [{"label": "large", "used": 25}, {"label": "small", "used": 40}]
 
 
+@pytest.mark.parametrize("policy", COSTS)
+def test_settles_after_a_negative_amount(client: Client, name: str, policy: str) -> None:
+    with client.reserve(name, COSTS) as call:
+        with pytest.raises(ValueError, match=policy):
+            call.settle({policy: -1})
+        assert remaining(client, name) == {"api": 19, "jobs": 1, "tokens": 60}
+        assert call.settle(tokens=0)["tokens"]["status"] == "counted"
+    assert remaining(client, name) == FREED
+
+
+@pytest.mark.anyio
+async def test_frees_after_a_negative_amount(client: Client, aclient: AsyncClient, name: str) -> None:
+    with pytest.raises(ValueError, match="tokens"):
+        async with aclient.reserve(name, COSTS) as call:
+            await call.settle(tokens=-500)
+    assert remaining(client, name) == FREED
+
+
 def test_a_refusal_skips_the_block(client: Client, name: str) -> None:
     with pytest.raises(LimitExceeded) as refusal, client.reserve(name, {**COSTS, "tokens": 101}):
         pytest.fail("the block has run")

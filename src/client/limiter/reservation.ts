@@ -53,6 +53,9 @@ export async function reserve(
     async settle(amounts = {}, given = {}) {
       OPTIONS.settle.check(given);
       new Shape(names, { subject: "the amounts of settle()", toError: invalid }).check(amounts);
+      for (const [policy, amount] of Object.entries(amounts))
+        if (amount < 0)
+          throw invalid(`the amount of ${policy} must not be negative; record a refund as its own event`);
       // An expired hold has lost its label.
       const { label = options.label, signal } = given;
       return await settle(client, held, new Map(Object.entries(amounts)), {

@@ -103,6 +103,11 @@ class BaseReservation:
             if policy not in self._costs:
                 raise ValueError(f"the reservation has no policy {policy!r}")
         check_amounts(amounts)
+        for policy, amount in amounts.items():
+            if amount < 0:
+                raise ValueError(
+                    f"the amount of {policy} must not be negative; record a refund as its own event"
+                )
         has_only_windows = all(is_window(held) for held in self._held.values())
         changed = {
             p: held
