@@ -41,7 +41,7 @@ async function start() {
   };
   const use = (by: number, at = new Date(service.time)) =>
     client.usage.record({ policy: POLICY, subject: CUSTOMER, event: at.toISOString(), by, at });
-  return { client, stripe, outbox, deliver, buy, goTo, read, use };
+  return { client, service, stripe, outbox, deliver, buy, goTo, read, use };
 }
 
 it("rejects a webhook with another signature", async () => {
@@ -122,6 +122,45 @@ it("renews on the 30th after a trial from 31 March to 30 April", async () => {
   stripe.update(subscription, { status: "active" });
   await deliver();
   expect(await read()).toMatchObject({ plan: "pro", resetAt: "05-30T09:00" });
+});
+
+it.for([
+  { days: 27, source: "plan", remaining: 100 },
+  { days: 30, source: "plan", remaining: 500 },
+  { days: 30, source: "grant", remaining: 100 },
+])(
+  "leaves $remaining of a $source at the end of a $days-day trial from 5 February",
+  async ({ days, source, remaining }) => {
+    const { client, service, stripe, deliver, read, use } = await start();
+    service.time = Date.parse("2031-02-05T09:00Z");
+    const end = service.time + days * 86_400_000;
+    const { id } = stripe.subscribe("price_pro", toSeconds(end));
+    if (source === "grant") {
+      await client.plans.put("trial", { limits: { [POLICY]: { max: 0 } } });
+      await client.grants.put(POLICY, CUSTOMER, id, { amount: 500, expires: new Date(end) });
+    }
+    await deliver();
+    await use(400);
+    service.time = end - 1_000;
+    expect(await read()).toMatchObject({ plan: "trial", remaining });
+    service.time = end;
+    expect(await read()).toMatchObject({ plan: "pro", remaining: 4_000 });
+  },
+);
+
+it("leaves earlier overage covered after one minute on a larger plan", async () => {
+  const { client, stripe, deliver, buy, goTo, use } = await start();
+  const readUsage = async () => (await client.usage.page({ policy: POLICY })).usage;
+  const subscription = buy("price_free");
+  await deliver();
+  await use(170);
+  expect(await readUsage()).toMatchObject([{ included: 20n, overage: 150n }]);
+  for (const [minute, price] of ["price_pro", "price_free"].entries()) {
+    goTo(`03-20T10:0${minute}`);
+    stripe.changePrice(subscription, price);
+    await deliver();
+  }
+  expect(await readUsage()).toMatchObject([{ included: 170n, overage: 0n }]);
 });
 
 it("keeps the successor's plan and month when the old subscription is deleted", async () => {
