@@ -119,7 +119,7 @@ export const index: Rule = {
 
 const PAGE_IN_WORDS = /(?<![\w-])docs\/[\w/-]+\.md(?:#[\w-]+)?/g;
 /** These files name invented pages, or the pages of earlier releases. */
-const OTHER_PAGES = /^(?:test\/repo\/tidy\/|test\/api\/docs\.slow\.test\.ts$|CHANGELOG\.md$)/;
+const OTHER_PAGES = /^(?:test\/repo\/tidy\/|test\/api\/reference\/docs\.slow\.test\.ts$|CHANGELOG\.md$)/;
 
 export const pages: Rule = {
   holds: "a page of the manual that any file names is there",
