@@ -152,14 +152,17 @@ it("keeps a dialog open when the request of an earlier dialog ends", SLOW, async
   await stage.begin(context);
   const { node } = await startCustomer();
   const { page } = await stage.open(`${node.url}/subjects?name=globex`);
-  const released = Promise.withResolvers<void>();
-  await page.route("**/grants/*", (route) => released.promise.then(() => route.continue()));
+  let release = (): void => undefined;
+  const released = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  await page.route("**/grants/*", (route) => released.then(() => route.continue()));
   await page.getByRole("button", { name: "Grant credit…" }).click();
   await page.getByLabel("Amount").fill("100");
   await page.keyboard.press("Enter");
   await page.getByRole("button", { name: "Cancel" }).click();
   await page.getByRole("button", { name: "Change plan…" }).click();
-  released.resolve();
+  release();
   await page.locator(".one-actions [role=status]", { hasText: "100" }).waitFor();
   expect(await page.getByLabel("Plan", { exact: true }).count()).toBe(1);
 });
