@@ -1,5 +1,6 @@
 /** Reads and changes one subject's account, grants, ledgers and draws, which are rows of the table `periods`. */
 
+import { assert } from "../../base/index.ts";
 import { lineageSet } from "../billing/past.ts";
 import type { PeriodRows, PolicySubject } from "../billing/period-rows.ts";
 import {
@@ -84,6 +85,7 @@ export class OpenAccount implements Draft<Account> {
   }
 
   putGrant(grant: Grant): void {
+    assert(grant.left >= 0n, "credits: a grant pays at most what it has left");
     const at = this.grants.findIndex(({ id }) => id === grant.id);
     const isListed = grant.left > 0n && !grant.isVoided;
     if (at >= 0) this.grants = isListed ? this.grants.with(at, grant) : this.grants.toSpliced(at, 1);

@@ -28,6 +28,7 @@ export function countsLikeTheModel(
         const { resetTo, ...payload } = { ...decodeValid(entry.data), trace: reference.traceAt(index) };
         const isReset = found.some((outcome) => outcome.kind === "done" && outcome.reset !== undefined);
         const expected = model.applyPayload(isReset ? { ...payload, resetTo } : payload);
+        if (!model.limiter.isExact) return;
         if (canonicalText(found) !== canonicalText(expected)) {
           throw new Violation(
             "counts like the model",

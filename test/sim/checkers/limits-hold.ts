@@ -217,10 +217,12 @@ export class LimitsHold {
         ({ command: { operation } }) => ({ kind: "command", command: { operation } }) as const,
       );
       const expected = model.applyPayload({ format, elapsed: 0, time: time ?? 0, resetTo, items, trace });
+      if (!model.limiter.isExact) continue;
       for (const [at, { outcome }] of performed.entries()) compare(`entry ${index}`, outcome, expected[at]);
     }
     checkReadsBefore(Number.POSITIVE_INFINITY);
-    const [problem] = table === undefined ? [] : new PlanAudit().inspect(table, model);
+    const [problem] =
+      table === undefined || !model.limiter.isExact ? [] : new PlanAudit().inspect(table, model);
     if (problem !== undefined) throw new Violation("limits match the model", problem);
     return model.limiter;
   }
@@ -249,7 +251,8 @@ export class LimitsHold {
     // A node reads under the new rules before the first entry has their format.
     if (isLegacy && toText(preview()) === toText(bare(outcome))) return;
     Object.assign(limiter, { isLegacy: false, hasSubscriptions: true });
-    compare(`a read at ${index}`, outcome, preview());
+    const expected = preview();
+    if (limiter.isExact) compare(`a read at ${index}`, outcome, expected);
     Object.assign(limiter, { isLegacy, hasSubscriptions });
   }
 

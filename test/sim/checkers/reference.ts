@@ -17,6 +17,7 @@ import {
 } from "../../../src/state-machine/index.ts";
 import { decodeValid } from "../../state-machine/generators/commands.ts";
 import { MemoryTable } from "../../state-machine/kits/memory-table.ts";
+import { checkingCredits } from "../../state-machine/model/credit-invariants.ts";
 import { applyTraced, type ExpiryTrace, type TracedPayload } from "../../state-machine/model/expiry-trace.ts";
 import { isLimiterOperation } from "../../state-machine/model/naive-limiter.ts";
 import { isSmallChange } from "../../state-machine/model/naive-small.ts";
@@ -139,7 +140,9 @@ export class Reference {
     const payload = decodeValid(entry.data);
     this.#logTime += payload.elapsed;
     const { settingsChanged } = this.table.totals();
-    const { outcomes, trace } = applyTraced(this.table, payload, this.#limits);
+    const { outcomes, trace } = checkingCredits(this.table, () =>
+      applyTraced(this.table, payload, this.#limits),
+    );
     this.#traces.set(entry.index, trace);
     if (this.table.totals().settingsChanged !== settingsChanged)
       this.#settings.push({ index: entry.index, settings: this.table.settings() });

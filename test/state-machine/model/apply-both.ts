@@ -6,6 +6,7 @@ import {
   type Payload,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
+import { checkingCredits } from "./credit-invariants.ts";
 import { applyTraced } from "./expiry-trace.ts";
 import type { Bare, NaiveModel } from "./naive-model.ts";
 
@@ -18,6 +19,8 @@ export function applyBoth(
 ): { readonly outcomes: ItemOutcome[]; readonly expected: Bare[] } {
   // Without a trace the model goes first, because `storedOrder` reads the table as it is before the entry.
   const expected = payload.budget === undefined ? model.applyPayload(payload) : undefined;
-  const { outcomes, trace } = applyTraced(table, decodePayload(encodePayload(payload)), limits);
+  const { outcomes, trace } = checkingCredits(table, () =>
+    applyTraced(table, decodePayload(encodePayload(payload)), limits),
+  );
   return { outcomes, expected: expected ?? model.applyPayload({ ...payload, trace }) };
 }

@@ -1,19 +1,11 @@
 /**
  * One policy's grants and notices in the naive model. A grant has no balance: each period keeps all its draws, and what is left of
  * a grant is its amount less all draws. The model does not divide usage that was written directly, or before the period was stored.
+ * Each overage keeps its own timestamp, so the model knows nothing of the spans into which a ledger merges them.
  */
 
 import type { HoldChange } from "../../../src/state-machine/apply/open-counters.ts";
 import { GRANT_ROW } from "../../../src/state-machine/credits/codec.ts";
-import {
-  addOverage,
-  limitOverages,
-  spansTime,
-  splitOverages,
-  sumOverages,
-} from "../../../src/state-machine/credits/overages.ts";
-import type { Boundary } from "../../../src/state-machine/credits/stored-balances.ts";
-import type { BeforeReset, Overage } from "../../../src/state-machine/credits/types.ts";
 import type { Grant, Notice, Outcome, PutGrant, RefusalCode } from "../../../src/state-machine/index.ts";
 import { encodedOutcome } from "../../../src/state-machine/operations/definition.ts";
 import { type Account, holdExpiry, least, most } from "./naive-account.ts";
@@ -24,6 +16,11 @@ import type { MaxHistory } from "./naive-rules.ts";
 
 type NaiveGrant = Omit<Grant, "left" | "isVoided"> & { readonly subject: string; isVoided: boolean };
 
+interface Overage {
+  readonly at: number;
+  readonly amount: bigint;
+}
+
 /** How one period is paid. Each change works on a copy. */
 interface Bill {
   readonly subject: string;
@@ -32,8 +29,10 @@ interface Bill {
   included: bigint;
   draws: readonly { readonly grant: NaiveGrant; readonly amount: bigint }[];
   overage: bigint;
-  /** When the overage since the latest reset was used. The model shares the code that keeps this list short. */
+  /** The overage since the latest reset, oldest first. */
   overages: readonly Overage[];
+  /** A ledger may have forgotten the timestamps of overage up to this time. */
+  mergedUpTo?: number;
   /** The included usage from after the period's end, for which the next period's allowance has paid. */
   spilled: bigint;
   /** The draws for usage from after the period's end. */
@@ -50,7 +49,7 @@ interface Bill {
   /** The amounts from before the latest reset. */
   beforeReset: Readonly<Record<"included" | "overage", bigint>>;
   /** The overage that the latest reset has left due. */
-  dueAtReset?: BeforeReset | undefined;
+  dueAtReset?: (Pick<Bill, "included" | "spilled" | "overages"> & { readonly at: number }) | undefined;
   /** Set if the change belongs to the next paid period, whose amounts its notices report. */
   next?: Readonly<Record<"max" | "used", bigint>> | undefined;
   /** The allowance that the period's latest call has left. Its holds reserve credit beyond that. */
@@ -90,22 +89,27 @@ interface Surroundings {
   isClosed(period: NaivePeriod): boolean;
   closesAt(period: NaivePeriod): number;
   isStored(period: NaivePeriod): boolean;
+  /** Reports that results may now depend on timestamps that a ledger has forgotten. */
+  loseTrack(): void;
   note(name: PlanCase, isReached?: boolean): void;
 }
 
 const NEVER = Number.MAX_SAFE_INTEGER;
+/** A ledger remembers the timestamps of this many overages. */
+const EXACT_OVERAGES = 8;
 
 export function sum(amounts: Iterable<bigint>): bigint {
   return [...amounts].reduce((total, amount) => total + amount, 0n);
 }
 
+const sumOverages = (overages: readonly Overage[]): bigint => sum(overages.map(({ amount }) => amount));
 const granted = ({ draws }: Bill): bigint => sum(draws.map(({ amount }) => amount));
 const used = (bill: Bill): bigint => bill.included + granted(bill) + bill.overage;
 const charged = ({ included, beforeReset, spilled }: Bill): bigint =>
   included - beforeReset.included - spilled;
 const room = (bill: Bill, max: bigint): bigint => most(0n, max - charged(bill) - bill.carried);
 const spilledOverage = ({ overages, period }: Bill): bigint =>
-  sumOverages(overages.filter(({ last }) => last >= period.until));
+  sumOverages(overages.filter(({ at }) => at >= period.until));
 const isValid = ({ isVoided, expiresAt = NEVER }: NaiveGrant, at: number): boolean =>
   !isVoided && at < expiresAt;
 
@@ -210,32 +214,20 @@ export class NaiveCredits {
     this.#save(this.#grants.length > 0 ? { ...bill, roomForHolds: room(bill, max) } : bill, max);
   }
 
-  /** Prepares for a change in the past. Usage without an event counts for the side with the higher allowance. */
+  /** Prepares for a change in the past. */
   split(
     call: Pick<Bill, "subject" | "period" | "now">,
-    boundaries: readonly Boundary[],
+    boundaries: readonly { readonly time: number }[],
     periodEnd = 0,
   ): void {
     const isEnding = call.period.from < periodEnd && periodEnd < call.period.until && periodEnd <= call.now;
     if (!this.#bills.has(call.period.key) && !isEnding) return;
     const [bill, events] = [this.#open(call), this.#world.counter(call.period.key)?.events ?? []];
-    const undated = used(bill) - sum(events.map(({ by }) => by));
     const usedSince = (time: number): bigint =>
       sum(events.flatMap((event) => (event.time >= time && event.at >= time ? event.by : [])));
-    for (const { time, isRaise } of boundaries) {
-      const later = usedSince(time);
-      const split = (overages: readonly Overage[]) =>
-        splitOverages(overages, time, isRaise ? later + undated : later);
-      if (
-        ![...bill.overages, ...(bill.dueAtReset?.overages ?? [])].some((overage) => spansTime(overage, time))
-      )
-        continue;
-      bill.overages = split(bill.overages);
-      if (bill.dueAtReset && bill.dueAtReset.overages.length < 16)
-        bill.dueAtReset = { ...bill.dueAtReset, overages: split(bill.dueAtReset.overages) };
-    }
+    if (boundaries.some(({ time }) => time <= (bill.mergedUpTo ?? -1))) this.#world.loseTrack();
     if (isEnding) {
-      const unpaid = sumOverages(bill.overages.filter(({ first }) => first >= periodEnd));
+      const unpaid = sumOverages(bill.overages.filter(({ at }) => at >= periodEnd));
       const paid = usedSince(periodEnd) - unpaid - granted(bill);
       bill.spilled = most(bill.spilled, least(paid, bill.included - bill.beforeReset.included));
       bill.spilledGranted = most(bill.spilledGranted, least(granted(bill), usedSince(periodEnd) - unpaid));
@@ -418,6 +410,8 @@ export class NaiveCredits {
       (recorded ?? (counter(period.key)?.value ?? 0n) - sumHolds(counter(period.key))) - used(bill);
     if (!isAlone && this.#isSharing(period)) this.#share(bill);
     if (bill.overage === 0n) return bill;
+    if (bill.mergedUpTo && (bill.mergedUpTo >= period.until || bill.carried !== before.carried))
+      this.#world.loseTrack();
     if (this.#world.datesOverage())
       return this.#cover(this.#coverBeforeReset(bill), bill.changedAt ?? before.now);
     const highest = history.highest(subject, before.now, Math.min(now, period.until - 1));
@@ -487,9 +481,9 @@ export class NaiveCredits {
     if (bill.dueAtReset === undefined) return bill;
     const due = { ...bill.dueAtReset };
     let total = 0n;
-    due.overages = limitOverages(due.overages, bill.beforeReset.overage).flatMap((overage) => {
-      const side = overage.last < bill.period.until ? "included" : "spilled";
-      const paid = least(overage.amount, most(0n, this.#highest(bill, overage, due.at) - due[side]));
+    due.overages = keepOldest(due.overages, bill.beforeReset.overage).flatMap((overage) => {
+      const side = overage.at < bill.period.until ? "included" : "spilled";
+      const paid = least(overage.amount, most(0n, this.#highest(bill, overage.at, due.at) - due[side]));
       due[side] += paid;
       total += paid;
       return paid < overage.amount ? { ...overage, amount: overage.amount - paid } : [];
@@ -507,14 +501,11 @@ export class NaiveCredits {
   /** @param changedAt - dates the overage of payload format 5. */
   #cover(bill: Bill, changedAt: number): Bill {
     const undated = bill.overage - bill.beforeReset.overage - sumOverages(bill.overages);
-    const dated =
-      undated > 0n
-        ? addOverage(bill.overages, Math.min(changedAt, bill.period.until - 1), undated, bill.now)
-        : bill.overages;
-    bill.overages = dated.flatMap((overage) => {
-      const paid = least(overage.amount, this.#roomFor(bill, overage));
+    if (undated > 0n) dateOverage(bill, Math.min(changedAt, bill.period.until - 1), undated);
+    bill.overages = bill.overages.flatMap((overage) => {
+      const paid = least(overage.amount, this.#roomFor(bill, overage.at));
       this.#world.note("overage paid by a raised allowance", paid > 0n);
-      this.#include(bill, paid, overage.last >= bill.period.until ? paid : 0n);
+      this.#include(bill, paid, overage.at >= bill.period.until ? paid : 0n);
       bill.overage -= paid;
       return paid < overage.amount ? { ...overage, amount: overage.amount - paid } : [];
     });
@@ -535,19 +526,19 @@ export class NaiveCredits {
   }
 
   /** The highest allowance from a timestamp on, on the same side of the period's end. */
-  #highest({ subject, period, now }: Bill, { first, last }: Omit<Overage, "amount">, before = NEVER): bigint {
+  #highest({ subject, period, now }: Bill, at: number, before = NEVER): bigint {
     const { until, paidUntil = 0 } = period;
-    const [from, horizon] =
-      last < until
-        ? [first, Math.max(until, Math.min(paidUntil, this.#world.closesAt(period)))]
-        : [Math.max(first, until), this.#spillEnd(period)];
-    const end = Math.min(now, horizon - 1, Math.max(first, before - 1));
-    return this.#world.history.highest(subject, Math.min(from, end), end, period.nominalUntil);
+    const horizon =
+      at < until
+        ? Math.max(until, Math.min(paidUntil, this.#world.closesAt(period)))
+        : this.#spillEnd(period);
+    const end = Math.min(now, horizon - 1, Math.max(at, before - 1));
+    return this.#world.history.highest(subject, Math.min(at, end), end, period.nominalUntil);
   }
 
-  #roomFor(bill: Bill, span: Omit<Overage, "amount">): bigint {
-    const highest = this.#highest(bill, span);
-    return span.last < bill.period.until
+  #roomFor(bill: Bill, at: number): bigint {
+    const highest = this.#highest(bill, at);
+    return at < bill.period.until
       ? room(bill, highest)
       : most(0n, highest - bill.spilled - bill.carriedAfter);
   }
@@ -556,7 +547,7 @@ export class NaiveCredits {
     const first = Math.max(at, bill.period.from);
     return most(
       this.#isAfterEnd(bill, at) ? 0n : room(bill, max),
-      this.#world.datesOverage() && at < bill.now ? this.#roomFor(bill, { first, last: first }) : 0n,
+      this.#world.datesOverage() && at < bill.now ? this.#roomFor(bill, first) : 0n,
     );
   }
 
@@ -599,8 +590,7 @@ export class NaiveCredits {
     const unpaid = this.#draw(bill, by - included, this.#qualifying(bill, at, reservedAt !== undefined));
     bill.overage += unpaid;
     if (isAfterEnd) bill.spilledGranted += by - included - unpaid;
-    if (unpaid > 0n && this.#world.datesOverage())
-      bill.overages = addOverage(bill.overages, Math.max(usedAt, period.from), unpaid, now);
+    if (unpaid > 0n && this.#world.datesOverage()) dateOverage(bill, Math.max(usedAt, period.from), unpaid);
     const isLate = end <= now;
     const live = this.#own(subject).filter((grant) => isValid(grant, now));
     const allowance = isAfterEnd ? this.#roomAt(bill, max, usedAt) : room(bill, max);
@@ -642,7 +632,7 @@ export class NaiveCredits {
   #refund(bill: Bill, refund: bigint, usedAt: number): Bill {
     const { until } = bill.period;
     const isOwn = usedAt < until && refund <= used(bill) - spilledOverage(bill) - bill.spilledGranted;
-    const kept = bill.overages.filter(({ last }) => isOwn && until <= last);
+    const kept = bill.overages.filter(({ at }) => isOwn && until <= at);
     const overage = least(refund, bill.overage - sumOverages(kept));
     const drawn = least(refund - overage, granted(bill) - (isOwn ? bill.spilledGranted : 0n));
     if (!isOwn) bill.spilledGranted = most(0n, bill.spilledGranted - drawn);
@@ -653,8 +643,8 @@ export class NaiveCredits {
     bill.included -= bill.refunded;
     const own = bill.overage - sumOverages(kept);
     bill.beforeReset = { ...bill.beforeReset, overage: least(bill.beforeReset.overage, own) };
-    const earlier = bill.overages.filter((span) => !kept.includes(span));
-    bill.overages = [...limitOverages(earlier, own - bill.beforeReset.overage), ...kept];
+    const earlier = bill.overages.filter((one) => !kept.includes(one));
+    bill.overages = [...keepOldest(earlier, own - bill.beforeReset.overage), ...kept];
     return withinUsage(bill);
   }
 
@@ -755,6 +745,22 @@ export class NaiveCredits {
   }
 }
 
+function dateOverage(bill: Bill, at: number, amount: bigint): void {
+  bill.overages = [...bill.overages, { at, amount }].sort((a, b) => a.at - b.at);
+  if (bill.overages.length > EXACT_OVERAGES)
+    bill.mergedUpTo = Math.max(bill.mergedUpTo ?? 0, bill.overages.at(-1)?.at ?? 0);
+}
+
+function keepOldest(overages: readonly Overage[], total: bigint): Overage[] {
+  const kept = [...overages];
+  for (let excess = sumOverages(kept) - total; excess > 0n && kept.length > 0; ) {
+    const { at, amount } = kept.pop() as Overage;
+    if (amount > excess) kept.push({ at, amount: amount - excess });
+    excess -= amount;
+  }
+  return kept;
+}
+
 function undoDraws(draws: Bill["draws"], total: bigint): Bill["draws"] {
   let rest = total;
   return draws
@@ -772,7 +778,7 @@ function withinUsage(bill: Bill): Bill {
   const { included, overage } = bill.beforeReset;
   return {
     ...bill,
-    overages: limitOverages(bill.overages, most(0n, bill.overage - overage)),
+    overages: keepOldest(bill.overages, most(0n, bill.overage - overage)),
     spilled: most(0n, least(bill.spilled, bill.included)),
     beforeReset: {
       included: most(0n, least(included, bill.included)),

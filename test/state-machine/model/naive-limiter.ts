@@ -174,6 +174,8 @@ const DAY_MS = 86_400_000;
 const NEVER = Number.POSITIVE_INFINITY;
 
 export class NaiveLimiter {
+  /** False once a change has fallen into overage that a ledger has merged. The ledger then estimates, and the model does not. */
+  isExact = true;
   readonly notes: Map<string, Note> = new Map();
   readonly policies: Map<string, Policy> = new Map();
   readonly plans: NaivePlans = new NaivePlans((name) => this.#note(name));
@@ -411,6 +413,9 @@ export class NaiveLimiter {
     const periods = new NaivePeriods(settings.unit ?? "day", this.#counter.bind(this), this.#note.bind(this));
     const history = new MaxHistory(this.plans);
     const credits = new NaiveCredits({
+      loseTrack: () => {
+        this.isExact = false;
+      },
       history,
       notices: this.notices,
       periods: periods.stored,

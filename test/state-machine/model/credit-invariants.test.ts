@@ -1,0 +1,90 @@
+import { expect, it } from "vitest";
+import { defined, InvariantViolation } from "../../../src/base/index.ts";
+import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
+import { OpenAccount } from "../../../src/state-machine/credits/account.ts";
+import type { Account, Grant, Ledger } from "../../../src/state-machine/credits/types.ts";
+import { applyPayload, type Operation } from "../../../src/state-machine/index.ts";
+import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
+import { item, WIDE } from "../generators/commands.ts";
+import { check, DAY_MS, putPolicy, START_MS, withProposals } from "../generators/limiter-commands.ts";
+import { putGrant } from "../generators/plan-commands.ts";
+import { MemoryTable } from "../kits/memory-table.ts";
+import { CREDIT_INVARIANTS, checkingCredits } from "./credit-invariants.ts";
+
+type Damage = (account: OpenAccount) => void;
+
+/** The allowance has paid 10, the grant `a` all its 5, and `b` 2 of its 5. `c` is unused. */
+function storeDamaged(damage: Damage): void {
+  const table = new MemoryTable();
+  const apply = (operation: Operation): unknown =>
+    applyPayload(table, { format: 6, elapsed: 1, time: START_MS, items: [item(operation)] }, WIDE);
+  apply(putPolicy("tokens", { max: 10n, unit: "month" }));
+  for (const id of ["a", "b", "c"]) apply(putGrant("tokens", "x", id, 5n));
+  apply(withProposals(table, check({ policy: "tokens", subject: "x", cost: 17n }), START_MS, true));
+  const [rows, policy] = [
+    table.rows(PERIODS),
+    defined(table.rows(RULES).policy("tokens"), "test: the policy exists"),
+  ];
+  const account = new OpenAccount(rows, { policy, subject: "x" });
+  damage(account);
+  checkingCredits(table, () => {
+    account.store({ putRow: (...row) => rows.replace({ ...table.totals() }, ...row) });
+  });
+}
+
+const inAccount =
+  (change: (account: Account) => Partial<Account>): Damage =>
+  (account) =>
+    void Object.assign(account, change(account));
+const inLedger =
+  (fields: Partial<Ledger>): Damage =>
+  (account) =>
+    account.putLedger({ ...defined(account.ledger, "test: a ledger exists"), ...fields });
+const inGrants = (fields: Partial<Grant>): Damage =>
+  inAccount(({ grants }) => ({ grants: grants.map((grant) => ({ ...grant, ...fields })) }));
+const spans = (...times: number[]) => times.map((time) => ({ first: time, last: time, amount: 1n }));
+
+const DAMAGES: readonly (readonly [string, Damage])[] = [
+  ["no amount of a ledger is negative", inLedger({ overage: -1n })],
+  ["no amount of a ledger is negative", inLedger({ granted: -1n })],
+  ["the overage before a reset is a part of the overage", inLedger({ resetOverage: 1n })],
+  ["spilled credit is a part of granted", inLedger({ spilledGranted: 8n })],
+  ["the spans add up to the debt", inLedger({ overage: 2n, overages: spans(1) })],
+  ["the spans are ordered and not empty", inLedger({ overage: 2n, overages: spans(2, 1) })],
+  ["each draw takes something from a known grant", inLedger({ lastDraw: { id: "d", amount: 2n } })],
+  ["the draws add up to granted", inLedger({ granted: 6n })],
+  ["a grant has between 0 and its amount left", inGrants({ left: -1n })],
+  ["a grant has between 0 and its amount left", inGrants({ left: 6n })],
+  ["a grant has spent what the ledgers have drawn", inGrants({ left: 3n })],
+  ["a grant has spent what the ledgers have drawn", inLedger({ lastDraw: { id: "c", amount: 2n } })],
+  ["an account lists exactly the grants that can pay", inGrants({ isVoided: true })],
+  [
+    "an account lists exactly the grants that can pay",
+    inAccount(({ grants }) => ({ grants: grants.slice(0, 1) })),
+  ],
+  ["grants are listed by expiry and age", inAccount(({ grants }) => ({ grants: grants.toReversed() }))],
+  ["the policy knows the latest expiry", inGrants({ expiresAt: START_MS + DAY_MS })],
+  ["an account's ledger belongs to a period", inLedger({ name: "1999-01" })],
+  [
+    "a period has at most one claim",
+    inAccount(() => ({ claims: [0n, 1n].map((room) => ({ name: "1999-01", room })) })),
+  ],
+];
+
+it("accepts an intact account", () => {
+  expect(() => storeDamaged(inLedger({}))).not.toThrow();
+});
+
+it.for(DAMAGES)("notices a violation of: %s", ([invariant, damage]) => {
+  expect(() => storeDamaged(damage)).toThrow(invariant);
+});
+
+it("has a violation for each invariant", () => {
+  expect(new Set(DAMAGES.map(([invariant]) => invariant))).toEqual(new Set(CREDIT_INVARIANTS));
+});
+
+it("stops rather than overdraw a grant", () => {
+  const overdraw: Damage = (account) =>
+    account.putGrant({ ...defined(account.grant("b"), "test: b exists"), left: -1n });
+  expect(() => storeDamaged(overdraw)).toThrow(InvariantViolation);
+});
