@@ -8,11 +8,12 @@ import { greater, lesser } from "../../base/index.ts";
 import type { Allowance, LimitHistory } from "../billing/limit-history.ts";
 import { changeTime } from "../billing/past.ts";
 import type { StoredPeriod } from "../billing/types.ts";
-import type { Draft } from "../encoding/wire.ts";
-import { closingTime } from "../limiter/closing.ts";
 import type { LimitWriter } from "../limiter/meters.ts";
-import { isLive, OpenAccount } from "./account.ts";
-import { type NoticeAmounts, Notifier } from "./notifier.ts";
+import { isLive, type OpenAccount } from "./account.ts";
+import { findHorizons, highestAllowance, listAllowances, type PaidPeriod } from "./allowances.ts";
+import { draw, undoDraws } from "./draws.ts";
+import { forgetLowNotices, type NoticeAmounts, notifyIfLow, notifyThresholds } from "./notifier.ts";
+import { OpenLedger } from "./open-ledger.ts";
 import { addOverage, limitOverages, spansTime, splitOverages, sumOverages } from "./overages.ts";
 import type { Grant, Ledger, Overage } from "./types.ts";
 
@@ -20,11 +21,6 @@ import type { Grant, Ledger, Overage } from "./types.ts";
 const SPANS_MAX = 64;
 /** The same for the overage from before a reset. */
 const RESET_SPANS_MAX = 16;
-/** One refund undoes this many draws, and returns the rest as one grant. It must be the same on all nodes. */
-const REFUNDED_DRAWS_MAX = 50;
-
-export type PaidPeriod = Pick<StoredPeriod, "name" | "from" | "until" | "isInferred" | "hasLedger"> &
-  Partial<StoredPeriod>;
 
 /** The sums of the other fragments of a paid period. */
 export interface Fragments {
@@ -46,7 +42,7 @@ export interface Sharing {
   readonly next?: Fragments | undefined;
 }
 
-/** An expired counter gives no allowance back. */
+/** If another fragment's counter has expired, its usage is missing from `others`, so the stored sum is the minimum. */
 function updateCarried(stored: bigint, others: Fragments | undefined, reset?: bigint): bigint {
   if (others === undefined) return stored;
   const carried = reset === undefined ? others.included : greater(0n, others.included - reset);
@@ -69,46 +65,38 @@ export class Balance {
   readonly #offset: bigint;
   readonly #carriedAfter: bigint;
   readonly #sharing: Sharing | undefined;
-  readonly #ledger: Draft<Ledger>;
-  readonly notifier: Notifier;
-  #account: OpenAccount | undefined;
+  readonly #open: OpenLedger;
+  readonly #ledger: Ledger;
   #recorded: bigint;
   #carried: bigint;
-  #hasChanged = false;
   #refundRest: bigint | undefined;
 
-  constructor(history: LimitHistory, period: PaidPeriod, { max, recorded, offset, sharing }: Amounts) {
+  /** Reads the ledger, and applies the direct writes and the raises that have happened since it was stored. */
+  static read(history: LimitHistory, period: PaidPeriod, amounts: Amounts): Balance {
+    const balance = new Balance(history, period, amounts);
+    balance.#limitResets();
+    balance.#applyRaises();
+    return balance;
+  }
+
+  private constructor(
+    history: LimitHistory,
+    period: PaidPeriod,
+    { max, recorded, offset, sharing }: Amounts,
+  ) {
     this.#history = history;
     this.#period = period;
     this.#max = max;
     this.#offset = offset;
     this.#recorded = recorded;
-    this.#ledger = period.hasLedger
-      ? { ...this.account.readLedger(period.name) }
-      : {
-          name: period.name,
-          granted: 0n,
-          // The order of earlier usage is unknown, so all that exceeds the highest allowance counts as overage.
-          overage: period.isInferred && recorded - offset > max ? recorded : 0n,
-          updatedAt: period.from,
-          resetIncluded: offset,
-          resetOverage: 0n,
-          earlierDraws: 0,
-          lastDraw: undefined,
-          notified: [],
-        };
-    this.notifier = new Notifier(history, this.#ledger);
-    this.#limitResets();
+    // A counter that is older than its stored period starts as overage, of which `read` covers what the highest allowance can.
+    const overage = period.isInferred && recorded - offset > max ? recorded : 0n;
+    this.#open = new OpenLedger(history, period, overage, offset);
+    this.#ledger = this.#open.ledger;
     const { carried = 0n, carriedAfter = 0n, resetCarried } = this.#ledger;
     this.#carried = updateCarried(carried, sharing?.own, resetCarried);
     this.#carriedAfter = updateCarried(carriedAfter, sharing?.next);
     this.#sharing = sharing;
-    if (this.#ledger.overage === 0n) return;
-    if (!this.#datesOverage) this.#applyRaises();
-    else {
-      this.#coverBeforeReset();
-      this.#coverOverages();
-    }
   }
 
   get #datesOverage(): boolean {
@@ -116,8 +104,11 @@ export class Balance {
   }
 
   get account(): OpenAccount {
-    this.#account ??= new OpenAccount(this.#history.view.periods, this.#history.owner);
-    return this.#account;
+    return this.#open.account;
+  }
+
+  get notified(): readonly string[] {
+    return this.#ledger.notified;
   }
 
   get granted(): bigint {
@@ -190,7 +181,9 @@ export class Balance {
 
   /** Whether this period has ended, or with `isNext` the paid period into which it has spilled. */
   hasEnded(isNext: boolean): boolean {
-    return this.#history.view.time >= (isNext ? this.#horizons[1] : this.#period.until);
+    return (
+      this.#history.view.time >= (isNext ? findHorizons(this.#history, this.#period)[1] : this.#period.until)
+    );
   }
 
   /** The overage of the usage from after the period's end. */
@@ -207,7 +200,7 @@ export class Balance {
   roomAt(at: number): bigint {
     if (!this.#datesOverage || at >= this.#history.view.time) return this.room;
     const first = Math.max(at, this.#period.from);
-    const room = this.#roomFor({ first, last: first }, this.#allowances(first));
+    const room = this.#roomFor({ first, last: first }, listAllowances(this.#history, this.#period, first));
     return this.isAfterEnd(at) ? room : greater(this.room, room);
   }
 
@@ -242,44 +235,43 @@ export class Balance {
     if (by === 0n) return;
     const [{ granted }, amounts] = [this.#ledger, this.#noticeAmounts(by, usedAt)];
     const others = amounts.isNext ? this.#sharing?.next : this.#sharing?.own;
-    this.notifier.notifyThresholds(amounts, others?.notified);
-    const unpaid = this.#divide(by, usedAt, at, reserved, amounts);
-    if (unpaid < by) this.notifier.notifyIfLow(amounts, this, usedAt, this.granted > granted);
+    notifyThresholds(this.#open, amounts, others?.notified);
+    const unpaid = this.#divide(by, at, reserved, amounts);
+    if (unpaid < by) notifyIfLow(this.#open, amounts, this, this.granted > granted);
   }
 
   #noticeAmounts(by: bigint, usedAt: number): NoticeAmounts {
     const [history, isNext] = [this.#history, this.isAfterEnd(usedAt)];
-    const max = isNext ? history.maxBefore(Math.min(this.#horizons[1], history.view.time + 1)) : this.#max;
+    const max = isNext
+      ? history.maxBefore(Math.min(findHorizons(this.#history, this.#period)[1], history.view.time + 1))
+      : this.#max;
     const own = isNext ? this.spilled + this.spilledOverage : this.#recorded;
     const used = own + (isNext ? this.#carriedAfter : this.#carried);
-    return { max, before: lesser(own, used), used: used + by, isNext };
+    return { max, before: lesser(own, used), used: used + by, usedAt, isNext };
   }
 
   /** Returns the part that an allowance covers. */
   #include(by: bigint, usedAt: number, reserved: bigint): bigint {
     if (!this.isAfterEnd(usedAt)) return by > this.room ? lesser(by, this.roomAt(usedAt)) : by;
-    // A reservation had to fit this period's allowance, which therefore pays for it if the next allowance is used or held.
+    // A reservation between an anchor and its late request was checked against this period's allowance. That allowance therefore
+    // pays for the settlement if other calls have used or reserved the next allowance.
     const [own, next] = [lesser(this.room, reserved), this.roomAt(usedAt)];
     const covered = lesser(by, greater(own, next));
     const unheld = greater(0n, next - this.heldElsewhere(usedAt));
-    // Refunds can make the included usage negative, and `spilled` is a part of it.
+    // After a refund of another fragment's usage, the included usage can be negative. Nothing spills then, as `spilled` is a part of it.
     if (this.#included >= 0n) this.#spill(greater(covered - own, lesser(covered, unheld)));
     return covered;
   }
 
   /** Returns the new overage. */
-  #divide(
-    by: bigint,
-    usedAt: number,
-    at: number,
-    reserved: bigint | undefined,
-    amounts: NoticeAmounts,
-  ): bigint {
-    const [ledger, covered] = [this.#ledger, this.#include(by, usedAt, greater(0n, reserved ?? 0n))];
+  #divide(by: bigint, at: number, reserved: bigint | undefined, amounts: NoticeAmounts): bigint {
+    const { usedAt } = amounts;
+    const covered = this.#include(by, usedAt, greater(0n, reserved ?? 0n));
     this.#recorded += by;
     if (covered === by) return 0n;
-    this.#hasChanged = true;
-    const unpaid = this.#draw(
+    const ledger = this.#open.edit();
+    const unpaid = draw(
+      this.#open,
       by - covered,
       this.#grants.filter((grant) => this.#qualifies(grant, at, reserved !== undefined)),
       amounts,
@@ -301,19 +293,16 @@ export class Balance {
     const [overages, { beforeReset }] = [this.#overages(), this.#ledger];
     if (![...overages, ...(beforeReset?.overages ?? [])].some((overage) => spansTime(overage, time))) return;
     const used = usedSince();
-    if (overages.length < SPANS_MAX) this.#ledger.overages = splitOverages(overages, time, used);
+    const ledger = this.#open.edit();
+    if (overages.length < SPANS_MAX) ledger.overages = splitOverages(overages, time, used);
     if (beforeReset !== undefined && beforeReset.overages.length < RESET_SPANS_MAX)
-      this.#ledger.beforeReset = {
-        ...beforeReset,
-        overages: splitOverages(beforeReset.overages, time, used),
-      };
-    this.#hasChanged = true;
+      ledger.beforeReset = { ...beforeReset, overages: splitOverages(beforeReset.overages, time, used) };
   }
 
   /** Prepares for the period's end at `time`: the usage since then gives its share of the allowance back. Follows {@link splitOverage}. */
   spillSince(time: number, usedSince: bigint): void {
     const unpaid = sumOverages(this.#overages().filter(({ first }) => first >= time));
-    // Grants pay for the latest usage, which must not count against the next allowance too.
+    // If the period has spent credit, the draws count as its latest usage. That usage is paid, so it takes none of the next allowance.
     const amount = lesser(usedSince - unpaid - this.granted - this.spilled, this.charged);
     if (amount > 0n) this.#spill(amount);
     this.#spillGranted(greater(0n, lesser(this.granted, usedSince - unpaid) - this.spilledGranted));
@@ -322,10 +311,9 @@ export class Balance {
   /** @param amount - pays the latest overage, up to this much. */
   payOverage(grant: Grant, amount: bigint = this.#ledger.overage): void {
     if (amount === 0n) return;
-    this.#hasChanged = true;
-    const unpaid = this.#draw(amount, [grant], this.#noticeAmounts(0n, this.#period.from));
+    const unpaid = draw(this.#open, amount, [grant], this.#noticeAmounts(0n, this.#period.from));
     this.#spillGranted(lesser(amount - unpaid, this.spilledOverage));
-    this.#ledger.overage -= amount - unpaid;
+    this.#open.edit().overage -= amount - unpaid;
     this.#limitResets();
   }
 
@@ -335,8 +323,7 @@ export class Balance {
     const drawn = isAfterEnd ? this.spilledGranted : this.granted - this.spilledGranted;
     const amount = lesser(lesser(most, drawn), this.roomAt(at));
     if (amount === 0n) return 0n;
-    this.#hasChanged = true;
-    this.#undoDraws(amount);
+    undoDraws(this.#open, amount);
     if (isAfterEnd) {
       this.#spill(amount);
       this.#spillGranted(-amount);
@@ -346,50 +333,39 @@ export class Balance {
   }
 
   forgetLowNotices(): void {
-    if (this.notifier.forgetLowNotices()) this.#hasChanged = true;
+    forgetLowNotices(this.#open);
   }
 
   /** Makes the whole allowance available again. Grants stay spent, and overage stays due. */
   reset(): void {
     const isUsed = this.#recorded > 0n || this.#carried > 0n || (this.#sharing?.own?.debt ?? 0n) > 0n;
-    this.#hasChanged ||= isUsed;
+    const ledger = isUsed ? this.#open.edit() : this.#open.adjust();
     if (this.debt > 0n && this.#datesOverage)
-      this.#ledger.beforeReset = {
+      ledger.beforeReset = {
         at: this.#history.view.time,
         included: this.charged + this.#carried,
         spilled: this.spilled + this.#carriedAfter,
         overages: this.#overages(),
       };
     if (isUsed && this.#period.paidFrom !== undefined) {
-      // A refund in this fragment may have cancelled a part of the carried usage already.
+      // If this fragment has refunded another fragment's usage, that allowance is back already, and the reset clears only the rest.
       const cleared = greater(0n, this.#carried + lesser(0n, this.chargedEver));
-      this.#ledger.resetCarried = (this.#ledger.resetCarried ?? 0n) + cleared;
+      ledger.resetCarried = (this.#ledger.resetCarried ?? 0n) + cleared;
       this.#carried = greater(0n, this.#carried - cleared);
     }
-    this.#ledger.resetIncluded = greater(0n, this.#included - this.spilled);
-    this.#ledger.resetOverage = this.#ledger.overage;
+    ledger.resetIncluded = greater(0n, this.#included - this.spilled);
+    ledger.resetOverage = this.#ledger.overage;
   }
 
-  /** @param period - stored if the ledger is the period's first. */
   store(writer: LimitWriter, period: StoredPeriod): void {
-    const { view, owner } = this.#history;
-    const ledger = this.#ledger;
-    const { notices } = this.notifier;
+    const open = this.#open;
     const carried = (this.#recorded !== 0n && this.#carried) || undefined;
     const carriedAfter = (this.#recorded !== 0n && this.#carriedAfter) || undefined;
-    if (this.#hasChanged || notices || carried !== ledger.carried || carriedAfter !== ledger.carriedAfter) {
-      // Another period of the same check may have stored the account. With grants, `decide` refuses such a check.
-      if (!owner.policy.hasGrants) this.#account = undefined;
-      if (this.#datesOverage) ledger.overages = this.debt > 0n ? this.#overages() : undefined;
-      ledger.updatedAt = view.time;
-      ledger.carried = carried;
-      ledger.carriedAfter = carriedAfter;
-      this.account.putLedger(ledger);
-      if (!period.hasLedger)
-        writer.putPeriod(owner, { ...(view.periods.period(owner, period.name) ?? period), hasLedger: true });
-    }
-    this.#account?.store(writer);
-    if (notices) for (const notice of notices) writer.putNotice(notice);
+    if (carried !== this.#ledger.carried) open.edit().carried = carried;
+    if (carriedAfter !== this.#ledger.carriedAfter) open.edit().carriedAfter = carriedAfter;
+    if (open.isEdited && this.#datesOverage)
+      open.edit().overages = this.debt > 0n ? this.#overages() : undefined;
+    open.store(writer, period);
   }
 
   get #grants(): readonly Grant[] {
@@ -406,7 +382,10 @@ export class Balance {
     );
   }
 
-  /** Refunds, grants and resets change only the total. The overage of cluster version 6 dates from the ledger's last change. */
+  /**
+   * The debt as spans of time. A refund, a grant or a reset lowers only the total, so the stored spans are cut to it here. Cluster
+   * version 6 has stored no spans, and its overage gets the time of the ledger's last change.
+   */
   #overages(): readonly Overage[] {
     const { overages = [], updatedAt } = this.#ledger;
     const undated = this.debt - sumOverages(overages);
@@ -419,95 +398,74 @@ export class Balance {
     );
   }
 
-  /** When the allowances stop covering the usage from before the period's end, and from after it. Closing stops both. */
-  get #horizons(): readonly [own: number, spilled: number] {
-    const { until, nominalUntil = until, searchUntil = until, paidUntil = 0, spillUntil = 0 } = this.#period;
-    const closesAt =
-      paidUntil + spillUntil > 0 ? closingTime(this.#history.owner.policy.closings, nominalUntil) : 0;
-    return [
-      Math.max(until, Math.min(paidUntil, closesAt)),
-      Math.max(until, searchUntil, Math.min(spillUntil, closesAt)),
-    ];
-  }
-
-  #allowances(since: number): Allowance[] {
-    const end = Math.min(Math.max(...this.#horizons), this.#history.view.time + 1);
-    return this.#history.allowances(Math.min(since, end - 1), end);
-  }
-
   #roomFor(span: Omit<Overage, "amount">, allowances: readonly Allowance[]): bigint {
-    const highest = this.#highest(span, allowances);
+    const highest = highestAllowance(this.#history, this.#period, span, allowances);
     return span.last < this.#period.until
       ? this.#roomUnder(highest)
       : greater(0n, highest - this.spilled - this.#carriedAfter);
   }
 
-  /** Usage from after the period's end has the next period's limit, which does not cover earlier usage. */
-  #highest({ first, last }: Omit<Overage, "amount">, allowances: readonly Allowance[]): bigint {
-    const [{ until }, [ownEnd, spilledEnd]] = [this.#period, this.#horizons];
-    const [since, end] =
-      last < until ? [first, ownEnd] : [Math.min(Math.max(first, until), spilledEnd - 1), spilledEnd];
-    let highest = 0n;
-    for (const [position, allowance] of allowances.entries())
-      if (allowance.since < end && (allowances[position + 1]?.since ?? end + 1) > since)
-        highest = greater(highest, allowance.max);
-    return highest;
-  }
-
   #spill(amount: bigint): void {
-    this.#ledger.spilled = this.spilled + amount;
-    this.#hasChanged = true;
+    this.#open.edit().spilled = this.spilled + amount;
   }
 
   #spillGranted(amount: bigint): void {
-    this.#ledger.spilledGranted = greater(0n, this.spilledGranted + amount) || undefined;
-    this.#hasChanged ||= amount !== 0n;
+    if (amount !== 0n)
+      this.#open.edit().spilledGranted = greater(0n, this.spilledGranted + amount) || undefined;
   }
 
   #limitSpill(): void {
-    this.#ledger.spilled &&= lesser(this.#ledger.spilled, greater(0n, this.#included));
+    this.#open.adjust().spilled &&= lesser(this.spilled, greater(0n, this.#included));
   }
 
   /** One write can raise the allowance of a million subjects, so each ledger learns of that from the history. */
+  #applyRaises(): void {
+    if (this.#ledger.overage === 0n) return;
+    if (!this.#datesOverage) return this.#coverUndatedOverage();
+    this.#coverBeforeReset();
+    this.#coverOverages();
+  }
+
   #coverOverages(): void {
     const overages = this.#overages();
     if (overages[0] === undefined) return;
-    const allowances = this.#allowances(overages[0].first);
-    this.#ledger.overages = overages.flatMap((overage) => {
+    const allowances = listAllowances(this.#history, this.#period, overages[0].first);
+    this.#open.adjust().overages = overages.flatMap((overage) => {
       const covered = lesser(overage.amount, this.#roomFor(overage, allowances));
       if (covered === 0n) return [overage];
-      this.#hasChanged = true;
-      this.#ledger.overage -= covered;
+      this.#open.edit().overage -= covered;
       if (overage.last >= this.#period.until) this.#spill(covered);
       return covered < overage.amount ? [{ ...overage, amount: overage.amount - covered }] : [];
     });
-    // Otherwise the room would change when this balance is stored and read again.
+    // After a refund, covering can spill more than is included. The next read would cut that, and find another room than this one.
     this.#limitSpill();
   }
 
   /** A reset leaves overage due, unless a late request raises the allowance that it had before the reset. */
   #coverBeforeReset(): void {
-    const ledger = this.#ledger;
-    if (ledger.beforeReset === undefined) return;
-    const { overages: spans, ...reset } = ledger.beforeReset;
-    const history = this.#allowances(spans[0]?.first ?? reset.at);
-    const overages = limitOverages(spans, ledger.resetOverage).flatMap((overage) => {
+    const { beforeReset, resetOverage } = this.#ledger;
+    if (beforeReset === undefined) return;
+    const { overages: spans, ...reset } = beforeReset;
+    const history = listAllowances(this.#history, this.#period, spans[0]?.first ?? reset.at);
+    const overages = limitOverages(spans, resetOverage).flatMap((overage) => {
       const allowances = history.filter(({ since }) => since < reset.at || since <= overage.first);
       const side = overage.last < this.#period.until ? "included" : "spilled";
-      const covered = lesser(overage.amount, greater(0n, this.#highest(overage, allowances) - reset[side]));
-      this.#hasChanged ||= covered > 0n;
+      const highest = highestAllowance(this.#history, this.#period, overage, allowances);
+      const covered = lesser(overage.amount, greater(0n, highest - reset[side]));
+      if (covered === 0n) return [overage];
+      const ledger = this.#open.edit();
       reset[side] += covered;
       ledger.overage -= covered;
       ledger.resetOverage -= covered;
       ledger.resetIncluded += covered;
       return covered < overage.amount ? [{ ...overage, amount: overage.amount - covered }] : [];
     });
-    ledger.beforeReset = overages.length > 0 ? { ...reset, overages } : undefined;
+    this.#open.adjust().beforeReset = overages.length > 0 ? { ...reset, overages } : undefined;
     this.#limitResets();
   }
 
   /** Like {@link #coverOverages}, by the rules of cluster version 6. */
-  #applyRaises(): void {
+  #coverUndatedOverage(): void {
     const [ledger, history] = [this.#ledger, this.#history];
     const until = Math.min(this.#period.until, history.view.time + 1);
     const since = Math.min(ledger.updatedAt, until - 1);
@@ -515,33 +473,14 @@ export class Balance {
     const highest = history.allowances(since, until).reduce((most, { max }) => greater(most, max), 0n);
     const beyond = this.#recorded - ledger.granted - ledger.resetIncluded - highest;
     const overage = lesser(ledger.overage, greater(ledger.resetOverage, beyond));
-    this.#hasChanged ||= overage !== ledger.overage;
-    ledger.overage = overage;
-  }
-
-  /** Returns the part of the amount that the grants cannot pay. */
-  #draw(amount: bigint, grants: readonly Grant[], amounts: NoticeAmounts): bigint {
-    const [ledger, { time }] = [this.#ledger, this.#history.view];
-    let [unpaid, hasSpentLiveGrant] = [amount, false];
-    for (const grant of grants) {
-      const drawn = lesser(unpaid, grant.left);
-      if (drawn === 0n) break;
-      this.account.putGrant({ ...grant, left: grant.left - drawn });
-      const last = ledger.lastDraw;
-      if (last !== undefined && last.id !== grant.id)
-        this.account.putDraw(ledger.name, ++ledger.earlierDraws, last);
-      ledger.lastDraw = { id: grant.id, amount: drawn + (last?.id === grant.id ? last.amount : 0n) };
-      ledger.granted += drawn;
-      unpaid -= drawn;
-      hasSpentLiveGrant ||= drawn === grant.left && isLive(grant, time);
-    }
-    if (hasSpentLiveGrant) this.notifier.notifyIfUsedUp(amounts, this.account);
-    return unpaid;
+    if (overage !== ledger.overage) this.#open.edit().overage = overage;
   }
 
   #refund(amount: bigint, usedAt: number): void {
-    const ledger = this.#ledger;
-    // A refund of this period's own usage leaves the overage and the draws of the next paid period.
+    // A refund creates a ledger only in a fragment, where it can cancel the usage of another fragment.
+    const needsLedger = this.#period.hasLedger || this.#period.paidFrom !== undefined;
+    const ledger = needsLedger ? this.#open.edit() : this.#open.adjust();
+    // If usage has spilled, a refund that is dated before the period's end leaves the overage and the draws of the spilled usage.
     const [overages, { until }] = [this.#datesOverage ? this.#overages() : [], this.#period];
     const isOwn = usedAt < until && amount <= this.#recorded - this.spilledOverage - this.spilledGranted;
     const kept = overages.filter(({ last }) => isOwn && last >= until);
@@ -550,38 +489,17 @@ export class Balance {
     if (!isOwn) this.#spillGranted(-drawn);
     this.#recorded -= amount;
     this.#refundRest = amount - overage - drawn;
-    this.#hasChanged ||= this.#period.hasLedger || this.#period.paidFrom !== undefined;
     ledger.overage -= overage;
     if (kept.length > 0) {
       const own = overages.filter((span) => !kept.includes(span));
       ledger.resetOverage = lesser(ledger.resetOverage, ledger.overage - sumOverages(kept));
       ledger.overages = [...limitOverages(own, this.debt - sumOverages(kept)), ...kept];
     }
-    this.#undoDraws(drawn);
+    undoDraws(this.#open, drawn);
     this.#limitResets();
   }
 
-  #undoDraws(amount: bigint): void {
-    const [ledger, isBounded] = [this.#ledger, this.#history.view.behavior.limitsRefundedDraws];
-    let rest = amount;
-    ledger.granted -= rest;
-    for (let undone = 0; ledger.lastDraw !== undefined && rest > 0n; undone++) {
-      if (isBounded && (undone === REFUNDED_DRAWS_MAX || this.account.isFull)) {
-        this.account.addRefund(rest, Math.min(this.#history.view.time, this.#period.until - 1));
-        break;
-      }
-      const last = ledger.lastDraw;
-      const [returned, grant] = [lesser(rest, last.amount), this.account.grant(last.id)];
-      if (grant !== undefined) this.account.putGrant({ ...grant, left: grant.left + returned });
-      rest -= returned;
-      if (returned < last.amount) ledger.lastDraw = { id: last.id, amount: last.amount - returned };
-      else
-        ledger.lastDraw =
-          ledger.earlierDraws > 0 ? this.account.readDraw(ledger.name, ledger.earlierDraws--) : undefined;
-    }
-  }
-
-  /** Refunds, payments and direct writes can leave less than there was before a reset. */
+  /** Lowers the amounts from before a reset if a refund, a new grant or a direct write has left the period with less than them. */
   #limitResets(): void {
     const ledger = this.#ledger;
     this.#limitSpill();
@@ -590,7 +508,7 @@ export class Balance {
     const most = this.#period.paidFrom === undefined ? greater(0n, this.#recorded) : ledger.overage;
     const overage = lesser(lesser(ledger.resetOverage, ledger.overage), most);
     const included = lesser(ledger.resetIncluded, greater(0n, this.#included));
-    this.#hasChanged ||= overage !== ledger.resetOverage || included !== ledger.resetIncluded;
-    [ledger.resetOverage, ledger.resetIncluded] = [overage, included];
+    if (overage !== ledger.resetOverage) this.#open.edit().resetOverage = overage;
+    if (included !== ledger.resetIncluded) this.#open.edit().resetIncluded = included;
   }
 }

@@ -1,9 +1,7 @@
 /** Decides which notices a change of one period's balance causes: a threshold, low credit, or credit that is used up. */
 
-import type { LimitHistory } from "../billing/limit-history.ts";
-import type { Draft } from "../encoding/wire.ts";
-import { isLive, type OpenAccount } from "./account.ts";
-import type { Ledger, Notice } from "./types.ts";
+import { isLive } from "./account.ts";
+import type { OpenLedger } from "./open-ledger.ts";
 
 /** A period remembers this many notices. It must be the same on all nodes. */
 const NOTIFIED_MAX = 64;
@@ -17,86 +15,86 @@ export interface NoticeAmounts {
   /** The usage before the change, without what other fragments have added. */
   readonly before: bigint;
   readonly used: bigint;
+  readonly usedAt: number;
   /** Whether the amounts belong to the next paid period. */
   readonly isNext: boolean;
 }
 
 /** The part of `Balance` that can still pay for usage. */
 interface Funds {
-  readonly account: OpenAccount;
   readonly room: bigint;
   roomAt(at: number): bigint;
   hasEnded(isNext: boolean): boolean;
 }
 
-export class Notifier {
-  readonly #history: LimitHistory;
-  readonly #ledger: Draft<Ledger>;
-  /** Undefined until the first notice. */
-  notices: Notice[] | undefined;
+export function listNotified(notified: readonly string[], isNext: boolean): readonly string[] {
+  return isNext
+    ? notified.flatMap((name) => (name.endsWith(NEXT) ? name.slice(0, -NEXT.length) : []))
+    : notified;
+}
 
-  constructor(history: LimitHistory, ledger: Draft<Ledger>) {
-    this.#history = history;
-    this.#ledger = ledger;
-  }
+export function forgetLowNotices(open: OpenLedger): void {
+  const kept = open.ledger.notified.filter((name) => !name.startsWith(LOW));
+  if (kept.length < open.ledger.notified.length) open.edit().notified = kept;
+}
 
-  listNotified(isNext: boolean): readonly string[] {
-    const { notified } = this.#ledger;
-    return isNext
-      ? notified.flatMap((name) => (name.endsWith(NEXT) ? name.slice(0, -NEXT.length) : []))
-      : notified;
+/** Usage from before a late webhook may have crossed the new plan's threshold unnoticed, so the next usage reports it. */
+export function notifyThresholds(
+  open: OpenLedger,
+  amounts: NoticeAmounts,
+  notifiedElsewhere: readonly string[] | undefined,
+): void {
+  const { max, before, used } = amounts;
+  for (const percent of open.history.owner.policy.settings.notifyAt ?? []) {
+    const threshold = BigInt(percent) * max;
+    if (threshold === 0n || 100n * used < threshold || 100n * before >= threshold) continue;
+    if (!notifiedElsewhere?.includes(`${percent} ${max}`)) notifyOnce(open, amounts, percent);
   }
+}
 
-  /** Returns whether the ledger has changed. */
-  forgetLowNotices(): boolean {
-    const { notified } = this.#ledger;
-    this.#ledger.notified = notified.filter((name) => !name.startsWith(LOW));
-    return this.#ledger.notified.length < notified.length;
-  }
+/** The usage need not cross `notifyBelow` itself, because an expiry or a downgrade may have done so without a notice. */
+export function notifyIfLow(open: OpenLedger, amounts: NoticeAmounts, funds: Funds, hasDrawn: boolean): void {
+  const { view, owner } = open.history;
+  const { notifyBelow } = owner.policy.settings;
+  if (notifyBelow === undefined) return;
+  let left: bigint;
+  if (!funds.hasEnded(amounts.isNext)) left = amounts.isNext ? funds.roomAt(amounts.usedAt) : funds.room;
+  // An event for an ended period lowers what is left now only if it spends credit. The running allowance then counts as unused.
+  else if (hasDrawn) left = open.history.maxBefore(view.time + 1);
+  else return;
+  if (owner.policy.hasGrants)
+    for (const grant of open.account.grants) if (isLive(grant, view.time)) left += grant.left;
+  if (left < notifyBelow) notifyOnce(open, amounts, undefined, left);
+}
 
-  /** `before` omits carried usage, so a threshold that was crossed before a late webhook is reported with the next usage. */
-  notifyThresholds(amounts: NoticeAmounts, notifiedElsewhere: readonly string[] | undefined): void {
-    const { max, before, used } = amounts;
-    for (const percent of this.#history.owner.policy.settings.notifyAt ?? []) {
-      const threshold = BigInt(percent) * max;
-      if (threshold === 0n || 100n * used < threshold || 100n * before >= threshold) continue;
-      if (!notifiedElsewhere?.includes(`${percent} ${max}`)) this.#notifyOnce(amounts, percent);
-    }
-  }
+export function notifyIfUsedUp(open: OpenLedger, amounts: NoticeAmounts): void {
+  const { account } = open;
+  if (account.isExhausted || account.grants.some((grant) => isLive(grant, open.history.view.time))) return;
+  account.isExhausted = true;
+  notify(open, amounts, undefined);
+}
 
-  /** The usage need not cross `notifyBelow` itself, because an expiry or a downgrade may have done so without a notice. */
-  notifyIfLow(amounts: NoticeAmounts, funds: Funds, usedAt: number, hasDrawn: boolean): void {
-    const { view, owner } = this.#history;
-    const { notifyBelow } = owner.policy.settings;
-    if (notifyBelow === undefined) return;
-    let left: bigint;
-    if (!funds.hasEnded(amounts.isNext)) left = amounts.isNext ? funds.roomAt(usedAt) : funds.room;
-    // A late event of an ended period has spent credit. The running period is not read here, so assume that its allowance is unused.
-    else if (hasDrawn) left = this.#history.maxBefore(view.time + 1);
-    else return;
-    if (owner.policy.hasGrants)
-      for (const grant of funds.account.grants) if (isLive(grant, view.time)) left += grant.left;
-    if (left < notifyBelow) this.#notifyOnce(amounts, undefined, left);
-  }
+function notifyOnce(
+  open: OpenLedger,
+  amounts: NoticeAmounts,
+  percent: number | undefined,
+  left?: bigint,
+): void {
+  const name = `${percent ?? LOW} ${amounts.max}`;
+  const { notified } = open.ledger;
+  if (notified.includes(name) || notified.includes(name + NEXT)) return;
+  open.edit().notified = [...notified, amounts.isNext ? name + NEXT : name].slice(-NOTIFIED_MAX);
+  notify(open, amounts, percent, left);
+}
 
-  notifyIfUsedUp(amounts: NoticeAmounts, account: OpenAccount): void {
-    if (account.isExhausted || account.grants.some((grant) => isLive(grant, this.#history.view.time))) return;
-    account.isExhausted = true;
-    this.#notify(amounts, undefined);
-  }
-
-  #notifyOnce(amounts: NoticeAmounts, percent: number | undefined, left?: bigint): void {
-    const name = `${percent ?? LOW} ${amounts.max}`;
-    const { notified } = this.#ledger;
-    if (notified.includes(name) || notified.includes(name + NEXT)) return;
-    this.#ledger.notified = [...notified, amounts.isNext ? name + NEXT : name].slice(-NOTIFIED_MAX);
-    this.#notify(amounts, percent, left);
-  }
-
-  #notify({ used, max }: NoticeAmounts, percent: number | undefined, left?: bigint): void {
-    const { view, owner } = this.#history;
-    const about = { policy: owner.policy.name, subject: owner.subject, name: this.#ledger.name };
-    this.notices ??= [];
-    this.notices.push({ time: view.time, used, max, percent, left, ...about });
-  }
+function notify(
+  open: OpenLedger,
+  { used, max }: NoticeAmounts,
+  percent: number | undefined,
+  left?: bigint,
+): void {
+  const { view, owner } = open.history;
+  const about = { policy: owner.policy.name, subject: owner.subject, name: open.ledger.name };
+  open.notices ??= [];
+  open.notices.push({ time: view.time, used, max, percent, left, ...about });
 }

@@ -44,7 +44,7 @@ export class QuotaMeter extends CounterMeter {
     this.#checkedAt = Math.max(quota.at, view.time);
     this.#hasGrants = quota.history.owner.policy.hasGrants === true;
     this.#maxOverage = rule.maxOverage ?? 0n;
-    this.#balance = new Balance(quota.history, quota.period, {
+    this.#balance = Balance.read(quota.history, quota.period, {
       max: rule.max,
       recorded: this.value - this.held,
       offset: this.value - super.used,

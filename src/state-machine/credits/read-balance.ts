@@ -6,7 +6,9 @@ import type { StoredPeriod } from "../billing/types.ts";
 import { closingTime } from "../limiter/closing.ts";
 import { type LimitView, type LimitWriter, readOffset } from "../limiter/meters.ts";
 import { OpenAccount } from "./account.ts";
-import { Balance, type Fragments, type PaidPeriod, type Sharing } from "./balance.ts";
+import type { PaidPeriod } from "./allowances.ts";
+import { Balance, type Fragments, type Sharing } from "./balance.ts";
+import { listNotified } from "./notifier.ts";
 
 export type BalanceView = Pick<LimitView, "behavior" | "time" | "periods" | "counter" | "state">;
 
@@ -103,7 +105,7 @@ function sumFragments(view: BalanceView, limits: LimitHistory, own: PaidPeriod, 
         : balance.charged;
     sums.debt += isFragment ? balance.debt - balance.spilledOverage : balance.spilledOverage;
     sums.granted += isFragment ? balance.granted - balance.spilledGranted : balance.spilledGranted;
-    sums.notified.push(...balance.notifier.listNotified(!isFragment));
+    sums.notified.push(...listNotified(balance.notified, !isFragment));
   }
   return sums;
 }
@@ -116,7 +118,7 @@ function readFragment(
 ): Balance {
   const [history, key] = [limits.forPeriod(period), periodKey(limits.owner, period.name)];
   const { value = 0n, held = 0n } = view.counter(key) ?? {};
-  return new Balance(history, period, {
+  return Balance.read(history, period, {
     max: history.maxBefore(period.until),
     recorded: recorded ?? value - held,
     offset: readOffset(view, key, true),

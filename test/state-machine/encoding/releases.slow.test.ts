@@ -9,6 +9,7 @@ import { cases, ownSeed } from "../../support/cases.ts";
 import { checkOutRelease, RELEASES, stateMachineFolder, THIRD_RELEASE } from "../../support/released.ts";
 import { anyBillingItem, anyHistoryOfAnyFormat, leaderPeriods } from "../generators/billing-commands.ts";
 import { add, anyItem, batch, item, keyed, periodsAt, SMALL } from "../generators/commands.ts";
+import { planHistory } from "../generators/plan-commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 
 /** With the name that the releases use for `idsRemoved`. */
@@ -112,6 +113,19 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
       { seed: SEED, numRuns: cases(300) },
     );
   });
+
+  if (format === 5 || format === 6)
+    it("stores the same ledgers in histories of plans, grants and late webhooks", async (context) => {
+      const released = await load(context);
+      for (let seed = 1; seed <= cases(30); seed++) {
+        const [ours, theirs] = [new MemoryTable(), new released.MemoryTable()];
+        for (const payload of planHistory(seed, 80, format === 5 ? undefined : (seed % 2) * 20)) {
+          const entry = current.encodePayload(payload);
+          expect(outcomeBytes(current, ours, entry)).toEqual(outcomeBytes(released, theirs, entry));
+          expect(ours.totals()).toMatchObject(theirs.totals());
+        }
+      }
+    });
 });
 
 /** The tag and the fields of an operation and of the operations in it. */
