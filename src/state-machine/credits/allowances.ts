@@ -46,3 +46,10 @@ export function highestAllowance(
       highest = greater(highest, allowance.max);
   return highest;
 }
+
+/** The allowances from `from` until `until` or now, without the changes that have kept `max`. */
+export function listChanges(history: LimitHistory, from: number, until: number): Allowance[] {
+  const { time } = history.view;
+  const all = from < Math.min(until, time) ? history.allowances(from, Math.min(until, time + 1)) : [];
+  return all.filter(({ max }, position) => max !== all[position - 1]?.max);
+}

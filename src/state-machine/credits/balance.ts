@@ -1,7 +1,7 @@
 /**
  * Divides one period's recorded usage: the allowance pays first, then grants by expiry and age, and the rest is overage. Refunds
  * undo that in reverse. Usage has the highest allowance from its timestamp to the end of the period, so a raise pays earlier
- * overage. So does a new grant in the running period. Nothing else is reallocated.
+ * overage. So does a new grant in the running period. Only a late raise reallocates draws (late-raises.ts).
  */
 
 import { greater, lesser } from "../../base/index.ts";
@@ -10,8 +10,14 @@ import { changeTime } from "../billing/past.ts";
 import type { StoredPeriod } from "../billing/types.ts";
 import type { LimitWriter } from "../limiter/meters.ts";
 import { isLive, type OpenAccount } from "./account.ts";
-import { findHorizons, highestAllowance, listAllowances, type PaidPeriod } from "./allowances.ts";
-import { draw, undoDraws } from "./draws.ts";
+import {
+  findHorizons,
+  highestAllowance,
+  listAllowances,
+  listChanges,
+  type PaidPeriod,
+} from "./allowances.ts";
+import { draw, listLatestDraws, undoDraws } from "./draws.ts";
 import { forgetLowNotices, type NoticeAmounts, notifyIfLow, notifyThresholds } from "./notifier.ts";
 import { OpenLedger } from "./open-ledger.ts";
 import { addOverage, limitOverages, spansTime, splitOverages, sumOverages } from "./overages.ts";
@@ -55,6 +61,20 @@ interface Amounts {
   /** The usage before the latest reset. Cluster version 5 has made resets without a ledger. */
   readonly offset: bigint;
   readonly sharing?: Sharing | undefined;
+}
+
+/** The facts from which late-raises.ts finds out when a period has spent its credit. */
+export interface Spending
+  extends Readonly<
+    Record<"recorded" | "offset" | "granted" | "spilledGranted" | "carried" | "resetCarried", bigint>
+  > {
+  readonly until: number;
+  /** The allowances of the period's own usage, and of its spilled usage. */
+  readonly own: readonly Allowance[];
+  readonly spilled: readonly Allowance[];
+  /** The credit that has paid for the usage from before the latest reset. */
+  readonly resetGranted: bigint;
+  readonly draws: ReturnType<typeof listLatestDraws>;
 }
 
 /** Changes nothing before {@link store}. A period within its allowance and without notices needs no ledger. */
@@ -317,17 +337,40 @@ export class Balance {
     this.#limitResets();
   }
 
-  /** Moves usage from the latest draws to the allowance at `at`, after a refund in another fragment. Returns the amount. */
-  returnCredit(most: bigint, at: number): bigint {
+  /** Undefined if the period has spent no credit. */
+  describeSpending(): Spending | undefined {
+    const { granted, spilledGranted, carried } = this;
+    if (granted === 0n) return undefined;
+    const [history, { from, until }] = [this.#history, this.#period];
+    const [ownEnd, spilledEnd] = findHorizons(history, this.#period);
+    return {
+      until,
+      granted,
+      spilledGranted,
+      carried,
+      recorded: this.#recorded,
+      offset: this.#offset,
+      resetGranted: granted - this.grantedSinceReset,
+      resetCarried: this.#ledger.resetCarried ?? 0n,
+      own: listChanges(history, from, ownEnd),
+      spilled: listChanges(history, until, spilledEnd),
+      draws: listLatestDraws(this.#open),
+    };
+  }
+
+  /**
+   * Moves usage from the latest draws to the allowance at `at`, after a late raise or a refund in another fragment. Returns the amount.
+   * @param isBeforeReset - a reset has cleared the usage, so it needs no room.
+   */
+  returnCredit(most: bigint, at: number, isBeforeReset: boolean = false): bigint {
     const isAfterEnd = this.isAfterEnd(at);
     const drawn = isAfterEnd ? this.spilledGranted : this.granted - this.spilledGranted;
-    const amount = lesser(lesser(most, drawn), this.roomAt(at));
+    const amount = lesser(lesser(most, drawn), isBeforeReset ? most : this.roomAt(at));
     if (amount === 0n) return 0n;
     undoDraws(this.#open, amount);
-    if (isAfterEnd) {
-      this.#spill(amount);
-      this.#spillGranted(-amount);
-    }
+    if (isBeforeReset) this.#open.edit().resetIncluded += amount;
+    else if (isAfterEnd) this.#spill(amount);
+    if (isAfterEnd) this.#spillGranted(-amount);
     this.#limitSpill();
     return amount;
   }

@@ -55,3 +55,15 @@ export function undoDraws(open: OpenLedger, amount: bigint): void {
         ledger.earlierDraws > 0 ? open.account.readDraw(ledger.name, ledger.earlierDraws--) : undefined;
   }
 }
+
+/** The draws that one refund can undo, each with the time at which its grant was made. */
+export function listLatestDraws({ ledger, account }: OpenLedger): Pick<Grant, "since" | "amount">[] {
+  const draws: Pick<Grant, "since" | "amount">[] = [];
+  let { lastDraw: next, earlierDraws: number, granted: rest } = ledger;
+  while (next !== undefined && rest > 0n && draws.length < REFUNDED_DRAWS_MAX) {
+    draws.push({ since: account.grant(next.id)?.since ?? 0, amount: lesser(rest, next.amount) });
+    rest -= next.amount;
+    next = number > 0 ? account.readDraw(ledger.name, number--) : undefined;
+  }
+  return draws;
+}

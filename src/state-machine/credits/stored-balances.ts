@@ -12,7 +12,7 @@ import type { WorkingSet } from "../working-set/working-set.ts";
 import type { Balance } from "./balance.ts";
 import { readBalance, storeFragments } from "./read-balance.ts";
 
-/** One change of a subject reads at most this many events. It must be the same on all nodes. */
+/** One change of a subject reads at most this many events for overage, and as many for credit. It must be the same on all nodes. */
 const EVENTS_READ_MAX = 20_000;
 const PAGE_EVENTS = 100;
 
@@ -65,10 +65,11 @@ export function estimateEventsRead(
 /** Prepares the ledgers of a subject's recent periods for a change in the past. */
 export class Backdating {
   readonly #transaction: Transaction;
-  #eventsLeft = EVENTS_READ_MAX;
+  readonly #reader: EventReader;
 
   constructor(transaction: Transaction) {
     this.#transaction = transaction;
+    this.#reader = new EventReader(transaction);
   }
 
   /**
@@ -95,27 +96,49 @@ export class Backdating {
     }
   }
 
-  /** Reads the counter's events backwards, until they were recorded before the boundary. */
   #sumSince(state: EntryState, key: string, { time, isRaise }: Boundary): bigint {
+    const { events, unknown } = this.#reader.read(state, key, time);
+    return events.reduce((sum, { at, by }) => (at >= time ? sum + by : sum), isRaise ? unknown : 0n);
+  }
+}
+
+/** An event with the timestamp `at`, which was recorded at `time`. */
+export interface Usage {
+  readonly at: number;
+  readonly time: number;
+  readonly by: bigint;
+}
+
+export class EventReader {
+  readonly #transaction: Transaction;
+  #eventsLeft = EVENTS_READ_MAX;
+
+  constructor(transaction: Transaction) {
+    this.#transaction = transaction;
+  }
+
+  /** The events that were recorded from `time` on, newest first. `unknown` is the usage without an event, or beyond the limit. */
+  read(state: EntryState, key: string, time: number): { events: Usage[]; unknown: bigint } {
     const { eventLog } = this.#transaction.workingSet;
     const [chain, { value = 0n, held = 0n } = {}] = [eventLog.chain(key), state.counter(key)];
-    let [later, unread] = [0n, eventLog.sum(key).amount];
+    const later: Usage[] = [];
+    let unread = eventLog.sum(key).amount;
     let undated = value - held - unread;
     // The event log gets this entry's events only at the end of the entry.
     for (const { event, storedEvent } of this.#transaction.writeSet.at(key).ids?.values() ?? []) {
       if (event?.record === undefined || event === storedEvent) continue;
-      if (event.at >= time) later += event.record.by;
+      later.push({ at: event.at, time: state.time, by: event.record.by });
       undated -= event.record.by;
     }
     for (let high = chain?.count ?? 0; chain !== undefined && this.#eventsLeft > 0; high -= PAGE_EVENTS) {
       const events = high > 0 ? eventLog.read(chain, high, Math.max(1, high - PAGE_EVENTS + 1)) : [];
       this.#eventsLeft -= events.length;
       for (const { at, record } of events) {
-        if (record.time >= time && at >= time) later += record.by;
+        if (record.time >= time) later.push({ at, time: record.time, by: record.by });
         unread -= record.by;
       }
-      if ((events.at(-1)?.record.time ?? -1) < time) return isRaise ? later + undated : later;
+      if ((events.at(-1)?.record.time ?? -1) < time) return { events: later, unknown: undated };
     }
-    return isRaise ? later + undated + unread : later;
+    return { events: later, unknown: undated + unread };
   }
 }

@@ -9,6 +9,7 @@ import type { Behavior } from "../behavior.ts";
 import { withMaxChange } from "../billing/past.ts";
 import { endPeriodAt, endRunningPeriod, fitPeriods, keepsRunningPeriod } from "../billing/period-writes.ts";
 import type { MaxChange, ResolvedAnchor } from "../billing/types.ts";
+import { prepareCreditReturn } from "../credits/late-raises.ts";
 import { Backdating, storeSubjectFragments } from "../credits/stored-balances.ts";
 import { type Decided, keepsPast, nextStamp } from "../limiter/rule-changes.ts";
 import { RULES } from "../limiter/rule-rows.ts";
@@ -133,11 +134,14 @@ export function decideAssignment(
   const calendars = decideCalendars(workingSet, stamp, change);
   for (const decision of calendars) if ("code" in decision) return decision;
   const store = (transaction: Transaction): void => {
+    const mayReturnCredit = since < now && behavior.returnsCreditAfterRaise;
+    const returnCredit = prepareCreditReturn(transaction, mayReturnCredit ? concerned : [], subject, since);
     if (since < now || (asOf !== undefined && newPeriod !== undefined)) prepareLedgers(transaction, change);
     for (const decision of calendars) if ("store" in decision) decision.store(transaction);
     storeChange(transaction, change, stamp);
     for (const policy of sharesAllowances ? listAnchoredPolicies(workingSet, concerned) : [])
       storeSubjectFragments(transaction, { policy, subject }, [since, now]);
+    returnCredit();
   };
   const { after, reached, aligned } = change;
   // If the request arrives after its own `next` is due, the anchor of `next` wins, and the request's anchor moves nothing.

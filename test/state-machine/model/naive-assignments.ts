@@ -252,6 +252,10 @@ export class NaiveAssignments {
     const moves = this.#move({ subject, patch: calendar, before, after, reached: moved }, stamp);
     if (moves.includes(undefined)) return "POLICY_CONFLICT";
     const fitted = asOf === undefined || newPeriod === undefined || isOutdated || due?.anchor ? [] : moved;
+    const returns = (since < now ? concerned : []).map((name) => {
+      const { periods, credits } = this.#policy(name);
+      return credits.prepareReturn(subject, periods.near(`${name}:${subject}`, [since, now]), since, now);
+    });
     note("changes in the past", since < now);
     note("outdated changes", isOutdated);
     for (const name of since < now || (asOf !== undefined && newPeriod !== undefined) ? concerned : []) {
@@ -314,6 +318,7 @@ export class NaiveAssignments {
         const { periods, credits } = this.#policy(name);
         credits.storeFragments(subject, periods.near(`${name}:${subject}`, [since, now]), now);
       }
+      for (const returnCredit of returns) returnCredit();
     };
     if (isOutdated) {
       storeFragments();

@@ -12,6 +12,7 @@ import { type Account, holdExpiry, least, most } from "./naive-account.ts";
 import { type Counter, sumHolds } from "./naive-events.ts";
 import type { NaivePeriod } from "./naive-periods.ts";
 import type { PlanCase } from "./naive-plans.ts";
+import { listParts, type Spent } from "./naive-raises.ts";
 import type { MaxHistory } from "./naive-rules.ts";
 
 type NaiveGrant = Omit<Grant, "left" | "isVoided"> & { readonly subject: string; isVoided: boolean };
@@ -86,6 +87,10 @@ interface Surroundings {
   counter(key: string): Counter | undefined;
   /** Whether the rules of payload format 6 apply. */
   datesOverage(): boolean;
+  /** Whether a late raise returns credit, as from payload format 7. */
+  returnsCredit(): boolean;
+  /** The usage of a counter before its latest reset. */
+  offset(key: string): bigint;
   isClosed(period: NaivePeriod): boolean;
   closesAt(period: NaivePeriod): number;
   isStored(period: NaivePeriod): boolean;
@@ -233,6 +238,63 @@ export class NaiveCredits {
       bill.spilledGranted = most(bill.spilledGranted, least(granted(bill), usedSince(periodEnd) - unpaid));
     }
     this.#put(bill);
+  }
+
+  /** Precedes a dated change. The returned function follows it, and gives back the credit that the change has saved. */
+  prepareReturn(subject: string, near: readonly NaivePeriod[], asOf: number, now: number): () => void {
+    const earlier = (this.#world.returnsCredit() ? near : [])
+      .filter((period) => !this.#world.isClosed(period))
+      .sort((a, b) => a.from - b.from)
+      .map((period) => ({ period, before: this.#spent(this.#open({ subject, period, now })) }));
+    const steps = ({ sides }: Spent): string => sides.flat().flatMap(Object.values).join();
+    const need = (spent: Spent): bigint => sum(listParts(spent, asOf).map(({ needed }) => needed));
+    return () => {
+      for (const { period, before } of earlier) {
+        const bill = this.#open({ subject, period, now });
+        const [after, max] = [this.#spent(bill), this.#allowance(bill)];
+        if (steps(before) === steps(after)) continue;
+        let returned = 0n;
+        for (const { isSpilled, isReset, spare, old, recent } of listParts(after, asOf)) {
+          const at = isSpilled ? Math.max(asOf, period.until) : Math.min(asOf, period.until - 1);
+          const saved = isSpilled && old === 0n ? spare : need(before) - need(after) - returned;
+          const amount = [spare, recent, saved, isReset ? spare : this.#roomAt(bill, max, at)].reduce(least);
+          if (amount <= 0n) continue;
+          bill.draws = undoDraws(bill.draws, amount);
+          this.#include(bill, amount, isSpilled && !isReset ? amount : 0n);
+          if (isSpilled) bill.spilledGranted -= amount;
+          if (isReset)
+            bill.beforeReset = { ...bill.beforeReset, included: bill.beforeReset.included + amount };
+          bill.spilled = most(0n, least(bill.spilled, bill.included));
+          returned += amount;
+        }
+        if (returned === 0n) continue;
+        this.#put({ ...bill, roomForHolds: room(bill, max) });
+        this.storeFragments(subject, near, now);
+      }
+    };
+  }
+
+  #spent(bill: Bill): Spent {
+    const { subject, period, now, draws, carried, resetCarried = 0n, beforeReset } = bill;
+    const [{ history, counter, closesAt }, { key, from, until, paidUntil = 0 }] = [this.#world, period];
+    const steps = (start: number, end: number) =>
+      start < now ? history.steps(subject, start, Math.min(now, end - 1)) : [];
+    const offset = this.#world.offset(key);
+    return {
+      until,
+      draws,
+      carried,
+      resetCarried,
+      offset,
+      used: used(bill),
+      ownGranted: granted(bill) - bill.spilledGranted,
+      resetGranted: most(0n, least(granted(bill), offset - beforeReset.included - beforeReset.overage)),
+      events: counter(key)?.events ?? [],
+      sides: [
+        steps(from, Math.max(until, Math.min(paidUntil, closesAt(period)))),
+        steps(until, this.#spillEnd(period)),
+      ],
+    };
   }
 
   /** Adds the subject's grants to the account of a period. */

@@ -427,6 +427,8 @@ export class NaiveLimiter {
       },
       counter: this.#counter.bind(this),
       note: this.#note.bind(this),
+      returnsCredit: () => this.hasLateTimers,
+      offset: (key) => this.#read(`offset ${key}`)?.amount ?? 0n,
       datesOverage: () => this.hasSubscriptions,
     });
     history.record({ subject: undefined, max: settings.max, since: 0 });

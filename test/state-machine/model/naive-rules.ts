@@ -89,6 +89,15 @@ export class MaxHistory {
     return [...times, last].map((time) => this.maxAt(subject, time, end)).reduce(most);
   }
 
+  /** Each different limit from the ms `first` to the ms `last`. */
+  steps(subject: string, first: number, last: number): { since: number; max: bigint }[] {
+    return [first, ...this.#times(subject)]
+      .filter((time) => first <= time && time <= last)
+      .sort((a, b) => a - b)
+      .map((since) => ({ since, max: this.maxAt(subject, since) }))
+      .filter(({ max }, at, all) => max !== all[at - 1]?.max);
+  }
+
   #times(subject: string): number[] {
     return [...this.#changes, ...this.#plans.timeline(subject)].map(({ since }) => since);
   }
