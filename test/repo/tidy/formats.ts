@@ -4,7 +4,7 @@ import { ban, type Rule } from "./rule.ts";
 
 export const formatComparisons: Rule = ban({
   holds: "the state machine asks for a named rule instead of comparing payload formats",
-  where: ({ path }) => /^src\/state-machine\/.*\.ts$/.test(path),
+  where: (path) => /^src\/state-machine\/.*\.ts$/.test(path),
   within: "text",
   patterns: [/format(?: \?\? [\w.]+\))? (?:[<>]=? |[=!]== \d)/gi, / [<>]=? [\w.#]*format\b/gi],
   offenders: {
