@@ -67,6 +67,8 @@ export const BUDGET_VERSION = 8;
 export const COMPARED_SETTINGS_VERSION = 8;
 /** The first cluster version whose leaders store an idle webhook's position every 10 s instead of every 600 s. */
 export const PASS_LAG_VERSION = 8;
+/** A void can take back what its grant has paid. */
+export const REBILL_VERSION = 8;
 export const NEWEST_VERSION = 8;
 
 /** The formats that the nodes of a cluster version write. */

@@ -88,6 +88,7 @@ export type {
   Notice,
   NoticePage,
   NoticesOptions,
+  VoidOptions,
 } from "./credits/types.ts";
 export type { Int64 } from "./encoding/checks.ts";
 export { type Json, parseExact, printExact } from "./encoding/json.ts";

@@ -19,7 +19,13 @@ import {
   readFewHolds,
   readMany,
 } from "./counters/queries.ts";
-import { type CreditAnswer, type CreditQuery, readGrants, readNotices } from "./credits/queries.ts";
+import {
+  type CreditAnswer,
+  type CreditQuery,
+  previewVoid,
+  readGrants,
+  readNotices,
+} from "./credits/queries.ts";
 import { readStatement, type Statement, type StatementQuery } from "./events/statement.ts";
 import {
   type LimiterAnswer,
@@ -90,6 +96,7 @@ const QUERIES: { readonly [Kind in StateQuery["kind"]]: Row<Kind> } = {
   plans: { needsTime: true, run: readPlans },
   planChange: { needsTime: true, run: previewPlanChange },
   grants: { needsTime: true, run: readGrants },
+  void: { needsTime: true, run: previewVoid },
   notices: { needsTime: true, run: readNotices },
 };
 

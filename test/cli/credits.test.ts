@@ -68,6 +68,23 @@ it("shows what stays spent before it voids a grant", async () => {
   expect((await run("grant void tokens ada none --yes")).exitCode).toBe(1);
 });
 
+it("shows the overage that --rebill brings back before it changes anything", async () => {
+  const { usage } = cluster.client;
+  const line = "grant void tokens ada typo --rebill";
+  await usage.record({ policy: "tokens", subject: "ada", event: "calls", by: 150 });
+  await run("grant add tokens ada typo 5000");
+  await run("grant add tokens ada meant 50");
+  expect((await run(`${line} --dry-run`)).out).toMatch(/^~ .* 150 .* 100 /);
+  expect(JSON.parse((await run(`${line} --dry-run --json`)).out).rebilled).toEqual({
+    amount: 150,
+    overage: 100,
+  });
+  expect(await run(line, "no")).toMatchObject({ exitCode: 2, error: expect.stringMatching(/ 150 .* 100 /) });
+  expect((await run(line, "yes")).out).toMatch(/^~ .* 150 .* 100 .* 4900 /);
+  expect((await run(line)).out).toMatch(/^= /);
+  expect((await usage.page({ policy: "tokens" })).usage).toMatchObject([{ granted: 50n, overage: 100n }]);
+});
+
 it("lists each notice once across runs", async () => {
   await run("grant add tokens ada payment 1000");
   await run("limit tokens ada --cost 600");

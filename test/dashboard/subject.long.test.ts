@@ -225,12 +225,21 @@ it("leads support staff from the list of subjects to voiding a mistyped grant", 
     expect.stringMatching(/^Voided.* 100 /),
   ]);
   await expectRows(page, "Grants", [
-    [ANY, "voided", "5,000,000", "100", "0", ANY, ANY, ""],
-    ["order-7", "spent", "5,000", "5,000", "0", ANY, ANY, ""],
+    [ANY, "voided", "5,000,000", "100", "0", ANY, ANY, "Bill again…"],
+    ["order-7", "spent", "5,000", "5,000", "0", ANY, ANY, "Bill again…"],
   ]);
   await client.policies.update("tokens", { maxOverage: 20_000 });
   await expectTexts(page, ".limits-left", [ANY, ANY, "20,000 left"]);
   await expectTexts(page, ".limits-used[data-part=overage]", ["0 of 20,000 overage used"]);
+
+  await page.getByRole("button", { name: "Bill again…" }).last().click();
+  await page.getByRole("dialog").getByRole("alert").waitFor();
+  await page.getByRole("button", { name: "Cancel" }).click();
+  await page.getByRole("button", { name: "Bill again…" }).first().click();
+  await expectTexts(page, "dialog dd", ["5,000,000", "0", "5,000,000", "100", "100"]);
+  expect(await violations(page)).toEqual([]);
+  await page.getByRole("dialog").getByRole("button", { name: "Void" }).click();
+  await expectTexts(page, ".limits-used[data-part=overage]", ["100 of 20,000 overage used"]);
   expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
 });
 

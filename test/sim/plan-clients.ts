@@ -3,6 +3,7 @@
 import type { Prng } from "../../src/base/index.ts";
 import type { Operation, Outcome } from "../../src/state-machine/index.ts";
 import { PlanDrawer } from "../state-machine/generators/plan-commands.ts";
+import { RebillDrawer } from "../state-machine/generators/rebill-commands.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { LimitClients } from "./limit-clients.ts";
 import type { Profile } from "./profile.ts";
@@ -21,6 +22,7 @@ interface PlanClientsOptions {
 export class PlanClients {
   readonly #options: PlanClientsOptions;
   readonly #drawer: PlanDrawer;
+  readonly #rebills: RebillDrawer | undefined;
   /** The policies and plans that no response has confirmed yet. */
   readonly #missing: Set<Operation>;
   /** The cluster time of the latest result. */
@@ -30,6 +32,7 @@ export class PlanClients {
   constructor(options: PlanClientsOptions) {
     this.#options = options;
     this.#drawer = new PlanDrawer(options.prng, START_MS, STEP_MS);
+    this.#rebills = options.profile.rebills ? new RebillDrawer(options.prng) : undefined;
     this.#missing = new Set(this.#drawer.setup());
   }
 
@@ -56,5 +59,7 @@ export class PlanClients {
     };
     if (operation.kind === "limit") limiters.send(operation, done);
     else limiters.write({ operation }, done);
+    for (const rebill of this.#rebills?.follow(operation) ?? [])
+      limiters.write({ operation: rebill }, () => undefined);
   }
 }

@@ -119,6 +119,8 @@ export interface Profile {
   readonly limiters: number;
   /** The number of clients that reserve and record usage while a job writes invoices (usage-clients.ts). */
   readonly billers: number;
+  /** With `billers`, some voids take back what their grants have paid. */
+  readonly rebills: boolean;
   /** The cluster starts at version 5, and all nodes report the newest version after this many ms; 0 to start at the newest. */
   readonly upgradeMs: number;
   /** Chance that a request is about a key that can hold a string or a hash (small-commands.ts). */
@@ -207,6 +209,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     revokeEveryMs: 0,
     limiters: 0,
     billers: 0,
+    rebills: false,
     upgradeMs: 0,
     smallValues: 0,
     cachedEntries: 0,
@@ -349,14 +352,14 @@ export function logCache(cachedEntries: number): Pick<RaftSettings, "cachedEntri
 }
 
 /** On some short runs, clients check limits. */
-export function withDrawnLimiters(prng: Prng, profile: Profile): Profile {
+export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): Profile {
   if (profile.length !== "short" || !prng.chance(CHANCE_OF_LIMITERS)) return profile;
   const limiters = prng.between(4, 8);
   // A clock reset reopens closed periods. On slow disks, the entries that close periods keep the log from settling.
   const hasInvoices = profile.resetEveryMs === 0 && profile.syncMs === 0 && prng.chance(0.6);
   const upgradeMs = prng.chance(0.35) ? Math.round(profile.faultyMs / 2) : 0;
   const cluster = profile.syncMs === 0 && prng.chance(0.6) ? responsive(profile) : profile;
-  return { ...cluster, limiters, billers: hasInvoices ? 3 : 0, upgradeMs };
+  return { ...cluster, limiters, billers: hasInvoices ? 3 : 0, upgradeMs, rebills: seed > HUNTING_SEEDS };
 }
 
 /** A referral or an invoice needs a long chain of successful requests, which the usual rate of faults seldom allows. */

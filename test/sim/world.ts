@@ -220,7 +220,7 @@ export class World {
     const revoking = withDrawnRevocations(this.#stream("revocations"), forwarding);
     const resets = withDrawnResets(this.#stream("clock resets"), revoking);
     const scripts = withDrawnScripts(this.#stream("scripts"), resets);
-    const limiters = withDrawnLimiters(this.#stream("limit checks"), scripts);
+    const limiters = withDrawnLimiters(this.#stream("limit checks"), scripts, this.#seed);
     const small = withDrawnSmallValues(this.#stream("small values"), limiters, this.#seed);
     const unloading = withDrawnUnloading(this.#stream("unloading"), small, this.#seed);
     const backlogs = withDrawnBacklogs(this.#stream("backlogs"), unloading, this.#seed);

@@ -129,6 +129,17 @@ def test_an_update_keeps_the_other_settings_of_a_policy(client: Client, name: st
     assert (policy["max"], policy["lateEvents"], policy.get("notifyAt")) == (10, "3d", None)
 
 
+def test_rebill(client: Client, name: str) -> None:
+    client.put_policy(name, max=10, per="year")
+    client.record([{"policy": name, "subject": name, "event": "a", "by": 13}])
+    client.grant(name, name, "typo", 500)
+    assert client.void_grant(name, name, "typo", rebill=False)["used"] == 3
+    for dry_run in (True, False):
+        change = client.void_grant(name, name, "typo", rebill=True, dry_run=dry_run)
+        assert change["rebilled"] == {"amount": 3, "overage": 3}
+    assert client.usage(name)["usage"][0]["overage"] == 3
+
+
 def test_billing(node: Node, client: Client, name: str) -> None:
     client.put_policy(name, max=10, per="hour", late_events="1m", notify_at=[50, 100])
     client.put_plan(name, {name: {"max": 20, "maxOverage": 5}})

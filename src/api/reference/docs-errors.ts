@@ -227,8 +227,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "The subject has no grant with this ID.",
   ),
   GRANT_CONFLICT: explain(
-    "The ID was granted with another amount, the policy has no `per`, or the subject has 100 live grants.",
-    "Use a new ID for new credit. To make room, void small grants, and grant their sum.",
+    "The ID was granted with another amount, the policy has no `per`, the subject has 100 live grants, or `rebill` comes too late.",
+    "Use a new ID for new credit. To make room, void small grants, and grant their sum. Instead of `rebill`, refund the usage and record it again.",
     "This ID was granted with the amount 500.",
   ),
   POLICY_CHANGED: explain(

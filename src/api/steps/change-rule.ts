@@ -25,14 +25,14 @@ import { explainRefusal } from "./refusal-text.ts";
 import { type DoneOutcome, exactJson } from "./response-bodies.ts";
 import { performWrite, toCommand, writeHeaders } from "./write.ts";
 
-const DRY_RUN = query({
+export const DRY_RUN = {
   dryRun: choice(["true", "false"])
     .optional()
     .meta({ description: "With `true`, respond as usual, but change nothing." }),
-});
+};
 
 /** The part of a route's declaration that `changeRule` relies on. */
-export const RULE_CHANGE = { permission: "policies", query: DRY_RUN, headers: IDEMPOTENT } as const;
+export const RULE_CHANGE = { permission: "policies", query: query(DRY_RUN), headers: IDEMPOTENT } as const;
 export const SUBJECT_CHANGE = { ...RULE_CHANGE, permission: "customers" } as const;
 
 export type RuleRequest<Param = unknown, Body = unknown> = ParsedRequest<

@@ -17,6 +17,7 @@ import {
   SHARED,
   table,
   text,
+  toggle,
   USUAL_EXITS,
   UsageError,
   WRITE_EXITS,
@@ -31,6 +32,11 @@ export const GRANT_GROUP: CommandGroup = {
   ],
 };
 
+function formatChange({ changed, id, state, amount, used, rebilled }: GrantChange): string {
+  const billed = rebilled ? `; ${rebilled.amount} billed again, ${rebilled.overage} of them as overage` : "";
+  return printable(`${changed ? "~" : "="} grant "${id}": ${state}, ${used} of ${amount} spent${billed}`);
+}
+
 /** Runs a change, and returns its line of output. */
 async function describeChange(
   { policies }: RaftallyClient,
@@ -40,13 +46,11 @@ async function describeChange(
 ): Promise<string> {
   if (json) return printExact({ ...(await change()) });
   const before = await policies.subject(policy, subject);
-  const { changed, id, state, amount, used } = await change();
+  const line = formatChange(await change());
   // The change is made, so a failed read must not fail the command.
   const after = await policies.subject(policy, subject).catch(() => undefined);
   const balance = after && `; ${subject} had ${before.remaining} left, and now has ${after.remaining}`;
-  return printable(
-    `${changed ? "~" : "="} grant "${id}": ${state}, ${used} of ${amount} spent${balance ?? ""}`,
-  );
+  return line + printable(balance ?? "");
 }
 
 const add = command({
@@ -110,24 +114,42 @@ const voidGrant = command({
   name: "grant void",
   aliases: ["grant rm", "grant delete"],
   summary: "forfeit the unspent part of a grant",
-  about: ["Shows how much is spent, which stays spent, and asks for confirmation."],
+  about: ["Shows how much is spent, which stays spent without --rebill, and asks for confirmation."],
   positionals: ["POLICY", "SUBJECT", "ID"],
-  options: { yes: SHARED.yes, ...CLIENT_OPTIONS },
+  options: {
+    rebill: toggle("rebill", "Bill the usage again that the grant has paid for in the running period."),
+    dryRun: SHARED.dryRun,
+    yes: SHARED.yes,
+    ...CLIENT_OPTIONS,
+  },
   examples: [{ description: "undo a wrong grant", line: "raftally grant void tokens acme order-7" }],
   exits: WRITE_EXITS,
   run: (parsed, terminal) =>
     explainingErrors(parsed, terminal, "void the grant", async () => {
       const [policy = "", subject = "", id = ""] = parsed.positionals;
       const client = createClient(parsed.values);
-      const grants = parsed.values.yes ? [] : await client.grants.list(policy, subject);
+      const { rebill, dryRun, yes, json } = parsed.values;
+      const forfeit = (dryRun: boolean = false) =>
+        client.grants.void(policy, subject, id, { rebill, dryRun });
+      if (dryRun) {
+        const preview = await forfeit(true);
+        terminal.out(json ? printExact({ ...preview }) : formatChange(preview));
+        if (!json) terminal.error("(dry run: nothing was changed)");
+        return EXIT.done;
+      }
+      const preview = rebill && !yes ? await forfeit(true) : undefined;
+      if (preview?.changed) {
+        terminal.error(`The result would be: ${formatChange(preview)}`);
+        if (!(await confirmDeletion(terminal, "this credit", "Nothing was changed."))) return EXIT.refused;
+      }
+      const grants = yes || rebill ? [] : await client.grants.list(policy, subject);
       const grant = grants.find((one) => one.id === id && one.state !== "voided");
       if (grant !== undefined) {
         terminal.error(`${grant.used} of ${grant.amount} are spent, and stay spent.`);
         if (!(await confirmDeletion(terminal, `the ${grant.remaining} that are left`, "Nothing was voided.")))
           return EXIT.refused;
       }
-      const forfeit = () => client.grants.void(policy, subject, id);
-      terminal.out(await describeChange(client, parsed.positionals, forfeit, parsed.values.json));
+      terminal.out(await describeChange(client, parsed.positionals, forfeit, json));
       return EXIT.done;
     }),
 });

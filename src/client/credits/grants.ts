@@ -5,9 +5,9 @@ import { GRANT_SETTINGS, OPTIONS } from "../encoding/arguments.ts";
 import { formatQuery, formatTime, int64 } from "../encoding/checks.ts";
 import { printExact } from "../encoding/json.ts";
 import * as wire from "../encoding/wire.ts";
-import { decoder, pathSegment, type Requests, subjectPath } from "../limiter/policies.ts";
+import { decoder, pathSegment, type Requests, sendChange, subjectPath } from "../limiter/policies.ts";
 import type { CallOptions, WriteOptions } from "../types.ts";
-import type { Grant, GrantChange, GrantSettings } from "./types.ts";
+import type { Grant, GrantChange, GrantSettings, VoidOptions } from "./types.ts";
 
 const decodeChange = decoder(wire.GrantChange);
 const decodePage = decoder(wire.Grants);
@@ -60,12 +60,12 @@ export class Grants {
 
   /**
    * Forfeits the unspent part of a grant.
-   * @throws {Refused} GRANT_NOT_FOUND.
+   * @throws {Refused} GRANT_NOT_FOUND, or GRANT_CONFLICT if `rebill` comes too late.
    */
-  async void(policy: string, subject: string, id: string, options: WriteOptions = {}): Promise<GrantChange> {
-    OPTIONS.write.check(options);
-    const path = grantPath(policy, subject, id);
-    return this.#requests.write({ method: "DELETE", path, headers: {} }, options, decodeChange);
+  async void(policy: string, subject: string, id: string, options: VoidOptions = {}): Promise<GrantChange> {
+    OPTIONS.voidGrant.check(options);
+    const path = grantPath(policy, subject, id) + (options.rebill ? "?rebill=true" : "");
+    return sendChange(this.#requests, { method: "DELETE", path, headers: {} }, options, decodeChange);
   }
 }
 

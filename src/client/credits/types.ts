@@ -3,6 +3,7 @@
 import type { Int64 } from "../encoding/checks.ts";
 import type * as wire from "../encoding/wire.ts";
 import type { Unavailable } from "../errors.ts";
+import type { PolicyChangeOptions } from "../limiter/policy-types.ts";
 import type { CallOptions } from "../types.ts";
 
 export interface GrantSettings {
@@ -10,6 +11,12 @@ export interface GrantSettings {
   readonly amount: Int64;
   /** When the unspent part is forfeited, as a duration such as "90d" or a timestamp; never by default. */
   readonly expires?: string | Date | undefined;
+}
+
+/** `rebill` and `dryRun` need servers of 0.7.0. */
+export interface VoidOptions extends PolicyChangeOptions {
+  /** Bills the usage again that the grant has paid for in the running period, even after a plain void. */
+  readonly rebill?: boolean;
 }
 
 export interface NoticesOptions extends CallOptions {

@@ -17,7 +17,7 @@ import {
 import { INCREMENT, type Increment } from "../counters/increment.ts";
 import { PERIOD } from "../counters/period.ts";
 import type { EventsOptions } from "../counters/statement.ts";
-import type { FollowOptions, GrantSettings, NoticesOptions } from "../credits/types.ts";
+import type { FollowOptions, GrantSettings, NoticesOptions, VoidOptions } from "../credits/types.ts";
 import { Refused } from "../errors.ts";
 import { fieldTypes, patchTypes } from "../limiter/fields.ts";
 import { EVENT, type LimitOptions } from "../limiter/limit.ts";
@@ -160,7 +160,7 @@ const COMBINING: Fields<CombiningOptions> = {
 };
 
 type Method =
-  | ("notices" | "followNotices")
+  | ("notices" | "followNotices" | "voidGrant")
   | ("addWebhook" | "client" | "combining" | "call" | "createToken" | "reserve" | "settle")
   | ("holds" | "history" | "top" | "limit" | "putPolicy" | "changePolicy" | "overrides" | "activity")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
@@ -225,6 +225,7 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     dryRun: BOOLEAN,
     newPeriod: BOOLEAN,
   }),
+  voidGrant: writeOptions<VoidOptions>("grants.void()", { ...WRITE, dryRun: BOOLEAN, rebill: BOOLEAN }),
   overrides: readOptions<OverridesOptions>("policies.overrides()", { ...CALL, ...PAGE }),
   activity: readOptions<ActivityOptions>("policies.activity()", { ...CALL, policy: STRING }),
   get: readOptions<GetOptions>("get()", { ...READ, ...PERIOD }),

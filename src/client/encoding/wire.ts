@@ -1054,6 +1054,17 @@ export const UsagePage: Readers<UsagePage> = {
   next: optional(string),
 };
 
+export interface Rebilled {
+  /** The usage that the grant no longer pays for */
+  readonly amount: bigint;
+  /** The part that has become overage. The limit and other grants pay the rest */
+  readonly overage: bigint;
+}
+export const Rebilled: Readers<Rebilled> = {
+  amount: int64,
+  overage: int64,
+};
+
 export interface GrantChange {
   readonly id: string;
   readonly state: "live" | "spent" | "expired" | "voided";
@@ -1065,8 +1076,9 @@ export interface GrantChange {
   readonly grantedAt: string;
   /** Absent if the grant never expires */
   readonly expiresAt?: string;
-  /** False if the ID had already been granted, or already been voided */
+  /** False if the ID had already been granted, or already been voided and nothing is rebilled */
   readonly changed: boolean;
+  readonly rebilled?: Rebilled;
 }
 export const GrantChange: Readers<GrantChange> = {
   id: string,
@@ -1077,6 +1089,7 @@ export const GrantChange: Readers<GrantChange> = {
   grantedAt: string,
   expiresAt: optional(string),
   changed: boolean,
+  rebilled: optional(object(Rebilled)),
 };
 
 export interface Grants {
@@ -2161,11 +2174,13 @@ export const ClusterEvent: Readers<ClusterEvent> = {
   term: number,
   peer: optional(string),
   text: string,
-  election: optional(object({
-    term: number,
-    step: string,
-    voters: list(string),
-  })),
+  election: optional(
+    object({
+      term: number,
+      step: string,
+      voters: list(string),
+    }),
+  ),
 };
 
 export interface NodePicture {

@@ -221,7 +221,8 @@ export function sendChange<T>(
   decode: Decode<T>,
 ): Promise<T> {
   if (options.dryRun !== true) return requests.write(request, options, decode);
-  return requests.read({ ...request, path: `${request.path}?dryRun=true` }, options, decode);
+  const path = `${request.path}${request.path.includes("?") ? "&" : "?"}dryRun=true`;
+  return requests.read({ ...request, path }, options, decode);
 }
 
 function policyPath(name: string): string {

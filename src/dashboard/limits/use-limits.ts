@@ -2,7 +2,7 @@ import { type CallOptions, type RaftallyClient, Refused } from "../../client/ind
 import { useServices } from "../app/services.ts";
 import { type Read, useRead } from "../counters/use-read.ts";
 
-const POLL_MS = 2_000;
+export const POLL_MS = 2_000;
 /** For reads that are scans, or have many rows. */
 export const SLOW_POLL_MS = 10_000;
 

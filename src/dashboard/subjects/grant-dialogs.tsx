@@ -4,11 +4,13 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";
 import { type Grant, Refused, type SubjectLimit } from "../../client/index.ts";
+import { ReadStatus } from "../app/read-status.tsx";
 import { useServices } from "../app/services.ts";
 import { Figures } from "../counters/figures.tsx";
+import { useRead } from "../counters/use-read.ts";
 import { formatInteger, formatSubject } from "../format.ts";
 import { parseAmount } from "../limits/override-form.ts";
-import { useLimits } from "../limits/use-limits.ts";
+import { POLL_MS, useLimits } from "../limits/use-limits.ts";
 import { loadFromTab, saveInTab } from "../live/tab-storage.ts";
 import { randomKey } from "../live/writer.ts";
 import { Dialog } from "../operations/dialog.tsx";
@@ -133,15 +135,37 @@ export interface VoidProps extends RequestCallbacks {
 
 export function VoidDialog({ limit: { policy, subject }, grant, onDone, ...callbacks }: VoidProps): VNode {
   const { writer } = useServices();
+  const [rebill, setRebill] = useState(grant.state !== "live");
+  const [preview] = useRead({
+    id: rebill ? grant.id : undefined,
+    intervalMs: POLL_MS,
+    read: ({ grants }, options) =>
+      grants.void(policy, subject, grant.id, { ...options, rebill, dryRun: true }),
+  });
   const send = async (): Promise<void> => {
-    const { used } = await writer.client().grants.void(policy, subject, grant.id);
-    onDone(`Voided the grant. ${formatInteger(used)} stays spent.`);
+    const { used, rebilled } = await writer.client().grants.void(policy, subject, grant.id, { rebill });
+    const billed = rebilled ? ` ${formatInteger(rebilled.amount)} is billed again.` : "";
+    onDone(`Voided the grant. ${formatInteger(used)} stays spent.${billed}`);
   };
+  const shown = rebill ? preview.data : undefined;
+  const { used } = shown ?? grant;
   return (
     <Dialog title={`Void the grant ${visible(grant.id)}?`} onClose={callbacks.onClose}>
       <RequestForm send={send} action="Void" tone="danger" ifUnknown={IF_UNKNOWN} {...callbacks}>
-        <Figures figures={{ Granted: grant.amount, "Stays spent": grant.used, Forfeited: grant.remaining }} />
-        <p>Usage that this grant has paid for stays paid. This cannot be undone.</p>
+        <Figures figures={{ Granted: grant.amount, "Stays spent": used, Forfeited: grant.amount - used }} />
+        <label class="change-force">
+          <input type="checkbox" checked={rebill} onChange={() => setRebill(!rebill)} />
+          Bill the usage again that this grant has paid for in the running period
+        </label>
+        {rebill && <ReadStatus {...preview} />}
+        {shown?.rebilled && (
+          <Figures
+            figures={{ "Billed again": shown.rebilled.amount, "As overage": shown.rebilled.overage }}
+          />
+        )}
+        <p>
+          {rebill ? "The limit and other grants pay first." : "The usage stays paid."} This cannot be undone.
+        </p>
       </RequestForm>
     </Dialog>
   );

@@ -28,7 +28,8 @@ const ALLOWANCE_COLUMNS = {
   Included: ({ included }: UsageRow) => formatInteger(included),
 };
 
-type QuotaProps = { readonly limit: SubjectLimit };
+/** A change of `revision` reads the periods again. */
+type QuotaProps = { readonly limit: SubjectLimit; readonly revision: unknown };
 
 export function QuotaCard({ limit, ...callbacks }: Omit<VoidProps, "grant" | "onClose">): VNode {
   const { policy, subject } = limit;
@@ -43,17 +44,17 @@ export function QuotaCard({ limit, ...callbacks }: Omit<VoidProps, "grant" | "on
   useLayoutEffect(refresh, [limit.grants.length, voiding]);
   // The subject is polled more often than its list of grants.
   const shown = [...limit.grants, ...(grants.data ?? [])].find(({ id }) => id === voiding);
-  const voidButton = ({ id, state }: Grant) =>
-    state === "live" && (
+  const voidButton = ({ id, state, used }: Grant) =>
+    (state === "live" || used > 0n) && (
       <button class="button small" type="button" aria-haspopup="dialog" onClick={() => setVoiding(id)}>
-        Void…
+        {state === "live" ? "Void…" : "Bill again…"}
       </button>
     );
   const rows = grants.data?.toSorted((a, b) => b.grantedAt.localeCompare(a.grantedAt)) ?? [];
   return (
     <Card name={`quota-${policy}`} title={`Usage of ${policy}`}>
       {mayRead ? (
-        <Periods limit={limit} />
+        <Periods limit={limit} revision={voiding} />
       ) : (
         <p class="faint">You need the read permission to see periods.</p>
       )}
@@ -80,7 +81,7 @@ export function QuotaCard({ limit, ...callbacks }: Omit<VoidProps, "grant" | "on
   );
 }
 
-function Periods({ limit: current }: QuotaProps): VNode {
+function Periods({ limit: current, revision }: QuotaProps): VNode {
   const { policy, subject, per, resetAt = Date.now() } = current;
   const { writer } = useServices();
   const [[range = 0, ...longer], setRanges] = useState(RANGES);
@@ -94,7 +95,7 @@ function Periods({ limit: current }: QuotaProps): VNode {
     ({ usage }, options) => usage.page({ ...query, ...options }),
     SLOW_POLL_MS,
   );
-  useLayoutEffect(refresh, [current.limit, current.grants.length]);
+  useLayoutEffect(refresh, [current.limit, current.grants.length, revision]);
   const rows = read.data?.usage.toSorted((a, b) => b.start.localeCompare(a.start)) ?? [];
   const shown = rows.find(({ key }) => key === chosen) ?? rows[0];
   const describeState = ({ key, closed, closesAt }: UsageRow): string => {

@@ -341,6 +341,7 @@ const IS_SCAN: Readonly<Record<Query["kind"], boolean>> = {
   plans: false,
   planChange: false,
   grants: false,
+  void: false,
   notices: false,
   statement: false,
   periodCounters: false,

@@ -35,7 +35,16 @@ const notice = z.object({
 export const GRANT_SCHEMAS = {
   Grant: grant,
   GrantChange: grant.extend({
-    changed: z.boolean().describe("False if the ID had already been granted, or already been voided"),
+    changed: z
+      .boolean()
+      .describe("False if the ID had already been granted, or already been voided and nothing is rebilled"),
+    rebilled: z
+      .object({
+        amount: int64.describe("The usage that the grant no longer pays for"),
+        overage: int64.describe("The part that has become overage. The limit and other grants pay the rest"),
+      })
+      .describe("Only with `rebill`")
+      .optional(),
   }),
   Grants: z.object({ grants: z.array(grant), next }),
   Notice: notice,

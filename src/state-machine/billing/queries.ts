@@ -1,7 +1,7 @@
 /** The reads with which a usage report describes the counters that it has scanned. */
 
 import { findBehavior } from "../behavior.ts";
-import { readBalance } from "../credits/read-balance.ts";
+import { type BalanceView, readBalance } from "../credits/read-balance.ts";
 import type { Grouping } from "../event-log/subtotals.ts";
 import { RULES } from "../limiter/rule-rows.ts";
 import { liveState } from "../limiter/states.ts";
@@ -86,6 +86,21 @@ export function readStoredPeriods(
   return { kind: query.kind, periods };
 }
 
+export function readView(
+  workingSet: WorkingSet,
+  query: AsEntry,
+  time: number,
+): BalanceView & LimitHistory["view"] {
+  return {
+    behavior: findBehavior(query.format),
+    time,
+    periods: workingSet.rows(PERIODS),
+    plans: workingSet.rows(PLANS),
+    counter: (key: string) => workingSet.read(key),
+    state: (key: string, at: number = time) => liveState(workingSet, key, at),
+  };
+}
+
 export function readPeriodAmounts(
   workingSet: WorkingSet,
   query: Query<"periodLimits">,
@@ -93,14 +108,7 @@ export function readPeriodAmounts(
 ): Answer<"periodLimits"> {
   const [rules, rows] = [workingSet.rows(RULES), workingSet.rows(PERIODS)];
   const policy = findLatest(workingSet, query.policy);
-  const view = {
-    behavior: findBehavior(query.format),
-    time,
-    periods: rows,
-    plans: workingSet.rows(PLANS),
-    counter: (key: string) => workingSet.read(key),
-    state: (key: string, at: number = time) => liveState(workingSet, key, at),
-  };
+  const view = readView(workingSet, query, time);
   const amounts = query.periods.map(({ subject, key, from, until, ...scanned }): PeriodAmounts => {
     const [owner, name] = [{ policy, subject }, key.slice(key.lastIndexOf(":") + 1)];
     const period = rows.period(owner, name) ?? { name, from, until, isInferred: true, hasLedger: false };

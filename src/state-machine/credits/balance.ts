@@ -1,7 +1,7 @@
 /**
  * Divides one period's recorded usage: the allowance pays first, then grants by expiry and age, and the rest is overage. Refunds
  * undo that in reverse. Usage has the highest allowance from its timestamp to the end of the period, so a raise pays earlier
- * overage. So does a new grant in the running period. Only a late raise reallocates draws (late-raises.ts).
+ * overage. So does a new grant in the running period. Only late-raises.ts and rebill.ts reallocate draws.
  */
 
 import { greater, lesser } from "../../base/index.ts";
@@ -17,11 +17,11 @@ import {
   listChanges,
   type PaidPeriod,
 } from "./allowances.ts";
-import { draw, listLatestDraws, undoDraws } from "./draws.ts";
+import { draw, listLatestDraws, popDraw, undoDraws } from "./draws.ts";
 import { forgetLowNotices, type NoticeAmounts, notifyIfLow, notifyThresholds } from "./notifier.ts";
 import { OpenLedger } from "./open-ledger.ts";
-import { addOverage, limitOverages, spansTime, splitOverages, sumOverages } from "./overages.ts";
-import type { Grant, Ledger, Overage } from "./types.ts";
+import { addOverage, addSpan, limitOverages, spansTime, splitOverages, sumOverages } from "./overages.ts";
+import type { Grant, Ledger, Overage, RebilledUsage } from "./types.ts";
 
 /** Dated changes split the overage into at most this many spans. The number must be the same on all nodes. */
 const SPANS_MAX = 64;
@@ -373,6 +373,24 @@ export class Balance {
     if (isAfterEnd) this.#spillGranted(-amount);
     this.#limitSpill();
     return amount;
+  }
+
+  /** Turns a part of the latest draw into included usage and overage. Returns the new overage. */
+  takeBackDraw({ first, last, amount, covered, isBeforeReset }: RebilledUsage): bigint {
+    if (amount === 0n) return 0n;
+    const [ledger, unpaid] = [this.#open.edit(), amount - covered];
+    popDraw(this.#open, amount);
+    if (isBeforeReset) ledger.resetOverage += unpaid;
+    else if (unpaid > 0n)
+      ledger.overages = addSpan(this.#overages(), { first, last, amount: unpaid }, this.#history.view.time);
+    ledger.granted -= amount;
+    ledger.overage += unpaid;
+    if (last >= this.#period.until) {
+      this.#spill(covered);
+      this.#spillGranted(-amount);
+    }
+    this.#limitSpill();
+    return unpaid;
   }
 
   forgetLowNotices(): void {

@@ -2,7 +2,7 @@
 
 import { COUNT, type Field, list, optional, TEXT, tuple } from "../encoding/tuple.ts";
 import { decodeArray, decodeCount, decodeOptional, decodeString, wireTuple } from "../encoding/wire.ts";
-import type { Account, BeforeReset, Claim, Draw, Grant, Ledger, Notice, Overage } from "./types.ts";
+import type { Account, BeforeReset, Claim, Draw, Grant, Ledger, Notice, Overage, Rebilled } from "./types.ts";
 
 /** Direct writes to a counter can take the sums of its period beyond 64 bits. */
 const SUM: Field<bigint> = {
@@ -45,6 +45,8 @@ export const DRAW: Field<Draw> = {
     return { id: decodeString(id), amount: SUM.decode(amount) };
   },
 };
+
+export const REBILLED: Field<Rebilled> = tuple<Rebilled>({ amount: SUM, overage: SUM });
 
 const OVERAGES = list(tuple<Overage>({ first: COUNT, last: COUNT, amount: SUM }));
 

@@ -49,10 +49,7 @@ export function undoDraws(open: OpenLedger, amount: bigint): void {
     const [returned, grant] = [lesser(rest, last.amount), open.account.grant(last.id)];
     if (grant !== undefined) open.account.putGrant({ ...grant, left: grant.left + returned });
     rest -= returned;
-    if (returned < last.amount) ledger.lastDraw = { id: last.id, amount: last.amount - returned };
-    else
-      ledger.lastDraw =
-        ledger.earlierDraws > 0 ? open.account.readDraw(ledger.name, ledger.earlierDraws--) : undefined;
+    popDraw(open, returned);
   }
 }
 
@@ -66,4 +63,15 @@ export function listLatestDraws({ ledger, account }: OpenLedger): Pick<Grant, "s
     next = number > 0 ? account.readDraw(ledger.name, number--) : undefined;
   }
   return draws;
+}
+
+/** Removes up to the whole latest draw from the stack. The caller updates `granted` and the grant. */
+export function popDraw(open: OpenLedger, amount: bigint): void {
+  const ledger = open.edit();
+  const last = ledger.lastDraw;
+  if (last !== undefined && amount < last.amount)
+    ledger.lastDraw = { id: last.id, amount: last.amount - amount };
+  else
+    ledger.lastDraw =
+      ledger.earlierDraws > 0 ? open.account.readDraw(ledger.name, ledger.earlierDraws--) : undefined;
 }

@@ -17,11 +17,13 @@ import { EXPIRY_MS_MAX } from "../operations/fields.ts";
 import { CLOCK_SKEW } from "../periods/period-choice.ts";
 import { catchUpSubject } from "../plans/assignments.ts";
 import type { Expiry } from "../types.ts";
+import type { WorkingSet } from "../working-set/working-set.ts";
 import { isLive, OpenAccount } from "./account.ts";
 import { updateClaims } from "./claims.ts";
-import { listSharing } from "./read-balance.ts";
+import { type BalanceView, listEndedFragments } from "./read-balance.ts";
+import { planRebilling, type Rebilling, rebill } from "./rebill.ts";
 import { openBalance } from "./stored-balances.ts";
-import { type Grant, LIVE_GRANTS_MAX } from "./types.ts";
+import { type Grant, LIVE_GRANTS_MAX, type Rebilled } from "./types.ts";
 
 export interface PutGrant extends NamedSubject {
   readonly kind: "grant";
@@ -30,6 +32,8 @@ export interface PutGrant extends NamedSubject {
   /** Undefined voids the grant. */
   readonly amount: bigint | undefined;
   readonly expiry?: Expiry | undefined;
+  /** For a void: see rebill.ts. */
+  readonly rebills?: boolean;
 }
 
 export interface GrantResult {
@@ -37,18 +41,24 @@ export interface GrantResult {
   readonly hasChanged: boolean;
   /** The cluster time, ms since 1970. */
   readonly time: number;
+  readonly rebilled?: Rebilled | undefined;
 }
+
+type VoidDecision = GrantResult & { readonly limits: LimitHistory; readonly rebilled: Rebilling | undefined };
+
+const RECIPE =
+  "Void it without rebill, refund the usage, and record it again: see /docs/how-to/billing#refund-or-correct.";
 
 function conflict(detail: string): CommandRefusal {
   return { code: "GRANT_CONFLICT", detail };
 }
 
-export function changeGrant(transaction: Transaction, operation: PutGrant): GrantResult | CommandRefusal {
-  const { subject, id, amount, expiry } = operation;
-  catchUpSubject(transaction, operation);
-  const state = new EntryState(transaction);
-  const { time } = state;
-  const policy = transaction.workingSet.rows(RULES).policy(operation.policy);
+function findOwner(
+  workingSet: WorkingSet,
+  operation: PutGrant,
+  time: number,
+): PolicySubject | CommandRefusal {
+  const [policy, { subject }] = [workingSet.rows(RULES).policy(operation.policy), operation];
   if (policy === undefined) return NO_POLICY;
   if (isSubjectOutdated(policy.settings, operation)) return POLICY_CHANGED;
   if (policy.settings.unit === undefined) return conflict("Grants need a policy with per.");
@@ -56,17 +66,45 @@ export function changeGrant(transaction: Transaction, operation: PutGrant): Gran
     return conflict(
       "A grant applies to one IPv4 address or one IPv6 /64 network, and this network is wider.",
     );
-  if (time === 0) return CLOCK_SKEW;
-  const account = new OpenAccount(state.periods, { policy, subject });
-  const known = account.grant(id);
+  return time === 0 ? CLOCK_SKEW : { policy, subject };
+}
+
+/** Changes nothing, so that a log entry and a dry run get the same result. */
+export function decideVoid(
+  workingSet: WorkingSet,
+  view: BalanceView & LimitHistory["view"],
+  operation: PutGrant,
+): VoidDecision | CommandRefusal {
+  const owner = findOwner(workingSet, operation, view.time);
+  if ("code" in owner) return owner;
+  const known = new OpenAccount(view.periods, owner).grant(operation.id);
+  if (known === undefined)
+    return { code: "GRANT_NOT_FOUND", detail: "The subject has no grant with this ID." };
+  const limits = new LimitHistory(view, owner, workingSet.rows(RULES).override(owner.policy, owner.subject));
+  const rebilled = operation.rebills ? planRebilling(view, limits, known) : undefined;
+  if (typeof rebilled === "string") return conflict(`${rebilled} ${RECIPE}`);
+  const grant = { ...known, left: known.left + (rebilled?.amount ?? 0n), isVoided: true };
+  return { grant, hasChanged: !known.isVoided || grant.left > known.left, time: view.time, limits, rebilled };
+}
+
+export function changeGrant(transaction: Transaction, operation: PutGrant): GrantResult | CommandRefusal {
+  const { id, amount, expiry } = operation;
+  catchUpSubject(transaction, operation);
+  const state = new EntryState(transaction);
+  const { time } = state;
   if (amount === undefined) {
-    if (known === undefined)
-      return { code: "GRANT_NOT_FOUND", detail: "The subject has no grant with this ID." };
-    const grant = { ...known, isVoided: true };
-    account.putGrant(grant);
+    const decision = decideVoid(transaction.workingSet, state, operation);
+    if ("code" in decision) return decision;
+    const account = new OpenAccount(state.periods, decision.limits.owner);
+    account.putGrant(decision.grant);
     account.store(state);
-    return { grant, hasChanged: !known.isVoided, time };
+    if (decision.rebilled?.amount) rebill(state, decision.limits, decision.rebilled);
+    return decision;
   }
+  const owner = findOwner(transaction.workingSet, operation, time);
+  if ("code" in owner) return owner;
+  const account = new OpenAccount(state.periods, owner);
+  const known = account.grant(id);
   if (known !== undefined)
     return known.amount === amount
       ? { grant: known, hasChanged: false, time }
@@ -76,7 +114,7 @@ export function changeGrant(transaction: Transaction, operation: PutGrant): Gran
   if (!isLive(grant, time)) return { code: "EXPIRY_PASSED", detail: "The grant would expire in the past." };
   if (account.grants.filter((other) => isLive(other, time)).length >= LIVE_GRANTS_MAX)
     return conflict(`The subject has ${LIVE_GRANTS_MAX} grants with something left, the most possible.`);
-  return { grant: addGrant(transaction, state, { policy, subject }, grant), hasChanged: true, time };
+  return { grant: addGrant(transaction, state, owner, grant), hasChanged: true, time };
 }
 
 /** Returns the grant after it has paid the overage of the running paid period. */
@@ -100,7 +138,7 @@ function addGrant(
   account.isExhausted = false;
   account.store(state);
   const near = state.periods.near(owner, time);
-  // Holds from before the policy's first grant have no claims.
+  // A policy without grants stores no claims. Holds from that time get theirs now, or two periods could reserve this grant.
   for (const period of state.behavior.refreshesClaims ? near : []) {
     if (!state.counter(periodKey(owner, period.name))?.held) continue;
     const balance = openBalance(workingSet, state, owner, period);
@@ -108,9 +146,8 @@ function addGrant(
     balance.store(state, period);
   }
   const unspent = (): Grant => new OpenAccount(state.periods, owner).grant(grant.id) ?? grant;
-  for (const period of listSharing(state, new LimitHistory(state, owner, undefined), [time]).reverse()) {
-    const { until, paidUntil = 0, spillUntil = 0 } = period;
-    if (until > time || Math.max(paidUntil, spillUntil) <= time) continue;
+  for (const period of listEndedFragments(state, new LimitHistory(state, owner, undefined))) {
+    const { paidUntil = 0 } = period;
     const balance = openBalance(workingSet, state, owner, period);
     balance.payOverage(unspent(), paidUntil > time ? balance.overage : balance.spilledOverage);
     balance.store(state, period);

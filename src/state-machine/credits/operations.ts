@@ -2,12 +2,13 @@
  * Makes or voids a credit grant.
  *
  *     [37, policy, subject, id, amount?, expiry?, address?]
- *     result  [grant, hasChanged, time]   see credits/codec.ts
+ *     [42, policy, subject, id, nil, expiry?, address?]   a void with `rebills`
+ *     result  [grant, hasChanged, time, rebilled?]   see credits/codec.ts
  */
 
-import { PLANS_VERSION } from "../../base/index.ts";
-import { refused } from "../apply/transaction.ts";
-import { GRANT_ROW } from "../credits/codec.ts";
+import { PLANS_VERSION, REBILL_VERSION } from "../../base/index.ts";
+import { type CommandRefusal, refused } from "../apply/transaction.ts";
+import { GRANT_ROW, REBILLED } from "../credits/codec.ts";
 import { changeGrant, type GrantResult, type PutGrant } from "../credits/grant-changes.ts";
 import * as wire from "../encoding/wire.ts";
 import { decodePolicyName, wireParts } from "../limiter/codec.ts";
@@ -15,19 +16,21 @@ import { decodeSubject } from "../limiter/operations/limit.ts";
 import { type Definition, encodedOutcome, NO_KEYS, tupleCodec } from "../operations/definition.ts";
 import { badId, badKey, decodeExpiry, encodeAmount, encodeExpiry } from "../operations/fields.ts";
 import { utf8Bytes } from "../proposal/validate.ts";
+import type { Outcome } from "../types.ts";
 
 const TAG = 37;
+const REBILL_TAG = 42;
 /** An upper bound for the encoded size, apart from the subject and the ID. */
 const FIXED_BYTES = 128;
 
 export const GRANT: Definition<PutGrant> = {
-  tags: [TAG],
-  version: () => PLANS_VERSION,
+  tags: [TAG, REBILL_TAG],
+  version: ({ rebills }) => (rebills ? REBILL_VERSION : PLANS_VERSION),
   bytes: ({ subject, id, address = "" }) => FIXED_BYTES + utf8Bytes(subject + id + address),
   textProblem: ({ policy, subject, id }) => badKey({ key: `${policy}:${subject}` }) ?? badId(id),
   ...tupleCodec<PutGrant>(
-    ({ policy, subject, id, amount, expiry, address }) => [
-      TAG,
+    ({ policy, subject, id, amount, expiry, address, rebills }) => [
+      rebills ? REBILL_TAG : TAG,
       policy,
       wire.wireString(subject),
       wire.wireString(id),
@@ -35,7 +38,7 @@ export const GRANT: Definition<PutGrant> = {
       encodeExpiry(expiry),
       address,
     ],
-    ([, policy, subject, id, amount, expiry, address]) => ({
+    ([tag, policy, subject, id, amount, expiry, address]) => ({
       kind: "grant",
       policy: decodePolicyName(policy),
       subject: decodeSubject(subject),
@@ -43,22 +46,29 @@ export const GRANT: Definition<PutGrant> = {
       amount: wire.decodeOptional(amount, decodePositive),
       expiry: wire.decodeOptional(expiry, decodeExpiry),
       ...(wire.isSet(address) && { address: decodeSubject(address) }),
+      ...(tag === REBILL_TAG && { rebills: true }),
     }),
   ),
-  fingerprint: ({ policy, subject, address, id, amount, expiry }) => [
-    "grant",
+  fingerprint: ({ policy, subject, address, id, amount, expiry, rebills }) => [
+    rebills ? "rebill" : "grant",
     ...wireParts([policy, address ?? subject, id, amount, encodeExpiry(expiry)]),
   ],
   ...NO_KEYS,
   addsRows: ({ amount }) => amount !== undefined,
   needs: ({ policy, subject }) => [{ permission: "customers", start: `${policy}:${subject}:` }],
-  apply(transaction, operation) {
-    const result = changeGrant(transaction, operation);
-    return "code" in result
-      ? refused(result)
-      : encodedOutcome([GRANT_ROW.encode(result.grant), result.hasChanged, result.time]);
-  },
+  apply: (transaction, operation) => toGrantOutcome(changeGrant(transaction, operation)),
 };
+
+export function toGrantOutcome(result: GrantResult | CommandRefusal): Outcome {
+  if ("code" in result) return refused(result);
+  const { grant, hasChanged, time, rebilled } = result;
+  return encodedOutcome([
+    GRANT_ROW.encode(grant),
+    hasChanged,
+    time,
+    ...(rebilled ? [REBILLED.encode(rebilled)] : []),
+  ]);
+}
 
 function decodePositive(value: unknown): bigint {
   const amount = wire.decodeInt64(value);
@@ -67,6 +77,11 @@ function decodePositive(value: unknown): bigint {
 }
 
 export function decodeGrantResult(encoded: Uint8Array): GrantResult {
-  const [grant, hasChanged, time] = wire.unpackArray(encoded);
-  return { grant: GRANT_ROW.decode(grant), hasChanged: hasChanged === true, time: wire.decodeCount(time) };
+  const [grant, hasChanged, time, rebilled] = wire.unpackArray(encoded);
+  return {
+    grant: GRANT_ROW.decode(grant),
+    hasChanged: hasChanged === true,
+    time: wire.decodeCount(time),
+    rebilled: wire.decodeOptional(rebilled, REBILLED.decode),
+  };
 }

@@ -20,7 +20,11 @@ export function addOverage(
   amount: bigint,
   time: number,
 ): Overage[] {
-  let list = sorted([...overages, { first: at, last: at, amount }]);
+  return addSpan(overages, { first: at, last: at, amount }, time);
+}
+
+export function addSpan(overages: readonly Overage[], span: Overage, time: number): Overage[] {
+  let list = sorted([...overages, span]);
   while (list.length > OVERAGES_MAX) {
     const pairs = list.slice(1).map((later, position) => join(list[position] ?? later, later));
     const widths = pairs.map(({ first, last }) => (last - first) / (Math.max(0, time - last) + 1_000));

@@ -1,10 +1,14 @@
-/** Reads of grants and notices. */
+/** Reads of grants and notices, and the dry run of a void. */
 
 import { PERIODS } from "../billing/period-rows.ts";
+import { readView } from "../billing/queries.ts";
 import { RULES } from "../limiter/rule-rows.ts";
+import type { AsEntry, Outcome } from "../types.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import { isLive, OpenAccount } from "./account.ts";
+import { decideVoid, type PutGrant } from "./grant-changes.ts";
 import { readNotice } from "./notices.ts";
+import { toGrantOutcome } from "./operations.ts";
 import type { Grant, Notice } from "./types.ts";
 
 export type CreditQuery =
@@ -15,9 +19,11 @@ export type CreditQuery =
       readonly subject: string;
       readonly page?: { readonly after: string; readonly limit: number };
     }
+  | { readonly kind: "void"; readonly operation: PutGrant }
   | { readonly kind: "notices"; readonly after: number; readonly limit: number };
 
 export type CreditAnswer =
+  | { readonly kind: "void"; readonly outcome: Outcome }
   /** `grants` is undefined if there is no such policy. */
   | { readonly kind: "grants"; readonly grants: readonly Grant[] | undefined; readonly time: number }
   | {
@@ -28,7 +34,7 @@ export type CreditAnswer =
       readonly latest: number;
     };
 
-type Query<Kind> = Extract<CreditQuery, { readonly kind: Kind }>;
+type Query<Kind> = AsEntry & Extract<CreditQuery, { readonly kind: Kind }>;
 type Answer<Kind> = Extract<CreditAnswer, { readonly kind: Kind }>;
 
 export function readGrants(workingSet: WorkingSet, query: Query<"grants">, time: number): Answer<"grants"> {
@@ -39,6 +45,11 @@ export function readGrants(workingSet: WorkingSet, query: Query<"grants">, time:
     ? account?.page(page.after, page.limit)
     : account?.grants.filter((grant) => isLive(grant, time));
   return { kind, grants, time };
+}
+
+export function previewVoid(workingSet: WorkingSet, query: Query<"void">, time: number): Answer<"void"> {
+  const decision = decideVoid(workingSet, readView(workingSet, query, time), query.operation);
+  return { kind: query.kind, outcome: toGrantOutcome(decision) };
 }
 
 export function readNotices(

@@ -45,6 +45,16 @@ export function listSharing(
   return near.filter((period) => isSharing(view, limits, period)).sort((a, b) => b.from - a.from);
 }
 
+/** The open periods that have ended, but can have usage of the running paid period, oldest first. */
+export function listEndedFragments(view: BalanceView, limits: LimitHistory): StoredPeriod[] {
+  const { time } = view;
+  return listSharing(view, limits, [time])
+    .filter(
+      ({ until, paidUntil = 0, spillUntil = 0 }) => until <= time && time < Math.max(paidUntil, spillUntil),
+    )
+    .reverse();
+}
+
 /**
  * Call this after a change that can cover the overage of several fragments, because a closed fragment has only its own ledger.
  * The newest fragment is stored first, and leaves room for the overage of the older fragments.

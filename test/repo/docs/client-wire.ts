@@ -60,6 +60,7 @@ const DECODED = {
   UsagePart: RESPONSES.UsagePart,
   UsageRow: RESPONSES.UsageRow,
   UsagePage: RESPONSES.UsagePage,
+  Rebilled: RESPONSES.GrantChange.shape.rebilled.unwrap(),
   GrantChange: RESPONSES.GrantChange,
   Grants: RESPONSES.Grants,
   Notice: RESPONSES.Notice,

@@ -180,6 +180,8 @@ class Module {
     const name = NAMES[path] ?? path;
     if (schema.$ref !== undefined) return this.addSchema(lastSegment(schema.$ref));
     const values = schema.const === undefined ? schema.enum : [schema.const];
+    // A query has only text, so the package sends a bool as one of these words.
+    if (values?.join() === "true,false") return "bool";
     if (values !== undefined) return `Literal[${values.map((value) => JSON.stringify(value)).join(", ")}]`;
     const variants = Array.isArray(schema.type)
       ? schema.type.map((type) => ({ ...schema, type }))

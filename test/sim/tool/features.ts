@@ -71,6 +71,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   revokeEveryMs: { revokeEveryMs: 0 },
   limiters: { limiters: 0 },
   billers: { billers: 0 },
+  rebills: { rebills: false },
   upgradeMs: { upgradeMs: 0 },
   smallValues: { smallValues: 0 },
   cachedEntries: { cachedEntries: 0 },

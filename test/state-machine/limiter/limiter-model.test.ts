@@ -7,12 +7,13 @@ import { cases } from "../../support/cases.ts";
 import { SMALL, WIDE, withRetries } from "../generators/commands.ts";
 import { addressHistory, limiterHistory } from "../generators/limiter-commands.ts";
 import { planHistory } from "../generators/plan-commands.ts";
+import { rebillHistory } from "../generators/rebill-commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { applyBoth } from "../model/apply-both.ts";
 import { withBudgets } from "../model/expiry-trace.ts";
 import { BLOCK_CASES, LIMITER_CASES, RARE_BLOCK_CASES } from "../model/naive-limiter.ts";
 import { bareOutcomes, NaiveModel } from "../model/naive-model.ts";
-import { PLAN_CASES, RARE_PLAN_CASES, SUBSCRIPTION_CASES } from "../model/naive-plans.ts";
+import { PLAN_CASES, RARE_PLAN_CASES, REBILL_CASES, SUBSCRIPTION_CASES } from "../model/naive-plans.ts";
 import { PlanAudit } from "../model/plan-audit.ts";
 
 /** The model does not know the size of a remembered outcome. */
@@ -134,6 +135,16 @@ describe("the limiter", () => {
   it("agrees with the naive model on plans in payload format 7", () => {
     for (let seed = 1; seed <= 20 + cases(40); seed++)
       expectAgreement(seed, WIDE, undefined, 0, (_, entries) => planHistory(seed, entries, 0, 7));
+  });
+
+  it("agrees with the naive model on voids that rebill", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= 30 + cases(40); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), 0, rebillHistory);
+    expect(
+      REBILL_CASES.filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
   });
 
   it("agrees with the naive model on blocks and seats", () => {

@@ -19,6 +19,8 @@ type NaiveGrant = Omit<Grant, "left" | "isVoided"> & { readonly subject: string;
 
 interface Overage {
   readonly at: number;
+  /** Set if a void has brought the overage back. It was used between `at` and this time. */
+  readonly last?: number | undefined;
   readonly amount: bigint;
 }
 
@@ -93,6 +95,8 @@ interface Surroundings {
   offset(key: string): bigint;
   isClosed(period: NaivePeriod): boolean;
   closesAt(period: NaivePeriod): number;
+  /** The usage before the counter's latest reset. */
+  offset(key: string): bigint;
   isStored(period: NaivePeriod): boolean;
   /** Reports that results may now depend on timestamps that a ledger has forgotten. */
   loseTrack(): void;
@@ -157,7 +161,7 @@ export class NaiveCredits {
   }
 
   put(
-    { subject, id, amount, expiry }: PutGrant,
+    { subject, id, amount, expiry, rebills }: PutGrant,
     now: number,
     near: readonly NaivePeriod[],
     nextSerial: () => number,
@@ -166,6 +170,11 @@ export class NaiveCredits {
     const done = (grant: NaiveGrant, hasChanged: boolean): Outcome =>
       encodedOutcome([GRANT_ROW.encode(this.#describe(grant)), hasChanged, now]);
     const known = this.#own(subject).find((grant) => grant.id === id);
+    if (known !== undefined && rebills) {
+      const outcome = this.#rebill(known, near, now);
+      note("rebills refused", outcome === undefined);
+      return outcome ?? "GRANT_CONFLICT";
+    }
     if (known !== undefined) {
       if ((amount ?? known.amount) !== known.amount) return "GRANT_CONFLICT";
       const voids = amount === undefined && !known.isVoided;
@@ -202,6 +211,90 @@ export class NaiveCredits {
     return done(grant, true);
   }
 
+  /** Unlike the state machine, this plans no amounts: it pays period by period, and reports the overage that it finds. */
+  #rebill(grant: NaiveGrant, near: readonly NaivePeriod[], now: number): Outcome | undefined {
+    const { subject, isVoided } = grant;
+    const parts: { readonly period: NaivePeriod; readonly drawn: bigint; readonly due: bigint }[] = [];
+    for (const period of near.toSorted((a, b) => a.from - b.from)) {
+      const { key, from, until, paidUntil = 0, spillUntil = 0 } = period;
+      if (from > now || (until <= now && !(this.#isSharing(period) && Math.max(paidUntil, spillUntil) > now)))
+        continue;
+      const [bill, offset] = [this.#open({ subject, period, now }), this.#world.offset(key)];
+      const depth = Math.max(until, paidUntil) > now ? granted(bill) : bill.spilledGranted;
+      const paidBelow = (top: bigint): bigint =>
+        sum(undoDraws(bill.draws, top).map((draw) => (draw.grant === grant ? draw.amount : 0n)));
+      const drawn = paidBelow(0n) - paidBelow(depth);
+      if (paidBelow(drawn) !== paidBelow(depth)) return undefined;
+      const { beforeReset, dueAtReset } = bill;
+      const grantedBeforeReset = offset - beforeReset.included - beforeReset.overage;
+      const due = most(0n, least(drawn, grantedBeforeReset - (granted(bill) - drawn)));
+      const isReset = due > 0n || (parts.length > 0 && (offset > 0n || bill.resetCarried !== undefined));
+      const isLater =
+        dueAtReset?.overages[0] && dueAtReset.at < grant.since && beforeReset.included <= dueAtReset.included;
+      if ((isReset && !isLater) || due > most(0n, drawn - bill.spilledGranted)) return undefined;
+      if (drawn > 0n) parts.push({ period, drawn, due });
+    }
+    const amount = sum(parts.map(({ drawn }) => drawn));
+    if (amount === 0n && this.#left(grant) < grant.amount) return undefined;
+    grant.isVoided = true;
+    const overage = sum(
+      parts.map(({ period, drawn, due }) =>
+        this.#takeBack(this.#open({ subject, period, now }), grant, drawn, due),
+      ),
+    );
+    if (amount > 0n) this.storeFragments(subject, near, now);
+    return encodedOutcome([
+      GRANT_ROW.encode(this.#describe(grant)),
+      !isVoided || amount > 0n,
+      now,
+      [Number(amount), Number(overage)],
+    ]);
+  }
+
+  /** Returns the new overage. @param due - the part of `drawn` from before a reset. */
+  #takeBack(bill: Bill, grant: NaiveGrant, drawn: bigint, due: bigint): bigint {
+    const { period, now, overage: before } = bill;
+    const [max, last] = [this.#allowance(bill), Math.min(now, period.until - 1)];
+    const spilled = least(drawn, bill.spilledGranted);
+    const first = this.#latestDowngrade(bill, Math.max(period.from, Math.min(grant.since, last)));
+    for (const [at, amount] of [
+      [first, drawn - spilled - due],
+      [period.until, spilled],
+    ] as const) {
+      const covered = least(amount, this.#roomAt(bill, max, at));
+      this.#include(bill, covered, at === first ? 0n : covered);
+      if (covered === amount) continue;
+      dateOverage(bill, at, amount - covered, at === first ? last : undefined);
+      bill.overage += amount - covered;
+    }
+    bill.draws = undoDraws(bill.draws, drawn);
+    bill.spilledGranted -= spilled;
+    bill.overage += due;
+    bill.beforeReset = { ...bill.beforeReset, overage: bill.beforeReset.overage + due };
+    const unpaid = bill.overage - before;
+    const paid = unpaid - this.#draw(bill, unpaid, this.#qualifying(bill, now, true));
+    bill.spilledGranted += least(paid, spilledOverage(bill));
+    bill.overage -= paid;
+    this.#world.note("draws rebilled");
+    this.#world.note("rebills paid by another grant", paid > 0n);
+    const after = withinUsage(bill);
+    this.#save({ ...after, roomForHolds: room(after, max) }, max);
+    return unpaid - paid;
+  }
+
+  /** The earliest time in the period from which no allowance was higher than the allowance at `time`. */
+  #latestDowngrade({ subject, period }: Bill, time: number): number {
+    const highest = (since: number): bigint =>
+      this.#world.history.highest(subject, since, time, period.nominalUntil);
+    let [low, high] = [period.from, time];
+    while (low < high) {
+      const middle = Math.floor((low + high) / 2);
+      if (highest(middle) > highest(time)) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
   #payOverage(bill: Bill, due: bigint, grant: NaiveGrant): void {
     const paid = due - this.#draw(bill, due, [grant]);
     bill.spilledGranted += least(paid, spilledOverage(bill));
@@ -222,7 +315,7 @@ export class NaiveCredits {
   /** Prepares for a change in the past. */
   split(
     call: Pick<Bill, "subject" | "period" | "now">,
-    boundaries: readonly { readonly time: number }[],
+    boundaries: readonly { readonly time: number; readonly isRaise: boolean }[],
     periodEnd = 0,
   ): void {
     const isEnding = call.period.from < periodEnd && periodEnd < call.period.until && periodEnd <= call.now;
@@ -231,6 +324,15 @@ export class NaiveCredits {
     const usedSince = (time: number): bigint =>
       sum(events.flatMap((event) => (event.time >= time && event.at >= time ? event.by : [])));
     if (boundaries.some(({ time }) => time <= (bill.mergedUpTo ?? -1))) this.#world.loseTrack();
+    const undated = used(bill) - sum(events.map(({ by }) => by));
+    for (const { time, isRaise } of boundaries) {
+      const later = usedSince(time) + (isRaise ? undated : 0n);
+      bill.overages = divideRebilled(bill.overages, time, later);
+      bill.dueAtReset &&= {
+        ...bill.dueAtReset,
+        overages: divideRebilled(bill.dueAtReset.overages, time, later),
+      };
+    }
     if (isEnding) {
       const unpaid = sumOverages(bill.overages.filter(({ at }) => at >= periodEnd));
       const paid = usedSince(periodEnd) - unpaid - granted(bill);
@@ -807,17 +909,32 @@ export class NaiveCredits {
   }
 }
 
-function dateOverage(bill: Bill, at: number, amount: bigint): void {
-  bill.overages = [...bill.overages, { at, amount }].sort((a, b) => a.at - b.at);
+function dateOverage(bill: Bill, at: number, amount: bigint, last?: number): void {
+  bill.overages = [...bill.overages, { at, amount, last }].sort((a, b) => a.at - b.at);
   if (bill.overages.length > EXACT_OVERAGES)
-    bill.mergedUpTo = Math.max(bill.mergedUpTo ?? 0, bill.overages.at(-1)?.at ?? 0);
+    bill.mergedUpTo = Math.max(bill.mergedUpTo ?? 0, ...bill.overages.map((one) => one.last ?? one.at));
+}
+
+/** Rebilled overage lies from `time` on, as far as the usage since then is not other overage. */
+function divideRebilled(overages: readonly Overage[], time: number, usedSince: bigint): Overage[] {
+  let rest = usedSince - sumOverages(overages.filter(({ at }) => at >= time));
+  const parts = overages.flatMap(({ at, last = at, amount }) => {
+    if (time <= at || last < time) return { at, last, amount };
+    const later = most(0n, least(rest, amount));
+    rest -= later;
+    return [
+      { at, last: time - 1, amount: amount - later },
+      { at: time, last, amount: later },
+    ];
+  });
+  return parts.filter(({ amount }) => amount > 0n).sort((a, b) => a.at - b.at);
 }
 
 function keepOldest(overages: readonly Overage[], total: bigint): Overage[] {
   const kept = [...overages];
   for (let excess = sumOverages(kept) - total; excess > 0n && kept.length > 0; ) {
-    const { at, amount } = kept.pop() as Overage;
-    if (amount > excess) kept.push({ at, amount: amount - excess });
+    const { amount, ...times } = kept.pop() as Overage;
+    if (amount > excess) kept.push({ ...times, amount: amount - excess });
     excess -= amount;
   }
   return kept;

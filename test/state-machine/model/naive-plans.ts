@@ -57,7 +57,14 @@ export const SUBSCRIPTION_CASES = [
   "notices of low credit",
 ] as const;
 
-export type PlanCase = (typeof PLAN_CASES | typeof RARE_PLAN_CASES | typeof SUBSCRIPTION_CASES)[number];
+export const REBILL_CASES = ["draws rebilled", "rebills refused", "rebills paid by another grant"] as const;
+
+export type PlanCase = (
+  | typeof REBILL_CASES
+  | typeof PLAN_CASES
+  | typeof RARE_PLAN_CASES
+  | typeof SUBSCRIPTION_CASES
+)[number];
 
 interface Phase {
   since: number;

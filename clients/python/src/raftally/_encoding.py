@@ -47,6 +47,7 @@ def format_query(fields: Mapping[str, object]) -> str:
         for name, value in rename_fields(fields).items()
         if value is not None
     ]
+    pairs = [(name, str(value).lower() if isinstance(value, bool) else value) for name, value in pairs]
     # Without `doseq`, a string enum would be sent by its name.
     return f"?{urlencode(pairs, doseq=True)}" if pairs else ""
 

@@ -275,9 +275,9 @@ class Operations:
 
     @operation
     def void_grant(
-        self, policy: str, subject: str | int, id: str, **options: Unpack[t.WriteOptions]
+        self, policy: str, subject: str | int, id: str, **options: Unpack[t.VoidGrantOptions]
     ) -> Steps[t.GrantChange]:
-        """Forfeits the unspent part of a grant."""
+        """Forfeits the unspent part of a grant. `rebill` also takes back what it has paid in this period."""
         return self._call(
             t.GrantChange, "DELETE", format_path(OVERRIDE + "/grants/{}", policy, subject, id), options
         )

@@ -1347,6 +1347,13 @@ class PutGrantOptions(WriteOptions):
     """When the unspent part is forfeited, as a duration or a timestamp"""
 
 
+class GrantChangeRebilled(TypedDict):
+    amount: int
+    """The usage that the grant no longer pays for"""
+    overage: int
+    """The part that has become overage. The limit and other grants pay the rest"""
+
+
 class GrantChange(TypedDict):
     id: str
     state: Literal["live", "spent", "expired", "voided"]
@@ -1359,7 +1366,16 @@ class GrantChange(TypedDict):
     expiresAt: NotRequired[str]
     """Absent if the grant never expires"""
     changed: bool
-    """False if the ID had already been granted, or already been voided"""
+    """False if the ID had already been granted, or already been voided and nothing is rebilled"""
+    rebilled: NotRequired[GrantChangeRebilled]
+    """Only with `rebill`"""
+
+
+class VoidGrantOptions(WriteOptions):
+    rebill: NotRequired[bool]
+    """With `true`, bill the usage again that the grant has paid for in the running period, even after a plain void."""
+    dry_run: NotRequired[bool]
+    """With `true`, respond as usual, but change nothing."""
 
 
 class ListGrantsOptions(CallOptions):

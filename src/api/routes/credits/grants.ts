@@ -9,6 +9,7 @@ import {
   idProblem,
   LIVE_GRANTS_MAX,
   type PutGrant,
+  requiredVersion,
 } from "../../../state-machine/index.ts";
 import type { Call } from "../../http/call.ts";
 import { ProblemError } from "../../http/problem.ts";
@@ -17,10 +18,11 @@ import { jsonBody, noBody } from "../../request/body.ts";
 import { pageCursor } from "../../request/cursor.ts";
 import { expiry, integer } from "../../request/fields.ts";
 import { IDEMPOTENT } from "../../request/parameters.ts";
-import { query, wholeNumber } from "../../request/query.ts";
+import { choice, query, wholeNumber } from "../../request/query.ts";
 import { SUBJECT, type SubjectPath } from "../../request/rules.ts";
 import { type ParsedRequest, type PathInput, type RouteServices, route } from "../../route.ts";
 import { toProblemError } from "../../steps/access.ts";
+import { DRY_RUN } from "../../steps/change-rule.ts";
 import { runCheck } from "../../steps/check-limits.ts";
 import { requireClusterVersion } from "../../steps/cluster-version.ts";
 import { LINEARIZABLE, readState } from "../../steps/read.ts";
@@ -72,13 +74,16 @@ const GRANT: PathInput<GrantPath> = {
 };
 
 function describeChange({ encoded }: DoneOutcome): ResponseBody<"GrantChange"> {
-  const { grant, hasChanged, time } = decodeGrantResult(defined(encoded, "grant: a change has a result"));
-  return { ...describeGrant(grant, time), changed: hasChanged };
+  const { grant, hasChanged, time, rebilled } = decodeGrantResult(
+    defined(encoded, "grant: a change has a result"),
+  );
+  return { ...describeGrant(grant, time), changed: hasChanged, rebilled };
 }
 
 function audited(outcome: DoneOutcome) {
-  const { id, state, amount, used, expiresAt, changed } = describeChange(outcome);
-  return changed ? { grant: { id, state, amount: `${amount}`, used: `${used}`, expiresAt } } : undefined;
+  const { id, state, amount, used, expiresAt, changed, rebilled } = describeChange(outcome);
+  const grant = { id, state, amount: `${amount}`, used: `${used}`, expiresAt };
+  return changed ? { grant: rebilled ? { ...grant, rebilled: `${rebilled.amount}` } : grant } : undefined;
 }
 
 function done(call: Call, outcome: DoneOutcome): Response {
@@ -106,14 +111,21 @@ async function storeRunningPeriod({ service, limiter }: RouteServices, path: Sub
 
 async function changeGrant(
   { call, param, headers }: ParsedRequest<GrantPath, unknown, IdempotencyToken | undefined, unknown>,
-  change: Pick<PutGrant, "amount" | "expiry">,
+  change: Pick<PutGrant, "amount" | "expiry" | "rebills">,
   node: RouteServices,
+  isDryRun: boolean = false,
 ): Promise<Response> {
   await requireClusterVersion(node.service, PLANS_VERSION, "a grant");
   const { named } = await readOverride(call, node, param, "change");
   if (change.amount !== undefined) await storeRunningPeriod(node, param);
-  const command = toCommand({ kind: "grant", ...named, id: param.id, ...change }, headers);
-  return await performWrite({ call, command, responder: { positions: false, done }, audited }, node);
+  const operation: PutGrant = { kind: "grant", ...named, id: param.id, ...change };
+  await requireClusterVersion(node.service, requiredVersion(operation), "rebill");
+  const command = toCommand(operation, headers);
+  if (!isDryRun)
+    return await performWrite({ call, command, responder: { positions: false, done }, audited }, node);
+  const { outcome } = (await readState(node.service, { kind: "void", operation }, LINEARIZABLE)).answer;
+  if (outcome.kind === "refused") throw new ProblemError(outcome.code, outcome.detail);
+  return done(call, outcome);
 }
 
 const CHANGE = {
@@ -174,8 +186,15 @@ const voidGrant = route({
   tag: "Metering",
   summary: "Void a grant",
   description:
-    "Forfeits the unspent part. The usage that the grant has paid for stays paid, and its ID stays taken.",
+    "Forfeits the unspent part. The usage that the grant has paid for stays paid, except with `rebill`. Its ID stays taken.",
   help: false,
+  query: query({
+    rebill: choice(["true", "false"]).optional().meta({
+      description:
+        "With `true`, bill the usage again that the grant has paid for in the running period, even after a plain void.",
+    }),
+    ...DRY_RUN,
+  }),
   body: noBody("voiding a grant"),
   responses: {
     200: {
@@ -187,7 +206,10 @@ const voidGrant = route({
   },
   errors: [...CHANGE_ERRORS, "GRANT_NOT_FOUND"],
   curl: { options: "-X DELETE", target: `${TARGET}/order-7` },
-  handle: (request, node) => changeGrant(request, { amount: undefined }, node),
+  handle(request, node) {
+    const change = { amount: undefined, ...(request.query.rebill === "true" && { rebills: true }) };
+    return changeGrant(request, change, node, request.query.dryRun === "true");
+  },
 });
 
 function decodeCursor(cursor: string): string {

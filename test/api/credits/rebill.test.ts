@@ -1,0 +1,168 @@
+/** A void with `rebill` leaves a subject as if the grant had never been made. */
+
+import { describe, expect, it } from "vitest";
+import { nodeId } from "../../../src/raft/index.ts";
+import { ACME, CreditBench } from "../kits/credit-kit.ts";
+
+const TYPO = `${ACME}/grants/typo`;
+const REBILL = `${TYPO}?rebill=true`;
+
+type Step = (api: CreditBench) => Promise<unknown>;
+
+/** Step N of a journey runs on day N of March. */
+const day = (number: number): string => new Date(Date.UTC(2030, 2, number, 12)).toISOString();
+
+let events = 0;
+const use =
+  (by: number): Step =>
+  (api) =>
+    api.record(`e${++events}`, by);
+const allow =
+  (max: number): Step =>
+  (api) =>
+    api.put("tokens/subjects/acme", { max });
+const grant =
+  (amount: number, expires?: string): Step =>
+  (api) =>
+    api.grant(`g${amount}`, amount, expires);
+const subscribe =
+  (on: number, asOf: number = on): Step =>
+  (api) =>
+    api.ok("PATCH", "/v1/subjects/acme", { plan: "pro", anchor: day(on), newPeriod: true, asOf: day(asOf) });
+const reset: Step = (api) => api.ok("POST", `${ACME}/reset`);
+const april: Step = (api) => api.passTo(day(33));
+const wait: Step = () => Promise.resolve();
+const typo: Step = (api) => api.grant("typo", 5_000, "90d");
+const plainVoid: Step = (api) => api.ok("DELETE", TYPO);
+
+const rebill: Step = async (api) => {
+  const before = await readBooks(api);
+  const preview = await api.ok("DELETE", `${REBILL}&dryRun=true`);
+  expect(await readBooks(api)).toEqual(before);
+  expect(await api.ok("DELETE", REBILL)).toEqual(preview);
+  const after = await readBooks(api);
+  expect(preview).toMatchObject({
+    state: "voided",
+    used: 0,
+    changed: true,
+    rebilled: { overage: after.overage - before.overage },
+  });
+  expect(await api.ok("DELETE", REBILL)).toMatchObject({
+    changed: false,
+    rebilled: { amount: 0, overage: 0 },
+  });
+  expect(await readBooks(api)).toEqual(after);
+};
+
+async function travel(steps: readonly Step[]): Promise<CreditBench> {
+  const api = await CreditBench.start({ max: 1_000, maxOverage: 200, lateEvents: "20d" });
+  await api.ok("PUT", "/v1/plans/pro", { limits: { tokens: { max: 100 } } });
+  for (const [at, step] of steps.entries()) {
+    await api.passTo(day(at + 1));
+    await step(api);
+  }
+  return api;
+}
+
+async function readBooks(api: CreditBench) {
+  const rows = await api.usage("&since=2029-01-01T00:00:00Z");
+  return {
+    rows: rows.map(({ included, granted, overage }) => ({ included, granted, overage })),
+    overage: rows.reduce((sum, { overage }) => sum + Number(overage), 0),
+    remaining: (await api.get(ACME))["remaining"],
+    spent: (await api.grants()).flatMap(({ id, used }) => (used === 0 ? [] : [[id, used]])),
+  };
+}
+
+describe("with 1,000 a month and a maxOverage of 200, rebill", () => {
+  const spill = [use(1_000), typo, use(300), subscribe(2)];
+
+  it.each<[string, Step[], overage: number]>([
+    ["at once", [use(1_150), typo, rebill], 150],
+    ["after a plain void", [use(1_150), typo, plainVoid, use(20), rebill], 170],
+    ["that has paid nothing", [use(10), typo, rebill], 0],
+    ["that is spent", [use(1_150), typo, use(6_000), rebill], 6_150],
+    ["after a refund", [use(1_150), typo, use(-40), rebill], 110],
+    ["above an earlier draw", [grant(30), use(1_150), typo, rebill, use(-130)], 0],
+    ["with other live grants", [use(1_150), typo, grant(30), grant(50), rebill], 70],
+    ["with more credit than it needs", [use(1_150), typo, grant(30), grant(500), rebill], 0],
+    ["with an expired grant", [grant(30, "1h"), typo, use(1_150), rebill], 150],
+    ["after a raise", [use(1_150), typo, allow(1_100), grant(500), rebill], 0],
+    ["after a brief raise", [use(1_150), typo, allow(1_100), allow(1_000), rebill], 50],
+    ["that followed a downgrade", [use(10), allow(100), use(240), typo, rebill], 150],
+    ["that followed a reset", [use(900), reset, use(1_150), typo, rebill], 150],
+    ["that paid the overage from before a reset", [use(1_150), reset, use(1_020), typo, rebill], 170],
+    ["before a late subscription", [use(1_150), wait, typo, use(30), rebill, subscribe(2)], 150],
+    ["that paid for spilled usage", [...spill, rebill], 200],
+    ["in two fragments", [use(1_000), use(300), subscribe(2), typo, use(40), allow(320), rebill], 20],
+    [
+      "in two fragments, with another grant",
+      [use(1_000), use(300), subscribe(2), typo, use(40), grant(210), rebill],
+      30,
+    ],
+  ])("undoes a grant %s", async (_, steps, overage) => {
+    const books = await readBooks(await travel(steps));
+    const unharmed = await travel(
+      steps.map((step) => ([typo, plainVoid, rebill].includes(step) ? wait : step)),
+    );
+    expect(books).toEqual(await readBooks(unharmed));
+    expect(books.overage).toBe(overage);
+  });
+
+  it.each<[string, Step[]]>([
+    ["another grant's draw", [use(1_150), typo, grant(30, "9d"), use(10)]],
+    ["a draw between two of its own", [use(1_150), typo, grant(30, "9d"), use(40)]],
+    ["a reset", [use(1_150), typo, reset]],
+    ["a reset and more usage", [use(1_150), typo, reset, use(1_500)]],
+    ["a reset with overage", [typo, use(6_100), reset]],
+    ["a second reset", [use(1_150), reset, typo, use(10), reset]],
+    ["a reset of a later fragment", [...spill, use(10), reset]],
+    ["the period's end", [use(1_150), typo, april]],
+  ])("is refused after %s", async (_, steps) => {
+    const api = await travel(steps);
+    const before = await readBooks(api);
+    for (const path of [`${REBILL}&dryRun=true`, REBILL])
+      expect(await api.refusal("DELETE", path)).toBe("GRANT_CONFLICT");
+    expect(await readBooks(api)).toEqual(before);
+    expect(await plainVoid(api)).toMatchObject({ changed: true });
+  });
+
+  it("leaves the draws of the previous paid period", async () => {
+    const api = await travel([use(1_150), typo, use(300), subscribe(2)]);
+    expect(await api.ok("DELETE", REBILL)).toMatchObject({
+      used: 150,
+      rebilled: { amount: 200, overage: 200 },
+    });
+  });
+
+  it("stores a notice if it uses up the other grants", async () => {
+    const api = await travel([use(1_150), typo, grant(30), rebill]);
+    expect(await api.get("/v1/notices")).toMatchObject({ notices: [{ kind: "exhausted" }] });
+  });
+
+  it("is not taken for the retry of a plain void", async () => {
+    const [api, key] = [await travel([use(1_150), typo]), { "Idempotency-Key": "k" }];
+    expect(await (await api.send("DELETE", TYPO, undefined, key)).json()).not.toHaveProperty("rebilled");
+    expect((await api.send("DELETE", REBILL, undefined, key)).status).toBe(422);
+  });
+
+  it("needs the customers permission for the subject, even in a dry run", async () => {
+    const api = await travel([use(1_150), typo]);
+    const tokens = await api.tokens(
+      { customers: ["tokens:acme:"] },
+      { customers: ["tokens:globex:"] },
+      { read: [""] },
+    );
+    for (const path of [`${REBILL}&dryRun=true`, REBILL])
+      expect(await api.statuses(tokens, "DELETE", path)).toEqual([200, 403, 403]);
+  });
+
+  it("waits for cluster version 8", async () => {
+    const api = await travel([use(1_150), typo]);
+    api.service.about = { clusterVersion: 7, upgradeAwaits: [nodeId("n3")] };
+    for (const path of [`${REBILL}&dryRun=true`, REBILL])
+      expect(await api.refusal("DELETE", path)).toBe("UPGRADE_PENDING");
+    for (const path of [`${TYPO}?dryRun=true`, TYPO])
+      expect(await api.ok("DELETE", path)).toMatchObject({ changed: true, used: 150 });
+  });
+});
