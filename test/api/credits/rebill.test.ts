@@ -91,7 +91,7 @@ describe("with 1,000 a month and a maxOverage of 200, rebill", () => {
     ["after a brief raise", [use(1_150), typo, allow(1_100), allow(1_000), rebill], 50],
     ["that followed a downgrade", [use(10), allow(100), use(240), typo, rebill], 150],
     ["that followed a reset", [use(900), reset, use(1_150), typo, rebill], 150],
-    ["that paid the overage from before a reset", [use(1_150), reset, use(1_020), typo, rebill], 170],
+    ["that paid a debt older than the reset", [use(1_150), reset, use(1_020), typo, rebill], 170],
     ["before a late subscription", [use(1_150), wait, typo, use(30), rebill, subscribe(2)], 150],
     ["that paid for spilled usage", [...spill, rebill], 200],
     ["in two fragments", [use(1_000), use(300), subscribe(2), typo, use(40), allow(320), rebill], 20],
