@@ -234,6 +234,7 @@ it("leads support staff from the list of subjects to voiding a mistyped grant", 
 
   await page.getByRole("button", { name: "Bill again…" }).last().click();
   await page.getByRole("dialog").getByRole("alert").waitFor();
+  expect(await page.getByRole("dialog").getByRole("button", { name: "Void" }).isDisabled()).toBe(true);
   await page.getByRole("button", { name: "Cancel" }).click();
   await page.getByRole("button", { name: "Bill again…" }).first().click();
   await expectTexts(page, "dialog dd", ["5,000,000", "0", "5,000,000", "100", "100"]);

@@ -17,23 +17,17 @@ interface RequestFormProps
   readonly tone: "primary" | "danger";
   /** Shown if the request may or may not have taken effect. */
   readonly ifUnknown: string;
+  readonly isDisabled?: boolean;
   readonly children: ComponentChildren;
 }
 
-export function RequestForm({
-  send,
-  action,
-  tone,
-  ifUnknown,
-  onSettled,
-  onClose,
-  children,
-}: RequestFormProps): VNode {
+export function RequestForm(props: RequestFormProps): VNode {
+  const { send, action, tone, ifUnknown, isDisabled, onSettled, onClose, children } = props;
   const [isBusy, setBusy] = useState(false);
   const [problem, setProblem] = useState<string | undefined>(undefined);
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
-    if (isBusy) return;
+    if (isBusy || isDisabled) return;
     setBusy(true);
     setProblem(undefined);
     const form = event.currentTarget as HTMLFormElement;
@@ -60,7 +54,11 @@ export function RequestForm({
         <button class="button" type="button" onClick={onClose}>
           Cancel
         </button>
-        <button class={`button ${tone}`} type="submit" aria-disabled={isBusy ? "true" : undefined}>
+        <button
+          class={`button ${tone}`}
+          type="submit"
+          aria-disabled={isBusy || isDisabled ? "true" : undefined}
+        >
           {action}
         </button>
       </div>

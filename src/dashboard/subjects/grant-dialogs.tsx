@@ -149,9 +149,10 @@ export function VoidDialog({ limit: { policy, subject }, grant, onDone, ...callb
   };
   const shown = rebill ? preview.data : undefined;
   const { used } = shown ?? grant;
+  const form = { send, isDisabled: rebill && shown === undefined, ...callbacks };
   return (
     <Dialog title={`Void the grant ${visible(grant.id)}?`} onClose={callbacks.onClose}>
-      <RequestForm send={send} action="Void" tone="danger" ifUnknown={IF_UNKNOWN} {...callbacks}>
+      <RequestForm action="Void" tone="danger" ifUnknown={IF_UNKNOWN} {...form}>
         <Figures figures={{ Granted: grant.amount, "Stays spent": used, Forfeited: grant.amount - used }} />
         <label class="change-force">
           <input type="checkbox" checked={rebill} onChange={() => setRebill(!rebill)} />
