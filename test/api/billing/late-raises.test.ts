@@ -100,6 +100,18 @@ it("returns no more than the usage since the raise", async () => {
   expect(await run("use 140, plan 500, grant 90, use 30", "late")).toMatchObject({ spent: [40] });
 });
 
+it("lets a top-up before a subscription's webhook pay the earlier overage", async () => {
+  const story = "use 140, subscribe 180, grant 40";
+  expect(await run(story, "prompt")).toEqual({ spent: [0], overage: 40, remaining: 220 });
+  expect(await run(story, "late")).toEqual({ spent: [40], overage: 0, remaining: 180 });
+});
+
+it("lets a refund before the webhook free allowance instead of earlier credit", async () => {
+  const story = "grant 900, use 140, plan 180, use 80, use -10";
+  expect(await run(story, "prompt")).toEqual({ spent: [30], overage: 0, remaining: 870 });
+  expect(await run(story, "late")).toEqual({ spent: [40], overage: 0, remaining: 870 });
+});
+
 it("returns nothing from a closed period", async () => {
   expect(await run("grant 50, use 100, plan 500, use 30, close", "late")).toMatchObject({ spent: [30] });
 });
