@@ -49,7 +49,7 @@ export interface Boundary {
   readonly isRaise: boolean;
 }
 
-/** About how many events of a subject {@link Backdating} can read for a change with these times. */
+/** About how many events of a subject {@link Backdating} and late-raises.ts can read for a change with these times. */
 export function estimateEventsRead(
   workingSet: WorkingSet,
   owners: readonly PolicySubject[],
@@ -59,7 +59,7 @@ export function estimateEventsRead(
   for (const owner of owners)
     for (const { name } of workingSet.rows(PERIODS).nearAny(owner, times))
       events += workingSet.eventLog.chain(periodKey(owner, name))?.length ?? 0;
-  return Math.min(events, EVENTS_READ_MAX);
+  return Math.min(events, EVENTS_READ_MAX) * (owners.some(({ policy }) => policy.hasGrants) ? 2 : 1);
 }
 
 /** Prepares the ledgers of a subject's recent periods for a change in the past. */

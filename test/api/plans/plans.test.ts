@@ -32,35 +32,40 @@ async function tokenWith(may: object, name = "app"): Promise<Record<string, stri
   return { Authorization: `Bearer ${((await created.json()) as Fields)["token"]}` };
 }
 
-it("submits one change at a time if it can read many events, and lets other changes pass", async () => {
-  for (let batch = 0; batch < 6; batch++) {
-    const events = Array.from({ length: 1_000 }, (_, at) => ({ ...CALL, by: 1, event: `${batch}-${at}` }));
-    await api.ok("POST", "/v1/usage", { events });
-  }
-  vi.useFakeTimers({ toFake: ["setTimeout"] });
-  onTestFinished(() => void vi.useRealTimers());
-  const [write, gate] = [api.service.write.bind(api.service), new EventEmitter()];
-  const [submitted, opened, passed] = [[] as string[], once(gate, "open"), once(gate, "last")];
-  vi.spyOn(api.service, "write").mockImplementation(async (command, ...rest) => {
-    if (command.operation.kind === "assignment") submitted.push(command.operation.subject);
-    if (submitted.at(-1) === "last") gate.emit("last");
-    await opened;
-    return write(command, ...rest);
-  });
-  const responses = ["acme", "acme", "acme", "new", "last"].map((subject) =>
-    api.ok(
-      "PATCH",
-      `/v1/subjects/${subject}`,
-      { plan: "pro", asOf: "2030-01-02T00:00:00Z" },
-      { Prefer: "redirect" },
-    ),
-  );
-  await passed;
-  expect(submitted).toEqual(["acme", "new", "last"]);
-  gate.emit("open");
-  await Promise.all(responses);
-  expect(submitted).toHaveLength(5);
-});
+it.each([false, true])(
+  "submits one change at a time if it can read many events (credit: %s)",
+  async (hasCredit) => {
+    // With credit, a change reads the events twice.
+    if (hasCredit) await api.put("tokens/subjects/acme/grants/order", { amount: 5 });
+    for (let batch = 0; batch < (hasCredit ? 3 : 6); batch++) {
+      const events = Array.from({ length: 1_000 }, (_, at) => ({ ...CALL, by: 1, event: `${batch}-${at}` }));
+      await api.ok("POST", "/v1/usage", { events });
+    }
+    vi.useFakeTimers({ toFake: ["setTimeout"] });
+    onTestFinished(() => void vi.useRealTimers());
+    const [write, gate] = [api.service.write.bind(api.service), new EventEmitter()];
+    const [submitted, opened, passed] = [[] as string[], once(gate, "open"), once(gate, "last")];
+    vi.spyOn(api.service, "write").mockImplementation(async (command, ...rest) => {
+      if (command.operation.kind === "assignment") submitted.push(command.operation.subject);
+      if (submitted.at(-1) === "last") gate.emit("last");
+      await opened;
+      return write(command, ...rest);
+    });
+    const responses = ["acme", "acme", "acme", "new", "last"].map((subject) =>
+      api.ok(
+        "PATCH",
+        `/v1/subjects/${subject}`,
+        { plan: "pro", asOf: "2030-01-02T00:00:00Z" },
+        { Prefer: "redirect" },
+      ),
+    );
+    await passed;
+    expect(submitted).toEqual(["acme", "new", "last"]);
+    gate.emit("open");
+    await Promise.all(responses);
+    expect(submitted).toHaveLength(5);
+  },
+);
 
 it("reports and logs only real changes, and replays a result", async () => {
   const raised = { limits: { tokens: { max: 70 } } };

@@ -1,6 +1,6 @@
 /**
  * Limits the changes of plans and subjects that a front end has in flight, so that checks get entries between them. A short request
- * can reach 64 policies, or read 20,000 events. A limit for each entry would make invoices depend on how requests are grouped.
+ * can reach 64 policies, or read 40,000 events. A limit for each entry would make invoices depend on how requests are grouped.
  */
 
 import { CallerTurns, TURN_WEIGHT } from "../../../node/service/index.ts";
