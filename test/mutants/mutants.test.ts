@@ -73,7 +73,7 @@ describe("the catalogue of mutants", () => {
   });
 
   it("declares only checkers of the simulator and assertions that exist", () => {
-    const checkers = codeUnder("test/sim");
+    const checkers = codeUnder("test/sim") + textOf("test/state-machine/model/credit-invariants.ts");
     const assertions = codeUnder("src") + checkers;
     const missing = MUTANTS.flatMap(({ simulator }) => simulator).filter((declared) => {
       if (declared === "hang") return false;

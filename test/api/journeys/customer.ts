@@ -33,6 +33,10 @@ export class Customer {
     this.#world = world;
   }
 
+  get isWaiting(): boolean {
+    return this.#isWaiting;
+  }
+
   /** @param isPlain - only does what 0.5.0 bills correctly. */
   decide(isPlain: boolean): void {
     if (this.#isWaiting) return;

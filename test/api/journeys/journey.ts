@@ -5,6 +5,7 @@ import { vi } from "vitest";
 import { handleWebhook } from "../../../examples/llm-gateway/stripe-webhook.ts";
 import { Prng } from "../../../src/base/index.ts";
 import { CUSTOMER, FakeStripe, WEBHOOK_SECRET, type Webhook } from "../../support/fake-stripe.ts";
+import { Agenda } from "./agenda.ts";
 import { audit, type Call, type Invoice, type Row } from "./audit.ts";
 import { allowance, DAY_MS, type Moment, type Period, type Plan } from "./contract.ts";
 import { Customer, thisSecond } from "./customer.ts";
@@ -36,12 +37,6 @@ interface Receipt {
   readonly limit: number;
 }
 
-interface Task {
-  readonly time: number;
-  readonly rank: number;
-  run(): unknown;
-}
-
 /** The names that `saw` must get from a few seeds. */
 const JOURNEY_CASES: readonly string[] = [
   "sign-up",
@@ -71,15 +66,27 @@ const JOURNEY_CASES: readonly string[] = [
 
 const STEPS = 60;
 const RELEASED_STEPS = 15;
-const HOUR_MS = 3_600_000;
-const STARTS = ["2030-01-09", "2030-01-29", "2030-01-31", "2030-03-31", "2031-12-31"];
+export const HOUR_MS = 3_600_000;
+export const STARTS: readonly string[] = [
+  "2030-01-09",
+  "2030-01-29",
+  "2030-01-31",
+  "2030-03-31",
+  "2031-12-31",
+];
 const GAPS_MS = [1, 900, 5_000, HOUR_MS, DAY_MS, 3 * DAY_MS, 9 * DAY_MS, 20 * DAY_MS];
 /** All are shorter than `lateEvents`, so each first delivery finds its period open. */
 const DELAYS_MS = [1, 3_000, 300_000, 6 * HOUR_MS, 2 * DAY_MS];
-const PRICES = { price_basic: "basic", price_pro: "pro" };
-const SUBJECT = { policy: "tokens", subject: CUSTOMER };
+export const PRICES: Readonly<Record<"price_basic" | "price_pro", string>> = {
+  price_basic: "basic",
+  price_pro: "pro",
+};
+export const SUBJECT: Readonly<Record<"policy" | "subject", string>> = {
+  policy: "tokens",
+  subject: CUSTOMER,
+};
 
-const format = (time: number): string => new Date(time).toISOString();
+export const format = (time: number): string => new Date(time).toISOString();
 
 /** Runs each seed with both kinds of delivery, and returns the cases that no history has reached. */
 export async function runJourneys(seeds: readonly number[], release?: Program): Promise<string[]> {
@@ -112,7 +119,7 @@ class Journey {
   readonly #network: Prng;
   readonly #stripe = new FakeStripe((webhook) => this.#post(webhook));
   readonly #customer: Customer;
-  readonly #agenda: Task[] = [];
+  readonly #agenda: Agenda;
   readonly #calls: Call[] = [];
   readonly #topUps: { readonly tokens: number; time: number }[] = [];
   /** The subscriptions' webhooks, with the time of their first delivery. */
@@ -135,11 +142,12 @@ class Journey {
     this.#network = new Prng(options.seed + 1_000_000);
     this.#isReleased = options.release !== undefined;
     this.node = new MemoryNode(options.release);
+    this.#agenda = new Agenda(this.node);
     this.node.onPatch = (body) => this.#notePatch(body);
     this.#customer = new Customer({
       prng: this.#prng,
       stripe: this.#stripe,
-      schedule: (time, run) => this.#schedule(time, run, 0),
+      schedule: (time, run) => this.#agenda.schedule(time, run, 0),
       saw: (name) => this.#saw(name),
     });
   }
@@ -152,7 +160,7 @@ class Journey {
     await node.send("PUT", "/v1/policies/images", { max: 0, per: "month" });
     await this.#putPlans({});
     for (let step = 0; step < STEPS; step++) {
-      await this.#runUntil(time);
+      await this.#agenda.runUntil(time);
       if (this.#isReleased && step === RELEASED_STEPS) {
         this.#note("upgrade");
         node.upgrade();
@@ -162,14 +170,14 @@ class Journey {
       if (choice < 0.35) this.#customer.decide(this.#isReleased);
       else if (choice < 0.4) this.#topUp();
       else if (choice < 0.5)
-        this.#schedule(this.#customer.contract.periodAt(time).end, () => this.#call(), 2);
+        this.#agenda.schedule(this.#customer.contract.periodAt(time).end, () => this.#call(), 2);
       if (choice >= 0.5 || prng.chance(0.5))
-        this.#schedule(time + Number(this.#isReleased), () => this.#call(), 2);
-      if (prng.chance(0.3)) this.#schedule(time, () => this.#inspect(), 3);
+        this.#agenda.schedule(time + Number(this.#isReleased), () => this.#call(), 2);
+      if (prng.chance(0.3)) this.#agenda.schedule(time, () => this.#inspect(), 3);
       time += prng.between(0, prng.pick(GAPS_MS));
       if (this.#isReleased || prng.chance(0.5)) time = Math.ceil((time + 1) / 1_000) * 1_000;
     }
-    await this.#runUntil(time + 90 * DAY_MS);
+    await this.#agenda.runUntil(time + 90 * DAY_MS);
     await this.#audit();
     await this.#reorderRequests();
     await this.#gainQuota();
@@ -180,20 +188,6 @@ class Journey {
       await this.node.send("PUT", `/v1/plans/${plan}`, {
         limits: { tokens: { max: allowance(plan) }, ...others },
       });
-  }
-
-  #schedule(time: number, run: () => unknown, rank: number): void {
-    this.#agenda.push({ time, rank, run });
-    this.#agenda.sort((a, b) => a.time - b.time || a.rank - b.rank);
-  }
-
-  async #runUntil(end: number): Promise<void> {
-    for (let task = this.#agenda[0]; task !== undefined && task.time <= end; task = this.#agenda[0]) {
-      this.#agenda.shift();
-      if (task.time > Date.now()) await this.node.advanceTo(task.time);
-      await task.run();
-    }
-    await this.node.advanceTo(end);
   }
 
   #now(): Moment {
@@ -214,9 +208,9 @@ class Journey {
     const network = this.#network;
     const isLate = this.#options.delivery === "late";
     const first = from + (isLate && !this.#isReleased ? network.between(0, network.pick(DELAYS_MS)) : 0);
-    this.#schedule(first, () => deliver(true), 1);
+    this.#agenda.schedule(first, () => deliver(true), 1);
     while (isLate && network.chance(0.25))
-      this.#schedule(
+      this.#agenda.schedule(
         first + network.between(0, network.pick([...DELAYS_MS, 40 * DAY_MS])),
         () => deliver(false),
         1,
@@ -257,7 +251,11 @@ class Journey {
       if (calendar && anchors.includes(calendar.anchor)) calendar.learned ??= this.#now();
     const from = Date.parse(next?.anchor);
     if (next?.anchor !== undefined && next.anchor === next.from)
-      this.#schedule(Math.max(from, Date.now()), () => this.#isOverdue() && this.#staleEnds.add(from), 0);
+      this.#agenda.schedule(
+        Math.max(from, Date.now()),
+        () => this.#isOverdue() && this.#staleEnds.add(from),
+        0,
+      );
     this.#lastPatch = Date.now();
   }
 

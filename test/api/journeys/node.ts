@@ -6,6 +6,7 @@ import { vi } from "vitest";
 import { type Api, createApi } from "../../../src/api/index.ts";
 import { RaftallyClient } from "../../../src/client/index.ts";
 import { Authenticator } from "../../../src/node/access/index.ts";
+import { checkingCredits } from "../../state-machine/model/credit-invariants.ts";
 import { checkOutRelease, FIFTH_RELEASE } from "../../support/released.ts";
 import { MemoryService } from "../kits/memory-service.ts";
 
@@ -86,6 +87,9 @@ export class MemoryNode {
 
   #start(program: Program): [MemoryService, Api] {
     const service = new program.MemoryService();
+    if (program === CURRENT)
+      service.applyEntry = (data) =>
+        checkingCredits(service.table, () => MemoryService.prototype.applyEntry.call(service, data));
     const onError = (error: unknown): void => void this.#errors.push(error);
     const access = new program.Authenticator(service, []);
     return [service, program.createApi(service, { access, onError, onFatal: onError })];

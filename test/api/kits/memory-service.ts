@@ -86,6 +86,9 @@ export class MemoryService implements NodeService {
   get index(): number {
     return this.#index;
   }
+  get table(): MemoryTable {
+    return this.#table;
+  }
   /** The digest of the whole state. It changes with every change. */
   get digest(): number {
     return this.#table.totals().digest;

@@ -72,12 +72,9 @@ const ACCOUNT_INVARIANTS: Record<string, (books: Books) => boolean> = {
   "a grant has between 0 and its amount left": ({ grants }) =>
     grants.every(({ left, amount }) => left >= 0n && left <= amount),
   "a grant has spent what the ledgers have drawn": ({ grants, ledgers, hasAllDraws }) => {
-    const draws = Map.groupBy(
-      ledgers.flatMap((ledger) => ledger.draws),
-      ({ id }) => id,
-    );
+    const draws = ledgers.flatMap((ledger) => ledger.draws);
     return grants.every(({ id, amount, left }) => {
-      const drawn = total(draws.get(id) ?? []);
+      const drawn = total(draws.filter((draw) => draw.id === id));
       return hasAllDraws ? drawn === amount - left : drawn <= amount - left;
     });
   },

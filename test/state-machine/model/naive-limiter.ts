@@ -413,7 +413,6 @@ export class NaiveLimiter {
     const periods = new NaivePeriods(settings.unit ?? "day", this.#counter.bind(this), this.#note.bind(this));
     const history = new MaxHistory(this.plans);
     const credits = new NaiveCredits({
-      offset: (key) => this.#read(`offset ${key}`)?.amount ?? 0n,
       loseTrack: () => {
         this.isExact = false;
       },
