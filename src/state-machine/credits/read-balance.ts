@@ -36,7 +36,7 @@ export function readSharing(
 }
 
 /** The open periods near these times that share an allowance, newest first. */
-export function listSharing(
+function listSharing(
   view: BalanceView,
   limits: LimitHistory,
   times: readonly number[],

@@ -95,8 +95,6 @@ interface Surroundings {
   offset(key: string): bigint;
   isClosed(period: NaivePeriod): boolean;
   closesAt(period: NaivePeriod): number;
-  /** The usage before the counter's latest reset. */
-  offset(key: string): bigint;
   isStored(period: NaivePeriod): boolean;
   /** Reports that results may now depend on timestamps that a ledger has forgotten. */
   loseTrack(): void;
