@@ -33,6 +33,10 @@ jobs:
             echo "::error::The tag is $GITHUB_REF_NAME, but package.json has version $version."
             exit 1
           fi
+          if ! grep -qxF "version = \"$version\"" clients/python/pyproject.toml; then
+            echo "::error::clients/python/pyproject.toml must have version $version, spelled as in package.json."
+            exit 1
+          fi
       - run: npm ci --no-fund --no-audit
       # npm accepts a package's provenance only if the package names the repository that publishes it.
       - run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
