@@ -253,3 +253,11 @@ async def test_frees_a_slot_that_no_request_got(
     await asyncio.wait([request])
     await aclient.aclose()
     assert client.limit("jobs", name, cost=2)["allowed"]
+
+
+@KINDS
+async def test_a_list_of_policies_is_atomic(
+    client: Client, aclient: AsyncClient, name: str, kind: str
+) -> None:
+    assert (await Site(aclient, kind, policy=["tokens", "api"], cost=21).get(name)).status_code == 429
+    assert client.limit("tokens", name)["used"] == 1

@@ -43,7 +43,8 @@ const LIBRARIES = [
   "php-symfony-rate-limiter",
 ];
 
-const PYTHON_TOOLS = "-c conda-forge httpx fastapi-core uvicorn pytest hatchling python-build pip";
+const PYTHON_TOOLS =
+  "-c conda-forge httpx fastapi-core uvicorn websockets gunicorn flask django pytest hatchling python-build pip";
 /** A new release of a linter must not fail an unchanged commit. */
 const PYTHON_LINTERS = "mypy=1.20 ruff=0.16";
 

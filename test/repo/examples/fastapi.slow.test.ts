@@ -53,3 +53,16 @@ it("passes the example's tests, and runs the manual's code", async () => {
   writeFileSync(join(python.example, "test_manual.py"), [...tests, scriptTest].join("\n"));
   expect(await python.run(python.example, PYTEST)).toMatch(/^\d+ passed/m);
 });
+
+it("serves the manual's examples for FastAPI, Django and Flask", async () => {
+  const blocks = blocksOf("docs/how-to/python-middleware.md").filter(({ language }) => language === "python");
+  expect(blocks).toHaveLength(3);
+  for (const [index, { text }] of blocks.entries()) {
+    // A busy machine must not pass for an outage.
+    const patient = text.replaceAll("policy=", "timeout=30, policy=");
+    writeFileSync(join(python.directory, `manual_${index}.py`), patient);
+  }
+  const test = readFileSync(join(import.meta.dirname, "python-middleware.py"));
+  writeFileSync(join(python.directory, "test_manual.py"), test);
+  expect(await python.run(python.directory, [...PYTEST, "test_manual.py"])).toMatch(/^3 passed/m);
+});

@@ -1,4 +1,4 @@
-"""Decides whether to serve a request, for the middleware and the FastAPI dependency.
+"""Decides whether to serve a request, in every framework.
 
 A flood must not pass for an outage. So the requests of a subject wait in its lane while it has a check in
 flight. Those that fit the last result then share one check, and one refusal answers the others.
@@ -14,7 +14,9 @@ from collections import OrderedDict
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
+from http import HTTPStatus
 from typing import Any, Generic, Literal, TypeVar
+from uuid import UUID
 
 from typing_extensions import TypedDict, Unpack
 
@@ -28,9 +30,12 @@ from .types import Limit, LimitResult
 R = TypeVar("R")
 T = TypeVar("T")
 FromRequest = Callable[[R], T | Awaitable[T]]
-Subject = str | int | None
+Policies = str | Sequence[str]
+# The text of another object, such as a user or an address with its port, may not identify a visitor.
+Subject = str | int | bytes | UUID | ipaddress.IPv4Address | ipaddress.IPv6Address | None
 log = logging.getLogger("raftally")
 
+REFUSAL_TYPE = "text/plain; charset=utf-8"
 COST_MAX = 2**63 - 1
 REMEMBERED_SUBJECTS_MAX = 20_000
 SLOT_CHECKS_MAX = 16
@@ -52,8 +57,22 @@ class Decision:
     # None if the request is served.
     status: int | None = None
     headers: dict[str, str] = field(default_factory=dict)
-    # Frees the request's slot.
-    end: Callable[[], asyncio.Task[None] | None] = lambda: None
+    # None if the request holds no slot.
+    free_slot: Callable[[], asyncio.Task[Any] | None] | None = None
+    _freeing: asyncio.Task[Any] | None = None
+
+    def end(self) -> asyncio.Task[Any] | None:
+        """Starts to free the slot. Repeating the call changes nothing."""
+        if self.free_slot is not None:
+            self._freeing, self.free_slot = self.free_slot(), None
+        return self._freeing
+
+
+@dataclass
+class Demand:
+    policies: tuple[str, ...]
+    subject: str
+    cost: int
 
 
 @dataclass(eq=False)
@@ -85,6 +104,21 @@ def find_network(subject: str) -> str:
     return subject
 
 
+def format_subject(subject: object) -> str:
+    if not isinstance(subject, Subject):
+        raise TypeError(
+            f"a subject must be text, an integer, a UUID or an IP address, not {type(subject).__name__}"
+        )
+    if isinstance(subject, bytes):
+        # WSGI and Starlette decode headers in the same way.
+        return subject.decode("latin-1")
+    return subject if isinstance(subject, str) else "" if subject is None else str(subject)
+
+
+def format_refusal(status: int) -> bytes:
+    return f"{HTTPStatus(status).phrase}\n".encode()
+
+
 async def evaluate(option: Any, request: object) -> Any:
     value = option(request) if callable(option) else option
     return await value if inspect.isawaitable(value) else value
@@ -94,7 +128,7 @@ class Limiter(Generic[R]):
     def __init__(
         self,
         client: AsyncClient,
-        policy: str | Sequence[str] | FromRequest[R, str | Sequence[str]],
+        policy: Policies | FromRequest[R, Policies],
         **options: Unpack[Options[R]],
     ) -> None:
         if not isinstance(client, AsyncClient):
@@ -105,7 +139,7 @@ class Limiter(Generic[R]):
         self._fail, self._pause = options.get("fail", "open"), options.get("pause", 1)
         if self._fail not in ("open", "closed", "local"):
             raise ValueError('fail must be "open", "closed" or "local"')
-        timeout = options.get("timeout", 0.25)
+        self._timeout = timeout = options.get("timeout", 0.25)
         if not (timeout > 0 and self._pause > 0):
             raise ValueError("timeout and pause must be positive")
         self._checker = Checker(client, timeout, self._pause)
@@ -117,26 +151,41 @@ class Limiter(Generic[R]):
     @asynccontextmanager
     async def admit(self, request: R, subject: FromRequest[R, Subject]) -> AsyncIterator[Decision]:
         """Holds the request's slot during the block. An error of configuration never fails open."""
-        if await evaluate(self._options.get("skip"), request):
+        demand = await self.read(request, subject, evaluate)
+        if demand is None:
             yield Decision()
             return
+        decision = self.submit(demand)
+        try:
+            yield await decision
+        finally:
+            if not decision.cancelled() and not decision.exception() and (ending := decision.result().end()):
+                await asyncio.shield(ending)
+
+    async def read(
+        self, request: R, subject: FromRequest[R, Subject], evaluate: Callable[[Any, R], Awaitable[Any]]
+    ) -> Demand | None:
+        """Runs the callbacks, in any thread. Returns None for a skipped request."""
+        if await evaluate(self._options.get("skip"), request):
+            return None
         names = await evaluate(self._policy, request)
         cost = await evaluate(self._options.get("cost", 1), request)
         who = await evaluate(subject, request)
         # A cost often comes from the request, and a visitor must not be able to refund earlier requests.
         if not isinstance(cost, int) or not 0 <= cost <= COST_MAX:
             raise ValueError("cost must be a 64-bit integer, 0 or more")
-        if not isinstance(who, str | int | None):
-            raise TypeError(f"a subject must be a string or an integer, not {type(who).__name__}")
-        policies = (names,) if isinstance(names, str) else tuple(names)
-        text = who if isinstance(who, str) else "" if who is None else str(who)
+        return Demand((names,) if isinstance(names, str) else tuple(names), format_subject(who) or "-", cost)
+
+    def submit(self, demand: Demand) -> asyncio.Future[Decision]:
+        """The caller must end the decision."""
         decision: asyncio.Future[Decision] = asyncio.get_running_loop().create_future()
-        self._enqueue(Lane(policies, text or "-", [Waiter(cost, decision)]))
-        try:
-            yield await decision
-        finally:
-            if not decision.cancelled() and not decision.exception() and (ending := decision.result().end()):
-                await asyncio.shield(ending)
+        self._enqueue(Lane(demand.policies, demand.subject, [Waiter(demand.cost, decision)]))
+        return decision
+
+    async def end(self, decision: Decision) -> None:
+        """Frees the slot, and waits for that no longer than for a check."""
+        if (ending := decision.end()) and not self._checker.is_open:
+            await asyncio.wait([ending], timeout=self._timeout)
 
     def _find_key(self, lane: Lane) -> int:
         """A hash keeps long subjects out of memory. The addresses of one network share a lane."""
@@ -203,7 +252,7 @@ class Limiter(Generic[R]):
             return
         waiters = list_undecided(group if result["allowed"] else affected)
         if "slot" in result:
-            decision.end = self._keep_slot(lane, result["slot"]["id"])
+            decision.free_slot = self._keep_slot(lane, result["slot"]["id"])
         if not waiters:
             decision.end()
         for waiter in waiters:
@@ -242,7 +291,7 @@ class Limiter(Generic[R]):
             elif refusal := allowance.spend(waiter.cost):
                 decision = Decision(429, format_headers(lane.policies, refusal))
             else:
-                decision = Decision(end=functools.partial(allowance.finish, waiter.cost))
+                decision = Decision(free_slot=functools.partial(allowance.finish, waiter.cost))
             is_served |= decision.status is None
             waiter.decision.set_result(decision)
         return is_served

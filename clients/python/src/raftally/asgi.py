@@ -1,13 +1,12 @@
 """Rate limit middleware for any ASGI framework."""
 
-from collections.abc import Awaitable, Callable, MutableMapping, Sequence
-from http import HTTPStatus
+from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any
 
 from typing_extensions import Unpack
 
 from ._client import AsyncClient
-from ._limiter import FromRequest, Limiter, Options, Subject
+from ._limiter import REFUSAL_TYPE, FromRequest, Limiter, Options, Policies, Subject, format_refusal
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -15,6 +14,8 @@ Scope = MutableMapping[str, Any]
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
+
+BODY_TYPES = ("http.response.body", "http.response.pathsend", "http.response.zerocopysend")
 
 
 class RateLimitMiddleware:
@@ -25,7 +26,7 @@ class RateLimitMiddleware:
         app: Callable[[Scope, Receive, Send], Awaitable[None]],
         client: AsyncClient,
         *,
-        policy: str | Sequence[str] | FromRequest[Scope, str | Sequence[str]],
+        policy: Policies | FromRequest[Scope, Policies],
         subject: FromRequest[Scope, Subject],
         **options: Unpack[Options[Scope]],
     ) -> None:
@@ -43,13 +44,14 @@ class RateLimitMiddleware:
                 if message["type"] == "http.response.start":
                     message = {**message, "headers": [*message.get("headers", ()), *headers]}
                 await send(message)
+                # The application may continue with background tasks.
+                if message["type"] in BODY_TYPES and not message.get("more_body"):
+                    decision.end()
 
             if decision.status is None:
                 return await self._app(scope, receive, send_with_headers)
-            plain = [(b"content-type", b"text/plain; charset=utf-8")]
+            plain = [(b"content-type", REFUSAL_TYPE.encode())]
             await send_with_headers(
                 {"type": "http.response.start", "status": decision.status, "headers": plain}
             )
-            await send(
-                {"type": "http.response.body", "body": f"{HTTPStatus(decision.status).phrase}\n".encode()}
-            )
+            await send({"type": "http.response.body", "body": format_refusal(decision.status)})

@@ -1,16 +1,27 @@
 """A rate limit as a FastAPI dependency, and responses for the errors of the client."""
 
 import logging
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from typing import Annotated, Any
 
-from fastapi import Depends, HTTPException, Request, Response, params
+from fastapi import (
+    BackgroundTasks,
+    Depends,
+    HTTPException,
+    Request,
+    Response,
+    WebSocketException,
+    params,
+    status,
+)
+from fastapi.requests import HTTPConnection
 from fastapi.responses import JSONResponse
+from starlette.background import BackgroundTask
 from typing_extensions import Unpack
 
 from ._client import AsyncClient
 from ._errors import LimitExceeded, OutcomeUnknown, Unavailable
-from ._limiter import FromRequest, Limiter, Options, Subject, evaluate
+from ._limiter import FromRequest, Limiter, Options, Policies, Subject, evaluate
 from ._webhooks import InvalidWebhook
 
 __all__ = ["EXCEPTION_HANDLERS", "rate_limit"]
@@ -21,26 +32,37 @@ log = logging.getLogger("raftally")
 def rate_limit(
     client: AsyncClient,
     *,
-    policy: str | Sequence[str] | FromRequest[Request, str | Sequence[str]],
+    policy: Policies | FromRequest[Request, Policies],
     subject: params.Depends | FromRequest[Request, Subject],
     **options: Unpack[Options[Request]],
 ) -> Any:
-    """Returns an item for `dependencies=[…]`. `subject` is a function of the request, or `Depends(…)`."""
+    """Returns an item for `dependencies=[…]`. `subject` is a function of the request, or `Depends(…)`.
+
+    On a WebSocket route, the connection is checked once, and the callbacks get the `WebSocket`.
+    """
     if not (isinstance(subject, params.Depends) or callable(subject)):
         raise TypeError("subject must be a function of the request, or Depends(…)")
-    limiter = Limiter(client, policy, **options)
+    limiter: Limiter[Any] = Limiter(client, policy, **options)
 
-    async def find_subject(request: Request) -> Any:
+    async def find_subject(request: HTTPConnection) -> Any:
         return await evaluate(subject, request)
 
     source = subject if isinstance(subject, params.Depends) else Depends(find_subject)
 
-    async def check(request: Request, response: Response, who: Annotated[Any, source]) -> AsyncIterator[None]:
+    async def check(
+        request: HTTPConnection, response: Response, tasks: BackgroundTasks, who: Annotated[Any, source]
+    ) -> AsyncIterator[None]:
         async with limiter.admit(request, lambda _: who) as decision:
             if decision.status is not None:
+                extensions = request.scope.get("extensions") or {}
+                if request.scope["type"] == "websocket" and "websocket.http.response" not in extensions:
+                    raise WebSocketException(status.WS_1013_TRY_AGAIN_LATER)
                 raise HTTPException(decision.status, headers=decision.headers)
             for name, value in decision.headers.items():
                 response.headers.append(name, value)
+            if decision.free_slot is not None:
+                # FastAPI ends a dependency only after the background tasks.
+                tasks.tasks.insert(0, BackgroundTask(limiter.end, decision))
             yield
 
     return Depends(check)

@@ -1,0 +1,160 @@
+"""Lets threads use the limiter, which runs on one background event loop in each process."""
+
+import asyncio
+import atexit
+import functools
+import inspect
+import os
+import sys
+import threading
+import weakref
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
+from concurrent import futures
+from typing import Any, Generic, TypeVar, cast
+
+import httpx
+from typing_extensions import Unpack
+
+from ._client import AsyncClient, Client
+from ._limiter import Decision, Demand, FromRequest, Limiter, Options, Policies, Subject
+
+R = TypeVar("R")
+T = TypeVar("T")
+
+# A process waits this long at its exit to free its slots.
+EXIT_SECONDS_MAX = 2
+
+
+class Background:
+    """Starts with the first check of a process, because a thread does not survive a fork."""
+
+    def __init__(self) -> None:
+        self._lock = threading.RLock()
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self.clients: weakref.WeakSet[AsyncClient] = weakref.WeakSet()
+        self.admissions: weakref.WeakSet[Admission] = weakref.WeakSet()
+
+    def run(self, work: Coroutine[Any, Any, T]) -> futures.Future[T]:
+        with self._lock:
+            if self._loop is None:
+                loop = asyncio.new_event_loop()
+                threading.Thread(target=loop.run_forever, name="raftally", daemon=True).start()
+                self._loop = loop
+        return asyncio.run_coroutine_threadsafe(work, self._loop)
+
+    async def finish(self) -> None:
+        for admission in self.admissions:
+            admission.decision.end()
+        await asyncio.gather(*(client.aclose() for client in self.clients))
+
+
+# By process ID. A child keeps its parent's entry, because closing that loop would disturb the parent.
+_backgrounds: dict[int, Background] = {}
+
+
+def find_background() -> Background:
+    return _backgrounds.get(os.getpid()) or _backgrounds.setdefault(os.getpid(), Background())
+
+
+@atexit.register
+def finish_background() -> None:
+    if background := _backgrounds.get(os.getpid()):
+        futures.wait([background.run(background.finish())], EXIT_SECONDS_MAX)
+
+
+class Admission:
+    """A decision for the request's thread. `status` is None if the request is served."""
+
+    def __init__(self, limiter: Limiter[Any], decision: Decision) -> None:
+        self._limiter, self.decision, self._thread = limiter, decision, threading.get_ident()
+        self.status, self.headers = decision.status, decision.headers
+        self.has_slot = decision.free_slot is not None
+        if self.has_slot:
+            find_background().admissions.add(self)
+            # A framework may drop a response without closing it, and its slot must not be renewed forever.
+            weakref.finalize(self, asyncio.get_running_loop().call_soon_threadsafe, decision.end)
+
+    def end(self) -> None:
+        """Frees the slot. Repeating the call changes nothing."""
+        # The garbage collector can close a body on the loop's own thread, or after that has stopped.
+        if self.has_slot and threading.get_ident() != self._thread and not sys.is_finalizing():
+            self.has_slot = False
+            find_background().run(self._limiter.end(self.decision)).result()
+
+
+class Body(Iterator[T]):
+    """Frees the slot when the chunks end or fail, or when the server closes them."""
+
+    def __init__(self, chunks: Iterable[T], admission: Admission) -> None:
+        self._chunks, self._iterator, self._admission = chunks, iter(chunks), admission
+
+    def __next__(self) -> T:
+        try:
+            return next(self._iterator)
+        except BaseException:
+            self._admission.end()
+            raise
+
+    def close(self) -> None:
+        try:
+            if hasattr(self._chunks, "close"):
+                self._chunks.close()
+        finally:
+            self._admission.end()
+
+
+async def resolve(value: Awaitable[T]) -> T:
+    return await value
+
+
+def copy_as_async(client: Client) -> AsyncClient:
+    if not isinstance(client._settings["transport"], httpx.AsyncBaseTransport | None):
+        raise TypeError("a rate limit with a custom transport needs an AsyncClient")
+    copy = AsyncClient.__new__(AsyncClient)
+    copy._caller, copy._timeout, copy._attempt_timeout = (
+        client._caller,
+        client._timeout,
+        client._attempt_timeout,
+    )
+    copy._open(**client._settings)
+    return copy
+
+
+class BlockingLimiter(Generic[R]):
+    def __init__(
+        self,
+        client: Client | AsyncClient,
+        policy: Policies | FromRequest[R, Policies],
+        subject: FromRequest[R, Subject],
+        **options: Unpack[Options[R]],
+    ) -> None:
+        if not callable(subject):
+            raise TypeError("subject must be a function of the request")
+        self._client = copy_as_async(client) if isinstance(client, Client) else client
+        self._create: Callable[[], Limiter[R]] = functools.partial(Limiter, self._client, policy, **options)
+        self._subject, self._limiter, self._pid = subject, self._create(), os.getpid()
+
+    def admit(
+        self, request: R, wait: Callable[[Any], Any] = lambda value: asyncio.run(resolve(value))
+    ) -> Admission:
+        """Runs the callbacks in this thread. `wait` returns the result of an async callback."""
+
+        async def evaluate(option: Any, request: R) -> Any:
+            value = option(request) if callable(option) else option
+            return wait(value) if inspect.isawaitable(value) else value
+
+        # Django's ORM refuses to run on an event loop. This coroutine never suspends, so it needs none.
+        try:
+            self._limiter.read(request, self._subject, evaluate).send(None)
+        except StopIteration as end:
+            demand = cast(Demand | None, end.value)
+        if demand is None:
+            return Admission(self._limiter, Decision())
+        return find_background().run(self._decide(demand)).result()
+
+    async def _decide(self, demand: Demand) -> Admission:
+        # The checks that were in flight at a fork never end in the child.
+        if self._pid != os.getpid():
+            self._limiter, self._pid = self._create(), os.getpid()
+        find_background().clients.add(self._client)
+        return Admission(self._limiter, await self._limiter.submit(demand))

@@ -1,0 +1,107 @@
+"""A rate limit as a decorator for Django views."""
+
+import functools
+import inspect
+from collections.abc import AsyncIterator, Callable
+from typing import Any, TypeVar, cast
+
+from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
+from django.http import HttpRequest, HttpResponse
+from typing_extensions import Unpack
+
+from ._blocking_limiter import Admission, BlockingLimiter, Body, resolve
+from ._client import AsyncClient, Client
+from ._limiter import REFUSAL_TYPE, FromRequest, Options, Policies, Subject, format_refusal
+
+__all__ = ["rate_limit"]
+
+View = TypeVar("View", bound=Callable[..., Any])
+
+
+def rate_limit(
+    client: Client | AsyncClient,
+    *,
+    policy: Policies | FromRequest[HttpRequest, Policies],
+    subject: FromRequest[HttpRequest, Subject],
+    **options: Unpack[Options[HttpRequest]],
+) -> Callable[[View], View]:
+    """Returns a decorator for sync and async views. For a class, pass it to `method_decorator`."""
+    limiter = BlockingLimiter(client, policy, subject, **options)
+
+    def admit(request: HttpRequest) -> Admission:
+        return limiter.admit(request, lambda value: async_to_sync(resolve)(value))
+
+    def decorate(view: View) -> View:
+        def limited(request: HttpRequest, /, *args: Any, **kwargs: Any) -> Any:
+            admission = admit(request)
+            try:
+                response = refuse(admission.status) if admission.status else view(request, *args, **kwargs)
+                return finish(request, response, admission)
+            except BaseException:
+                admission.end()
+                raise
+
+        async def limited_async(request: HttpRequest, /, *args: Any, **kwargs: Any) -> Any:
+            # The callbacks may use the ORM, as `request.user` does.
+            admission = await sync_to_async(admit)(request)
+            try:
+                response = (
+                    refuse(admission.status) if admission.status else await view(request, *args, **kwargs)
+                )
+                return await sync_to_async(finish)(request, response, admission)
+            except BaseException:
+                await sync_to_async(admission.end)()
+                raise
+
+        return cast(View, functools.wraps(view)(limited_async if is_async(view) else limited))
+
+    return decorate
+
+
+def is_async(view: Callable[..., Any]) -> bool:
+    """`method_decorator` passes a partial, and the `dispatch` of an async class is a plain function."""
+    inner = inspect.unwrap(view, stop=lambda wrapper: isinstance(wrapper, functools.partial))
+    instance = getattr(getattr(inner, "func", None), "__self__", None)
+    return iscoroutinefunction(view) or getattr(instance, "view_is_async", False)
+
+
+def refuse(status: int) -> HttpResponse:
+    return HttpResponse(format_refusal(status), status=status, content_type=REFUSAL_TYPE)
+
+
+def finish(request: HttpRequest, response: Any, admission: Admission) -> Any:
+    """Sets the headers, and frees the slot once the response needs no more work."""
+    for name, value in admission.headers.items():
+        response[name] = f"{response[name]}, {value}" if response.has_header(name) else value
+    if not admission.has_slot or (not response.streaming and getattr(response, "is_rendered", True)):
+        admission.end()
+        return response
+    # Django REST framework wraps the request.
+    end_on_close(getattr(request, "_request", request), admission)
+    if not response.streaming:
+        response.add_post_render_callback(lambda _: admission.end())
+    elif response.is_async:
+        response.streaming_content = stream(response.streaming_content, admission)
+    else:
+        response.streaming_content = Body(response.streaming_content, admission)
+    return response
+
+
+def end_on_close(request: Any, admission: Admission) -> None:
+    """Django closes the request even if a template fails, or if a middleware replaces the response."""
+    close_request = request.close
+
+    def close() -> None:
+        admission.end()
+        close_request()
+
+    request.close = close
+
+
+async def stream(chunks: AsyncIterator[bytes], admission: Admission) -> AsyncIterator[bytes]:
+    """Under ASGI, Django closes nothing after a stream has failed."""
+    try:
+        async for chunk in chunks:
+            yield chunk
+    finally:
+        await sync_to_async(admission.end, thread_sensitive=False)()
