@@ -18,16 +18,18 @@ import pytest
         "gunicorn manual_2:app --preload --bind fd://{}",
     ],
 )
-def test_example(raftally_node, command):
-    raftally_node.client.put_policy("api", max=100, window="1h", subjects="ip")
-    raftally_node.client.put_policy("logins", max=5, window="1h", subjects="ip")
+def test_example(raftally_session_node, command):
+    node = raftally_session_node
+    for policy, limit in {"api": 100, "logins": 5}.items():
+        node.client.put_policy(policy, max=limit, window="1h", subjects="ip")
+    node.advance("2h")
     with tempfile.TemporaryDirectory() as directory:
         with open("manual_settings.py", "w") as settings:
             settings.write("ROOT_URLCONF = 'manual_1'")
         with socket.create_server(f"{directory}/socket", family=socket.AF_UNIX) as listener:
             server = subprocess.Popen(
                 [sys.executable, "-m", *command.format(listener.fileno()).split()],
-                env={**os.environ, "DJANGO_SETTINGS_MODULE": "manual_settings"},
+                env={**os.environ, "RAFTALLY_URL": node.url, "DJANGO_SETTINGS_MODULE": "manual_settings"},
                 pass_fds=[listener.fileno()],
             )
         try:
@@ -36,4 +38,4 @@ def test_example(raftally_node, command):
         finally:
             server.terminate()
             server.wait()
-    assert raftally_node.client.limit("api", "-")["used"] == 7
+    assert node.client.limit("api", "-")["used"] == 7
