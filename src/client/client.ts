@@ -100,6 +100,7 @@ import { limitByIncrement, toCharges } from "./limiter/limit-by-increment.ts";
 import { Policies, type Requests } from "./limiter/policies.ts";
 import { reserve } from "./limiter/reservation.ts";
 import type { Reservation, ReservedLimit, ReserveOptions } from "./limiter/reservation-types.ts";
+import { type WaitForLimitOptions, waitForLimit } from "./limiter/wait.ts";
 import { Plans, Subjects } from "./plans/plans.ts";
 import type {
   AllocateOptions,
@@ -258,6 +259,24 @@ export class RaftallyClient {
       const requests = charges.map(({ key, ...change }) => incrementRequest(key, change));
       return Promise.all(requests.map((request) => this.#write(request, given, decodeIncremented)));
     });
+  }
+
+  /**
+   * Repeats {@link limit} until the call is allowed or cannot fit in time, and returns the last result.
+   * @throws the errors of {@link limit}, which end the wait.
+   */
+  waitForLimit(limits: Limit | readonly Limit[], options?: WaitForLimitOptions): Promise<LimitResult>;
+  waitForLimit(key: string, quota: Quota, options?: WaitForLimitOptions): Promise<LimitResult>;
+  async waitForLimit(
+    target: string | Limit | readonly Limit[],
+    second: Quota | WaitForLimitOptions = {},
+    third: WaitForLimitOptions = {},
+  ): Promise<LimitResult> {
+    const options = typeof target === "string" ? third : second;
+    OPTIONS.waitForLimit.check(options);
+    const check = (given: LimitOptions): Promise<LimitResult> =>
+      typeof target === "string" ? this.limit(target, second as Quota, given) : this.limit(target, given);
+    return waitForLimit(check, options);
   }
 
   /**

@@ -139,6 +139,7 @@ export type {
   Settlement,
   SettleOptions,
 } from "./limiter/reservation-types.ts";
+export type { WaitForLimitOptions } from "./limiter/wait.ts";
 export { fetchRateLimit, honoRateLimit, nodeRateLimit } from "./middleware/middleware.ts";
 export type { RateLimitOptions } from "./middleware/request-limiter.ts";
 export type { Plans, Subjects } from "./plans/plans.ts";

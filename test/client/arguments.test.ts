@@ -73,6 +73,7 @@ const MEMBER = { id: "n4", incarnation: "1", peer: "127.0.0.1:1", api: "http://1
 const METHODS: Readonly<Record<string, readonly unknown[]>> = {
   increment: ["k", {}],
   limit: ["k", { max: 1 }],
+  waitForLimit: ["k", { max: 1 }],
   reserve: [[{ policy: "p", subject: "s" }]],
   set: ["k", 1],
   expire: ["k", "1h"],

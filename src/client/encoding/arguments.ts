@@ -31,6 +31,7 @@ import type {
   PutPolicyOptions,
 } from "../limiter/policy-types.ts";
 import type { ReservedLimit, ReserveOptions, SettleOptions } from "../limiter/reservation-types.ts";
+import type { WaitForLimitOptions } from "../limiter/wait.ts";
 import type { PlanLimit, PlanSettings, ScheduledChange, SubjectPatch } from "../plans/types.ts";
 import type {
   AllocateOptions,
@@ -164,7 +165,7 @@ type Method =
   | ("addWebhook" | "client" | "combining" | "call" | "createToken" | "reserve" | "settle")
   | ("holds" | "history" | "top" | "limit" | "putPolicy" | "changePolicy" | "overrides" | "activity")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
-  | ("events" | "usage" | "listUsage" | "changeOverride")
+  | ("events" | "usage" | "listUsage" | "changeOverride" | "waitForLimit")
   | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents" | "status");
 
 /** The options that each method accepts. The entries `write` and `call` serve methods without options of their own. */
@@ -218,6 +219,12 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
   }),
   settle: writeOptions<SettleOptions>("settle()", { ...CALL, label: STRING, ifClosed: STRING }),
   limit: writeOptions<LimitOptions>("limit()", { ...WRITE, ...EVENT, dryRun: BOOLEAN }),
+  waitForLimit: writeOptions<WaitForLimitOptions>("waitForLimit()", {
+    ...CALL,
+    ...EVENT,
+    dryRun: BOOLEAN,
+    waitMs: CHECKED_LATER,
+  }),
   putPolicy: writeOptions<PutPolicyOptions>("policies.put()", { ...WRITE, dryRun: BOOLEAN, adopt: BOOLEAN }),
   changePolicy: writeOptions<PolicyChangeOptions>("this change", { ...WRITE, dryRun: BOOLEAN }),
   changeOverride: writeOptions<OverrideChangeOptions>("this change", {
