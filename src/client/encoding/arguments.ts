@@ -81,6 +81,7 @@ const SIGNAL = orNull({
 const CALL: Fields<CallOptions> = { signal: SIGNAL, timeoutMs: CHECKED_LATER };
 const WRITE: Fields<WriteOptions> = { ...CALL, idempotencyKey: orNull(STRING), place: ofType("object") };
 const READ: Fields<ReadOptions> = { ...CALL, consistency: STRING, minIndex: CHECKED_LATER };
+const CHECK = { ...CALL, ...EVENT, dryRun: BOOLEAN };
 const PAGE = { limit: CHECKED_LATER, cursor: STRING };
 const USAGE = {
   ...CALL,
@@ -218,13 +219,8 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     label: STRING,
   }),
   settle: writeOptions<SettleOptions>("settle()", { ...CALL, label: STRING, ifClosed: STRING }),
-  limit: writeOptions<LimitOptions>("limit()", { ...WRITE, ...EVENT, dryRun: BOOLEAN }),
-  waitForLimit: writeOptions<WaitForLimitOptions>("waitForLimit()", {
-    ...CALL,
-    ...EVENT,
-    dryRun: BOOLEAN,
-    waitMs: CHECKED_LATER,
-  }),
+  limit: writeOptions<LimitOptions>("limit()", { ...WRITE, ...CHECK }),
+  waitForLimit: writeOptions<WaitForLimitOptions>("waitForLimit()", { ...CHECK, waitMs: CHECKED_LATER }),
   putPolicy: writeOptions<PutPolicyOptions>("policies.put()", { ...WRITE, dryRun: BOOLEAN, adopt: BOOLEAN }),
   changePolicy: writeOptions<PolicyChangeOptions>("this change", { ...WRITE, dryRun: BOOLEAN }),
   changeOverride: writeOptions<OverrideChangeOptions>("this change", {
