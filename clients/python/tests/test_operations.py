@@ -1,8 +1,10 @@
 from datetime import date, datetime, timedelta, timezone
 from enum import Enum
 from typing import Any
+from uuid import uuid4
 
 import pytest
+from faults import Script, deliver
 from starlette.background import BackgroundTask
 from typing_extensions import assert_type
 
@@ -188,3 +190,69 @@ async def test_async_client(aclient: AsyncClient, name: str) -> None:
 def test_refuses_wrong_settings(options: Any) -> None:
     with pytest.raises(ValueError):
         Client(**options)
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda client: client.record([{"policy": "tokens", "subject": "a", "event": "a", "by": None}]),
+        lambda client: client.batch(({"key": "a"}, {"key": "a", "by": None})),
+        lambda client: client.limit(subject="a", limits=[{"policy": "api", "cost": None}]),
+        lambda client: client.limit("api", "a", cost=None),
+        lambda client: client.wait_for_limit("api", "a", cost=None),
+        lambda client: client.allocate("a", None),
+        lambda client: client.request("POST", "/v1/counters/a/increment", {"by": None}),
+    ],
+)
+def test_an_amount_of_none_is_not_sent(node: Node, call: Any) -> None:
+    script = Script(deliver)
+    with pytest.raises(Refused, match="INVALID_BODY"):
+        call(Client(node.url, transport=script))
+    assert not script.requests
+
+
+def test_none_confirms_a_whole_hold(client: Client, name: str) -> None:
+    for event in "ab":
+        client.increment(name, 5, event=event, hold="1h")
+    client.confirm(name, event="a", by=None)
+    client.batch([{"op": "confirm", "key": name, "event": "b", "by": None}])
+    assert client.events(name)["recorded"] == 10
+
+
+def test_a_uuid_is_its_text(client: Client) -> None:
+    subject, event = uuid4(), uuid4()
+    client.limit("api", subject, idempotency_key=event)
+    assert client.limit("api", str(subject), idempotency_key=str(event))["used"] == 1
+    with client.reserve(subject, {"tokens": 9}, event=event) as call:
+        call.settle(tokens=4)
+    assert call.event == str(event)
+    client.record([{"policy": "tokens", "subject": subject, "event": event, "by": 4}])
+    assert [row["used"] for row in client.iter_usage("tokens", subject=subject)] == [4]
+    client.grant("tokens", subject, event, 1)
+    assert next(client.iter_grants("tokens", str(subject)))["id"] == str(event)
+
+
+def test_policies_and_plans(client: Client, name: str) -> None:
+    client.put_policy(name, max=10, per="month")
+    client.put_plan(name, {name: {"max": 20}})
+    client.delete_plan(name, dry_run=True)
+    assert client.get_policy(name) in client.policies()
+    assert client.get_plan(name) in client.plans()
+    assert client.delete_plan(name)["changed"] and client.delete_policy(name)["changed"]
+    assert (client.get_policy(name), client.get_plan(name)) == (None, None)
+
+
+def test_webhooks(node: Node, client: Client, name: str) -> None:
+    secret = client.add_webhook(f"{node.url}/old", name=name)["secret"]
+    assert client.rotate_webhook(name)["secret"] != secret
+    client.update_webhook(name, f"{node.url}/new")
+    assert client.retry_webhook(name)["url"] == f"{node.url}/new"
+    assert name in [webhook["name"] for webhook in client.webhooks()]
+    client.remove_webhook(name)
+    assert name not in [webhook["name"] for webhook in client.webhooks()]
+
+
+@pytest.mark.parametrize("path", ["v1/sum", "/v1/sum?prefix=a", "/v1/counters/..", ""])
+def test_a_request_needs_a_plain_path(client: Client, path: str) -> None:
+    with pytest.raises(ValueError):
+        client.request("GET", path)

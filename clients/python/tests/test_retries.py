@@ -112,3 +112,40 @@ def test_stops_before_the_cluster_forgets_the_key(node: Node, name: str, pauses:
     with pytest.raises(OutcomeUnknown):
         connect(node, Script(lose_request)).increment(name, timeout=3600)
     assert 500 < sum(pauses) < 600
+
+
+def test_a_request_is_repeated_where_that_is_safe(node: Node, name: str) -> None:
+    client = connect(node, Script(*[lose_response, deliver] * 3))
+    client.request("post", f"/v1/counters/{name}/increment", {"by": 2})
+    assert client.request("GET", "/v1/sum", query={"prefix": name})["sum"] == 2
+    event = {"policy": "tokens", "subject": name, "event": "a"}
+    assert client.request("POST", "/v1/usage", event)["status"] == "duplicate"
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda client, name: client.request("POST", "/v1/tokens", {"name": name, "may": {"read": [name]}}),
+        lambda client, name: client.request("GET", f"/v1/policies/{name}/gate"),
+        lambda client, name: client.remove_webhook(name),
+    ],
+)
+def test_an_unkeyed_write_arrives_once(node: Node, name: str, call: Any) -> None:
+    script = Script(refuse_connection, lose_response, deliver)
+    with pytest.raises(OutcomeUnknown) as unknown:
+        call(Client(node.url, token=node.token, transport=script), name)
+    assert (len(script.requests), unknown.value.idempotency_key) == (2, None)
+    assert "Idempotency-Key" not in script.requests[-1].headers
+
+
+def test_a_repeated_rotation_rotates_once(node: Node, name: str) -> None:
+    lost: list[bytes] = []
+
+    def note(forward: Forward) -> httpx.Response:
+        lost.append(forward().read())
+        return lose_request(forward)
+
+    node.client.add_webhook(node.url, name=name)
+    rotated = Client(node.url, token=node.token, transport=Script(note, deliver)).rotate_webhook(name)
+    node.client.remove_webhook(name)
+    assert rotated["secret"].encode() in lost[0]

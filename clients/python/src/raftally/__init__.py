@@ -2,14 +2,17 @@
 
 from ._client import AsyncClient, Client
 from ._errors import LimitExceeded, OutcomeUnknown, RaftallyError, Refused, Unavailable
+from ._items import AsyncItems, Items
 from ._reservation import AsyncReservation, Reservation
 from ._webhooks import InvalidWebhook, WebhookMessage, verify_webhook
 
 __all__ = [
     "AsyncClient",
+    "AsyncItems",
     "AsyncReservation",
     "Client",
     "InvalidWebhook",
+    "Items",
     "LimitExceeded",
     "OutcomeUnknown",
     "RaftallyError",

@@ -8,16 +8,21 @@ import time
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, closing
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any, ParamSpec, TypeVar, cast
+from uuid import UUID
 
 import anyio
 import httpx
 from typing_extensions import Self
 
-from ._operations import Operations
+from ._attempt import Attempt
+from ._items import find_cursor
+from ._operations import AsyncOperations, BlockingOperations, Operations
 from ._reservation import AsyncReservation, Reservation
 from ._retries import Caller, Reply, Send, Steps
+from ._transports import Owner, find_connections, find_owner
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -69,15 +74,12 @@ class BaseClient(Operations):
         raise NotImplementedError
 
 
-def find_cursor(page: Mapping[str, Any]) -> Any:
-    return page.get("cursor") if page.get("more") else page.get("next")
-
-
-class Client(BaseClient):
+class Client(BaseClient, BlockingOperations):
     """Create one client for the process. Threads and forked processes can share it."""
 
     def _open(self, **settings: Any) -> None:
         self._settings, self._http, self._pid = settings, httpx.Client(**settings), os.getpid()
+        self._connections = find_connections(settings["transport"])
 
     def _find_http(self) -> httpx.Client:
         # On an inherited connection, a forked process could read the response to another process.
@@ -87,11 +89,11 @@ class Client(BaseClient):
 
     def reserve(
         self,
-        subject: str | int,
+        subject: str | int | UUID,
         costs: Mapping[str, int],
         *,
         hold: str | timedelta = "1m",
-        event: str | None = None,
+        event: str | UUID | None = None,
         label: str | None = None,
     ) -> AbstractContextManager[Reservation]:
         """Reserves the cost in each policy for a `with` block, or raises `LimitExceeded`."""
@@ -128,17 +130,13 @@ class Client(BaseClient):
                 return cast(T, end.value)
 
     def _send(self, step: Send) -> Reply:
-        call = step.call
-        try:
-            return self._find_http().request(
-                call.method,
-                step.node_url + call.path,
-                content=call.body,
-                headers=call.headers,
-                timeout=step.timeout,
-            )
-        except httpx.RequestError as error:
-            return error
+        http = self._find_http()
+        if self._connections:
+            self._connections.close_inherited()
+        reply = Attempt(http, step).send(http)
+        if self._connections:
+            self._connections.add_reply(reply)
+        return reply
 
 
 class Pool:
@@ -151,22 +149,21 @@ class Pool:
         self.tasks: set[asyncio.Task[Any]] = set()
 
 
-class AsyncClient(BaseClient):
+class AsyncClient(BaseClient, AsyncOperations):
     """The client for asyncio. A write whose task is cancelled may still be applied."""
-
-    _is_async = True
 
     def _open(self, **settings: Any) -> None:
         self._settings = settings
-        self._pools: dict[asyncio.AbstractEventLoop, Pool] = {}
+        self._connections = find_connections(settings["transport"])
+        self._pools: dict[Owner, Pool] = {}
 
     def reserve(
         self,
-        subject: str | int,
+        subject: str | int | UUID,
         costs: Mapping[str, int],
         *,
         hold: str | timedelta = "1m",
-        event: str | None = None,
+        event: str | UUID | None = None,
         label: str | None = None,
     ) -> AbstractAsyncContextManager[AsyncReservation]:
         """Reserves the cost in each policy for an `async with` block, or raises `LimitExceeded`."""
@@ -187,7 +184,7 @@ class AsyncClient(BaseClient):
         pool = self._find_pool()
         while pool.tasks:
             await asyncio.wait(pool.tasks)
-        self._pools.pop(asyncio.get_running_loop(), None)
+        self._pools.pop(find_owner(), None)
         for http in pool.idle:
             await http.aclose()
 
@@ -198,12 +195,12 @@ class AsyncClient(BaseClient):
         await self.aclose()
 
     def _find_pool(self) -> Pool:
-        loop = asyncio.get_running_loop()
-        if loop not in self._pools:
-            for closed in [other for other in list(self._pools) if other.is_closed()]:
+        owner = find_owner()
+        if owner not in self._pools:
+            for closed in [other for other in list(self._pools) if other[1].is_closed()]:
                 self._pools.pop(closed, None)
-            self._pools[loop] = Pool()
-        return self._pools[loop]
+            self._pools[owner] = Pool()
+        return self._pools[owner]
 
     def _spawn(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Starts work that outlives the cancellation of its caller."""
@@ -226,7 +223,9 @@ class AsyncClient(BaseClient):
                 return cast(T, end.value)
 
     async def _send(self, step: Send) -> Reply:
-        pool, call, start = self._find_pool(), step.call, time.monotonic()
+        if self._connections:
+            self._connections.check_loop()
+        pool, start = self._find_pool(), time.monotonic()
         try:
             # The rest of the time is for the response, so that a queue does not cause unknown outcomes.
             with anyio.fail_after(step.timeout / 2):
@@ -236,15 +235,8 @@ class AsyncClient(BaseClient):
         http = pool.idle.pop() if pool.idle else httpx.AsyncClient(**self._settings)
         try:
             timeout = max(step.timeout / 2, step.timeout - (time.monotonic() - start))
-            return await http.request(
-                call.method,
-                step.node_url + call.path,
-                content=call.body,
-                headers=call.headers,
-                timeout=timeout,
-            )
-        except httpx.RequestError as error:
-            return error
+            attempt = Attempt(http, replace(step, timeout=timeout))
+            return await attempt.send_async(http, self._connections)
         finally:
             pool.idle.append(http)
             pool.room[step.node_url].release()

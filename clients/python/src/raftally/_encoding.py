@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from datetime import date, timedelta
 from typing import Any
 from urllib.parse import quote, urlencode
+from uuid import UUID
 
 from ._errors import Refused
 
@@ -13,15 +14,17 @@ UNIT_SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_8
 DURATION_PART = r"([0-9]+(?:\.[0-9]+)?)(ms|s|m|h|d|w)"
 
 
-def format_path(template: str, *segments: str | int) -> str:
+def format_path(template: str, *segments: str | int | UUID) -> str:
     for segment in segments:
         # None must not become the key "None", and httpx resolves dot segments.
-        if not isinstance(segment, str | int) or segment in ("", ".", ".."):
+        if not isinstance(segment, str | int | UUID) or segment in ("", ".", ".."):
             raise Refused("INVALID_KEY", f"{segment!r} cannot be a key, a name or an ID")
     return template.format(*(quote(s if isinstance(s, str) else str(s), safe="") for s in segments))
 
 
 def format_value(value: object) -> Any:
+    if isinstance(value, UUID):
+        return str(value)
     if isinstance(value, date):
         return value.isoformat()
     if isinstance(value, timedelta):
@@ -38,13 +41,32 @@ def rename_fields(fields: Mapping[str, object]) -> dict[str, object]:
 
 
 def format_body(fields: Mapping[str, object]) -> str:
-    return json.dumps(rename_fields(fields), default=format_value, separators=(",", ":"))
+    return format_json(rename_fields(fields))
+
+
+def format_json(body: object) -> str:
+    return json.dumps(body, default=format_value, separators=(",", ":"))
+
+
+def refuse_missing_amounts(fields: object, prefix: str = "") -> None:
+    """The cluster reads None as 1, and would then refuse the event's true amount as a conflict."""
+    # A confirmation without an amount keeps the whole hold, and a renewal or a release counts nothing.
+    if not isinstance(fields, Mapping) or fields.get("op") == "confirm":
+        return
+    if fields.get("renew") or fields.get("release"):
+        return
+    for name, value in fields.items():
+        if name in ("by", "cost", "count") and value is None:
+            raise Refused("INVALID_BODY", f"{prefix}{name} must be an integer, not None")
+        if name in ("events", "operations", "limits") and isinstance(value, list | tuple):
+            for index, item in enumerate(value):
+                refuse_missing_amounts(item, f"{name}[{index}].")
 
 
 def format_query(fields: Mapping[str, object]) -> str:
     pairs = [
         (name, value if isinstance(value, str | int) else format_value(value))
-        for name, value in rename_fields(fields).items()
+        for name, value in fields.items()
         if value is not None
     ]
     pairs = [(name, str(value).lower() if isinstance(value, bool) else value) for name, value in pairs]

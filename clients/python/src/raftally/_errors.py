@@ -45,7 +45,7 @@ class Unavailable(RaftallyError):
 
 
 class OutcomeUnknown(RaftallyError):
-    """The write may have been applied. Repeat the call with `idempotency_key`; usage needs none."""
+    """The write may have been applied. A repeat is safe with `idempotency_key`, or if it records usage."""
 
     def __init__(self, detail: str, idempotency_key: str | None) -> None:
         super().__init__("OUTCOME_UNKNOWN", detail)

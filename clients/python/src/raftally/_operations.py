@@ -1,58 +1,65 @@
 """The methods that both clients have, one for each route of the HTTP API."""
 
-from __future__ import annotations
-
-import functools
-import uuid
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+import asyncio
+import math
+import random
+import re
+import time
+from collections.abc import Coroutine, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec, TypeVar, cast, overload
+from typing import Any, Literal, TypeVar
+from uuid import UUID, uuid4
 
 from typing_extensions import TypedDict, Unpack
 
 from . import types as t
-from ._encoding import format_body, format_path, format_query, quote_idempotency_key
+from ._codes import KEYED_ROUTES
+from ._encoding import (
+    format_json,
+    format_path,
+    format_query,
+    quote_idempotency_key,
+    refuse_missing_amounts,
+    rename_fields,
+)
 from ._errors import Refused
+from ._methods import Awaiting, Blocking, listing, operation
+from ._results import POLL_SECONDS, find_pause, list_verdicts
 from ._retries import Call, Caller, Steps
 
-if TYPE_CHECKING:
-    from ._client import AsyncClient, Client
-
-P = ParamSpec("P")
 T = TypeVar("T")
+# A usual write has an idempotency key. An unkeyed write is safe to repeat without a key, and so is a change,
+# which may take longer. A write of the kind "once" is not repeated if it may have arrived.
+Kind = Literal["usual", "scan", "unkeyed", "change", "once"]
 
 COUNTER = "/v1/counters/{}"
+POLICY = "/v1/policies/{}"
 OVERRIDE = "/v1/policies/{}/subjects/{}"
+PLAN = "/v1/plans/{}"
+WEBHOOK = "/v1/webhooks/{}"
+# This exceeds a node's write timeout, which is 5 s by default.
+CHANGE_ATTEMPT_SECONDS = 8
 
 
-class operation(Generic[P, T]):
-    """A method that blocks in `Client`, and is a coroutine function in `AsyncClient`."""
+def classify_route(route: str) -> Kind:
+    if any(re.fullmatch(pattern, route) for pattern in KEYED_ROUTES):
+        return "usual"
+    if route == "POST /v1/usage":
+        return "unkeyed"
+    # A gate and a badge count, although their method is GET.
+    is_read = route.startswith("GET ") and not re.match("GET /(hit/|v1/policies/[^/]+/gate)", route)
+    return "scan" if is_read else "once"
 
-    def __init__(self, plan: Callable[Concatenate[Any, P], Steps[T]]) -> None:
-        @functools.wraps(plan)
-        def blocking(client: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
-            return client._run(plan(client, *args, **kwargs))
 
-        # Frameworks await the result only if the function is declared with `async`.
-        @functools.wraps(plan)
-        async def awaitable(client: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> T:
-            return await client._run(plan(client, *args, **kwargs))
-
-        self._blocking, self._awaitable = blocking, awaitable
-
-    @overload
-    def __get__(self, client: Client, owner: Any) -> Callable[P, T]: ...
-    @overload
-    def __get__(self, client: AsyncClient, owner: Any) -> Callable[P, Coroutine[Any, Any, T]]: ...
-    def __get__(self, client: Any, owner: Any) -> Any:
-        function: Any = self._awaitable if owner._is_async else self._blocking
-        return function.__get__(client, owner)
+def set_body(call: Call, body: object) -> None:
+    if not call.path.endswith("/confirm"):
+        refuse_missing_amounts(body)
+    call.body, call.headers["Content-Type"] = format_json(body), "application/json"
 
 
 class Operations:
     """Each method can raise `Refused` or `Unavailable`, and a write can raise `OutcomeUnknown`."""
 
-    _is_async = False
     _caller: Caller
     _timeout: float
     _attempt_timeout: float
@@ -63,29 +70,48 @@ class Operations:
         method: str,
         path: str,
         arguments: Mapping[str, Any],
-        kind: Literal["usual", "scan", "unkeyed"] = "usual",
+        kind: Kind = "usual",
     ) -> Steps[T]:
+        return self._caller.run(self._prepare(result, method, path, arguments, kind))
+
+    def _prepare(
+        self, result: type, method: str, path: str, arguments: Mapping[str, Any], kind: Kind
+    ) -> Call:
         fields = dict(arguments)
         timeout = fields.pop("timeout", self._timeout * (1.6 if kind == "scan" else 1))
         # An abandoned scan keeps its node busy, so scans move on late.
         attempt_timeout = timeout / 2 if kind == "scan" else self._attempt_timeout
-        is_write = method != "GET" and not fields.get("dry_run")
-        headers, key, body = {}, fields.pop("idempotency_key", None), None
-        if is_write and kind != "unkeyed":
-            key = uuid.uuid4().hex if key is None else key
+        if kind in ("change", "once"):
+            attempt_timeout = max(attempt_timeout, CHANGE_ATTEMPT_SECONDS)
+        is_write = kind == "once" or (method != "GET" and not fields.get("dry_run"))
+        headers, key = {}, fields.pop("idempotency_key", None)
+        if key is not None and kind in ("change", "once"):
+            raise Refused("INVALID_HEADER", f"{method} {path} takes no idempotency key")
+        if is_write and kind == "usual":
+            key = uuid4().hex if key is None else str(key) if isinstance(key, UUID) else key
             headers["Idempotency-Key"] = quote_idempotency_key(key)
         if "if_revision" in fields:
             # None may be meant as "must not exist". Ignoring it would overwrite the counter.
             if not isinstance(revision := fields.pop("if_revision"), int):
                 raise Refused("INVALID_HEADER", f"if_revision must be a revision or 0, not {revision!r}")
             headers.update({"If-None-Match": "*"} if revision == 0 else {"If-Match": f'"{revision:d}"'})
+        required: frozenset[str] = getattr(result, "__required_keys__", frozenset())
+        call = Call(
+            method, path, None, headers, required, is_write, key, timeout, attempt_timeout, kind != "once"
+        )
         if method in ("GET", "DELETE"):
-            path += format_query(fields)
+            call.path += format_query(rename_fields(fields))
         elif fields:
-            body, headers["Content-Type"] = format_body(fields), "application/json"
-        required = cast(Any, result).__required_keys__
-        call = Call(method, path, body, headers, required, is_write, key, timeout, attempt_timeout)
-        return self._caller.run(call)
+            set_body(call, rename_fields(fields))
+        return call
+
+    def _find(self, result: type[T], path: str, options: Mapping[str, Any], missing: str) -> Steps[T | None]:
+        try:
+            return (yield from self._call(result, "GET", path, options))
+        except Refused as error:
+            if error.code != missing:
+                raise
+            return None
 
     def _limit(self, fields: Mapping[str, Any]) -> Steps[t.LimitResult]:
         return self._call(t.LimitResult, "POST", "/v1/limit", fields)
@@ -98,9 +124,6 @@ class Operations:
         self, key: str, by: int = 1, **options: Unpack[t.IncrementCounterOptions]
     ) -> Steps[t.Incremented]:
         """Adds to a counter. With `hold`, the amount returns unless it is confirmed."""
-        # The cluster would read None as 1.
-        if by is None:
-            raise Refused("INVALID_BODY", "by must be an integer, not None")
         return self._call(
             t.Incremented, "POST", format_path(f"{COUNTER}/increment", key), {"by": by, **options}
         )
@@ -108,12 +131,7 @@ class Operations:
     @operation
     def get(self, key: str, **options: Unpack[t.ReadCounterOptions]) -> Steps[t.Counter | None]:
         """Returns None if the counter does not exist."""
-        try:
-            return (yield from self._call(t.Counter, "GET", format_path(COUNTER, key), options))
-        except Refused as error:
-            if error.code != "COUNTER_NOT_FOUND":
-                raise
-            return None
+        return self._find(t.Counter, format_path(COUNTER, key), options, "COUNTER_NOT_FOUND")
 
     @operation
     def set(self, key: str, value: int, **options: Unpack[t.SetCounterOptions]) -> Steps[t.Changed]:
@@ -167,7 +185,7 @@ class Operations:
     @operation
     def hold_cart(
         self,
-        event: str,
+        event: str | UUID,
         items: Mapping[str, int],
         hold: str | timedelta | datetime,
         **options: Unpack[t.WriteOptions],
@@ -217,11 +235,35 @@ class Operations:
     def limit(
         self,
         policy: str | None = None,
-        subject: str | int | None = None,
+        subject: str | int | UUID | None = None,
         **options: Unpack[t.CheckLimitOptions],
     ) -> Steps[t.LimitResult]:
         """Counts a call if it fits a policy, all `limits`, or the rule of a `key`. Check `allowed`."""
         return self._limit({"policy": policy, "subject": subject, **options})
+
+    @operation
+    def wait_for_limit(
+        self,
+        policy: str | None = None,
+        subject: str | int | UUID | None = None,
+        *,
+        wait: float | timedelta = 60,
+        **options: Unpack[t.WaitForLimitOptions],
+    ) -> Steps[t.LimitResult]:
+        """Repeats `limit` until it passes, or cannot pass within `wait` seconds. Check `allowed`."""
+        seconds = wait.total_seconds() if isinstance(wait, timedelta) else wait
+        if not seconds >= 0:
+            raise ValueError("wait must be 0 or more")
+        if "idempotency_key" in options:
+            raise TypeError("wait_for_limit takes no idempotency_key, because each check needs its own")
+        deadline = time.monotonic() + seconds
+        while True:
+            # An error ends the wait, because a failed check may have counted.
+            result = yield from self._limit({"policy": policy, "subject": subject, **options})
+            left, pause = deadline - time.monotonic(), max(map(find_pause, list_verdicts(result)))
+            if result["allowed"] or left <= 0 or pause == math.inf or pause > max(left, POLL_SECONDS):
+                return result
+            yield min(left, pause + random.uniform(0, min(pause / 4, POLL_SECONDS)))
 
     @operation
     def record(
@@ -240,34 +282,39 @@ class Operations:
         return self._call(t.Notices, "GET", "/v1/notices", options)
 
     @operation
-    def subject(self, subject: str | int, **options: Unpack[t.CallOptions]) -> Steps[t.Subject]:
+    def subject(self, subject: str | int | UUID, **options: Unpack[t.CallOptions]) -> Steps[t.Subject]:
         """Returns a subject's plan, and its usage of each policy."""
         return self._call(t.Subject, "GET", format_path("/v1/subjects/{}", subject), options)
 
     @operation
     def update_subject(
-        self, subject: str | int, **options: Unpack[t.AssignPlanOptions]
+        self, subject: str | int | UUID, **options: Unpack[t.AssignPlanOptions]
     ) -> Steps[t.Assignment]:
         """Changes a subject's plan or billing anchor. None removes a setting."""
         return self._call(t.Assignment, "PATCH", format_path("/v1/subjects/{}", subject), options)
 
     @operation
     def update_override(
-        self, policy: str, subject: str | int, **options: Unpack[t.PatchOverrideOptions]
+        self, policy: str, subject: str | int | UUID, **options: Unpack[t.PatchOverrideOptions]
     ) -> Steps[t.Override]:
         """Changes one subject's limit. None removes a setting."""
         return self._call(t.Override, "PATCH", format_path(OVERRIDE, policy, subject), options)
 
     @operation
     def reset(
-        self, policy: str, subject: str | int, **options: Unpack[t.WriteOptions]
+        self, policy: str, subject: str | int | UUID, **options: Unpack[t.WriteOptions]
     ) -> Steps[t.SubjectUsage]:
         """Gives a subject its whole limit again."""
         return self._call(t.SubjectUsage, "POST", format_path(f"{OVERRIDE}/reset", policy, subject), options)
 
     @operation
     def grant(
-        self, policy: str, subject: str | int, id: str, amount: int, **options: Unpack[t.PutGrantOptions]
+        self,
+        policy: str,
+        subject: str | int | UUID,
+        id: str | UUID,
+        amount: int,
+        **options: Unpack[t.PutGrantOptions],
     ) -> Steps[t.GrantChange]:
         """Grants prepaid credit, once for each ID."""
         path = format_path(OVERRIDE + "/grants/{}", policy, subject, id)
@@ -275,7 +322,7 @@ class Operations:
 
     @operation
     def void_grant(
-        self, policy: str, subject: str | int, id: str, **options: Unpack[t.VoidGrantOptions]
+        self, policy: str, subject: str | int | UUID, id: str | UUID, **options: Unpack[t.VoidGrantOptions]
     ) -> Steps[t.GrantChange]:
         """Forfeits the unspent part of a grant. `rebill` also takes back what it has paid in this period."""
         return self._call(
@@ -284,26 +331,124 @@ class Operations:
 
     @operation
     def grants(
-        self, policy: str, subject: str | int, **options: Unpack[t.ListGrantsOptions]
+        self, policy: str, subject: str | int | UUID, **options: Unpack[t.ListGrantsOptions]
     ) -> Steps[t.Grants]:
         return self._call(t.Grants, "GET", format_path(f"{OVERRIDE}/grants", policy, subject), options)
 
     @operation
     def put_policy(self, name: str, **options: Unpack[t.PutPolicyOptions]) -> Steps[t.Policy]:
         """Creates a policy, or replaces all its settings."""
-        return self._call(t.Policy, "PUT", format_path("/v1/policies/{}", name), options)
+        return self._call(t.Policy, "PUT", format_path(POLICY, name), options)
 
     @operation
     def update_policy(self, name: str, **options: Unpack[t.PatchPolicyOptions]) -> Steps[t.Policy]:
         """Changes some settings of a policy. None removes a setting."""
-        return self._call(t.Policy, "PATCH", format_path("/v1/policies/{}", name), options)
+        return self._call(t.Policy, "PATCH", format_path(POLICY, name), options)
 
     @operation
     def put_plan(
         self, name: str, limits: Mapping[str, t.PlanLimit], **options: Unpack[t.WriteOptions]
     ) -> Steps[t.Plan]:
         """Creates or replaces a plan, which has a limit for each policy that it names."""
-        return self._call(t.Plan, "PUT", format_path("/v1/plans/{}", name), {"limits": limits, **options})
+        return self._call(t.Plan, "PUT", format_path(PLAN, name), {"limits": limits, **options})
+
+    @operation
+    def get_policy(self, name: str, **options: Unpack[t.CallOptions]) -> Steps[t.Policy | None]:
+        """Returns None if the policy does not exist."""
+        return self._find(t.Policy, format_path(POLICY, name), options, "POLICY_NOT_FOUND")
+
+    @operation
+    def policies(self, **options: Unpack[t.CallOptions]) -> Steps[list[t.Policy]]:
+        return (yield from self._call(t.Policies, "GET", "/v1/policies", options))["policies"]
+
+    @operation
+    def delete_policy(self, name: str, **options: Unpack[t.DeletePolicyOptions]) -> Steps[t.RuleDeleted]:
+        return self._call(t.RuleDeleted, "DELETE", format_path(POLICY, name), options)
+
+    @operation
+    def get_plan(self, name: str, **options: Unpack[t.CallOptions]) -> Steps[t.Plan | None]:
+        """Returns None if the plan does not exist."""
+        return self._find(t.Plan, format_path(PLAN, name), options, "PLAN_NOT_FOUND")
+
+    @operation
+    def plans(self, **options: Unpack[t.CallOptions]) -> Steps[list[t.Plan]]:
+        return (yield from self._call(t.Plans, "GET", "/v1/plans", options))["plans"]
+
+    @operation
+    def delete_plan(self, name: str, **options: Unpack[t.DeletePlanOptions]) -> Steps[t.RuleDeleted]:
+        return self._call(t.RuleDeleted, "DELETE", format_path(PLAN, name), options)
+
+    @operation
+    def webhooks(self, **options: Unpack[t.CallOptions]) -> Steps[list[t.Webhook]]:
+        return (yield from self._call(t.Webhooks, "GET", "/v1/webhooks", options))["webhooks"]
+
+    @operation
+    def add_webhook(self, url: str, **options: Unpack[t.AddWebhookOptions]) -> Steps[t.WebhookSecret]:
+        """Returns the signing secret, which is not shown again. If the response is lost, rotate it."""
+        return self._call(t.WebhookSecret, "POST", "/v1/webhooks", {"url": url, **options}, "once")
+
+    @operation
+    def update_webhook(self, name: str, url: str, **options: Unpack[t.CallOptions]) -> Steps[t.Webhook]:
+        """Changes the URL. The webhook keeps its position and its secret."""
+        return self._call(t.Webhook, "PATCH", format_path(WEBHOOK, name), {"url": url, **options}, "change")
+
+    @operation
+    def rotate_webhook(self, name: str, **options: Unpack[t.CallOptions]) -> Steps[t.WebhookSecret]:
+        """Returns a new secret. The previous secret also signs for 24 hours."""
+        path = format_path(f"{WEBHOOK}/rotate", name)
+        call = self._prepare(t.WebhookSecret, "POST", path, options, "change")
+        call.headers["Raftally-Rotation"] = uuid4().hex
+        return self._caller.run(call)
+
+    @operation
+    def retry_webhook(self, name: str, **options: Unpack[t.CallOptions]) -> Steps[t.Webhook]:
+        """Makes the leader send the parked messages now."""
+        return self._call(t.Webhook, "POST", format_path(f"{WEBHOOK}/retry", name), options, "change")
+
+    @operation
+    def remove_webhook(self, name: str, **options: Unpack[t.CallOptions]) -> Steps[t.WebhookRemoved]:
+        """Removes a webhook, and reports what was undelivered."""
+        return self._call(t.WebhookRemoved, "DELETE", format_path(WEBHOOK, name), options, "once")
+
+    @operation
+    def request(
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        *,
+        query: Mapping[str, object] | None = None,
+        **options: Unpack[t.WriteOptions],
+    ) -> Steps[dict[str, Any]]:
+        """Calls any route that responds with JSON. `body` and `query` have the API's own names.
+
+        A write that may have arrived is repeated only where that is safe, or else raises `OutcomeUnknown`.
+        """
+        # Any other path could reach another host or route than it names.
+        if not re.fullmatch(r"(/[^\s/?#]+)+", path) or {".", ".."} & {*path.split("/")}:
+            raise ValueError(f'{path!r} is not a path such as "/v1/top"; pass parameters as query')
+        if unknown := options.keys() - t.WriteOptions.__optional_keys__:
+            raise TypeError(f"unknown options: {', '.join(unknown)}; pass fields as body or query")
+        method = method.upper()
+        call = self._prepare(dict, method, path, options, classify_route(f"{method} {path}"))
+        if body is not None:
+            set_body(call, body)
+        call.path += format_query(query or {})
+        return self._caller.run(call)
+
+    iter_counters = listing(counters, t.CounterRow)
+    iter_grants = listing(grants, t.Grant)
+    iter_notices = listing(notices, t.Notice)
+    iter_usage = listing(usage, t.UsageRow)
+
+
+class BlockingOperations(Operations, Blocking):
+    pass
+
+
+class AsyncOperations(Operations, Awaiting):
+    def _spawn(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        raise NotImplementedError
 
 
 class Recorded(TypedDict):

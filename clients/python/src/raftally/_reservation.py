@@ -9,17 +9,14 @@ import uuid
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from ._encoding import format_body, format_path, parse_seconds
 from ._errors import LimitExceeded, OutcomeUnknown, RaftallyError, Unavailable
-from ._operations import Operations
+from ._operations import AsyncOperations, BlockingOperations, Operations
 from ._results import format_headers, list_verdicts
 from ._retries import Steps
 from .types import Changed, LimitResult, LimitVerdict, UsageResult
-
-if TYPE_CHECKING:
-    from ._client import AsyncClient, Client
 
 log = logging.getLogger("raftally")
 
@@ -44,13 +41,14 @@ class BaseReservation:
     def __init__(
         self,
         client: Operations,
-        subject: str | int,
+        subject: str | int | uuid.UUID,
         costs: Mapping[str, int],
         hold: str | timedelta,
-        event: str | None,
+        event: str | uuid.UUID | None,
         label: str | None,
     ) -> None:
         check_amounts(costs)
+        event = str(event) if isinstance(event, uuid.UUID) else event
         self.event = uuid.uuid4().hex if event is None else event
         self._client, self._subject, self._costs = client, subject, dict(costs)
         self._hold, self._label = hold, label
@@ -171,7 +169,7 @@ def find_period(held: LimitVerdict) -> str | None:
 
 
 class Reservation(BaseReservation):
-    _client: Client
+    _client: BlockingOperations
 
     def settle(
         self,
@@ -203,7 +201,7 @@ class Reservation(BaseReservation):
 
 
 class AsyncReservation(BaseReservation):
-    _client: AsyncClient
+    _client: AsyncOperations
     # The request that reserves or settles. It continues if its caller is cancelled.
     _pending: asyncio.Task[Any]
 

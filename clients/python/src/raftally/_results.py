@@ -7,6 +7,8 @@ from .types import LimitResult, LimitVerdict
 
 # A parser discards a structured field (RFC 9651) that has a larger integer.
 FIELD_INTEGER_MAX = 999_999_999_999_999
+# The pause while holds are in the way, which can end at any time. A concurrency limit advises the same.
+POLL_SECONDS = 1
 
 
 def list_verdicts(result: LimitResult) -> Sequence[LimitVerdict]:
@@ -23,6 +25,13 @@ def find_room(verdict: LimitVerdict) -> float:
     if verdict.get("enforce") is False:
         return math.inf
     return -1 if "blockedUntil" in verdict else verdict["remaining"]
+
+
+def find_pause(verdict: LimitVerdict) -> float:
+    """Returns the seconds until another check can pass."""
+    if (retry := verdict["retryAfterMs"]) is None:
+        return math.inf
+    return min(retry / 1000, POLL_SECONDS) if verdict.get("held") else retry / 1000
 
 
 def format_headers(policies: Sequence[str], result: LimitResult) -> dict[str, str]:

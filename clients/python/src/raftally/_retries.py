@@ -35,6 +35,8 @@ class Call:
     idempotency_key: str | None
     timeout: float
     attempt_timeout: float
+    # False if a second attempt could apply the write again.
+    is_repeatable: bool
 
 
 @dataclass
@@ -42,6 +44,8 @@ class Send:
     call: Call
     node_url: str
     timeout: float
+    # The seconds until the deadline of the call.
+    remaining: float
 
 
 T = TypeVar("T")
@@ -118,7 +122,7 @@ class Caller:
                 if deadline - now <= (needed if failures and not is_unknown else 0):
                     break
                 timeout = min(deadline - now, call.attempt_timeout * backoff)
-                reply = yield Send(call, url, timeout)
+                reply = yield Send(call, url, timeout, deadline - now)
                 result = classify(call, reply)
                 if not isinstance(result, Failure):
                     self._preferred = node
@@ -143,6 +147,8 @@ class Caller:
                     break
                 if self._preferred == node:
                     self._preferred = (node + 1) % count
+                if is_unknown and not call.is_repeatable:
+                    raise describe_failures(call, failures, is_unknown)
             jittered = min(0.05 * backoff, 1) * random.uniform(0.5, 1)
             pause = max([jittered, *(failure.retry_after for failure in round_failures)])
             if time.monotonic() + pause >= deadline or not any(f.is_retryable for f in round_failures):

@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from datetime import date, timedelta
 from typing import Literal
+from uuid import UUID
 
 from typing_extensions import NotRequired, TypedDict
 
@@ -15,7 +16,7 @@ class CallOptions(TypedDict):
 
 
 class WriteOptions(CallOptions):
-    idempotency_key: NotRequired[str | None]
+    idempotency_key: NotRequired[str | UUID | None]
     """Makes a repeat of the call count once. The default is a random key"""
 
 
@@ -26,9 +27,9 @@ class IncrementCounterOptions(WriteOptions):
     """The highest value that the counter may reach"""
     on_limit: NotRequired[Literal["reject", "saturate"] | None]
     """What to do if the result would be below `min` or above `max`. With `reject` (the default), the request fails. With `saturate`, it adds as much as the limit allows"""
-    once: NotRequired[str | int | None]
+    once: NotRequired[str | UUID | int | None]
     """An ID of 1 to 512 bytes of UTF-8. The counter counts each ID only once. If the increment is a hold, the ID also identifies the hold"""
-    event: NotRequired[str | int | None]
+    event: NotRequired[str | UUID | int | None]
     """The ID of an event, 1 to 512 bytes of UTF-8. Like a `once` ID, it counts only once. It also remembers its amount, its time and its result"""
     expires: NotRequired[Time | None]
     """When the counter expires, as a duration or a timestamp"""
@@ -181,9 +182,9 @@ class ExpireCounterOptions(WriteOptions):
 
 
 class ConfirmHoldOptions(WriteOptions):
-    once: NotRequired[str | int | None]
+    once: NotRequired[str | UUID | int | None]
     """The `once` ID that the hold was created with"""
-    event: NotRequired[str | int | None]
+    event: NotRequired[str | UUID | int | None]
     """Instead of `once`: the `event` that the hold was created with"""
     per: NotRequired[Literal["minute", "hour", "day", "week", "month", "year"] | None]
     """Use a separate counter for each period of this length. The response contains that counter's key."""
@@ -198,9 +199,9 @@ class ConfirmHoldOptions(WriteOptions):
 
 
 class ReleaseHoldOptions(WriteOptions):
-    once: NotRequired[str | int | None]
+    once: NotRequired[str | UUID | int | None]
     """The `once` ID that the hold was created with"""
-    event: NotRequired[str | int | None]
+    event: NotRequired[str | UUID | int | None]
     """Instead of `once`: the `event` that the hold was created with"""
     per: NotRequired[Literal["minute", "hour", "day", "week", "month", "year"] | None]
     """Use a separate counter for each period of this length. The response contains that counter's key."""
@@ -213,9 +214,9 @@ class ReleaseHoldOptions(WriteOptions):
 
 
 class ResizeHoldOptions(WriteOptions):
-    once: NotRequired[str | int | None]
+    once: NotRequired[str | UUID | int | None]
     """The `once` ID that the hold was created with"""
-    event: NotRequired[str | int | None]
+    event: NotRequired[str | UUID | int | None]
     """Instead of `once`: the `event` that the hold was created with"""
     per: NotRequired[Literal["minute", "hour", "day", "week", "month", "year"] | None]
     """Use a separate counter for each period of this length. The response contains that counter's key."""
@@ -236,7 +237,7 @@ class ResizeHoldOptions(WriteOptions):
 class AllocateNumbersOptions(WriteOptions):
     max: NotRequired[int | None]
     """The highest number that may be allocated"""
-    event: NotRequired[str | int | None]
+    event: NotRequired[str | UUID | int | None]
     """The ID of an event, 1 to 512 bytes of UTF-8. Like a `once` ID, it counts only once. It also remembers its amount, its time and its result"""
     per: NotRequired[Literal["minute", "hour", "day", "week", "month", "year"] | None]
     """Use a separate counter for each period of this length. The response contains that counter's key."""
@@ -255,7 +256,7 @@ class IncrementOperation(TypedDict):
     op: NotRequired[Literal["increment"] | None]
     key: str
     """The counter's key: 1 to 512 bytes of UTF-8"""
-    by: NotRequired[int | None]
+    by: NotRequired[int]
     """The amount to add, 1 by default. A negative amount decrements the counter"""
     min: NotRequired[int | None]
     """The lowest value that the counter may reach"""
@@ -263,9 +264,9 @@ class IncrementOperation(TypedDict):
     """The highest value that the counter may reach"""
     onLimit: NotRequired[Literal["reject", "saturate"] | None]
     """What to do if the result would be below `min` or above `max`. With `reject` (the default), the request fails. With `saturate`, it adds as much as the limit allows"""
-    once: NotRequired[str | int | None]
+    once: NotRequired[str | UUID | int | None]
     """An ID of 1 to 512 bytes of UTF-8. The counter counts each ID only once. If the increment is a hold, the ID also identifies the hold"""
-    event: NotRequired[str | int | None]
+    event: NotRequired[str | UUID | int | None]
     """The ID of an event, 1 to 512 bytes of UTF-8. Like a `once` ID, it counts only once. It also remembers its amount, its time and its result"""
     expires: NotRequired[Time | None]
     """When the counter expires, as a duration or a timestamp"""
@@ -309,9 +310,9 @@ class ConfirmOperation(TypedDict):
     op: Literal["confirm"]
     key: str
     """The counter's key: 1 to 512 bytes of UTF-8"""
-    once: NotRequired[str | int | None]
+    once: NotRequired[str | UUID | int | None]
     """The `once` ID that the hold was created with"""
-    event: NotRequired[str | int | None]
+    event: NotRequired[str | UUID | int | None]
     """Instead of `once`: the `event` that the hold was created with"""
     per: NotRequired[Literal["minute", "hour", "day", "week", "month", "year"] | None]
     """Use a separate counter for each period of this length. The response contains that counter's key."""
@@ -329,9 +330,9 @@ class ReleaseOperation(TypedDict):
     op: Literal["release"]
     key: str
     """The counter's key: 1 to 512 bytes of UTF-8"""
-    once: NotRequired[str | int | None]
+    once: NotRequired[str | UUID | int | None]
     """The `once` ID that the hold was created with"""
-    event: NotRequired[str | int | None]
+    event: NotRequired[str | UUID | int | None]
     """Instead of `once`: the `event` that the hold was created with"""
     per: NotRequired[Literal["minute", "hour", "day", "week", "month", "year"] | None]
     """Use a separate counter for each period of this length. The response contains that counter's key."""
@@ -347,9 +348,9 @@ class ResizeOperation(TypedDict):
     op: Literal["resize"]
     key: str
     """The counter's key: 1 to 512 bytes of UTF-8"""
-    once: NotRequired[str | int | None]
+    once: NotRequired[str | UUID | int | None]
     """The `once` ID that the hold was created with"""
-    event: NotRequired[str | int | None]
+    event: NotRequired[str | UUID | int | None]
     """Instead of `once`: the `event` that the hold was created with"""
     per: NotRequired[Literal["minute", "hour", "day", "week", "month", "year"] | None]
     """Use a separate counter for each period of this length. The response contains that counter's key."""
@@ -610,7 +611,7 @@ class ListEventsOptions(CallOptions):
     """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time]
     """Instead of the current period, use the period that contains this timestamp."""
-    event: NotRequired[str]
+    event: NotRequired[str | UUID]
     """Read only the event with this ID."""
     order: NotRequired[Literal["oldest", "newest"]]
     """Which events come first."""
@@ -710,9 +711,9 @@ History = TypedDict("History", {"key": str, "from": str, "to": str, "total": int
 class Limit(TypedDict):
     policy: NotRequired[str | None]
     """The name of a policy"""
-    subject: NotRequired[str | int | None]
+    subject: NotRequired[str | UUID | int | None]
     """Whom the policy limits: any text, such as a customer's ID or an IP address"""
-    cost: NotRequired[int | None]
+    cost: NotRequired[int]
     """How much the call uses, 1 by default. A negative cost is a refund"""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
@@ -736,8 +737,8 @@ class Limit(TypedDict):
     """With `per`: how long a period's counter is kept after the period; forever by default"""
 
 
-class CheckLimitOptions(WriteOptions):
-    cost: NotRequired[int | None]
+class WaitForLimitOptions(CallOptions):
+    cost: NotRequired[int]
     """How much the call uses, 1 by default. A negative cost is a refund"""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
@@ -761,7 +762,7 @@ class CheckLimitOptions(WriteOptions):
     """With `per`: how long a period's counter is kept after the period; forever by default"""
     limits: NotRequired[Sequence[Limit] | None]
     """Several limits, which all count or none. `subject`, `cost` and `at` beside this list are defaults for its items"""
-    event: NotRequired[str | int | None]
+    event: NotRequired[str | UUID | int | None]
     """The ID of an event, 1 to 512 bytes of UTF-8. Like a `once` ID, it counts only once. It also remembers its amount, its time and its result"""
     label: NotRequired[str | None]
     """The event's label, such as a model's name: 1 to 64 bytes of UTF-8. Usage can be grouped by it. A settlement without a label keeps that of its reservation"""
@@ -773,6 +774,11 @@ class CheckLimitOptions(WriteOptions):
     """Count nothing, and free the slots of `event`"""
     dry_run: NotRequired[bool | None]
     """Respond as usual, but count nothing"""
+
+
+class CheckLimitOptions(WaitForLimitOptions):
+    idempotency_key: NotRequired[str | UUID | None]
+    """Makes a repeat of the call count once. The default is a random key"""
 
 
 class LimitResultSlot(TypedDict):
@@ -1206,11 +1212,11 @@ class SubjectUsage(TypedDict):
 class UsageEvent(TypedDict):
     policy: str
     """The name of a policy"""
-    subject: str | int
+    subject: str | UUID | int
     """Whose usage this is: any text, such as a customer's ID"""
-    by: NotRequired[int | None]
+    by: NotRequired[int]
     """The amount that was used, 1 by default. A negative amount is a credit"""
-    event: str | int
+    event: str | UUID | int
     """The ID of an event, 1 to 512 bytes of UTF-8. Like a `once` ID, it counts only once. It also remembers its amount, its time and its result"""
     label: NotRequired[str | None]
     """The event's label, such as a model's name: 1 to 64 bytes of UTF-8. Usage can be grouped by it. A settlement without a label keeps that of its reservation"""
@@ -1279,7 +1285,7 @@ class ListUsageOptions(CallOptions):
     """The maximum number of rows to return."""
     cursor: NotRequired[str]
     """The `next` value of the previous page. The other parameters must be the same as for that page."""
-    subject: NotRequired[str]
+    subject: NotRequired[str | UUID]
     """Only this subject, as `POST /v1/limit` takes it."""
     group_by: NotRequired[Literal["label", "day"]]
     """Divide each row into `parts` by the `label` of its events, or by the UTC day of their `at`. Usage without an event, without a label, or beyond a period's first 100 labels forms one part whose name is null. A page then has at most 50 rows."""
@@ -1430,6 +1436,54 @@ class Notices(TypedDict):
     """False if the page ends with the cluster's latest notice"""
     gap: bool
     """True if notices between the request's cursor and this page may be lost"""
+
+
+class Policies(TypedDict):
+    policies: list[Policy]
+
+
+class DeletePolicyOptions(WriteOptions):
+    dry_run: NotRequired[bool]
+    """With `true`, respond as usual, but change nothing."""
+
+
+class RuleDeleted(TypedDict):
+    changed: bool
+    """False if there was nothing to delete"""
+
+
+class Plans(TypedDict):
+    plans: list[Plan]
+
+
+class DeletePlanOptions(WriteOptions):
+    dry_run: NotRequired[bool]
+    """With `true`, respond as usual, but change nothing."""
+
+
+Webhook = TypedDict("Webhook", {"name": str, "url": str, "from": str, "state": Literal["active", "behind", "paused"], "lagMs": int, "parked": int, "lastError": NotRequired[str], "lastErrorAt": NotRequired[str]})
+
+
+class Webhooks(TypedDict):
+    webhooks: list[Webhook]
+
+
+class AddWebhookOptions(CallOptions):
+    name: NotRequired[str | None]
+    """The webhook's name, `default` by default"""
+    from_: NotRequired[Time | None]
+    """The webhook gets the notices from this timestamp on, and the periods that end after it. The default is now."""
+
+
+WebhookSecret = TypedDict("WebhookSecret", {"name": str, "url": str, "from": str, "secret": str, "warnings": NotRequired[list[Warning]]})
+
+
+Undelivered = TypedDict("Undelivered", {"notices": int, "periods": int, "complete": bool, "from": str})
+
+
+class WebhookRemoved(TypedDict):
+    removed: str
+    undelivered: NotRequired[Undelivered]
 
 
 class Leader(TypedDict):
