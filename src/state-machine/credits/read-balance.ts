@@ -36,11 +36,7 @@ export function readSharing(
 }
 
 /** The open periods near these times that share an allowance, newest first. */
-function listSharing(
-  view: BalanceView,
-  limits: LimitHistory,
-  times: readonly number[],
-): StoredPeriod[] {
+function listSharing(view: BalanceView, limits: LimitHistory, times: readonly number[]): StoredPeriod[] {
   const near = view.periods.nearAny(limits.owner, times);
   return near.filter((period) => isSharing(view, limits, period)).sort((a, b) => b.from - a.from);
 }

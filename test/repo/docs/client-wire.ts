@@ -184,7 +184,11 @@ function translateFields({ properties = {}, required = [] }: JsonSchema, indent:
     const description = notNull ? field.description?.replace(/\bnull\b/, "absent") : field.description;
     if (description !== undefined) types += `${inner}/** ${description} */\n`;
     types += `${inner}readonly ${name}${isRequired ? "" : "?"}: ${type};\n`;
-    readers += `${inner}${name}: ${isRequired ? reader : `optional(${reader})`},\n`;
+    // The formatter gives an argument of several lines its own indentation.
+    const argument = reader.includes("\n")
+      ? `\n${inner}  ${reader.replaceAll("\n", "\n  ")},\n${inner}`
+      : reader;
+    readers += `${inner}${name}: ${isRequired ? reader : `optional(${argument})`},\n`;
   }
   return { type: `{\n${types}${indent}}`, reader: `{\n${readers}${indent}}` };
 }
