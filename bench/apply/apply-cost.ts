@@ -21,6 +21,8 @@ const KINDS: Readonly<Record<IncrementKind, string>> = {
   plain: "plain increments",
   "limit-ttl": "increments with a limit and a TTL",
   keyed: "increments with an idempotency key, in a full window",
+  event: "increments with an event ID",
+  hold: "holds, each confirmed by the next entry",
 };
 
 /** Applies and flushes this many increments, and returns the CPU time for one of them. */

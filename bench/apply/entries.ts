@@ -1,15 +1,16 @@
 /** Generates the log entries for the measurement of the apply thread. Every run gets the same entries. */
 
-import { crc32c, Prng } from "../../src/base/index.ts";
+import { assert, crc32c, Prng } from "../../src/base/index.ts";
 import { chainHash, type Entry, index, term } from "../../src/raft/index.ts";
 import { encodePayload, type Item, LIMITS } from "../../src/state-machine/index.ts";
 
-export type IncrementKind = "plain" | "limit-ttl" | "keyed";
+export type IncrementKind = "plain" | "limit-ttl" | "keyed" | "event" | "hold";
 
 /** A leader puts about this many increments into an entry when 64 clients wait for it. */
 const ENTRY_INCREMENTS = 50;
 const START_TIME = 1_800_000_000_000;
 const TTL_MS = 30 * 86_400_000;
+const HOLD_MS = 900_000;
 const LIMIT = 1_000_000_000n;
 
 export class IncrementLog {
@@ -32,17 +33,22 @@ export class IncrementLog {
 
   /** The next entries, with at least this many increments. The log creates every counter, then picks them at random. */
   next(increments: number): readonly Entry[] {
-    return Array.from({ length: Math.ceil(increments / ENTRY_INCREMENTS) }, () => this.#entry());
+    return Array.from({ length: Math.ceil(increments / ENTRY_INCREMENTS) }).flatMap(() => {
+      const items = Array.from({ length: ENTRY_INCREMENTS }, () => this.#item());
+      return this.#kind === "hold"
+        ? [this.#entry(items), this.#entry(items.map(confirm))]
+        : this.#entry(items);
+    });
   }
 
-  #entry(): Entry {
-    const items = Array.from({ length: ENTRY_INCREMENTS }, () => this.#item());
+  #entry(items: readonly Item[]): Entry {
     // The deduplication window is full once every counter exists. From then on, each new idempotency key replaces an
     // old one, as on a node that has run for a long time.
     const elapsed = Math.ceil((LIMITS.windowMs * ENTRY_INCREMENTS) / this.#keys);
     const id = { index: index(++this.#index), term: term(1) };
     const time = START_TIME + this.#index * elapsed;
-    const data = new Uint8Array(encodePayload({ format: 2, elapsed, time, items }));
+    const format = this.#kind === "event" || this.#kind === "hold" ? 6 : 2;
+    const data = new Uint8Array(encodePayload({ format, elapsed, time, items }));
     const body = { kind: "command", data, crc: crc32c(data) } as const;
     this.#chain = chainHash(this.#chain, id, body);
     return { ...id, ...body, chain: this.#chain };
@@ -57,7 +63,26 @@ export class IncrementLog {
     if (this.#kind === "limit-ttl") {
       return { kind: "command", command: { operation: { ...add, max: LIMIT, expiry: { afterMs: TTL_MS } } } };
     }
+    if (this.#kind !== "keyed") {
+      const hold =
+        this.#kind === "hold" && ({ max: LIMIT, expiry: { afterMs: HOLD_MS, holds: true } } as const);
+      return {
+        kind: "command",
+        command: { operation: { ...add, once: this.#eventId(serial), event: {}, ...hold } },
+      };
+    }
     const idempotency = { kind: "key", key: `${this.#random.between(0, 999_999_999)}-${serial}` } as const;
     return { kind: "command", command: { operation: add, idempotency } };
   }
+
+  /** As long and as unordered as a UUID. */
+  #eventId(serial: number): string {
+    return `${this.#random.between(0, 999_999_999)}-${serial}-`.padEnd(36, "0");
+  }
+}
+
+function confirm(hold: Item): Item {
+  assert(hold.kind === "command" && hold.command.operation.kind === "add", "bench: a hold is an add");
+  const { key, once: id = "" } = hold.command.operation;
+  return { kind: "command", command: { operation: { kind: "resolveHold", key, id, confirms: true } } };
 }
