@@ -2,6 +2,8 @@
 
 import json
 import multiprocessing
+import subprocess
+import sys
 import threading
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -65,3 +67,26 @@ async def test_the_token_skips_the_proxy_of_the_environment(
 def test_refuses_a_ca_that_the_transport_would_ignore() -> None:
     with pytest.raises(ValueError, match="either ca or transport"):
         Client(ca="ca.pem", transport=httpx.MockTransport(lambda _: httpx.Response(500)))
+
+
+EXITING = """
+import atexit, gc, sys, raftally
+
+client = raftally.Client(sys.argv[1], timeout=60)
+
+class Meter:
+    def __del__(self):
+        client.increment(sys.argv[2], 10)
+
+atexit.register(client.increment, sys.argv[2])
+# Only the interpreter's last collection finds this cycle.
+gc.set_threshold(0)
+meter = Meter()
+meter.cycle = meter
+del meter
+"""
+
+
+def test_calls_count_while_the_interpreter_exits(node: Node, name: str) -> None:
+    subprocess.run([sys.executable, "-c", EXITING, node.url, name], check=True, timeout=60)
+    assert node.client.increment(name)["value"] == 12

@@ -20,7 +20,7 @@ async def check_types(client: Client, aclient: AsyncClient) -> None:
     assert_type(await aclient.policies(), list[Policy])
     assert_type(client.iter_usage("tokens", limit=1), Items[UsageRow])
     assert_type(aclient.iter_usage("tokens"), AsyncItems[UsageRow])
-    client.limit("api", "acme", cost=None)  # type: ignore[arg-type]
+    client.limit("api", "acme", cost="1")  # type: ignore[arg-type]
     client.wait_for_limit("api", "acme", idempotency_key="a")  # type: ignore[call-arg]
     client.iter_usage("tokens", limit="1")  # type: ignore[arg-type]
 

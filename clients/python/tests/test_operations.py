@@ -198,9 +198,6 @@ def test_refuses_wrong_settings(options: Any) -> None:
         lambda client: client.record([{"policy": "tokens", "subject": "a", "event": "a", "by": None}]),
         lambda client: client.batch(({"key": "a"}, {"key": "a", "by": None})),
         lambda client: client.limit(subject="a", limits=[{"policy": "api", "cost": None}]),
-        lambda client: client.limit("api", "a", cost=None),
-        lambda client: client.wait_for_limit("api", "a", cost=None),
-        lambda client: client.allocate("a", None),
         lambda client: client.request("POST", "/v1/counters/a/increment", {"by": None}),
     ],
 )
@@ -209,6 +206,13 @@ def test_an_amount_of_none_is_not_sent(node: Node, call: Any) -> None:
     with pytest.raises(Refused, match="INVALID_BODY"):
         call(Client(node.url, transport=script))
     assert not script.requests
+
+
+def test_none_as_an_optional_argument_is_the_default(client: Client, name: str) -> None:
+    assert client.limit("api", name, cost=None)["used"] == 1
+    assert client.wait_for_limit("api", name, cost=None)["used"] == 2
+    client.limit(subject=name, limits=[{"policy": "api", "cost": 3}], cost=None)
+    assert client.limit("api", name)["used"] == 6
 
 
 def test_none_confirms_a_whole_hold(client: Client, name: str) -> None:

@@ -59,7 +59,7 @@ const TIMES =
 
 const IDS = /^(?:event|once|subject)$/;
 
-/** The package refuses None for these fields, except in a confirmation. */
+/** The package refuses None for these fields, except in a confirmation or as a keyword argument. */
 const AMOUNTS = /^(?:by|cost)$/;
 
 /** The part of JSON Schema that these operations use. */
@@ -234,7 +234,7 @@ class Module {
   #translateFields({ properties = {}, required = [] }: Schema, parent: string, isInput: boolean): Field[] {
     return Object.entries(properties).map(([name, schema]) => {
       const text = isInput && TIMES.test(name) ? "Time" : isInput && IDS.test(name) ? "str | UUID" : "str";
-      const isAmount = isInput && AMOUNTS.test(name) && !parent.startsWith("Confirm");
+      const isAmount = isInput && AMOUNTS.test(name) && !/^(?:Confirm|CheckLimit)/.test(parent);
       const type = isAmount ? "int" : this.#translate(schema, parent + capitalize(name), isInput, text);
       const { description } = schema.description === undefined ? (schema.anyOf?.[0] ?? {}) : schema;
       return { name, type: required.includes(name) ? type : `NotRequired[${type}]`, description };

@@ -2,8 +2,9 @@
 
 import asyncio
 import contextvars
+import sys
 import threading
-from concurrent.futures import Future, wait
+from concurrent.futures import Future
 from contextlib import closing
 from typing import Any
 
@@ -29,6 +30,9 @@ class Attempt:
 
     def send(self, http: httpx.Client) -> Reply:
         """Blocking I/O cannot be cancelled, so it runs in a thread that the caller can abandon."""
+        # Before Python 3.12, starting a thread from a finalizer at exit blocks forever.
+        if sys.is_finalizing():
+            return self._read(http)
         reply: Future[Reply] = Future()
 
         def run() -> None:
@@ -39,15 +43,18 @@ class Attempt:
 
         self._request.extensions["trace"] = self._trace
         context = contextvars.copy_context()
+        thread = threading.Thread(target=context.run, args=[run], name="raftally-request", daemon=True)
         try:
-            threading.Thread(target=context.run, args=[run], name="raftally-request", daemon=True).start()
+            thread.start()
         except RuntimeError:
             # Python starts no thread while it shuts down.
-            run()
+            return self._read(http)
         try:
-            if not wait([reply], self._step.timeout + GRACE_SECONDS).done and self._is_connecting:
+            # The thread ends with the attempt, because Python warns if a process with threads forks.
+            thread.join(self._step.timeout + GRACE_SECONDS)
+            if not reply.done() and self._is_connecting:
                 # Another attempt would wait for the same slow resolver.
-                wait([reply], min(self._step.remaining - self._step.timeout, threading.TIMEOUT_MAX))
+                thread.join(min(self._step.remaining - self._step.timeout, threading.TIMEOUT_MAX))
             return reply.result() if reply.done() or not self._is_timed() else self._abandon()
         except BaseException:
             self._abandon()

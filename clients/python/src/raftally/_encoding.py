@@ -56,7 +56,8 @@ def refuse_missing_amounts(fields: object, prefix: str = "") -> None:
     if fields.get("renew") or fields.get("release"):
         return
     for name, value in fields.items():
-        if name in ("by", "cost", "count") and value is None:
+        # Outside a list, a cost of None selects the default, like any optional argument.
+        if value is None and (name == "by" or (prefix and name == "cost")):
             raise Refused("INVALID_BODY", f"{prefix}{name} must be an integer, not None")
         if name in ("events", "operations", "limits") and isinstance(value, list | tuple):
             for index, item in enumerate(value):

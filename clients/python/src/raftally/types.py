@@ -738,7 +738,7 @@ class Limit(TypedDict):
 
 
 class WaitForLimitOptions(CallOptions):
-    cost: NotRequired[int]
+    cost: NotRequired[int | None]
     """How much the call uses, 1 by default. A negative cost is a refund"""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
