@@ -30,6 +30,7 @@ export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, li
   const transaction = beginTransaction(workingSet, payload, limits);
   const { budget, resetTo } = payload;
   workingSet.expiryRows.sortBy(budget === undefined ? "hash" : "key");
+  workingSet.newHolds.storeDue(transaction.totals.time);
   sumEarlierHolds(transaction);
   const runCommands = (): ItemOutcome[] => {
     const made = payload.items.map((item) => applyItem(transaction, item));

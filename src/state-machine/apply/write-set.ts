@@ -93,7 +93,7 @@ export class WriteSet extends OpenCounters {
     const found =
       name === counter.absentId
         ? undefined
-        : this.#workingSet.findId(counter.key, name, this.#setOf(counter));
+        : this.#workingSet.findId(counter.key, name, this.#setOf(counter), counter.slot);
     if (found === undefined) {
       counter.absentId = name;
       return ABSENT;
@@ -105,7 +105,9 @@ export class WriteSet extends OpenCounters {
   protected hasMoreIdsThan(counter: OpenCounter, count: number): boolean {
     // `count` is a number of ended holds, and no logged event is one.
     if (this.#workingSet.eventLog.chain(counter.key) !== undefined) return true;
-    return this.#workingSet.idRows.page(this.#setOf(counter), "", count + 1).length > count;
+    return (
+      this.#workingSet.idRows.page(this.#workingSet.openIdSet(counter.key), "", count + 1).length > count
+    );
   }
 
   protected storedSum(counter: OpenCounter, kind: SumKind): Sum {
@@ -173,7 +175,7 @@ export class WriteSet extends OpenCounters {
     }
     if (!isSorted) changed.sort((a, b) => a.revision - b.revision);
     for (const { slot, expired } of changed) this.#workingSet.history.record(slot, expired);
-    if (this.#haveExpiriesChanged) this.#totals.nextEnd = this.#workingSet.expiryRows.first()?.at ?? 0;
+    if (this.#haveExpiriesChanged) this.#totals.nextEnd = this.#workingSet.nextExpiry;
     this.#haveExpiriesChanged = false;
     this.#journal.length = 0;
   }
@@ -187,6 +189,7 @@ export class WriteSet extends OpenCounters {
     this.#workingSet.eventLog.clear(this.#totals, key);
     const generation = this.#generationOf(key);
     const set = idSetName(key, generation);
+    this.#workingSet.newHolds.storeSet(set);
     const limit = this.#removable();
     counter.set = undefined;
     if (this.#removeIds(set, limit) === limit) {
@@ -240,17 +243,28 @@ export class WriteSet extends OpenCounters {
       if (this.#logsEvents && event?.record !== undefined && event !== storedEvent) {
         recorded.push({ id, at: event.at, label: event.label, record: event.record });
         // A settlement removes the rows of its reservation.
-        if (isStored)
-          this.#storeId(this.#setOf(counter), id, { ...state, isPresent: false, event: undefined });
-      } else this.#storeId(this.#setOf(counter), id, state);
+        if (isStored) this.#storeId(counter, id, { ...state, isPresent: false, event: undefined });
+      } else this.#storeId(counter, id, state);
     }
-    this.#rows.setLacksIds(counter.slot, false);
     if (recorded.length > 1) recorded.sort((a, b) => a.record.position - b.record.position);
     if (recorded.length > 0)
       this.#workingSet.eventLog.append(this.#totals, counter.key, recorded, this.#behavior);
   }
 
-  #storeId(set: string, name: string, state: IdState): void {
+  #storeId(counter: OpenCounter, name: string, state: IdState): void {
+    const { isPresent, hold, event, isStored, storedHold } = state;
+    const { newHolds } = this.#workingSet;
+    const set = this.#setOf(counter);
+    if (isPresent && hold === undefined && (!isStored || storedHold !== undefined)) this.idsAdded++;
+    this.holdsAdded += Number(hold !== undefined) - Number(storedHold !== undefined);
+    this.#haveExpiriesChanged ||= hold !== storedHold;
+    if (isStored && !newHolds.remove(this.#totals, set, name)) this.#changeIdRows(counter, name, state);
+    else if (hold !== undefined) newHolds.add(this.#totals, name, { ...hold, key: set }, event);
+    else if (isPresent) this.#changeIdRows(counter, name, isStored ? { ...ABSENT, isPresent, event } : state);
+  }
+
+  #changeIdRows(counter: OpenCounter, name: string, state: IdState): void {
+    const set = this.#setOf(counter);
     const { isPresent, hold, event, isStored, storedHold, storedEvent } = state;
     const totals = this.#totals;
     if (event !== storedEvent) this.#workingSet.eventRows.put(totals, set, name, state);
@@ -261,8 +275,7 @@ export class WriteSet extends OpenCounters {
       this.#workingSet.idRows.delete(set, name);
       totals.digest = digestRemove(totals.digest, idRowHash(set, name));
     }
-    if (isPresent && hold === undefined && (!isStored || storedHold !== undefined)) this.idsAdded++;
-    this.holdsAdded += Number(hold !== undefined) - Number(storedHold !== undefined);
+    if (isPresent !== isStored) this.#rows.setIdRows(counter.slot, isPresent ? "likely" : "unknown");
     if (hold !== storedHold)
       this.#replaceExpiry(storedHold, hold === undefined ? undefined : { ...hold, key: set });
   }

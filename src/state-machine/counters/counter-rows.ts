@@ -81,12 +81,14 @@ const DIRTY = 2;
 const FLUSHING = 4;
 /** The row was used since eviction last passed it. */
 const USED = 8;
-/** The counter is known to have no `once` IDs. This only saves reads from the disk. */
-const LACKS_IDS = 16;
 /** The counter was created since the last flush began. */
-const CREATED = 32;
+const CREATED = 16;
+/** Two bits hold an index into `ID_ROWS`. */
+const ID_ROWS_SHIFT = 5;
+const ID_ROWS = ["unknown", "none", "likely"] as const;
+type IdRows = (typeof ID_ROWS)[number];
 /** The bits from here on hold an index into `TYPES`. */
-const TYPE_SHIFT = 6;
+const TYPE_SHIFT = 7;
 const TYPE_BITS = 3 << TYPE_SHIFT;
 /** A row with one of these flags must not be evicted, because the disk may have an older version. */
 const UNFLUSHED = DIRTY | FLUSHING;
@@ -182,13 +184,16 @@ export class CounterRows {
     this.#setFlags(slot, (this.#flags(slot) & ~TYPE_BITS) | bits);
   }
 
-  /** False if that is not known. */
-  lacksIds(slot: number): boolean {
-    return (this.#flags(slot) & LACKS_IDS) !== 0;
+  /** Whether the counter has rows in the table of IDs. This only saves reads from the disk, and only "none" is certain. */
+  idRows(slot: number): IdRows {
+    return ID_ROWS[(this.#flags(slot) >> ID_ROWS_SHIFT) & 3] as IdRows;
   }
 
-  setLacksIds(slot: number, lacksIds: boolean): void {
-    this.#setFlags(slot, (this.#flags(slot) & ~LACKS_IDS) | (lacksIds ? LACKS_IDS : 0));
+  setIdRows(slot: number, idRows: IdRows): void {
+    this.#setFlags(
+      slot,
+      (this.#flags(slot) & ~(3 << ID_ROWS_SHIFT)) | (ID_ROWS.indexOf(idRows) << ID_ROWS_SHIFT),
+    );
   }
 
   value(slot: number): bigint {

@@ -4,7 +4,6 @@
  */
 
 import { assert } from "../../base/index.ts";
-import { idSetName } from "../events/id-sets.ts";
 import { compareKeys } from "../keys.ts";
 import { clampToInt64 } from "../proposal/validate.ts";
 import type { CounterRow, ExpiryRow, Period, SmallValue } from "../types.ts";
@@ -199,7 +198,7 @@ export function readFewHolds(workingSet: WorkingSet, request: HoldsRequest): Hol
   const row = workingSet.read(key);
   const { expiryRows, sumRows } = workingSet;
   const { time, heldCounters } = workingSet.totals();
-  const set = idSetName(key, expiryRows.generation(key));
+  const set = workingSet.openIdSet(key);
   // Below cluster version 5, the holds have no stored sum.
   if (request.withExpiries === true || heldCounters === undefined || row === undefined) {
     const holds = row === undefined ? [] : expiryRows.holds(set, FEW_HOLDS);

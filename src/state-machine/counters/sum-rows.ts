@@ -1,8 +1,10 @@
 /** The number and the total amount of each counter's holds, and of its recorded events, so that no request adds them up. */
 
-import { digestAdd, digestRemove, hash52 } from "../../base/index.ts";
-import { NO_AMOUNTS, type OpenTotals, type Sum } from "../types.ts";
-import { KeyedRows, type KeyedTable, keyedTable } from "../working-set/keyed-rows.ts";
+import { digestAdd, digestRemove, type Hash52, hash52 } from "../../base/index.ts";
+import { wireInt64 } from "../encoding/wire.ts";
+import { NO_AMOUNTS, type OpenTotals, type Sum, type Totals } from "../types.ts";
+import { type KeyedChanges, KeyedRows, type KeyedTable, keyedTable } from "../working-set/keyed-rows.ts";
+import { ShortLivedMap } from "../working-set/short-lived-map.ts";
 import { decodeInteger, type StoredRows } from "../working-set/table.ts";
 
 /** The amount is text, because it can exceed 64 bits. */
@@ -29,15 +31,23 @@ const ROWS: KeyedTable<Values> = keyedTable<Values>({
     return count !== undefined && typeof amount === "string" ? [count, amount] : undefined;
   },
   valueBytes: () => VALUE_BYTES,
-  hash: ({ set, id, values }) => hash52(["sums", set, id, ...values]),
+  hash: ({ set, id, values }) => hash52(["sums", set, id, values[0], values[1]]),
 });
 
-export const SUMS: Omit<KeyedTable<Values>, "open"> & { open(stored: StoredRows): SumRows } = {
-  ...ROWS,
-  open: (stored) => new SumRows(SUMS, stored),
-};
+export const SUMS: Omit<KeyedTable<Values>, "open"> & { open(stored: StoredRows, totals: Totals): SumRows } =
+  {
+    ...ROWS,
+    open: (stored, totals) => new SumRows(stored, totals),
+  };
 
 const RECENT_MAX = 1_024;
+export const HELD_MAX = 4_096;
+
+interface HeldSum extends Sum {
+  readonly hash: Hash52;
+  /** A new sum gets its row when a flush begins, because most are gone by then. */
+  hasRow: boolean;
+}
 
 export class SumRows extends KeyedRows<Values> {
   /** Recent reads from the disk, because an entry reads a sum for each command, and again when it stores the sum. */
@@ -46,6 +56,23 @@ export class SumRows extends KeyedRows<Values> {
     events: new Map(),
     chains: new Map(),
   };
+
+  /** The latest sums of holds. Usually these are all that exist, so that any other counter needs no read. */
+  readonly #held = new ShortLivedMap<HeldSum>();
+  #heldCounters: number;
+
+  constructor(stored: StoredRows, totals: Totals) {
+    super(SUMS, stored);
+    this.#heldCounters = totals.heldCounters ?? 0;
+  }
+
+  override beginFlush(): KeyedChanges {
+    for (const [key, held] of this.#held.entries()) {
+      if (!held.hasRow) this.#putRow("holds", key, held);
+      held.hasRow = true;
+    }
+    return super.beginFlush();
+  }
 
   protected override read(kind: StoredKind, key: string): Values | undefined {
     const recent = this.#recent[kind];
@@ -63,22 +90,38 @@ export class SumRows extends KeyedRows<Values> {
   }
 
   sum(kind: StoredKind, key: string): Sum {
+    if (kind === "holds") {
+      const held = this.#held.get(key);
+      if (held !== undefined || this.#held.size === this.#heldCounters) return held ?? NO_AMOUNTS;
+    }
     const values = this.get(kind, key);
     return values === undefined ? NO_AMOUNTS : { count: values[0], amount: BigInt(values[1]) };
   }
 
   /** Updates the digest and `heldCounters`. A sum of nothing has no row. */
-  put(totals: OpenTotals, kind: StoredKind, key: string, { count, amount }: Sum): void {
-    const before = this.get(kind, key);
-    if (before === undefined && count === 0) return;
-    const hash = (values: Values): number => ROWS.hash({ set: kind, id: key, values });
-    if (before !== undefined) totals.digest = digestRemove(totals.digest, hash(before));
-    if (count === 0) this.delete(kind, key);
-    else {
-      this.add(kind, key, count, `${amount}`);
-      totals.digest = digestAdd(totals.digest, hash([count, `${amount}`]));
-    }
-    if (kind === "holds")
-      totals.heldCounters = (totals.heldCounters ?? 0) + Number(count > 0) - Number(before !== undefined);
+  put(totals: OpenTotals, kind: StoredKind, key: string, sum: Sum): void {
+    const { count, amount } = sum;
+    const held = kind === "holds" ? this.#held.get(key) : undefined;
+    const before = held ?? this.sum(kind, key);
+    if (before.count === 0 && count === 0) return;
+    const hash = hashSum(kind, key, sum);
+    totals.digest = digestAdd(digestRemove(totals.digest, held?.hash ?? hashSum(kind, key, before)), hash);
+    const isCached = kind === "holds" && (held !== undefined || this.#held.size < HELD_MAX);
+    const hasRow = held?.hasRow ?? before.count > 0;
+    if (hasRow || !isCached) this.#putRow(kind, key, sum);
+    if (kind !== "holds") return;
+    this.#heldCounters += Number(count > 0) - Number(before.count > 0);
+    totals.heldCounters = this.#heldCounters;
+    if (count === 0) this.#held.delete(key);
+    else if (isCached) this.#held.set(key, { count, amount, hash, hasRow });
   }
+
+  #putRow(kind: StoredKind, key: string, { count, amount }: Sum): void {
+    if (count === 0) this.delete(kind, key);
+    else this.add(kind, key, count, `${amount}`);
+  }
+}
+
+function hashSum(kind: StoredKind, key: string, { count, amount }: Sum): Hash52 {
+  return count === 0 ? 0 : ROWS.hash({ set: kind, id: key, values: [count, `${wireInt64(amount)}`] });
 }

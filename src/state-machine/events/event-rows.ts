@@ -7,6 +7,7 @@
  *     #POSITION   [id]
  */
 
+import type { Hash52 } from "../../base/index.ts";
 import * as wire from "../encoding/wire.ts";
 import type { EventState } from "../types.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "../working-set/packed-rows.ts";
@@ -24,6 +25,11 @@ export class EventRows extends PackedRows {
 
   idAt(set: string, position: number): string {
     return wire.decodeString(this.fields(set, positionId(position))?.[0]);
+  }
+
+  /** The hash of the row that {@link put} would store. */
+  hashReservation(set: string, id: string, event: EventState): Hash52 {
+    return this.hash(set, `:${id}`, encodeEvent(event));
   }
 
   /** Stores, replaces or deletes an event. A recorded event is never replaced. */

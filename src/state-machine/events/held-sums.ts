@@ -8,6 +8,7 @@ import { idSetName, ownerOf } from "./id-sets.ts";
 export function sumEarlierHolds({ behavior, totals, workingSet }: Transaction): void {
   if (!behavior.sumsHolds || totals.heldCounters !== undefined || totals.ends === 0) return;
   const { expiryRows, sumRows } = workingSet;
+  workingSet.newHolds.storeAll();
   const sums = new Map<string, Sum>();
   for (const { key: set, hold } of expiryRows.allHolds()) {
     const { count, amount } = sums.get(set) ?? NO_AMOUNTS;

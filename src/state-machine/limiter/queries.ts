@@ -8,7 +8,6 @@ import type { Command } from "../commands.ts";
 import { type Bundle, joinBundles } from "../encoding/bundle.ts";
 import { decodePayload } from "../encoding/codec.ts";
 import { type PackedOutcomes, packOutcomes } from "../encoding/outcome-columns.ts";
-import { idSetName } from "../events/id-sets.ts";
 import { findOverrideAt } from "../plans/plan-calendars.ts";
 import { PLANS } from "../plans/plan-rows.ts";
 import type { PlanLimit } from "../plans/types.ts";
@@ -237,7 +236,6 @@ function awaitsNewPeriod(workingSet: WorkingSet, limit: Limit, time: number): bo
 function mayHaveExpiredHold(workingSet: WorkingSet, key: string, time: number): boolean {
   const { ends, nextEnd } = workingSet.totals();
   if (ends === 0 || nextEnd > time) return false;
-  const { expiryRows } = workingSet;
-  const holds = expiryRows.holds(idSetName(key, expiryRows.generation(key)), HOLDS_READ_MAX);
+  const holds = workingSet.expiryRows.holds(workingSet.openIdSet(key), HOLDS_READ_MAX);
   return holds === undefined || holds.some(({ at }) => at <= time);
 }

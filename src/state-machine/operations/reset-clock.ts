@@ -84,6 +84,7 @@ function backdatePolicies(transaction: Transaction): void {
 
 /** The counters and holds that expire first. Their values and revisions are not reported. */
 function nextExpiries({ workingSet }: Transaction): Changed[] {
+  workingSet.newHolds.storeAll();
   return workingSet.expiryRows.upTo(NOTHING_LEFT - 1, LISTED_EXPIRIES_MAX).map(({ key, at, hold }) => ({
     key: ownerOf(key),
     value: 0n,

@@ -38,7 +38,7 @@ interface KeyedDeclaration<Values>
 export type KeyedTable<Values extends AnyValues> = Table<KeyedRow<Values>, KeyedChanges, KeyedRows<Values>> &
   KeyedDeclaration<Values>;
 
-interface KeyedChanges {
+export interface KeyedChanges {
   /** Pairs of a set and an ID. The rows of the set are deleted up to and including the ID. */
   readonly deletedUpTo: string[];
   /** Pairs of a set and an ID. */

@@ -1,6 +1,6 @@
 /** Keyed tables whose rows have one value, a MessagePack array. */
 
-import { crc32c, digestAdd, digestRemove, hash52 } from "../../base/index.ts";
+import { crc32c, digestAdd, digestRemove, type Hash52, hash52 } from "../../base/index.ts";
 import * as wire from "../encoding/wire.ts";
 import { WireWriter } from "../encoding/wire-writer.ts";
 import type { OpenTotals, Totals } from "../types.ts";
@@ -79,6 +79,12 @@ export class PackedRows extends KeyedRows<Values> {
     return this.deleteLowest(set, limit, (id, values) => {
       totals.digest = digestRemove(totals.digest, this.table.hash({ set, id, values }));
     });
+  }
+
+  protected hash(set: string, id: string, fields: wire.Wire): Hash52 {
+    scratch.clear();
+    scratch.value(fields);
+    return this.table.hash({ set, id, values: [scratch.view()] });
   }
 
   /** Like {@link replace}, for a row that does not exist. */

@@ -16,6 +16,7 @@ import { SUMS, type SumRows } from "../counters/sum-rows.ts";
 import { EventLog } from "../event-log/event-log.ts";
 import { EVENTS, type EventRows } from "../events/event-rows.ts";
 import { idSetName } from "../events/id-sets.ts";
+import { NewHolds } from "../events/new-holds.ts";
 import { OUTCOMES, type OutcomeRows } from "../retries/outcome-rows.ts";
 import { SESSIONS, type SessionRows } from "../retries/session-rows.ts";
 import type { CounterRow, EventState, ExpiryRow, Totals } from "../types.ts";
@@ -30,6 +31,7 @@ const FLUSH_SHARE = 1 / 4;
 const FULL_SHARE = 3 / 4;
 /** Above twice `FLUSH_SHARE`, which is the most that a flush that keeps up leaves unflushed. */
 const NEARLY_FULL_SHARE = 9 / 16;
+const HOLD_ROWS = 3;
 
 export class WorkingSet {
   /* Shortcuts for `rows(TABLE)`, which save a lookup in each command. Other tables need none. */
@@ -43,6 +45,8 @@ export class WorkingSet {
   readonly sessionRows: SessionRows;
   readonly settingRows: SettingRows;
   readonly eventLog: EventLog;
+  /** `expiryRows`, `idRows` and `eventRows` lack these holds, none of which is due. */
+  readonly newHolds: NewHolds;
   /** The changes of counters since this working set was created. */
   readonly history: ChangeHistory;
   /** In the order of `TABLES`. */
@@ -68,6 +72,7 @@ export class WorkingSet {
     this.sessionRows = this.rows(SESSIONS);
     this.settingRows = this.rows(SETTINGS);
     this.eventLog = new EventLog((table) => this.rows(table), stored, totals, options);
+    this.newHolds = new NewHolds(this);
     this.history = new ChangeHistory(this.counterRows, totals.revision);
   }
 
@@ -86,7 +91,7 @@ export class WorkingSet {
 
   /** The number of rows that the next flush would write. */
   get dirtyRows(): number {
-    return this.#rows.reduce((sum, rows) => sum + rows.dirtyRows, 0);
+    return this.#rows.reduce((sum, rows) => sum + rows.dirtyRows, HOLD_ROWS * this.newHolds.size);
   }
 
   /** The estimated memory of all rows. */
@@ -121,6 +126,7 @@ export class WorkingSet {
   beginFlush(): Flush {
     assert(!this.#isFlushing, "working set: one flush at a time");
     this.#isFlushing = true;
+    this.newHolds.storeAll();
     return new Map(TABLES.map((table) => [table.name, this.rows(table).beginFlush()]));
   }
 
@@ -150,22 +156,50 @@ export class WorkingSet {
     key: string,
     id: string,
     set: string = idSetName(key, this.expiryRows.generation(key)),
+    slot: number = this.counterRows.find(key),
   ): { readonly hold: ExpiryRow | undefined; readonly event: EventState | undefined } | undefined {
-    if (this.idRows.has(set, id))
+    const held = this.newHolds.get(set, id);
+    if (held !== undefined) return held;
+    if (this.#mayHaveIdRows(key, set, slot) && this.idRows.has(set, id))
       return { hold: this.expiryRows.hold(set, id), event: this.eventRows.event(set, id) };
     const event = this.eventLog.find(key, id);
     return event && { hold: undefined, event };
   }
 
+  /** A counter with logged events seldom has rows of IDs, so one read of its set saves a lookup for each later event. */
+  #mayHaveIdRows(key: string, set: string, slot: number): boolean {
+    if (slot < 0) return true;
+    const known = this.counterRows.idRows(slot);
+    return known === "unknown" && this.eventLog.chain(key) ? this.#hasIdRows(set, slot) : known !== "none";
+  }
+
+  #hasIdRows(set: string, slot: number): boolean {
+    const hasRows = this.idRows.page(set, "", 1).length > 0;
+    this.counterRows.setIdRows(slot, hasRows ? "likely" : "none");
+    return hasRows;
+  }
+
+  /** Gives a counter's new holds their rows, and returns the name of its set of IDs. */
+  openIdSet(key: string): string {
+    const set = idSetName(key, this.expiryRows.generation(key));
+    this.newHolds.storeSet(set);
+    return set;
+  }
+
   /** Only for a counter that exists. */
   hasIds(key: string): boolean {
     if (this.eventLog.chain(key) !== undefined) return true;
-    const { counterRows, idRows, expiryRows } = this;
-    const slot = idRows.mayHaveRows ? counterRows.load(key) : -1;
-    if (slot < 0 || counterRows.lacksIds(slot)) return false;
-    const hasIds = idRows.page(idSetName(key, expiryRows.generation(key)), "", 1).length > 0;
-    counterRows.setLacksIds(slot, !hasIds);
-    return hasIds;
+    if (this.newHolds.size > 0) this.openIdSet(key);
+    const slot = this.idRows.mayHaveRows ? this.counterRows.load(key) : -1;
+    return (
+      slot >= 0 && this.counterRows.idRows(slot) !== "none" && this.#hasIdRows(this.openIdSet(key), slot)
+    );
+  }
+
+  /** When the first counter or hold expires, or 0. */
+  get nextExpiry(): number {
+    const [stored, held] = [this.expiryRows.first()?.at, this.newHolds.nextExpiry];
+    return held === undefined ? (stored ?? 0) : Math.min(stored ?? held, held);
   }
 
   /** Adds the counter's current `held` to a row or a change, unless that is 0. */

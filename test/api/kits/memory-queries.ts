@@ -2,7 +2,7 @@
 
 import { compileGlob } from "../../../src/base/index.ts";
 import { pageOfHolds, readFewHolds } from "../../../src/state-machine/counters/queries.ts";
-import { type CounterRow, idSetName, type WorkingSet } from "../../../src/state-machine/index.ts";
+import type { CounterRow, WorkingSet } from "../../../src/state-machine/index.ts";
 import type { Query, QueryAnswer } from "../../../src/store/index.ts";
 import { topKeys } from "../../../src/store/state/top-keys.ts";
 import type { GroupSum, ScanQuery } from "../../../src/store/types.ts";
@@ -14,7 +14,7 @@ type HoldsQuery = Extract<Query, { kind: "holds" | "scanHolds" }>;
 export function answerHolds(table: WorkingSet, query: HoldsQuery): QueryAnswer {
   if (query.kind === "holds") return { kind: "holds", page: readFewHolds(table, query) };
   const { key } = query;
-  const holds = table.expiryRows.holds(idSetName(key, table.expiryRows.generation(key)), 1e9) ?? [];
+  const holds = table.expiryRows.holds(table.openIdSet(key), 1e9) ?? [];
   return {
     kind: "scanHolds",
     page: pageOfHolds(query, { row: table.read(key), holds, time: table.totals().time }),
