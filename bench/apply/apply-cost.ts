@@ -23,6 +23,7 @@ const KINDS: Readonly<Record<IncrementKind, string>> = {
   keyed: "increments with an idempotency key, in a full window",
   event: "increments with an event ID",
   hold: "holds, each confirmed by the next entry",
+  usage: "usage events of a monthly policy",
 };
 
 /** Applies and flushes this many increments, and returns the CPU time for one of them. */

@@ -2,9 +2,9 @@
 
 import { assert, crc32c, Prng } from "../../src/base/index.ts";
 import { chainHash, type Entry, index, term } from "../../src/raft/index.ts";
-import { encodePayload, type Item, LIMITS } from "../../src/state-machine/index.ts";
+import { encodePayload, type Item, LIMITS, type PeriodProposal } from "../../src/state-machine/index.ts";
 
-export type IncrementKind = "plain" | "limit-ttl" | "keyed" | "event" | "hold";
+export type IncrementKind = "plain" | "limit-ttl" | "keyed" | "event" | "hold" | "usage";
 
 /** A leader puts about this many increments into an entry when 64 clients wait for it. */
 const ENTRY_INCREMENTS = 50;
@@ -12,6 +12,25 @@ const START_TIME = 1_800_000_000_000;
 const TTL_MS = 30 * 86_400_000;
 const HOLD_MS = 900_000;
 const LIMIT = 1_000_000_000n;
+
+const POLICY = {
+  kind: "policy",
+  name: "tokens",
+  mayCreate: true,
+  settings: { max: LIMIT, algorithm: "fixed", unit: "month", enforce: true },
+} as const;
+/** The month of `START_TIME`, as a front end proposes it. */
+const MONTH: PeriodProposal = {
+  serial: 1,
+  name: "2027-01",
+  from: Date.UTC(2027, 0),
+  until: Date.UTC(2027, 1),
+  nominalUntil: Date.UTC(2027, 1),
+  mayCollide: false,
+  nearby: ["2026-12"],
+  legacyEnds: [],
+  inferred: [],
+};
 
 export class IncrementLog {
   readonly #kind: IncrementKind;
@@ -35,6 +54,8 @@ export class IncrementLog {
   next(increments: number): readonly Entry[] {
     return Array.from({ length: Math.ceil(increments / ENTRY_INCREMENTS) }).flatMap(() => {
       const items = Array.from({ length: ENTRY_INCREMENTS }, () => this.#item());
+      if (this.#kind === "usage" && this.#index === 0)
+        items.unshift({ kind: "command", command: { operation: POLICY } });
       return this.#kind === "hold"
         ? [this.#entry(items), this.#entry(items.map(confirm))]
         : this.#entry(items);
@@ -47,7 +68,7 @@ export class IncrementLog {
     const elapsed = Math.ceil((LIMITS.windowMs * ENTRY_INCREMENTS) / this.#keys);
     const id = { index: index(++this.#index), term: term(1) };
     const time = START_TIME + this.#index * elapsed;
-    const format = this.#kind === "event" || this.#kind === "hold" ? 6 : 2;
+    const format = ["event", "hold", "usage"].includes(this.#kind) ? 6 : 2;
     const data = new Uint8Array(encodePayload({ format, elapsed, time, items }));
     const body = { kind: "command", data, crc: crc32c(data) } as const;
     this.#chain = chainHash(this.#chain, id, body);
@@ -59,6 +80,11 @@ export class IncrementLog {
     const number = serial < this.#keys ? serial : this.#random.between(0, this.#keys - 1);
     const key = `key:${String(number).padStart(12, "0")}`;
     if (this.#kind === "plain") return { kind: "run", key, by: 1n, count: 1 };
+    if (this.#kind === "usage") {
+      const event = this.#eventId(serial);
+      const limits = [{ policy: POLICY.name, subject: `${number}`, cost: 1n, event, proposal: MONTH }];
+      return { kind: "command", command: { operation: { kind: "limit", limits, isUsage: true } } };
+    }
     const add = { kind: "add", key, by: 1n } as const;
     if (this.#kind === "limit-ttl") {
       return { kind: "command", command: { operation: { ...add, max: LIMIT, expiry: { afterMs: TTL_MS } } } };

@@ -113,7 +113,7 @@ describe("the state machine alone", { timeout: 60_000 }, () => {
   it("stores every increment of each kind, and reports the CPU time of applies and flushes", async () => {
     const samples = await perform(applyCost(1_000));
     expectCounted(samples);
-    expect([...samples.keys()]).toEqual(["plain", "limit-ttl", "keyed", "event", "hold"]);
+    expect([...samples.keys()]).toEqual(["plain", "limit-ttl", "keyed", "event", "hold", "usage"]);
     for (const { check, figures } of samples.values()) {
       expect(check.acknowledged).toBe(37_000n);
       expect(Object.keys(figures)).toEqual(["applyCost", "flushCost"]);
