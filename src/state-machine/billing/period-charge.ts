@@ -97,16 +97,13 @@ export class PeriodCharge {
   }
 
   #search({ period, covering, neighbours }: Located, id: string, referrals: readonly string[]) {
-    const others = covering.slice(1);
-    for (const name of referrals) others.push(this.#view.periods.period(this.#owner, name) ?? period);
-    for (const other of neighbours) others.push(other);
+    const targets: [Choice["target"], ...Choice["target"][]] = [this.#target(period)];
+    for (const other of covering) if (other !== period) targets.push(this.#target(other));
+    for (const name of referrals)
+      targets.push(this.#target(this.#view.periods.period(this.#owner, name) ?? period));
+    for (const other of neighbours) targets.push(this.#target(other));
     const closesAt = (until: number): number => closingTime(this.#owner.policy.closings, until);
-    const found = findEvent(
-      this.#view,
-      { id, given: this.#limit.at },
-      [this.#target(period), ...others.map((other) => this.#target(other))],
-      closesAt,
-    );
+    const found = findEvent(this.#view, { id, given: this.#limit.at }, targets, closesAt);
     // If the policy got `expires` after the reservation, settling could give the counter a TTL in the past, and delete it.
     const isOverdue = found.event.state === "held" && this.#isOverdue(found.target.period);
     return isOverdue ? { ...found, lateness: eventTooLate(found.target.period) } : found;

@@ -95,7 +95,8 @@ export class PeriodRows extends PackedRows {
   /** Returns at least the periods that overlap or touch any period that can contain `time`. */
   near(owner: PolicySubject, time: number): StoredPeriod[] {
     const { policy } = owner;
-    const [first, last] = [time - 2 * longestPeriodMs(policy), time + longestPeriodMs(policy)];
+    const first = time - 2 * longestPeriodMs(policy);
+    const last = time + longestPeriodMs(policy);
     const periods: StoredPeriod[] = [];
     for (let number = pageNumber(policy, first); number <= pageNumber(policy, last); number++)
       for (const [from, name] of this.#page(owner, number)) {

@@ -13,6 +13,7 @@ import type { InferredPeriod, PeriodProposal, ResolvedAnchor } from "./types.ts"
 const NAME = /^[\w@+-]{1,24}(?:~\d{1,16})?$/;
 /** Enough for the calendars of a policy and of an override. */
 const NEARBY_MAX = 1_024;
+const INFERRED_POSITION = 8;
 const NUMBER_BYTES = 9;
 const NAME_BYTES = 44;
 
@@ -44,8 +45,8 @@ export function proposalBytes(proposal: PeriodProposal | undefined): number {
 }
 
 export function decodeProposal(value: unknown): PeriodProposal {
-  const [serial, name, from, until, nominalUntil, mayCollide, nearby, legacyEnds, ...inferred] =
-    decodeArray(value);
+  const [serial, name, from, until, nominalUntil, mayCollide, nearby, legacyEnds] = decodeArray(value);
+  const inferred = decodeArray(value).slice(INFERRED_POSITION);
   const proposal = {
     serial: decodeCount(serial),
     name: decodeName(name),

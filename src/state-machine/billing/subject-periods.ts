@@ -79,8 +79,8 @@ export class SubjectPeriods {
     const isExpired =
       covering.some((one) => this.#hasLostIds(one)) || this.#isForgotten(time, proposal, stored);
     // After a change of zone, an inferred period can have the wrong bounds, so the search for an event also goes by name.
-    for (const name of isEvent ? [proposal.name, ...proposal.nearby] : []) {
-      const other = this.#named(name);
+    for (let at = 0; isEvent && at <= proposal.nearby.length; at++) {
+      const other = this.#named(at === 0 ? proposal.name : (proposal.nearby[at - 1] as string));
       if (other?.isInferred && !neighbours.includes(other) && !covering.includes(other))
         neighbours.push(other);
     }

@@ -253,7 +253,8 @@ export class Balance {
   record(by: bigint, usedAt: number, at: number, reserved?: bigint): void {
     if (by < 0n) return this.#refund(-by, usedAt);
     if (by === 0n) return;
-    const [{ granted }, amounts] = [this.#ledger, this.#noticeAmounts(by, usedAt)];
+    const { granted } = this.#ledger;
+    const amounts = this.#noticeAmounts(by, usedAt);
     const others = amounts.isNext ? this.#sharing?.next : this.#sharing?.own;
     notifyThresholds(this.#open, amounts, others?.notified);
     const unpaid = this.#divide(by, at, reserved, amounts);
@@ -261,7 +262,8 @@ export class Balance {
   }
 
   #noticeAmounts(by: bigint, usedAt: number): NoticeAmounts {
-    const [history, isNext] = [this.#history, this.isAfterEnd(usedAt)];
+    const history = this.#history;
+    const isNext = this.isAfterEnd(usedAt);
     const max = isNext
       ? history.maxBefore(Math.min(findHorizons(this.#history, this.#period)[1], history.view.time + 1))
       : this.#max;

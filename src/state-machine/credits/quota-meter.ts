@@ -61,7 +61,8 @@ export class QuotaMeter extends CounterMeter {
   }
 
   override get extra(): bigint {
-    const [balance, at] = [this.#balance, this.#usedAt];
+    const balance = this.#balance;
+    const at = this.#usedAt;
     if (balance.isAfterEnd(at) && !this.#isBlocked) return this.#lateExtra(balance.roomAt(at));
     return (this.#mayExceed ? this.#extra(balance.room, false) : 0n) - balance.heldElsewhere(at);
   }

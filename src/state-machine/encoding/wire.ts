@@ -50,8 +50,10 @@ export function unpackArray(bytes: Uint8Array): readonly unknown[] {
 
 /** Encodes safe integers as numbers, which take fewer bytes than bigints. */
 export function wireInt64(value: bigint): number | bigint {
-  const small = Number(value);
-  return Number.isSafeInteger(small) ? small : value;
+  // V8 converts a bigint without a call into its runtime only if it knows that 64 bits suffice.
+  const narrow = BigInt.asIntN(64, value);
+  const small = Number(narrow);
+  return narrow === value && Number.isSafeInteger(small) ? small : value;
 }
 
 /** Prepares a string for packing, protecting a leading byte order mark. The string must not contain lone surrogates. */

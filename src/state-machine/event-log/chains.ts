@@ -4,7 +4,8 @@
  * own ordinal is such a multiple, so an append changes no other event, and a search reads at most 15 events on each level.
  */
 
-import { hash52 } from "../../base/index.ts";
+import { type Hash52, hash52 } from "../../base/index.ts";
+import { wireInt64 } from "../encoding/wire.ts";
 import type { Sum } from "../types.ts";
 import { type MapTable, mapTable } from "../working-set/map-rows.ts";
 
@@ -16,10 +17,10 @@ export interface Chain {
   length: number;
   /** These two include the counter's events from before cluster version 6, which come first in its statement. */
   count: number;
-  amount: bigint;
+  amount: Amount;
   /** The day of the last event, and the amount that the day's subtotal lacks (see subtotals.ts). */
   day: number;
-  dayAmount: bigint;
+  dayAmount: Amount;
   /** The numbers of rows with subtotals. */
   days: number;
   labels: number;
@@ -27,7 +28,12 @@ export interface Chain {
   readonly links: number[];
   /** The subtotals of the first labels, which have no rows (see subtotals.ts). */
   readonly firstLabels: LabelSubtotal[];
+  /** The hash after the latest append; 0 during an append, and for a chain that was read from the disk. */
+  hash: Hash52;
 }
+
+/** A safe integer from 0 on, or else its digits. A new bigint for each event would burden the collector too. */
+type Amount = number | string;
 
 type LabelSubtotal = [label: string, amount: bigint];
 
@@ -51,22 +57,25 @@ export const CHAINS: MapTable<Chain> = mapTable<Chain>({
     const firstLabels = numbers && decodeLabels(text.slice(numbers.length));
     if (!numbers || !firstLabels) return undefined;
     const fields = numbers.split(" ");
-    const [amount = 0n, dayAmount = 0n] = fields.slice(0, 2).map(BigInt);
+    const [amount = 0, dayAmount = 0] = fields.slice(0, 2).map(BigInt).map(toAmount);
     const [first = 0, length = 0, count = 0, day = 0, days = 0, labels = 0, ...links] = fields
       .slice(2)
       .map(Number);
-    return { key, first, length, count, amount, day, dayAmount, days, labels, links, firstLabels };
+    return { key, first, length, count, amount, day, dayAmount, days, labels, links, firstLabels, hash: 0 };
   },
   bytes: ({ firstLabels }) => CHAIN_BYTES + LABEL_BYTES * firstLabels.length,
   hash(chain) {
+    if (chain.hash !== 0) return chain.hash;
     const parts = listParts(chain);
-    for (const [label, amount] of chain.firstLabels) parts.push(label, toPart(amount));
+    for (const [label, amount] of chain.firstLabels) parts.push(label, toAmount(amount));
     return hash52(parts);
   },
 });
 
 function encodeLabels(labels: readonly LabelSubtotal[]): string {
-  return labels.length === 0 ? "" : JSON.stringify(labels.map(([label, amount]) => [label, toPart(amount)]));
+  return labels.length === 0
+    ? ""
+    : JSON.stringify(labels.map(([label, amount]) => [label, toAmount(amount)]));
 }
 
 /** Returns undefined if the text is damaged. */
@@ -80,37 +89,20 @@ function decodeLabels(text: string): LabelSubtotal[] | undefined {
   }
 }
 
-function listParts({
-  key,
-  amount,
-  dayAmount,
-  first,
-  length,
-  count,
-  day,
-  days,
-  labels,
-  links,
-}: Chain): (string | number)[] {
-  return [
-    "event_chains",
-    key,
-    toPart(amount),
-    toPart(dayAmount),
-    first,
-    length,
-    count,
-    day,
-    days,
-    labels,
-    ...links,
-  ];
+function listParts(chain: Chain): (string | number)[] {
+  const { key, amount, dayAmount, first, length, count, day, days, labels, links } = chain;
+  const parts = ["event_chains", key, amount, dayAmount, first, length, count, day, days, labels];
+  for (const link of links) parts.push(link);
+  return parts;
 }
 
-/** Formatting a bigint takes longer than the whole hash. */
-function toPart(amount: bigint): string | number {
-  const number = Number(amount);
-  return number >= 0 && Number.isSafeInteger(number) ? number : `${amount}`;
+function toAmount(amount: bigint): Amount {
+  const number = wireInt64(amount);
+  return typeof number === "number" && number >= 0 ? number : `${amount}`;
+}
+
+export function addAmount(amount: Amount, by: bigint): Amount {
+  return toAmount(BigInt(amount) + by);
 }
 
 export function startChain(key: string, first: number, { count, amount }: Sum): Chain {
@@ -119,13 +111,14 @@ export function startChain(key: string, first: number, { count, amount }: Sum): 
     first,
     length: 0,
     count,
-    amount,
+    amount: toAmount(amount),
     day: 0,
-    dayAmount: 0n,
+    dayAmount: 0,
     days: 0,
     labels: 0,
     links: [],
     firstLabels: [],
+    hash: 0,
   };
 }
 

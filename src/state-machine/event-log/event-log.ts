@@ -9,7 +9,7 @@ import { SUMS, type SumRows } from "../counters/sum-rows.ts";
 import { NO_AMOUNTS, type OpenTotals, type Sum, type Totals } from "../types.ts";
 import type { MapRows } from "../working-set/map-rows.ts";
 import type { OpenRows, StoredRows, WorkingSetOptions } from "../working-set/table.ts";
-import { CHAINS, type Chain, countLevels, searchChain, startChain } from "./chains.ts";
+import { addAmount, CHAINS, type Chain, countLevels, searchChain, startChain } from "./chains.ts";
 import { DEAD_CHAINS, type DeadChain, type DeadChainRows } from "./dead-chains.ts";
 import { IdIndex } from "./id-index.ts";
 import { decodeEvent, EVENT_LOG, type LoggedEvent, type LogRows } from "./log-rows.ts";
@@ -50,7 +50,8 @@ export class EventLog {
 
   /** Includes the events from before cluster version 6. */
   sum(key: string): Sum {
-    return this.chain(key) ?? this.#sums.sum("events", key);
+    const chain = this.chain(key);
+    return chain ? { count: chain.count, amount: BigInt(chain.amount) } : this.#sums.sum("events", key);
   }
 
   subtotals(key: string, grouping: Grouping): ReadonlyMap<string | number, bigint> {
@@ -101,7 +102,7 @@ export class EventLog {
       for (let level = 0; level < levels; level++) links[level] = serial;
       this.#index.add(totals, serial++, first, id);
       this.#subtotals.count(totals, chain, event, behavior.keepsLabelsInChain);
-      chain.amount += record.by;
+      chain.amount = addAmount(chain.amount, record.by);
     }
     totals.eventSerial = serial;
     this.#mayHaveChains = true;
@@ -157,6 +158,8 @@ export class EventLog {
 }
 
 function countChain(totals: OpenTotals, chain: Chain, change: 1 | -1): void {
-  totals.digest = (change > 0 ? digestAdd : digestRemove)(totals.digest, CHAINS.hash(chain));
+  const hash = CHAINS.hash(chain);
+  totals.digest = change > 0 ? digestAdd(totals.digest, hash) : digestRemove(totals.digest, hash);
+  chain.hash = change > 0 ? hash : 0;
   totals.eventChains = (totals.eventChains ?? 0) + change;
 }

@@ -130,16 +130,18 @@ export class IdIndex {
 
   /** Passes `read` each serial that may be the chain's event with this ID, until it returns an event. Recent events come first. */
   find<Event>(
-    { first, links: [last = first] }: Chain,
+    { first, links }: Chain,
     id: string,
     read: (serial: number) => Event | undefined,
   ): Event | undefined {
     const hash = hashId(first, id);
+    const last = links[0] ?? first;
     for (const serial of last >= this.#open.start ? this.#open.findSerials(hash) : []) {
       const event = read(serial);
       if (event !== undefined) return event;
     }
-    const [probe, oldest] = [new Probe(hash), segmentStart(first)];
+    const probe = new Probe(hash);
+    const oldest = segmentStart(first);
     for (const run of this.#runs) {
       const { start } = run;
       if (start < oldest) break;

@@ -31,6 +31,7 @@ interface LogChanges {
   readonly bytes: Uint8Array;
   /** The offset at which each event ends. */
   readonly ends: readonly number[];
+  readonly hashes: readonly Hash52[];
   readonly deleted: readonly number[];
 }
 
@@ -51,11 +52,10 @@ export const EVENT_LOG: Table<LogRow, LogChanges, LogRows> = {
   },
   hash: ({ serial, bytes }) => hash52(["event_log", serial, bytes.length, crc32c(bytes)]),
   open: (stored, { eventSerial = 0 }) => new LogRows(stored, eventSerial),
-  write({ first, bytes, ends, deleted }, writer) {
-    writer.put([...ends.keys()], (at, to) => {
-      const row = { serial: first + at, bytes: bytes.subarray(ends[at - 1], ends[at]) };
-      to.push(row.serial, row.bytes, EVENT_LOG.hash(row));
-    });
+  write({ first, bytes, ends, hashes, deleted }, writer) {
+    writer.put([...ends.keys()], (at, to) =>
+      to.push(first + at, bytes.subarray(at && ends[at - 1], ends[at]), hashes[at]),
+    );
     for (const serial of deleted) writer.delete(serial);
   },
 };
@@ -68,6 +68,7 @@ class Batch {
   readonly first: number;
   readonly out: WireWriter = new WireWriter();
   readonly ends: number[] = [];
+  readonly hashes: Hash52[] = [];
   readonly deleted: Set<number> = new Set();
 
   constructor(first: number) {
@@ -130,11 +131,13 @@ export class LogRows {
 
   /** Stores an event under the next serial, and returns the hash of its row. */
   append(event: LoggedEvent): Hash52 {
-    const { first, out, ends } = this.#dirty;
+    const { first, out, ends, hashes } = this.#dirty;
     const serial = first + ends.length;
     writeEvent(out, serial, event);
     ends.push(out.length);
-    return EVENT_LOG.hash(this.#dirty.row(serial));
+    const hash = EVENT_LOG.hash(this.#dirty.row(serial));
+    hashes.push(hash);
+    return hash;
   }
 
   delete(serial: number): void {
@@ -142,10 +145,10 @@ export class LogRows {
   }
 
   beginFlush(): LogChanges {
-    const { first, out, ends, deleted } = this.#dirty;
+    const { first, out, ends, hashes, deleted } = this.#dirty;
     this.#flushing = this.#dirty;
     this.#dirty = new Batch(first + ends.length);
-    return { first, bytes: out.view().slice(), ends, deleted: [...deleted] };
+    return { first, bytes: out.view().slice(), ends, hashes, deleted: [...deleted] };
   }
 
   endFlush(): void {

@@ -7,7 +7,7 @@
 
 import { decodeString, unpackArray } from "../encoding/wire.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "../working-set/packed-rows.ts";
-import type { Chain } from "./chains.ts";
+import { addAmount, type Chain } from "./chains.ts";
 import type { LoggedEvent } from "./log-rows.ts";
 
 export const SUBTOTALS: PackedTable<SubtotalRows> = packedTable(
@@ -51,17 +51,17 @@ export class SubtotalRows extends PackedRows {
         );
     }
     const day = Math.floor(at / DAY_MS);
-    if (day !== chain.day && chain.dayAmount !== 0n) {
+    if (day !== chain.day && chain.dayAmount !== 0) {
       chain.days += this.#add(
         totals,
         [`${chain.first}`, `d:${chain.day}`],
-        chain.dayAmount,
+        BigInt(chain.dayAmount),
         chain.days < DAYS_MAX,
       );
-      chain.dayAmount = 0n;
+      chain.dayAmount = 0;
     }
     chain.day = day;
-    chain.dayAmount += by;
+    chain.dayAmount = addAmount(chain.dayAmount, by);
   }
 
   /** By label, or by the start of the day in ms since 1970. */
@@ -81,8 +81,8 @@ export class SubtotalRows extends PackedRows {
         BigInt(decodeString(unpackArray(bytes)[0])),
       );
     }
-    if (grouping === "day" && dayAmount !== 0n)
-      subtotals.set(day * DAY_MS, (subtotals.get(day * DAY_MS) ?? 0n) + dayAmount);
+    if (grouping === "day" && dayAmount !== 0)
+      subtotals.set(day * DAY_MS, (subtotals.get(day * DAY_MS) ?? 0n) + BigInt(dayAmount));
     return subtotals;
   }
 

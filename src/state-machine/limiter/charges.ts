@@ -43,7 +43,7 @@ const NO_USAGE: CommandRefusal = {
 export interface Charge extends PeriodWrites {
   readonly limit: Limit;
   readonly meter: Meter;
-  readonly isEnforced: boolean;
+  isEnforced: boolean;
   /** Set if the limit has an event and a counter. */
   readonly event?: OpenEvent | undefined;
   /** Why the period takes no more usage. A duplicate is recognized nevertheless. */
@@ -140,9 +140,11 @@ function findRule(view: LimitView, rules: RuleRows, limit: Limit): FoundRule | C
   const { settings } = policy;
   if (isSubjectOutdated(settings, limit)) return POLICY_CHANGED;
   const { subject } = limit;
-  const override = findOverrideAt(rules, view.plans, { policy, subject }, view);
+  const owner = { policy, subject };
+  const override = findOverrideAt(rules, view.plans, owner, view);
   // The cluster version may have changed since the front end resolved the periods.
-  const [resolved, ofOtherVersion] = behavior.storesPeriods ? [proposal, periods] : [periods, proposal];
+  const resolved = behavior.storesPeriods ? proposal : periods;
+  const ofOtherVersion = behavior.storesPeriods ? periods : proposal;
   if (ofOtherVersion !== undefined || isOutside(time, resolved) || isOutside(now, running))
     return POLICY_CHANGED;
   if (resolved?.serial !== (settings.unit && calendarSerial(policy, override))) return POLICY_CHANGED;
@@ -157,7 +159,6 @@ function findRule(view: LimitView, rules: RuleRows, limit: Limit): FoundRule | C
           burst: own?.burst ?? planned?.burst ?? settings.burst,
           maxOverage: own?.maxOverage ?? planned?.maxOverage ?? settings.maxOverage,
         };
-  const owner = { policy, subject };
   return {
     rule,
     isEnforced: own?.enforce ?? planned?.enforce ?? settings.enforce,

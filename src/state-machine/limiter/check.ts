@@ -47,9 +47,10 @@ export function decide(view: LimitView, rules: RuleRows, check: Check): Decision
   for (const limit of limits) {
     const charge = openCharge(view, rules, limit);
     if ("code" in charge) return { refusal: charge, position: charges.length };
-    if (charges.some(({ meter }) => sharesCount(meter, charge.meter)))
-      return { refusal: SHARED_COUNT, position: charges.length };
-    charges.push(isUsage === true ? { ...charge, isEnforced: false } : charge);
+    for (const { meter } of charges)
+      if (sharesCount(meter, charge.meter)) return { refusal: SHARED_COUNT, position: charges.length };
+    if (isUsage === true) charge.isEnforced = false;
+    charges.push(charge);
   }
   const takesSeats = isForever(hold) && view.behavior.hasSeats;
   if (takesSeats && !charges.every(hasSlots))
@@ -66,7 +67,8 @@ export function decide(view: LimitView, rules: RuleRows, check: Check): Decision
       .flatMap((store) => (store === undefined ? [] : { store }));
     return { verdicts: charges.map((one) => repeatedVerdict(one, check)), changed };
   }
-  for (const [position, { lateness, event, meter }] of charges.entries()) {
+  for (let position = 0; position < charges.length; position++) {
+    const { lateness, event, meter } = charges[position] as Charge;
     if (lateness !== undefined) return { refusal: lateness, position };
     if (
       hold !== undefined &&
@@ -149,15 +151,16 @@ function count(
     if (!isAllowed && (needsExpiry || (check.resets === true && behavior.resetsDespiteHolds)))
       changed.push(charge.meter);
   }
-  const verdicts: Verdict[] = [];
+  const verdicts = new Array<Verdict>(parts.length);
+  let position = 0;
   for (const { charge, call, amount, wait } of parts) {
     const { limit, meter, event, store } = charge;
     const counts = isAllowed && amount !== undefined;
     const result = counts ? meter.take(call, amount) : undefined;
-    if (result !== undefined && "code" in result) return { refusal: result, position: verdicts.length };
+    if (result !== undefined && "code" in result) return { refusal: result, position };
     if (counts && (check.resets === true || limit.cost !== 0n || event !== undefined)) changed.push(meter);
     if (counts && store !== undefined) changed.push({ store });
-    verdicts.push(toVerdict(charge, wait, result));
+    verdicts[position++] = toVerdict(charge, wait, result);
   }
   return { verdicts, changed };
 }

@@ -13,7 +13,8 @@ const CLOSINGS_MAX = 256;
  * @param until - the end of the period.
  */
 export function closingTime(closings: readonly Closing[], until: number): number {
-  for (const [at, { since, lateMs }] of closings.entries()) {
+  for (let at = 0; at < closings.length; at++) {
+    const { since, lateMs } = closings[at] as Closing;
     if (lateMs === undefined) continue;
     const time = Math.max(until + lateMs, since);
     if (time <= (closings[at + 1]?.since ?? time)) return time;

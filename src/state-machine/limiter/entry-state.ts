@@ -14,7 +14,7 @@ import type { Wire } from "../encoding/wire.ts";
 import { recordEvent } from "../events/events.ts";
 import { PLANS, type PlanRows } from "../plans/plan-rows.ts";
 import type { Changed, SmallValue } from "../types.ts";
-import type { Change, CountedEvent, KnownId, LimitView, LimitWriter } from "./meters.ts";
+import type { Change, KnownId, LimitView, LimitWriter, NewEvent } from "./meters.ts";
 import { liveState, putState } from "./states.ts";
 import type { LimitState } from "./types.ts";
 import type { Slot } from "./verdict.ts";
@@ -86,7 +86,7 @@ export class EntryState implements LimitView, LimitWriter {
     this.#results.push(changedTo(this.#transaction, counter));
   }
 
-  putEvent(key: string, { id, at, label, by, requested, heldUntil }: CountedEvent): void {
+  putEvent(key: string, { id, at, label, requested, heldUntil }: NewEvent, by: bigint): void {
     const { writeSet } = this.#transaction;
     const counter = this.#open(key);
     if (!counter.exists) return;

@@ -12,7 +12,7 @@ import type { Limit } from "./types.ts";
 export function findEvent<Target extends Pick<CounterTarget, "key" | "period">>(
   view: LimitView,
   { id, given }: { readonly id: string; readonly given: number | undefined },
-  [chosen, ...others]: readonly [Target, ...Target[]],
+  targets: readonly [Target, ...Target[]],
   closesAt: (until: number) => number,
 ): { readonly target: Target; readonly event: OpenEvent } {
   const open = (target: Target): { readonly target: Target; readonly event: OpenEvent } => {
@@ -29,9 +29,14 @@ export function findEvent<Target extends Pick<CounterTarget, "key" | "period">>(
       event: { isPresent, hold, event, id, state, at, closesAt: closing, hasPeriod: period !== undefined },
     };
   };
-  const first = open(chosen);
-  if (first.event.state !== "free") return first;
-  return others.map(open).find(({ event }) => event.state !== "free") ?? first;
+  const first = open(targets[0]);
+  if (first.event.state !== "free" || targets.length === 1) return first;
+  return (
+    targets
+      .slice(1)
+      .map(open)
+      .find(({ event }) => event.state !== "free") ?? first
+  );
 }
 
 const NO_COUNTER: CommandRefusal = {
@@ -48,11 +53,12 @@ export function classifyCall(
   if (charges.every(({ event }) => event === undefined)) return { refusal: NO_COUNTER, position: 0 };
   const hasPeriods = charges.some(({ event }) => event?.hasPeriod === true);
   let call: EventStep = "new";
-  for (const [position, { limit, event }] of charges.entries()) {
+  for (const charge of charges) {
+    const { limit, event } = charge;
     if (event?.hasPeriod !== hasPeriods || event.state === "free") continue;
     const record = event.event?.record;
     if (!isReservation && record !== undefined && record.requested !== limit.cost)
-      return { refusal: otherAmount(record), position };
+      return { refusal: otherAmount(record), position: charges.indexOf(charge) };
     if (isReservation || event.state === "recorded") call = "duplicate";
     else if (call === "new") call = "settlement";
   }

@@ -55,10 +55,6 @@ export interface NewEvent extends Pick<KnownId, "hold"> {
   readonly heldUntil: number | undefined;
 }
 
-export interface CountedEvent extends NewEvent {
-  readonly by: bigint;
-}
-
 /** The state at one cluster time, without the rows that have expired by then. */
 export interface LimitView extends HistoryView {
   /** The latest revision of any counter. */
@@ -76,8 +72,8 @@ export interface LimitView extends HistoryView {
 
 export interface LimitWriter extends RowWriter {
   putCounter(key: string, value: bigint, expiresAt: number | undefined): void;
-  /** Follows `putCounter`. */
-  putEvent(key: string, event: CountedEvent): void;
+  /** Follows `putCounter`. @param by - the amount that counts. */
+  putEvent(key: string, event: NewEvent, by: bigint): void;
   /** Changes a hold, but not the counter's value. A hold that is already due is removed. */
   putHold(key: string, hold: Slot, by: bigint): void;
   putNotice(notice: Notice): void;
@@ -281,7 +277,8 @@ export class CounterMeter implements Meter {
   #value: bigint;
   #offset: bigint;
   #held: bigint;
-  #event: CountedEvent | undefined;
+  #event: NewEvent | undefined;
+  #counted = 0n;
 
   /** @param mayHaveOffset - whether the counter can have been reset, which only a policy's can. */
   constructor(
@@ -373,7 +370,8 @@ export class CounterMeter implements Meter {
     { limit, event, check, holdsForWindow }: Call,
     amount: bigint,
   ): EventResult | CommandRefusal | undefined {
-    const [before, { cost: requested, label }] = [this.#value, limit];
+    const before = this.#value;
+    const { cost: requested, label } = limit;
     let result: EventResult | undefined;
     if (event === undefined) this.add(requested);
     else {
@@ -419,7 +417,8 @@ export class CounterMeter implements Meter {
     if (event.heldUntil !== undefined) this.#held += by;
     this.#offset = lesser(this.#offset, greater(0n, this.#refundable));
     this.#expiry ??= this.#newExpiry;
-    this.#event = { by, ...event };
+    this.#event = event;
+    this.#counted = by;
     return by;
   }
 
@@ -439,7 +438,7 @@ export class CounterMeter implements Meter {
     const { claim } = this.#target;
     if (this.#value !== this.#before.value || this.#event !== undefined || this.lacksExpiry) {
       writer.putCounter(key, this.#value, this.#expiry);
-      if (this.#event !== undefined) writer.putEvent(key, this.#event);
+      if (this.#event !== undefined) writer.putEvent(key, this.#event, this.#counted);
       if (claim !== undefined) writer.putState(claim);
     }
     if (this.#offset === this.#before.offset) return;

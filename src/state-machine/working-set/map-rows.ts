@@ -41,12 +41,24 @@ export function writeMapChanges({ deleted, values }: MapChanges, writer: TableWr
 
 const KEY_BYTES = 112;
 
+interface Cached<Row> {
+  readonly key: Key;
+  /** Undefined for a row that does not exist. */
+  row: Row | undefined;
+  /** The counted size, because a row can grow in place. */
+  size: number;
+}
+
 class Layer<Row> {
-  /** Null for a row that does not exist. */
-  readonly rows: Map<Key, Row | null> = new Map();
-  /** The counted size of each row, because a row can grow in place. */
-  readonly sizes: Map<Key, number> = new Map();
+  readonly rows: Map<Key, Cached<Row>> = new Map();
   bytes = 0;
+  /** Callers use a row several times in succession, and a lookup of a string compares its characters. */
+  #latest: Cached<Row> | undefined;
+
+  find(key: Key): Cached<Row> | undefined {
+    if (this.#latest === undefined || this.#latest.key !== key) this.#latest = this.rows.get(key);
+    return this.#latest;
+  }
 }
 
 export class MapRows<Row> {
@@ -77,14 +89,11 @@ export class MapRows<Row> {
   }
 
   get(key: Key): Row | undefined {
-    let row = this.#dirty.rows.get(key);
-    if (row === undefined) row = this.#flushing.rows.get(key);
-    if (row === undefined) row = this.#cache.rows.get(key);
-    if (row === undefined) {
-      row = this.#stored.get(this.#table, key) ?? null;
-      this.#remember(key, row);
-    }
-    return row ?? undefined;
+    const known = this.#dirty.find(key) ?? this.#flushing.find(key) ?? this.#cache.find(key);
+    if (known !== undefined) return known.row;
+    const row = this.#stored.get(this.#table, key);
+    this.#remember(key, row);
+    return row;
   }
 
   /** Like {@link get}, but a missing row is damage. */
@@ -94,36 +103,42 @@ export class MapRows<Row> {
 
   /** @param row - undefined deletes the row. The caller updates the digest. */
   put(key: Key, row: Row | undefined): void {
-    this.#set(this.#dirty, key, row ?? null);
+    this.#set(this.#dirty, key, row);
   }
 
   beginFlush(): MapChanges {
     this.#flushing = this.#dirty;
     this.#dirty = new Layer();
     const [deleted, values]: [Key[], ColumnValue[]] = [[], []];
-    for (const [key, row] of this.#flushing.rows) {
-      if (row === null) deleted.push(key);
+    for (const { key, row } of this.#flushing.rows.values()) {
+      if (row === undefined) deleted.push(key);
       else values.push(...this.#table.encode(row), this.#table.hash(row));
     }
     return { deleted, values };
   }
 
   endFlush(): void {
-    for (const [key, row] of this.#flushing.rows) this.#remember(key, row);
+    for (const { key, row } of this.#flushing.rows.values()) this.#remember(key, row);
     this.#flushing = new Layer();
   }
 
-  #remember(key: Key, row: Row | null): void {
+  #remember(key: Key, row: Row | undefined): void {
     if (this.#cacheBytesMax === 0) return;
     this.#set(this.#cache, key, row);
     if (this.#cache.bytes > this.#cacheBytesMax) this.#cache = new Layer();
   }
 
-  #set(layer: Layer<Row>, key: Key, row: Row | null): void {
+  #set(layer: Layer<Row>, key: Key, row: Row | undefined): void {
     const size =
-      KEY_BYTES + (typeof key === "string" ? key.length : 0) + (row === null ? 0 : this.#table.bytes(row));
-    layer.bytes += size - (layer.sizes.get(key) ?? 0);
-    layer.sizes.set(key, size);
-    layer.rows.set(key, row);
+      KEY_BYTES +
+      (typeof key === "string" ? key.length : 0) +
+      (row === undefined ? 0 : this.#table.bytes(row));
+    const known = layer.find(key);
+    layer.bytes += size - (known?.size ?? 0);
+    if (known === undefined) layer.rows.set(key, { key, row, size });
+    else {
+      known.row = row;
+      known.size = size;
+    }
   }
 }

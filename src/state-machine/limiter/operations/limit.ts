@@ -228,13 +228,12 @@ function decodeCheck([
   const most = isUsage === true ? USAGE_MAX : LIMITS_MAX;
   if (fields.length === 0 || fields.length > most)
     throw new MalformedBytes(`a check has 1 to ${most} limits`);
-  const limits: wire.Draft<Limit>[] = [];
-  for (const value of fields) {
+  let previous: Limit | undefined;
+  const limits = fields.map((value, at): wire.Draft<Limit> => {
     const limit = decodeLimit(value);
-    limits.push(
-      tag === TAG ? limit : withProposals(limit, wire.decodeArray(proposals)[limits.length], limits.at(-1)),
-    );
-  }
+    previous = tag === TAG ? limit : withProposals(limit, wire.decodeArray(proposals)[at], previous);
+    return previous;
+  });
   if (resets === true) {
     if (wire.isSet(ids) || limits.some((limit) => !("policy" in limit) || limit.cost !== 0n))
       throw new MalformedBytes("a reset needs a policy, and has no cost");
@@ -317,9 +316,16 @@ function applyLimits(transaction: Transaction, check: CheckLimits): Outcome {
     if (limit.proposal !== undefined && "policy" in limit) catchUpSubject(transaction, limit);
   if (check.isUsage !== true) return applyCheck(transaction, check);
   const { time } = transaction.totals;
-  const found = usageRefusal(new EntryState(transaction), transaction.workingSet.rows(RULES), check.limits);
-  if (found !== undefined) return refused(found.refusal, found.position);
-  const parts = check.limits.map((limit) => applyCheck(transaction, { limits: [limit], isUsage: true }));
+  const { limits } = check;
+  // Recording a single event in its own period repeats every test of `usageRefusal`, and a refusal stores nothing.
+  const isSingle =
+    limits.length === 1 && limits[0]?.proposal !== undefined && limits[0].running === undefined;
+  const single = isSingle ? applyCheck(transaction, check) : undefined;
+  if (single?.kind !== "done") {
+    const found = usageRefusal(new EntryState(transaction), transaction.workingSet.rows(RULES), check.limits);
+    if (found !== undefined) return refused(found.refusal, found.position);
+  }
+  const parts = limits.map((limit) => single ?? applyCheck(transaction, { limits: [limit], isUsage: true }));
   return { kind: "done", results: [], parts, time, replayed: false };
 }
 
