@@ -2,9 +2,9 @@
  * The fast lane is a minimal HTTP parser for the most frequent requests: small ones that count or check. Node's
  * own HTTP server would account for more than half of the time spent on such a request.
  *
- * The fast lane handles a request only if it arrives complete and alone in one chunk, and no header changes the
- * framing. As soon as any other request arrives, the connection is handed permanently to Node's server, which treats it
- * as a new connection.
+ * The fast lane handles a request only if it arrives alone, in one chunk or as a head and a body, and no header changes
+ * the framing. As soon as any other request arrives, the connection is handed permanently to Node's server, which
+ * treats it as a new connection.
  */
 
 import {
@@ -32,6 +32,8 @@ export interface LaneOptions {
 
 /** A request with more bytes than this is left to Node's HTTP server. */
 const REQUEST_BYTES_MAX = 8_192;
+/** Python's HTTP clients send the body after the head. A slower body is left to Node's server and its timeouts. */
+const BODY_WAIT_MS = 100;
 
 /**
  * Matches the request line of the routes that an application calls, whose responses are bounded. The client reads
@@ -103,6 +105,9 @@ class LaneConnection {
   #hasHadRequest = false;
   /** The headers of the previous request, cached because most clients repeat them. */
   #latest: Headers | undefined;
+  /** The head of a request whose body has not arrived yet. */
+  #head: Buffer | undefined;
+  #bodyTimer: NodeJS.Timeout | undefined;
 
   constructor(socket: Socket, options: LaneOptions, onDetach: () => void) {
     this.socket = socket;
@@ -117,10 +122,12 @@ class LaneConnection {
   }
 
   get isIdle(): boolean {
-    return this.#hasHadRequest && this.#response === undefined;
+    return this.#hasHadRequest && this.#response === undefined && this.#head === undefined;
   }
 
-  readonly #onData = (bytes: Buffer): void => {
+  readonly #onData = (chunk: Buffer): void => {
+    const bytes = this.#head === undefined ? chunk : Buffer.concat([this.#head, chunk]);
+    this.#head = undefined;
     if (this.#response !== undefined) {
       this.#hasMoreInput = true;
       return this.#putBack(bytes);
@@ -129,6 +136,11 @@ class LaneConnection {
     if (request === undefined) {
       this.#putBack(bytes);
       return this.#handOver();
+    }
+    if (request === "head") {
+      this.#head = bytes;
+      this.#bodyTimer = this.#bodyTimer?.refresh() ?? setTimeout(this.#onLateBody, BODY_WAIT_MS).unref();
+      return;
     }
     if (!this.#hasHadRequest) {
       this.#hasHadRequest = true;
@@ -144,7 +156,7 @@ class LaneConnection {
     this.#options.serve(request as unknown as IncomingMessage, response as unknown as ServerResponse);
   };
 
-  #read(bytes: Buffer): LaneRequest | undefined {
+  #read(bytes: Buffer): LaneRequest | "head" | undefined {
     if (bytes.length > REQUEST_BYTES_MAX) return undefined;
     const text = bytes.toString("latin1");
     const line = REQUEST_LINE.exec(text);
@@ -154,6 +166,7 @@ class LaneConnection {
     if (end < begin) return undefined;
     const lines = text.slice(begin, end);
     if (this.#latest?.lines !== lines) this.#latest = parseHeaders(lines, this.#latest?.fields);
+    if (this.#latest?.bodyBytes && end + 2 === bytes.length) return "head";
     if (this.#latest === undefined || end + 2 + this.#latest.bodyBytes !== bytes.length) return undefined;
     const { headers, rawHeaders } = this.#latest;
     return new LaneRequest(
@@ -161,6 +174,14 @@ class LaneConnection {
       bytes.subarray(end + 2),
     );
   }
+
+  readonly #onLateBody = (): void => {
+    if (this.#head === undefined || this.socket.destroyed) return;
+    this.#handOver();
+    // A socket that has ended takes no bytes back, so Node's server gets the events that it has missed.
+    this.socket.emit("data", this.#head);
+    if (this.#hasEnded) setImmediate(() => this.socket.emit("end"));
+  };
 
   readonly #onResponded = (isLast: boolean): void => {
     this.#response = undefined;
@@ -200,7 +221,7 @@ class LaneConnection {
    */
   readonly #onEnd = (): void => {
     this.#hasEnded = true;
-    if (this.#response === undefined) this.socket.end();
+    if (this.#response === undefined && this.#head === undefined) this.socket.end();
   };
 
   readonly #onClose = (): void => {
@@ -209,7 +230,7 @@ class LaneConnection {
   };
 
   readonly #onTimeout = (): void => {
-    if (this.#response !== undefined) return;
+    if (this.#response !== undefined || this.#head !== undefined) return;
     if (this.#hasHadRequest) this.socket.destroy();
     else this.#options.onSilence(this.socket);
   };

@@ -4,7 +4,7 @@ import { EventEmitter, once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { FastLane } from "../../../src/api/http/fast-lane.ts";
 import { type ApiServer, serveApi } from "../../../src/api/index.ts";
 import { Prng } from "../../../src/base/index.ts";
@@ -39,8 +39,9 @@ async function conversation(port: number, input: Uint8Array): Promise<readonly s
   const closed = once(socket, "close");
   const heard = Promise.race([once(socket, "data"), closed]);
   socket.write(input);
-  // What is no whole request gets no answer before it is one.
-  await Promise.race([heard, sleep(30)]);
+  // What is no whole request gets no answer before it is one. A head may be refused after the lane's wait for its body.
+  const mayBeHead = Buffer.from(input).toString("latin1").endsWith("\r\n\r\n");
+  await Promise.race([heard, sleep(mayBeHead ? 500 : 30)]);
   socket.end(LAST);
   await Promise.race([closed, sleep(300)]);
   socket.destroy();
@@ -79,6 +80,7 @@ describe("an answer", () => {
 });
 
 const HEAD = `POST ${INCREMENT} HTTP/1.1\r\nHost: x\r\n`;
+const BEFORE_BODY = `${HEAD}Content-Type: application/json\r\nContent-Length: 8\r\n\r\n`;
 const WHOLE = `${HEAD}\r\n`;
 
 /** A connection to a lane, without a network. */
@@ -149,6 +151,40 @@ describe("the lane", () => {
     say(bytes);
     say(WHOLE);
     expect(socket.calls).toEqual(["pause", ["unshift", bytes], "to Node", "resume"]);
+  });
+
+  it("takes a body that follows its head, and is not idle in between", () => {
+    const bodies: string[] = [];
+    const { socket, lane, say } = laneWith((request, answer) => {
+      bodies.push(String(Reflect.get(request, "body")));
+      AT_ONCE(request, answer);
+    });
+    for (const body of ['{"by":5}', '{"by":6}']) {
+      say(BEFORE_BODY);
+      lane.closeIdle();
+      socket.emit("timeout");
+      say(body);
+    }
+    expect(bodies).toEqual(['{"by":5}', '{"by":6}']);
+    expect(socket.calls).toEqual(bodies.map(() => ["write", expect.stringContaining("200 OK")]));
+  });
+
+  it.each(['{"by"', '{"by":5}GET'])("leaves a head that is followed by %s to Node's server", (rest) => {
+    const { socket, say } = laneWith(AT_ONCE);
+    say(BEFORE_BODY);
+    say(rest);
+    expect(socket.calls).toEqual(["pause", ["unshift", BEFORE_BODY + rest], "to Node", "resume"]);
+  });
+
+  it("gives a head to Node's server only if its body is late", () => {
+    vi.useFakeTimers();
+    const [prompt, late] = [laneWith(AT_ONCE), laneWith(AT_ONCE)];
+    for (const { say } of [prompt, late]) say(BEFORE_BODY);
+    prompt.say('{"by":5}');
+    late.socket.on("data", (bytes) => late.socket.calls.push(String(bytes)));
+    vi.runAllTimers().useRealTimers();
+    expect(prompt.socket.calls).not.toContain("to Node");
+    expect(late.socket.calls).toEqual(["to Node", "resume", BEFORE_BODY]);
   });
 
   it("parses a request the same way, whichever request came before it on the connection", () => {
@@ -285,6 +321,28 @@ describe("a connection in the lane", () => {
     socket.write("GET /v1/counters/hits HTTP/1.1\r\nHost: x\r\n\r\n");
     await expect.poll(() => received.endsWith("}") && received.includes("Content-Length")).toBe(true);
     socket.destroy();
+  });
+
+  it("counts a request however late its body is", async () => {
+    const client = new RawConnection(server.port);
+    for (const delayMs of [5, 5, 250, 5]) {
+      client.send(BEFORE_BODY);
+      await sleep(delayMs);
+      expect((await client.send('{"by":5}').answer()).status).toBe(200);
+    }
+    expect(bench.service.counter("hits")?.value).toBe(20n);
+  });
+
+  it.each([
+    ["json", 400],
+    ["xml", 415],
+  ])("refuses like Node's server if the client ends before its %s body", async (type, status) => {
+    for (const prefix of [BY_NODE, ""]) {
+      const client = new RawConnection(server.port);
+      client.socket.end(prefix + BEFORE_BODY.replace("json", type));
+      expect((await client.answer()).status).toBe(status);
+      await client.untilClosed();
+    }
   });
 
   it("carries out what a client sends before it ends its side, too", async () => {
