@@ -49,6 +49,7 @@ export { ListenError } from "./listening.ts";
 export { insertSorted, joined, takeAll } from "./lists.ts";
 export { LONG_DIGITS, parseLongIntegers } from "./long-integers.ts";
 export { type ConfigurationFields, type MemberFields, readMember } from "./membership.ts";
+export { memoize } from "./memoize.ts";
 export { MEMORY_BYTES_MIN, MIB } from "./memory.ts";
 export { plainFault } from "./msgpack.ts";
 export { isWideNetwork, networkOf } from "./networks.ts";

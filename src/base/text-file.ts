@@ -9,7 +9,7 @@ type TextEncoding = "utf-8" | "utf-16le" | "utf-16be";
  * Detects the encoding of a text that begins with an ASCII character, like JSON. UTF-16 has a byte order mark or a zero
  * byte beside that character (RFC 4627, section 3). Everything else is UTF-8.
  */
-export function encodingOf([first, second]: Uint8Array): TextEncoding {
+export function encodingOf({ 0: first, 1: second }: Uint8Array): TextEncoding {
   if (first === undefined || second === undefined) return "utf-8";
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "utf-16le";
   if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return "utf-16be";

@@ -1,4 +1,4 @@
-import { DURATION_MS_MAX, durationMs, isAmbiguousDuration } from "../../base/index.ts";
+import { DURATION_MS_MAX, durationMs, isAmbiguousDuration, memoize } from "../../base/index.ts";
 import type { Expiry } from "../../state-machine/index.ts";
 
 export const EXPIRY_FORM =
@@ -9,10 +9,10 @@ export const UNAMBIGUOUS_FORM =
   'written without "M", which is ambiguous: use "1m" or "1min" for minutes, and "30d" or "4w" for about a month ' +
   '(a counter for each calendar month is "per":"month")';
 
-export function parseDuration(text: string): number | undefined {
+export const parseDuration: (text: string) => number | undefined = memoize((text: string) => {
   const ms = durationMs(text);
   return ms >= 1 && ms <= DURATION_MS_MAX && !isAmbiguousDuration(text) ? ms : undefined;
-}
+});
 
 /** Parses a duration such as `12h`, or a timestamp. Returns undefined if the text is neither, or is ambiguous. */
 export function parseExpiry(text: string): Expiry | undefined {

@@ -3,7 +3,7 @@
  * `exactJson`. Tests validate those bodies against src/node/schemas, and the compiler checks all others.
  */
 
-import { printString, TIMESTAMP_MS_MAX } from "../../base/index.ts";
+import { memoize, printString, TIMESTAMP_MS_MAX } from "../../base/index.ts";
 import type { ResponseBody } from "../../node/schemas/index.ts";
 import type {
   MemberStatus,
@@ -56,9 +56,7 @@ function expiryField(expiresAtMs: number | undefined): string {
 }
 
 const DAY_MS = 86_400_000;
-/** The day that was formatted last, in days since 1970, and the date part of its timestamps. */
-let cachedDay = 0;
-let cachedDate = "1970-01-01T";
+const formatDay = memoize((day: number): string => new Date(day * DAY_MS).toISOString().replace(/T.*/, "T"));
 const TWO_DIGITS: readonly string[] = Array.from({ length: 100 }, (_, n) => String(n).padStart(2, "0"));
 
 /**
@@ -68,14 +66,10 @@ const TWO_DIGITS: readonly string[] = Array.from({ length: 100 }, (_, n) => Stri
 export function formatTimestamp(ms: number): string {
   const whole = Math.min(Math.trunc(ms), TIMESTAMP_MS_MAX);
   const day = Math.floor(whole / DAY_MS);
-  if (day !== cachedDay) {
-    cachedDate = new Date(whole).toISOString().slice(0, -"00:00:00.000Z".length);
-    cachedDay = day;
-  }
   const time = whole - day * DAY_MS;
   const digits = (unitMs: number, base: number): string | undefined =>
     TWO_DIGITS[((time / unitMs) | 0) % base];
-  return `${cachedDate}${digits(3_600_000, 24)}:${digits(60_000, 60)}:${digits(1_000, 60)}.${digits(10, 100)}${time % 10}Z`;
+  return `${formatDay(day)}${digits(3_600_000, 24)}:${digits(60_000, 60)}:${digits(1_000, 60)}.${digits(10, 100)}${time % 10}Z`;
 }
 
 function positionFields(at: Position): string {

@@ -1,8 +1,10 @@
 /** Decides which clients share one turn in the queues of writes, scripts and scans. */
 
-import { networkOf } from "../../base/index.ts";
+import { memoize, networkOf } from "../../base/index.ts";
 import { INCREMENT_TENANT, LIMIT_TENANT } from "../../state-machine/index.ts";
 import type { Caller } from "./authenticator.ts";
+
+const addressKey = memoize((address: string | undefined): string => `address ${networkOf(address)}`);
 
 /**
  * Names a client for a `FairQueue`: by its tenant, else by its token, else by its address. The default tenants of
@@ -14,5 +16,5 @@ export function fairnessKey(
 ): string {
   if (caller?.tenant !== undefined && caller.tenant !== INCREMENT_TENANT && caller.tenant !== LIMIT_TENANT)
     return `tenant ${caller.tenant}`;
-  return caller?.token === undefined ? `address ${networkOf(address)}` : `token ${caller.token}`;
+  return caller?.token === undefined ? addressKey(address) : `token ${caller.token}`;
 }

@@ -363,5 +363,10 @@ it("reads the usual body like the same fields in another order", async () => {
         expect(await reply(api, { policy, subject, cost })).toEqual(
           await reply(other, { cost, subject, policy }),
         );
+  for (const event of ["", "a b", 'a"b', "e".repeat(512), "e".repeat(513)])
+    for (const hold of ["1ms", "30s", "5m", "5M", "0s", "99999h", "999999h", "forever"])
+      expect(await reply(api, { policy: "api", subject: hold, event, hold })).toEqual(
+        await reply(other, { hold, event, subject: hold, policy: "api" }),
+      );
   other.service.telemetry.close();
 });

@@ -45,6 +45,12 @@ describe("a body of an increment is refused", () => {
     ["two documents", '{"by":1}{"by":1}', "INVALID_JSON", message("invalid JSON", CAUSE)],
     ["a number that JSON does not know", '{"by":01}', "INVALID_JSON", message("invalid JSON", CAUSE)],
     ["NaN", '{"by":NaN}', "INVALID_JSON", message("invalid JSON", CAUSE)],
+    [
+      "a field twice, with white space",
+      '{"by":1,"by"\n:2}',
+      "INVALID_JSON",
+      message("repeated field", '"by"'),
+    ],
     ["a field twice", '{"by":1,"by":2}', "INVALID_JSON", message("repeated field", '"by"')],
     [
       "a field twice, the same",

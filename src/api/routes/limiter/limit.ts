@@ -10,6 +10,7 @@ import {
 } from "../../../state-machine/index.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { check, customBody } from "../../request/body.ts";
+import { parseExpiry } from "../../request/expiry.ts";
 import { counterKey, eventId, eventLabel, expiry, identifier, int64 } from "../../request/fields.ts";
 import { parseJson } from "../../request/json.ts";
 import { IDEMPOTENT } from "../../request/parameters.ts";
@@ -56,14 +57,16 @@ const limitBody = limitFields.extend({
   dryRun: z.boolean().describe("Respond as usual, but count nothing").optional(),
 });
 
-/** Matches the usual body: a policy, a subject without escapes, and perhaps a cost. */
+/** Matches the usual body: a policy, a subject without escapes, and perhaps a cost and a reservation. */
 const COMMON_BODY =
-  /^\{"policy": ?"([\w.-]+)", ?"subject": ?(?:"([ !#-[\]-~]*)"|([1-9][0-9]*))(?:, ?"cost": ?(0|[1-9][0-9]{0,14}))?\}$/;
+  /^\{"policy": ?"([\w.-]+)", ?"subject": ?(?:"([ !#-[\]-~]*)"|([1-9][0-9]*))(?:, ?"cost": ?(0|[1-9][0-9]{0,14}))?(?:, ?"event": ?"([ !#-[\]-~]{1,512})", ?"hold": ?"([1-9][0-9]{0,4}(?:ms|s|m|h))")?\}$/;
 
 function parseLimitBody(text: string): z.output<typeof limitBody> {
   const common = COMMON_BODY.exec(text);
   if (common === null || !POLICY_NAME.test(common[1] ?? "")) return check(limitBody, parseJson(text));
-  return { policy: common[1], subject: common[2] ?? common[3], cost: BigInt(common[4] ?? 1) };
+  const { 1: policy, 2: subject = common[3], 4: cost, 5: event, 6: duration } = common;
+  const hold = duration === undefined ? undefined : parseExpiry(duration);
+  return { policy, subject, cost: cost === undefined ? 1n : BigInt(cost), event, hold };
 }
 
 type LimitFields = z.output<typeof limitFields>;

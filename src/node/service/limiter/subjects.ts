@@ -11,7 +11,7 @@ const HASH_BYTES = 65;
 const ESCAPE = /%(?:u([0-9A-F]{4})|([0-9A-F]{2}))/g;
 
 export function escapeSubject(subject: string): string {
-  const escaped = subject.replace(ESCAPED, escapeCharacter);
+  const escaped = subject.search(ESCAPED) < 0 ? subject : subject.replace(ESCAPED, escapeCharacter);
   if (utf8Bytes(escaped) <= SUBJECT_BYTES_MAX && !isShortened(escaped)) return escaped;
   let [beginning, bytes] = ["", HASH_BYTES];
   for (const character of subject) {
