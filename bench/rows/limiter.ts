@@ -2,7 +2,13 @@
 
 import type { PolicySettings, RaftallyClient } from "../../src/client/index.ts";
 import { CONNECTIONS, probeRaftally } from "../contenders/raftally.ts";
-import { leaderUrl, patientClient, startRaftally, whileOneLeads } from "../contenders/raftally-cluster.ts";
+import {
+  leaderUrl,
+  patientClient,
+  startRaftally,
+  sumBelow,
+  whileOneLeads,
+} from "../contenders/raftally-cluster.ts";
 import { httpLoad } from "../load/http.ts";
 import { KEY_MARK, markDigits } from "../load/http-work.ts";
 import { type Contender, contender, type Sample, type Timing, type WorkloadOf } from "../types.ts";
@@ -23,6 +29,8 @@ const POLICIES = {
   // The bucket refills so slowly that each subject keeps its row.
   bucket: { max: 1, burst: AMPLE, window: "1m", algorithm: "bucket" },
   period: { max: AMPLE, per: "month" },
+  "fixed-known": { max: AMPLE, window: "1h" },
+  "period-known": { max: AMPLE, per: "month" },
   // The plan's allowance is 0, so every check draws on a grant.
   credit: { max: 1, per: "month" },
   few: { max: AMPLE, window: "1d" },
@@ -31,19 +39,29 @@ const POLICIES = {
 
 type Policy = keyof typeof POLICIES;
 
-/** Gives each subject a plan and a grant. Repeating this changes nothing. */
-async function subscribe(client: RaftallyClient, keys: number, { signal }: Timing): Promise<void> {
-  await client.plans.put("prepaid", { limits: { credit: { max: 0 } } });
+async function forEachSubject(
+  keys: number,
+  { signal }: Timing,
+  call: (digits: string) => Promise<unknown>,
+): Promise<void> {
   let next = 0;
   const caller = async (): Promise<void> => {
     while (next < keys) {
       signal.throwIfAborted();
-      const subject = SUBSCRIBER + markDigits(next++);
-      await client.subjects.update(subject, { plan: "prepaid" });
-      await client.grants.put("credit", subject, "order", { amount: AMPLE });
+      await call(markDigits(next++));
     }
   };
   await Promise.all(Array.from({ length: CONNECTIONS }, caller));
+}
+
+/** Gives each subject a plan and a grant. Repeating this changes nothing. */
+async function subscribe(client: RaftallyClient, keys: number, timing: Timing): Promise<void> {
+  await client.plans.put("prepaid", { limits: { credit: { max: 0 } } });
+  await forEachSubject(keys, timing, async (digits) => {
+    const subject = SUBSCRIBER + digits;
+    await client.subjects.update(subject, { plan: "prepaid" });
+    await client.grants.put("credit", subject, "order", { amount: AMPLE });
+  });
 }
 
 /** Checks random subjects, and compares the responses with the leader's metrics. */
@@ -55,8 +73,13 @@ async function checkLimits(
 ): Promise<Sample> {
   const { raftally } = system;
   await system.warmUp(timing);
-  await patientClient(raftally).policies.put(policy, POLICIES[policy]);
-  if (policy === "credit") await subscribe(patientClient(raftally), keys, timing);
+  const client = patientClient(raftally);
+  await client.policies.put(policy, POLICIES[policy]);
+  if (policy === "credit") await subscribe(client, keys, timing);
+  const known = policy.endsWith("-known") ? keys : 0;
+  await forEachSubject(known, timing, (subject) => client.limit({ policy, subject }));
+  // A sum makes the leader flush, so that the workload does not pay for the new rows.
+  if (known > 0) await sumBelow(raftally, `${policy}:${markDigits(0)}`);
   const work = {
     urls: [await leaderUrl(raftally)],
     connections: CONNECTIONS,
@@ -81,7 +104,7 @@ async function checkLimits(
     check: {
       about: "the checks that had the expected outcome",
       acknowledged: BigInt(done.acknowledged),
-      found: BigInt(found),
+      found: BigInt(found - known),
       underway: done.underway,
     },
   };
@@ -117,6 +140,8 @@ export function limiterRows(keys: number): Contender {
       checks("sliding", "allowed checks of a sliding window"),
       checks("bucket", "allowed checks of a bucket"),
       checks("period", "allowed checks of a monthly quota"),
+      checks("fixed-known", "the checks of `fixed`, for subjects that have been checked before"),
+      checks("period-known", "the checks of `period`, for subjects that have been checked before"),
       {
         ...checks("credit", "the checks of `period`, for subjects that have a plan and draw on a grant"),
         since: "0.5.0",

@@ -164,7 +164,13 @@ describe("real nodes", { timeout: 180_000, retry: 2 }, () => {
   it("count every limit check and event, and scan every counter", async (context) => {
     requires(context, "compiler");
     const samples = new Map([
-      ...(await perform(limiterRows(1_000), FAST_WORLD, ["bucket", "credit", "blocked", "event"])),
+      ...(await perform(limiterRows(1_000), FAST_WORLD, [
+        "bucket",
+        "period-known",
+        "credit",
+        "blocked",
+        "event",
+      ])),
       ...(await perform(scanRows("scans", 5_000), FAST_WORLD, ["sum", "top-loaded"])),
     ]);
     expectCounted(samples);
