@@ -59,7 +59,9 @@ export class SubjectPeriods {
     if (!this.adopt(proposal)) return undefined;
     const near = this.#view.periods.near(this.#owner, time);
     for (const period of this.unstored) near.push(period);
-    if (near.length > 1) near.sort((a, b) => b.from - a.from);
+    // Periods are usually stored in order, and `sort` is slow even for two.
+    if (near.every((one, at) => at === 0 || (near[at - 1] as StoredPeriod).from < one.from)) near.reverse();
+    else near.sort((a, b) => b.from - a.from);
     let stored: StoredPeriod | undefined;
     for (const one of near)
       if (

@@ -36,7 +36,9 @@ export function writeMapChanges({ deleted, values }: MapChanges, writer: TableWr
   for (const key of deleted) writer.delete(key);
   const starts = Array.from({ length: values.length / width }, (_, row) => row * width);
   starts.sort((a, b) => ((values[a] as Key) < (values[b] as Key) ? -1 : 1));
-  writer.put(starts, (start, to) => to.push(...values.slice(start, start + width)));
+  writer.put(starts, (start, to) => {
+    for (let at = start; at < start + width; at++) to.push(values[at]);
+  });
 }
 
 const KEY_BYTES = 112;
