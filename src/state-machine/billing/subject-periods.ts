@@ -21,7 +21,8 @@ export interface Located {
 }
 
 export function periodKey({ policy, subject }: PolicySubject, name: string): string {
-  return `${policy.name}:${subject}:${name}`;
+  // A joined string is flat, and so faster to hash and to compare than that of a template.
+  return [policy.name, subject, name].join(":");
 }
 
 type PaidBounds = Pick<StoredPeriod, "paidFrom" | "paidUntil">;

@@ -95,6 +95,9 @@ export class IdIndex {
   /** Newest first. */
   #runs: Run[] = [];
   #open: OpenSegment;
+  /** The latest row of a segment, and its hash. */
+  #counted: Segment | undefined;
+  #countedHash: Hash52 = 0;
 
   /** Reads the events of the open segment. */
   constructor(
@@ -183,8 +186,11 @@ export class IdIndex {
   #count(totals: OpenTotals, start: number, change: 1 | -1): number {
     const before = this.#segments.get(start);
     const after = { start, events: (before?.events ?? 0) + change };
-    if (before !== undefined) totals.digest = digestRemove(totals.digest, SEGMENTS.hash(before));
-    if (after.events > 0) totals.digest = digestAdd(totals.digest, SEGMENTS.hash(after));
+    const hash = before && (before === this.#counted ? this.#countedHash : SEGMENTS.hash(before));
+    if (hash !== undefined) totals.digest = digestRemove(totals.digest, hash);
+    this.#counted = after;
+    this.#countedHash = SEGMENTS.hash(after);
+    if (after.events > 0) totals.digest = digestAdd(totals.digest, this.#countedHash);
     this.#segments.put(start, after.events > 0 ? after : undefined);
     totals.eventRows = (totals.eventRows ?? 0) + change;
     return after.events;
