@@ -55,20 +55,11 @@ const parseWithSource = JSON.parse as (text: string, reviver: Reviver) => unknow
  */
 export function parseJson(text: string): unknown {
   const value = parseText(text);
-  const twice = hasFieldForEachColon(value, text) ? undefined : duplicateName(text);
+  const twice = duplicateName(text);
   if (twice !== undefined) {
     throw new ProblemError("INVALID_JSON", `the field ${shorten(JSON.stringify(twice))} is given twice`);
   }
   return value;
-}
-
-/** Rules out duplicate names in a flat object. The colon after a name follows a quote or white space. */
-function hasFieldForEachColon(value: unknown, text: string): boolean {
-  if (text[0] !== "{") return false;
-  let fields = Object.keys(value as object).length;
-  for (let at = text.indexOf(":"); at >= 0 && fields >= 0; at = text.indexOf(":", at + 1))
-    if (text.charAt(at - 1) <= '"') fields--;
-  return fields === 0;
 }
 
 function parseText(text: string): unknown {
