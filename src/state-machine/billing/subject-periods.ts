@@ -21,8 +21,7 @@ export interface Located {
 }
 
 export function periodKey({ policy, subject }: PolicySubject, name: string): string {
-  // A joined string is flat, and so faster to hash and to compare than that of a template.
-  return [policy.name, subject, name].join(":");
+  return `${policy.name}:${subject}:${name}`;
 }
 
 type PaidBounds = Pick<StoredPeriod, "paidFrom" | "paidUntil">;
