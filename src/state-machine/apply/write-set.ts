@@ -259,8 +259,10 @@ export class WriteSet extends OpenCounters {
     this.holdsAdded += Number(hold !== undefined) - Number(storedHold !== undefined);
     this.#haveExpiriesChanged ||= hold !== storedHold;
     if (isStored && !newHolds.remove(this.#totals, set, name)) this.#changeIdRows(counter, name, state);
-    else if (hold !== undefined) newHolds.add(this.#totals, name, { ...hold, key: set }, event);
-    else if (isPresent) this.#changeIdRows(counter, name, isStored ? { ...ABSENT, isPresent, event } : state);
+    else if (isPresent && hold !== undefined && event?.record === undefined)
+      newHolds.add(this.#totals, name, { ...hold, key: set }, event);
+    else if (isPresent || hold !== undefined)
+      this.#changeIdRows(counter, name, isStored ? { ...ABSENT, isPresent, hold, event } : state);
   }
 
   #changeIdRows(counter: OpenCounter, name: string, state: IdState): void {

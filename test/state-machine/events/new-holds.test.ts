@@ -1,7 +1,9 @@
 import { expect, it, vi } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
+import { beginTransaction } from "../../../src/state-machine/apply/transaction.ts";
 import { readFewHolds } from "../../../src/state-machine/counters/queries.ts";
 import { HELD_MAX } from "../../../src/state-machine/counters/sum-rows.ts";
+import { keepHold } from "../../../src/state-machine/events/events.ts";
 import { NEW_HOLDS_MAX } from "../../../src/state-machine/events/new-holds.ts";
 import {
   applyPayload,
@@ -73,7 +75,7 @@ it("gives the same results and rows whenever holds are flushed", () => {
       if (step === 1) pair.lazy = new WorkingSet(pair.disk, pair.lazy.totals(), OPTIONS);
       const [lazy, eager] = [pair.lazy, pair.eager].map((table) => [
         table.list("", undefined, 3),
-        step > 15 && readFewHolds(table, { key: "a", limit: 9 }),
+        step > 15 && readFewHolds(table, { key: "a", after: undefined, limit: 9 }),
         step > 15 && table.read("b") && table.hasIds("b"),
       ]);
       expect(lazy).toEqual(eager);
@@ -104,3 +106,26 @@ it("reads and writes no row of a hold that is confirmed before the flush", () =>
     expect(flush.get(name)).toEqual(idle.get(name) ?? "a table");
   }
 });
+
+it.each([4, 7] as const)(
+  "stores the same rows if an entry of format %i records an ID and holds it again",
+  (format) => {
+    const [lazy, eager] = [new WorkingSet(new MemoryDisk(), EMPTY_TOTALS, OPTIONS), new MemoryTable()].map(
+      (table) => {
+        const head = { format, elapsed: 0, time: 1 };
+        applyPayload(table, { ...head, items: [item(hold("a", "x"))] }, LIMITS);
+        const transaction = beginTransaction(table, head, LIMITS);
+        const { writeSet, totals } = transaction;
+        const counter = writeSet.at("a");
+        keepHold(transaction, counter, "x", 2n);
+        writeSet.putId(counter, "x", {
+          isPresent: true,
+          hold: { key: "a", at: 9, hold: { id: "x", by: 1n } },
+        });
+        writeSet.finish();
+        return totals;
+      },
+    );
+    expect(lazy).toEqual(eager);
+  },
+);
