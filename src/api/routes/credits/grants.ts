@@ -195,6 +195,10 @@ const voidGrant = route({
     }),
     ...DRY_RUN,
   }),
+  headers: {
+    ...IDEMPOTENT,
+    parameters: (IDEMPOTENT.parameters ?? []).map((one) => ({ ...one, before: "rebill" })),
+  },
   body: noBody("voiding a grant"),
   responses: {
     200: {
