@@ -11,8 +11,10 @@ from uuid import UUID
 import httpx
 import pytest
 import uvicorn
-from fastapi import APIRouter, BackgroundTasks, Depends, FastAPI, WebSocket
+from fastapi import APIRouter, BackgroundTasks, Depends, FastAPI, Response, WebSocket
+from fastapi.responses import StreamingResponse
 from faults import until
+from starlette.background import BackgroundTask
 from websockets.asyncio.client import unix_connect
 from websockets.exceptions import InvalidStatus
 
@@ -87,6 +89,44 @@ async def test_a_background_task_holds_no_slot(
             assert await get(path) == 200
             await until(lambda: client.limit("jobs", name, dry_run=True)["allowed"])
         may_end.set()
+
+
+@pytest.mark.parametrize("kind", ["sync", "stream"])
+async def test_the_task_of_a_returned_response_holds_no_slot(
+    aclient: AsyncClient, name: str, kind: str
+) -> None:
+    may_end, seen = asyncio.Event(), list[str]()
+
+    async def note(step: str) -> None:
+        is_free = (await aclient.limit("jobs", name, cost=2, dry_run=True))["allowed"]
+        seen.append(f"{step} {'without' if is_free else 'with'} a slot")
+
+    async def work() -> None:
+        await note("task")
+        await may_end.wait()
+
+    async def produce() -> AsyncIterator[str]:
+        yield "text"
+        await note("stream")
+
+    async def stream() -> Response:
+        return StreamingResponse(produce(), background=task)
+
+    task = BackgroundTask(work)
+    shared = Response(background=task)
+    limits = [rate_limit(aclient, policy="jobs", subject=lambda _: name, timeout=30) for _ in range(2)]
+    app, router = FastAPI(), APIRouter(dependencies=limits)
+    router.add_api_route("/", stream if kind == "stream" else lambda: shared)
+    app.include_router(router)
+    steps = ["stream with a slot", "task without a slot"] if kind == "stream" else ["task without a slot"]
+    async with serve(app) as path:
+        for _ in range(3):
+            assert await get(path) == 200
+            await until(lambda: len(seen) == len(steps))
+            assert seen == steps
+            seen.clear()
+        may_end.set()
+    assert shared.background is task
 
 
 async def test_subjects_and_costs(client: Client, aclient: AsyncClient, name: str) -> None:

@@ -22,6 +22,7 @@ from typing_extensions import Unpack
 from ._client import AsyncClient
 from ._errors import LimitExceeded, OutcomeUnknown, Unavailable
 from ._limiter import FromRequest, Limiter, Options, Policies, Subject, evaluate
+from ._own_background import release_first
 from ._webhooks import InvalidWebhook
 
 __all__ = ["EXCEPTION_HANDLERS", "rate_limit"]
@@ -60,10 +61,12 @@ def rate_limit(
                 raise HTTPException(decision.status, headers=decision.headers)
             for name, value in decision.headers.items():
                 response.headers.append(name, value)
-            if decision.free_slot is not None:
+            release = None if decision.free_slot is None else BackgroundTask(limiter.end, decision)
+            if release is not None:
                 # FastAPI ends a dependency only after the background tasks.
-                tasks.tasks.insert(0, BackgroundTask(limiter.end, decision))
-            yield
+                tasks.tasks.insert(0, release)
+            with release_first(request.scope, release):
+                yield
 
     return Depends(check)
 

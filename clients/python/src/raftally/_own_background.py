@@ -1,0 +1,59 @@
+"""Frees slots before the task of a `Response(background=…)` that a FastAPI route returns.
+
+FastAPI drops the tasks of dependencies for such a response, and never shows it to them. So the route's
+function is wrapped when it first holds a slot. Without that, the slot is freed when the task ends.
+"""
+
+import copy
+import functools
+import inspect
+from collections.abc import Awaitable, Iterator, MutableMapping
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any
+
+from starlette.background import BackgroundTask, BackgroundTasks
+from starlette.responses import Response
+
+# The tasks that free the slots of the current request.
+releases: ContextVar[list[BackgroundTask] | None] = ContextVar("releases", default=None)
+
+
+def prepend_releases(result: Any) -> Any:
+    if (tasks := releases.get()) and isinstance(result, Response) and (own := result.background):
+        # A route may return the same response to every request.
+        result = copy.copy(result)
+        result.background = BackgroundTasks([*tasks, own])
+    return result
+
+
+async def prepend_releases_later(result: Awaitable[Any]) -> Any:
+    return prepend_releases(await result)
+
+
+def wrap_route(route: Any) -> None:
+    call = getattr(getattr(route, "dependant", None), "call", None)
+    if call is None or getattr(route, "_raftally_wrapped", False):
+        return
+
+    @functools.wraps(call)
+    def run(*args: Any, **values: Any) -> Any:
+        result = call(*args, **values)
+        return prepend_releases_later(result) if inspect.iscoroutine(result) else prepend_releases(result)
+
+    route.dependant.call, route._raftally_wrapped = run, True
+
+
+@contextmanager
+def release_first(scope: MutableMapping[str, Any], release: BackgroundTask | None) -> Iterator[None]:
+    """Applies to the route that runs during the block. `release` is None if the check took no slot."""
+    outer, tasks = releases.get(), scope.setdefault("raftally.releases", [])
+    if release is not None:
+        tasks.append(release)
+        wrap_route(scope.get("route"))
+    releases.set(tasks)
+    try:
+        yield
+    finally:
+        # `reset` would fail if a custom route class has run the dependencies in another task.
+        releases.set(outer)
