@@ -178,7 +178,7 @@ class LaneConnection {
   readonly #onLateBody = (): void => {
     if (this.#head === undefined || this.socket.destroyed) return;
     this.#handOver();
-    // A socket that has ended takes no bytes back, so Node's server gets the events that it has missed.
+    // `unshift` fails after `end`, so the events are replayed for Node's server.
     this.socket.emit("data", this.#head);
     if (this.#hasEnded) setImmediate(() => this.socket.emit("end"));
   };

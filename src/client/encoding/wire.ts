@@ -1536,7 +1536,7 @@ export interface RefusedCall {
   readonly limit: bigint;
   /** How much was left at that time, including grants */
   readonly remaining: bigint;
-  /** What had too little left: `rate`, `allowance`, `concurrency`, `credit` or `overage` (`maxOverage`). Otherwise `holds` (the cost would fit without them), `blocked` (`blockFor`), `tooLarge` (the cost exceeds the whole limit) or `disabled` (a `max` of 0 that credit cannot extend). `balance` replaces `credit`, `overage` or `disabled` if the node could not read the subject's rules. Absent if a node before 0.7.0 answered. Later releases may add causes */
+  /** The limit that had too little left: `rate`, `allowance`, `concurrency`, `credit` or `overage` (`maxOverage`). Otherwise `holds` (the cost would fit without them), `blocked` (`blockFor`), `tooLarge` (the cost exceeds the whole limit) or `disabled` (a `max` of 0 that credit cannot extend). `balance` replaces `credit`, `overage` or `disabled` if the node could not read the subject's rules. Absent if a node before 0.7.0 answered. Later releases may add causes */
   readonly cause?: string;
 }
 export const RefusedCall: Readers<RefusedCall> = {
@@ -2160,7 +2160,7 @@ export interface ClusterEvent {
   readonly election?: {
     /** The term that the election is for. A pre-vote precedes that term */
     readonly term: number;
-    /** What the node did: loseQuorum, resign, preCampaign, campaign, takeOver, win, commit or follow. With preVote and vote, the node received a grant from `peer` */
+    /** The node's step: loseQuorum, resign, preCampaign, campaign, takeOver, win, commit or follow. With preVote and vote, the node received a grant from `peer` */
     readonly step: string;
     /** The members that may vote */
     readonly voters: readonly string[];

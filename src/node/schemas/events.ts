@@ -61,7 +61,7 @@ const clusterEvent = z.object({
       step: z
         .string()
         .describe(
-          "What the node did: loseQuorum, resign, preCampaign, campaign, takeOver, win, commit or follow. " +
+          "The node's step: loseQuorum, resign, preCampaign, campaign, takeOver, win, commit or follow. " +
             "With preVote and vote, the node received a grant from `peer`",
         ),
       voters: z.array(nodeId).describe("The members that may vote"),

@@ -32,7 +32,7 @@ export interface Chain {
   hash: Hash52;
 }
 
-/** A safe integer from 0 on, or else its digits. A new bigint for each event would burden the collector too. */
+/** A non-negative safe integer, or else a decimal string. This avoids retaining a new bigint for each event. */
 type Amount = number | string;
 
 type LabelSubtotal = [label: string, amount: bigint];

@@ -96,8 +96,8 @@ export class IdIndex {
   #runs: Run[] = [];
   #open: OpenSegment;
   /** The latest row of a segment, and its hash. */
-  #counted: Segment | undefined;
-  #countedHash: Hash52 = 0;
+  #hashedSegment: Segment | undefined;
+  #segmentHash: Hash52 = 0;
 
   /** Reads the events of the open segment. */
   constructor(
@@ -186,11 +186,11 @@ export class IdIndex {
   #count(totals: OpenTotals, start: number, change: 1 | -1): number {
     const before = this.#segments.get(start);
     const after = { start, events: (before?.events ?? 0) + change };
-    const hash = before && (before === this.#counted ? this.#countedHash : SEGMENTS.hash(before));
+    const hash = before && (before === this.#hashedSegment ? this.#segmentHash : SEGMENTS.hash(before));
     if (hash !== undefined) totals.digest = digestRemove(totals.digest, hash);
-    this.#counted = after;
-    this.#countedHash = SEGMENTS.hash(after);
-    if (after.events > 0) totals.digest = digestAdd(totals.digest, this.#countedHash);
+    this.#hashedSegment = after;
+    this.#segmentHash = SEGMENTS.hash(after);
+    if (after.events > 0) totals.digest = digestAdd(totals.digest, this.#segmentHash);
     this.#segments.put(start, after.events > 0 ? after : undefined);
     totals.eventRows = (totals.eventRows ?? 0) + change;
     return after.events;

@@ -136,7 +136,7 @@ export class OpenSegment {
 
   findSerials(hash: Hash52): number[] {
     const serials: number[] = [];
-    // The filter is an eighth of the table, and so more often in the processor's cache.
+    // The filter is an eighth of the table's size, so it is more likely to be in the CPU cache.
     if (!new Probe(hash).mayBeIn(this.#filter)) return serials;
     const mask = this.#slots.length - 1;
     for (let slot = hash & mask; this.#slots[slot] !== 0; slot = (slot + 1) & mask) {

@@ -72,7 +72,7 @@ export interface LimitView extends HistoryView {
 
 export interface LimitWriter extends RowWriter {
   putCounter(key: string, value: bigint, expiresAt: number | undefined): void;
-  /** Follows `putCounter`. @param by - the amount that counts. */
+  /** Follows `putCounter`. `by` is the amount that counts. */
   putEvent(key: string, event: NewEvent, by: bigint): void;
   /** Changes a hold, but not the counter's value. A hold that is already due is removed. */
   putHold(key: string, hold: Slot, by: bigint): void;
@@ -278,7 +278,7 @@ export class CounterMeter implements Meter {
   #offset: bigint;
   #held: bigint;
   #event: NewEvent | undefined;
-  #counted = 0n;
+  #eventAmount = 0n;
 
   /** @param mayHaveOffset - whether the counter can have been reset, which only a policy's can. */
   constructor(
@@ -418,7 +418,7 @@ export class CounterMeter implements Meter {
     this.#offset = lesser(this.#offset, greater(0n, this.#refundable));
     this.#expiry ??= this.#newExpiry;
     this.#event = event;
-    this.#counted = by;
+    this.#eventAmount = by;
     return by;
   }
 
@@ -438,7 +438,7 @@ export class CounterMeter implements Meter {
     const { claim } = this.#target;
     if (this.#value !== this.#before.value || this.#event !== undefined || this.lacksExpiry) {
       writer.putCounter(key, this.#value, this.#expiry);
-      if (this.#event !== undefined) writer.putEvent(key, this.#event, this.#counted);
+      if (this.#event !== undefined) writer.putEvent(key, this.#event, this.#eventAmount);
       if (claim !== undefined) writer.putState(claim);
     }
     if (this.#offset === this.#before.offset) return;

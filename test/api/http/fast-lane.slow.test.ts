@@ -146,7 +146,7 @@ describe("the lane", () => {
     ["an older version", `POST ${INCREMENT} HTTP/1.0\r\nHost: x\r\n\r\n`],
     ["another route", "GET /v1/watch HTTP/1.1\r\nHost: x\r\n\r\n"],
     ["a long header", `${HEAD}X-A: ${"b".repeat(9_000)}\r\n\r\n`],
-  ])("leaves %s to Node's server, for good", (_, bytes) => {
+  ])("leaves %s to Node's server permanently", (_, bytes) => {
     const { socket, say } = laneWith(AT_ONCE);
     say(bytes);
     say(WHOLE);

@@ -317,7 +317,7 @@ function applyLimits(transaction: Transaction, check: CheckLimits): Outcome {
   if (check.isUsage !== true) return applyCheck(transaction, check);
   const { time } = transaction.totals;
   const { limits } = check;
-  // Recording a single event in its own period repeats every test of `usageRefusal`, and a refusal stores nothing.
+  // For a single event in its own period, `applyCheck` covers every test of `usageRefusal`, and a refusal stores nothing.
   const isSingle =
     limits.length === 1 && limits[0]?.proposal !== undefined && limits[0].running === undefined;
   const single = isSingle ? applyCheck(transaction, check) : undefined;
