@@ -79,7 +79,7 @@ export class LimitClients {
   readonly #policies: readonly (readonly [string, Shape])[];
   /** The policies that exist, as far as the operator knows. */
   readonly #created: Set<string> = new Set();
-  /** The policies for IP addresses. A deleted policy returns as the other kind, which outdates the caches of front ends. */
+  /** The policies for IP addresses. A deleted policy that returns as the other kind outdates the caches of front ends. */
   readonly #forAddresses: Set<string> = new Set();
   /** The operators and the usage clients prefer the node that has answered them last. */
   readonly #shared: Client = { session: undefined, node: undefined };
@@ -139,10 +139,15 @@ export class LimitClients {
       if (operation.kind !== "policy" || operation.patch !== undefined || outcome.kind !== "done") return;
       const { name, settings } = operation;
       if (settings !== undefined) this.#created.add(name);
-      else if (this.#created.delete(name) && this.isUpgraded && !this.#forAddresses.delete(name))
-        this.#forAddresses.add(name);
+      else if (this.#created.delete(name) && this.isUpgraded) this.#chooseNextKind(name);
     });
     this.#later(missing ? 2 * PAUSE_MS : OPERATOR_PAUSE_MS, () => this.#operate());
+  }
+
+  #chooseNextKind(name: string): void {
+    // Only a policy of the same kind can adopt the periods of the deleted one.
+    if (POLICIES[name]?.unit !== undefined && this.#options.prng.chance(0.5)) return;
+    if (!this.#forAddresses.delete(name)) this.#forAddresses.add(name);
   }
 
   #withAddresses(change: PutPolicy | PutOverride): PutPolicy | PutOverride {
