@@ -22,7 +22,9 @@ afterEach(async () => {
 
 async function open(more: Partial<StateStoreOptions> = {}): Promise<StateStore> {
   const path = join(directory, "state.db");
-  const state = await StateStore.open({ path, clusterId: CLUSTER, initial: INITIAL, ...more });
+  // On a busy machine, the start of the scan thread can outlast the default wait.
+  const options = { scanWaitMs: 600_000, ...more };
+  const state = await StateStore.open({ path, clusterId: CLUSTER, initial: INITIAL, ...options });
   opened.push(state);
   return state;
 }
@@ -145,6 +147,18 @@ describe("a scan of state.db", () => {
       { kind: "get", row: { value: 1n } },
     ]);
     expect(index).toBe(1);
+  });
+
+  it.each([
+    [3_000, { kind: "sum" }],
+    [3_001, { kind: "tooMuch", busy: true }],
+  ])("gets, after %i ms behind another scan, %o", async (waitedMs, expected) => {
+    const state = await open({ scanWaitMs: undefined });
+    const now = vi.spyOn(performance, "now").mockReturnValue(0);
+    onTestFinished(() => now.mockRestore());
+    const querying = state.query([SUM, SUM]);
+    now.mockReturnValue(waitedMs);
+    expect((await querying).answers).toMatchObject([{ kind: "sum" }, expected]);
   });
 
   it("does not pile up: beyond a few dozen they are refused at once, at the index of the state", async () => {

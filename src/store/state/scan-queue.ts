@@ -29,6 +29,8 @@ interface ScanQueueOptions {
   readonly reserveBytes?: number | undefined;
   /** Overrides {@link LONG_MS} in tests. */
   readonly longScanMs?: number | undefined;
+  /** Overrides {@link WAIT_MS_MAX} in tests. */
+  readonly scanWaitMs?: number | undefined;
   /** Called between two scans, when no scan is reading state.db and a WAL checkpoint can therefore complete. */
   readonly onGap: () => Promise<unknown>;
   /** Called if the scan thread fails, which is fatal. */
@@ -154,9 +156,9 @@ export class ScanQueue {
   ): Promise<ScanResult | undefined> {
     // Check the age first, because only the wait for other scans is a reason to refuse this one.
     const waitedMs = performance.now() - sinceMs;
-    const { scanMs: fullMs = SCAN_MS } = this.#options;
+    const { scanMs: fullMs = SCAN_MS, scanWaitMs = WAIT_MS_MAX } = this.#options;
     const scanMs = isPostponed === true ? fullMs - waitedMs : fullMs;
-    const isLate = isPostponed === true ? scanMs < SHORT_SCAN_MS : waitedMs > WAIT_MS_MAX;
+    const isLate = isPostponed === true ? scanMs < SHORT_SCAN_MS : waitedMs > scanWaitMs;
     const rows = await ready;
     if (this.#failure !== undefined) throw this.#failure;
     if (isCancelled(query)) return CANCELLED;

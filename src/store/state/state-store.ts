@@ -51,6 +51,8 @@ export interface StateStoreOptions extends StateLimits {
   readonly walBytesMax?: number;
   /** The time after which other scans may overtake a scan. Only tests set it. */
   readonly longScanMs?: number;
+  /** How long a scan may wait for other scans. Only tests set it. */
+  readonly scanWaitMs?: number;
   /** Called once when the store fails, even if no call is waiting. */
   readonly onFailure?: (failure: Error) => void;
 }
@@ -109,7 +111,7 @@ export class StateStore {
     opened: SnapshotMeta,
     load: StateLoad,
   ) {
-    const { path, clusterId, scanMs, reserveBytes, longScanMs } = options;
+    const { path, clusterId, scanMs, reserveBytes, longScanMs, scanWaitMs } = options;
     this.#worker = worker;
     this.#path = path;
     this.load = load;
@@ -120,6 +122,7 @@ export class StateStore {
       scanMs,
       reserveBytes,
       longScanMs,
+      scanWaitMs,
       onGap: () => worker.call("checkpoint", []),
       onFailure: (failure) => worker.fail(failure),
     });
