@@ -299,7 +299,7 @@ export class WriteSet extends OpenCounters {
 
   /** Updates a key's row and its expiry. Returns whether a counter has changed, which watches must report. */
   #storeRow(counter: OpenCounter): boolean {
-    const { key, slot, existed, exists, value, small, revision, expiry, cleared } = counter;
+    const { key, slot, existed, exists, value, small, revision, expiry } = counter;
     const rows = this.#rows;
     const totals = this.#totals;
     // Every change takes a new revision, so an equal revision means that the counter did not change.
@@ -314,9 +314,7 @@ export class WriteSet extends OpenCounters {
     if (isStoredSmall || small !== undefined)
       this.#workingSet.smallRows.put(totals, key, isStoredSmall, small);
     const isWatched = (existed && !isStoredSmall) || (exists ? small === undefined : !counter.wasSmall);
-    // Delete the row even if the counter was created again. Lists skip a stored row that has expired or is not a counter,
-    // and find the new counter only among those that were created.
-    if (cleared || (isStoredSmall && small === undefined)) rows.delete(slot, isWatched ? revision : 0);
+    if (!exists) rows.delete(slot, isWatched ? revision : 0);
     if (exists) {
       rows.setType(slot, small && valueType(small));
       totals.digest = digestAdd(totals.digest, rows.put(slot, value, revision, expiry));

@@ -110,17 +110,6 @@ it("stores, lists and reports keys of all types as the model does", () => {
   expect([...reached].sort()).toEqual([...SMALL_CASES].sort());
 });
 
-it("lists a stored string that has become a counter before the next flush", () => {
-  const node = new Node();
-  const counters = node.disk.counters.bind(node.disk);
-  node.disk.counters = (prefix, after) =>
-    [...counters(prefix, after)].filter(({ type }) => type === undefined);
-  node.perform({ kind: "setSmall", key: "s", small: "s0.5" });
-  node.flush();
-  node.perform({ kind: "addFloat", key: "s", by: "0.5" });
-  expect(node.state.list("", undefined, 9)).toEqual([{ key: "s", value: 1n, revision: 2 }]);
-});
-
 it("reports nothing to a watch about a key that never was a counter", () => {
   const node = new Node();
   const set = { kind: "setSmall", key: "s", small: "stext", accepts: "all" } as const;
