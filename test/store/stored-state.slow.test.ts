@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { defined, NEWEST_FORMATS } from "../../src/base/index.ts";
+import { defined } from "../../src/base/index.ts";
 import { applyPayload, compareKeys, type Item } from "../../src/state-machine/index.ts";
 import { verifyRows } from "../../src/store/state/sqlite-schema.ts";
 import { anyHistoryOfAnyFormat } from "../state-machine/generators/billing-commands.ts";
@@ -56,7 +56,7 @@ describe("the working set over SQLite", () => {
   it("lists a stored string that has become a counter before the next flush", () => {
     const late = new SteppedFlush(10_000);
     const apply = (...items: Item[]): unknown =>
-      applyPayload(late.table, { format: NEWEST_FORMATS.payload, elapsed: 0, time: 1, items }, SMALL);
+      applyPayload(late.table, { format: 7, elapsed: 0, time: 1, items }, SMALL);
     apply(item({ kind: "setSmall", key: "s", small: "s0.5" }));
     late.flush();
     apply(item({ kind: "addFloat", key: "s", by: "0.5" }));

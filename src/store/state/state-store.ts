@@ -52,7 +52,7 @@ export interface StateStoreOptions extends StateLimits {
   /** The time after which other scans may overtake a scan. Only tests set it. */
   readonly longScanMs?: number;
   /** How long a scan may wait for other scans. Only tests set it. */
-  readonly scanWaitMs?: number;
+  readonly scanWaitMs?: number | undefined;
   /** Called once when the store fails, even if no call is waiting. */
   readonly onFailure?: (failure: Error) => void;
 }
