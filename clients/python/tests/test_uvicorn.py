@@ -13,8 +13,10 @@ import pytest
 import uvicorn
 from fastapi import APIRouter, BackgroundTasks, Depends, FastAPI, Response, WebSocket
 from fastapi.responses import StreamingResponse
+from fastapi.routing import APIRoute, request_response
 from faults import until
 from starlette.background import BackgroundTask
+from starlette.types import Receive, Scope, Send
 from websockets.asyncio.client import unix_connect
 from websockets.exceptions import InvalidStatus
 
@@ -91,9 +93,26 @@ async def test_a_background_task_holds_no_slot(
         may_end.set()
 
 
+class RebuiltRoute(APIRoute):
+    """Builds its handler for each request, as route classes do that negotiate the content type."""
+
+    async def handle(self, scope: Scope, receive: Receive, send: Send) -> None:
+        self.app = request_response(self.get_route_handler())
+        await super().handle(scope, receive, send)
+
+
+class CopiedRoute(APIRoute):
+    """Runs a copy of the route, as FastAPI does for included routers since 0.137."""
+
+    async def handle(self, scope: Scope, receive: Receive, send: Send) -> None:
+        route = APIRoute(self.path, self.endpoint, dependencies=self.dependencies)
+        await route.app({**scope, "fastapi": {"effective_route_context": route}}, receive, send)
+
+
+@pytest.mark.parametrize("route_class", [APIRoute, RebuiltRoute, CopiedRoute])
 @pytest.mark.parametrize("kind", ["sync", "stream"])
 async def test_the_task_of_a_returned_response_holds_no_slot(
-    aclient: AsyncClient, name: str, kind: str
+    aclient: AsyncClient, name: str, kind: str, route_class: type[APIRoute]
 ) -> None:
     may_end, seen = asyncio.Event(), list[str]()
 
@@ -115,7 +134,7 @@ async def test_the_task_of_a_returned_response_holds_no_slot(
     task = BackgroundTask(work)
     shared = Response(background=task)
     limits = [rate_limit(aclient, policy="jobs", subject=lambda _: name, timeout=30) for _ in range(2)]
-    app, router = FastAPI(), APIRouter(dependencies=limits)
+    app, router = FastAPI(), APIRouter(dependencies=limits, route_class=route_class)
     router.add_api_route("/", stream if kind == "stream" else lambda: shared)
     app.include_router(router)
     steps = ["stream with a slot", "task without a slot"] if kind == "stream" else ["task without a slot"]

@@ -1,4 +1,4 @@
-/** Checks the Python package, examples/fastapi and docs/how-to/python.md with the oldest supported Python. */
+/** Checks the Python package, examples/fastapi and docs/how-to/python.md with the oldest supported Python and FastAPI. */
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -22,7 +22,7 @@ from typing_extensions import Unpack
 from ._client import AsyncClient
 from ._errors import LimitExceeded, OutcomeUnknown, Unavailable
 from ._limiter import FromRequest, Limiter, Options, Policies, Subject, evaluate
-from ._own_background import release_first
+from ._response_background import release_first
 from ._webhooks import InvalidWebhook
 
 __all__ = ["EXCEPTION_HANDLERS", "rate_limit"]

@@ -1,7 +1,7 @@
 """Frees slots before the task of a `Response(background=…)` that a FastAPI route returns.
 
-FastAPI drops the tasks of dependencies for such a response, and never shows it to them. So the route's
-function is wrapped when it first holds a slot. Without that, the slot is freed when the task ends.
+FastAPI drops the tasks of dependencies for such a response, and does not pass it to them. So the route's
+function is wrapped when it first holds a slot. Without the wrapper, the slot is freed when the task ends.
 """
 
 import copy
@@ -20,10 +20,10 @@ releases: ContextVar[list[BackgroundTask] | None] = ContextVar("releases", defau
 
 
 def prepend_releases(result: Any) -> Any:
-    if (tasks := releases.get()) and isinstance(result, Response) and (own := result.background):
+    if (tasks := releases.get()) and isinstance(result, Response) and (background := result.background):
         # A route may return the same response to every request.
         result = copy.copy(result)
-        result.background = BackgroundTasks([*tasks, own])
+        result.background = BackgroundTasks([*tasks, background])
     return result
 
 
@@ -33,24 +33,30 @@ async def prepend_releases_later(result: Awaitable[Any]) -> Any:
 
 def wrap_route(route: Any) -> None:
     call = getattr(getattr(route, "dependant", None), "call", None)
-    if call is None or getattr(route, "_raftally_wrapped", False):
+    if call is None or hasattr(call, "_raftally_wrapped"):
         return
 
-    @functools.wraps(call)
     def run(*args: Any, **values: Any) -> Any:
         result = call(*args, **values)
         return prepend_releases_later(result) if inspect.iscoroutine(result) else prepend_releases(result)
 
-    route.dependant.call, route._raftally_wrapped = run, True
+    async def run_async(*args: Any, **values: Any) -> Any:
+        return await run(*args, **values)
+
+    # When FastAPI 0.118 builds a handler again, it would run a plain function in a thread.
+    route.dependant.call = functools.wraps(call)(run_async if inspect.iscoroutinefunction(call) else run)
+    route.dependant.call._raftally_wrapped = True
 
 
 @contextmanager
 def release_first(scope: MutableMapping[str, Any], release: BackgroundTask | None) -> Iterator[None]:
-    """Applies to the route that runs during the block. `release` is None if the check took no slot."""
+    """Runs `release` before the background task of the route's response. None means that no slot is held."""
     outer, tasks = releases.get(), scope.setdefault("raftally.releases", [])
     if release is not None:
         tasks.append(release)
         wrap_route(scope.get("route"))
+        # Since 0.137, FastAPI runs a copy of each route of an included router.
+        wrap_route(scope.get("fastapi", {}).get("effective_route_context"))
     releases.set(tasks)
     try:
         yield
