@@ -152,7 +152,7 @@ describe("a scan of state.db", () => {
   it.each([
     [3_000, { kind: "sum" }],
     [3_001, { kind: "tooMuch", busy: true }],
-  ])("gets, after %i ms behind another scan, %o", async (waitedMs, expected) => {
+  ])("waits %i ms behind another scan and returns %o", async (waitedMs, expected) => {
     const state = await open({ scanWaitMs: undefined });
     const now = vi.spyOn(performance, "now").mockReturnValue(0);
     onTestFinished(() => now.mockRestore());

@@ -72,7 +72,7 @@ export interface LimitView extends HistoryView {
 
 export interface LimitWriter extends RowWriter {
   putCounter(key: string, value: bigint, expiresAt: number | undefined): void;
-  /** Follows `putCounter`. `by` is the amount that counts. */
+  /** Call this after `putCounter`. `by` is the amount added to the counter. */
   putEvent(key: string, event: NewEvent, by: bigint): void;
   /** Changes a hold, but not the counter's value. A hold that is already due is removed. */
   putHold(key: string, hold: Slot, by: bigint): void;
