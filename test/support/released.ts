@@ -17,6 +17,7 @@ export const THIRD_RELEASE: Release = { commit: "39982b0e", clusterVersion: 4 };
 export const FOURTH_RELEASE: Release = { commit: "28349bca", clusterVersion: 5 };
 export const FIFTH_RELEASE: Release = { commit: "11a7aa34", clusterVersion: 6 };
 export const SIXTH_RELEASE: Release = { commit: "38bfc369", clusterVersion: 7 };
+export const SEVENTH_RELEASE: Release = { commit: "0edfa11b", clusterVersion: 8 };
 export const RELEASES: readonly Release[] = [
   FIRST_RELEASE,
   SECOND_RELEASE,
@@ -24,6 +25,7 @@ export const RELEASES: readonly Release[] = [
   FOURTH_RELEASE,
   FIFTH_RELEASE,
   SIXTH_RELEASE,
+  SEVENTH_RELEASE,
 ];
 
 /** The name of the state machine's folder in `src` and `test` of a checkout. */

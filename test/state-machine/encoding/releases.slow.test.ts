@@ -114,7 +114,7 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
     );
   });
 
-  if (format === 5 || format === 6)
+  if (format !== undefined && format >= 5)
     it("stores the same ledgers in histories of plans, grants and late webhooks", async (context) => {
       const released = await load(context);
       for (let seed = 1; seed <= cases(30); seed++) {
