@@ -66,6 +66,9 @@ const SINCE_VERSION = {
   returnsCreditAfterRaise: 8,
   /** No result depends on whether a due timer has run, which can take minutes. */
   toleratesLateTimers: 8,
+
+  /** A hold that expired before a set does not change the value after it, however large the backlog. */
+  setsOverrideExpiredHolds: 9,
 } as const;
 
 /** The rules that apply to one log entry, or to a read that predicts an entry. */

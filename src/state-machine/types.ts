@@ -376,6 +376,8 @@ export interface Totals {
   readonly limitStates?: number;
   /** The number of counters that have holds; absent until the holds have been added up (see `sumEarlierHolds`). */
   readonly heldCounters?: number;
+  /** The number of counters on which a set has overridden expired holds; absent before the first. */
+  readonly overriddenCounters?: number;
   /** The number of policies with `lateEvents`; absent before the first. While there is one, the leader keeps `time` current. */
   readonly closingPolicies?: number;
   /** The number of small values; absent before the first. */
@@ -420,7 +422,7 @@ export interface Limits {
   readonly idsRemoved: number;
   /**
    * The maximum number of expired rows of each kind that an entry without a budget removes. The entry may always remove twice
-   * as many rows as it has items, so that removal keeps up.
+   * as many rows as it has items, so that removal keeps up. An entry with a budget may release this many more holds before a set.
    */
   readonly expiredRemoved: number;
 }

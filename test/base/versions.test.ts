@@ -9,6 +9,7 @@ describe("the formats of a cluster version", () => {
     [5, { payload: 4, identity: 4 }],
     [6, { payload: 5, identity: 5 }],
     [7, { payload: 6, identity: 6 }],
+    [8, { payload: 7, identity: 7 }],
   ])("stay as they were released for version %i", (version, formats) => {
     expect(versionFormats(version)).toEqual(formats);
   });

@@ -113,7 +113,7 @@ describe("the identity of a data directory", () => {
     const path = join(data, "identity.json");
     const text = readFileSync(path, "utf8");
     const cases: [string, string][] = [
-      [text.replace('"format": 1', '"format": 8'), "newerFormat"],
+      [text.replace('"format": 1', '"format": 9'), "newerFormat"],
       [text.slice(0, -20), "unreadable"],
       ["", "unreadable"],
       ["[]", "unreadable"],

@@ -59,6 +59,7 @@ it.for([
   { version: 6, emptyFormat: 5, format: 5 },
   { version: 7, emptyFormat: 6, format: 6 },
   { version: 8, emptyFormat: 6, format: 6 },
+  { version: 9, emptyFormat: 6, format: 6 },
 ])(
   "keeps the rows of the limiter through a restart, a snapshot and a backup, in format $format",
   async ({ version, emptyFormat, format }) => {

@@ -258,7 +258,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
   it("is refused with a sentence that says so: the identity, a joining one too", async () => {
     await stopped();
     const path = join(data, "identity.json");
-    for (const text of ['{ "format": 8, "anything": [] }', '{ "format": 8, "joining": true }']) {
+    for (const text of ['{ "format": 9, "anything": [] }', '{ "format": 9, "joining": true }']) {
       writeFileSync(path, text);
       expect((await refusal(open("c1"))).message).toBeMessage("identity format newer");
     }
@@ -302,7 +302,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     const known = encodePayload({ elapsed: 1, items: [] });
     // MessagePack: an array whose first element is the format.
     const body: EntryBody = { kind: "command", data: Uint8Array.of(...known), crc: 0 };
-    body.data[1] = 8;
+    body.data[1] = 9;
     const made = { ...body, crc: crc32c(body.data) };
     const id = { index: index(1), term: term(1) };
     const entry: Entry = { ...id, ...made, chain: chainHash(0, id, made) };

@@ -38,7 +38,10 @@ export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, li
     return made;
   };
   if (budget === undefined) removeEachKind(transaction, payload);
-  let outcomes = budget === undefined ? runCommands() : withBackgroundWork(transaction, budget, runCommands);
+  let outcomes =
+    budget === undefined
+      ? runCommands()
+      : withBackgroundWork(transaction, { budget, items: payload.items }, runCommands);
   if (resetTo !== undefined) outcomes = resetClock(transaction, resetTo, outcomes);
   if (budget === undefined && transaction.totals.deadChains) removeDeadEvents(transaction, payload.elapsed);
   finish(transaction);

@@ -5,9 +5,12 @@
 
 import { defined } from "../../base/index.ts";
 import { PERIOD_TIMER } from "../billing/period-writes.ts";
+import type { Command, DecodedPayload } from "../commands.ts";
 import { expireNotices } from "../credits/notices.ts";
 import { expireState } from "../limiter/cleanup.ts";
 import { LIMIT_STATES } from "../limiter/limit-state-rows.ts";
+import { distinctChanges } from "../operations/all.ts";
+import { candidateKeys } from "../periods/period-choice.ts";
 import { PLAN_TIMER } from "../plans/assignments.ts";
 import { PLANS } from "../plans/plan-rows.ts";
 import { expireOutcomes } from "../retries/idempotency.ts";
@@ -53,18 +56,18 @@ interface Work {
   rows(transaction: Transaction): number;
 }
 
+const HOLDS: Work = {
+  kind: "holds",
+  dueAt: ({ workingSet, totals }) =>
+    totals.heldCounters && totals.nextEnd <= totals.time ? workingSet.expiryRows.firstHold()?.at : undefined,
+  cost: () => COSTS.hold,
+  step: (transaction) => void expireRow(transaction, due(transaction.workingSet.expiryRows.firstHold())),
+  rows: ({ writeSet }) => writeSet.holdsAdded,
+};
+
 /** In order of priority. Holds come first, because an expired hold counts until it is released. */
 const WORK: readonly Work[] = [
-  {
-    kind: "holds",
-    dueAt: ({ workingSet, totals }) =>
-      totals.heldCounters && totals.nextEnd <= totals.time
-        ? workingSet.expiryRows.firstHold()?.at
-        : undefined,
-    cost: () => COSTS.hold,
-    step: (transaction) => void expireRow(transaction, due(transaction.workingSet.expiryRows.firstHold())),
-    rows: ({ writeSet }) => writeSet.holdsAdded,
-  },
+  HOLDS,
   {
     kind: "counters",
     dueAt: ({ totals }) => (totals.ends === 0 ? undefined : totals.nextEnd),
@@ -137,9 +140,18 @@ function expiredAt({ totals, limits }: State, usedAt: number = NEVER): number | 
   return overdueMs > 0 ? totals.time - overdueMs : undefined;
 }
 
+interface Entry extends Pick<DecodedPayload, "items"> {
+  readonly budget: number;
+}
+
 /** Spends the budget, and runs the entry's commands. If the budget was too small, then removes due rows in proportion to the added rows. */
-export function withBackgroundWork<T>(transaction: Transaction, budget: number, runCommands: () => T): T {
+export function withBackgroundWork<T>(
+  transaction: Transaction,
+  { budget, items }: Entry,
+  runCommands: () => T,
+): T {
   const left = WORK.reduce((rest, work) => spend(transaction, work, rest), budget);
+  if (left <= 0 && transaction.behavior.setsOverrideExpiredHolds) releaseHoldsBeforeSets(transaction, items);
   transaction.writeSet.idsRemovable = Math.ceil(left / COSTS.setRow);
   if (left > 0) return runCommands();
   const before = WORK.map((work) => ({ work, rows: work.rows(transaction) }));
@@ -150,15 +162,34 @@ export function withBackgroundWork<T>(transaction: Transaction, budget: number, 
   return result;
 }
 
+/** A set must come after the holds that expired before it. If there are too many to release now, the set overrides them. */
+function releaseHoldsBeforeSets(transaction: Transaction, items: Entry["items"]): void {
+  if (!isDue(transaction, HOLDS)) return;
+  if (items.some((item) => item.kind === "command" && setsHeldCounter(transaction, item.command)))
+    spend(transaction, HOLDS, transaction.limits.expiredRemoved * COSTS.hold);
+  transaction.writeSet.hasHoldBacklog = isDue(transaction, HOLDS);
+}
+
+function setsHeldCounter(transaction: Transaction, { operation }: Command): boolean {
+  return distinctChanges(operation)
+    .filter(({ kind }) => kind === "set" || kind === "setSmall")
+    .flatMap((set) => candidateKeys(transaction, set, {}))
+    .some((key) => transaction.workingSet.sumRows.sum("holds", key).count > 0);
+}
+
+function isDue(state: State, work: Work): boolean {
+  return (work.dueAt(state) ?? NEVER) <= state.totals.time;
+}
+
 /**
  * Returns the rest of the budget. The last row may overdraw it, so that any budget makes progress.
  * @param flatCost - replaces the costs of all rows.
  */
 function spend(transaction: Transaction, work: Work, budget: number, flatCost?: number): number {
-  const { writeSet, totals } = transaction;
+  const { writeSet } = transaction;
   const setCost = flatCost ?? COSTS.setRow;
   let left = budget;
-  while (left > 0 && (work.dueAt(transaction) ?? NEVER) <= totals.time) {
+  while (left > 0 && isDue(transaction, work)) {
     const setRows = Math.ceil(left / setCost);
     left -= flatCost ?? work.cost(transaction);
     // Any step may load an expired counter, which takes its IDs along.

@@ -42,16 +42,18 @@ export function expireRow(transaction: Transaction, row: ExpiryRow): void {
 
 /**
  * Undoes a hold: subtracts its amount from the counter and forgets its `once` ID. The `min`
- * and `max` of the original add do not apply, and the new value is clamped to 64 bits.
+ * and `max` of the original add do not apply, and the new value is clamped to 64 bits. A hold that a set has
+ * overridden is only forgotten.
  */
 export function releaseHold(
   { writeSet, totals }: CounterTransaction,
   counter: OpenCounter,
-  { hold }: ExpiryRow,
+  { at, hold }: ExpiryRow,
   revision: number,
 ): void {
   const { id, by } = defined(hold, "hold: the row describes a hold");
-  writeSet.write(counter, clampToInt64(counter.value - by), revision);
+  const isOverridden = at <= writeSet.overriddenUntil(counter);
+  writeSet.write(counter, isOverridden ? counter.value : clampToInt64(counter.value - by), revision);
   writeSet.putId(counter, id, { isPresent: false, hold: undefined });
   totals.holdsEnded++;
 }

@@ -61,6 +61,8 @@ export interface OpenCounter {
   absentId?: string | undefined;
   /** The sums that this log entry has changed. */
   sums: Sums | undefined;
+  /** Set if this log entry has changed {@link OpenCounters.overriddenUntil}. */
+  overriddenUntil: number | undefined;
 }
 
 /** A hold that an operation on counters has settled or resized. The counter may belong to a policy. */
@@ -90,6 +92,8 @@ export abstract class OpenCounters {
   #undoLog: Undo[] | undefined;
   /** Whether this log entry has changed a sum of holds. */
   hasChangedHolds = false;
+  /** Whether expired holds are left for later entries. Always false without `setsOverrideExpiredHolds`. */
+  hasHoldBacklog = false;
   /** The changes of the running command. They reach the grants only afterwards, because a batch can undo only counters. */
   readonly holdChanges: HoldChange[] = [];
 
@@ -104,6 +108,8 @@ export abstract class OpenCounters {
 
   /** A sum before the current log entry. */
   protected abstract storedSum(counter: OpenCounter, kind: SumKind): Sum;
+
+  protected abstract storedOverriddenUntil(counter: OpenCounter): number;
 
   /** False while the holds of earlier payload formats have not been added up. */
   protected abstract readonly sumsHolds: boolean;
@@ -173,6 +179,21 @@ export abstract class OpenCounters {
 
   held(counter: OpenCounter): bigint {
     return this.sum(counter, "holds").amount;
+  }
+
+  /** Only reading all holds of the counter would tell for certain, and it can have millions. */
+  mayHaveExpiredHolds(counter: OpenCounter): boolean {
+    return this.hasHoldBacklog && this.sum(counter, "holds").count > 0;
+  }
+
+  /** A set has overridden the counter's holds that had expired by this time, so their release leaves the value alone. */
+  overriddenUntil(counter: OpenCounter): number {
+    return counter.overriddenUntil ?? this.storedOverriddenUntil(counter);
+  }
+
+  setOverriddenUntil(counter: OpenCounter, time: number): void {
+    this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
+    counter.overriddenUntil = time;
   }
 
   /**

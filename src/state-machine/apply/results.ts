@@ -63,6 +63,12 @@ export const EXPIRY_PASSED: CommandRefusal = {
   detail: "The expiry is in the past, so the count would be lost at once.",
 };
 
+/** The condition of a set protects a value that its caller has read, and the release of expired holds would change that value. */
+export const HOLDS_PENDING: CommandRefusal = {
+  code: "REVISION_MISMATCH",
+  detail: "Expired holds are being released, and may change the counter. Read it again.",
+};
+
 export function eventTooLate({ name }: Period): CommandRefusal {
   return { code: "EVENT_TOO_LATE", detail: `The counter of the period ${name} has expired.` };
 }

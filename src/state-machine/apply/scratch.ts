@@ -77,6 +77,10 @@ export class ScratchView extends OpenCounters {
     return NO_AMOUNTS;
   }
 
+  protected storedOverriddenUntil(): number {
+    return 0;
+  }
+
   perform(operation: ListedOperation): Outcome {
     return listedDefinition(operation).apply(this.#transaction, operation);
   }
@@ -158,5 +162,6 @@ function openCounter({ key, value, small, revision, expiresAt }: CounterRow): Op
     expiry: expiresAt,
     set: undefined,
     sums: undefined,
+    overriddenUntil: undefined,
   };
 }

@@ -78,6 +78,7 @@ export class WriteSet extends OpenCounters {
       set: undefined,
       absentId: undefined,
       sums: undefined,
+      overriddenUntil: undefined,
     };
     rows.setJournalPosition(slot, this.#journal.length);
     this.#journal.push(counter);
@@ -114,6 +115,10 @@ export class WriteSet extends OpenCounters {
     const { sumRows, eventLog } = this.#workingSet;
     if (kind === "events") return eventLog.sum(counter.key);
     return this.#totals.heldCounters ? sumRows.sum(kind, counter.key) : NO_AMOUNTS;
+  }
+
+  protected storedOverriddenUntil({ key }: OpenCounter): number {
+    return this.#workingSet.sumRows.overriddenUntil(this.#totals, key);
   }
 
   /**
@@ -165,6 +170,9 @@ export class WriteSet extends OpenCounters {
       if (counter.cleared && counter.existed) this.#clear(counter);
       const { holds, events } = counter.sums ?? NO_CHANGES;
       if (holds !== undefined) sumRows.put(this.#totals, "holds", counter.key, holds);
+      const overriddenUntil = holds?.count === 0 ? 0 : counter.overriddenUntil;
+      if (overriddenUntil !== undefined)
+        sumRows.putOverriddenUntil(this.#totals, counter.key, overriddenUntil);
       if (events !== undefined && (counter.cleared || !this.#logsEvents))
         sumRows.put(this.#totals, "events", counter.key, this.#logsEvents ? NO_AMOUNTS : events);
       if (counter.ids !== undefined) this.#storeIds(counter, counter.ids);

@@ -12,8 +12,11 @@ type Values = [count: number, amount: string];
 
 /** The sums of one kind form a set, in which the IDs are the keys of the counters. */
 export type SumKind = "holds" | "events";
-/** A row of `chains` says that the counter has a chain in the event log, so that the loss of the chain is noticed. */
-type StoredKind = SumKind | "chains";
+/**
+ * A row of `chains` says that the counter has a chain in the event log, so that the loss of the chain is noticed. A row of `sets`
+ * has the time of a set that has overridden expired holds, and the number of clock resets before that set.
+ */
+type StoredKind = SumKind | "chains" | "sets";
 
 /** The memory of a row's values. */
 const VALUE_BYTES = 80;
@@ -55,6 +58,7 @@ export class SumRows extends KeyedRows<Values> {
     holds: new Map(),
     events: new Map(),
     chains: new Map(),
+    sets: new Map(),
   };
 
   /** The latest sums of holds. Usually these are all that exist, so that any other counter needs no read. */
@@ -114,6 +118,22 @@ export class SumRows extends KeyedRows<Values> {
     totals.heldCounters = this.#heldCounters;
     if (count === 0) this.#held.delete(key);
     else if (isCached) this.#held.set(key, { count, amount, hash, hasRow });
+  }
+
+  /** The counter's holds that had expired by this time are overridden. 0 if no set has overridden any. */
+  overriddenUntil({ overriddenCounters, clockResets = 0 }: Totals, key: string): number {
+    const { count: time, amount: resets } = overriddenCounters ? this.sum("sets", key) : NO_AMOUNTS;
+    // After a clock reset, new holds can expire before the time of the set.
+    return resets === BigInt(clockResets) ? time : 0;
+  }
+
+  /** @param time - 0 deletes the row. */
+  putOverriddenUntil(totals: OpenTotals, key: string, time: number): void {
+    const { overriddenCounters = 0, clockResets = 0 } = totals;
+    if (overriddenCounters === 0 && time === 0) return;
+    const hadRow = this.sum("sets", key).count > 0;
+    totals.overriddenCounters = overriddenCounters + Number(time > 0) - Number(hadRow);
+    this.put(totals, "sets", key, { count: time, amount: BigInt(clockResets) });
   }
 
   #putRow(kind: StoredKind, key: string, { count, amount }: Sum): void {

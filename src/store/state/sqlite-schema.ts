@@ -251,6 +251,7 @@ const OPTIONAL_TOTALS: readonly (keyof Totals)[] = [
   "ruleChanges",
   "limitStates",
   "heldCounters",
+  "overriddenCounters",
   "closingPolicies",
   "smallValues",
   "eventSerial",

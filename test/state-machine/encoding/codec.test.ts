@@ -247,7 +247,7 @@ describe("the payload codec", () => {
   });
 
   it.each<[string, unknown]>([
-    ["a later format", [8, 0, []]],
+    ["a later format", [9, 0, []]],
     ["no format", []],
     ["not an array", 7],
     ["a record", { format: 1 }],

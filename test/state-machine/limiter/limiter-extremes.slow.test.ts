@@ -57,7 +57,7 @@ function applyTwice(table: MemoryTable, command: Command, head: Omit<Payload, "i
   expectEncodable(operation);
   const once: Item = { kind: "command", command };
   const items = [once, once];
-  const budget = head.format === 7 ? 50 : undefined;
+  const budget = (head.format ?? 1) >= 7 ? 50 : undefined;
   const outcomes = applyPayload(
     table,
     decodePayload(encodePayload({ ...head, budget, elapsed: 0, items })),

@@ -3,7 +3,7 @@
  * costs, so it follows this trace, and checks that each step was allowed.
  */
 
-import { Prng } from "../../../src/base/index.ts";
+import { NEWEST_FORMATS, Prng } from "../../../src/base/index.ts";
 import { WriteSet } from "../../../src/state-machine/apply/write-set.ts";
 import { PERIOD_TIMER } from "../../../src/state-machine/billing/period-writes.ts";
 import {
@@ -32,6 +32,8 @@ export interface ExpiryTrace {
   readonly after: Release[];
   /** The expired counters that were removed, by revision. A command that finds one can reuse the revision for its write. */
   readonly removals: Map<number, { readonly key: string; isReused: boolean }>;
+  /** Whether expired holds were left, if only those of a deleted counter. Always false before format 8. */
+  hasHoldBacklog: boolean;
   /** The timers that ran, each with the number of items that were complete. */
   readonly timers: (Timer & { readonly position: number })[];
 }
@@ -65,6 +67,7 @@ WriteSet.prototype.write = function (counter, value, revision, small) {
 };
 WriteSet.prototype.finish = function () {
   if (recording?.position !== undefined) recording.position = Infinity;
+  if (recording !== undefined) recording.trace.hasHoldBacklog = this.hasHoldBacklog;
   finish.call(this);
 };
 WriteSet.prototype.expire = function (counter, revision) {
@@ -82,7 +85,7 @@ WriteSet.prototype.heldBy = function (counter, row) {
   return found;
 };
 
-/** Upgrades the entries from position `from` on to format 7. Most budgets are too small for the rows that are due. */
+/** Upgrades the entries from position `from` on to the newest format. Most budgets are too small for the rows that are due. */
 export function withBudgets<One extends Payload>(
   history: readonly One[],
   seed: number,
@@ -91,7 +94,9 @@ export function withBudgets<One extends Payload>(
   const prng = new Prng(seed);
   const budgets = prng.pick([[1], [1, 1, 100], [1, 60, 100, 10_000]]);
   return history.map((payload, at) =>
-    at < from ? payload : { ...payload, format: 7, time: payload.time ?? 0, budget: prng.pick(budgets) },
+    at < from
+      ? payload
+      : { ...payload, format: NEWEST_FORMATS.payload, time: payload.time ?? 0, budget: prng.pick(budgets) },
   );
 }
 
@@ -102,9 +107,17 @@ export function applyTraced(
   limits: Limits,
 ): { readonly outcomes: ItemOutcome[]; readonly trace?: ExpiryTrace } {
   if (payload.budget === undefined) return { outcomes: applyPayload(table, payload, limits) };
-  const trace: ExpiryTrace = { before: [], after: [], removals: new Map(), timers: [] };
+  const trace: ExpiryTrace = {
+    before: [],
+    after: [],
+    removals: new Map(),
+    timers: [],
+    hasHoldBacklog: false,
+  };
   const items = new Proxy(payload.items, {
     get(target, property) {
+      // The search for sets runs no command.
+      if (property === "some") return target.some.bind(target);
       if (recording !== undefined && /^\d+$/.test(String(property))) recording.position = Number(property);
       return Reflect.get(target, property);
     },

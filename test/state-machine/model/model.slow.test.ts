@@ -86,9 +86,10 @@ describe("applying payloads", () => {
   });
 
   it("does what the naive model does under any budget", () => {
-    const limits = fc.constantFrom(WIDE, { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax });
+    const small = { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax };
+    const limits = fc.constantFrom(WIDE, small, { ...WIDE, expiredRemoved: 0 });
     const histories = fc.oneof(anyBillingHistory, anyPeriodHistory);
-    const last: Payload = { format: 7, elapsed: 0, time: 0, budget: AMPLE, items: [] };
+    const last: Payload = { format: 8, elapsed: 0, time: 0, budget: AMPLE, items: [] };
     fc.assert(
       fc.property(limits, histories, fc.nat(), (some, history, seed) =>
         agrees(some, [...withBudgets(history, seed, seed % 3), last]),

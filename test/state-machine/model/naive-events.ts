@@ -54,6 +54,8 @@ export interface Counter {
   /** In the cluster's time. */
   readonly expiry?: number | undefined;
   readonly holds?: readonly Hold[];
+  /** The expired holds that a set has overridden. */
+  readonly overridden?: readonly ExpiryRow[] | undefined;
   /** The statement. */
   readonly events?: readonly ListedEvent[];
 }

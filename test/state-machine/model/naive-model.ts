@@ -166,6 +166,7 @@ export class NaiveModel {
   readonly unremoved: Set<string> = new Set();
   /** The expired holds that the budget has left for the commands of this entry. */
   #overdue: readonly Hold[] = [];
+  #hasHoldBacklog = false;
   /** The revisions of removals that the next write of each counter takes too. */
   readonly #reused: Map<string, number> = new Map();
   #removals: ExpiryTrace["removals"] | undefined;
@@ -236,6 +237,7 @@ export class NaiveModel {
     this.now += elapsed;
     this.time = Math.max(this.time, time);
     this.#removals = trace?.removals;
+    this.#hasHoldBacklog = trace?.hasHoldBacklog === true;
     if (trace === undefined) this.#removeExpired();
     else this.#expireWithBudget(trace);
     this.limiter.removeExpired(this.time);
@@ -632,6 +634,9 @@ export class NaiveModel {
   #list({ operations, watched = [] }: List): Outcome {
     if (watched.some(({ key, revision }) => (this.counters.get(key)?.revision ?? 0) !== revision))
       return refusal("REVISION_MISMATCH");
+    const sets = operations.flatMap((one) => changesOf(one)).filter(({ kind }) => kind === "set");
+    if (watched.some(({ key }) => this.#awaitsReleases(key) && sets.some((set) => set.key === key)))
+      return refusal("REVISION_MISMATCH");
     const parts = operations.map((one) => this.#perform(one));
     return { kind: "done", results: [], parts, time: this.time, replayed: false };
   }
@@ -847,6 +852,7 @@ export class NaiveModel {
         : this.#write(key, { ...counter, revision: this.#next(key), expiry });
     }
     if (change.kind === "set") {
+      if (expected !== "any" && !change.withoutHolds && this.#awaitsReleases(key)) return "REVISION_MISMATCH";
       const kept = change.keepExpiry === true ? counter?.expiry : undefined;
       const expiry = change.expiry === undefined ? kept : this.#momentOf(change.expiry);
       if (change.refusesPast && (this.#format ?? 1) >= 4 && (expiry ?? Infinity) <= this.time)
@@ -854,8 +860,9 @@ export class NaiveModel {
       let { value } = change;
       if (change.withoutHolds) for (const { hold } of counter?.holds ?? []) value += hold?.by ?? 0n;
       if (value !== clamped(value)) return "COUNTER_OVERFLOW";
+      this.#override(key, change.withoutHolds !== true);
       if (counter?.value === value && counter.expiry === expiry && !counter.small) return same;
-      const { small: _, ...plain } = counter ?? {};
+      const { small: _, ...plain } = this.counters.get(key) ?? {};
       return this.#write(key, {
         ids: [],
         ...plain,
@@ -868,6 +875,19 @@ export class NaiveModel {
     const revision = this.#next(key);
     this.counters.delete(key);
     return { key, value: 0n, revision, changed: true };
+  }
+
+  /** Whether the counter has holds, while expired holds of any counter are left for later entries. */
+  #awaitsReleases(key: string): boolean {
+    return this.#hasHoldBacklog && !!this.counters.get(key)?.holds?.length;
+  }
+
+  /** Sets whether the counter's overdue holds will leave its value alone. */
+  #override(key: string, isOverridden: boolean): void {
+    const counter = this.counters.get(key);
+    const overridden = isOverridden ? counter?.holds?.filter((one) => this.#overdue.includes(one)) : [];
+    if (counter !== undefined && this.#awaitsReleases(key))
+      this.counters.set(key, { ...counter, overridden });
   }
 
   #resolveHold({ key, id, confirms, by }: ResolveHold): Changed | RefusalCode {
@@ -975,6 +995,8 @@ export class NaiveModel {
     assert(before.length > 0 || this.#firstHoldAt > this.time, "model: holds come first");
     for (const release of before) this.#release(release);
     this.#overdue = this.#holds.filter(({ at }) => at <= this.time);
+    if ((this.#format ?? 1) >= 8 && this.#overdue.length > 0)
+      assert(this.#hasHoldBacklog, "model: sets know of the expired holds that are left");
   }
 
   /** An add releases an overdue hold with its ID, and then counts anew. */
@@ -1051,7 +1073,8 @@ export class NaiveModel {
 /** A counter whose member has gone, with what that had added. */
 function without(counter: Counter, held: ExpiryRow): Counter {
   const { id = "", by = 0n } = held.hold ?? {};
-  return { ...withoutId(counter, id), value: clamped(counter.value - by) };
+  const isOverridden = counter.overridden?.includes(held) === true;
+  return { ...withoutId(counter, id), value: isOverridden ? counter.value : clamped(counter.value - by) };
 }
 
 /** Whether a settlement moves the counter further in its own direction than its hold has. */

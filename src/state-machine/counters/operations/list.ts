@@ -1,7 +1,7 @@
 /** Runs several operations in one command: `[11, [operation ...], [key, revision, key, revision, ...]?]`. */
 
 import { TIMED_VERSION } from "../../../base/index.ts";
-import { currentRevision, mismatch, unchanged } from "../../apply/results.ts";
+import { currentRevision, HOLDS_PENDING, mismatch, unchanged } from "../../apply/results.ts";
 import { type CounterTransaction, done, refused, type Transaction } from "../../apply/transaction.ts";
 import * as wire from "../../encoding/wire.ts";
 import { MalformedBytes } from "../../encoding/wire.ts";
@@ -201,11 +201,21 @@ function decodeList([, list, watched]: readonly unknown[]): List {
   return { kind: "list", operations, watched: revisions };
 }
 
-function applyList(transaction: Transaction, { operations, watched = [] }: List): Outcome {
+function setsWatchedWithExpiredHolds({ writeSet }: Transaction, list: List): boolean {
+  if (!writeSet.hasHoldBacklog || list.watched === undefined) return false;
+  const watched = new Set(list.watched.map(({ key }) => key));
+  return LIST.distinctChanges(list).some(
+    ({ kind, key }) => kind === "set" && watched.has(key) && writeSet.mayHaveExpiredHolds(writeSet.at(key)),
+  );
+}
+
+function applyList(transaction: Transaction, list: List): Outcome {
+  const { operations, watched = [] } = list;
   for (const { key, revision } of watched) {
     const counter = transaction.writeSet.at(key);
     if (currentRevision(counter) !== revision) return refused(mismatch(counter, revision));
   }
+  if (setsWatchedWithExpiredHolds(transaction, list)) return refused(HOLDS_PENDING);
   const isLong = operations.length > SMALL_READS_MAX && operations.some(({ kind }) => kind === "read");
   if (
     isLong &&

@@ -8,7 +8,15 @@
 
 import { assert, FIRST_VERSION, TIMED_VERSION, WITHOUT_HOLDS_VERSION } from "../../../base/index.ts";
 import { expiryTime } from "../../apply/expiry.ts";
-import { changedTo, EXPIRY_PASSED, isAt, mismatch, nextRevision, unchanged } from "../../apply/results.ts";
+import {
+  changedTo,
+  EXPIRY_PASSED,
+  HOLDS_PENDING,
+  isAt,
+  mismatch,
+  nextRevision,
+  unchanged,
+} from "../../apply/results.ts";
 import type { CommandRefusal, CounterTransaction } from "../../apply/transaction.ts";
 import * as wire from "../../encoding/wire.ts";
 import { type Draft, isSet, MalformedBytes, type Wire } from "../../encoding/wire.ts";
@@ -114,6 +122,8 @@ function trySet(
   const wrongType = refuseType(counter.small, accepts);
   if (wrongType !== undefined) return wrongType;
   if (ifRevision !== undefined && !isAt(counter, ifRevision)) return mismatch(counter, ifRevision);
+  const mayHaveExpiredHolds = transaction.writeSet.mayHaveExpiredHolds(counter);
+  if (mayHaveExpiredHolds && typeof ifRevision === "number" && !withoutHolds) return HOLDS_PENDING;
   const kept = keepExpiry === true ? counter.expiry : undefined;
   const expiresAt = expiry === undefined ? kept : expiryTime(transaction, expiry, period);
   const hasPassed = expiresAt !== undefined && expiresAt <= transaction.totals.time;
@@ -121,6 +131,8 @@ function trySet(
   // The sum includes holds that have expired but are not undone yet, because their amounts will still be subtracted.
   const value = withoutHolds ? given + transaction.writeSet.held(counter) : given;
   if (!isInt64(value)) return HOLDS_OVERFLOW;
+  if (mayHaveExpiredHolds)
+    transaction.writeSet.setOverriddenUntil(counter, withoutHolds ? 0 : transaction.totals.time);
   const isCounter = counter.exists && counter.small === undefined;
   if (isCounter && counter.value === value && counter.expiry === expiresAt) return unchanged(counter);
   transaction.writeSet.write(counter, value, nextRevision(transaction, counter, base));

@@ -1,0 +1,223 @@
+/** A hold that expired before a set never changes the value after it, however many holds wait for their release. */
+
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { NEWEST_FORMATS } from "../../../src/base/index.ts";
+import {
+  applyPayload,
+  findBackground,
+  type Limits,
+  type Operation,
+  outcomeOf,
+  type Payload,
+} from "../../../src/state-machine/index.ts";
+import { cases } from "../../support/cases.ts";
+import { add, batch, item, remove, set, ticketAt, WIDE } from "../generators/commands.ts";
+import { MemoryTable } from "../kits/memory-table.ts";
+import { applyBoth } from "../model/apply-both.ts";
+import { bareOutcomes, NaiveModel } from "../model/naive-model.ts";
+
+const NOON = 1_000_000;
+const EVENING = 2 * NOON;
+/** The budget of an entry without a slice, which releases two holds. */
+const BUDGET = 100;
+const LIMITS: Limits = { ...WIDE, expiredRemoved: 10 };
+
+function hold(key: string, id: string, at: number): Operation {
+  return add(key, -1n, { once: id, expiry: { at, holds: true } });
+}
+
+function setWithoutHolds(key: string, value: bigint): Operation {
+  return { kind: "set", key, value, withoutHolds: true };
+}
+
+class Shop {
+  readonly table = new MemoryTable();
+  format: Payload["format"] = NEWEST_FORMATS.payload;
+  time = 1;
+
+  /** Makes a stock of 1,000 with these many holds that expire at noon, and one that expires in the evening. */
+  constructor(holds: Record<string, number>) {
+    for (const [key, length] of Object.entries(holds))
+      this.send(
+        set(key, 1_000n),
+        hold(key, "late", EVENING),
+        ...Array.from({ length }, (_, at) => hold(key, `cart-${at}`, NOON)),
+      );
+    this.time = NOON + 5;
+  }
+
+  send(...operations: Operation[]) {
+    return this.apply({ items: operations.map((one) => item(one)) });
+  }
+
+  apply(entry: Pick<Payload, "items" | "resetTo">) {
+    const payload = { format: this.format, elapsed: 1, time: this.time, budget: BUDGET, ...entry };
+    const outcomes = applyPayload(this.table, payload, LIMITS);
+    expect(this.table.digestOfRows()).toBe(this.table.totals().digest);
+    return entry.items.map((_, at) => outcomeOf(outcomes, ticketAt(at)));
+  }
+
+  /** The value once all expired holds are released. */
+  settle(key = "stock") {
+    do this.send();
+    while (findBackground(this.table, LIMITS).backlog !== undefined);
+    return this.table.counter(key)?.value;
+  }
+
+  get revision() {
+    return this.table.counter("stock")?.revision ?? 0;
+  }
+}
+
+describe.each([
+  ["few enough to be released first", { stock: 12 }],
+  ["too many for one entry", { stock: 60 }],
+  ["behind those of another counter", { other: 60, stock: 5 }],
+])("with expired holds that are %s", (_, holds) => {
+  it.each<[string, Operation, bigint]>([
+    ["a set", set("stock", 50n), 50n],
+    ["a set of an existing counter", set("stock", 50n, "any"), 50n],
+    ["a batch", batch(set("stock", 50n), add("stock", -3n)), 47n],
+    ["a list", { kind: "list", operations: [{ kind: "read", key: "stock" }, set("stock", 50n)] }, 50n],
+    ["a set without holds", setWithoutHolds("stock", 50n), 49n],
+  ])("%s keeps its value, and only the live hold returns later", (_, operation, value) => {
+    const shop = new Shop(holds);
+    shop.send(operation);
+    expect(shop.settle()).toBe(value);
+    shop.time = EVENING;
+    expect(shop.settle()).toBe(value + 1n);
+    expect(shop.table.totals().overriddenCounters ?? 0).toBe(0);
+  });
+
+  it("a set without holds that follows a plain set keeps its value", () => {
+    const shop = new Shop(holds);
+    shop.send(set("stock", 50n));
+    shop.send(setWithoutHolds("stock", 20n));
+    expect(shop.settle()).toBe(19n);
+  });
+
+  it("a set in a refused batch leaves the holds to return", () => {
+    const shop = new Shop(holds);
+    const [outcome] = shop.send(batch(set("stock", 50n), add("stock", -51n, { min: 0n })));
+    expect(outcome).toMatchObject({ code: "LIMIT_REACHED" });
+    expect(shop.settle()).toBe(999n);
+  });
+
+  it.each<[string, (value: bigint, revision: number) => Operation]>([
+    ["ifRevision", (value, revision) => set("stock", value, revision)],
+    [
+      "a watched key",
+      (value, revision) => ({
+        kind: "list",
+        operations: [set("stock", value)],
+        watched: [{ key: "stock", revision }],
+      }),
+    ],
+  ])("a decrement that reads and then sets with %s loses no hold", (_, write) => {
+    const shop = new Shop(holds);
+    const attempt = () => shop.send(write((shop.table.counter("stock")?.value ?? 0n) - 1n, shop.revision));
+    expect(attempt()).toMatchObject([{ code: "REVISION_MISMATCH" }]);
+    while (attempt()[0]?.kind === "refused");
+    expect(shop.settle()).toBe(998n);
+  });
+});
+
+describe("a set behind more expired holds than one entry may release", () => {
+  it("releases a limited number of them, however many sets the entry has", () => {
+    const shop = new Shop({ stock: 60 });
+    shop.send(set("stock", 50n), set("stock", 60n), set("stock", 70n));
+    expect(shop.table.totals().holdsEnded).toBe(2 + LIMITS.expiredRemoved);
+  });
+
+  it("releases none beyond the budget, and accepts a condition, if its counter has no holds", () => {
+    const shop = new Shop({ stock: 60 });
+    const [created] = shop.send(set("price", 5n));
+    const revision = created?.kind === "done" ? created.results[0]?.revision : undefined;
+    expect(shop.send(set("price", 6n, revision))).toMatchObject([{ kind: "done" }]);
+    expect(shop.table.totals().holdsEnded).toBe(4);
+  });
+
+  it("overrides them even if the counter has that value already", () => {
+    const shop = new Shop({ other: 60, stock: 5 });
+    expect(shop.send(set("stock", 994n))).toMatchObject([{ results: [{ changed: false }] }]);
+    expect(shop.settle()).toBe(994n);
+  });
+
+  it("overrides a hold whose ID is released or used again", () => {
+    const shop = new Shop({ other: 60, stock: 5 });
+    const release: Operation = { kind: "resolveHold", key: "stock", id: "cart-0", confirms: false };
+    shop.send(set("stock", 50n), release, hold("stock", "cart-1", NOON + 6));
+    expect(shop.table.counter("stock")?.value).toBe(49n);
+    shop.time++;
+    expect(shop.settle()).toBe(50n);
+  });
+
+  it("does not override the holds that are made after a clock reset", () => {
+    const shop = new Shop({ stock: 60 });
+    shop.send(set("stock", 50n));
+    shop.settle();
+    shop.apply({ items: [], resetTo: 10 });
+    shop.time = 10;
+    shop.send(hold("stock", "after", 20));
+    shop.time = 20;
+    expect(shop.settle()).toBe(50n);
+  });
+
+  it("replays an entry of 0.7.0 unchanged, and so adds the holds afterwards", () => {
+    const shop = new Shop({ stock: 60 });
+    shop.format = 7;
+    shop.send(set("stock", 50n));
+    expect(shop.settle()).toBe(108n);
+  });
+});
+
+it("releases a few expired holds before a set, so that its result counts none of them", () => {
+  const shop = new Shop({ stock: 12 });
+  expect(shop.send(set("stock", 50n))).toMatchObject([{ results: [{ value: 50n, held: -1n }] }]);
+});
+
+it("lets a Redis string replace a counter whose holds have all expired", () => {
+  const shop = new Shop({ stock: 10 });
+  shop.time = EVENING;
+  expect(shop.send({ kind: "setSmall", key: "stock", small: "ssold out" })).toMatchObject([{ kind: "done" }]);
+});
+
+it("agrees with the model on random sets and holds, and ends with the values of an unlimited budget", () => {
+  const key = fc.constantFrom("a", "b");
+  const value = fc.bigInt(0n, 9n);
+  const operation = fc.oneof(
+    { weight: 8, arbitrary: fc.tuple(key, fc.nat(11), fc.integer({ min: 1, max: 3 })) },
+    fc.tuple(key, value).map(([one, to]) => set(one, to)),
+    fc.tuple(key, value).map(([one, to]) => setWithoutHolds(one, to)),
+    fc.tuple(key, value).map(([one, by]) => add(one, by)),
+    key.map((one) => remove(one)),
+  );
+  const history = fc.array(fc.array(operation, { maxLength: 12 }), { minLength: 3, maxLength: 10 });
+  const run = (entries: readonly Operation[][], budget: number) => {
+    const limits = { ...WIDE, expiredRemoved: 1 };
+    const table = new MemoryTable();
+    const model = new NaiveModel(limits);
+    for (const [time, operations] of [...entries, []].entries()) {
+      const items = operations.map((one) => item(one));
+      const head = { format: NEWEST_FORMATS.payload, elapsed: 1, time: time + 1 };
+      const payload = { ...head, budget: time === entries.length ? NOON : budget, items };
+      const { outcomes, expected } = applyBoth(table, model, payload, limits);
+      expect(bareOutcomes(items, outcomes)).toEqual(expected);
+    }
+    return ["a", "b"].map((one) => table.counter(one)?.value);
+  };
+  fc.assert(
+    fc.property(history, (steps) => {
+      const entries = steps.map((step) =>
+        step.map((one) =>
+          "kind" in one
+            ? one
+            : add(one[0], -1n, { once: `${one[1]}`, expiry: { afterMs: one[2], holds: true } }),
+        ),
+      );
+      expect(run(entries, 1)).toEqual(run(entries, NOON));
+    }),
+    { numRuns: cases(200) },
+  );
+});
