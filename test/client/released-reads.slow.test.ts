@@ -62,6 +62,8 @@ const FEATURES: readonly ((client: Client) => Promise<unknown>)[] = [
   (c) => c.grants.put("tokens", subject, "live", { amount: 50 }),
   (c) => c.grants.put("tokens", subject, "voided", { amount: 5 }),
   (c) => c.grants.void("tokens", subject, "voided"),
+  (c) => c.grants.put("tokens", subject, "mistake", { amount: 5 }),
+  (c) => c.grants.void("tokens", subject, "mistake", { rebill: true }),
   (c) =>
     c.reserve(
       ["tokens", "slots", "fixed", "bucket"].map((policy) => ({ policy, subject })),
@@ -189,6 +191,14 @@ const READS: Readonly<
   ],
   "plans.subjects": [7, (c) => collect(c.plans.subjects("pro"))],
   "webhooks.list": [7, (c) => c.webhooks.list()],
+  "election steps": [
+    8,
+    (c) =>
+      readUntil(
+        (options) => c.clusterEvents(options),
+        (event) => event.kind === "event" && event.event.election !== undefined,
+      ),
+  ],
 };
 
 /** The client of 0.4.0 rejects the algorithm `concurrent`. `policies.get` shows that it accepts the other policies. */

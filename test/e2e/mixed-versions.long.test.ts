@@ -5,14 +5,7 @@ import { type Cluster, RedisConnection } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { startLoad } from "../redis/load.ts";
 import { requires } from "../support/capability.ts";
-import {
-  FIFTH_RELEASE,
-  FIRST_RELEASE,
-  FOURTH_RELEASE,
-  SECOND_RELEASE,
-  SIXTH_RELEASE,
-  THIRD_RELEASE,
-} from "../support/released.ts";
+import { FIRST_RELEASE, releasesSince, SECOND_RELEASE, THIRD_RELEASE } from "../support/released.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
 import {
@@ -83,8 +76,8 @@ async function useEverything(cluster: Cluster, round: string): Promise<void> {
   await expectEqualStates(cluster);
 }
 
-it.for([SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE])(
-  "keeps TTLs, the Redis port and tokens working throughout an upgrade from version $clusterVersion, with a rollback",
+it.for(releasesSince(SECOND_RELEASE))(
+  "keeps TTLs, the Redis port and tokens working throughout an upgrade from $version, with a rollback",
   LONG,
   async (release, context) => {
     requires(context, "history");
@@ -117,6 +110,7 @@ it.for([SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELE
     await useEverything(cluster, "upgraded");
     expect(cluster.crashes).toEqual([]);
 
+    if (release.clusterVersion === NEWEST_VERSION) return;
     await cluster.terminate("n1");
     programs.set("n1", program);
     await expect(cluster.startNode("n1")).rejects.toThrow(/start the newer version/);

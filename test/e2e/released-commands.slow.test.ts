@@ -1,16 +1,16 @@
-/** The commands of release 0.6.0, which has the same state format, against a node of the newest cluster version. */
+/** The commands of the releases with the same state format, against a node of the newest cluster version. */
 
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import Sqlite from "better-sqlite3";
-import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { Cluster, freePorts, type StartOptions } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
 import { run, start } from "../cli/processes.ts";
 import { requires } from "../support/capability.ts";
-import { SIXTH_RELEASE } from "../support/released.ts";
+import { releasesSince, SIXTH_RELEASE } from "../support/released.ts";
 import { until } from "../support/until.ts";
 import { OPERATOR, operator, programOf, SECRET } from "./mixed-cluster.ts";
 
@@ -19,11 +19,8 @@ const TOKENS = { policy: "tokens", subject: "acme" };
 const env = { RAFTALLY_SECRET: SECRET };
 
 let cluster: Cluster;
-let folder: string;
-let released: StartOptions;
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), "raftally-released-"));
   cluster = await Cluster.start({ size: 1, flags: ["--new-cluster"], launch: () => ({ env }) });
   await until(async () => {
     const response = await fetch(`${cluster.node("n1").url}/v1/cluster`);
@@ -44,21 +41,13 @@ beforeAll(async () => {
   await client.limit({ ...TOKENS, event: "open", cost: 3, hold: "1d" });
 });
 
-beforeEach((context) => {
-  requires(context, "history");
-  released = { executable: programOf(SIXTH_RELEASE), env };
-});
-
-afterAll(async () => {
-  await cluster?.stop();
-  rmSync(folder, { recursive: true, force: true });
-});
+afterAll(() => cluster?.stop());
 
 function atNode(...argv: readonly string[]): string[] {
   return [...argv, "--url", cluster.node("n1").url, "--timeout", "1m"];
 }
 
-async function expectSuccess(argv: readonly string[], options: StartOptions = released): Promise<string> {
+async function expectSuccess(argv: readonly string[], options: StartOptions): Promise<string> {
   const { exitCode, out, error } = await run(argv, options);
   expect(exitCode, `${argv.join(" ")}: ${out}${error}`).toBe(0);
   return out;
@@ -86,64 +75,84 @@ function expectIntactIndex(data: string): void {
   }
 }
 
-it.for([
-  ["incr visits --by 41", "41"],
-  ["get large", "9223372036854775807"],
-  ["status", "n1"],
-  ["member list", "n1"],
-  ["policy list", "tokens"],
-  ["plan list", "pro"],
-  ["usage tokens", "acme"],
-] as const)("runs `%s`", LONG, async ([command, value]) => {
-  expect(await expectSuccess(atNode(...command.split(" ")))).toContain(value);
-});
+describe.each(releasesSince(SIXTH_RELEASE))("release $version", (release) => {
+  let folder: string;
+  let released: StartOptions;
 
-it("exports the same counters as this version", LONG, async () => {
-  const argv = atNode("export", "--format", "csv");
-  const exported = await expectSuccess(argv);
-  expect(exported).toMatch(/^stock,7\b/m);
-  expect(exported).toBe(await expectSuccess(argv, { env }));
-});
+  beforeEach((context) => {
+    requires(context, "history");
+    released = { executable: programOf(release), env };
+    folder = mkdtempSync(join(tmpdir(), "raftally-released-"));
+    return () => rmSync(folder, { recursive: true, force: true });
+  });
 
-it("makes scheduled backups, and tests each by restoring it", LONG, async () => {
-  const [backups, copy] = [join(folder, "scheduled"), join(folder, "copy.backup")];
-  const then = `cp "$1" '${copy}.part' && mv '${copy}.part' '${copy}'`;
-  start(atNode("backup", backups, "--every", "1h", "--then", then), released);
-  await until(() => readdirSync(folder).includes("copy.backup"), "a backup has passed its test");
-  expect(await expectSuccess(["export", "--from-backup", copy, "--format", "csv"])).toMatch(/^stock,7\b/m);
-});
+  it.for([
+    [`incr visits:${release.version} --by 41`, "41"],
+    ["get large", "9223372036854775807"],
+    ["status", "n1"],
+    ["member list", "n1"],
+    ["policy list", "tokens"],
+    ["plan list", "pro"],
+    ["usage tokens", "acme"],
+  ] as const)("runs `%s`", LONG, async ([command, value]) => {
+    expect(await expectSuccess(atNode(...command.split(" ")), released)).toContain(value);
+  });
 
-it("restores its backup into a directory that only this version serves", LONG, async () => {
-  const [file, data] = [join(folder, "manual.backup"), join(folder, "restored")];
-  const [api = "", peer = ""] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
-  const node = [
-    "--data",
-    data,
-    "--id",
-    "r1",
-    "--cluster-id",
-    "restored",
-    "--listen",
-    api,
-    "--listen-peer",
-    peer,
-  ];
-  await expectSuccess(atNode("backup", file));
-  await expectSuccess(["restore", file, ...node]);
+  it("exports the same counters as this version", LONG, async () => {
+    const argv = atNode("export", "--format", "csv");
+    const exported = await expectSuccess(argv, released);
+    expect(exported).toMatch(/^stock,7\b/m);
+    expect(exported).toBe(await expectSuccess(argv, { env }));
+  });
 
-  const stopped = await run(["serve", ...node], released);
-  expect(stopped.exitCode).toBe(1);
-  expect(stopped.out).toContain("cluster version");
-  expectIntactIndex(data);
+  it("makes scheduled backups, and tests each by restoring it", LONG, async () => {
+    const [backups, copy] = [join(folder, "scheduled"), join(folder, "copy.backup")];
+    const then = `cp "$1" '${copy}.part' && mv '${copy}.part' '${copy}'`;
+    const job = start(atNode("backup", backups, "--every", "1h", "--then", then), released);
+    await until(() => readdirSync(folder).includes("copy.backup"), "a backup has passed its test");
+    job.child.kill("SIGTERM");
+    await job.ended;
+    expect(await expectSuccess(["export", "--from-backup", copy, "--format", "csv"], released)).toMatch(
+      /^stock,7\b/m,
+    );
+  });
 
-  const running = start(["serve", ...node], { env });
-  await running.until(/"ready"/);
-  const client = new RaftallyClient({ urls: [`http://${api}`], token: OPERATOR, timeoutMs: 60_000 });
-  expect(await readEverything(client)).toEqual(await readEverything(operator(cluster)));
-  expect(await client.increment("stock", { by: 9, once: "delivery" })).toMatchObject({ value: 7n });
-  expect(await client.increment("stock", { by: -1, once: "brief", hold: "1s" })).toMatchObject({ value: 6n });
-  await until(async () => (await client.get("stock"))?.value === 7n, "the new hold has expired");
-  running.child.kill("SIGTERM");
-  expect(await running.ended).toMatchObject({ exitCode: 0 });
-  expectIntactIndex(data);
+  it("restores its backup into a directory that needs the newest cluster version", LONG, async () => {
+    const [file, data] = [join(folder, "manual.backup"), join(folder, "restored")];
+    const [api = "", peer = ""] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+    const node = [
+      "--data",
+      data,
+      "--id",
+      "r1",
+      "--cluster-id",
+      "restored",
+      "--listen",
+      api,
+      "--listen-peer",
+      peer,
+    ];
+    await expectSuccess(atNode("backup", file), released);
+    await expectSuccess(["restore", file, ...node], released);
+
+    if (release.clusterVersion < NEWEST_VERSION) {
+      const stopped = await run(["serve", ...node], released);
+      expect(stopped.exitCode).toBe(1);
+      expect(stopped.out).toContain("cluster version");
+    }
+    expectIntactIndex(data);
+
+    const running = start(["serve", ...node], { env });
+    await running.until(/"ready"/);
+    const client = new RaftallyClient({ urls: [`http://${api}`], token: OPERATOR, timeoutMs: 60_000 });
+    expect(await readEverything(client)).toEqual(await readEverything(operator(cluster)));
+    expect(await client.increment("stock", { by: 9, once: "delivery" })).toMatchObject({ value: 7n });
+    expect(await client.increment("stock", { by: -1, once: "brief", hold: "1s" })).toMatchObject({
+      value: 6n,
+    });
+    await until(async () => (await client.get("stock"))?.value === 7n, "the new hold has expired");
+    running.child.kill("SIGTERM");
+    expect(await running.ended).toMatchObject({ exitCode: 0 });
+    expectIntactIndex(data);
+  });
 });

@@ -1,28 +1,32 @@
 /**
  * Compares policies, limit checks, events, strings and hashes with release 0.4.0, and histories that continue in payload
- * format 5, with stored periods, plans and grants, with release 0.5.0. Those in format 6 are compared with release 0.6.0.
+ * format 5, with stored periods, plans and grants, with release 0.5.0. Each later release gets histories in its own format.
  * The model tests in test/state-machine check that these histories reach each rule.
  */
 
 import { join } from "node:path";
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { defined, Prng } from "../../src/base/index.ts";
 import { readFewHolds } from "../../src/state-machine/counters/queries.ts";
 import {
   applyPayload,
   decodePayload,
   encodePayload,
+  INCREMENT_TENANT,
+  LIMIT_TENANT,
   LIMITS,
   type Payload,
+  payloadFormat,
   readStatement,
   runQuery,
   type StateQuery,
   type WorkingSet,
+  withTenant,
 } from "../../src/state-machine/index.ts";
 import { withHeldAmounts } from "../../src/store/state/held-amounts.ts";
 import { RowReader } from "../../src/store/state/sqlite-rows.ts";
 import { openToRead, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
-import { item } from "../state-machine/generators/commands.ts";
+import { item, withRetries } from "../state-machine/generators/commands.ts";
 import { eventHistory } from "../state-machine/generators/event-commands.ts";
 import {
   addressHistory,
@@ -30,12 +34,21 @@ import {
   usageHistory,
 } from "../state-machine/generators/limiter-commands.ts";
 import { planHistory } from "../state-machine/generators/plan-commands.ts";
+import { rebillHistory } from "../state-machine/generators/rebill-commands.ts";
 import { smallOperation } from "../state-machine/generators/small-commands.ts";
 import { MemoryTable } from "../state-machine/kits/memory-table.ts";
+import { withBudgets } from "../state-machine/model/expiry-trace.ts";
 import { requires } from "../support/capability.ts";
 import { cases } from "../support/cases.ts";
 import { expectEqual } from "../support/equal.ts";
-import { checkOutRelease, FIFTH_RELEASE, FOURTH_RELEASE, SIXTH_RELEASE } from "../support/released.ts";
+import {
+  checkOutRelease,
+  FIFTH_RELEASE,
+  FOURTH_RELEASE,
+  releasesSince,
+  SEVENTH_RELEASE,
+  SIXTH_RELEASE,
+} from "../support/released.ts";
 import { Current } from "./differential/current.ts";
 import { loadProgram, type Program } from "./differential/program.ts";
 import { dump } from "./differential/queries.ts";
@@ -218,14 +231,57 @@ it.for([
   },
 );
 
-it.for<[string, (seed: number, upgradeAt: number) => readonly Payload[]]>([
+type Histories = [name: string, make: (seed: number, upgradeAt: number) => readonly Payload[]][];
+
+const FORMAT_6_HISTORIES: Histories = [
   ["limit checks and blocks", (seed, upgradeAt) => limiterHistory(seed, 60, upgradeAt, 6)],
   ["the events of limits", (seed, upgradeAt) => usageHistory(seed, 60, upgradeAt, 6)],
   ["the events of increments", (seed) => eventHistory(seed, 40, 6)],
   ["subscriptions, credits and seats", (seed, upgradeAt) => planHistory(seed, 60, upgradeAt)],
-])("agrees with 0.6.0 on %s, through evictions, flushes and crashes", async ([, makeHistory], context) => {
-  requires(context, "history");
-  const release = await loadProgram(checkOutRelease(SIXTH_RELEASE.commit));
-  for (let seed = 1; seed <= 4 + cases(8); seed++)
-    expectAgreement(release, seed, makeHistory(seed, 10 * (seed % 3)));
+];
+
+it.for(FORMAT_6_HISTORIES)(
+  "agrees with 0.6.0 on %s, through evictions, flushes and crashes",
+  async ([, makeHistory], context) => {
+    requires(context, "history");
+    const release = await loadProgram(checkOutRelease(SIXTH_RELEASE.commit));
+    for (let seed = 1; seed <= 4 + cases(8); seed++)
+      expectAgreement(release, seed, makeHistory(seed, 10 * (seed % 3)));
+  },
+);
+
+function withDefaultTenants(history: readonly Payload[], seed: number): Payload[] {
+  const prng = new Prng(seed);
+  return history.map((payload) => ({
+    ...payload,
+    items: payload.items.map((one) => {
+      const tenant = prng.pick([undefined, INCREMENT_TENANT, LIMIT_TENANT]);
+      return one.kind === "command" ? { ...one, command: withTenant(one.command, tenant) } : one;
+    }),
+  }));
+}
+
+describe.each(releasesSince(SEVENTH_RELEASE))("with budgets", ({ version, commit, clusterVersion }) => {
+  it.for<Histories[number]>([
+    ...FORMAT_6_HISTORIES,
+    ["voids that rebill", (seed) => rebillHistory(seed, 60)],
+    ["retries in other tenants", (seed) => withDefaultTenants(withRetries(eventHistory(seed, 40, 6)), seed)],
+    ["strings and hashes", smallHistory],
+  ])(
+    `agrees with ${version} on %s, through evictions, flushes and crashes`,
+    async ([, makeHistory], context) => {
+      requires(context, "history");
+      const release = await loadProgram(checkOutRelease(commit));
+      const format = payloadFormat(clusterVersion);
+      for (let seed = 1; seed <= 4 + cases(8); seed++) {
+        const upgradeAt = 10 * (seed % 3);
+        const history = withBudgets(makeHistory(seed, upgradeAt), seed, upgradeAt);
+        expectAgreement(
+          release,
+          seed,
+          history.map((payload, at) => (at < upgradeAt ? payload : { ...payload, format })),
+        );
+      }
+    },
+  );
 });

@@ -5,6 +5,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import Sqlite from "better-sqlite3";
 import { expect, it } from "vitest";
+import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { type Operation, runQuery, type StateQuery } from "../../src/state-machine/index.ts";
 import { openDirectory, restoreBackup, writeBackup } from "../../src/store/index.ts";
 import type { StateStore } from "../../src/store/state/state-store.ts";
@@ -18,7 +19,13 @@ import {
   WINDOW_ALGORITHMS,
 } from "../state-machine/generators/limiter-commands.ts";
 import { requires } from "../support/capability.ts";
-import { checkOutRelease, FIFTH_RELEASE, FOURTH_RELEASE } from "../support/released.ts";
+import {
+  checkOutRelease,
+  FIFTH_RELEASE,
+  FOURTH_RELEASE,
+  releasesSince,
+  SIXTH_RELEASE,
+} from "../support/released.ts";
 import { SELF } from "./backup-source.ts";
 import { directory, openSnapshots, openState, prepareSnapshotHome } from "./snapshot-home.ts";
 import { LogMaker, replay } from "./state-log.ts";
@@ -122,8 +129,13 @@ it.for([
   { release: FOURTH_RELEASE, version: 6, result: "newerFormat" },
   { release: FIFTH_RELEASE, version: 6, result: "restored" },
   { release: FIFTH_RELEASE, version: 7, result: "newerFormat" },
+  ...releasesSince(SIXTH_RELEASE).map((release) => ({
+    release,
+    version: NEWEST_VERSION,
+    result: "restored",
+  })),
 ])(
-  "lets release $release.commit restore only the rows that it can read (version $version)",
+  "lets release $release.version restore only the rows that it can read (version $version)",
   async ({ release, version, result }, context) => {
     requires(context, "history");
     const released: { restoreBackup: typeof restoreBackup } = await import(

@@ -19,15 +19,9 @@ import type { Finding } from "../../src/client/doctor/finding.ts";
 import { index, nodeId, term } from "../../src/raft/index.ts";
 import { joinDirectory, type openDirectory } from "../../src/store/index.ts";
 import { type Ran, raftally } from "../cli/terminal.ts";
+import { FIXTURE_RELEASES, fixturePath } from "../fixtures/data.ts";
 import { requires } from "../support/capability.ts";
-import {
-  checkOutRelease,
-  FIFTH_RELEASE,
-  FIRST_RELEASE,
-  FOURTH_RELEASE,
-  SIXTH_RELEASE,
-  THIRD_RELEASE,
-} from "../support/released.ts";
+import { checkOutRelease } from "../support/released.ts";
 import { form, increments, MEMBERS } from "./formed-directory.ts";
 import {
   copyDirectory,
@@ -206,13 +200,7 @@ describe("raftally shrink", { timeout: 180_000 }, () => {
     expect(foreign).toEqual([join(directory, "lost+found")]);
   });
 
-  it.for([
-    { name: "data-v0.1.0", release: FIRST_RELEASE },
-    { name: "data-v0.3.0", release: THIRD_RELEASE },
-    { name: "data-v0.4.0", release: FOURTH_RELEASE },
-    { name: "data-v0.5.0", release: FIFTH_RELEASE },
-    { name: "data-v0.6.0", release: SIXTH_RELEASE },
-  ])("leaves $name to the release that wrote it", async ({ name, release }, context) => {
+  it.for(FIXTURE_RELEASES)("leaves the data of $version to that release", async (release, context) => {
     requires(context, "history");
     const released: { openDirectory: typeof openDirectory } = await import(
       join(checkOutRelease(release.commit), "src/store/index.ts")
@@ -222,7 +210,7 @@ describe("raftally shrink", { timeout: 180_000 }, () => {
       const store = await (await released.openDirectory(options)).openStore({ onFailure: () => undefined });
       return await readPromised(store).finally(() => store.close());
     };
-    const fixture = join(import.meta.dirname, "../fixtures", name, "n1");
+    const fixture = fixturePath(release, "n1");
     const promised = await readAsReleased(copyDirectory(fixture));
     const directory = copyDirectory(fixture);
     expect((await shrink(directory)).exitCode).toBe(0);

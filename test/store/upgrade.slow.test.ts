@@ -1,11 +1,10 @@
-import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import Sqlite from "better-sqlite3";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { crc32c, defined, versionFormats } from "../../src/base/index.ts";
+import { crc32c, defined, NEWEST_VERSION, versionFormats } from "../../src/base/index.ts";
 import { chainHash, type Entry, type EntryBody, index, nodeId, term } from "../../src/raft/index.ts";
-import { decodePayload, encodePayload } from "../../src/state-machine/index.ts";
+import { decodePayload, encodePayload, payloadFormat } from "../../src/state-machine/index.ts";
 import { IdentityFile, initIdentity } from "../../src/store/directory/identity.ts";
 import { openStore } from "../../src/store/directory/open.ts";
 import { EntryFailure } from "../../src/store/entry-failure.ts";
@@ -13,13 +12,19 @@ import { NewerFormatError } from "../../src/store/errors.ts";
 import { loadIdentity, type NodeStore, openDirectory } from "../../src/store/index.ts";
 import { decodeManifest, encodeManifest } from "../../src/store/snapshots/snapshot-manifest.ts";
 import type { Identity, LocalSnapshot } from "../../src/store/types.ts";
+import { FIXTURE_RELEASES, fixturePath } from "../fixtures/data.ts";
+import { add, item } from "../state-machine/generators/commands.ts";
 import { check, DAY_MS, START_MS, WINDOW_ALGORITHMS } from "../state-machine/generators/limiter-commands.ts";
-import { RELEASES } from "../support/released.ts";
+import {
+  FIFTH_RELEASE,
+  FOURTH_RELEASE,
+  type Release,
+  releasesSince,
+  SEVENTH_RELEASE,
+  SIXTH_RELEASE,
+} from "../support/released.ts";
 import { form, increments, MEMBERS } from "./formed-directory.ts";
 import { temporaryDirectory } from "./real-log.ts";
-
-const FIXTURES = fileURLToPath(new URL("../fixtures", import.meta.url));
-const VERSIONS = readdirSync(FIXTURES).filter((name) => name.startsWith("data-v"));
 
 /** What `expected.json` says. */
 interface Expected {
@@ -50,6 +55,11 @@ async function open(clusterId: string): Promise<NodeStore> {
   return store;
 }
 
+function copyFixture(release: Release): Expected {
+  cpSync(fixturePath(release, "n1"), data, { recursive: true });
+  return JSON.parse(readFileSync(fixturePath(release, "expected.json"), "utf8")) as Expected;
+}
+
 async function countersOf(store: NodeStore): Promise<Record<string, readonly [string, number]>> {
   const list = { kind: "list", prefix: "", after: undefined, limit: 1_000 } as const;
   const { answers } = await store.query([list]);
@@ -66,18 +76,19 @@ async function refusal(promise: Promise<unknown>): Promise<Error> {
   return error as Error;
 }
 
-describe("a data directory of every released format", { timeout: 180_000 }, () => {
-  it("includes the payload format of the latest release", async () => {
-    const newest = VERSIONS.toSorted((a, b) => a.localeCompare(b, "en", { numeric: true })).at(-1) ?? "";
-    cpSync(join(FIXTURES, newest, "n1"), data, { recursive: true });
-    const entry = (await open("fixture")).recovered.entries.at(-1);
-    const { payload } = versionFormats(Math.max(...RELEASES.map(({ clusterVersion }) => clusterVersion)));
-    expect(entry?.kind === "command" && decodePayload(entry.data).format).toBe(payload);
+describe.each(FIXTURE_RELEASES)("the data directory of $version", { timeout: 180_000 }, (release) => {
+  it("replays its log from the snapshot to the same state", async () => {
+    const expected = copyFixture(release);
+    rmSync(join(data, "state.db"));
+    const store = await open("fixture");
+    expect(store.recovered.applied).toBe(expected.base.index);
+    await store.apply(store.recovered.entries.slice(0, -1), false);
+    expect(await countersOf(store)).toEqual(expected.counters);
+    expect(await store.totals()).toMatchObject(expected.totals);
   });
 
-  it.each(VERSIONS)("%s opens with every count, goes on counting, and starts again", async (name) => {
-    const expected = JSON.parse(readFileSync(join(FIXTURES, name, "expected.json"), "utf8")) as Expected;
-    cpSync(join(FIXTURES, name, "n1"), data, { recursive: true });
+  it("opens with every count, goes on counting, and starts again", async () => {
+    const expected = copyFixture(release);
     expect(Object.keys(expected.counters).length).toBeGreaterThan(8);
     expect(await loadIdentity(data)).toEqual(expected.identity);
     const store = await open("fixture");
@@ -106,15 +117,18 @@ describe("a data directory of every released format", { timeout: 180_000 }, () =
   });
 });
 
-describe.each([
-  ["data-v0.4.0", { heldCounters: 2, closingPolicies: 1 }],
-  ["data-v0.5.0", { heldCounters: 4, closingPolicies: 2 }],
-  ["data-v0.6.0", { heldCounters: 5, closingPolicies: 2 }],
-])("%s", { timeout: 180_000 }, (name, totals) => {
+describe.each(releasesSince(FOURTH_RELEASE))("the contents of $version", { timeout: 180_000 }, (release) => {
+  it("has the payload format of its release", async () => {
+    copyFixture(release);
+    const entry = (await open("fixture")).recovered.entries.at(-1);
+    const { payload } = versionFormats(release.clusterVersion);
+    expect(entry?.kind === "command" && decodePayload(entry.data).format).toBe(payload);
+  });
+
   it.each(WINDOW_ALGORITHMS)(
     "has a policy of the algorithm %s, with an override and usage",
     async (policy) => {
-      cpSync(join(FIXTURES, name, "n1"), data, { recursive: true });
+      copyFixture(release);
       const command = { operation: check({ policy, subject: "acme", cost: 1n }) };
       const { answers } = await (await open("fixture")).query([{ kind: "limit", command }]);
       expect(answers).toMatchObject([{ outcome: { verdicts: [{ capacity: 70n, used: 13n }] } }]);
@@ -122,7 +136,7 @@ describe.each([
   );
 
   it("has events, holds and a period that closed before its last event", async () => {
-    cpSync(join(FIXTURES, name, "n1"), data, { recursive: true });
+    copyFixture(release);
     const keys = ["orders", "billed:acme:2026-01-09", "billed:acme:2026-01-10"];
     const store = await open("fixture");
     const { answers } = await store.query(
@@ -133,11 +147,13 @@ describe.each([
       { row: { value: 15n }, recorded: { count: 3, amount: 15n }, events: [{ id: "call 60" }] },
       { row: { value: 5n, held: 5n }, events: [] },
     ]);
-    expect(await store.totals()).toMatchObject(totals);
+    const heldCounters = release === FOURTH_RELEASE ? 2 : release === FIFTH_RELEASE ? 4 : 5;
+    const closingPolicies = release === FOURTH_RELEASE ? 1 : 2;
+    expect(await store.totals()).toMatchObject({ heldCounters, closingPolicies });
   });
 
   it("has the options of policies and overrides, and usage under an anchor", async () => {
-    cpSync(join(FIXTURES, name, "n1"), data, { recursive: true });
+    copyFixture(release);
     const store = await open("fixture");
     const subjects = ["plan", "bursty"].map((policy) => ({ policy, subject: "acme" }));
     const plan = {
@@ -155,7 +171,7 @@ describe.each([
   });
 
   it("has a hash, a string and a float", async () => {
-    cpSync(join(FIXTURES, name, "n1"), data, { recursive: true });
+    copyFixture(release);
     const store = await open("fixture");
     const { answers } = await store.query(["bucket", "text", "spend"].map((key) => ({ kind: "get", key })));
     expect(answers).toMatchObject(
@@ -164,14 +180,12 @@ describe.each([
   });
 });
 
-describe.each([
-  ["data-v0.5.0", []],
-  ["data-v0.6.0", [{ policy: "metered", subject: "initech" }]],
-])("%s", { timeout: 180_000 }, (name, lowNotices) => {
+describe.each(releasesSince(FIFTH_RELEASE))("the plans of $version", { timeout: 180_000 }, (release) => {
+  const lowNotices = release === FIFTH_RELEASE ? [] : [{ policy: "metered", subject: "initech" }];
   const subscriber = { policy: "tokens", subject: "acme" };
   let store: NodeStore;
   beforeEach(async () => {
-    cpSync(join(FIXTURES, name, "n1"), data, { recursive: true });
+    copyFixture(release);
     store = await open("fixture");
   });
 
@@ -220,9 +234,9 @@ describe.each([
   });
 });
 
-describe("data-v0.6.0", { timeout: 180_000 }, () => {
+describe.each(releasesSince(SIXTH_RELEASE))("the customers of $version", { timeout: 180_000 }, (release) => {
   it("has a dated subscription, a limit on overage, a seat, a block and a webhook", async () => {
-    cpSync(join(FIXTURES, "data-v0.6.0", "n1"), data, { recursive: true });
+    copyFixture(release);
     const [store, subject] = [await open("fixture"), "initech"];
     const { answers } = await store.query([
       { kind: "plans", subject },
@@ -240,6 +254,46 @@ describe("data-v0.6.0", { timeout: 180_000 }, () => {
     ]);
   });
 });
+
+describe.each(releasesSince(SEVENTH_RELEASE))(
+  "the corrections of $version",
+  { timeout: 180_000 },
+  (release) => {
+    it("has the overage that a void with `rebill` has brought back", async () => {
+      copyFixture(release);
+      const [store, subject] = [await open("fixture"), "hooli"];
+      const [rules] = (await store.query([{ kind: "rules", subjects: [{ policy: "billed", subject }] }]))
+        .answers;
+      const policy = defined(rules?.kind === "rules" ? rules.rules[0]?.policy : undefined, "test: it exists");
+      const [from, until] = [Date.parse("2026-01-10"), Date.parse("2026-01-11")];
+      const periods = [{ subject, key: "billed:hooli:2026-01-10", from, until, used: 0n, held: 0n }];
+      const { answers } = await store.query([
+        { kind: "periodLimits", policy, periods, ends: [until, until] },
+      ]);
+      expect(answers).toMatchObject([{ amounts: [{ max: 50n, granted: 0n, overage: 6n }] }]);
+    });
+
+    it("replays a restricted token's increment for a retry without the token", async () => {
+      copyFixture(release);
+      const store = await open("fixture");
+      const { entries } = store.recovered;
+      const last = defined(entries.at(-1), "test: the log has entries");
+      const items = [item(add("views"), { kind: "key", key: "view", isRetry: true })];
+      const bytes = encodePayload({
+        format: payloadFormat(NEWEST_VERSION),
+        elapsed: 1,
+        time: START_MS,
+        items,
+      });
+      const body: EntryBody = { kind: "command", data: bytes, crc: crc32c(bytes) };
+      const id = { index: index(last.index + 1), term: last.term };
+      const retry: Entry = { ...id, ...body, chain: chainHash(last.chain, id, body) };
+      await store.write({ seq: 1, append: [retry] });
+      await store.apply([last, retry], false);
+      expect((await countersOf(store))["views"]?.[0]).toBe("1");
+    });
+  },
+);
 
 describe("what a newer version has written", { timeout: 180_000 }, () => {
   /** A node with a snapshot, stopped. */

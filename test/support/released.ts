@@ -7,17 +7,18 @@ import { crc32 } from "node:zlib";
 import { buildOnce, ROOT } from "./build-once.ts";
 
 export interface Release {
+  readonly version: string;
   readonly commit: string;
   readonly clusterVersion: number;
 }
 
-export const FIRST_RELEASE: Release = { commit: "de31cc2", clusterVersion: 2 };
-export const SECOND_RELEASE: Release = { commit: "d00d9b88", clusterVersion: 3 };
-export const THIRD_RELEASE: Release = { commit: "39982b0e", clusterVersion: 4 };
-export const FOURTH_RELEASE: Release = { commit: "28349bca", clusterVersion: 5 };
-export const FIFTH_RELEASE: Release = { commit: "11a7aa34", clusterVersion: 6 };
-export const SIXTH_RELEASE: Release = { commit: "38bfc369", clusterVersion: 7 };
-export const SEVENTH_RELEASE: Release = { commit: "0edfa11b", clusterVersion: 8 };
+export const FIRST_RELEASE: Release = { version: "0.1.0", commit: "de31cc2", clusterVersion: 2 };
+export const SECOND_RELEASE: Release = { version: "0.2.0", commit: "d00d9b88", clusterVersion: 3 };
+export const THIRD_RELEASE: Release = { version: "0.3.0", commit: "39982b0e", clusterVersion: 4 };
+export const FOURTH_RELEASE: Release = { version: "0.4.0", commit: "28349bca", clusterVersion: 5 };
+export const FIFTH_RELEASE: Release = { version: "0.5.0", commit: "11a7aa34", clusterVersion: 6 };
+export const SIXTH_RELEASE: Release = { version: "0.6.0", commit: "38bfc369", clusterVersion: 7 };
+export const SEVENTH_RELEASE: Release = { version: "0.7.0", commit: "0edfa11b", clusterVersion: 8 };
 export const RELEASES: readonly Release[] = [
   FIRST_RELEASE,
   SECOND_RELEASE,
@@ -27,6 +28,11 @@ export const RELEASES: readonly Release[] = [
   SIXTH_RELEASE,
   SEVENTH_RELEASE,
 ];
+
+/** `first` and all later releases. Tests use this instead of a list, which would leave out the next release. */
+export function releasesSince(first: Release): readonly Release[] {
+  return RELEASES.slice(RELEASES.indexOf(first));
+}
 
 /** The name of the state machine's folder in `src` and `test` of a checkout. */
 export function stateMachineFolder(checkout: string): string {

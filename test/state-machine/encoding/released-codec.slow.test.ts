@@ -1,4 +1,4 @@
-/** Compares the encoder, the decoder and the fingerprints with those of releases 0.2.0 to 0.6.0, on extreme values. */
+/** Compares the encoder, the decoder and the fingerprints with those of the releases since 0.2.0, on extreme values. */
 
 import { join } from "node:path";
 import fc from "fast-check";
@@ -15,8 +15,8 @@ import {
   checkOutRelease,
   FIFTH_RELEASE,
   FOURTH_RELEASE,
+  releasesSince,
   SECOND_RELEASE,
-  SIXTH_RELEASE,
   stateMachineFolder,
   THIRD_RELEASE,
 } from "../../support/released.ts";
@@ -269,57 +269,54 @@ describe("release 0.3.0", () => {
     }));
 });
 
-describe.each([FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE])(
-  "the release of cluster version $clusterVersion",
-  (release) => {
-    async function loadLimiter(
-      context: TestContext,
-    ): Promise<typeof current & { fingerprintOf: typeof fingerprintOf }> {
-      requires(context, "history");
-      const checkout = checkOutRelease(release.commit);
-      const folder = join(checkout, "src", stateMachineFolder(checkout));
-      return {
-        ...(await import(join(folder, "index.ts"))),
-        ...(await import(join(folder, "operations/all.ts"))),
-      };
+describe.each(releasesSince(FOURTH_RELEASE))("release $version", (release) => {
+  async function loadLimiter(
+    context: TestContext,
+  ): Promise<typeof current & { fingerprintOf: typeof fingerprintOf }> {
+    requires(context, "history");
+    const checkout = checkOutRelease(release.commit);
+    const folder = join(checkout, "src", stateMachineFolder(checkout));
+    return {
+      ...(await import(join(folder, "index.ts"))),
+      ...(await import(join(folder, "operations/all.ts"))),
+    };
+  }
+
+  const operations = (...others: fc.Arbitrary<current.Command>[]): current.Operation[] =>
+    fc
+      .sample(fc.oneof(extremeLimiterCommand, extremeProposingCommand, ...others), {
+        seed: SEED,
+        numRuns: cases(2_000),
+      })
+      .filter((command) => current.commandProblem(command) === undefined)
+      .map(({ operation }) => operation);
+
+  it("reads the limits and rules of its version as this program does, and stops at all others", async (context) => {
+    const released = await loadLimiter(context);
+    for (const operation of operations(extremePlanCommand)) {
+      const bytes = current.packOperation(operation);
+      // A seat is a hold with the latest expiry, so only the version gate keeps it from a release.
+      const known =
+        operation.kind === "limit" && operation.hold ? { ...operation, hold: { afterMs: 1 } } : operation;
+      if (current.requiredVersion(known) > release.clusterVersion)
+        expect(() => released.unpackOperation(bytes)).toThrow(released.MalformedBytes);
+      else {
+        expect(hex(bytes)).toBe(hex(released.packOperation(operation)));
+        expect(released.unpackOperation(bytes)).toStrictEqual(current.unpackOperation(bytes));
+      }
     }
+  });
 
-    const operations = (...others: fc.Arbitrary<current.Command>[]): current.Operation[] =>
-      fc
-        .sample(fc.oneof(extremeLimiterCommand, extremeProposingCommand, ...others), {
-          seed: SEED,
-          numRuns: cases(2_000),
-        })
-        .filter((command) => current.commandProblem(command) === undefined)
-        .map(({ operation }) => operation);
-
-    it("reads the limits and rules of its version as this program does, and stops at all others", async (context) => {
-      const released = await loadLimiter(context);
-      for (const operation of operations(extremePlanCommand)) {
-        const bytes = current.packOperation(operation);
-        // A seat is a hold with the latest expiry, so only the version gate keeps it from a release.
-        const known =
-          operation.kind === "limit" && operation.hold ? { ...operation, hold: { afterMs: 1 } } : operation;
-        if (current.requiredVersion(known) > release.clusterVersion)
-          expect(() => released.unpackOperation(bytes)).toThrow(released.MalformedBytes);
-        else {
-          expect(hex(bytes)).toBe(hex(released.packOperation(operation)));
-          expect(released.unpackOperation(bytes)).toStrictEqual(current.unpackOperation(bytes));
-        }
-      }
-    });
-
-    it("gives a request the same fingerprint, unless the request has a new option", async (context) => {
-      const released = await loadLimiter(context);
-      const newest = Math.max(release.clusterVersion, FIFTH_RELEASE.clusterVersion);
-      for (const operation of release === FOURTH_RELEASE ? operations() : operations(extremePlanCommand)) {
-        const request = operation.kind === "assignment" ? { ...operation, anchors: undefined } : operation;
-        if (request.kind !== "limit" && current.requiredVersion(request) > newest) continue;
-        const hasIfClosed = operation.kind === "limit" && operation.limits.some(({ ifClosed }) => ifClosed);
-        const isNew =
-          release === FOURTH_RELEASE && (hasIfClosed || "patch" in operation || "newPeriod" in operation);
-        expect(fingerprintOf(operation) !== released.fingerprintOf(operation)).toBe(isNew);
-      }
-    });
-  },
-);
+  it("gives a request the same fingerprint, unless the request has a new option", async (context) => {
+    const released = await loadLimiter(context);
+    const newest = Math.max(release.clusterVersion, FIFTH_RELEASE.clusterVersion);
+    for (const operation of release === FOURTH_RELEASE ? operations() : operations(extremePlanCommand)) {
+      const request = operation.kind === "assignment" ? { ...operation, anchors: undefined } : operation;
+      if (request.kind !== "limit" && current.requiredVersion(request) > newest) continue;
+      const hasIfClosed = operation.kind === "limit" && operation.limits.some(({ ifClosed }) => ifClosed);
+      const isNew =
+        release === FOURTH_RELEASE && (hasIfClosed || "patch" in operation || "newPeriod" in operation);
+      expect(fingerprintOf(operation) !== released.fingerprintOf(operation)).toBe(isNew);
+    }
+  });
+});
