@@ -36,7 +36,7 @@ async function handle(request: Request): Promise<Reply> {
     moveClock(byMs);
     service.skipTime(byMs);
   }
-  const { time, sessionsOpened } = await applyExpiries(service);
+  const { time, sessionsOpened } = await finishBackgroundWork(service);
   return { kind: "state", ...details, timeMs: time, sessionsOpened };
 }
 
@@ -62,12 +62,11 @@ function parseArguments(args: readonly string[]): DevValues {
   return line.parsed.values;
 }
 
-/** The state machine learns the time from log entries, and each entry applies a limited number of expiries. */
-async function applyExpiries(service: LocalService): Promise<Totals> {
+/** The state machine learns the time from log entries, and each entry does a limited amount of the work that is due. */
+async function finishBackgroundWork(service: LocalService): Promise<Totals> {
   for (;;) {
     await write(service, [{ operation: { kind: "read", key: "clock" } }]);
-    const { totals } = service;
-    if (totals.ends === 0 || totals.nextEnd > totals.time) return totals;
+    if ((await service.telemetry.measures()).backlog.length === 0) return service.totals;
   }
 }
 

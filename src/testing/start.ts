@@ -21,7 +21,7 @@ export interface TestNode {
   /** Returns the node's time. The clock keeps running between calls. */
   now(): Promise<Date>;
   /**
-   * Moves the node's clocks forward, and resolves with the new time after all expiries have been applied.
+   * Moves the node's clocks forward, and resolves with the new time after all expiries and scheduled changes of plan have been applied.
    * @param time - a duration such as "31d" or "1h30m", a number of ms, or the `Date` to move to.
    */
   advance(time: string | number | Date): Promise<Date>;

@@ -45,6 +45,22 @@ describe("advance", () => {
     expect((await client.get("stock", { consistency: "stale" }))?.value).toBe(10n);
   });
 
+  it("resolves after all scheduled changes of plan, and the removal of expired idempotency keys", async () => {
+    await client.policies.put("seats", { max: 1, per: "month" });
+    await client.plans.put("trial", { limits: { seats: { max: 5 } } });
+    await client.plans.put("paid", { limits: { seats: { max: 9 } } });
+    const next = { plan: "paid", from: new Date((await node.now()).getTime() + 3_600_000) };
+    await Promise.all(
+      Array.from({ length: 300 }, (_, at) => client.subjects.update(`s${at}`, { plan: "trial", next })),
+    );
+    await client.increment("remembered", 1, { idempotencyKey: "r" });
+    await node.advance("2h");
+    const read = async (path: string): Promise<unknown> => (await fetch(node.url + path)).json();
+    const [status, plan] = await Promise.all([read("/v1/cluster"), read("/v1/plans/paid")]);
+    expect(plan).toMatchObject({ subjects: 300 });
+    expect(status).toMatchObject({ rememberedKeys: 0 });
+  });
+
   it.each([
     { max: 2, per: "month" },
     { max: 2, per: "month", anchor: "2019-12-15T00:00:00Z" },
