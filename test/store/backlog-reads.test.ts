@@ -77,6 +77,40 @@ describe.each([
   });
 });
 
+describe("with Redis strings", () => {
+  const list = () => state.table.list("s:", undefined, 10)?.map(({ key }) => key);
+
+  function storeStrings(count: number): void {
+    const set = (at: number): Change => ({
+      kind: "setSmall",
+      key: `s:m${at}`,
+      small: "stext",
+      ifRevision: undefined,
+    });
+    apply(1_000, [...Array.from({ length: count }, (_, at) => set(at)), add("s:a"), add("s:z")]);
+    state.flush();
+  }
+
+  it("lists the counters behind 20,000 of them without a scan", () => {
+    storeStrings(20_000);
+    const read = vi.spyOn(RowReader.prototype, "counter");
+    expect(list()).toEqual(["s:a", "s:z"]);
+    // The sample lets the cursor stop in a much longer run of strings.
+    expect(read.mock.calls.length).toBeGreaterThan(100);
+    expect(read.mock.calls.length).toBeLessThan(250);
+  });
+
+  it("lists each string that has become a counter since the last flush, once", () => {
+    storeStrings(1_000);
+    const keys = Array.from({ length: 1_000 }, (_, at) => `s:m${at}`).sort();
+    apply(
+      1_000,
+      keys.map((key) => ({ kind: "set", key, value: 1n, ifRevision: undefined, accepts: "all" })),
+    );
+    expect(state.table.list("s:m", undefined, 2_000)?.map(({ key }) => key)).toEqual(keys);
+  });
+});
+
 it("stops a scan that finds only expired counters", () => {
   apply(2_000, []);
   state.flush();

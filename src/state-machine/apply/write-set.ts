@@ -322,7 +322,8 @@ export class WriteSet extends OpenCounters {
     if (isStoredSmall || small !== undefined)
       this.#workingSet.smallRows.put(totals, key, isStoredSmall, small);
     const isWatched = (existed && !isStoredSmall) || (exists ? small === undefined : !counter.wasSmall);
-    if (!exists) rows.delete(slot, isWatched ? revision : 0);
+    // Lists skip stored small values, so they find a counter that replaces one only among the created rows.
+    if (!exists || (isStoredSmall && small === undefined)) rows.delete(slot, isWatched ? revision : 0);
     if (exists) {
       rows.setType(slot, small && valueType(small));
       totals.digest = digestAdd(totals.digest, rows.put(slot, value, revision, expiry));

@@ -14,7 +14,7 @@ export interface CounterRange {
   readonly withSmall?: boolean;
 }
 
-/** A cursor passes at most this many stored rows that it does not list, because writes wait while it reads. */
+/** A cursor passes at most this many stored rows that it does not list, because writes wait while it reads. Small values count only if the disk samples them. */
 const SKIPPED_ROWS_MAX = 1_500;
 
 export class CounterCursor {
@@ -44,9 +44,9 @@ export class CounterCursor {
 
   /** The rows lack `held`, because nothing else may be read from the disk until the iteration has ended. */
   *rowsAfter(after: string | undefined): Generator<CounterRow> {
-    const [created, { prefix }] = [this.#created, this.#range];
+    const [created, { prefix, withSmall = false }] = [this.#created, this.#range];
     let at = after === undefined ? 0 : created.findLastIndex(({ key }) => compareKeys(key, after) <= 0) + 1;
-    for (const stored of this.#stored.counters(prefix, after)) {
+    for (const stored of this.#stored.counters(prefix, after, withSmall)) {
       if (this.last !== undefined && compareKeys(stored.key, this.last) > 0) break;
       for (let row = created[at]; row && compareKeys(row.key, stored.key) <= 0; row = created[++at])
         if (row.key !== stored.key) yield row;

@@ -128,8 +128,9 @@ export interface StoredRows {
   /**
    * The counters whose key starts with `prefix` and sorts after `after`, by key, including expired counters and small
    * values. No other method may be called until the iteration has finished.
+   * @param withSmall - if false, a sample of the small values is enough.
    */
-  counters(prefix: string, after: string | undefined): Iterable<CounterRow>;
+  counters(prefix: string, after: string | undefined, withSmall?: boolean): Iterable<CounterRow>;
 }
 
 /** Decodes an integer column. A row's hash ignores fractions, so it would not reveal that damage has added one. */

@@ -114,8 +114,8 @@ export class StoredState implements StoredRows {
     return columns && this.#rows.counter(columns);
   }
 
-  counters(prefix: string, after: string | undefined): Iterable<CounterRow> {
-    return this.#visible.withHidden(prefix, after, this.#totals);
+  counters(prefix: string, after: string | undefined, withSmall: boolean = true): Iterable<CounterRow> {
+    return this.#visible.withHidden(prefix, after, this.#totals, withSmall);
   }
 
   #isEmpty(table: Table): boolean {

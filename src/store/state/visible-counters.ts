@@ -66,9 +66,14 @@ export class VisibleCounters {
     }
   }
 
-  /** Like {@link rows}, but skips nothing, so that the caller can limit its work. */
-  withHidden(prefix: string, after: string | undefined, totals: Totals): Iterable<CounterRow> {
-    return this.#range(prefix, after, { ...totals, time: -1 }, true);
+  /** Like {@link rows}, but with all expired counters and at least a sample of the small values, so that the caller can limit its work. */
+  withHidden(
+    prefix: string,
+    after: string | undefined,
+    totals: Totals,
+    withSmall: boolean,
+  ): Iterable<CounterRow> {
+    return this.#range(prefix, after, { ...totals, time: -1 }, withSmall);
   }
 
   *#range(
@@ -125,20 +130,22 @@ export class VisibleCounters {
 
   #for({ ends }: Totals): Statements {
     if (ends === 0) {
-      this.#plain ??= this.#prepare(PLAIN, IS_KEPT);
+      this.#plain ??= this.#prepare(PLAIN, [IS_KEPT]);
       return this.#plain;
     }
-    this.#withExpiry ??= this.#prepare(WITH_EXPIRY, `${IS_KEPT} AND (e.at IS NULL OR e.at > ?)`);
+    this.#withExpiry ??= this.#prepare(WITH_EXPIRY, [IS_KEPT, "e.at IS NULL OR e.at > ?"]);
     return this.#withExpiry;
   }
 
-  #prepare(select: string, filter: string): Statements {
+  #prepare(select: string, conditions: readonly string[]): Statements {
+    // With a term for each condition, SQLite skips a small value before it looks up the expiry.
+    const filter = conditions.map((condition) => `(${condition} OR ${IS_SAMPLE})`).join(" AND ");
     const read = (where: string): RowQuery =>
       this.#database.prepare<unknown[], Columns>(`${select} WHERE ${where}`).raw().safeIntegers();
     return {
       one: read("c.key = +?"),
-      all: read(`(${filter} OR ${IS_SAMPLE}) AND c.key >= ? ORDER BY c.key`),
-      range: read(`(${filter} OR ${IS_SAMPLE}) AND c.key >= ? AND c.key < CAST(? AS TEXT) ORDER BY c.key`),
+      all: read(`${filter} AND c.key >= ? ORDER BY c.key`),
+      range: read(`${filter} AND c.key >= ? AND c.key < CAST(? AS TEXT) ORDER BY c.key`),
     };
   }
 }

@@ -1,9 +1,11 @@
-/** Lists on a real node, with more hidden rows than the apply thread may skip. */
+/** Lists on a real node, with thousands of hidden rows. */
 
 import { Redis } from "ioredis";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { reservePort } from "../../../src/cli/shared/index.ts";
 import { RaftallyClient } from "../../../src/client/index.ts";
 import { startTestNode, type TestNode } from "../../../src/testing/index.ts";
+import { start } from "../../cli/processes.ts";
 
 let node: TestNode;
 let redis: Redis;
@@ -31,6 +33,30 @@ it("returns full pages of counters from behind thousands of small values", async
   } while (cursor !== undefined);
   expect(pages).toEqual([["a:a", "a:b"], ["a:c", "a:x"], ["a:y"]]);
 });
+
+it("answers 64 concurrent lists and scrapes from behind thousands of strings, during writes", async () => {
+  const [port, redisPort] = [await reservePort(), await reservePort()];
+  const addresses = ["--listen", `127.0.0.1:${port}`, "--listen-redis", `127.0.0.1:${redisPort}`];
+  const served = start(["serve", "--dev", "--export-counters", ...addresses]);
+  await served.until(/raftally_operator_/);
+  const [url, writer] = [`http://127.0.0.1:${port}`, new Redis(redisPort, "127.0.0.1")];
+  onTestFinished(async () => {
+    writer.disconnect();
+    served.child.kill("SIGTERM");
+    await served.ended;
+  });
+  await Promise.all(Array.from({ length: 2_000 }, (_, at) => writer.set(`m${at}`, "text")));
+  await writer.set("z", 7);
+  // A sum flushes the keys to state.db.
+  await new RaftallyClient({ urls: [url], discoverMs: 0 }).sum({ prefix: "m" });
+  for (const path of ["/v1/counters", "/metrics"]) {
+    const read = async (): Promise<boolean> => {
+      await writer.incr("writes");
+      return (await (await fetch(url + path)).text()).includes('"z"');
+    };
+    expect(await Promise.all(Array.from({ length: 64 }, read))).toEqual(new Array(64).fill(true));
+  }
+}, 120_000);
 
 it("finds the Redis keys behind thousands that have just expired", async () => {
   await Promise.all(Array.from({ length: 4_000 }, (_, at) => redis.set(`b:m${at}`, 1, "EX", 3_600)));
