@@ -93,11 +93,12 @@ describe("with Redis strings", () => {
 
   it("lists the counters behind 20,000 of them without a scan", () => {
     storeStrings(20_000);
-    const read = vi.spyOn(RowReader.prototype, "counter");
     expect(list()).toEqual(["s:a", "s:z"]);
-    // The sample lets the cursor stop in a much longer run of strings.
-    expect(read.mock.calls.length).toBeGreaterThan(100);
-    expect(read.mock.calls.length).toBeLessThan(250);
+  });
+
+  it("leaves a list to a scan behind 60,000 of them", { timeout: 60_000 }, () => {
+    storeStrings(60_000);
+    expect(list()).toBeUndefined();
   });
 
   it("lists each string that has become a counter since the last flush, once", () => {

@@ -14,8 +14,10 @@ export interface CounterRange {
   readonly withSmall?: boolean;
 }
 
-/** A cursor passes at most this many stored rows that it does not list, because writes wait while it reads. Small values count only if the disk samples them. */
+/** A cursor passes at most this many stored rows that it does not list, because writes wait while it reads. */
 const SKIPPED_ROWS_MAX = 1_500;
+/** The disk returns one small value in 128, and skips the others in about the time of this many rows. */
+const SAMPLE_ROWS = 4;
 
 export class CounterCursor {
   /**
@@ -53,7 +55,8 @@ export class CounterCursor {
       const slot = this.#rows.find(stored.key);
       const row = slot < 0 ? stored : this.#rows.row(slot);
       if (this.#isListed(row)) yield row;
-      else if (++this.#skipped >= SKIPPED_ROWS_MAX) {
+      else this.#skipped += stored.type === undefined || withSmall ? 1 : SAMPLE_ROWS;
+      if (this.#skipped >= SKIPPED_ROWS_MAX) {
         this.stoppedAt = stored.key;
         return;
       }
