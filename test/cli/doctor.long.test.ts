@@ -401,6 +401,20 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     for (const section of report.sections) expect(ENTRIES).toContain(section);
   });
 
+  it.each([
+    [1, 0],
+    [3, 1],
+  ])(
+    "with a backup that is 2 hours overdue and a one-off backup %d hours ago, exits with %d",
+    async (hours, exitCode) => {
+      const ago = (name: string, age: number) =>
+        `raftally_backup_${name}_timestamp_seconds ${Date.now() / 1_000 - age * 3_600}\n`;
+      const metrics = ago("due", 2) + ago("one_off", hours);
+      const report = await doctor(await cluster(WELL.map((node) => ({ ...node, metrics }))));
+      expect(report).toMatchObject({ codes: ["backup-overdue"], exitCode });
+    },
+  );
+
   it("ignores the backlog of a node without a leader", async () => {
     const metrics = 'raftally_backlog_kind_age_seconds{kind="holds"} 5000\n';
     const report = await doctor(await cluster(with_("n3", { metrics, status: { leader: undefined } })));

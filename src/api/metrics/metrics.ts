@@ -15,7 +15,7 @@ import {
 } from "../../node/service/index.ts";
 import type { ApiContext, ApiHandler, Route } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
-import { backupDueMs } from "../streams/backup.ts";
+import { readSchedule } from "../streams/backup.ts";
 import { INLINE_RULE, LimitCounts, sumChecks } from "./limit-counts.ts";
 import {
   type HistogramSeries,
@@ -153,7 +153,7 @@ export class Metrics {
       memoryLimitBytes: this.#memoryLimitBytes,
       recentKeys: sumCounts(withCounters ? http.flatMap(({ recentKeys }) => recentKeys ?? []) : []),
       limitChecks: sumChecks(policies.map(({ policy, total }) => [label(policy), total])),
-      backupDueMs: await backupDueMs(this.#service),
+      backupSchedule: await readSchedule(this.#service),
       webhooks: await this.#readWebhooks(),
     });
     return text + counters;

@@ -12,11 +12,11 @@ import {
   type StoredWebhook,
   type ThreadUse,
 } from "../../node/service/index.ts";
+import type { BackupSchedule } from "../streams/backup.ts";
 
 export interface Scrape extends NodeMeasures {
   readonly droppedLogLines: number;
-  /** When the next backup is due, in Unix ms; undefined if no backup schedule has been reported. */
-  readonly backupDueMs: number | undefined;
+  readonly backupSchedule: BackupSchedule | undefined;
   /** When the TLS certificate expires, in Unix ms. */
   readonly certificateEndsMs: number | undefined;
   readonly memoryLimitBytes: number | undefined;
@@ -330,8 +330,14 @@ const HEALTH: readonly NodeMetric[] = [
   gauge(
     "backup_due_timestamp_seconds",
     "The Unix time by which the next scheduled backup is due. Absent until a backup job reports a " +
-      "schedule, as `raftally backup` does when it runs with `--every`.",
-    ({ backupDueMs }) => (backupDueMs === undefined ? [] : [{ labels: {}, value: backupDueMs / 1_000 }]),
+      "schedule, as `raftally backup` does when it runs with `--every`, and after `--end-schedule`.",
+    ({ backupSchedule: { due } = {} }) => (due === undefined ? [] : [{ labels: {}, value: due / 1_000 }]),
+  ),
+  gauge(
+    "backup_one_off_timestamp_seconds",
+    "The Unix time of the last one-off backup since the scheduled backup became overdue. Absent if there is none.",
+    ({ backupSchedule: { oneOff } = {} }) =>
+      oneOff === undefined ? [] : [{ labels: {}, value: oneOff / 1_000 }],
   ),
   gauge(
     "webhook_lag_seconds",

@@ -18,17 +18,22 @@ export async function writeBackupFile({ manifest, path }: Backup, createdBy: str
 
 export const BACKUP_SETTING = "backup";
 
-/** Returns when the next backup is due, in Unix ms, or undefined if no due time was set. */
-export async function backupDueMs(service: Pick<NodeService, "read">): Promise<number | undefined> {
-  const result = await service.read({ kind: "settings" }, "stale");
-  if (result.kind === "failed" || result.answer.kind !== "settings") return undefined;
-  return parseDueMs(result.answer.settings);
+/** The value of `BACKUP_SETTING`. Each scheduled backup replaces it. Times are in Unix ms. */
+export interface BackupSchedule {
+  readonly due: number;
+  /** When the last one-off backup after `due` was reported. */
+  readonly oneOff?: number | undefined;
 }
 
-export function parseDueMs(settings: ReadonlyMap<string, string>): number | undefined {
-  const text = settings.get(BACKUP_SETTING);
-  const due = text === undefined ? undefined : ownProperty(JSON.parse(text), "due");
-  return typeof due === "number" ? due : undefined;
+export async function readSchedule(service: Pick<NodeService, "read">): Promise<BackupSchedule | undefined> {
+  const result = await service.read({ kind: "settings" }, "stale");
+  if (result.kind === "failed" || result.answer.kind !== "settings") return undefined;
+  return parseSchedule(result.answer.settings.get(BACKUP_SETTING));
+}
+
+export function parseSchedule(text: string = "{}"): BackupSchedule | undefined {
+  const [due, oneOff] = ["due", "oneOff"].map((name) => ownProperty(JSON.parse(text), name));
+  return typeof due === "number" ? { due, ...(typeof oneOff === "number" && { oneOff }) } : undefined;
 }
 
 /** The last backup has its own setting, because older nodes overwrite `BACKUP_SETTING` with only the due time. */

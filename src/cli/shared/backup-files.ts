@@ -25,12 +25,22 @@ export async function recordBackup(
   { meta, counters }: BackupManifest,
   terminal: Terminal,
 ): Promise<void> {
+  const request = source.recordBackup({ index: meta.index, counters }, { timeoutMs: RECORD_TIMEOUT_MS });
+  await warnOfFailure(request, "the dashboard may not show it", terminal);
+}
+
+export async function reportOneOffBackup(source: NodeClient, terminal: Terminal): Promise<void> {
+  const request = source.reportOneOffBackup({ timeoutMs: RECORD_TIMEOUT_MS });
+  await warnOfFailure(request, "the doctor may not know of it", terminal);
+}
+
+async function warnOfFailure(request: Promise<void>, consequence: string, terminal: Terminal): Promise<void> {
   try {
-    await source.recordBackup({ index: meta.index, counters }, { timeoutMs: RECORD_TIMEOUT_MS });
+    await request;
   } catch (error) {
     if (!(error instanceof BadResponse || error instanceof NoResponse)) throw error;
     if (error instanceof BadResponse && CANNOT_RECORD.includes(error.status)) return;
-    terminal.error(`(the backup is saved, but the dashboard may not show it: ${printable(error.message)})`);
+    terminal.error(`(the backup is saved, but ${consequence}: ${printable(error.message)})`);
   }
 }
 

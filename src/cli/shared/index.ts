@@ -11,6 +11,7 @@ export {
   printManifest,
   publishFile,
   recordBackup,
+  reportOneOffBackup,
 } from "./backup-files.ts";
 export { CLUSTER_FILE, type ClusterPlan, type JoiningNode, savePlan, storedPlan } from "./cluster-file.ts";
 export {

@@ -142,6 +142,10 @@ export const BACKUP_OPTIONS = {
     help: 'With --every: run this shell command after each backup. "$1" is the path of the backup.',
     read: text,
   }),
+  endSchedule: toggle(
+    "end-schedule",
+    "Instead of a backup: tell the cluster to expect no more scheduled backups.",
+  ),
   ...CLIENT_OPTIONS,
 };
 

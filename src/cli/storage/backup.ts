@@ -5,6 +5,7 @@
 
 import { existsSync, rmSync } from "node:fs";
 import { dirname, resolve } from "node:path";
+import { BadResponse, NodeClient, NoResponse } from "../../client/index.ts";
 import { NewerBackupError, readBackup } from "../../node/index.ts";
 import {
   type CheckedBackup,
@@ -19,6 +20,7 @@ import {
   printManifest,
   publishFile,
   recordBackup,
+  reportOneOffBackup,
   type Terminal,
   withCleanup,
 } from "../shared/index.ts";
@@ -52,8 +54,33 @@ export async function backup(parsed: Parsed<ClientValues>, terminal: Terminal): 
         publishFile(part, file);
         printManifest(manifest, file, { json, terminal });
         await recordBackup(source, manifest, terminal);
+        await reportOneOffBackup(source, terminal);
         return EXIT.done;
       },
+    );
+  });
+}
+
+/** `raftally backup --end-schedule`. */
+export async function endSchedule(parsed: Parsed<ClientValues>, terminal: Terminal): Promise<number> {
+  const { url, token, timeout, json } = parsed.values;
+  return explainingErrors(parsed, terminal, "end the backup schedule", async () => {
+    const reasons: string[] = [];
+    for (const node of url) {
+      try {
+        await new NodeClient(node, { token }).endBackupSchedule({ timeoutMs: timeout });
+        terminal.out(json ? '{"scheduled":false}' : "The cluster expects no more scheduled backups.");
+        return EXIT.done;
+      } catch (error) {
+        if (!(error instanceof BadResponse || error instanceof NoResponse)) throw error;
+        const isOlder = error instanceof BadResponse && error.status === 404;
+        reasons.push(`${node}: ${isOlder ? "the node is older than 0.8.0" : error.message}`);
+      }
+    }
+    throw commandFailure(
+      "No node has confirmed the end of the schedule.",
+      reasons.join("; "),
+      "another --url, or a token with the permission operate",
     );
   });
 }

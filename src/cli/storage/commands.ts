@@ -14,6 +14,7 @@ import {
   IMPORT_OPTIONS,
   LONG_TIMEOUT_DEFAULTS,
   USUAL_EXITS,
+  UsageError,
 } from "../shared/index.ts";
 
 const importCommand = command({
@@ -92,9 +93,10 @@ const backupCommand = command({
       "prints its log index, number of counters and digest. An existing file is never overwritten.",
     "With --every, FILE is a directory, and the command makes backups on a schedule until you stop it. It " +
       "tests each backup by restoring it, and keeps the most recent backups. It also reports to the cluster " +
-      "when the next backup is due, so that an alert fires if a backup is missed.",
+      "when the next backup is due, so that an alert fires if a backup is missed. After you have stopped " +
+      "the job permanently, run the command with --end-schedule and without FILE.",
   ],
-  positionals: ["FILE"],
+  positionals: ["[FILE]"],
   options: BACKUP_OPTIONS,
   defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
@@ -106,8 +108,13 @@ const backupCommand = command({
   ],
   exits: USUAL_EXITS,
   async run(parsed, terminal): Promise<number> {
-    const { every, keep, postCommand } = parsed.values;
+    const { every, keep, postCommand, endSchedule } = parsed.values;
+    const [file] = parsed.positionals;
     const isScheduled = [every, keep, postCommand].some((value) => value !== undefined);
+    if (endSchedule && (isScheduled || file !== undefined))
+      throw new UsageError("--end-schedule takes no FILE, --every, --keep or --then", "backup");
+    if (endSchedule) return (await import("./backup.ts")).endSchedule(parsed, terminal);
+    if (file === undefined) throw new UsageError("raftally backup needs a FILE", "backup");
     if (isScheduled) return (await import("../serve/index.ts")).runScheduledBackups(parsed, terminal);
     return (await import("./backup.ts")).backup(parsed, terminal);
   },

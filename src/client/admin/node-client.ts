@@ -109,7 +109,17 @@ export class NodeClient {
    * @param next - a duration such as `90m`.
    */
   async announceBackup(next: string, options: NodeRequestOptions = {}): Promise<void> {
-    await this.#put("/v1/backup", { next }, options);
+    await this.#write("PUT", "/v1/backup", options, { next });
+  }
+
+  /** Reports a backup that was made outside the schedule. An older node responds with 404. */
+  async reportOneOffBackup(options: NodeRequestOptions = {}): Promise<void> {
+    await this.#write("POST", "/v1/backup/one-off", options);
+  }
+
+  /** Undoes {@link announceBackup}. An older node responds with 404. */
+  async endBackupSchedule(options: NodeRequestOptions = {}): Promise<void> {
+    await this.#write("DELETE", "/v1/backup/schedule", options);
   }
 
   /** Records a completed backup, for {@link backupStatus}. An older node responds with 404. */
@@ -117,7 +127,7 @@ export class NodeClient {
     { index, counters }: { readonly index: number; readonly counters: number },
     options: NodeRequestOptions = {},
   ): Promise<void> {
-    await this.#put("/v1/backup/last", { index, counters }, options);
+    await this.#write("PUT", "/v1/backup/last", options, { index, counters });
   }
 
   /** The last recorded backup, and when the next is due. An older node responds with 404. */
@@ -157,9 +167,14 @@ export class NodeClient {
     }
   }
 
-  async #put(path: string, body: Json, options: NodeRequestOptions): Promise<void> {
+  async #write(method: string, path: string, options: NodeRequestOptions, body?: Json): Promise<void> {
     const headers = { ...this.#authorization(), "content-type": "application/json", prefer: "forward" };
-    const init: RequestInit = { method: "PUT", headers, body: printExact(body), redirect: "follow" };
+    const init: RequestInit = {
+      method,
+      headers,
+      body: body === undefined ? null : printExact(body),
+      redirect: "follow",
+    };
     await this.#readText(await this.#expectOk(await this.#send(path, options, init)));
   }
 

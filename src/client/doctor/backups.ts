@@ -7,13 +7,17 @@ export function backupFindings(nodes: readonly RespondingNode[]): readonly Findi
   const dueInMs = nodes.flatMap(({ backupDueInMs }) => backupDueInMs ?? []);
   const overdueMs = -Math.max(...dueInMs);
   if (dueInMs.length === 0 || overdueMs <= 0) return [];
+  // A node that is behind may still report a one-off backup from before the latest due time.
+  const ageMs = Math.min(...nodes.flatMap(({ oneOffBackupAgeMs }) => oneOffBackupAgeMs ?? []));
+  const hasOneOff = ageMs < overdueMs;
+  const oneOff = hasOneOff ? ` The last one-off backup is ${formatTimeSpan(Math.max(0, ageMs))} old.` : "";
   return [
     {
       code: "backup-overdue",
-      severity: "warning",
+      severity: hasOneOff ? "note" : "warning",
       about: "the cluster",
-      what: `The scheduled backup is overdue by ${formatTimeSpan(overdueMs)}.`,
-      todo: "Check that raftally backup --every is running, and read its output.",
+      what: `The scheduled backup is overdue by ${formatTimeSpan(overdueMs)}.${oneOff}`,
+      todo: "Check that raftally backup --every is running, and read its output. If you have stopped it permanently, run raftally backup --end-schedule.",
       section: "Back up and restore",
     },
   ];

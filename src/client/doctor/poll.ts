@@ -52,6 +52,8 @@ export interface NodePoll {
   readonly hasBackupSchedule?: boolean;
   /** The time until the next scheduled backup is due, by the local clock. Negative if the backup is overdue. */
   readonly backupDueInMs?: number;
+  /** The age of the last one-off backup since the scheduled backup became overdue. */
+  readonly oneOffBackupAgeMs?: number;
   /** Missing if the node has no memory limit. */
   readonly memory?: { readonly usedBytes: number; readonly limitBytes: number };
   /** The tokens that have recently sent the most new idempotency keys to the node. */
@@ -288,6 +290,7 @@ type Measured = Pick<
   | "recentKeys"
   | "hasBackupSchedule"
   | "backupDueInMs"
+  | "oneOffBackupAgeMs"
   | "backlogSeconds"
 >;
 const UNMEASURED: Measured = { diskSpace: undefined, certificateMs: undefined };
@@ -304,6 +307,7 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
   const reserve = Number.isNaN(reserveBytes + level) ? {} : { reserveBytes, level };
   const expirySeconds = value("certificate_expiry_timestamp_seconds");
   const backupDueInMs = value("backup_due_timestamp_seconds") * 1_000 - Date.now();
+  const oneOffBackupAgeMs = Date.now() - value("backup_one_off_timestamp_seconds") * 1_000;
   const keyCounts = metrics.matchAll(/^raftally_idempotency_keys_recent\{token="([^"]*)"\} (\d+)$/gm);
   const ages = metrics.matchAll(/^raftally_backlog_kind_age_seconds\{kind="(\w+)"\} ([\d.]+)$/gm);
   const [usedBytes, limitBytes] = [value("resident_memory_bytes", "process"), value("memory_limit_bytes")];
@@ -313,6 +317,7 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
     ...(!Number.isNaN(usedBytes + limitBytes) && { memory: { usedBytes, limitBytes } }),
     hasBackupSchedule: !Number.isNaN(backupDueInMs),
     ...(!Number.isNaN(backupDueInMs) && { backupDueInMs }),
+    ...(!Number.isNaN(oneOffBackupAgeMs) && { oneOffBackupAgeMs }),
     backlogSeconds: new Map(Array.from(ages, ([, kind = "", seconds]) => [kind, Number(seconds)])),
     recentKeys: new Map(Array.from(keyCounts, ([, token = "", keys]) => [token, Number(keys)])),
     diskSpace:

@@ -92,7 +92,7 @@ function NextBackup({ due, nowMs }: { readonly due: string | undefined; readonly
       <dd>
         <strong class="ops-problem">Overdue by {formatTimeSpan(-leftMs)}</strong>
         It was due by <Time at={due} />. Check that <code>raftally backup --every</code> is running, and read
-        its output.
+        its output. If you have stopped it permanently, run <code>raftally backup --end-schedule</code>.
       </dd>
     );
   }

@@ -547,10 +547,11 @@ const lastBackup = z.object({
   index: whole.describe("The index of the last log entry that the backup includes"),
   counters: whole.describe("The number of keys in the backup"),
 });
-const backupStatus = z.object({
-  last: lastBackup.optional(),
-  due: timestamp.describe("When the next backup is due; absent if no schedule was reported").optional(),
+const backupSchedule = z.object({
+  due: timestamp.describe("When the next backup is due; absent if there is no schedule").optional(),
+  oneOffAt: timestamp.describe("When the last one-off backup after `due` was reported").optional(),
 });
+const backupStatus = z.object({ last: lastBackup.optional(), ...backupSchedule.shape });
 
 const access = {
   Tokens: z.object({
@@ -658,6 +659,7 @@ export const RESPONSE_SCHEMAS = {
   Problem: problem,
   ...access,
   BackupDue: backupDue,
+  BackupSchedule: backupSchedule,
   LastBackup: lastBackup,
   BackupStatus: backupStatus,
   ...compatibility,

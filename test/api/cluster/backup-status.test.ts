@@ -34,3 +34,28 @@ it("ignores the record that a restored cluster inherits", async () => {
   await bench.service.write({ operation: { kind: "setting", name: "last-backup", value } });
   expect(await readStatus(bench)).toEqual({});
 });
+
+async function send(bench: Bench, method: string, path: string): Promise<unknown> {
+  return (await bench.api.request(path, { method, headers: { Authorization: `Bearer ${OPERATOR}` } })).json();
+}
+
+it("notes a one-off backup only while the schedule is overdue, and until the next scheduled backup", async () => {
+  const bench = makeBench();
+  const reportOneOff = () => send(bench, "POST", "/v1/backup/one-off");
+  expect(await reportOneOff()).toEqual({});
+  await bench.service.write({ operation: { kind: "setting", name: "backup", value: '{"due":1000}' } });
+  await reportOneOff();
+  expect(await readStatus(bench)).toEqual({ due: "1970-01-01T00:00:01.000Z", oneOffAt: expect.any(String) });
+  const scheduled = await (await put(bench, "/v1/backup", { next: "7h" })).json();
+  await reportOneOff();
+  expect(await readStatus(bench)).toEqual(scheduled);
+});
+
+it("ends the schedule, and keeps the last backup", async () => {
+  const bench = makeBench();
+  const last = await (await put(bench, "/v1/backup/last", { index: 7, counters: 2 })).json();
+  await put(bench, "/v1/backup", { next: "7h" });
+  await expectRefusal(await bench.api.request("/v1/backup/schedule", { method: "DELETE" }), "TOKEN_REQUIRED");
+  expect(await send(bench, "DELETE", "/v1/backup/schedule")).toEqual({});
+  expect(await readStatus(bench)).toEqual({ last });
+});

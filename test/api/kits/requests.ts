@@ -20,7 +20,7 @@ export function needsOperator({ tag, id, path }: RouteOperation): boolean {
   return (
     tag === "Access" ||
     path.startsWith("/v1/webhooks") ||
-    ["enableDatabases", "recordBackup", "resetClock"].includes(id)
+    ["enableDatabases", "recordBackup", "reportOneOffBackup", "endBackupSchedule", "resetClock"].includes(id)
   );
 }
 

@@ -373,6 +373,7 @@ describe("a refusal that the document names", () => {
     const options: Partial<ApiOptions> = isLimit ? { rateLimit: { requests: 1, seconds: 60 } } : {};
     const bench = makeBench({ badges: true, ...options });
     if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
+    if (operation.id === "reportOneOffBackup") await setting(bench, "backup", { due: 0 });
     if (operation.tag === "Limiting" || operation.tag === "Metering") await createPolicies(bench);
     await createWebhook(bench, operation);
     // A forwarding node that has never read the tokens reports NO_LEADER instead.

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import type { BackupStream } from "../../../node/index.ts";
+import type { ResponseBody } from "../../../node/schemas/index.ts";
 import type { Call } from "../../http/call.ts";
 import { problemResponse } from "../../http/problem.ts";
 import { jsonBody } from "../../request/body.ts";
@@ -12,10 +13,11 @@ import { formatTimestamp } from "../../steps/response-bodies.ts";
 import { performWrite, type WriteResponder, writeHeaders } from "../../steps/write.ts";
 import {
   BACKUP_SETTING,
+  type BackupSchedule,
   LAST_BACKUP_SETTING,
   type LastBackup,
-  parseDueMs,
   parseLastBackup,
+  parseSchedule,
   streamBackup,
 } from "../../streams/backup.ts";
 import { changeSetting } from "../change-setting.ts";
@@ -133,6 +135,78 @@ const expectBackup = route({
   },
 });
 
+function describeSchedule({ due, oneOff }: Partial<BackupSchedule> = {}): ResponseBody<"BackupSchedule"> {
+  const format = (ms: number | undefined): string | undefined =>
+    ms === undefined ? undefined : formatTimestamp(ms);
+  return { due: format(due), oneOffAt: format(oneOff) };
+}
+
+/** The record of the last backup cannot replace this report, because a schedule whose `--then` fails also writes that record. */
+const reportOneOff = route({
+  method: "POST",
+  path: "/v1/backup/one-off",
+  permission: "operator",
+  id: "reportOneOffBackup",
+  tag: "Cluster",
+  summary: "Report a backup that was made outside the schedule",
+  description:
+    "`raftally backup` sends this request when it runs without `--every`. If the scheduled backup is overdue, the " +
+    "doctor's warning becomes a note, and the alert keeps firing. Otherwise nothing changes.",
+  help: false,
+  headers: NOT_IDEMPOTENT,
+  responses: {
+    200: {
+      description: "The schedule.",
+      content: jsonContent("BackupSchedule", {
+        overdue: { due: "2026-01-31T09:10:00.000Z", oneOffAt: "2026-02-01T12:00:00.000Z" },
+        none: {},
+      }),
+    },
+  },
+  errors: ["REVISION_MISMATCH", "UPGRADE_PENDING"],
+  curl: { options: "-X POST", target: "/v1/backup/one-off" },
+  async handle({ call }, node) {
+    const { settings } = (await readState(node.service, { kind: "settings" }, { consistency: "stale" }))
+      .answer;
+    const [ifValue, nowMs] = [settings.get(BACKUP_SETTING), Date.now()];
+    const before = parseSchedule(ifValue);
+    if (ifValue === undefined || before === undefined || before.due >= nowMs)
+      return uncached(call, JSON.stringify(describeSchedule(before)));
+    const after: BackupSchedule = { due: before.due, oneOff: nowMs };
+    const operation = {
+      kind: "setting",
+      name: BACKUP_SETTING,
+      value: JSON.stringify(after),
+      ifValue,
+    } as const;
+    const done = (from: Call): Response => uncached(from, JSON.stringify(describeSchedule(after)));
+    return changeSetting(call, operation, { done }, node);
+  },
+});
+
+const endSchedule = route({
+  method: "DELETE",
+  path: "/v1/backup/schedule",
+  permission: "operator",
+  id: "endBackupSchedule",
+  tag: "Cluster",
+  summary: "Stop expecting scheduled backups",
+  description:
+    "Removes the due time and its metric, which ends the alert `RaftallyBackupMissing`. A backup job that is still " +
+    "running sets the time again with its next backup.",
+  help: false,
+  headers: NOT_IDEMPOTENT,
+  responses: {
+    200: { description: "No backup is due.", content: jsonContent("BackupSchedule", { none: {} }) },
+  },
+  errors: ["UPGRADE_PENDING"],
+  curl: { options: "-X DELETE", target: "/v1/backup/schedule" },
+  handle({ call }, node) {
+    const operation = { kind: "setting", name: BACKUP_SETTING, value: undefined } as const;
+    return changeSetting(call, operation, { done: (from) => uncached(from, "{}") }, node);
+  },
+});
+
 const LAST_BACKUP = { at: "2026-01-31T03:00:00.000Z", index: 5120, counters: 300 };
 
 function formatLastBackup({ atMs, index, counters }: LastBackup): typeof LAST_BACKUP {
@@ -209,10 +283,16 @@ const backupStatus = route({
   async handle({ call }, { service }) {
     const { settings } = (await readState(service, { kind: "settings" }, { consistency: "stale" })).answer;
     const last = parseLastBackup(settings, (await service.status()).clusterId);
-    const dueMs = parseDueMs(settings);
-    const due = dueMs === undefined ? undefined : formatTimestamp(dueMs);
-    return uncached(call, JSON.stringify({ last: last && formatLastBackup(last), due }));
+    const schedule = describeSchedule(parseSchedule(settings.get(BACKUP_SETTING)));
+    return uncached(call, JSON.stringify({ last: last && formatLastBackup(last), ...schedule }));
   },
 });
 
-export const BACKUP_ROUTES = [takeBackup, expectBackup, recordBackup, backupStatus];
+export const BACKUP_ROUTES = [
+  takeBackup,
+  expectBackup,
+  reportOneOff,
+  endSchedule,
+  recordBackup,
+  backupStatus,
+];
