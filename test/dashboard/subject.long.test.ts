@@ -96,6 +96,33 @@ it("shows why acme was blocked six minutes ago, and what is on its invoice", SLO
   expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
 });
 
+it("warns, like the CLI, when a dated plan has left usage above the limit", SLOW, async (context) => {
+  await stage.begin(context);
+  const { node, client } = await startCustomer();
+  await client.policies.put("images", { max: 100, per: "month" });
+  await client.plans.put("large", { limits: { images: { max: 5_000 } } });
+  await client.grants.put("images", "ada", "order-8", { amount: 1_000 });
+  const asOf = await node.now();
+  await node.advance("1m");
+  await client.usage.record({ policy: "images", subject: "ada", event: "job", by: 900 });
+  await client.subjects.update("ada", { plan: "large", asOf });
+  const { page } = await stage.open(`${node.url}/subjects?name=ada`);
+  await page.getByRole("button", { name: /plan…/i }).click();
+  await page.getByRole("dialog").getByLabel("Plan").selectOption("");
+  await page.getByRole("button", { name: "Change", exact: true }).click();
+  await page.getByRole("status").filter({ hasText: "#undo-a-mistaken-plan" }).waitFor();
+  const caution = page.locator(".change-caution", { hasText: /images:ada:2030-03 .*800/ });
+  await caution.waitFor();
+  expect(await violations(page)).toEqual([]);
+  await caution.getByRole("link").click();
+  await page.locator("#undo-a-mistaken-plan").waitFor();
+  for (const args of [
+    ["subject", "ada"],
+    ["plan", "assign", "ada", "--none", "--as-of", asOf.toISOString()],
+  ])
+    expect((await raftally([...args, "--url", node.url])).error).toContain("#undo-a-mistaken-plan");
+});
+
 it("promises a prepaid customer no reset, and shows no limit of 0", SLOW, async (context) => {
   await stage.begin(context);
   const { node, client } = await startCustomer();

@@ -85,7 +85,6 @@ describe("with Redis strings", () => {
       kind: "setSmall",
       key: `s:m${at}`,
       small: "stext",
-      ifRevision: undefined,
     });
     apply(1_000, [...Array.from({ length: count }, (_, at) => set(at)), add("s:a"), add("s:z")]);
     state.flush();
@@ -106,7 +105,7 @@ describe("with Redis strings", () => {
     const keys = Array.from({ length: 1_000 }, (_, at) => `s:m${at}`).sort();
     apply(
       1_000,
-      keys.map((key) => ({ kind: "set", key, value: 1n, ifRevision: undefined, accepts: "all" })),
+      keys.map((key) => ({ kind: "set", key, value: 1n, accepts: "all" })),
     );
     expect(state.table.list("s:m", undefined, 2_000)?.map(({ key }) => key)).toEqual(keys);
   });

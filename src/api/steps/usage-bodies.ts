@@ -32,6 +32,7 @@ export function describeRow(row: UsageRow, groupBy: Grouping | undefined): Respo
     granted,
     overage,
     carried: row.carried || undefined,
+    aboveLimit: (!closed && row.aboveLimit) || undefined,
     plans:
       row.plans.length === 0
         ? undefined

@@ -1,6 +1,6 @@
 /** `raftally subject`: prints what the dashboard's page of a subject shows. */
 
-import { formatRefusal } from "../../base/index.ts";
+import { formatAboveLimit, formatRefusal } from "../../base/index.ts";
 import {
   type Json,
   printExact,
@@ -46,6 +46,7 @@ async function readQuota({ grants, usage }: RaftallyClient, limit: SubjectLimit,
     if (!(error instanceof Refused && error.code === "NOT_ALLOWED")) throw error;
     warn(error.message);
   }
+  for (const { key, aboveLimit } of periods) if (aboveLimit) warn(formatAboveLimit(key, aboveLimit));
   const latest = periods.sort((a, b) => b.start.localeCompare(a.start)).slice(0, PAST_PERIODS + 1);
   const [running] = latest.length > 0 ? (await usage.page({ policy, subject, groupBy: "day" })).usage : [];
   return {

@@ -114,7 +114,7 @@ export const BatchResult: Readers<BatchResult> = {
 };
 
 export interface Warning {
-  /** `FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE`, `PERIODS_STILL_OPEN` or `SECRET_EXPOSED` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch */
+  /** `FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE`, `PERIODS_STILL_OPEN` or `SECRET_EXPOSED` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch */
   readonly code: string;
   readonly detail: string;
 }
@@ -1009,6 +1009,8 @@ export interface UsageRow {
   readonly overage: bigint;
   /** Usage in other rows of the same paid period that counts against `limit`. A closed row has the amount at its last change. Absent if it is 0 */
   readonly carried?: bigint;
+  /** The part of `included` that exceeds `limit` after a change of plan with a past `asOf`. Absent if it is 0, or if the period is closed */
+  readonly aboveLimit?: bigint;
   /** The subject's plans in the period, oldest first. A change in the first second counts from `start`. Absent if it had none that names the policy */
   readonly plans?: readonly PlanPhase[];
   /** Only with `groupBy`: subtotals that add up to `used` */
@@ -1029,6 +1031,7 @@ export const UsageRow: Readers<UsageRow> = {
   granted: int64,
   overage: int64,
   carried: optional(int64),
+  aboveLimit: optional(int64),
   plans: optional(list(object(PlanPhase))),
   parts: optional(list(object(UsagePart))),
 };
@@ -1259,6 +1262,8 @@ export interface ClosedPeriod {
   readonly overage: bigint;
   /** Usage in other rows of the same paid period that counts against `limit`. A closed row has the amount at its last change. Absent if it is 0 */
   readonly carried?: bigint;
+  /** The part of `included` that exceeds `limit` after a change of plan with a past `asOf`. Absent if it is 0, or if the period is closed */
+  readonly aboveLimit?: bigint;
   /** The subject's plans in the period, oldest first. A change in the first second counts from `start`. Absent if it had none that names the policy */
   readonly plans?: readonly PlanPhase[];
   /** Only with `groupBy`: subtotals that add up to `used` */
@@ -1280,6 +1285,7 @@ export const ClosedPeriod: Readers<ClosedPeriod> = {
   granted: int64,
   overage: int64,
   carried: optional(int64),
+  aboveLimit: optional(int64),
   plans: optional(list(object(PlanPhase))),
   parts: optional(list(object(UsagePart))),
   policy: string,
@@ -2017,12 +2023,15 @@ export const LastBackup: Readers<LastBackup> = {
 
 export interface BackupStatus {
   readonly last?: LastBackup;
-  /** When the next backup is due; absent if no schedule was reported */
+  /** When the next backup is due; absent if there is no schedule */
   readonly due?: string;
+  /** When the last one-off backup after `due` was reported */
+  readonly oneOffAt?: string;
 }
 export const BackupStatus: Readers<BackupStatus> = {
   last: optional(object(LastBackup)),
   due: optional(string),
+  oneOffAt: optional(string),
 };
 
 export interface Problem {

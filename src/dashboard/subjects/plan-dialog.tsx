@@ -22,10 +22,11 @@ export function PlanDialog({ of: { subject, plan = "", next }, onDone, ...callba
   const { writer } = useServices();
   const [plans] = useLimits("plans", (client, options) => client.plans.list(options), null);
   const send = async (fields: FormData): Promise<void> => {
-    const { changed } = await writer
+    const { changed, warnings = [] } = await writer
       .client()
       .subjects.update(subject, { plan: readField(fields, "plan") || null });
-    onDone(changed ? "Changed the plan." : "The plan stays the same.");
+    const details = warnings.flatMap(({ code, detail }) => (code === "INCLUDED_ABOVE_LIMIT" ? detail : []));
+    onDone([changed ? "Changed the plan." : "The plan stays the same.", ...details].join(" "));
   };
   const names = new Set(["", plan, ...(plans.data ?? []).map(({ name }) => name)]);
   const describe = (name: string): string => {

@@ -105,6 +105,9 @@ function Periods({ limit: current, revision }: QuotaProps): VNode {
   return (
     <>
       <ReadStatus {...read} />
+      {rows.map((row) => (
+        <AboveLimit key={row.key} row={row} />
+      ))}
       {shown && <Breakdown policy={policy} subject={subject} shown={shown} rows={rows} />}
       <Table
         label={`Periods of ${policy}`}
@@ -147,5 +150,16 @@ function Periods({ limit: current, revision }: QuotaProps): VNode {
         )}
       </p>
     </>
+  );
+}
+
+function AboveLimit({ row: { key, aboveLimit } }: { readonly row: UsageRow }): VNode | null {
+  if (aboveLimit === undefined) return null;
+  return (
+    <p class="change-caution">
+      After a dated change of plan, the included usage of <bdi>{visible(key)}</bdi> is{" "}
+      {formatInteger(aboveLimit)} above its limit. If the higher limit was a mistake,{" "}
+      <a href="./docs/how-to/billing#undo-a-mistaken-plan">bill that usage again</a>.
+    </p>
   );
 }

@@ -25,7 +25,7 @@ export const warning = z.object({
   code: z
     .string()
     .describe(
-      "`FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE`, `PERIODS_STILL_OPEN` or `SECRET_EXPOSED` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch",
+      "`FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE`, `PERIODS_STILL_OPEN` or `SECRET_EXPOSED` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch",
     ),
   detail: z.string(),
 });
@@ -131,6 +131,11 @@ const row = z.object({
   carried: bigInteger
     .describe(
       "Usage in other rows of the same paid period that counts against `limit`. A closed row has the amount at its last change. Absent if it is 0",
+    )
+    .optional(),
+  aboveLimit: bigInteger
+    .describe(
+      "The part of `included` that exceeds `limit` after a change of plan with a past `asOf`. Absent if it is 0, or if the period is closed",
     )
     .optional(),
   plans: z

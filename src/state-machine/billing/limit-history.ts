@@ -32,6 +32,9 @@ export interface PlanPhase {
   readonly from: number;
 }
 
+/** Writes wait while a report reads a subject's changes of plan. */
+const BACKDATED_SEARCH_MAX = 32;
+
 /** The limits that one subject has had in one policy. */
 export class LimitHistory {
   readonly view: HistoryView;
@@ -117,6 +120,17 @@ export class LimitHistory {
     }));
     const distinct = phases.filter(({ plan }, at) => at === 0 || plan !== phases[at - 1]?.plan);
     return distinct.some(({ plan }) => plan !== undefined) ? distinct : [];
+  }
+
+  /** Whether one of the subject's latest changes of plan before `until` was dated back, by a request from `since` or later. */
+  hasBackdatedPlan(since: number, until: number): boolean {
+    const series = this.#assignments();
+    const last = series.countBefore(until);
+    for (let number = last; number > Math.max(0, last - BACKDATED_SEARCH_MAX); number--) {
+      const { since: from = 0, madeAt = 0, isScheduled } = series.read(number) ?? {};
+      if (madeAt > from && madeAt >= since && !isScheduled) return true;
+    }
+    return false;
   }
 
   #planName(time: number): string | undefined {

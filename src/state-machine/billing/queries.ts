@@ -1,6 +1,8 @@
 /** The reads with which a usage report describes the counters that it has scanned. */
 
+import { greater, lesser } from "../../base/index.ts";
 import { findBehavior } from "../behavior.ts";
+import { findHorizons, type PaidPeriod } from "../credits/allowances.ts";
 import { type BalanceView, readBalance } from "../credits/read-balance.ts";
 import type { Grouping } from "../event-log/subtotals.ts";
 import { RULES } from "../limiter/rule-rows.ts";
@@ -47,6 +49,8 @@ export interface PeriodAmounts extends Pick<UsedPeriod, "used" | "held"> {
   readonly grantedSinceReset: bigint;
   readonly debt: bigint;
   readonly carried: bigint;
+  /** The included usage beyond `max`, if a change of plan was dated back. Usage that was reset or has spilled does not count. */
+  readonly aboveLimit: bigint;
   readonly plans: readonly PlanPhase[];
   /** With `groupBy`: by label, or by the start of the day. The rest of `used` is in no subtotal. */
   readonly subtotals?: ReadonlyMap<string | number, bigint> | undefined;
@@ -101,6 +105,13 @@ export function readView(
   };
 }
 
+function findAboveLimit(history: LimitHistory, period: PaidPeriod, excess: bigint, max: bigint): bigint {
+  if (!history.hasBackdatedPlan(period.from, period.until)) return 0n;
+  // A fragment's usage is also covered by a raise in the rest of its paid period.
+  const raise = history.maxBefore(findHorizons(history, period)[0]) - max;
+  return greater(0n, excess - greater(0n, raise));
+}
+
 export function readPeriodAmounts(
   workingSet: WorkingSet,
   query: Query<"periodLimits">,
@@ -118,12 +129,20 @@ export function readPeriodAmounts(
       held: scanned.held,
     };
     const used = value - held;
-    const { granted, overage, grantedSinceReset, debt, carried } = readBalance(view, history, period, used);
+    const { granted, overage, grantedSinceReset, debt, carried, charged } = readBalance(
+      view,
+      history,
+      period,
+      used,
+    );
+    const max = history.maxBefore(until);
+    const excess = lesser(charged, charged + carried - max);
     return {
       used,
       held,
-      max: history.maxBefore(until),
+      max,
       carried,
+      aboveLimit: excess > 0n ? findAboveLimit(history, period, excess, max) : 0n,
       granted,
       overage,
       grantedSinceReset,

@@ -443,7 +443,7 @@ class BatchDoneResults(TypedDict):
 
 class Warning(TypedDict):
     code: str
-    """`FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE`, `PERIODS_STILL_OPEN` or `SECRET_EXPOSED` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch"""
+    """`FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE`, `PERIODS_STILL_OPEN` or `SECRET_EXPOSED` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch"""
     detail: str
 
 
@@ -1329,6 +1329,8 @@ class UsageRow(TypedDict):
     """The part of `used` that was recorded beyond the limit and the grants"""
     carried: NotRequired[int]
     """Usage in other rows of the same paid period that counts against `limit`. A closed row has the amount at its last change. Absent if it is 0"""
+    aboveLimit: NotRequired[int]
+    """The part of `included` that exceeds `limit` after a change of plan with a past `asOf`. Absent if it is 0, or if the period is closed"""
     plans: NotRequired[list[PlanPhase]]
     """The subject's plans in the period, oldest first. A change in the first second counts from `start`. Absent if it had none that names the policy"""
     parts: NotRequired[list[UsagePart]]
@@ -1561,6 +1563,8 @@ class ClosedPeriod(TypedDict):
     """The part of `used` that was recorded beyond the limit and the grants"""
     carried: NotRequired[int]
     """Usage in other rows of the same paid period that counts against `limit`. A closed row has the amount at its last change. Absent if it is 0"""
+    aboveLimit: NotRequired[int]
+    """The part of `included` that exceeds `limit` after a change of plan with a past `asOf`. Absent if it is 0, or if the period is closed"""
     plans: NotRequired[list[PlanPhase]]
     """The subject's plans in the period, oldest first. A change in the first second counts from `start`. Absent if it had none that names the policy"""
     parts: NotRequired[list[UsagePart]]

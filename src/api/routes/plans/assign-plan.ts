@@ -19,6 +19,7 @@ import { requireClusterVersion } from "../../steps/cluster-version.ts";
 import { formatTimestamp } from "../../steps/response-bodies.ts";
 import { RULE_ERRORS } from "../../steps/rules.ts";
 import { jsonContent } from "../content.ts";
+import { warnAboveLimit } from "./above-limit.ts";
 import { prepareAssignment } from "./prepare-assignment.ts";
 import { changePlans, type DescribedChange, describeAssignment } from "./steps.ts";
 
@@ -89,7 +90,8 @@ export const assignPlan = route({
     "which cancels a scheduled change, with a warning. The subject keeps its usage, grants and overrides.\n\n" +
     "With `asOf`, the change applies from that time on in every period that is still open, and `newPeriod` ends the " +
     "period at the anchor. Such requests may arrive in any order and repeatedly. One that is older than the " +
-    "subject's last change counts only for the time before that change, and has a warning.\n\n" +
+    "subject's last change counts only for the time before that change, and has a warning. The warning " +
+    "`INCLUDED_ABOVE_LIMIT` names each open period whose usage row has `aboveLimit` after the change. A dry run omits it.\n\n" +
     "`anchor` and `zone` apply to each policy with weeks, months or years that the subject's plan names, " +
     "and replace these fields of its overrides there. An anchor on a boundary of the running calendar changes nothing.\n\n" +
     "The permission must cover `POLICY:SUBJECT:` for each policy of the old, new and scheduled plans. If the subject " +
@@ -152,6 +154,14 @@ export const assignPlan = route({
       {
         prepare: () => prepareAssignment(request, change, node),
         describe: (encoded) => describeChange(request, encoded),
+        async inspect(operation, encoded, index) {
+          const { before, after } = decodeAssignmentResult(encoded);
+          // A request without `asOf` can replace a plan that had one.
+          const mayLower = asOf !== undefined || (before.plan !== undefined && before.plan !== after.plan);
+          return mayLower && operation.kind === "assignment"
+            ? await warnAboveLimit(node.service, operation, index)
+            : [];
+        },
       },
       node,
     );

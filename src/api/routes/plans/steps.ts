@@ -19,11 +19,19 @@ import { requireClusterVersion } from "../../steps/cluster-version.ts";
 import { LINEARIZABLE, readAsCaller, type StateRead } from "../../steps/read.ts";
 import { type DoneOutcome, exactJson, formatTimestamp } from "../../steps/response-bodies.ts";
 import { listingNeeds } from "../../steps/rules.ts";
-import { performWrite, type RefusedOutcome, toCommand, writeHeaders } from "../../steps/write.ts";
+import {
+  performWrite,
+  type RefusedOutcome,
+  toCommand,
+  type WriteResponder,
+  writeHeaders,
+} from "../../steps/write.ts";
 import { paceChange } from "./pacing.ts";
 
 /** An attempt fails only if a plan or the assignment changes while it is on its way. */
 const ATTEMPTS_MAX = 5;
+
+type Warning = ResponseBody<"Warning">;
 
 export type PlansRead = StateRead<"plans">["answer"];
 
@@ -56,7 +64,7 @@ export interface DescribedChange {
   readonly rule: NonNullable<AuditedChange["rule"]>;
   /** The response, without `changed` and `warnings`. */
   readonly body?: object | undefined;
-  readonly warnings?: readonly ResponseBody<"Warning">[] | undefined;
+  readonly warnings?: readonly Warning[] | undefined;
 }
 
 export interface PreparedChange {
@@ -69,40 +77,59 @@ interface PlanChange {
   /** Reads which policies the change concerns. The caller needs the permission for each. */
   prepare(): Promise<PreparedChange>;
   describe(encoded: Uint8Array): DescribedChange;
+  /** Finds further warnings in the state, after the change has been committed at `index`. */
+  inspect?(operation: PutPlan | Assign, encoded: Uint8Array, index: number): Promise<readonly Warning[]>;
 }
 
 export async function changePlans(
   { call, query, headers }: RuleRequest,
-  { prepare, describe }: PlanChange,
+  { prepare, describe, inspect }: PlanChange,
   node: RouteServices,
 ): Promise<Response> {
-  const toChange = ({ encoded }: DoneOutcome) => describe(defined(encoded, "plans: a change has a result"));
+  const toResult = ({ encoded }: DoneOutcome) => defined(encoded, "plans: a change has a result");
+  const toChange = (outcome: DoneOutcome) => describe(toResult(outcome));
   const audited = (outcome: DoneOutcome): AuditedChange | undefined => {
     const { rule } = toChange(outcome);
     return hasChanged(rule) ? { rule: JSON.parse(formatForAudit(rule)) } : undefined;
   };
-  const done = (_: Call, outcome: DoneOutcome): Response => {
-    const { rule, body, warnings } = toChange(outcome);
-    const text = exactJson({ ...body, changed: hasChanged(rule), warnings });
+  const respond = (outcome: DoneOutcome, found: readonly Warning[] = []): Response => {
+    const { rule, body, warnings = [] } = toChange(outcome);
+    const all = [...warnings, ...found];
+    const text = exactJson({
+      ...body,
+      changed: hasChanged(rule),
+      warnings: all.length > 0 ? all : undefined,
+    });
     return new Response(text, { headers: writeHeaders(call, outcome) });
   };
   const refused = ({ code, detail }: RefusedOutcome): undefined => {
     if (code === "POLICY_CHANGED") throw new ProblemError(code, detail);
   };
-  const responder = { positions: false, done, refused };
+  const write = async ({ operation, events = 0 }: PreparedChange): Promise<Response> => {
+    let committed: { readonly outcome: DoneOutcome; readonly index: number } | undefined;
+    const done: WriteResponder["done"] = (_, outcome, { index }) => {
+      committed = { outcome, index };
+      return respond(outcome);
+    };
+    const responder = { positions: false, done, refused };
+    const response = await paceChange(node, { policies: operation.policies.length, events }, () =>
+      performWrite({ call, command: toCommand(operation, headers), responder, audited }, node),
+    );
+    if (committed === undefined || inspect === undefined) return response;
+    const found = await inspect(operation, toResult(committed.outcome), committed.index);
+    return found.length === 0 ? response : respond(committed.outcome, found);
+  };
   for (let attempt = 1; ; attempt++) {
-    const { operation, events = 0 } = await prepare();
+    const prepared = await prepare();
+    const { operation } = prepared;
     try {
-      if (query.dryRun !== "true")
-        return await paceChange(node, { policies: operation.policies.length, events }, () =>
-          performWrite({ call, command: toCommand(operation, headers), responder, audited }, node),
-        );
+      if (query.dryRun !== "true") return await write(prepared);
       await requireClusterVersion(node.service, requiredVersion(operation), "this change");
       const read = { ...LINEARIZABLE, needs: () => needsOfOperation(operation) };
       const { outcome } = (await readAsCaller(call, node.service, { kind: "planChange", operation }, read))
         .answer;
       if (outcome.kind === "refused") throw new ProblemError(outcome.code, outcome.detail);
-      return done(call, outcome);
+      return respond(outcome);
     } catch (error) {
       const isOutdated = error instanceof ProblemError && error.code === "POLICY_CHANGED";
       if (!isOutdated || attempt === ATTEMPTS_MAX) throw error;
