@@ -14,7 +14,8 @@ it("reports a missed backup until the schedule is ended, and as a note after a o
   onTestFinished(() => directory.remove());
   onTestFinished(() => node.stop());
   const client = new NodeClient(node.url, { token: node.token });
-  const run = (...args: string[]) => raftally([...args, "--url", node.url, "--token", node.token, "--timeout", "60s"]);
+  const run = (...args: string[]) =>
+    raftally([...args, "--url", node.url, "--token", node.token, "--timeout", "60s"]);
   const readSeverities = async (): Promise<string[]> => {
     const { findings } = JSON.parse((await run("doctor", "--json")).out) as {
       findings: { code: string; severity: string }[];
