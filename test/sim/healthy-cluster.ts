@@ -1,4 +1,4 @@
-/** Simulated nodes with the product's settings, on a fast network that loses nothing. */
+/** Simulated nodes with the product's settings, on a network that loses nothing. */
 
 import { hash52, Prng } from "../../src/base/index.ts";
 import {
@@ -35,6 +35,8 @@ interface ClusterOptions {
   readonly sharesClocks?: boolean;
   readonly limits?: Limits;
   readonly rowMs?: (id: NodeId) => number;
+  /** The additional delay of a message that is sent now, ms. */
+  readonly delayMs?: () => number;
 }
 
 /** The nodes are not started yet. */
@@ -52,7 +54,8 @@ export function createHealthyCluster(options: ClusterOptions): readonly SimNode[
   const arrivals = new Map<string, number>();
   const send = (from: NodeId, to: NodeId, event: NodeEvent): void => {
     const link = `${from} ${to}`;
-    const at = Math.max(queue.now + 0.05 + prng.real() * NETWORK_MS, arrivals.get(link) ?? 0);
+    const delayMs = 0.05 + prng.real() * NETWORK_MS + (options.delayMs?.() ?? 0);
+    const at = Math.max(queue.now + delayMs, arrivals.get(link) ?? 0);
     arrivals.set(link, at);
     queue.after(at - queue.now, () => nodes.find(({ id }) => id === to)?.feed(event));
   };

@@ -30,6 +30,15 @@ it.each([...range(1, 12)])("serves and drains in the night of seed %i", { timeou
   expect(drainMs).toBeLessThan(5_000);
 });
 
+it.each([...range(1, 6)])("serves and drains at a distance with seed %i", { timeout: 300_000 }, (seed) => {
+  const roundTripMs = new Prng(hash52([seed, "distance"])).between(10, 100);
+  const { waitsMs, holdsMs, drainMs } = simulateMidnight({ ...drawNight(seed), roundTripMs });
+  // A new leader first commits an entry of its own term.
+  expect(waitsMs.at(-1) ?? 0).toBeLessThan(3 * roundTripMs + WAIT_MS_MAX);
+  expect(holdsMs).toBeLessThan(2_000);
+  expect(drainMs).toBeLessThan(5_000);
+});
+
 it.each([...range(1, 12)])("keeps every promise with backlogs and seed %i", { timeout: 300_000 }, (seed) => {
   const world = new World(seed, { length: "short", profile: { massRows: 240, rowMs: 0.1 } });
   expect(() => world.run()).not.toThrow();

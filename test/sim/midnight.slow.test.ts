@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { BUDGET_VERSION } from "../../src/base/index.ts";
 import { MASS_KINDS } from "./mass-deadlines.ts";
-import { type Morning, type Night, simulateMidnight, WAIT_MS_MAX } from "./midnight.ts";
+import { type Morning, type Night, STALL_MS, simulateMidnight, WAIT_MS_MAX } from "./midnight.ts";
 
 /** A counter has two rows, so 4,000 counters are 240 ms of work. */
 function simulate(night: Pick<Night, "due"> & Partial<Night>): Morning {
@@ -42,6 +42,19 @@ describe("a simulated cluster whose rows fall due together", { timeout: 300_000 
     expect(drainMs).toBeLessThan(4_000);
   });
 
+  it("releases holds as fast with a hung follower as with a dead one, once the hang is recognized", () => {
+    const due = { holds: 5_000 };
+    const { holdsMs, waitsMs } = simulate({ due, follower: "hung" });
+    expect(holdsMs).toBeLessThan(simulate({ due, follower: "dead" }).holdsMs + 150);
+    expect(waitsMs.at(-1)).toBeLessThan(WAIT_MS_MAX);
+  });
+
+  it("queues no slices while the network stalls", () => {
+    const { waitsMs, holdsMs } = simulate({ due: { holds: 7_000 }, fault: "stall" });
+    expect(holdsMs).toBeGreaterThan(500 + 2 * STALL_MS);
+    expect(waitsMs.at(-1)).toBeLessThan(STALL_MS + 40);
+  });
+
   it.each(["failover", "restart"] as const)("continues after a %s", (fault) => {
     const { waitsMs, drainMs } = simulate({ due: { counters: 3_000, holds: 300 }, fault });
     expect(waitsMs.at(-1)).toBeLessThan(WAIT_MS_MAX);
@@ -52,5 +65,28 @@ describe("a simulated cluster whose rows fall due together", { timeout: 300_000 
     const { waitsMs, drainMs } = simulate({ due: { counters: 7_000 }, clusterVersion: BUDGET_VERSION - 1 });
     expect(waitsMs.at(-1)).toBeLessThan(250);
     expect(drainMs).toBeLessThan(1_500);
+  });
+});
+
+describe("a simulated cluster with a round trip of 100 ms", { timeout: 300_000 }, () => {
+  const roundTripMs = 100;
+
+  it.each([
+    ["with", 4],
+    ["without", undefined],
+  ])("releases 10,000 holds within 1.6 s %s traffic", (_, probeMs) => {
+    const { holdsMs, waitsMs } = simulate({ due: { holds: 10_000 }, roundTripMs, probeMs });
+    expect(holdsMs).toBeLessThan(1_600);
+    // A read may wait for the confirmation of an earlier read, and then for its own.
+    expect(waitsMs.at(-1) ?? 0).toBeLessThan(2 * roundTripMs + 40);
+    expect(waitsMs[waitsMs.length >> 1] ?? 0).toBeLessThan(roundTripMs + 25);
+  });
+
+  it("removes counters without waiting for each commit", () => {
+    expect(simulate({ due: { counters: 6_000 }, roundTripMs }).drainMs).toBeLessThan(1_200);
+  });
+
+  it("keeps slowing down for a follower whose batches grow while it catches up", () => {
+    expect(simulate({ due: { counters: 8_000 }, roundTripMs, slowFactor: 8 }).lagMs).toBeLessThan(1_500);
   });
 });

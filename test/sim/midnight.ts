@@ -3,6 +3,7 @@
 import { assert, defined, hash52, NEWEST_VERSION, Prng } from "../../src/base/index.ts";
 import { TICK_MS } from "../../src/node/index.ts";
 import type { ReadResult, WriteResult } from "../../src/node/service/index.ts";
+import type { NodeId } from "../../src/raft/index.ts";
 import { type Command, LIMITS, type Totals } from "../../src/state-machine/index.ts";
 import { EventQueue } from "./event-queue.ts";
 import { createHealthyCluster } from "./healthy-cluster.ts";
@@ -19,12 +20,16 @@ export interface Night {
   readonly rowMs: number;
   /** How many times longer one follower takes; 1 by default. */
   readonly slowFactor?: number;
+  /** From the deadline on, that follower is dead, or its state thread hangs. */
+  readonly follower?: "dead" | "hung";
+  /** The distance between any two nodes, ms; 0 by default. */
+  readonly roundTripMs?: number;
   /** The mean time between two requests, ms. Without it, there is no traffic. */
   readonly probeMs?: number | undefined;
   readonly size?: number;
   readonly clusterVersion?: number;
-  /** The leader dies during the backlog, or all nodes are down at the deadline. */
-  readonly fault?: "failover" | "restart" | undefined;
+  /** During the backlog the leader dies or the network stalls twice in a row, or all nodes are down at the deadline. */
+  readonly fault?: "failover" | "stall" | "restart" | undefined;
 }
 
 /** All times are virtual ms, and infinite for something that has failed or never happened. */
@@ -42,6 +47,9 @@ export interface Morning {
 
 /** No request to a healthy cluster may take this long. */
 export const WAIT_MS_MAX = 75;
+
+/** A stall of the network is shorter than an election timeout. */
+export const STALL_MS = 150;
 
 const FILL_MS = 3_000;
 const MIDNIGHT_MS = 5_000;
@@ -65,9 +73,10 @@ class Midnight {
   #slowNode: SimNode | undefined;
   #phase: "filling" | "measuring" | "over" = "filling";
   #lagMs = 0;
+  #stallEndMs = 0;
 
   constructor(night: Night) {
-    const { seed, rowMs, slowFactor = 1, size = 3 } = night;
+    const { seed, roundTripMs = 0, size = 3 } = night;
     this.#night = night;
     this.#prng = new Prng(hash52([seed, "midnight"]));
     this.#nodes = createHealthyCluster({
@@ -83,8 +92,16 @@ class Midnight {
       sharesClocks: true,
       // Only entries advance the log time, so the keys must have expired by the first entry after the deadline.
       limits: { ...LIMITS, windowMs: MIDNIGHT_MS - FILL_MS - FAULT_MS },
-      rowMs: (id) => (this.#phase === "filling" ? 0 : rowMs * (id === this.#slowNode?.id ? slowFactor : 1)),
+      rowMs: (id) => this.#rowMs(id),
+      delayMs: () => roundTripMs / 2 + Math.max(0, this.#stallEndMs - this.#queue.now),
     });
+  }
+
+  #rowMs(id: NodeId): number {
+    const { rowMs, slowFactor = 1, follower } = this.#night;
+    if (this.#phase === "filling") return 0;
+    if (id !== this.#slowNode?.id) return rowMs;
+    return follower === "hung" && this.#queue.now >= MIDNIGHT_MS ? PATIENCE_MS : rowMs * slowFactor;
   }
 
   run(): Morning {
@@ -133,7 +150,12 @@ class Midnight {
   }
 
   #planFault(): void {
-    const { fault } = this.#night;
+    const { fault, follower } = this.#night;
+    if (follower === "dead") this.#queue.after(FAULT_MS, () => this.#slowNode?.crash(this.#prng));
+    for (const startMs of fault === "stall" ? [0, STALL_MS + TICK_MS] : [])
+      this.#queue.after(5 * FAULT_MS + startMs, () => {
+        this.#stallEndMs = this.#queue.now + STALL_MS;
+      });
     if (fault === "failover") this.#queue.after(2 * FAULT_MS, () => this.#standing.leader?.crash(this.#prng));
     if (fault !== "restart") return;
     for (const node of this.#nodes) node.stop(0, this.#prng, () => undefined);
@@ -168,9 +190,10 @@ class Midnight {
     if (first.atMs >= MIDNIGHT_MS) this.#lagMs = Math.max(this.#lagMs, this.#queue.now - first.atMs);
   }
 
-  /** Read from the disks of the running nodes, so that the product's idea of a backlog does not matter. */
+  /** Read from the disks of the working nodes, so that the product's idea of a backlog does not matter. */
   get #totals(): readonly Totals[] {
-    return this.#nodes.filter(({ isUp }) => isUp).map(({ disk }) => disk.state.totals);
+    const hung = this.#night.follower === "hung" ? this.#slowNode : undefined;
+    return this.#nodes.filter((node) => node.isUp && node !== hung).map(({ disk }) => disk.state.totals);
   }
 
   /** Returns the time since the deadline. */

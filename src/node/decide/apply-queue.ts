@@ -14,6 +14,13 @@ import type { Entry } from "../../raft/index.ts";
  */
 const IN_FLIGHT_MAX = 2;
 
+export interface ApplyTimes {
+  /** From the handover of a batch until it was applied. */
+  readonly waitedMs: number;
+  /** The same, without the wait for the previous batch. */
+  readonly tookMs: number;
+}
+
 export class ApplyQueue {
   readonly #inFlight: { readonly commands: readonly number[]; readonly atMs: number }[] = [];
   #handedOut: number;
@@ -56,13 +63,13 @@ export class ApplyQueue {
 
   /**
    * Records that the oldest batch has been applied.
-   * @returns the indexes of its command entries, and its duration without the wait for the previous batch.
+   * @returns the indexes of its command entries, and its times.
    */
-  applyDone(nowMs: number): { readonly indexes: readonly number[]; readonly tookMs: number } {
+  applyDone(nowMs: number): ApplyTimes & { readonly indexes: readonly number[] } {
     const { commands = [], atMs = nowMs } = this.#inFlight.shift() ?? {};
     const tookMs = nowMs - Math.max(atMs, this.#doneMs);
     this.#doneMs = nowMs;
-    return { indexes: commands, tookMs };
+    return { indexes: commands, tookMs, waitedMs: nowMs - atMs };
   }
 
   #push(last: number, commands: readonly number[], nowMs: number): void {

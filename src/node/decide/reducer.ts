@@ -249,6 +249,7 @@ export class NodeReducer {
     this.#routeWaitingWrites(nowMs);
     this.#requestReadIndex(nowMs);
     this.#clusterChanges.advance(this.#fitness(nowMs), nowMs);
+    this.#pace.committed(this.#raft.committed, nowMs);
     const proposed = this.#propose(nowMs);
     const applyBytesMax = this.#applies.hasRoom(this.#ticksBetweenApplies) ? this.#settings.applyBytesMax : 0;
     const ready = this.#raft.ready(
@@ -690,7 +691,9 @@ export class NodeReducer {
 
   #awaitsStateMachine(nowMs: number): boolean {
     const waitMs = this.#applies.waitingMs(nowMs);
-    if (this.#hasBudgets) return this.#pace.hasBacklog && waitMs > APPLY_WAIT_MS_MAX;
+    // An entry that takes long to commit does not queue behind the current apply.
+    if (this.#hasBudgets)
+      return this.#pace.hasBacklog && waitMs > APPLY_WAIT_MS_MAX + this.#pace.leadMs(nowMs);
     // Without a budget, any entry may remove thousands of rows, even the first after a deadline.
     if (this.#pace.hasBacklog) return this.#raft.applied < this.#raft.last;
     return waitMs > APPLY_WAIT_MS_MAX && this.#nextDue <= this.#clock.at(nowMs);
@@ -771,8 +774,8 @@ export class NodeReducer {
     this.#clock.applied(applied.totals, nowMs);
     this.#nextDue = applied.background.nextDue;
     if (closingPolicies) this.#nextDue = Math.min(this.#nextDue, time + CLOSING_TICK_MS);
-    const { indexes, tookMs } = this.#applies.applyDone(nowMs);
-    this.#pace.applied(applied, tookMs, nowMs);
+    const { indexes, ...times } = this.#applies.applyDone(nowMs);
+    this.#pace.applied(applied, times, nowMs);
     if (this.#divergence.diverged) {
       // The results from a diverged state are unreliable, so report `OUTCOME_UNKNOWN`. The other nodes still apply the
       // writes.
