@@ -26,7 +26,7 @@ import {
 import { withHeldAmounts } from "../../src/store/state/held-amounts.ts";
 import { RowReader } from "../../src/store/state/sqlite-rows.ts";
 import { openToRead, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
-import { item, withRetries } from "../state-machine/generators/commands.ts";
+import { add, item, remove, set, withRetries } from "../state-machine/generators/commands.ts";
 import { eventHistory } from "../state-machine/generators/event-commands.ts";
 import {
   addressHistory,
@@ -250,6 +250,21 @@ it.for(FORMAT_6_HISTORIES)(
   },
 );
 
+/** Every fifth entry adds holds that expire together, before the next entry. */
+function expiredHoldsHistory(seed: number): readonly Payload[] {
+  const prng = new Prng(seed);
+  const key = (): string => prng.pick(["a", "b"]);
+  return Array.from({ length: 40 }, (_, at) => {
+    const hold = (_: unknown, id: number) =>
+      add(key(), -1n, { once: `${at}-${id}`, expiry: { afterMs: 5, holds: true } });
+    const operations =
+      at % 5 === 0
+        ? Array.from({ length: 20 }, hold)
+        : [prng.pick([set(key(), 50n), set(key(), 0n), add(key(), -1n, { min: 0n }), remove(key())])];
+    return { format: 6, elapsed: 10, time: 10 * at, items: operations.map((operation) => item(operation)) };
+  });
+}
+
 function withDefaultTenants(history: readonly Payload[], seed: number): Payload[] {
   const prng = new Prng(seed);
   return history.map((payload) => ({
@@ -264,6 +279,7 @@ function withDefaultTenants(history: readonly Payload[], seed: number): Payload[
 describe.each(releasesSince(SEVENTH_RELEASE))("with budgets", ({ version, commit, clusterVersion }) => {
   it.for<Histories[number]>([
     ...FORMAT_6_HISTORIES,
+    ["changes during a backlog of expired holds", expiredHoldsHistory],
     ["voids that rebill", (seed) => rebillHistory(seed, 60)],
     ["retries in other tenants", (seed) => withDefaultTenants(withRetries(eventHistory(seed, 40, 6)), seed)],
     ["strings and hashes", smallHistory],
