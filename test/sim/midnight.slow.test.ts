@@ -74,9 +74,9 @@ describe("a simulated cluster with a round trip of 100 ms", { timeout: 300_000 }
   it.each([
     ["with", 4],
     ["without", undefined],
-  ])("releases 10,000 holds within 1.6 s %s traffic", (_, probeMs) => {
+  ])("releases 10,000 holds within 1.5 s %s traffic", (_, probeMs) => {
     const { holdsMs, waitsMs } = simulate({ due: { holds: 10_000 }, roundTripMs, probeMs });
-    expect(holdsMs).toBeLessThan(1_600);
+    expect(holdsMs).toBeLessThan(1_500);
     // A read may wait for the confirmation of an earlier read, and then for its own.
     expect(waitsMs.at(-1) ?? 0).toBeLessThan(2 * roundTripMs + 40);
     expect(waitsMs[waitsMs.length >> 1] ?? 0).toBeLessThan(roundTripMs + 25);
