@@ -67,7 +67,7 @@ describe("the catalogue of mutants", () => {
   it("declares only tests that exist", () => {
     const missing = MUTANTS.flatMap(({ tests }) => tests).filter((declared) => {
       const { file, title } = testOf(declared);
-      return title === "" || !titlesIn(textOf(file)).some((known) => mayBe(known, title));
+      return title === "" || !titlesIn(withStories(file)).some((known) => mayBe(known, title));
     });
     expect(missing).toEqual([]);
   });
@@ -88,10 +88,17 @@ describe("the catalogue of mutants", () => {
   });
 });
 
-/** What stands between the quotes behind `it(`, or behind the table of an `it.each`. */
+/** The text of a test file, and of the `-stories.ts` files that it imports from its folder. */
+function withStories(file: string): string {
+  const text = textOf(file);
+  const imports = [...text.matchAll(/from "\.\/([\w-]+-stories\.ts)"/g)];
+  return text + imports.map(([, name = ""]) => textOf(file.replace(/[^/]+$/, name))).join("\n");
+}
+
+/** What stands between the quotes behind `it(` or `story(`, or behind the table of an `it.each`. */
 function titlesIn(text: string): readonly string[] {
   const quoted = "\\(\\s*(?:\"([^\"\\n]*)|'([^'\\n]*)|`([^`\\n]*))";
-  return [...text.matchAll(new RegExp(`(?:\\bit(?:\\.concurrent)?|\\))${quoted}`, "g"))].map(
+  return [...text.matchAll(new RegExp(`(?:\\bit(?:\\.concurrent)?|[sS]tory|\\))${quoted}`, "g"))].map(
     ([, double, single, template]) => double ?? single ?? template ?? "",
   );
 }

@@ -1,8 +1,12 @@
 /** Compares this program with the codec and the state machine of each release. */
 
+import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import fc from "fast-check";
-import { describe, expect, it, type TestContext } from "vitest";
+import { describe, expect, it, type TestContext, vi } from "vitest";
+import { defined, PLANS_VERSION, SUBSCRIPTIONS_VERSION } from "../../../src/base/index.ts";
+import { OpenAccount } from "../../../src/state-machine/credits/account.ts";
 import * as current from "../../../src/state-machine/index.ts";
 import { requires } from "../../support/capability.ts";
 import { cases, ownSeed } from "../../support/cases.ts";
@@ -11,15 +15,23 @@ import { anyBillingItem, anyHistoryOfAnyFormat, leaderPeriods } from "../generat
 import { add, anyItem, batch, item, keyed, periodsAt, SMALL } from "../generators/commands.ts";
 import { planHistory } from "../generators/plan-commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
+import { type Log, recordJourneys, recordLateWebhooks, withoutSubscriptions } from "./billing-logs.ts";
 
 /** With the name that the releases use for `idsRemoved`. */
 const LIMITS = { ...SMALL, membersRemoved: SMALL.idsRemoved };
 const SEED = ownSeed(20_261_225);
 
+type Released = typeof current & { MemoryTable: typeof MemoryTable };
+
 /** The remembered form of each command's outcome. The digest covers the effects of runs. */
-function outcomeBytes(program: typeof current, table: current.WorkingSet, entry: Uint8Array): unknown[] {
+function outcomeBytes(
+  program: typeof current,
+  table: current.WorkingSet,
+  entry: Uint8Array,
+  limits: typeof current.LIMITS,
+): unknown[] {
   const payload = program.decodePayload(entry);
-  const outcomes = program.applyPayload(table, payload, LIMITS);
+  const outcomes = program.applyPayload(table, payload, limits);
   return payload.items.map((item, at) => {
     if (item.kind !== "command") return item.kind;
     const { operation } = item.command;
@@ -30,17 +42,43 @@ function outcomeBytes(program: typeof current, table: current.WorkingSet, entry:
   });
 }
 
+/**
+ * Returns a function that applies the next entry of a log in both programs, and compares the outcomes and the totals.
+ * @param limits - by default, each program has its own limits, as in production.
+ */
+function startComparison(
+  released: Released,
+  limits?: typeof LIMITS,
+): (payload: current.Payload, name?: string) => void {
+  const [ours, theirs] = [new MemoryTable(), new released.MemoryTable()];
+  return (payload, name) => {
+    const entry = current.encodePayload(payload);
+    const actual = {
+      responses: outcomeBytes(current, ours, entry, limits ?? current.LIMITS),
+      ...ours.totals(),
+    };
+    const expected = {
+      responses: outcomeBytes(released, theirs, entry, limits ?? released.LIMITS),
+      ...theirs.totals(),
+    };
+    // `expect` would take longer than both programs together.
+    if (isDeepStrictEqual(actual, { ...actual, ...expected })) return;
+    expect(actual, name).toMatchObject(expected);
+  };
+}
+
 describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
   const format = current.payloadFormat(clusterVersion);
 
-  async function load(context: TestContext): Promise<typeof current & { MemoryTable: typeof MemoryTable }> {
+  async function load(context: TestContext): Promise<Released> {
     requires(context, "history");
     const checkout = checkOutRelease(commit);
     const folder = stateMachineFolder(checkout);
     const released = await import(join(checkout, "src", folder, "index.ts"));
     // From 0.3.0 on, the table in memory belongs to the tests.
     if ("MemoryTable" in released) return released;
-    return { ...released, ...(await import(join(checkout, "test", folder, "memory-table.ts"))) };
+    const paths = ["kits", ""].map((kits) => join(checkout, "test", folder, kits, "memory-table.ts"));
+    return { ...released, ...(await import(defined(paths.find(existsSync), "the release has a table"))) };
   }
 
   function passesGate(item: current.Item): boolean {
@@ -103,29 +141,59 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
     const released = await load(context);
     fc.assert(
       fc.property(anyHistoryOfAnyFormat, (history) => {
-        const [ours, theirs] = [new MemoryTable(), new released.MemoryTable()];
-        for (const { items, elapsed, time = 1 } of history) {
-          const entry = current.encodePayload(entryWith(items.filter(passesGate), elapsed, time));
-          expect(outcomeBytes(current, ours, entry)).toEqual(outcomeBytes(released, theirs, entry));
-          expect(ours.totals()).toMatchObject(theirs.totals());
-        }
+        const compare = startComparison(released, LIMITS);
+        for (const { items, elapsed, time = 1 } of history)
+          compare(entryWith(items.filter(passesGate), elapsed, time));
       }),
       { seed: SEED, numRuns: cases(300) },
     );
   });
 
-  if (format !== undefined && format >= 5)
-    it("stores the same ledgers in histories of plans, grants and late webhooks", async (context) => {
-      const released = await load(context);
-      for (let seed = 1; seed <= cases(30); seed++) {
-        const [ours, theirs] = [new MemoryTable(), new released.MemoryTable()];
-        for (const payload of planHistory(seed, 80, format === 5 ? undefined : (seed % 2) * 20)) {
-          const entry = current.encodePayload(payload);
-          expect(outcomeBytes(current, ours, entry)).toEqual(outcomeBytes(released, theirs, entry));
-          expect(ours.totals()).toMatchObject(theirs.totals());
-        }
+  if (clusterVersion < PLANS_VERSION) return;
+  const hasSubscriptions = clusterVersion >= SUBSCRIPTIONS_VERSION;
+
+  function inReleasedFormat({ name, payloads }: Log): Log {
+    return { name, payloads: payloads.map((payload) => ({ ...payload, format })) };
+  }
+
+  /** Skips the commands that the release does not know. */
+  async function compareLogs(
+    context: TestContext,
+    logs: readonly Log[],
+    limits?: typeof LIMITS,
+  ): Promise<void> {
+    const released = await load(context);
+    const putLedger = vi.spyOn(OpenAccount.prototype, "putLedger");
+    context.onTestFinished(() => putLedger.mockRestore());
+    let logsWithLedger = 0;
+    for (const { name, payloads } of logs) {
+      const compare = startComparison(released, limits);
+      for (const [index, payload] of payloads.entries()) {
+        const items = hasSubscriptions ? payload.items : payload.items.map(withoutSubscriptions);
+        compare({ ...payload, items: items.filter(passesGate) }, `${name}, entry ${index}`);
       }
+      if (putLedger.mock.calls.length > 0) logsWithLedger++;
+      putLedger.mockClear();
+    }
+    expect(logsWithLedger, "most logs store a ledger").toBeGreaterThan(logs.length / 2);
+  }
+
+  it("stores the same ledgers in random histories of plans and grants", async (context) => {
+    const logs = Array.from({ length: cases(30) }, (_, at) => {
+      const seed = at + 1;
+      const upgradeAt = hasSubscriptions ? (seed % 2) * 20 : undefined;
+      return { name: `seed ${seed}`, payloads: planHistory(seed, 80, upgradeAt, format) };
     });
+    await compareLogs(context, logs, LIMITS);
+  });
+
+  it("stores the same ledgers in the billing journeys", async (context) => {
+    await compareLogs(context, (await recordJourneys()).map(inReleasedFormat));
+  });
+
+  it("stores the same ledgers after late webhooks", async (context) => {
+    await compareLogs(context, (await recordLateWebhooks()).map(inReleasedFormat));
+  });
 });
 
 /** The tag and the fields of an operation and of the operations in it. */

@@ -305,7 +305,7 @@ export function planHistory(
   seed: number,
   entries: number,
   upgradeAt: number = Number.POSITIVE_INFINITY,
-  format: 6 | 7 = 6,
+  format: Payload["format"] = 6,
 ): readonly (Payload & { items: Item[] })[] {
   const [prng, table] = [new Prng(seed), new MemoryTable()];
   const stepMs = prng.pick([60_000, DAY_MS / 4, 3 * DAY_MS]);
