@@ -276,28 +276,25 @@ function withDefaultTenants(history: readonly Payload[], seed: number): Payload[
   }));
 }
 
-describe.each(releasesSince(SEVENTH_RELEASE))("with budgets", ({ version, commit, clusterVersion }) => {
+describe.each(releasesSince(SEVENTH_RELEASE))("$version with budgets", ({ commit, clusterVersion }) => {
   it.for<Histories[number]>([
     ...FORMAT_6_HISTORIES,
     ["changes during a backlog of expired holds", expiredHoldsHistory],
     ["voids that rebill", (seed) => rebillHistory(seed, 60)],
     ["retries in other tenants", (seed) => withDefaultTenants(withRetries(eventHistory(seed, 40, 6)), seed)],
     ["strings and hashes", smallHistory],
-  ])(
-    `agrees with ${version} on %s, through evictions, flushes and crashes`,
-    async ([, makeHistory], context) => {
-      requires(context, "history");
-      const release = await loadProgram(checkOutRelease(commit));
-      const format = payloadFormat(clusterVersion);
-      for (let seed = 1; seed <= 4 + cases(8); seed++) {
-        const upgradeAt = 10 * (seed % 3);
-        const history = withBudgets(makeHistory(seed, upgradeAt), seed, upgradeAt);
-        expectAgreement(
-          release,
-          seed,
-          history.map((payload, at) => (at < upgradeAt ? payload : { ...payload, format })),
-        );
-      }
-    },
-  );
+  ])("agrees on %s, through evictions, flushes and crashes", async ([, makeHistory], context) => {
+    requires(context, "history");
+    const release = await loadProgram(checkOutRelease(commit));
+    const format = payloadFormat(clusterVersion);
+    for (let seed = 1; seed <= 4 + cases(8); seed++) {
+      const upgradeAt = 10 * (seed % 3);
+      const history = withBudgets(makeHistory(seed, upgradeAt), seed, upgradeAt);
+      expectAgreement(
+        release,
+        seed,
+        history.map((payload, at) => (at < upgradeAt ? payload : { ...payload, format })),
+      );
+    }
+  });
 });
