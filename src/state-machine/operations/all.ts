@@ -50,6 +50,8 @@ const OPERATIONS: { readonly [Kind in Operation["kind"]]: Row<Kind> } = {
   grant: GRANT,
 };
 
+export const OPERATION_KINDS: readonly string[] = Object.keys(OPERATIONS);
+
 export const OPERATION_DECODER: Decoder<Operation> = new Decoder<Operation>(OPERATIONS);
 
 export function definitionOf<Kind extends Operation["kind"]>(operation: { readonly kind: Kind }): Row<Kind> {

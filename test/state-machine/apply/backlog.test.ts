@@ -1,37 +1,29 @@
-/** No count, verdict or invoice depends on the budget of background work. billing/DESIGN.md lists what may wait for it. */
+/** Examples of late timers and cleanups. independence/budgets.slow.test.ts has random histories. */
 
 import { describe, expect, it } from "vitest";
-import { defined, Prng } from "../../../src/base/index.ts";
+import { defined } from "../../../src/base/index.ts";
 import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
 import {
   applyPayload,
-  changesOf,
   EMPTY_TOTALS,
   type Operation,
   type Outcome,
   outcomeOf,
-  type Payload,
   runQuery,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { closingTime } from "../../../src/state-machine/limiter/closing.ts";
-import { LIMIT_STATES, OFFSET_SUFFIX } from "../../../src/state-machine/limiter/limit-state-rows.ts";
 import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
-import { PLANS } from "../../../src/state-machine/plans/plan-rows.ts";
-import { cases } from "../../support/cases.ts";
 import { item, ticketAt, WIDE } from "../generators/commands.ts";
 import {
   check,
   DAY_MS,
-  limiterHistory,
   putOverride,
   putPolicy,
   resetSubject,
   START_MS,
-  usageHistory,
   withProposals,
 } from "../generators/limiter-commands.ts";
-import { assign, planHistory, putGrant, putPlan, withAnchors } from "../generators/plan-commands.ts";
+import { assign, putGrant, putPlan, withAnchors } from "../generators/plan-commands.ts";
 import { firstVerdict } from "../kits/limiter-node.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { readRow } from "../model/plan-audit.ts";
@@ -39,20 +31,10 @@ import { readRow } from "../model/plan-audit.ts";
 const AMPLE = 1_000_000;
 
 class Replica {
-  readonly #disk = new MemoryDisk();
-  readonly table = new WorkingSet(this.#disk, EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });
+  readonly table = new WorkingSet(new MemoryDisk(), EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });
 
-  /** Releases all expired holds whatever the budget, because they count until then. */
   advanceTo(time: number, budget: number): void {
-    const { table } = this;
-    applyPayload(table, { format: 7, elapsed: 1, time, budget, items: [] }, WIDE);
-    const hold = table.totals().heldCounters ? table.expiryRows.firstHold() : undefined;
-    if (hold !== undefined && hold.at <= table.totals().time) this.advanceTo(time, 1);
-  }
-
-  flush(): void {
-    this.#disk.write(this.table.beginFlush());
-    this.table.endFlush();
+    applyPayload(this.table, { format: 7, elapsed: 1, time, budget, items: [] }, WIDE);
   }
 
   send(given: Operation): { readonly dryRun: unknown; readonly outcome: Outcome } {
@@ -79,11 +61,9 @@ class Replica {
       const policy = table.rows(RULES).policy(policyName);
       const period = policy && table.rows(PERIODS).period({ policy, subject }, name);
       if (policy === undefined || period === undefined) return { counter };
-      const { from, until, nominalUntil } = period;
+      const { from, until } = period;
       const grants = runQuery(table, { kind: "grants", policy: policyName, subject });
-      const isCutAndClosed =
-        until < nominalUntil && closingTime(policy.closings, nominalUntil) <= table.totals().time;
-      return { counter, from, until, grants, isCutAndClosed, usage: readRow(table, counter.key) };
+      return { counter, from, until, grants, usage: readRow(table, counter.key) };
     });
   }
 }
@@ -107,63 +87,15 @@ class Pair {
     this.starved.advanceTo(time, budget);
   }
 
-  send(operation: Operation, where?: string): Outcome {
+  send(operation: Operation): Outcome {
     const [found, expected] = [this.starved.send(operation), this.prompt.send(operation)];
     // These results have serials, or the numbers of subjects and overrides.
     if (["grant", "plan", "policy", "override"].includes(operation.kind))
-      expect(found.outcome.kind, where).toBe(expected.outcome.kind);
-    else expect(format(found), where).toBe(format(expected));
+      expect(found.outcome.kind).toBe(expected.outcome.kind);
+    else expect(format(found)).toBe(format(expected));
     return found.outcome;
   }
 }
-
-function mayDependOnBacklog(table: WorkingSet, operation: Operation): boolean {
-  if (operation.kind === "policy") return table.rows(RULES).policy(operation.name) === undefined;
-  if (operation.kind === "plan")
-    return operation.limits?.has("tokens") !== table.rows(PLANS).plan(operation.name)?.limits.has("tokens");
-  return changesOf(operation).some(({ key }) => table.rows(LIMIT_STATES).get(key + OFFSET_SUFFIX));
-}
-
-/** The comparison ends when a period is forgotten, or when one that a timer has cut closes at another time. */
-function compare(seed: number, history: readonly Payload[]): number {
-  const [prng, pair] = [new Prng(seed), new Pair()];
-  const { prompt, starved } = pair;
-  const listClosed = (replica: Replica): string =>
-    replica
-      .rows()
-      .filter((row) => row.isCutAndClosed)
-      .map((row) => row.from)
-      .join();
-  for (const [at, { time = 0, items }] of history.entries()) {
-    const where = `seed ${seed}, entry ${at}`;
-    pair.advanceTo(time, prng.chance(0.8) ? 0 : prng.pick([1, 100, AMPLE]));
-    const rules = prompt.table.rows(RULES);
-    const hasForgotten = [...rules.policies(), ...rules.deletedPolicies()].some(
-      ({ past }) => past?.removedUntil,
-    );
-    if (hasForgotten || listClosed(prompt) !== listClosed(starved)) return at;
-    for (const { operation } of items.flatMap((one) => (one.kind === "command" ? one.command : []))) {
-      if (mayDependOnBacklog(starved.table, operation)) starved.advanceTo(time, AMPLE);
-      pair.send(operation, where);
-    }
-    if (prng.chance(0.2)) starved.flush();
-    expect(format(starved.rows()), where).toBe(format(prompt.rows()));
-  }
-  return history.length;
-}
-
-const ENTRIES = 40;
-
-it.for([
-  ["plans and grants", (seed: number) => planHistory(seed, ENTRIES, 0, 7)],
-  ["limits", (seed: number) => limiterHistory(seed, ENTRIES, 0, 6)],
-  ["usage", (seed: number) => usageHistory(seed, ENTRIES, 0, 6)],
-] as const)("a starved budget changes no result in random histories of %s", ([, makeHistory]) => {
-  const seeds = 5 + cases(25);
-  let compared = 0;
-  for (let seed = 1; seed <= seeds; seed++) compared += compare(seed, makeHistory(seed));
-  expect(compared).toBeGreaterThan((seeds * ENTRIES) / 2);
-});
 
 const CALL = check({ policy: "p", subject: "x", cost: 1n });
 

@@ -1,7 +1,5 @@
 import { expect, it, vi } from "vitest";
-import { Prng } from "../../../src/base/index.ts";
 import { beginTransaction } from "../../../src/state-machine/apply/transaction.ts";
-import { readFewHolds } from "../../../src/state-machine/counters/queries.ts";
 import { HELD_MAX } from "../../../src/state-machine/counters/sum-rows.ts";
 import { keepHold } from "../../../src/state-machine/events/events.ts";
 import { NEW_HOLDS_MAX } from "../../../src/state-machine/events/new-holds.ts";
@@ -12,29 +10,29 @@ import {
   type Operation,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { add, item, remove } from "../generators/commands.ts";
+import { add, item } from "../generators/commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 
 const OPTIONS = { bytesMax: Number.POSITIVE_INFINITY, seed: 1 };
 
-function hold(key: string, once: string, afterMs = 1_000): Operation {
-  return add(key, 2n, { once, event: {}, expiry: { afterMs, holds: true } });
+function hold(key: string, once: string): Operation {
+  return add(key, 2n, { once, event: {}, expiry: { afterMs: 1_000, holds: true } });
 }
 
-function resolve(key: string, id: string, confirms = true): Operation {
-  return { kind: "resolveHold", key, id, confirms };
+function resolve(key: string, id: string): Operation {
+  return { kind: "resolveHold", key, id, confirms: true };
 }
 
 /** Applies each entry both to a working set that is flushed on request, and to one that is loaded again after each entry. */
 class Pair {
   readonly disk = new MemoryDisk();
-  lazy = new WorkingSet(this.disk, EMPTY_TOTALS, OPTIONS);
+  readonly lazy = new WorkingSet(this.disk, EMPTY_TOTALS, OPTIONS);
   eager = new MemoryTable();
 
-  apply(operations: readonly Operation[], head: { time: number; resetTo?: number } = { time: 1 }) {
+  apply(operations: readonly Operation[]) {
     const items = operations.map((operation) => item(operation));
-    const payload = { format: 7, elapsed: 0, budget: 100, items, ...head } as const;
+    const payload = { format: 7, elapsed: 0, budget: 100, items, time: 1 } as const;
     expect(applyPayload(this.lazy, payload, LIMITS)).toEqual(applyPayload(this.eager, payload, LIMITS));
     expect(this.lazy.totals()).toEqual(this.eager.totals());
     this.eager = this.eager.clone();
@@ -48,40 +46,6 @@ class Pair {
     return flush;
   }
 }
-
-function drawOperation(prng: Prng): Operation {
-  const [key, id] = [prng.pick(["a", "b", "c"]), `${prng.between(1, 4)}`];
-  const afterMs = prng.pick([0, 3, 30]);
-  return prng.pick([
-    hold(key, id, afterMs),
-    hold(key, id, afterMs),
-    add(key, 1n, { once: id, expiry: { afterMs, holds: true, renews: true } }),
-    add(key, 3n, prng.pick([{ once: id }, { once: id, event: {} }])),
-    resolve(key, id),
-    resolve(key, id, false),
-    prng.pick<Operation>([remove(key), { kind: "resetClock" }]),
-  ]);
-}
-
-it("gives the same results and rows whenever holds are flushed", () => {
-  for (let seed = 1; seed <= 30; seed++) {
-    const [prng, pair] = [new Prng(seed), new Pair()];
-    for (let time = 10; time < 110; time++) {
-      const operations = Array.from({ length: prng.between(1, 3) }, () => drawOperation(prng));
-      const resets = operations.some(({ kind }) => kind === "resetClock");
-      pair.apply(operations, { time, ...(resets && { resetTo: time - 5 }) });
-      const step = prng.between(1, 20);
-      if (step <= 2) pair.flush();
-      if (step === 1) pair.lazy = new WorkingSet(pair.disk, pair.lazy.totals(), OPTIONS);
-      const [lazy, eager] = [pair.lazy, pair.eager].map((table) => [
-        table.list("", undefined, 3),
-        step > 15 && readFewHolds(table, { key: "a", after: undefined, limit: 9 }),
-        step > 15 && table.read("b") && table.hasIds("b"),
-      ]);
-      expect(lazy).toEqual(eager);
-    }
-  }
-});
 
 it("keeps a limited number of holds without rows", () => {
   const pair = new Pair();

@@ -1,0 +1,40 @@
+/** Records what a property has compared, so that its test fails if the histories lack an operation or a read. */
+
+import { type Item, type ItemOutcome, QUERY_KINDS } from "../../../src/state-machine/index.ts";
+import { OPERATION_KINDS } from "../../../src/state-machine/operations/all.ts";
+
+const REQUIRED: readonly string[] = [
+  ...OPERATION_KINDS.map((kind) => `operation ${kind}`),
+  ...QUERY_KINDS.map((kind) => `read ${kind}`),
+  "run",
+  "script",
+  "replay by key",
+  "replay by session",
+  "SESSION_EXPIRED",
+  "IDEMPOTENCY_CAPACITY",
+  "IDEMPOTENCY_KEY_REUSED",
+];
+
+export class Coverage {
+  readonly #seen = new Set<string>();
+
+  note(name: string): void {
+    this.#seen.add(name);
+  }
+
+  /** An operation counts only if it has succeeded. */
+  noteEntry(items: readonly Item[], outcomes: readonly ItemOutcome[]): void {
+    for (const [at, one] of outcomes.entries()) {
+      const item = items[at];
+      if (one.kind === "run" || item?.kind !== "command") this.note("run");
+      else if (one.outcome.replayed) this.note(`replay by ${item.command.idempotency?.kind}`);
+      else if (one.outcome.kind === "refused") this.note(one.outcome.code);
+      else this.note(`operation ${item.command.operation.kind}`);
+    }
+  }
+
+  /** @param also - the cases that only this property needs. */
+  findMissing(also: readonly string[]): string[] {
+    return [...REQUIRED, ...also].filter((name) => !this.#seen.has(name));
+  }
+}
