@@ -11,6 +11,9 @@ import type { Standing } from "./standing.ts";
 export const MASS_KINDS = ["counters", "holds", "ids", "events", "buckets", "plans", "retries"] as const;
 export type MassKind = (typeof MASS_KINDS)[number];
 
+/** The counter on which all holds are made. */
+export const HELD_KEY = "mass-holds";
+
 /** The policy and the plan that `buckets` and `plans` need. A bucket is full again after `refillMs`. */
 export function massRules(refillMs: number): readonly Operation[] {
   return [
@@ -56,18 +59,21 @@ interface WavesOptions {
 
 /** Creates small backlogs among the faults of a world. midnight.ts has the large ones. */
 export function startMassDeadlines({ queue, prng, profile, standing, clusterTime }: WavesOptions): void {
+  const send = (command: Command): void =>
+    standing.leader?.request(
+      (id) => ({ kind: "write", id, command }),
+      () => undefined,
+    );
   const wave = (left: number): void => {
     if (left === 0 || queue.now > profile.faultyMs) return;
     const { leader } = standing;
     const at = clusterTime() + prng.between(WAVE_MS / 3, WAVE_MS);
-    for (let number = 0; number < profile.massRows; number++) {
-      const kind = prng.pick(["counters", "holds", "holds", "ids", "events"] as const);
-      const command = massCommand(kind, number, at);
-      leader?.request(
-        (id) => ({ kind: "write", id, command }),
-        () => undefined,
-      );
-    }
+    for (let number = 0; number < profile.massRows; number++)
+      send(massCommand(prng.pick(["counters", "holds", "holds", "ids", "events"] as const), number, at));
+    // This set meets the backlog of holds.
+    queue.after(at + 2 - clusterTime(), () =>
+      send({ operation: { kind: "set", key: HELD_KEY, value: 50n } }),
+    );
     queue.after(prng.real() * WAVE_MS, () => wave(leader === undefined ? left : left - 1));
   };
   if (profile.massRows > 0) wave(WAVES);

@@ -25,6 +25,19 @@ describe("a simulated cluster whose rows fall due together", { timeout: 300_000 
     expect(simulate({ due, probeMs: undefined, size: 1 }).drainMs).toBeLessThan(800);
   });
 
+  it.each([
+    { holds: 900, fault: undefined },
+    { holds: 4_000, fault: undefined },
+    { holds: 4_000, fault: "failover" },
+  ] as const)(
+    "keeps the value of a set that follows the deadline of $holds holds, with the fault $fault",
+    ({ holds, fault }) => {
+      const { values, waitsMs } = simulate({ due: { holds }, setTo: 50n, rowMs: 0.01, fault });
+      expect(new Set(values)).toEqual(new Set([50n]));
+      expect(waitsMs.at(-1)).toBeLessThan(WAIT_MS_MAX);
+    },
+  );
+
   it("shrinks the slices on a slow machine", () => {
     const { waitsMs } = simulate({ due: { counters: 4_000 }, rowMs: 0.1, size: 1 });
     expect(waitsMs[Math.floor(0.8 * waitsMs.length)]).toBeLessThan(30);

@@ -4,10 +4,10 @@ import { assert, defined, hash52, NEWEST_VERSION, Prng } from "../../src/base/in
 import { TICK_MS } from "../../src/node/index.ts";
 import type { ReadResult, WriteResult } from "../../src/node/service/index.ts";
 import type { NodeId } from "../../src/raft/index.ts";
-import { type Command, LIMITS, type Totals } from "../../src/state-machine/index.ts";
+import { COUNTERS, type Command, LIMITS, type Totals } from "../../src/state-machine/index.ts";
 import { EventQueue } from "./event-queue.ts";
 import { createHealthyCluster } from "./healthy-cluster.ts";
-import { type MassKind, massCommand, massRules } from "./mass-deadlines.ts";
+import { HELD_KEY, type MassKind, massCommand, massRules } from "./mass-deadlines.ts";
 import { all } from "./observer.ts";
 import type { SimNode } from "./sim-node.ts";
 import { Standing } from "./standing.ts";
@@ -28,6 +28,8 @@ export interface Night {
   readonly probeMs?: number | undefined;
   readonly size?: number;
   readonly clusterVersion?: number;
+  /** The counter with the holds is set to this value 5 ms after their deadline. */
+  readonly setTo?: bigint;
   /** During the backlog the leader dies or the network stalls twice in a row, or all nodes are down at the deadline. */
   readonly fault?: "failover" | "stall" | "restart" | undefined;
 }
@@ -43,6 +45,8 @@ export interface Morning {
   readonly lagMs: number;
   /** The number of entries after the deadline. */
   readonly entries: number;
+  /** The final value of the counter with the holds, at each working node. */
+  readonly values: readonly (bigint | undefined)[];
 }
 
 /** No request to a healthy cluster may take this long. */
@@ -111,6 +115,7 @@ class Midnight {
     this.#slowNode = this.#nodes.find((node) => node !== this.#standing.leader);
     this.#phase = "measuring";
     this.#planFault();
+    this.#planSet();
     this.#probe();
     this.#queue.run(MIDNIGHT_MS);
     const holdsMs = this.#waitUntil(() => this.#totals.some(({ heldCounters }) => !heldCounters));
@@ -120,7 +125,15 @@ class Midnight {
       this.#probes.filter(({ node, boot }) => node.isUp && node.boot === boot).map(({ waitMs }) => waitMs);
     this.#waitUntil(() => waitsMs().every(Number.isFinite));
     const entries = [...this.#firstApplies.values()].filter(({ atMs }) => atMs >= MIDNIGHT_MS).length;
-    return { waitsMs: waitsMs().sort((a, b) => a - b), holdsMs, drainMs, lagMs: this.#lagMs, entries };
+    const values = this.#working.map(({ disk }) => disk.state.rows.stored.get(COUNTERS, HELD_KEY)?.value);
+    return {
+      waitsMs: waitsMs().sort((a, b) => a - b),
+      holdsMs,
+      drainMs,
+      lagMs: this.#lagMs,
+      entries,
+      values,
+    };
   }
 
   #start(): void {
@@ -162,6 +175,18 @@ class Midnight {
     this.#queue.after(2 * FAULT_MS, () => this.#start());
   }
 
+  #planSet(): void {
+    const { setTo: value } = this.#night;
+    if (value === undefined) return;
+    const command: Command = { operation: { kind: "set", key: HELD_KEY, value } };
+    this.#queue.after(FAULT_MS + 6, () =>
+      this.#standing.leader?.request(
+        (id) => ({ kind: "write", id, command }),
+        () => undefined,
+      ),
+    );
+  }
+
   /** A request does not wait for the previous response, so a stall delays many. */
   #probe(): void {
     const { probeMs } = this.#night;
@@ -190,10 +215,14 @@ class Midnight {
     if (first.atMs >= MIDNIGHT_MS) this.#lagMs = Math.max(this.#lagMs, this.#queue.now - first.atMs);
   }
 
-  /** Read from the disks of the working nodes, so that the product's idea of a backlog does not matter. */
-  get #totals(): readonly Totals[] {
+  get #working(): readonly SimNode[] {
     const hung = this.#night.follower === "hung" ? this.#slowNode : undefined;
-    return this.#nodes.filter((node) => node.isUp && node !== hung).map(({ disk }) => disk.state.totals);
+    return this.#nodes.filter((node) => node.isUp && node !== hung);
+  }
+
+  /** Read from the disks, so that the product's idea of a backlog does not matter. */
+  get #totals(): readonly Totals[] {
+    return this.#working.map(({ disk }) => disk.state.totals);
   }
 
   /** Returns the time since the deadline. */
