@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { NEWEST_FORMATS } from "../../../src/base/index.ts";
+import { NEWEST_VERSION } from "../../../src/base/index.ts";
 import {
   applyPayload,
   findBackground,
@@ -10,6 +10,7 @@ import {
   type Operation,
   outcomeOf,
   type Payload,
+  payloadFormat,
 } from "../../../src/state-machine/index.ts";
 import { cases } from "../../support/cases.ts";
 import { add, batch, item, remove, set, ticketAt, WIDE } from "../generators/commands.ts";
@@ -33,7 +34,7 @@ function setWithoutHolds(key: string, value: bigint): Operation {
 
 class Shop {
   readonly table = new MemoryTable();
-  format: Payload["format"] = NEWEST_FORMATS.payload;
+  format: Payload["format"] = payloadFormat(NEWEST_VERSION);
   time = 1;
 
   /** Makes a stock of 1,000 with these many holds that expire at noon, and one that expires in the evening. */
@@ -81,7 +82,7 @@ describe.each([
     ["a batch", batch(set("stock", 50n), add("stock", -3n)), 47n],
     ["a list", { kind: "list", operations: [{ kind: "read", key: "stock" }, set("stock", 50n)] }, 50n],
     ["a set without holds", setWithoutHolds("stock", 50n), 49n],
-  ])("%s keeps its value, and only the live hold returns later", (_, operation, value) => {
+  ])("only the live hold changes the value after %s", (_, operation, value) => {
     const shop = new Shop(holds);
     shop.send(operation);
     expect(shop.settle()).toBe(value);
@@ -114,7 +115,7 @@ describe.each([
         watched: [{ key: "stock", revision }],
       }),
     ],
-  ])("a decrement that reads and then sets with %s loses no hold", (_, write) => {
+  ])("no hold is lost by a decrement that reads and then sets with %s", (_, write) => {
     const shop = new Shop(holds);
     const attempt = () => shop.send(write((shop.table.counter("stock")?.value ?? 0n) - 1n, shop.revision));
     expect(attempt()).toMatchObject([{ code: "REVISION_MISMATCH" }]);
@@ -200,7 +201,7 @@ it("agrees with the model on random sets and holds, and ends with the values of 
     const model = new NaiveModel(limits);
     for (const [time, operations] of [...entries, []].entries()) {
       const items = operations.map((one) => item(one));
-      const head = { format: NEWEST_FORMATS.payload, elapsed: 1, time: time + 1 };
+      const head = { format: payloadFormat(NEWEST_VERSION), elapsed: 1, time: time + 1 };
       const payload = { ...head, budget: time === entries.length ? NOON : budget, items };
       const { outcomes, expected } = applyBoth(table, model, payload, limits);
       expect(bareOutcomes(items, outcomes)).toEqual(expected);

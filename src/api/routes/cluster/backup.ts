@@ -36,7 +36,7 @@ const takeBackup = route({
     "requests during the download. `raftally backup` downloads and verifies the file, and `raftally " +
     "restore` creates a new cluster from it. If a majority of the nodes is down, only the operator token gets a " +
     "backup, unless the node has no cluster secret.",
-  help: "download a backup of all counters;\nPUT /v1/backup/last records a backup, and GET /v1/backup/status shows the record",
+  help: "download a backup of all counters;\nPUT /v1/backup/last records a backup, and GET /v1/backup/status shows the record;\nPOST /v1/backup/one-off records one outside the schedule, and DELETE /v1/backup/schedule ends the schedule",
   responses: {
     200: {
       description: "The backup file. If the download is shorter than `Content-Length`, it was interrupted.",
