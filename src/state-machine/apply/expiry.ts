@@ -52,7 +52,8 @@ export function releaseHold(
   revision: number,
 ): void {
   const { id, by } = defined(hold, "hold: the row describes a hold");
-  const isOverridden = at <= writeSet.overriddenUntil(counter);
+  // Before cluster version 4, a hold could have the expiry 0.
+  const isOverridden = Math.max(1, at) <= writeSet.overriddenUntil(counter);
   writeSet.write(counter, isOverridden ? counter.value : clampToInt64(counter.value - by), revision);
   writeSet.putId(counter, id, { isPresent: false, hold: undefined });
   totals.holdsEnded++;

@@ -178,6 +178,14 @@ it("releases a few expired holds before a set, so that its result counts none of
   expect(shop.send(set("stock", 50n))).toMatchObject([{ results: [{ value: 50n, held: -1n }] }]);
 });
 
+it("undoes a hold of 0.2.0 that has the expiry 0, which no set has overridden", () => {
+  const table = new MemoryTable();
+  const items = [item(set("stock", 10n)), item(hold("stock", "cart", 0))];
+  applyPayload(table, { format: 2, elapsed: 1, time: 1, items }, LIMITS);
+  applyPayload(table, { format: 2, elapsed: 1, time: 2, items: [] }, LIMITS);
+  expect(table.counter("stock")?.value).toBe(10n);
+});
+
 it("lets a Redis string replace a counter whose holds have all expired", () => {
   const shop = new Shop({ stock: 10 });
   shop.time = EVENING;
