@@ -25,12 +25,12 @@ interface Kv {
   readonly version: string;
 }
 
-async function start({ directory, signal }: StartContext): Promise<Etcd> {
-  const ports = await freePorts(MEMBERS * 2);
-  const members = Array.from({ length: MEMBERS }, (_, at) => ({
+export async function startEtcd({ directory, signal }: StartContext, size: number): Promise<Etcd> {
+  const ports = await freePorts(size * 2);
+  const members = Array.from({ length: size }, (_, at) => ({
     name: `m${at}`,
     client: ports[at] ?? 0,
-    peer: `http://127.0.0.1:${ports[MEMBERS + at]}`,
+    peer: `http://127.0.0.1:${ports[size + at]}`,
   }));
   const cluster = members.map(({ name, peer }) => `${name}=${peer}`).join(",");
   const children = members.map(({ name, client, peer }) => {
@@ -101,6 +101,11 @@ async function keysOf(port: number, prefix: string): Promise<readonly Kv[]> {
   return ((await ask(port, "kv/range", range)) as { kvs?: readonly Kv[] }).kvs ?? [];
 }
 
+/** The number of writes to the keys with a prefix. */
+export async function countPuts(port: number, prefix: string): Promise<bigint> {
+  return (await keysOf(port, prefix)).reduce((sum, { version }) => sum + BigInt(version), 0n);
+}
+
 function connections(port: number, count: number, calls: (at: number) => Calls): readonly Connection[] {
   return Array.from({ length: count }, (_, at) => ({ port, caller: new GrpcCaller(calls(at)) }));
 }
@@ -124,7 +129,7 @@ async function puts(
       : connections(etcd.port, callers, (at) => new Puts(all, first(at))),
     timing,
   );
-  const written = (await keysOf(etcd.port, prefix)).reduce((sum, { version }) => sum + BigInt(version), 0n);
+  const written = await countPuts(etcd.port, prefix);
   return {
     figures: { rate: done.rate, ...done.figures },
     check: {
@@ -185,7 +190,7 @@ export const etcd: Contender = contender<Etcd>({
       ? { available: false, reason: "etcd is not installed (Debian: etcd-server)" }
       : { available: true, version: version.replace(/^etcd Version: /, "etcd ") };
   },
-  start,
+  start: (context) => startEtcd(context, MEMBERS),
   stop: async ({ members }) => {
     await Promise.all(members.map((child) => child.stop()));
   },

@@ -1,0 +1,46 @@
+import { describe, expect, it } from "vitest";
+import { findRecovery } from "../../../bench/overload/open-loop.ts";
+import type { Outcome } from "../../../bench/overload/pool.ts";
+import { httpProtocol, redisProtocol } from "../../../bench/overload/protocols.ts";
+
+const RATE = 100;
+
+function repeat(...runs: readonly (readonly [number, Outcome])[]): Outcome[] {
+  return runs.flatMap(([length, outcome]) => Array.from({ length }, () => outcome));
+}
+
+describe("the recovery time of the overload benchmark", () => {
+  it("is the time of the first served call, if 99% are served from then on", () => {
+    const outcomes = repeat([150, "timedOut"], [100, "served"], [3, "refused"], [197, "served"]);
+    expect(findRecovery(outcomes, RATE)).toBe(1.5);
+  });
+
+  it("begins after a relapse", () => {
+    expect(findRecovery(repeat([200, "served"], [50, "refused"], [300, "served"]), RATE)).toBe(2.5);
+  });
+
+  it("is unknown until the system has served for three seconds", () => {
+    expect(findRecovery(repeat([100, "failed"], [299, "served"]), RATE)).toBeUndefined();
+  });
+});
+
+describe("the protocols of the overload benchmark", () => {
+  const http = httpProtocol(() => "GET /");
+  const redis = redisProtocol(() => "PING");
+  const chunked = 'Connection: close\r\n\r\n15\r\n{"code":"OVERLOADED"}\r\n0\r\n\r\n';
+
+  it.each([
+    [http, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}", "served", false],
+    [http, `HTTP/1.1 503 Service Unavailable\r\n${chunked}`, "refused", true],
+    [http, 'HTTP/1.1 503 Service Unavailable\r\nContent-Length: 12\r\n\r\n{"code":"X"}', "failed", false],
+    [redis, ":12\r\n", "served", false],
+    [redis, "-OVERLOADED retry\r\n", "refused", false],
+    [redis, "-ERR max number of clients reached\r\n", "refused", true],
+    [redis, "-ERR other\r\n", "failed", false],
+  ])("classify reply %# at its last byte", (protocol, text, outcome, closesConnection) => {
+    const replies = [...text].map((byte) => protocol.read(Buffer.from(byte)));
+    const last = replies.pop();
+    expect(replies.filter(Boolean)).toEqual([]);
+    expect({ closesConnection: false, ...last }).toEqual({ outcome, closesConnection });
+  });
+});
