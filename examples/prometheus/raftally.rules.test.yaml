@@ -282,6 +282,9 @@ tests:
         alertname: RaftallyRequestsFail
         exp_alerts: []
       - eval_time: 20m
+        alertname: RaftallyOverloaded
+        exp_alerts: []
+      - eval_time: 20m
         alertname: RaftallyEventLoopLag
         exp_alerts: []
       - eval_time: 20m
@@ -761,6 +764,22 @@ tests:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
               summary: "127.0.0.1:4000 answers 10% of its requests with a 5xx status."
+
+  # RaftallyOverloaded
+  - interval: 5s
+    input_series:
+      - series: 'raftally_shed_requests_total{job="raftally", instance="127.0.0.1:4000"}'
+        values: '0+50x240'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RaftallyOverloaded
+        exp_alerts: []
+      - eval_time: 10m
+        alertname: RaftallyOverloaded
+        exp_alerts:
+          - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
+            exp_annotations:
+              summary: "127.0.0.1:4000 is overloaded, and refuses 10 requests per second."
 
   # RaftallyEventLoopLag
   - interval: 5s

@@ -173,6 +173,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} answers {{ $value | humanizePercentage }} of its requests with a 5xx status."
 
+      - alert: RaftallyOverloaded
+        expr: rate(raftally_shed_requests_total[1m]) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded, and refuses {{ $value | humanize }} requests per second."
+
       - alert: RaftallyEventLoopLag
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le) (rate(raftally_event_loop_delay_seconds_bucket[5m]))) > 0.2

@@ -2,6 +2,7 @@
 
 import type { Socket } from "node:net";
 import { assert } from "../base/index.ts";
+import type { Admission, Shedding } from "../node/service/index.ts";
 import { LIST_BYTES_MAX, listBytes, SMALL_READS_MAX } from "../state-machine/index.ts";
 import { isSelect } from "./databases.ts";
 import { ErrorTracker, type Faults, type OnErrorReply } from "./error-tracker.ts";
@@ -48,6 +49,9 @@ const UNREAD_MS = 30_000;
 const LINGER_MS = 100;
 
 const OVERLOADED = error("OVERLOADED Too many commands are waiting for a leader. Nothing was changed");
+/** A refusal under overload takes about this share of the CPU time of a lone `INCR`. */
+const REFUSAL_COST = 0.6;
+const SHED = error("OVERLOADED This node has more requests than it can serve in time. Nothing was changed");
 const DATABASES_UNKNOWN = error("CLUSTERDOWN No leader, nothing was changed");
 /**
  * Matches the first word of an HTTP POST line or Host header. A malicious web page can make a browser send an HTTP
@@ -62,6 +66,7 @@ const CHANGES_IDENTITY = /^(?:auth|hello|reset)$/i;
 export interface ConnectionParts {
   readonly session: Session;
   readonly runner: Runner;
+  readonly shedding: Shedding;
   readonly throttle: Pick<Throttle, "applies" | "admit">;
   /** Called with the name of each command, for the statistics. */
   readonly count: (name: string) => void;
@@ -98,6 +103,9 @@ export class Connection {
   #waiting = 0;
   #refused = 0;
   #isBusy = false;
+  #admission: Admission | undefined;
+  /** Whether the client has ever sent a command while another that counts was waiting. */
+  #isPipelining = false;
   /** Resolves when all queued commands have been answered. */
   #drained: Promise<void> | undefined;
   /** Whether no more bytes are accepted. Requests that were received are still answered. */
@@ -134,6 +142,7 @@ export class Connection {
     });
     // Socket errors need no handling here, because a `close` event follows each of them.
     socket.on("error", () => undefined);
+    parts.shedding.watch(socket, () => this.#admission);
     this.#startAuthTimer();
   }
 
@@ -312,6 +321,7 @@ export class Connection {
 
   #push(plan: Plan, name: string = "", faults?: Faults): void {
     this.#errors.queued(name, faults);
+    this.#isPipelining ||= this.#admission !== undefined;
     this.#waiting += weightOf(plan);
     this.#plans.push(plan);
     // OVERLOADED replies all share one string, so they do not count towards the limit on reply bytes. Reaching that
@@ -352,12 +362,14 @@ export class Connection {
     this.#isBusy = true;
     try {
       while (this.#plans.length > 0 && !this.#socket.destroyed) {
+        this.#admit();
         const group = this.#takeBatch();
         const idempotent = group.length === 0 ? this.#takeIdempotent() : [];
         if (group.length > 0) this.#out += await this.#runBatch(group);
         else if (idempotent.length > 0) this.#out += (await this.#parts.runner.run(idempotent)).join("");
         else if (isScript(this.#plans[0])) this.#out += await this.#runScripts();
         else this.#out += await this.#runNext();
+        this.#finishAdmission();
         this.#flush();
         if (this.#isUnread && !this.#socket.destroyed)
           await new Promise<void>((resolve) => {
@@ -368,6 +380,7 @@ export class Connection {
     } catch (failure) {
       this.#fail(failure);
     }
+    this.#finishAdmission();
     this.#refused = 0;
     this.#replyBytes = 0;
     this.#receivedBytes = 0;
@@ -375,6 +388,26 @@ export class Connection {
     this.#flush();
     this.#isBusy = false;
     if (this.#isEnding && !this.#isParsing) this.#finish();
+  }
+
+  /** Under overload, replaces a lone command by a refusal. */
+  #admit(): void {
+    const [plan, next] = this.#plans;
+    if (typeof plan !== "object" || plan.kind === "ask") return;
+    this.#isPipelining ||= next !== undefined;
+    const { session, shedding } = this.#parts;
+    // The scripts of rate limiters are their checks.
+    const kind = this.#isPipelining ? "pipeline" : plan.kind === "script" ? "check" : "usual";
+    this.#admission = shedding.admit({ caller: session.identity.fairnessKey, kind, weight: 1 });
+    if (this.#admission !== undefined) return;
+    this.#waiting += 1 - weightOf(plan);
+    this.#plans[0] = SHED;
+    if (shedding.overload.chargeRefusal(REFUSAL_COST)) this.end();
+  }
+
+  #finishAdmission(): void {
+    if (this.#admission !== undefined) this.#parts.shedding.overload.finish(this.#admission);
+    this.#admission = undefined;
   }
 
   /**

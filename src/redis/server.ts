@@ -1,7 +1,15 @@
 import { createServer, type Socket } from "node:net";
 import type { Authenticator } from "../node/access/index.ts";
 import { lazyRedisForwarder } from "../node/legacy-forwarding/index.ts";
-import { CallerTurns, type Certificate, type NodeService, SecurePort } from "../node/service/index.ts";
+import {
+  CallerTurns,
+  type Certificate,
+  Listener,
+  type ListenerOptions,
+  type NodeService,
+  SecurePort,
+  Shedding,
+} from "../node/service/index.ts";
 import { findCommand } from "./commands.ts";
 import { AUTH_TIMEOUT_MS, Connection } from "./connection.ts";
 import { ErrorStats } from "./error-stats.ts";
@@ -9,7 +17,6 @@ import { Identity } from "./identity.ts";
 import { infoText, type PortUse, publicInfoText } from "./info.ts";
 import { Keyspace } from "./keyspace.ts";
 import { Leadership } from "./leadership.ts";
-import { Listener, type ListenerOptions } from "./listener.ts";
 import { error } from "./replies.ts";
 import { Runner } from "./runner.ts";
 import { ScriptRunner } from "./script-runner.ts";
@@ -28,6 +35,8 @@ export interface RedisOptions extends ListenerOptions {
   readonly rateLimit: ThrottleOptions;
   /** Shared with the HTTP port. */
   readonly turns?: CallerTurns;
+  /** Shared with the HTTP port. */
+  readonly shedding?: Shedding;
   readonly access: Pick<Authenticator, "identify" | "find" | "confirm" | "refusals" | "idempotencyKeys">;
   /** Returns the token with which this node forwards writes over HTTP; undefined in a cluster without a secret. */
   readonly token: (() => string) | undefined;
@@ -61,7 +70,8 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   let accepted = 0;
   const use = (): PortUse => ({ connections: open.size, connectionsAccepted: accepted, commands });
   const forwardOverHttp = lazyRedisForwarder(service, { timeoutMs: options.writeMs, token: options.token });
-  const { turns = new CallerTurns(() => service.cluster.view.load) } = options;
+  const { turns = new CallerTurns(() => service.cluster.view.load), shedding = new Shedding(() => true) } =
+    options;
   const parts = { service, forwardOverHttp, turns, leadership: new Leadership(service) };
   const keyspace = new Keyspace(service);
   const texts = new ScriptTexts(service);
@@ -93,6 +103,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     const connection: Connection = new Connection(socket, {
       session,
       runner,
+      shedding,
       throttle: new Throttle(socket.remoteAddress, options.rateLimit, identity, options.access),
       count: (name) => commands.set(name, (commands.get(name) ?? 0) + 1),
       onErrorReply: (name, message, fault) =>
@@ -114,6 +125,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   const server = createServer(settings, secure?.accept ?? serve);
   if (secure !== undefined) server.on("connection", (socket) => closeIfSilent(socket, options));
   const listener = await Listener.open(server, options);
+  shedding.add(listener);
   return {
     port: listener.port,
     use,

@@ -5,7 +5,7 @@ import { Duplex } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { Authenticator, hashOfToken } from "../../src/node/access/index.ts";
-import { CallerTurns } from "../../src/node/service/index.ts";
+import { CallerTurns, Shedding } from "../../src/node/service/index.ts";
 import { findCommand } from "../../src/redis/commands.ts";
 import { Connection } from "../../src/redis/connection.ts";
 import { Identity } from "../../src/redis/identity.ts";
@@ -56,6 +56,7 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
       runner,
       throttle: { applies: isCharged, admit: async (requests) => requests.map(() => undefined) },
     },
+    shedding: new Shedding(() => true),
     onErrorReply: () => undefined,
     count: () => planned.commands++,
     onError: (error) => expect.fail(String(error)),

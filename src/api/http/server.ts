@@ -8,12 +8,18 @@ import {
   type ServerResponse,
   STATUS_CODES,
 } from "node:http";
-import type { AddressInfo, Socket } from "node:net";
+import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { TLSSocket } from "node:tls";
 import { getRequestListener, RequestError } from "@hono/node-server";
-import { BODY_BYTES_MAX, ERRORS, type ErrorCode, ListenError } from "../../base/index.ts";
-import { type Certificate, SecurePort } from "../../node/service/index.ts";
+import { BODY_BYTES_MAX, ERRORS, type ErrorCode } from "../../base/index.ts";
+import {
+  type Admission,
+  type Certificate,
+  Listener,
+  SecurePort,
+  Shedding,
+} from "../../node/service/index.ts";
 import { SCHEME } from "../steps/forward.ts";
 import { endStreamOf } from "../streams/sse.ts";
 import { type Api, makeRequestId } from "./call.ts";
@@ -21,6 +27,7 @@ import { FastLane } from "./fast-lane.ts";
 import { TOKEN_HEADER } from "./forward-auth.ts";
 import { hasQueuedRequests, isQueued, keepParsing, runInTurn } from "./pipelining.ts";
 import { problemResponse, problemText } from "./problem.ts";
+import { admit, refuseOverload } from "./shed.ts";
 import { Slices } from "./slices.ts";
 import { originForm } from "./target.ts";
 
@@ -38,6 +45,8 @@ export interface ServeOptions {
   /** Called for errors of the listening socket, such as running out of file descriptors. The server keeps running. */
   readonly onError?: (error: Error) => void;
   readonly limits?: Partial<ServerLimits>;
+  /** Shared with the Redis port. */
+  readonly shedding?: Shedding;
 }
 
 export interface ServerTls {
@@ -89,7 +98,7 @@ const LIMITS: ServerLimits = {
 export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServer> {
   let closing = false;
   const latest: LatestRequests = new Map();
-  const { tls } = options;
+  const { tls, shedding = new Shedding(() => true) } = options;
   /** Passes each request to `respond` when the earlier requests of its connection have been answered. */
   const inOrder =
     (respond: RequestListener): RequestListener =>
@@ -108,7 +117,7 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
         else refuseEarly(outgoing, refusal);
       });
     };
-  const route = routeTo(api, tls);
+  const route = routeTo(api, tls, shedding);
   const serve = inOrder(route);
   // Node's own check of the Host header sends an error without a body, so `hostProblem` checks it instead.
   const settings = { ...LIMITS, ...options.limits, noDelay: true, requireHostHeader: false };
@@ -133,6 +142,7 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
   });
   const accept = (socket: Socket): void => {
     socket.once("close", () => latest.delete(socket));
+    shedding.watch(socket, () => ADMITTED.get(socket));
     // Plain connections that must be redirected to HTTPS bypass the fast lane.
     if (tls?.only === true && !(socket instanceof TLSSocket)) toNode(socket);
     else lane.take(socket);
@@ -148,11 +158,11 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
           onSecure: accept,
         });
   server.on("connection", secure?.accept ?? accept);
-  await listen(server, options);
-  server.on("error", (error) => options.onError?.(error));
+  const listener = await Listener.open(server, { ...options, onError: (error) => options.onError?.(error) });
+  shedding.add(listener);
   let closed: Promise<void> | undefined;
   return {
-    port: (server.address() as AddressInfo).port,
+    port: listener.port,
     renew: (certificate) => secure?.renew(certificate),
     close: (graceMs) => {
       closing = true;
@@ -161,27 +171,44 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
       for (const outgoing of latest.values()) {
         if (!outgoing.headersSent) outgoing.shouldKeepAlive = false;
       }
-      closed ??= closeServer(server, graceMs, { latest, lane, secure });
+      closed ??= closeServer(server, graceMs, { listener, latest, lane, secure });
       return closed;
     },
   };
 }
 
+/** The request that each connection has in progress, unless it is exempt from shedding. */
+const ADMITTED: WeakMap<Socket, Admission> = new WeakMap();
+
 /** Returns a listener that checks a request's Host header, target and scheme, and then passes the request to `api`. */
-function routeTo(api: Api, tls: ServerTls | undefined): RequestListener {
+function routeTo(api: Api, tls: ServerTls | undefined, shedding: Shedding): RequestListener {
   const handle = getRequestListener(api.fetch, { hostname: "localhost", errorHandler: adapterErrorResponse });
   const slices = new Slices();
+  const { overload } = shedding;
   return (incoming, outgoing) => {
     const host = hostProblem(incoming);
     if (host !== undefined) return refuseEarly(outgoing, host);
     if (!prepareTarget(incoming)) return refuseEarly(outgoing, backslashIn(incoming));
     if (tls !== undefined && !recordScheme(incoming, tls)) return refuseEarly(outgoing, toHttps(incoming));
+    const { socket } = incoming;
+    const admission = admit(shedding, incoming);
+    if (admission === undefined) return refuseOverload(overload, incoming, outgoing);
+    // `handle` never rejects: errors become responses, either in the application or in `adapterErrorResponse`.
+    if (admission === "exempt")
+      return slices.run(() => void (socket.destroyed || handle(incoming, outgoing)));
+    ADMITTED.set(socket, admission);
+    const finish = (): void => {
+      if (ADMITTED.get(socket) === admission) ADMITTED.delete(socket);
+      overload.finish(admission);
+    };
     slices.run(() => {
       // The request may have been queued while other handlers ran. Skip it if the client has disconnected in the
       // meantime.
-      if (incoming.socket.destroyed) return;
-      // `handle` never rejects: errors become responses, either in the application or in `adapterErrorResponse`.
-      void handle(incoming, outgoing);
+      if (socket.destroyed) finish();
+      else if (overload.withdraw(admission, socket.readableEnded)) {
+        ADMITTED.delete(socket);
+        refuseOverload(overload, incoming, outgoing);
+      } else void handle(incoming, outgoing).then(finish);
     });
   };
 }
@@ -447,24 +474,6 @@ function refuseBytes(refusal: EarlyRefusal, socket: Duplex): void {
 }
 
 /**
- * The listen backlog. Node's default is 511, and the OS may cap the value (net.core.somaxconn). When a leader dies, all
- * of its clients connect to the other nodes at once, and a connection that overflows the backlog is retried only after
- * a second.
- */
-const BACKLOG = 4_096;
-
-function listen(server: Server, { host, port, reusePort = false }: ServeOptions): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const refuse = (error: Error): void => reject(new ListenError({ host, port }, error));
-    server.once("error", refuse);
-    server.listen({ port, host, backlog: BACKLOG, reusePort }, () => {
-      server.off("error", refuse);
-      resolve();
-    });
-  });
-}
-
-/**
  * How often a server that is shutting down ends streams and closes idle connections, in ms. Only a few connections need
  * the repeated check: those with a request in transit, and those whose response headers were sent too early to include
  * "Connection: close".
@@ -472,6 +481,7 @@ function listen(server: Server, { host, port, reusePort = false }: ServeOptions)
 const IDLE_CHECK_MS = 20;
 
 interface Connections {
+  readonly listener: Listener;
   readonly latest: LatestRequests;
   readonly lane: FastLane;
   readonly secure: SecurePort | undefined;
@@ -480,7 +490,7 @@ interface Connections {
 async function closeServer(
   server: Server,
   graceMs: number,
-  { latest, lane, secure }: Connections,
+  { listener, latest, lane, secure }: Connections,
 ): Promise<void> {
   const closeIdleAndStreams = (): void => {
     for (const outgoing of latest.values()) endStreamOf(outgoing);
@@ -497,7 +507,7 @@ async function closeServer(
       server.closeAllConnections();
       lane.closeAll();
     }, graceMs);
-    server.close(() => {
+    listener.close(() => {
       clearInterval(idle);
       clearTimeout(cut);
       resolve();

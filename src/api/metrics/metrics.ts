@@ -9,6 +9,7 @@ import type { IdempotencyKeyCounts } from "../../node/access/index.ts";
 import {
   type LimitActivity,
   type NodeService,
+  type Overload,
   parseWebhooks,
   type StoredWebhook,
   threadUse,
@@ -40,6 +41,7 @@ interface MetricsOptions {
   /** Returns when the TLS certificate expires, in Unix ms. */
   readonly certificateEndsMs?: () => number | undefined;
   readonly memoryLimitBytes?: number | undefined;
+  readonly overload?: Overload;
   /** Fetches the request counts and resource use of the other front-end threads. */
   readonly others?: () => Promise<readonly HttpUse[]>;
   /** Delegates the scrape to another thread, so that per-thread metrics always describe the same thread. */
@@ -57,6 +59,7 @@ export class Metrics {
   readonly #elsewhere: MetricsOptions["elsewhere"];
   readonly #certificateEndsMs: () => number | undefined;
   readonly #memoryLimitBytes: number | undefined;
+  readonly #overload: Overload | undefined;
   #onLeftOut: MetricsOptions["onLeftOut"];
   #redis: (() => RedisUse) | undefined;
   #bulk: { readonly size: number } | undefined;
@@ -70,6 +73,7 @@ export class Metrics {
       droppedLogLines = () => 0,
       certificateEndsMs = () => undefined,
       memoryLimitBytes,
+      overload,
       others = () => Promise.resolve([]),
       elsewhere,
     }: MetricsOptions = {},
@@ -80,6 +84,7 @@ export class Metrics {
     this.#droppedLogLines = droppedLogLines;
     this.#certificateEndsMs = certificateEndsMs;
     this.#memoryLimitBytes = memoryLimitBytes;
+    this.#overload = overload;
     this.#others = others;
     this.#elsewhere = elsewhere;
   }
@@ -117,6 +122,7 @@ export class Metrics {
       requests: [...this.#http.series()],
       recentKeys: this.#keyCounts?.recent(),
       bulkWaiting: this.#bulk?.size,
+      shed: this.#overload && { refused: this.#overload.refused, isShedding: this.#overload.isShedding },
       limits: this.limits.activity(),
     };
     return redis === undefined ? use : { ...use, redis };

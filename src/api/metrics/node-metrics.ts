@@ -31,6 +31,7 @@ export interface Scrape extends NodeMeasures {
 
 export interface HttpUse {
   readonly bulkWaiting?: number | undefined;
+  readonly shed?: { readonly refused: number; readonly isShedding: boolean } | undefined;
   readonly recentKeys?: KeysByToken | undefined;
   readonly limits: LimitActivity;
   readonly thread: ThreadUse;
@@ -109,6 +110,14 @@ const AS_IN_ETCD: readonly NodeMetric[] = [
     "bulk_requests_waiting",
     "The number of large requests that wait for their turn, so that limit checks stay fast.",
     ({ http }) => http.reduce((sum, { bulkWaiting = 0 }) => sum + bulkWaiting, 0),
+  ),
+  gauge("shedding", "1 while this node limits the requests in progress because of an overload.", ({ http }) =>
+    Number(http.some(({ shed }) => shed?.isShedding)),
+  ),
+  counter(
+    "shed_requests",
+    "The number of HTTP requests and Redis commands that were refused because of an overload. No other metric counts these HTTP requests.",
+    ({ http }) => http.reduce((sum, { shed }) => sum + (shed?.refused ?? 0), 0),
   ),
 ];
 

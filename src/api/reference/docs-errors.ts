@@ -137,7 +137,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   ),
   TOO_MANY_REQUESTS: explain(
     "The client has exceeded the node's `--rate-limit` or its token's rate limit, or the client's tenant " +
-      "has too many open event streams on this node. For a rate limit, the `RateLimit` header shows how many " +
+      "has too many open event streams on this node, or an overloaded node has shed a check. For a rate limit, the `RateLimit` header shows how many " +
       "requests remain, and `RateLimit-Policy` shows the limit.",
     "Wait for the time in `Retry-After`. To send fewer requests, combine increments into batches.",
     "more than 100 requests in 10 s",

@@ -17,7 +17,9 @@ export { anchorTime, resolveAnchor } from "./limiter/schedule.ts";
 export { describeSubject, escapeSubject, isShortened, unescapeSubject } from "./limiter/subjects.ts";
 export { type UsageRow, type UsageSelection, usagePage } from "./limiter/usage-report.ts";
 export { readList } from "./list-reads.ts";
+export { Listener, type ListenerOptions } from "./listener.ts";
 export { afterCallback } from "./microtask.ts";
+export type { Admission, Overload } from "./overload.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
 export {
   type GroupResult,
@@ -31,6 +33,7 @@ export {
   type ScriptSources,
 } from "./scripts.ts";
 export { type Certificate, SecurePort } from "./secure-port.ts";
+export { Shedding } from "./shedding.ts";
 export {
   type BacklogMeasure,
   type ClusterEvent,

@@ -5,7 +5,7 @@ import type { Socket } from "node:net";
 import { replyEnd } from "../../../chaos/redis-connection.ts";
 import type { Prng } from "../../../src/base/index.ts";
 import { Authenticator } from "../../../src/node/access/index.ts";
-import { CallerTurns } from "../../../src/node/service/index.ts";
+import { CallerTurns, Shedding } from "../../../src/node/service/index.ts";
 import { findCommand } from "../../../src/redis/commands.ts";
 import { Connection } from "../../../src/redis/connection.ts";
 import { Identity } from "../../../src/redis/identity.ts";
@@ -124,6 +124,7 @@ function answered(bytes: Buffer): Promise<string> {
     const parts = {
       session,
       runner,
+      shedding: new Shedding(() => true),
       throttle: { applies: false, admit: async () => [] },
       count: () => undefined,
       onErrorReply: () => undefined,

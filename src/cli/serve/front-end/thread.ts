@@ -5,7 +5,13 @@ import { parentPort, workerData } from "node:worker_threads";
 import { type ApiServer, createApi, Metrics, serveApi, WebhookSender } from "../../../api/index.ts";
 import { defined, ListenError } from "../../../base/index.ts";
 import { Authenticator, memberToken } from "../../../node/access/index.ts";
-import { CallerTurns, OwnThrottling, type Throttling, trustOnly } from "../../../node/service/index.ts";
+import {
+  CallerTurns,
+  OwnThrottling,
+  Shedding,
+  type Throttling,
+  trustOnly,
+} from "../../../node/service/index.ts";
 import type { RedisServer } from "../../../redis/index.ts";
 import { followSharedClock, Link, toCloneableError } from "../../../threads/index.ts";
 import type { FrontEndCalls, FrontEndSettings, ListenFailure, NodeCalls } from "./calls.ts";
@@ -19,7 +25,9 @@ const port = defined(parentPort ?? undefined, "front end: this module runs in a 
 const node = new Link<NodeCalls>(port, setImmediate);
 const service = remoteService(settings, node);
 let certificateEndsMs = settings.tls?.certificate.expiresMs;
+const shedding = new Shedding(() => service.cluster.view.leader !== undefined);
 const metrics = new Metrics(service, {
+  overload: shedding.overload,
   certificateEndsMs: () => certificateEndsMs,
   memoryLimitBytes: settings.memoryLimitBytes,
   exportCounters: settings.api.exportCounters,
@@ -81,6 +89,7 @@ node.serve<FrontEndCalls>({
       serveApi(api, {
         ...settings.server,
         tls: settings.tls,
+        shedding,
         onError: (error) => node.notify("reportError", toCloneableError(error)),
       }).then((opened) => {
         server = opened;
@@ -97,6 +106,7 @@ node.serve<FrontEndCalls>({
       tls: settings.tls,
       writeMs: forwardAnswerMs,
       turns,
+      shedding,
       access,
       token: operatorTokens.length === 0 ? undefined : () => memberToken(operatorTokens[0] ?? ""),
       rateLimit: { limit: rateLimit, throttling },

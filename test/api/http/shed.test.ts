@@ -1,0 +1,165 @@
+import { once } from "node:events";
+import { connect, createServer, type Socket } from "node:net";
+import { connect as connectSecurely } from "node:tls";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { serveApi } from "../../../src/api/index.ts";
+import { Listener, Shedding } from "../../../src/node/service/index.ts";
+import { Authority } from "../../support/certificates.ts";
+import { shedCallers } from "../../support/shedding.ts";
+import { INCREMENT, makeBench, RawConnection } from "../kits/kit.ts";
+
+const AUTHORITY = new Authority();
+const CHECK = '{"key":"a","max":5,"window":"1m"}';
+
+async function serve(shedding: Shedding) {
+  const bench = makeBench();
+  const tls = { certificate: { ...AUTHORITY.issue(), expiresMs: Date.now() + 86_400_000 }, only: false };
+  const server = await serveApi(bench.api, { host: "127.0.0.1", port: 0, tls, shedding });
+  onTestFinished(() => server.close(0));
+  const open = async (scheme = "http"): Promise<Socket> => {
+    const options = { host: "127.0.0.1", port: server.port, allowHalfOpen: true };
+    const socket =
+      scheme === "http"
+        ? connect(options)
+        : connectSecurely({ ...options, servername: "localhost", ca: AUTHORITY.cert });
+    await once(socket, scheme === "http" ? "connect" : "secureConnect");
+    return socket;
+  };
+  return { ...bench, open };
+}
+
+function request(line: string, body = "", headers = ""): string {
+  const type = "Content-Type: application/json";
+  return `${line} HTTP/1.1\r\nHost: x\r\n${headers}${type}\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+}
+
+describe.each(["http", "https"])("an overloaded node, over %s,", (scheme) => {
+  it.each([
+    [`POST ${INCREMENT}`, "", 503, "OVERLOADED"],
+    ["POST /v1/batch", '{"operations":[{"key":"hits"}]}', 503, "OVERLOADED"],
+    ["GET /v1/counters/hits", "", 503, "OVERLOADED"],
+    ["GET /v1/policies/api/gate?header=X-Real-IP", "", 503, "OVERLOADED"],
+    ["POST /v1/limit", CHECK, 429, "TOO_MANY_REQUESTS"],
+    ["POST /v1/calls", "{}", 429, "TOO_MANY_REQUESTS"],
+    ["POST /v1/sessions", "", 429, "TOO_MANY_REQUESTS"],
+  ])("refuses %s without a change, and keeps the connection", async (line, body, status, code) => {
+    const { open, service } = await serve(shedCallers(["127.0.0.1"]));
+    const { index } = service;
+    const connection = new RawConnection(await open(scheme));
+    for (let attempt = 0; attempt < 2; attempt++) {
+      const answer = await connection.send(request(line, body)).answer();
+      expect(answer.status).toBe(status);
+      expect(answer.head).toMatch(/^Retry-After: 1\r$/m);
+      expect(JSON.parse(answer.body)).toMatchObject({ code, outcome: "not-applied", retryAfterMs: 1_000 });
+    }
+    expect(service.index).toBe(index);
+  });
+
+  it.each(["/v1/cluster", "/metrics", "/livez", "/readyz"])("still serves %s", async (path) => {
+    const { open } = await serve(shedCallers(["127.0.0.1"]));
+    const answer = await new RawConnection(await open(scheme)).send(request(`GET ${path}`)).answer();
+    expect(answer.status).toBe(200);
+  });
+});
+
+it("serves a quiet caller beside a token that floods the node", async () => {
+  const { open } = await serve(shedCallers(["Bearer flood"]));
+  const connection = new RawConnection(await open());
+  const flood = request(`POST ${INCREMENT}`, "", "Authorization: Bearer flood\r\n");
+  expect((await connection.send(flood).answer()).status).toBe(503);
+  expect((await connection.send(request(`POST ${INCREMENT}`)).answer()).status).toBe(200);
+});
+
+it("closes a connection once its refusals take more time than the responses", async () => {
+  const { open } = await serve(shedCallers(["127.0.0.1"]));
+  const connection = new RawConnection(await open());
+  let refusals = 0;
+  while (!(await connection.send(request(`POST ${INCREMENT}`)).answer()).head.includes("Connection: close"))
+    refusals++;
+  expect(refusals).toBeGreaterThan(100);
+});
+
+describe.each([
+  ["http", `POST ${INCREMENT}`, ""],
+  ["https", `POST ${INCREMENT}`, ""],
+  ["http", "POST /v1/batch", '{"operations":[{"key":"hits"}]}'],
+])("while a queue stands, over %s, %s", (scheme, line, body) => {
+  /** Sends a request, and lets the node respond once it has seen the end of the connection. */
+  async function sendAndLeave(leave: (socket: Socket) => void) {
+    const shedding = new Shedding(() => true);
+    const hasQueue = vi.spyOn(shedding.overload, "hasQueue", "get").mockReturnValue(true);
+    const abandon = vi.spyOn(shedding.overload, "abandon");
+    const { open, service } = await serve(shedding);
+    const write = service.write.bind(service);
+    const connection = new RawConnection(await open(scheme));
+    vi.spyOn(service, "write").mockImplementation(async (command) => {
+      leave(connection.socket);
+      await expect.poll(() => hasQueue.mock.calls.length + abandon.mock.calls.length).toBeGreaterThan(0);
+      return await write(command);
+    });
+    return { abandon, connection: connection.send(request(line, body)) };
+  }
+
+  it("counts as abandoned if its client closes the connection", async () => {
+    const { abandon } = await sendAndLeave((socket) => socket.destroy());
+    await expect.poll(() => abandon.mock.calls.length).toBe(1);
+  });
+
+  it("gets its response, and is not abandoned, if its client only half-closes", async () => {
+    const { abandon, connection } = await sendAndLeave((socket) => socket.end());
+    expect((await connection.answer()).status).toBe(200);
+    await connection.untilClosed();
+    expect(abandon).not.toHaveBeenCalled();
+  });
+});
+
+describe("the accept queue", () => {
+  async function listen() {
+    const accepted: Socket[] = [];
+    const server = createServer((socket) => accepted.push(socket));
+    const listener = await Listener.open(server, {
+      host: "127.0.0.1",
+      port: 0,
+      onError: (error) => expect.fail(error.message),
+    });
+    const sockets: Socket[] = [];
+    onTestFinished(() => {
+      for (const socket of [...sockets, ...accepted]) socket.destroy();
+      listener.close();
+    });
+    /** Resolves when the system has completed or queued the handshakes, before the server has had a turn. */
+    const connectAtOnce = async (length: number): Promise<Socket[]> => {
+      const added = Array.from({ length }, () =>
+        connect(listener.port, "127.0.0.1").on("error", () => undefined),
+      );
+      sockets.push(...added);
+      await new Promise((resolve) => process.nextTick(resolve));
+      return added;
+    };
+    return { server, listener, accepted, connectAtOnce };
+  }
+
+  it("loses one connection in each turn of the event loop, and counts as standing until it is empty", async () => {
+    const { server, listener, accepted, connectAtOnce } = await listen();
+    await connectAtOnce(50);
+    await once(server, "connection");
+    for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setImmediate(resolve));
+    expect(accepted.length).toBeLessThanOrEqual(11);
+    expect(listener.queueMs).toBeGreaterThan(0);
+    await expect.poll(() => [accepted.length, listener.queueMs]).toEqual([50, undefined]);
+  });
+
+  it("is emptied when it is shortened, and has room for a wave of connections once it is restored", async () => {
+    const { server, listener, accepted, connectAtOnce } = await listen();
+    const stale = await connectAtOnce(100);
+    listener.shortenQueue();
+    await once(server, "listening");
+    await expect.poll(() => stale.every(({ destroyed }) => destroyed)).toBe(true);
+    expect(accepted).toEqual([]);
+    listener.restoreQueue();
+    const wave = await connectAtOnce(100);
+    // Only a connection that found no room is still connecting after the next poll for events.
+    for (let turn = 0; turn < 2; turn++) await new Promise((resolve) => setImmediate(resolve));
+    expect(wave.filter(({ connecting }) => connecting)).toEqual([]);
+  });
+});

@@ -1,0 +1,197 @@
+/** A front end in virtual time: callers arrive on a schedule, and the node serves its queue in order at a fixed rate. */
+
+import { describe, expect, it } from "vitest";
+import {
+  type Admission,
+  type Conditions,
+  Overload,
+  WINDOW_MS,
+  type Work,
+} from "../../../src/node/service/overload.ts";
+
+/** Requests per second. */
+const CAPACITY = 1_000;
+const STEP_MS = 10;
+
+interface Callers extends Partial<Pick<Work, "caller" | "kind">> {
+  /** As a share of the capacity. */
+  readonly load: number;
+  /** 1 s by default. */
+  readonly timeoutMs?: number;
+}
+
+/** Each field is a share of the requests that the callers have sent. */
+interface Shares {
+  inTime: number;
+  refused: number;
+}
+
+class Node {
+  nowMs = 0;
+  readonly overload = new Overload(() => this.nowMs);
+  /** The time of each request at the disks, where it needs no CPU. */
+  diskMs = 0;
+  isPaused = false;
+  hasLeader = true;
+  readonly #queue: { admission: Admission; timeoutMs: number; shares: Shares; sent: number }[] = [];
+  #idleMs = 0;
+
+  run(seconds: number, ...all: Callers[]): Shares[] {
+    const groups = all.map((callers) => ({ callers, due: 0, shares: { inTime: 0, refused: 0 } }));
+    for (const endMs = this.nowMs + 1_000 * seconds; this.nowMs < endMs; ) {
+      this.nowMs += STEP_MS;
+      for (const group of groups) group.due += (group.callers.load * CAPACITY * STEP_MS) / 1_000;
+      for (const group of groups)
+        for (; group.due >= 1; group.due--)
+          this.#arrive(group.callers, group.shares, group.callers.load * CAPACITY * seconds);
+      if (this.isPaused) continue;
+      this.#serve();
+      if (this.nowMs % WINDOW_MS === 0) this.overload.endWindow(this.#takeConditions());
+    }
+    return groups.map(({ shares }) => shares);
+  }
+
+  #arrive(
+    { caller = "app", kind = "usual", timeoutMs = 1_000 }: Callers,
+    shares: Shares,
+    sent: number,
+  ): void {
+    const admission = this.overload.admit({ caller, kind, weight: 1 });
+    if (admission === undefined) shares.refused += 1 / sent;
+    else this.#queue.push({ admission, timeoutMs, shares, sent });
+  }
+
+  #serve(): void {
+    for (let left = (CAPACITY * STEP_MS) / 1_000; left > 0; ) {
+      const [next] = this.#queue;
+      if (next === undefined || this.nowMs - next.admission.startedMs < this.diskMs) {
+        this.#idleMs += (1_000 * left) / CAPACITY;
+        return;
+      }
+      this.#queue.shift();
+      const { admission, timeoutMs, shares, sent } = next;
+      const hasLeft = this.nowMs - admission.startedMs > timeoutMs;
+      if (hasLeft) this.overload.abandon(admission);
+      // A request that has reached the disks cannot be taken back.
+      if (this.diskMs === 0 && this.overload.withdraw(admission, hasLeft)) {
+        if (!hasLeft) shares.refused += 1 / sent;
+        continue;
+      }
+      left--;
+      if (!hasLeft) shares.inTime += 1 / sent;
+      this.overload.finish(admission);
+    }
+  }
+
+  #takeConditions(): Conditions {
+    const isIdle = this.#idleMs > WINDOW_MS / 2;
+    this.#idleMs = 0;
+    return { isIdle, hasAcceptQueue: false, hasLeader: this.hasLeader };
+  }
+}
+
+describe("a node whose callers time out", () => {
+  it.each([
+    { load: 2, timeoutMs: 1_000 },
+    { load: 4, timeoutMs: 1_000 },
+    { load: 2, timeoutMs: 250 },
+    { load: 2, timeoutMs: 5_000 },
+  ])(
+    "serves 85% of its capacity in time at $load times that load, with timeouts of $timeoutMs ms",
+    (callers) => {
+      const [shares] = new Node().run(120, callers);
+      expect((shares?.inTime ?? 0) * callers.load).toBeGreaterThan(0.85);
+    },
+  );
+
+  it("stops refusing within a second of the overload's end, and stops shedding soon after", () => {
+    const node = new Node();
+    node.run(20, { load: 4 });
+    node.run(1, { load: 0.25 });
+    expect(node.run(2, { load: 0.25 })).toEqual([{ inTime: expect.closeTo(1, 1), refused: 0 }]);
+    expect(node.overload.isShedding).toBe(false);
+  });
+
+  it("refuses other requests before limit checks", () => {
+    const node = new Node();
+    node.run(10, { load: 2 });
+    const [, checks] = node.run(20, { load: 2 }, { load: 0.3, kind: "check" });
+    expect(checks?.refused).toBe(0);
+  });
+
+  it("refuses the tenant that floods it, and not a quiet one", () => {
+    const node = new Node();
+    node.run(10, { load: 4, kind: "check" });
+    const [flood, quiet] = node.run(20, { load: 4, kind: "check" }, { load: 0.1, caller: "quiet" });
+    expect(flood?.inTime).toBeLessThan(0.25);
+    expect(quiet?.inTime).toBeGreaterThan(0.85);
+    expect(quiet?.refused).toBe(0);
+  });
+
+  it("never refuses a pipeline", () => {
+    const [, pipelines] = new Node().run(20, { load: 4 }, { load: 0.1, kind: "pipeline", timeoutMs: 1e9 });
+    expect(pipelines?.refused).toBe(0);
+  });
+
+  it("admits everyone again once only patient callers are left", () => {
+    const node = new Node();
+    node.run(10, { load: 2 });
+    node.run(180, { load: 1.02, timeoutMs: 1e9 });
+    expect(node.overload.isShedding).toBe(false);
+  });
+});
+
+describe("a node refuses nothing", () => {
+  it("while many callers wait patiently, even if a few give up", () => {
+    const node = new Node();
+    node.run(30, { load: 2, timeoutMs: 1e9 }, { load: 0.04 });
+    expect(node.overload.refused).toBe(0);
+  });
+
+  it("in a short burst whose last callers give up", () => {
+    const node = new Node();
+    node.run(0.05, { load: 10, timeoutMs: 250 }, { load: 0.2 });
+    node.run(5, { load: 0.2, timeoutMs: 250 });
+    expect(node.overload.refused).toBe(0);
+  });
+
+  it("after a pause in which its callers have given up", () => {
+    const node = new Node();
+    node.run(2, { load: 0.1 });
+    node.isPaused = true;
+    node.run(3, { load: 0.1 });
+    node.isPaused = false;
+    node.run(5, { load: 0.1 });
+    expect(node.overload.refused).toBe(0);
+  });
+
+  it("while its requests wait for a leader", () => {
+    const node = new Node();
+    node.hasLeader = false;
+    node.diskMs = 3_000;
+    node.run(20, { load: 0.3 });
+    expect(node.overload.refused).toBe(0);
+  });
+
+  it("once it has found that its disks are slow, and not its queue", () => {
+    const node = new Node();
+    node.diskMs = 600;
+    const callers = [{ load: 0.2, timeoutMs: 250 }, { load: 0.2 }];
+    node.run(5, ...callers);
+    expect(node.run(30, ...callers).map(({ refused }) => refused)).toEqual([0, 0]);
+  });
+});
+
+it("closes connections only if refusals take more time than responses", () => {
+  const overload = new Overload(() => 0);
+  const countCloses = (refusalsPerResponse: number): number => {
+    let closes = 0;
+    for (let response = 0; response < 640; response++) {
+      overload.finish(overload.admit({ caller: "app", kind: "usual", weight: 1 }) as Admission);
+      for (let left = refusalsPerResponse; left > 0; left--) closes += Number(overload.chargeRefusal(0.25));
+    }
+    return closes;
+  };
+  expect(countCloses(4)).toBe(0);
+  expect(countCloses(8)).toBe(160);
+});

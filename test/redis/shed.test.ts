@@ -1,0 +1,31 @@
+import { describe, expect, it, onTestFinished } from "vitest";
+import { RedisConnection } from "../../chaos/index.ts";
+import { fairnessKey } from "../../src/node/access/index.ts";
+import { shedCallers } from "../support/shedding.ts";
+import { exchange } from "./restricted.ts";
+import { serveMemory } from "./service.ts";
+
+async function serveOverloaded(): Promise<number> {
+  const server = await serveMemory({ shedding: shedCallers([fairnessKey(undefined, "127.0.0.1")]) });
+  onTestFinished(() => server.close(0));
+  return server.port;
+}
+
+describe("the Redis port of an overloaded node", () => {
+  it("refuses lone commands without a change, and still answers PING and INFO", async () => {
+    const port = await serveOverloaded();
+    const client = new RedisConnection(port);
+    expect(await client.ask("INCR", "a")).toMatch(/^-OVERLOADED /);
+    expect(await client.ask("EVAL", "return redis.call('INCR', KEYS[1])", "1", "a")).toMatch(/^-OVERLOADED /);
+    expect(await client.ask("PING")).toBe("+PONG\r\n");
+    expect(await client.ask("INFO", "server")).toContain("redis_version");
+    expect(await exchange(port, "INCR a\r\nINCR a\r\n")).toBe(":1\r\n:2\r\n");
+  });
+
+  it("runs every command of a pipeline, even a last one that arrives alone", async () => {
+    const client = new RedisConnection(await serveOverloaded());
+    client.send(["INCR", "a"], ["INCR", "a"]);
+    expect([await client.reply(), await client.reply()]).toEqual([":1\r\n", ":2\r\n"]);
+    expect(await client.ask("INCR", "a")).toBe(":3\r\n");
+  });
+});

@@ -1,0 +1,18 @@
+import { defined } from "../../src/base/index.ts";
+import { Shedding } from "../../src/node/service/index.ts";
+
+/** Returns a `Shedding` that refuses these callers, because each has far too much work in progress. */
+export function shedCallers(callers: readonly string[], weight = 1e12): Shedding {
+  const shedding = new Shedding(() => true);
+  const { overload } = shedding;
+  while (!overload.isShedding) {
+    const admission = defined(overload.admit({ caller: "", kind: "usual", weight: 1 }), "test: admitted");
+    for (let count = 0; count < 10; count++) overload.abandon(admission);
+    overload.finish(admission);
+    overload.endWindow({ isIdle: false, hasAcceptQueue: true, hasLeader: true });
+  }
+  // Responses pay for the refusals that keep their connections open.
+  overload.finish(defined(overload.admit({ caller: "", kind: "pipeline", weight: 100 }), "test: admitted"));
+  for (const caller of callers) overload.admit({ caller, kind: "pipeline", weight });
+  return shedding;
+}
