@@ -5,12 +5,10 @@
 
 import { defined } from "../../base/index.ts";
 import { PERIOD_TIMER } from "../billing/period-writes.ts";
-import type { Command, DecodedPayload } from "../commands.ts";
+import type { DecodedPayload } from "../commands.ts";
 import { expireNotices } from "../credits/notices.ts";
 import { expireState } from "../limiter/cleanup.ts";
 import { LIMIT_STATES } from "../limiter/limit-state-rows.ts";
-import { distinctChanges } from "../operations/all.ts";
-import { candidateKeys } from "../periods/period-choice.ts";
 import { PLAN_TIMER } from "../plans/assignments.ts";
 import { PLANS } from "../plans/plan-rows.ts";
 import { expireOutcomes } from "../retries/idempotency.ts";
@@ -18,6 +16,7 @@ import { expireSessions, storeSessions } from "../retries/sessions.ts";
 import type { Limits } from "../types.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import { expireRow, NEVER } from "./expiry.ts";
+import { listSetKeys, selectWithExpiredHolds } from "./sets-after-holds.ts";
 import type { Transaction } from "./transaction.ts";
 
 /** What one row takes from the budget: about its CPU time in µs. A change needs a new payload format. */
@@ -165,16 +164,11 @@ export function withBackgroundWork<T>(
 /** A set must come after the holds that expired before it. If there are too many to release now, the set overrides them. */
 function releaseHoldsBeforeSets(transaction: Transaction, items: Entry["items"]): void {
   if (!isDue(transaction, HOLDS)) return;
-  if (items.some((item) => item.kind === "command" && setsHeldCounter(transaction, item.command)))
-    spend(transaction, HOLDS, transaction.limits.expiredRemoved * COSTS.hold);
-  transaction.writeSet.hasHoldBacklog = isDue(transaction, HOLDS);
-}
-
-function setsHeldCounter(transaction: Transaction, { operation }: Command): boolean {
-  return distinctChanges(operation)
-    .filter(({ kind }) => kind === "set" || kind === "setSmall")
-    .flatMap((set) => candidateKeys(transaction, set, {}))
-    .some((key) => transaction.workingSet.sumRows.sum("holds", key).count > 0);
+  const keys = selectWithExpiredHolds(transaction, listSetKeys(transaction, items));
+  if (keys.size === 0) return;
+  spend(transaction, HOLDS, transaction.limits.expiredRemoved * COSTS.hold);
+  if (isDue(transaction, HOLDS))
+    transaction.writeSet.keysWithExpiredHolds = selectWithExpiredHolds(transaction, keys);
 }
 
 function isDue(state: State, work: Work): boolean {

@@ -92,8 +92,8 @@ export abstract class OpenCounters {
   #undoLog: Undo[] | undefined;
   /** Whether this log entry has changed a sum of holds. */
   hasChangedHolds = false;
-  /** Whether expired holds are left for later entries. Always false without `setsOverrideExpiredHolds`. */
-  hasHoldBacklog = false;
+  /** The counters that this log entry sets, and whose expired holds are left for later entries. Only with `setsOverrideExpiredHolds`. */
+  keysWithExpiredHolds: ReadonlySet<string> | undefined;
   /** The changes of the running command. They reach the grants only afterwards, because a batch can undo only counters. */
   readonly holdChanges: HoldChange[] = [];
 
@@ -181,9 +181,8 @@ export abstract class OpenCounters {
     return this.sum(counter, "holds").amount;
   }
 
-  /** Only reading all holds of the counter would tell for certain, and it can have millions. */
   mayHaveExpiredHolds(counter: OpenCounter): boolean {
-    return this.hasHoldBacklog && this.sum(counter, "holds").count > 0;
+    return this.keysWithExpiredHolds?.has(counter.key) === true && this.sum(counter, "holds").count > 0;
   }
 
   /** A set has overridden the counter's holds that had expired by this time, so their release leaves the value alone. */

@@ -143,7 +143,7 @@ export class LimitsHold {
 
   /** This model has only the commands and counters of policies, and ignores revisions. */
   #narrow(
-    { before, after, timers, hasHoldBacklog }: ExpiryTrace,
+    { before, after, timers, keysWithExpiredHolds }: ExpiryTrace,
     items: Payload["items"],
     executions: readonly Execution[],
   ): ExpiryTrace {
@@ -158,7 +158,7 @@ export class LimitsHold {
       before: before.map(narrow),
       after: after.map(narrow),
       removals: new Map(),
-      hasHoldBacklog,
+      keysWithExpiredHolds,
       timers: timers.map((one) => ({ ...one, position: items.slice(0, one.position).filter(isKept).length })),
     };
   }

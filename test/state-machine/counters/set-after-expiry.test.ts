@@ -131,12 +131,16 @@ describe("a set behind more expired holds than one entry may release", () => {
     expect(shop.table.totals().holdsEnded).toBe(2 + LIMITS.expiredRemoved);
   });
 
-  it("releases none beyond the budget, and accepts a condition, if its counter has no holds", () => {
-    const shop = new Shop({ stock: 60 });
-    const [created] = shop.send(set("price", 5n));
-    const revision = created?.kind === "done" ? created.results[0]?.revision : undefined;
-    expect(shop.send(set("price", 6n, revision))).toMatchObject([{ kind: "done" }]);
-    expect(shop.table.totals().holdsEnded).toBe(4);
+  it("releases none beyond the budget, and accepts a condition, if its own counter has only live holds", () => {
+    const shop = new Shop({ other: 60, stock: 0 });
+    expect(shop.send(set("stock", 6n, shop.revision))).toMatchObject([{ kind: "done" }]);
+    expect(shop.table.totals().holdsEnded).toBe(2);
+  });
+
+  it("overrides the expired holds of a counter that has too many holds to read", () => {
+    const shop = new Shop({ stock: 150 });
+    shop.send(set("stock", 50n));
+    expect(shop.settle()).toBe(50n);
   });
 
   it("overrides them even if the counter has that value already", () => {

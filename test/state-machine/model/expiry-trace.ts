@@ -32,8 +32,8 @@ export interface ExpiryTrace {
   readonly after: Release[];
   /** The expired counters that were removed, by revision. A command that finds one can reuse the revision for its write. */
   readonly removals: Map<number, { readonly key: string; isReused: boolean }>;
-  /** Whether expired holds were left, if only those of a deleted counter. Always false before format 8. */
-  hasHoldBacklog: boolean;
+  /** The counters that were set, and were taken to have expired holds. An entry reads only a limited number of holds. */
+  keysWithExpiredHolds?: ReadonlySet<string> | undefined;
   /** The timers that ran, each with the number of items that were complete. */
   readonly timers: (Timer & { readonly position: number })[];
 }
@@ -67,7 +67,7 @@ WriteSet.prototype.write = function (counter, value, revision, small) {
 };
 WriteSet.prototype.finish = function () {
   if (recording?.position !== undefined) recording.position = Infinity;
-  if (recording !== undefined) recording.trace.hasHoldBacklog = this.hasHoldBacklog;
+  if (recording !== undefined) recording.trace.keysWithExpiredHolds = this.keysWithExpiredHolds;
   finish.call(this);
 };
 WriteSet.prototype.expire = function (counter, revision) {
@@ -112,12 +112,11 @@ export function applyTraced(
     after: [],
     removals: new Map(),
     timers: [],
-    hasHoldBacklog: false,
   };
   const items = new Proxy(payload.items, {
     get(target, property) {
       // The search for sets runs no command.
-      if (property === "some") return target.some.bind(target);
+      if (property === "flatMap") return target.flatMap.bind(target);
       if (recording !== undefined && /^\d+$/.test(String(property))) recording.position = Number(property);
       return Reflect.get(target, property);
     },

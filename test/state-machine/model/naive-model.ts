@@ -166,7 +166,7 @@ export class NaiveModel {
   readonly unremoved: Set<string> = new Set();
   /** The expired holds that the budget has left for the commands of this entry. */
   #overdue: readonly Hold[] = [];
-  #hasHoldBacklog = false;
+  #keysWithExpiredHolds: ReadonlySet<string> | undefined;
   /** The revisions of removals that the next write of each counter takes too. */
   readonly #reused: Map<string, number> = new Map();
   #removals: ExpiryTrace["removals"] | undefined;
@@ -237,7 +237,8 @@ export class NaiveModel {
     this.now += elapsed;
     this.time = Math.max(this.time, time);
     this.#removals = trace?.removals;
-    this.#hasHoldBacklog = trace?.hasHoldBacklog === true;
+    this.#keysWithExpiredHolds = trace?.keysWithExpiredHolds;
+    this.#overdue = [];
     if (trace === undefined) this.#removeExpired();
     else this.#expireWithBudget(trace);
     this.limiter.removeExpired(this.time);
@@ -877,9 +878,11 @@ export class NaiveModel {
     return { key, value: 0n, revision, changed: true };
   }
 
-  /** Whether the counter has holds, while expired holds of any counter are left for later entries. */
+  /** Whether the counter has overdue holds, or is taken to have some. */
   #awaitsReleases(key: string): boolean {
-    return this.#hasHoldBacklog && !!this.counters.get(key)?.holds?.length;
+    const { holds = [] } = this.counters.get(key) ?? {};
+    if ((this.#format ?? 1) < 8 || holds.length === 0) return false;
+    return holds.some((one) => this.#overdue.includes(one)) || this.#keysWithExpiredHolds?.has(key) === true;
   }
 
   /** Sets whether the counter's overdue holds will leave its value alone. */
@@ -995,8 +998,6 @@ export class NaiveModel {
     assert(before.length > 0 || this.#firstHoldAt > this.time, "model: holds come first");
     for (const release of before) this.#release(release);
     this.#overdue = this.#holds.filter(({ at }) => at <= this.time);
-    if ((this.#format ?? 1) >= 8 && this.#overdue.length > 0)
-      assert(this.#hasHoldBacklog, "model: sets know of the expired holds that are left");
   }
 
   /** An add releases an overdue hold with its ID, and then counts anew. */

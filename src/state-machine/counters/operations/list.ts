@@ -202,7 +202,7 @@ function decodeList([, list, watched]: readonly unknown[]): List {
 }
 
 function setsWatchedWithExpiredHolds({ writeSet }: Transaction, list: List): boolean {
-  if (!writeSet.hasHoldBacklog || list.watched === undefined) return false;
+  if (writeSet.keysWithExpiredHolds === undefined || list.watched === undefined) return false;
   const watched = new Set(list.watched.map(({ key }) => key));
   return LIST.distinctChanges(list).some(
     ({ kind, key }) => kind === "set" && watched.has(key) && writeSet.mayHaveExpiredHolds(writeSet.at(key)),
