@@ -390,14 +390,18 @@ export class Connection {
     if (this.#isEnding && !this.#isParsing) this.#finish();
   }
 
-  /** Under overload, replaces a lone command by a refusal. */
+  /**
+   * Under overload, replaces a lone command by a refusal. A pipeline has one batch in progress however long it is, and pausing its socket
+   * slows its sender down instead. A refused EXPIRE would leave the counter of a rate limiter without a TTL, and block its subject.
+   */
   #admit(): void {
-    const [plan, next] = this.#plans;
-    if (typeof plan !== "object" || plan.kind === "ask") return;
-    this.#isPipelining ||= next !== undefined;
+    const plan = this.#plans.find((one) => typeof one === "object");
+    if (plan === undefined || plan.kind === "ask") return;
+    this.#isPipelining ||= this.#plans.length > 1;
     const { session, shedding } = this.#parts;
+    const isExpire = plan.kind === "count" && plan.operations.every(({ kind }) => kind === "expire");
     // The scripts of rate limiters are their checks.
-    const kind = this.#isPipelining ? "pipeline" : plan.kind === "script" ? "check" : "usual";
+    const kind = this.#isPipelining || isExpire ? "required" : plan.kind === "script" ? "check" : "usual";
     this.#admission = shedding.admit({ caller: session.identity.fairnessKey, kind, weight: 1 });
     if (this.#admission !== undefined) return;
     this.#waiting += 1 - weightOf(plan);

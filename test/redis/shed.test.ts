@@ -1,12 +1,14 @@
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
 import { fairnessKey } from "../../src/node/access/index.ts";
 import { shedCallers } from "../support/shedding.ts";
 import { exchange } from "./restricted.ts";
 import { serveMemory } from "./service.ts";
 
-async function serveOverloaded(): Promise<number> {
-  const server = await serveMemory({ shedding: shedCallers([fairnessKey(undefined, "127.0.0.1")]) });
+async function serveOverloaded(
+  shedding = shedCallers([fairnessKey(undefined, "127.0.0.1")]),
+): Promise<number> {
+  const server = await serveMemory({ shedding });
   onTestFinished(() => server.close(0));
   return server.port;
 }
@@ -20,6 +22,20 @@ describe("the Redis port of an overloaded node", () => {
     expect(await client.ask("PING")).toBe("+PONG\r\n");
     expect(await client.ask("INFO", "server")).toContain("redis_version");
     expect(await exchange(port, "INCR a\r\nINCR a\r\n")).toBe(":1\r\n:2\r\n");
+  });
+
+  it("lets a rate limiter give its counter a TTL", async () => {
+    const port = await serveOverloaded();
+    await exchange(port, "INCR a\r\nINCR a\r\n");
+    expect(await new RedisConnection(port).ask("EXPIRE", "a", "60")).toBe(":1\r\n");
+  });
+
+  it("counts a pipelined transaction as load, and runs it", async () => {
+    const shedding = shedCallers([fairnessKey(undefined, "127.0.0.1")]);
+    const admit = vi.spyOn(shedding, "admit");
+    const port = await serveOverloaded(shedding);
+    expect(await exchange(port, "MULTI\r\nINCR a\r\nEXEC\r\n")).toBe("+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
+    expect(admit).toHaveBeenCalledOnce();
   });
 
   it("runs every command of a pipeline, even a last one that arrives alone", async () => {

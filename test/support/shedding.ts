@@ -12,7 +12,8 @@ export function shedCallers(callers: readonly string[], weight = 1e12): Shedding
     overload.endWindow({ isIdle: false, hasAcceptQueue: true, hasLeader: true });
   }
   // Responses pay for the refusals that keep their connections open.
-  overload.finish(defined(overload.admit({ caller: "", kind: "pipeline", weight: 100 }), "test: admitted"));
-  for (const caller of callers) overload.admit({ caller, kind: "pipeline", weight });
+  overload.finish(defined(overload.admit({ caller: "", kind: "required", weight: 100 }), "test: admitted"));
+  for (const caller of callers) overload.admit({ caller, kind: "required", weight });
+  overload.endWindow = () => undefined;
   return shedding;
 }

@@ -4,6 +4,7 @@ import { isIP } from "node:net";
 import type { ClusterView, NodeService } from "../../node/service/index.ts";
 import type { ApiContext, ApiHandler, Route } from "./call.ts";
 import { ProblemError } from "./problem.ts";
+import { findShedError } from "./shed.ts";
 import type { Throttle } from "./throttle.ts";
 
 /**
@@ -48,6 +49,8 @@ export class Gate {
       const detail = `pages of ${JSON.stringify(origin.slice(0, 100))} may not change anything here; ${advice}`;
       throw new ProblemError("FOREIGN_ORIGIN", detail);
     }
+    const shed = findShedError(context, "request");
+    if (shed !== undefined) throw shed;
     return this.leave(context, await handler(context));
   }
 

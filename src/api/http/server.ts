@@ -182,9 +182,12 @@ const ADMITTED: WeakMap<Socket, Admission> = new WeakMap();
 
 /** Returns a listener that checks a request's Host header, target and scheme, and then passes the request to `api`. */
 function routeTo(api: Api, tls: ServerTls | undefined, shedding: Shedding): RequestListener {
+  // `handle` never rejects: errors become responses, either in the application or in `adapterErrorResponse`.
   const handle = getRequestListener(api.fetch, { hostname: "localhost", errorHandler: adapterErrorResponse });
   const slices = new Slices();
   const { overload } = shedding;
+  const refuse: RequestListener = (incoming, outgoing) =>
+    void (refuseOverload(overload, incoming, outgoing) || handle(incoming, outgoing));
   return (incoming, outgoing) => {
     const host = hostProblem(incoming);
     if (host !== undefined) return refuseEarly(outgoing, host);
@@ -192,8 +195,8 @@ function routeTo(api: Api, tls: ServerTls | undefined, shedding: Shedding): Requ
     if (tls !== undefined && !recordScheme(incoming, tls)) return refuseEarly(outgoing, toHttps(incoming));
     const { socket } = incoming;
     const admission = admit(shedding, incoming);
-    if (admission === undefined) return refuseOverload(overload, incoming, outgoing);
-    // `handle` never rejects: errors become responses, either in the application or in `adapterErrorResponse`.
+    if (admission === undefined) return refuse(incoming, outgoing);
+    // The request may have been queued while other handlers ran. Skip it if the client has disconnected in the meantime.
     if (admission === "exempt")
       return slices.run(() => void (socket.destroyed || handle(incoming, outgoing)));
     ADMITTED.set(socket, admission);
@@ -202,12 +205,10 @@ function routeTo(api: Api, tls: ServerTls | undefined, shedding: Shedding): Requ
       overload.finish(admission);
     };
     slices.run(() => {
-      // The request may have been queued while other handlers ran. Skip it if the client has disconnected in the
-      // meantime.
       if (socket.destroyed) finish();
       else if (overload.withdraw(admission, socket.readableEnded)) {
         ADMITTED.delete(socket);
-        refuseOverload(overload, incoming, outgoing);
+        refuse(incoming, outgoing);
       } else void handle(incoming, outgoing).then(finish);
     });
   };

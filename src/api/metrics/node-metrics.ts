@@ -116,7 +116,7 @@ const AS_IN_ETCD: readonly NodeMetric[] = [
   ),
   counter(
     "shed_requests",
-    "The number of HTTP requests and Redis commands that were refused because of an overload. No other metric counts these HTTP requests.",
+    "The number of HTTP requests and Redis commands that were refused because of an overload. The metrics of requests omit most of them.",
     ({ http }) => http.reduce((sum, { shed }) => sum + (shed?.refused ?? 0), 0),
   ),
 ];

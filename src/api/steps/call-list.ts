@@ -7,6 +7,7 @@ import { SUBSCRIPTIONS_VERSION } from "../../base/index.ts";
 import type { Caller } from "../../node/access/index.ts";
 import type { ApiContext, Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
+import { findShedError } from "../http/shed.ts";
 import { refuseParameters } from "../http/target.ts";
 import type { TextResponse } from "../http/text-response.ts";
 import { SharedCall, usualBytes } from "../request/shared-call.ts";
@@ -60,6 +61,12 @@ export class CallList {
 
   run(): Promise<Response> {
     const { context, outer, node } = this.#request;
+    const shed = findShedError(context, "calls");
+    if (shed !== undefined) {
+      const refusal = node.respondToError(shed, outer);
+      for (const position of this.#items.keys()) this.#add(position, undefined, refusal);
+      return this.#results.response;
+    }
     const { isLeader, clusterVersion } = node.service.cluster.view;
     const caller = outer.authorization?.caller;
     const mayShare =

@@ -27,12 +27,12 @@ const GROWTH = { slow: 1.01, fast: 1.5 } as const;
 const CALM_WINDOWS = 4;
 /**
  * The limit of each kind of request, as a factor. Limit checks are shed last, because a middleware without a result may serve its request
- * unchecked. A Redis pipeline has one batch in progress however long it is, and pausing its socket slows its sender down.
+ * unchecked. A required request is never refused, but shows the load too.
  */
 const LIMIT_FACTORS: Readonly<Record<Work["kind"], number>> = {
   usual: 1,
   check: 2,
-  pipeline: Number.POSITIVE_INFINITY,
+  required: Number.POSITIVE_INFINITY,
 };
 /** Refusals may cost about as much CPU time as responses. A burst of refusals may use what this many responses have saved. */
 const SAVED_RESPONSES_MAX = 256;
@@ -51,7 +51,7 @@ export interface Conditions {
 
 export interface Work {
   readonly caller: string;
-  readonly kind: "usual" | "check" | "pipeline";
+  readonly kind: "usual" | "check" | "required";
   /** How many increments or checks the request is worth; at least 1. The limit counts this weight. */
   readonly weight: number;
 }
@@ -157,7 +157,8 @@ export class Overload {
   /** Call this every {@link WINDOW_MS} while {@link isActive}. */
   endWindow({ isIdle, hasAcceptQueue, hasLeader }: Conditions): void {
     const window = this.#window;
-    if (window.finished === 0 && this.#pending > 0) return;
+    // One stalled request must not keep the node shedding.
+    if (window.finished === 0 && this.#pending > 0 && (!this.isShedding || window.refused > 0)) return;
     const nowMs = this.#now();
     this.#window = this.#openWindow(nowMs);
     const waitMs = window.waitedMs / Math.max(1, window.finished);

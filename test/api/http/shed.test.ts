@@ -40,7 +40,6 @@ describe.each(["http", "https"])("an overloaded node, over %s,", (scheme) => {
     ["GET /v1/counters/hits", "", 503, "OVERLOADED"],
     ["GET /v1/policies/api/gate?header=X-Real-IP", "", 503, "OVERLOADED"],
     ["POST /v1/limit", CHECK, 429, "TOO_MANY_REQUESTS"],
-    ["POST /v1/calls", "{}", 429, "TOO_MANY_REQUESTS"],
     ["POST /v1/sessions", "", 429, "TOO_MANY_REQUESTS"],
   ])("refuses %s without a change, and keeps the connection", async (line, body, status, code) => {
     const { open, service } = await serve(shedCallers(["127.0.0.1"]));
@@ -60,6 +59,32 @@ describe.each(["http", "https"])("an overloaded node, over %s,", (scheme) => {
     const answer = await new RawConnection(await open(scheme)).send(request(`GET ${path}`)).answer();
     expect(answer.status).toBe(200);
   });
+});
+
+it("refuses each call of a shared request, and answers a client's probe", async () => {
+  const { open, service } = await serve(shedCallers(["127.0.0.1"]));
+  const connection = new RawConnection(await open());
+  const send = async (calls: object[]) =>
+    JSON.parse((await connection.send(request("POST /v1/calls", JSON.stringify({ calls }))).answer()).body);
+  const refusal = { status: 429, body: { code: "TOO_MANY_REQUESTS", retryAfterMs: 1_000 } };
+  expect(await send([{ path: INCREMENT }, { path: INCREMENT }])).toMatchObject({
+    results: [refusal, refusal],
+  });
+  expect(await send([])).toEqual({ results: [] });
+  expect(service.counter("hits")).toBeUndefined();
+});
+
+it("lets a web page read its refusal", async () => {
+  const { open, service } = await serve(shedCallers(["127.0.0.1"]));
+  const connection = new RawConnection(await open());
+  const send = (line: string, headers = "") => {
+    const text = request(line, "", `Origin: http://localhost\r\n${headers}`);
+    return connection.send(text.replace("Host: x", "Host: localhost")).answer();
+  };
+  expect((await send(`OPTIONS ${INCREMENT}`, "Access-Control-Request-Method: POST\r\n")).status).toBe(204);
+  const { status, head } = await send(`POST ${INCREMENT}`);
+  expect([status, service.counter("hits")]).toEqual([503, undefined]);
+  expect(head).toMatch(/^access-control-allow-origin: http:\/\/localhost/im);
 });
 
 it("serves a quiet caller beside a token that floods the node", async () => {

@@ -129,8 +129,16 @@ describe("a node whose callers time out", () => {
   });
 
   it("never refuses a pipeline", () => {
-    const [, pipelines] = new Node().run(20, { load: 4 }, { load: 0.1, kind: "pipeline", timeoutMs: 1e9 });
+    const [, pipelines] = new Node().run(20, { load: 4 }, { load: 0.1, kind: "required", timeoutMs: 1e9 });
     expect(pipelines?.refused).toBe(0);
+  });
+
+  it("stops shedding although one request never finishes", () => {
+    const node = new Node();
+    node.run(5, { load: 2 });
+    node.overload.admit({ caller: "upload", kind: "required", weight: 1 });
+    node.run(3);
+    expect(node.overload.isShedding).toBe(false);
   });
 
   it("admits everyone again once only patient callers are left", () => {
