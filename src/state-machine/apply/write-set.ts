@@ -34,6 +34,8 @@ export class WriteSet extends OpenCounters {
   idsAdded = 0;
   holdsAdded = 0;
   #haveExpiriesChanged = false;
+  /** The stored hold that is being released. Looking its ID up would cost more than the rest of the release. */
+  #dueHold: ExpiryRow | undefined;
 
   /**
    * @param totals - the totals of the log entry. `totals.time` decides which counters have expired.
@@ -91,16 +93,21 @@ export class WriteSet extends OpenCounters {
   }
 
   protected storedId(counter: OpenCounter, name: string): IdState {
-    const found =
-      name === counter.absentId
-        ? undefined
-        : this.#workingSet.findId(counter.key, name, this.#setOf(counter), counter.slot);
+    const found = name === counter.absentId ? undefined : this.#findId(counter, name);
     if (found === undefined) {
       counter.absentId = name;
       return ABSENT;
     }
     const { hold, event } = found;
     return { isPresent: true, hold, event, isStored: true, storedHold: hold, storedEvent: event };
+  }
+
+  #findId(counter: OpenCounter, name: string): ReturnType<WorkingSet["findId"]> {
+    const set = this.#setOf(counter);
+    const hold = this.#dueHold;
+    if (hold?.hold?.id !== name || hold.key !== set)
+      return this.#workingSet.findId(counter.key, name, set, counter.slot);
+    return { hold, event: this.#workingSet.eventRows.event(set, name) };
   }
 
   protected hasMoreIdsThan(counter: OpenCounter, count: number): boolean {
@@ -148,8 +155,9 @@ export class WriteSet extends OpenCounters {
    * Takes an expiry row that the table has for a held ID, and returns that ID's hold after this entry's commands so far.
    * Returns undefined if the ID is not held any more, for example because its counter was deleted.
    */
-  heldBy(counter: OpenCounter, { key, hold }: ExpiryRow): ExpiryRow | undefined {
-    const { id = "" } = hold ?? {};
+  heldBy(counter: OpenCounter, row: ExpiryRow): ExpiryRow | undefined {
+    const { key, hold: { id = "" } = {} } = row;
+    this.#dueHold = row;
     if (key === this.#setOf(counter)) return this.id(counter, id).hold;
     // The hold dates from before the counter was deleted, so there is nothing to undo. Delete its
     // expiry row, if the cleanup of old IDs has not already done so.
@@ -185,6 +193,7 @@ export class WriteSet extends OpenCounters {
     for (const { slot, expired } of changed) this.#workingSet.history.record(slot, expired);
     if (this.#haveExpiriesChanged) this.#totals.nextEnd = this.#workingSet.nextExpiry;
     this.#haveExpiriesChanged = false;
+    this.#dueHold = undefined;
     this.#journal.length = 0;
   }
 
