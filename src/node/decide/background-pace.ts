@@ -29,7 +29,7 @@ const URGENT = { size: 2, restMs: 0, slowRestMs: 20 } as const;
 const BEHIND_MS = 40;
 /**
  * A follower stops asking once its apply is older than both of these limits, because waiting does not help a state machine that hangs.
- * The factor multiplies the wait of the previous apply, since a follower that is catching up has long batches.
+ * The factor multiplies the wait of the backlog's previous apply, since a follower that is catching up has long batches.
  */
 const HUNG = { ms: 200, factor: 8 } as const;
 
@@ -94,7 +94,7 @@ export class BackgroundPace {
   applied(applied: PackedApplied, { tookMs, waitedMs }: ApplyTimes, nowMs: number): void {
     this.#backlog = applied.background.backlog;
     this.#isFlushBehind = applied.isFlushBehind ?? false;
-    this.#lastApplyWaitMs = waitedMs;
+    this.#lastApplyWaitMs = this.hasBacklog ? waitedMs : 0;
     let spent = 0;
     while (this.#unapplied[0] !== undefined && this.#unapplied[0].index <= applied.index)
       spent += this.#unapplied.shift()?.budget ?? 0;
