@@ -18,9 +18,9 @@ const WRITE_MS = 10_000;
 const PAUSE_MS = 20;
 
 /** No answer, and the errors of a cluster in trouble. */
-const MAY_PASS = /^$|^-(?:CLUSTERDOWN|DISKFULL|UNKNOWNOUTCOME) /;
-/** A script may also time out in the leader's queue, or reach a new cluster before its version is raised. */
-const SCRIPT_MAY_PASS = /^-(?:OVERLOADED|UPGRADEPENDING) /;
+const MAY_PASS = /^$|^-(?:CLUSTERDOWN|DISKFULL|OVERLOADED|UNKNOWNOUTCOME) /;
+/** A script may also reach a new cluster before its version is raised. */
+const SCRIPT_MAY_PASS = /^-UPGRADEPENDING /;
 
 /** Stands for the reply of a node that accepts no connections, because it is down or cut off. */
 const NOT_SENT = "-CLUSTERDOWN No connection, nothing was sent";

@@ -10,6 +10,7 @@ import { LINK_SCENARIOS, NAMESPACE_SCENARIO } from "./link-scenarios.ts";
 import { LocalCluster } from "./local-cluster.ts";
 import { MIDNIGHT_SCENARIO } from "./midnight.ts";
 import { MIXED_SCENARIO } from "./mixed.ts";
+import { OVERLOAD_SCENARIO } from "./overload.ts";
 import { type Act, type Scenario, served } from "./scenario.ts";
 import { SHARED_REQUESTS_SCENARIO } from "./shared-requests.ts";
 import { type Hurt, onNodes } from "./stages.ts";
@@ -85,6 +86,7 @@ export const SCENARIOS: readonly Scenario[] = [
   CLOCK_SCENARIO,
   ENDINGS_SCENARIO,
   MIDNIGHT_SCENARIO,
+  OVERLOAD_SCENARIO,
   ...BROKEN_MACHINES,
   {
     name: "rolling-restart",

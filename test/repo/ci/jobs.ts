@@ -35,6 +35,7 @@ export const MORE_CHAOS: readonly Job[] = chaos(
   "change-members",
   "back-up",
   "midnight",
+  "overload",
 );
 
 const MUTANT_SHARDS = 20;
