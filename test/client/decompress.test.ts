@@ -4,7 +4,13 @@ import * as zlib from "node:zlib";
 import { expect, it } from "vitest";
 import { ERRORS } from "../../src/base/index.ts";
 import { globalTransport } from "../../src/client/connection/dispatcher.ts";
-import { Abort, fetchTransport, type HttpRequest } from "../../src/client/connection/transport.ts";
+import { SharedAttempt, sendShared } from "../../src/client/connection/shared-request.ts";
+import {
+  Abort,
+  BUFFERED_BYTES_MAX,
+  fetchTransport,
+  type HttpRequest,
+} from "../../src/client/connection/transport.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
 import { type Answer, fakeNode } from "./fake-node.ts";
 
@@ -86,4 +92,46 @@ it.each([
   const node = await unfinished(coding, Buffer.from("plain"));
   await expect(globalTransport()(node.url, REQUEST, new Abort())).rejects.toMatchObject(error);
   await expect.poll(node.isClosed).toBe(true);
+});
+
+/** Returns a small body that two codings expand to `mebibytes`. */
+function compressTwice(mebibytes: number): Buffer {
+  return zlib.gzipSync(Buffer.concat(Array(mebibytes).fill(zlib.gzipSync(Buffer.alloc(2 ** 20, " ")))));
+}
+
+it("gives up a response that expands to gigabytes", async () => {
+  const node = await fakeNode(encoded("gzip, gzip", compressTwice(8_192)));
+  for (const transport of [fetchTransport(fetch), globalTransport()])
+    await expect(transport(node.url, REQUEST, new Abort())).rejects.toBeInstanceOf(RangeError);
+});
+
+it("gives up a shared response whose line never ends", async () => {
+  const node = await fakeNode(encoded("gzip, gzip", compressTwice(8_192)));
+  const options = { transport: globalTransport(), timeoutMs: 60_000, signal: undefined };
+  const result = new Promise((resolve) => {
+    void sendShared(node.url, [new SharedAttempt(REQUEST, options, undefined, resolve)], options, () => {});
+  });
+  expect(await result).toMatchObject({ kind: "lost", cause: { name: "RangeError" } });
+});
+
+it("decodes a stream of any length, but only as far as it is read", async () => {
+  const node = await fakeNode(encoded("gzip, gzip", compressTwice(8_192)));
+  const { body } = await globalTransport()(node.url, { ...REQUEST, isShared: true }, new Abort());
+  let bytes = 0;
+  for await (const chunk of body as ReadableStream<Uint8Array>) {
+    bytes += chunk.length;
+    if (bytes > BUFFERED_BYTES_MAX) break;
+  }
+  expect(bytes).toBeGreaterThan(BUFFERED_BYTES_MAX);
+});
+
+it("stops decoding at an abort, although the whole response has arrived", async () => {
+  const bytes = compressTwice(8_192);
+  const node = await fakeNode((_, response) =>
+    response.writeHead(200, { "Content-Encoding": "gzip, gzip" }).end(bytes),
+  );
+  const abort = new Abort();
+  const { body } = await globalTransport()(node.url, { ...REQUEST, isShared: true }, abort);
+  const discard = new WritableStream({ write: abort.abort });
+  await expect((body as ReadableStream).pipeTo(discard)).rejects.toMatchObject({ name: "AbortError" });
 });

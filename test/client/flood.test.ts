@@ -256,6 +256,24 @@ it("serves a single connection only its limit while the client is throttled", as
   expect(statuses).toEqual({ 200: 4, 429: 6 });
 });
 
+it.each([
+  ["a full queue of the client", new Unavailable("OVERLOADED", "queue", [])],
+  ["a shed retry", new OutcomeUnknown("key", "lost", [{ url: "http://a", result: "OVERLOADED (shed)" }])],
+])("keeps refusing a subject after %s", async (_, error) => {
+  const { cluster, run } = start(5n);
+  await run("a", 6);
+  cluster.limit = () => Promise.reject(error);
+  for (let round = 0; round < 6; round++) expect(await run("a", 1)).toEqual({ 429: 1 });
+});
+
+it("does not repeat the shed checks of a flood", async () => {
+  const { cluster, run } = start(5n);
+  const shed = new Unavailable("OVERLOADED", "shed", [{ url: "http://a", result: "OVERLOADED (shed)" }]);
+  const limit = vi.spyOn(cluster, "limit").mockRejectedValue(shed);
+  await run("a", 33);
+  expect(limit).toHaveBeenCalledTimes(33);
+});
+
 it("does not take repeats that the session has forgotten for an outage", async () => {
   const { cluster, send } = start(5n);
   const limit = cluster.limit.bind(cluster);

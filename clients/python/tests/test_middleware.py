@@ -196,6 +196,22 @@ async def test_a_throttled_check_does_not_fail_open(
     assert [(await site.get(name)).status_code for _ in range(2)] == [200, 429]
 
 
+@pytest.mark.parametrize("code", ["OVERLOADED", "TOO_MANY_REQUESTS", None])
+async def test_a_subject_stays_blocked_in_an_overload(
+    aclient: AsyncClient, name: str, network: Network, monkeypatch: pytest.MonkeyPatch, code: str | None
+) -> None:
+    async def shed(_: httpx.Request) -> httpx.Response:
+        if code is None:
+            raise httpx.PoolTimeout("the queue is full")
+        body = {"code": code, "outcome": "not-applied"}
+        return httpx.Response(503 if code == "OVERLOADED" else 429, json=body, headers={"Retry-After": "1"})
+
+    site = Site(aclient, cost=20, timeout=0.25, pause=3600)
+    await site.get(name)
+    monkeypatch.setattr(network, "handle_async_request", shed)
+    assert [(await site.get(name)).status_code for _ in range(5)] == [429] * 5
+
+
 async def test_misconfiguration_never_fails_open(node: Node, aclient: AsyncClient, name: str) -> None:
     with pytest.raises(RaftallyError, match="POLICY_NOT_FOUND"):
         await Site(aclient, policy="missing").get(name)

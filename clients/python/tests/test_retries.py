@@ -1,5 +1,6 @@
 import pickle
 import time
+from collections.abc import Callable
 from typing import Any
 
 import httpx
@@ -106,6 +107,42 @@ def test_waits_as_long_as_the_node_asks(node: Node, name: str, pauses: list[floa
     throttle = respond(429, code="TOO_MANY_REQUESTS", outcome="not-applied", retryAfterMs=7000)
     connect(node, Script(throttle, deliver)).increment(name)
     assert pauses == [7]
+
+
+def shed(code: str, **headers: str) -> Callable[[Forward], httpx.Response]:
+    body = {"code": code, "outcome": "not-applied"}
+    status = 503 if code == "OVERLOADED" else 429
+    return lambda _: httpx.Response(status, json=body, headers={"Retry-After": "1", **headers})
+
+
+def test_waits_for_the_retry_after_header(node: Node, name: str, pauses: list[float]) -> None:
+    connect(node, Script(shed("OVERLOADED"), deliver)).increment(name)
+    assert pauses == [1]
+
+
+@pytest.mark.parametrize(
+    ("fault", "retries"),
+    [
+        (shed("OVERLOADED"), 100),
+        (shed("TOO_MANY_REQUESTS"), 100),
+        (shed("TOO_MANY_REQUESTS", RateLimit='"default";r=0;t=1'), 400),
+        (respond(503, code="NO_LEADER", outcome="not-applied", retryAfterMs=1000), 400),
+    ],
+)
+def test_only_shed_calls_have_a_retry_budget(node: Node, name: str, fault: Any, retries: int) -> None:
+    script = Script(fault)
+    client = Client([f"{node.url}/{path}" for path in "abc"], transport=script, timeout=1)
+    for _ in range(200):
+        with pytest.raises(Unavailable):
+            client.increment(name)
+    assert len(script.requests) == 200 + retries
+
+
+def test_a_call_waits_for_the_retry_budget(node: Node, name: str) -> None:
+    script = Script(*[shed("OVERLOADED")] * 120, deliver)
+    client = Client([node.url] * 200, transport=script, timeout=60, attempt_timeout=30)
+    assert client.increment(name)["value"] == 1
+    assert time.monotonic() == 2
 
 
 def test_stops_before_the_cluster_forgets_the_key(node: Node, name: str, pauses: list[float]) -> None:

@@ -20,15 +20,18 @@ import {
   attempt,
   distrust,
   type HttpResponse,
+  isShed,
   type Redirect,
 } from "./attempt.ts";
 import { Discovery, type DiscoveryOptions } from "./discovery.ts";
 import { Nodes } from "./nodes.ts";
-import { isCrossOrigin } from "./runtime.ts";
+import { RetryBudget } from "./retry-budget.ts";
+import { ISOLATES_REQUESTS, isCrossOrigin } from "./runtime.ts";
 import { Sharing } from "./sharing.ts";
 import { sleep } from "./sleep.ts";
 import { CannotSend, type HttpRequest } from "./transport.ts";
 import { addUnknownKey, unknownKeys } from "./unknown-keys.ts";
+import { QueueTimeout, SendWindow } from "./window.ts";
 
 export interface CallerOptions extends DiscoveryOptions {
   readonly urls: readonly string[];
@@ -125,6 +128,15 @@ interface CallProgress {
   /** When the first attempt that may have been applied was sent. Undefined if there is no such attempt. */
   unknownSinceMs: number | undefined;
   last: Retry | undefined;
+  /** Whether the latest failure was a shed request, so that the next attempt needs the {@link RetryBudget}. */
+  wasShed: boolean;
+}
+
+/** The traffic to one node. Scans and changes to the cluster have their own window, so that they do not hold up quick calls. */
+interface Channel {
+  readonly sharing: Sharing;
+  readonly quick: SendWindow;
+  readonly slow: SendWindow;
 }
 
 /** A round tries each node once, starting with the likely leader, until one gives a definite response. */
@@ -146,6 +158,7 @@ function newProgress(nowMs: number, timeoutMs: number): CallProgress {
     silentSinceMs: undefined,
     unknownSinceMs: undefined,
     last: undefined,
+    wasShed: false,
   };
 }
 
@@ -160,7 +173,8 @@ export class Caller {
   readonly #options: CallerOptions;
   readonly #nodes: Nodes;
   readonly #discovery: Discovery;
-  readonly #sharing = new Map<string, Sharing>();
+  readonly #channels = new Map<string, Channel>();
+  readonly #budget = new RetryBudget();
 
   constructor(options: CallerOptions) {
     this.#options = options;
@@ -184,7 +198,11 @@ export class Caller {
       for (let round = this.#newRound(0); ; nowMs = performance.now()) {
         const base = nextNode(round);
         const leftMs = Math.ceil(progress.deadline - nowMs);
-        if (base === undefined || !mayAttempt(call, progress, leftMs)) {
+        if (
+          base === undefined ||
+          !mayAttempt(call, progress, leftMs) ||
+          !this.#mayRetry(progress, round, nowMs)
+        ) {
           await this.#backOff(call, progress, round);
           round = this.#newRound(round.number + 1);
           continue;
@@ -200,13 +218,15 @@ export class Caller {
         };
         const isRetry = (isRepeat || progress.unknownSinceMs !== undefined) && hasToken(call);
         const request = toRequest(call, isRetry && (await this.#mayMarkRetry(base, call, options.timeoutMs)));
-        const result = await this.#send(base, request, options);
+        const result = await this.#send(base, call, request, options, findWaitMs(call, progress, nowMs));
         if (result.kind === "lost")
           progress.silentSinceMs = new Map(progress.silentSinceMs).set(base, options.silentSinceMs);
         else progress.silentSinceMs?.delete(base);
         const verdict = classify(result, call.decode);
         record(progress, base, verdict);
-        this.#noteResponse(base, verdict);
+        if (result.kind === "notSent" && result.cause instanceof QueueTimeout) throw failure(call, progress);
+        if (verdict.kind === "retry") progress.wasShed = isShed(result);
+        this.#noteResponse(base, verdict, progress.wasShed);
         if (verdict.kind === "done") return verdict.value;
         if (verdict.kind === "refused") throw refusal(call, progress, verdict, isRepeat);
         round.retryable ||= verdict.kind === "redirect" || verdict.retryable;
@@ -245,6 +265,13 @@ export class Caller {
     };
   }
 
+  /** A call without budget skips the rest of its round, and asks again after its pause. */
+  #mayRetry({ wasShed }: CallProgress, round: Round, nowMs: number): boolean {
+    if (!wasShed || this.#budget.take(nowMs)) return true;
+    round.retryable = true;
+    return false;
+  }
+
   /** Waits between two rounds. @throws the call's error if another round would be useless. */
   async #backOff(call: CallSpec<unknown>, progress: CallProgress, round: Round): Promise<void> {
     const { backoffMsMin, backoffMsMax } = this.#options;
@@ -278,18 +305,33 @@ export class Caller {
     else record(progress, to, classify({ kind: "notSent", ...route.unusable }, call.decode));
   }
 
-  #send(base: string, request: HttpRequest, options: AttemptOptions): Promise<AttemptResult> {
+  #send(
+    base: string,
+    call: CallSpec<unknown>,
+    request: HttpRequest,
+    options: AttemptOptions,
+    waitMs: number,
+  ): Promise<AttemptResult> {
+    if (request.streamed) return attempt(base, request, options);
+    const { sharing, quick, slow } = this.#findChannel(base);
     const [{ shareable }, { shareRequests }] = [request, this.#options];
-    const isOneCluster = shareRequests ?? this.#nodes.isMember(base);
-    const isShared = shareable !== undefined && (shareRequests ?? (shareable === "always" || isOneCluster));
-    return isShared
-      ? this.#findSharing(base).attempt(request, options, isOneCluster)
-      : attempt(base, request, options);
+    // Discovery may allow sharing while the attempt waits for its turn.
+    const isOneCluster = (): boolean => shareRequests ?? this.#nodes.isMember(base);
+    const isShared = (): boolean =>
+      shareable !== undefined && (shareRequests ?? (shareable === "always" || isOneCluster()));
+    const send = (timed: AttemptOptions): Promise<AttemptResult> =>
+      isShared() ? sharing.attempt(request, timed, isOneCluster()) : attempt(base, request, timed);
+    if (ISOLATES_REQUESTS) return send(options);
+    const weigh = (): number => (isShared() ? sharing.weigh(request, isOneCluster()) : 1);
+    const isSlow = request.isSlow === true || call.attemptTimeoutMs !== undefined;
+    return (isSlow ? slow : quick).attempt({ weigh, send }, options, waitMs);
   }
 
   /** Records what an attempt has shown about the node. */
-  #noteResponse(base: string, verdict: NextStep<unknown>): void {
-    if (verdict.kind === "retry") {
+  #noteResponse(base: string, verdict: NextStep<unknown>, wasShed: boolean): void {
+    if (verdict.kind === "done" || verdict.kind === "refused") this.#budget.noteServed(wasShed);
+    // A leader that sheds stays the first choice, because its followers would only redirect or forward to it.
+    if (verdict.kind === "retry" && !wasShed) {
       // At a configured URL, a response that is not Raftally's may come from a load balancer. Elsewhere it means that the
       // URL does not lead to the node.
       const isForeign = verdict.code === "UNEXPECTED_ANSWER" && !this.#nodes.isConfigured(base);
@@ -307,22 +349,23 @@ export class Caller {
   async #mayMarkRetry(base: string, call: CallSpec<unknown>, timeoutMs: number): Promise<boolean> {
     let isOld = false;
     const probe = async (): Promise<void> => {
-      isOld = await this.#findSharing(base).isKnownOld();
+      isOld = await this.#findChannel(base).sharing.isKnownOld();
     };
     if (isCrossOrigin(base)) await sleep(timeoutMs / 2, call.signal, probe());
     return !isOld;
   }
 
-  #findSharing(base: string): Sharing {
-    const known = this.#sharing.get(base);
+  #findChannel(base: string): Channel {
+    const known = this.#channels.get(base);
     if (known !== undefined) return known;
-    for (const url of this.#sharing.keys()) if (!this.#nodes.knows(url)) this.#sharing.delete(url);
+    for (const url of this.#channels.keys()) if (!this.#nodes.knows(url)) this.#channels.delete(url);
     const sharing = new Sharing(base, {
       transport: this.#options.transport,
       timeoutMs: this.#options.attemptTimeoutMs,
     });
-    this.#sharing.set(base, sharing);
-    return sharing;
+    const channel = { sharing, quick: new SendWindow(), slow: new SendWindow() };
+    this.#channels.set(base, channel);
+    return channel;
   }
 }
 
@@ -340,6 +383,16 @@ function mayAttempt(call: CallSpec<unknown>, progress: CallProgress, leftMs: num
     throw unknown(call, `${summary(attempts, last)}; another retry could count twice`, progress);
   }
   return true;
+}
+
+/** Returns how long an attempt may wait for its turn. A retry must be sent before the cluster forgets its idempotency key. */
+function findWaitMs(
+  call: CallSpec<unknown>,
+  { deadline, unknownSinceMs }: CallProgress,
+  nowMs: number,
+): number {
+  const hasExpiry = unknownSinceMs !== undefined && isKeyed(call);
+  return (hasExpiry ? Math.min(deadline, unknownSinceMs + KEY_MS_MAX) : deadline) - nowMs;
 }
 
 function record(progress: CallProgress, url: string, verdict: NextStep<unknown>): void {
@@ -364,7 +417,7 @@ export function classify<T>(result: AttemptResult, decode: (response: HttpRespon
     case "lost":
       return {
         kind: "retry",
-        code: "UNREACHABLE",
+        code: result.cause instanceof QueueTimeout ? "OVERLOADED" : "UNREACHABLE",
         detail: result.reason,
         unknown: result.kind === "lost",
         retryable: distrust(result.cause) === undefined && !(result.cause instanceof CannotSend),

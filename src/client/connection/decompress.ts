@@ -8,9 +8,9 @@ const CODINGS_MAX = 5;
 /** `Z_SYNC_FLUSH` and `BROTLI_OPERATION_FLUSH`, which accept a body without its trailer. */
 const [LENIENT_ZLIB, LENIENT_BROTLI] = [{ finishFlush: 2 }, { finishFlush: 1 }];
 
-interface Decoder {
-  on(event: "data", listener: (chunk: Uint8Array) => void): Decoder;
-  on(event: "error" | "close", listener: (error: unknown) => void): Decoder;
+interface Decoder extends AsyncIterable<Uint8Array> {
+  on(event: "error", listener: () => void): Decoder;
+  destroy(error?: unknown): void;
   write(chunk: Uint8Array, onDone: () => void): void;
   end(): void;
 }
@@ -29,13 +29,14 @@ export const CAN_DECOMPRESS: boolean = runtime?.getBuiltinModule !== undefined;
 export function decompress(
   body: ReadableStream<Uint8Array>,
   contentEncoding: string,
+  signal: AbortSignal,
 ): ReadableStream<Uint8Array> {
   const zlib = runtime?.getBuiltinModule?.("node:zlib") as Zlib;
   const codings = contentEncoding.toLowerCase().split(",");
   if (codings.length > CODINGS_MAX) throw new TypeError("the response has too many content encodings");
   const decoders = codings.flatMap((coding) => findDecoder(zlib, coding.trim()) ?? []);
   if (decoders.length < codings.length) return body;
-  return decoders.reduceRight((stream, create) => stream.pipeThrough(toTransform(create)), body);
+  return decoders.reduceRight((stream, create) => decode(stream, create, signal), body);
 }
 
 function findDecoder(zlib: Zlib, coding: string): CreateDecoder | undefined {
@@ -48,27 +49,45 @@ function findDecoder(zlib: Zlib, coding: string): CreateDecoder | undefined {
   return coding === "zstd" && createZstdDecompress ? () => createZstdDecompress() : undefined;
 }
 
-function toTransform(create: CreateDecoder): TransformStream<Uint8Array, Uint8Array> {
+/** Decodes only as much as is read, because a few bytes can expand to gigabytes. */
+function decode(
+  source: ReadableStream<Uint8Array>,
+  create: CreateDecoder,
+  signal: AbortSignal,
+): ReadableStream<Uint8Array> {
+  const reader = source.getReader();
   let decoder: Decoder | undefined;
-  /** Rejects the pending step, because zlib never calls back after an error. */
-  let fail: (error: unknown) => void;
-  // Enqueuing throws after a cancellation, so a listener of the decoder must not do it.
-  const output: Uint8Array[] = [];
-  const step = async (to: TransformStreamDefaultController<Uint8Array>, run: (done: () => void) => void) => {
-    await new Promise<void>((resolve, reject) => {
-      fail = reject;
-      run(resolve);
-    });
-    for (const chunk of output.splice(0)) to.enqueue(chunk);
+  let output: AsyncIterator<Uint8Array> | undefined;
+  const stop = (reason?: unknown): void => {
+    decoder?.destroy(reason);
+    void reader.cancel().catch(() => undefined);
   };
-  return new TransformStream({
-    transform: async (chunk, to) => {
-      if (chunk[0] === undefined) return;
-      decoder ??= create(chunk[0])
-        .on("data", (decoded) => output.push(decoded))
-        .on("error", (error) => fail(error));
-      await step(to, (done) => decoder?.write(chunk, done));
+  const feed = async (to: Decoder, first: Uint8Array): Promise<void> => {
+    for (let chunk: Uint8Array | undefined = first; chunk; chunk = (await reader.read()).value)
+      await new Promise<void>((resolve) => to.write(chunk, resolve));
+    to.end();
+  };
+  const start = async (): Promise<AsyncIterator<Uint8Array> | undefined> => {
+    const { value } = await reader.read();
+    signal.throwIfAborted();
+    if (value?.[0] === undefined) return value && start();
+    // The iterator reports the errors, even those from before its first use.
+    decoder = create(value[0]).on("error", () => stop());
+    feed(decoder, value).catch(stop);
+    return decoder[Symbol.asyncIterator]();
+  };
+  signal.addEventListener("abort", () => stop(signal.reason));
+  return new ReadableStream(
+    {
+      pull: async (to) => {
+        output ??= await start();
+        const chunk = await output?.next();
+        if (chunk?.done === false) return to.enqueue(chunk.value);
+        stop();
+        to.close();
+      },
+      cancel: () => stop(),
     },
-    flush: (to) => decoder && step(to, (done) => decoder?.on("close", done).end()),
-  });
+    { highWaterMark: 0 },
+  );
 }

@@ -6,10 +6,12 @@
 import { CAN_DECOMPRESS, decompress } from "./decompress.ts";
 import {
   type Abort,
+  BUFFERED_BYTES_MAX,
   fetchTransport,
   type HttpRequest,
   isStream,
   type Reply,
+  readText,
   type Transport,
 } from "./transport.ts";
 
@@ -115,6 +117,7 @@ class RawHeaders {
 
 class Handler {
   readonly #request: HttpRequest;
+  readonly #abort: Abort;
   readonly #resolve: (reply: Reply) => void;
   readonly #reject: (error: unknown) => void;
   readonly #chunks: Bytes[] = [];
@@ -131,6 +134,7 @@ class Handler {
     reject: (error: unknown) => void,
   ) {
     this.#request = request;
+    this.#abort = abort;
     this.#resolve = resolve;
     this.#reject = reject;
     abort.onAbort = () => this.stop();
@@ -154,12 +158,15 @@ class Handler {
     this.#head = head;
     const encoding = status < 200 ? null : head.headers.get("content-encoding");
     if (encoding === null && !isStream(this.#request, head)) return true;
-    const body = new ReadableStream<Uint8Array>({
-      start: (controller) => {
-        this.#stream = controller;
+    const body = new ReadableStream<Uint8Array>(
+      {
+        start: (controller) => {
+          this.#stream = controller;
+        },
+        cancel: () => this.stop(),
       },
-      cancel: () => this.stop(),
-    });
+      { highWaterMark: BUFFERED_BYTES_MAX, size: ({ length }) => length },
+    );
     if (encoding === null) this.#resolve({ ...head, body });
     else void this.#resolveDecoded(head, body, encoding);
     return true;
@@ -171,10 +178,10 @@ class Handler {
     encoding: string,
   ): Promise<void> {
     try {
-      const body = decompress(encoded, encoding);
+      const body = decompress(encoded, encoding, this.#abort.signal);
       this.#resolve({
         ...head,
-        body: isStream(this.#request, head) ? body : await new Response(body).text(),
+        body: isStream(this.#request, head) ? body : await readText(body),
       });
     } catch (error) {
       this.#reject(error);
@@ -184,7 +191,8 @@ class Handler {
 
   onData(chunk: Bytes): boolean {
     if (this.#stream === undefined) this.#chunks.push(chunk);
-    else this.#stream.enqueue(chunk);
+    else if ((this.#stream.desiredSize ?? 0) > 0) this.#stream.enqueue(chunk);
+    else this.stop();
     return true;
   }
 

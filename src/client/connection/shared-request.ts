@@ -10,9 +10,10 @@ import {
   attempt,
   describeSilence,
   type HttpResponse,
+  isShed,
 } from "./attempt.ts";
 import { normalizeBaseUrl } from "./base-url.ts";
-import type { HttpRequest } from "./transport.ts";
+import { BUFFERED_BYTES_MAX, type HttpRequest } from "./transport.ts";
 
 /** One timer for the attempts whose timeouts end within the same ms. */
 export class SharedTimer {
@@ -127,6 +128,11 @@ export function isRejection(status: number): boolean {
   return status === 501 || (status >= 300 && status < 500 && status !== 408 && status !== 429);
 }
 
+/** Whether a node or a proxy has refused the request for now, whatever its route. */
+export function isBusy(result: AttemptResult): boolean {
+  return result.kind === "response" && (result.status === 429 || isShed(result));
+}
+
 /**
  * Returns what the request has shown about the route. Never rejects.
  * @param onResponse - called when the response begins, or the request fails.
@@ -136,7 +142,7 @@ export async function sendShared(
   attempts: readonly SharedAttempt[],
   options: Pick<AttemptOptions, "transport" | "forward">,
   onResponse: (result: AttemptResult) => void,
-): Promise<"works" | "unanswered" | "failed" | "rejected"> {
+): Promise<"works" | "unanswered" | "broken" | "failed" | "rejected"> {
   const controller = new AbortController();
   let [open, answered] = [attempts.length, 0];
   const onSettled = (): void => {
@@ -173,7 +179,8 @@ export async function sendShared(
     failure = { kind: "lost", reason: "the response ended before this call's result", cause };
   }
   for (const one of attempts) one.settle(failure);
-  return "failed";
+  if (isBusy(result)) return "works";
+  return result.kind === "response" ? "failed" : "broken";
 }
 
 type CallResult = {
@@ -190,13 +197,17 @@ async function readResults(
   const [reader, decoder] = [stream.getReader(), new TextDecoder()];
   let [text, start, hasLines] = ["", 0, false];
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
-    text += decoder.decode(chunk.value, { stream: true });
+    const added = decoder.decode(chunk.value, { stream: true });
+    text += added;
+    if (text.length > BUFFERED_BYTES_MAX) throw new RangeError("the response is larger than any node sends");
+    if (!added.includes("\n")) continue;
     for (let end = text.indexOf("\n", start); end >= 0; start = end + 1, end = text.indexOf("\n", start)) {
       if (text[start] === ",") start++;
       if (!text.startsWith('{"call":', start)) continue;
       hasLines = true;
       onResult(tryParse(text.slice(start, end)));
     }
+    if (hasLines) [text, start] = [text.slice(start), 0];
   }
   // A proxy may have formatted the document in its own way.
   if (!hasLines) listResults(tryParse(text))?.forEach(onResult);

@@ -5,12 +5,25 @@
 
 import { CALLS_MAX } from "../../base/index.ts";
 import { type AttemptOptions, type AttemptResult, attempt } from "./attempt.ts";
-import { afterThisTurn } from "./runtime.ts";
-import { callsRequest, isRejection, listResults, SharedAttempt, sendShared } from "./shared-request.ts";
+import { afterThisTurn, isCrossOrigin } from "./runtime.ts";
+import {
+  callsRequest,
+  isBusy,
+  isRejection,
+  listResults,
+  SharedAttempt,
+  sendShared,
+} from "./shared-request.ts";
 import type { HttpRequest } from "./transport.ts";
 
 /** At a nearby node, further attempts wait for a response, which makes the requests fewer and larger. */
 const IN_FLIGHT_MAX = 4;
+/** Beyond this many open requests, a distant node is treated like a nearby one. */
+const OPEN_EAGER_MAX = 64;
+/** Beyond this many open requests, attempts wait until one ends. Only a node that takes seconds to respond has so many. */
+const OPEN_MAX = 256;
+/** A shared attempt counts as this share of a request against the node's window, which thus starts with room for 10,000. */
+const SHARED_WEIGHT = 1 / 40;
 /** A node is nearby if it has ever responded within this time. No attempt waits longer for a slow request. */
 const NEARBY_MS = 10;
 /** A longer call is sent alone. */
@@ -43,6 +56,10 @@ export class Sharing {
   #unshared = 0;
   /** The requests in flight, without those that have proved to be slow. */
   readonly #inFlight = new Set<object>();
+  /** The requests in flight, including the slow ones. */
+  #open = 0;
+  /** The probes that have succeeded after a broken connection, since a shared request last got a response. */
+  #breaks = 0;
   #isNearby = false;
   #timer: ReturnType<typeof setTimeout> | undefined;
   readonly #waiting: SharedAttempt[] = [];
@@ -56,12 +73,22 @@ export class Sharing {
   /** Like `attempt`. @param isOneCluster - whether all routes at this URL are known to lead to one cluster. */
   attempt(request: HttpRequest, options: AttemptOptions, isOneCluster: boolean): Promise<AttemptResult> {
     if (characters(request) > CALL_CHARACTERS_MAX) return attempt(this.#base, request, options);
-    const mayShare = this.#hasRoute && (isOneCluster || this.#confirmedPaths.has(request.path));
-    if (!mayShare) return this.#sendUnshared(request, options);
+    if (!this.#mayShare(request, isOneCluster)) return this.#sendUnshared(request, options);
     return new Promise((resolve) => {
       this.#waiting.push(new SharedAttempt(request, options, this.#waiting.at(-1)?.timer, resolve));
       this.#schedule();
     });
+  }
+
+  /** Returns the share of a request that {@link attempt} would use now. */
+  weigh(request: HttpRequest, isOneCluster: boolean): number {
+    return characters(request) <= CALL_CHARACTERS_MAX && this.#mayShare(request, isOneCluster)
+      ? SHARED_WEIGHT
+      : 1;
+  }
+
+  #mayShare({ path }: HttpRequest, isOneCluster: boolean): boolean {
+    return this.#hasRoute && (isOneCluster || this.#confirmedPaths.has(path));
   }
 
   /**
@@ -95,18 +122,33 @@ export class Sharing {
     return result;
   }
 
-  #probeIfDue(): Promise<void> | undefined {
+  /** @param afterBreak - whether a shared request has lost its connection. */
+  #probeIfDue(afterBreak = false): Promise<void> | undefined {
     if (performance.now() < this.#probeAtMs) return undefined;
     this.#probe ??= attempt(this.#base, callsRequest([]), { ...this.#options, signal: undefined }).then(
       (result) => {
         this.#probe = undefined;
-        this.#probedThread = findThread(result);
-        if (result.kind !== "response") this.#stopSharing("failed");
-        else if (result.status === 200 && listResults(result.json)?.length === 0) this.#hasRoute = true;
-        else this.#stopSharing(result.status < 300 || isRejection(result.status) ? "rejected" : "failed");
+        this.#readProbe(result, afterBreak);
       },
     );
     return this.#probe;
+  }
+
+  #readProbe(result: AttemptResult, afterBreak: boolean): void {
+    // A browser reports the preflight of an unknown route as a network error.
+    const isSilence =
+      result.kind === "notSent" || (result.kind === "lost" && !(afterBreak && isCrossOrigin(this.#base)));
+    if (isSilence || isBusy(result)) {
+      this.#probeAtMs = performance.now() + REPROBE_MS.failed;
+      return;
+    }
+    this.#probedThread = findThread(result);
+    if (result.kind !== "response") this.#stopSharing("failed");
+    else if (result.status !== 200 || listResults(result.json)?.length !== 0)
+      this.#stopSharing(result.status < 300 || isRejection(result.status) ? "rejected" : "failed");
+    // A firewall may pass the empty probe, and cut off every request that has calls.
+    else if (afterBreak && ++this.#breaks > 1) this.#stopSharing("failed");
+    else this.#hasRoute = true;
   }
 
   #stopSharing(cause: keyof typeof REPROBE_MS): void {
@@ -119,7 +161,8 @@ export class Sharing {
     this.#isScheduled = true;
     afterThisTurn(() => {
       this.#isScheduled = false;
-      if (!this.#isNearby || this.#inFlight.size < IN_FLIGHT_MAX) return this.#sendWaiting();
+      const isEager = !this.#isNearby && this.#open < OPEN_EAGER_MAX;
+      if (isEager || this.#inFlight.size < IN_FLIGHT_MAX) return this.#sendWaiting();
       this.#timer ??= setTimeout(() => {
         this.#inFlight.clear();
         this.#sendWaiting();
@@ -130,7 +173,15 @@ export class Sharing {
   #sendWaiting(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    while (this.#waiting.length > 0) void this.#send(this.#take());
+    while (this.#waiting.length > 0 && this.#open < OPEN_MAX) {
+      const attempts = this.#take();
+      if (attempts.length === 0) continue;
+      this.#open++;
+      void this.#send(attempts).then(() => {
+        this.#open--;
+        this.#schedule();
+      });
+    }
   }
 
   #take(): SharedAttempt[] {
@@ -158,9 +209,10 @@ export class Sharing {
     if (attempts.length === 1) return await first.sendAlone(this.#base).then(onResponse);
     const options = { transport: this.#options.transport, forward: first.options.forward === true };
     const outcome = await sendShared(this.#base, attempts, options, onResponse);
-    // Timeouts usually come from overload, which single requests would make worse.
-    if (outcome === "unanswered") await this.#probeIfDue();
-    else if (outcome !== "works") this.#stopSharing(outcome);
+    // Timeouts and broken connections usually come from overload, which single requests would make worse.
+    if (outcome === "unanswered" || outcome === "broken") void this.#probeIfDue(outcome === "broken");
+    else if (outcome === "works") this.#breaks = 0;
+    else this.#stopSharing(outcome);
   }
 }
 

@@ -66,6 +66,24 @@ export function isStream(
   return isWanted === true && status >= 200 && status < 300;
 }
 
+/** The most of a decompressed response that is kept in memory, far above any that a node sends. */
+export const BUFFERED_BYTES_MAX: number = 64 * 1024 * 1024;
+
+/** @throws {RangeError} beyond {@link BUFFERED_BYTES_MAX}. */
+export async function readText(body: ReadableStream<Uint8Array>): Promise<string> {
+  const [reader, decoder] = [body.getReader(), new TextDecoder()];
+  let [text, bytes] = ["", 0];
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    bytes += chunk.value.length;
+    if (bytes > BUFFERED_BYTES_MAX) {
+      void reader.cancel().catch(() => undefined);
+      throw new RangeError("the response is larger than any node sends");
+    }
+    text += decoder.decode(chunk.value, { stream: true });
+  }
+  return text + decoder.decode();
+}
+
 export function fetchTransport(fetchFn: typeof fetch): Transport {
   return async (base, request, { signal }) => {
     const init: RequestInit = {
@@ -81,7 +99,12 @@ export function fetchTransport(fetchFn: typeof fetch): Transport {
     const response = await fetchFn(base + request.path, init);
     const { status, headers } = response;
     if (response.type === "opaqueredirect") return { status: HIDDEN_REDIRECT, headers, body: "" };
-    const body = (isStream(request, response) && response.body) || (await response.text());
+    // The body of node-fetch is no web stream.
+    const decoded =
+      headers?.get("content-encoding") && response.body instanceof ReadableStream ? response.body : null;
+    const body =
+      (isStream(request, response) && response.body) ||
+      (await (decoded ? readText(decoded) : response.text()));
     return { status, headers, body, redirectedTo: response.redirected ? response.url : undefined };
   };
 }

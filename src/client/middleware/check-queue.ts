@@ -6,10 +6,10 @@
 import { networkOf } from "../../base/index.ts";
 import type { RaftallyClient } from "../client.ts";
 import { ISOLATES_REQUESTS } from "../connection/runtime.ts";
-import { OutcomeUnknown, RaftallyError } from "../errors.ts";
+import { OutcomeUnknown } from "../errors.ts";
 import { isConcurrent, type LimitOptions, type LimitResult, type PolicyLimit } from "../limiter/limit.ts";
 import { Allowance, Allowances } from "./allowance.ts";
-import { CircuitBreaker, FAILURES_MAX, isOutage } from "./circuit-breaker.ts";
+import { CircuitBreaker, FAILURES_MAX, isOutage, isOverload } from "./circuit-breaker.ts";
 import { keepSlot, Lease } from "./lease.ts";
 import { StallClock } from "./stall-clock.ts";
 
@@ -132,7 +132,10 @@ export class CheckQueue {
           return { kind: "checked", result, lease };
         } catch (error) {
           if (!isOutage(error)) return { kind: "misconfigured", error };
-          this.#detectOverload(error, resultsBefore);
+          const isBusy = this.#results > resultsBefore || this.#lanes.size >= BURST_SUBJECTS_MIN;
+          if (isBusy || isOverload(error)) this.#noteOverload();
+          // The client has already retried as often as its budget allows.
+          if (isOverload(error) && error.attempts.length > 0) break;
         }
       }
       const outcome = this.#decideLocally(lane, cost, requests);
@@ -148,11 +151,9 @@ export class CheckQueue {
   }
 
   /** An overload can open the breaker, so it is assumed to last until a lone probe has had time to show an outage. */
-  #detectOverload(error: unknown, resultsBefore: number): void {
-    const isThrottled = error instanceof RaftallyError && error.code === "TOO_MANY_REQUESTS";
+  #noteOverload(): void {
     const { pauseMs, timeoutMs } = this.#settings;
-    if (isThrottled || this.#results > resultsBefore || this.#lanes.size >= BURST_SUBJECTS_MIN)
-      this.#overloadedUntilMs = performance.now() + pauseMs + COLD_TIMEOUTS * timeoutMs;
+    this.#overloadedUntilMs = performance.now() + pauseMs + COLD_TIMEOUTS * timeoutMs;
   }
 
   #slotLimits({ policies, subject }: Lane, event: string): PolicyLimit[] {
@@ -236,6 +237,7 @@ export class CheckQueue {
       const dueMs = this.#clock.nowMs - waitMs;
       const kept = waiters.findIndex(({ sinceMs }) => sinceMs > dueMs);
       const overdue = waiters.splice(0, kept === -1 ? waiters.length : kept);
+      if (overdue.length > 0) this.#noteOverload();
       if (lane.last !== undefined) this.#checkTogether(lane, lane.last, overdue);
       else for (const { resolve, cost } of overdue) resolve(this.#decideLocally(lane, cost));
     }

@@ -65,6 +65,14 @@ export function isOutage(error: unknown): boolean {
   return error instanceof RaftallyError && !isMisconfiguration(error);
 }
 
+const OVERLOAD = /^(?:OVERLOADED|TOO_MANY_REQUESTS)\b/;
+
+/** Whether a node has refused any attempt for its load or for the token's rate, or the client's queue was too long. */
+export function isOverload(error: unknown): error is RaftallyError {
+  if (!(error instanceof RaftallyError)) return false;
+  return OVERLOAD.test(error.code) || error.attempts.some(({ result }) => OVERLOAD.test(result));
+}
+
 function isMisconfiguration({ cause }: Error): boolean {
   if (cause instanceof RaftallyError) return isMisconfiguration(cause);
   const isKnown = cause instanceof TokenFailure || cause instanceof CannotSend || cause instanceof Malformed;

@@ -89,7 +89,11 @@ class Attempt:
                     if self._is_abandoned:
                         return self._abandon()
                     body += chunk
-            return httpx.Response(response.status_code, content=bytes(body), extensions=response.extensions)
+            # The body is already decoded.
+            headers = [field for field in response.headers.raw if field[0].lower() != b"content-encoding"]
+            return httpx.Response(
+                response.status_code, headers=headers, content=bytes(body), extensions=response.extensions
+            )
         except httpx.RequestError as error:
             return error
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from ._client import AsyncClient
 from ._errors import OutcomeUnknown, RaftallyError, Refused
+from ._retries import OVERLOAD
 from .types import LimitResult
 
 log = logging.getLogger("raftally")
@@ -84,7 +85,7 @@ class Checker:
                     fields["idempotency_key"] = error.idempotency_key
                 now, stalled = time.monotonic(), self._measure_stalls() - stalled_before
                 is_busy = self._results > results_before or self._in_flight >= BURST_CHECKS_MIN
-                if is_busy or error.code == "TOO_MANY_REQUESTS":
+                if is_busy or error._is_overload:
                     self._overloaded_until = now + self._pause + OVERLOAD_TIMEOUTS * self._timeout
                 if stalled > timeout / 4 and attempt < FAILURES_MAX:
                     continue
@@ -92,7 +93,8 @@ class Checker:
                 if start >= self._failed_at:
                     self._failures, self._failed_at = self._failures + 1, now
                 self._probe_at = now + self._pause
-                if not is_flood():
+                # After a refusal, the client has already retried as often as its budget allows.
+                if not is_flood() or error.code in OVERLOAD:
                     break
             else:
                 self._failures, self._results = 0, self._results + 1

@@ -12,6 +12,8 @@ class RaftallyError(Exception):
 
     # True if the URL leads to another server, or to an untrusted certificate.
     misconfigured = False
+    # True if an attempt was shed or throttled, or the client's queue was full.
+    _is_overload = False
 
     def __init__(self, code: str, detail: str) -> None:
         super().__init__(f"{code}: {detail}")

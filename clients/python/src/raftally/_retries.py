@@ -1,6 +1,7 @@
 """Carries out one call: picks nodes, retries, and stops at the deadline. The clients do the I/O."""
 
 import random
+import re
 import time
 from collections import deque
 from collections.abc import Generator, Sequence
@@ -9,6 +10,7 @@ from typing import Any, TypeVar
 
 import httpx
 
+from ._budget import RetryBudget
 from ._codes import FINAL, PERMANENT, RETRYABLE
 from ._errors import OutcomeUnknown, Refused, Unavailable
 
@@ -18,6 +20,7 @@ LAST_ATTEMPT_SECONDS_MIN = 0.1
 KEY_SECONDS_MAX = 540
 UNKNOWN_KEYS_MAX = 10_000
 NEVER_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
+OVERLOAD = ("OVERLOADED", "TOO_MANY_REQUESTS")
 ACCESS_DENIED = ("TOKEN_REQUIRED", "NOT_ALLOWED")
 
 # Shared by all clients, because a program may repeat a call through a new client that has another token.
@@ -63,13 +66,19 @@ class Failure:
     retry_after: float = 0
     misconfigured: bool = False
     problem: Any = None
+    # Whether the node has refused the request because of its load.
+    is_shed: bool = False
+    # Also true for a token's rate limit, and for a timeout in the client's queue.
+    is_overload: bool = False
 
 
 def classify(call: Call, reply: Reply) -> dict[str, Any] | Failure:
     if isinstance(reply, httpx.RequestError):
         is_untrusted = "CERTIFICATE_VERIFY_FAILED" in str(reply) or "WRONG_VERSION_NUMBER" in str(reply)
         was_sent = not isinstance(reply, NEVER_SENT)
-        return Failure("UNREACHABLE", repr(reply), was_sent, not is_untrusted, misconfigured=is_untrusted)
+        failure = Failure("UNREACHABLE", repr(reply), was_sent, not is_untrusted, misconfigured=is_untrusted)
+        failure.is_overload = isinstance(reply, httpx.PoolTimeout)
+        return failure
     try:
         body = reply.json()
     except ValueError:
@@ -86,8 +95,14 @@ def classify(call: Call, reply: Reply) -> dict[str, Any] | Failure:
     code = body["code"]
     # A node sends 408 on a connection that has stayed unused.
     is_retryable = code in RETRYABLE or status == 408 or (is_transient and code not in PERMANENT)
-    is_unknown, wait = body["outcome"] != "not-applied", body.get("retryAfterMs", 0) / 1000
-    return Failure(code, body.get("detail", ""), is_unknown, is_retryable, wait, problem=body)
+    header = reply.headers.get("Retry-After", "")
+    wait_ms = body.get("retryAfterMs", 1000 * int(header) if re.fullmatch("[0-9]{1,5}", header) else 0)
+    is_unknown = body["outcome"] != "not-applied"
+    failure = Failure(code, body.get("detail", ""), is_unknown, is_retryable, wait_ms / 1000, problem=body)
+    failure.is_overload = code in OVERLOAD
+    # A token's rate limit has the code of a shed check, but also a RateLimit header.
+    failure.is_shed = code == "OVERLOADED" or (failure.is_overload and "RateLimit" not in reply.headers)
+    return failure
 
 
 class Caller:
@@ -96,6 +111,7 @@ class Caller:
     def __init__(self, urls: Sequence[str]) -> None:
         self._urls = urls
         self._preferred = 0
+        self._budget = RetryBudget()
 
     def run(self, call: Call) -> Steps[Any]:
         if call.idempotency_key is not None and call.idempotency_key in _unknown_keys:
@@ -111,23 +127,27 @@ class Caller:
         now = time.monotonic()
         deadline = now + call.timeout
         failures: dict[str, Failure] = {}
-        is_unknown = False
+        is_unknown = was_shed = False
         backoff = 1
         while True:
             first, count = self._preferred, len(self._urls)
-            round_failures = []
+            round_failures, lacks_budget = [], False
             for node in [*range(first, count), *range(first)]:
                 now, url = time.monotonic() if failures else now, self._urls[node]
                 needed = min(LAST_ATTEMPT_SECONDS_MIN, call.timeout / 4) if call.is_write else 0
                 if deadline - now <= (needed if failures and not is_unknown else 0):
+                    break
+                if lacks_budget := was_shed and not self._budget.take():
                     break
                 timeout = min(deadline - now, call.attempt_timeout * backoff)
                 reply = yield Send(call, url, timeout, deadline - now)
                 result = classify(call, reply)
                 if not isinstance(result, Failure):
                     self._preferred = node
+                    self._budget.note_served(was_shed)
                     return result
                 if result.problem and not result.may_have_counted and not result.is_retryable:
+                    self._budget.note_served(was_shed)
                     has_lost_access = "Raftally-Retry" in call.headers and result.code in ACCESS_DENIED
                     if has_lost_access or (is_unknown and result.code not in FINAL):
                         detail = f"an earlier attempt may have counted before this refusal: {result.detail}"
@@ -142,16 +162,19 @@ class Caller:
                 failures.pop(url, None)
                 failures[url] = result
                 round_failures.append(result)
+                was_shed = result.is_shed
                 # Only the requests that are in flight can show that the node has failed.
                 if isinstance(reply, httpx.PoolTimeout):
                     break
-                if self._preferred == node:
+                # A leader that sheds stays the first choice, because its followers would only forward to it.
+                if self._preferred == node and not was_shed:
                     self._preferred = (node + 1) % count
                 if is_unknown and not call.is_repeatable:
                     raise describe_failures(call, failures, is_unknown)
             jittered = min(0.05 * backoff, 1) * random.uniform(0.5, 1)
             pause = max([jittered, *(failure.retry_after for failure in round_failures)])
-            if time.monotonic() + pause >= deadline or not any(f.is_retryable for f in round_failures):
+            is_retryable = lacks_budget or any(failure.is_retryable for failure in round_failures)
+            if time.monotonic() + pause >= deadline or not is_retryable:
                 raise describe_failures(call, failures, is_unknown)
             yield pause
             backoff = min(2 * backoff, 256)
@@ -163,4 +186,5 @@ def describe_failures(call: Call, failures: dict[str, Failure], is_unknown: bool
     detail = detail or "the deadline had passed before the first attempt"
     error = OutcomeUnknown(detail, call.idempotency_key) if is_unknown else Unavailable(last.code, detail)
     error.misconfigured = last.misconfigured
+    error._is_overload = any(failure.is_overload for failure in failures.values())
     return error

@@ -1,0 +1,211 @@
+/** The requests that a client sends to nodes that are silent, distant or overloaded, in virtual time. */
+
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { type ClientOptions, RaftallyClient } from "../../src/client/index.ts";
+import { failure } from "./kit.ts";
+import { refusal, StubNodes } from "./stub-nodes.ts";
+
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ["performance", "setTimeout", "clearTimeout", "setInterval", "clearInterval"] });
+});
+afterEach(() => {
+  vi.restoreAllMocks();
+  vi.useRealTimers();
+});
+
+function start(options: Partial<ClientOptions> = {}) {
+  const nodes = new StubNodes();
+  const client = new RaftallyClient({ urls: ["http://a"], discoverMs: 0, fetch: nodes.fetch, ...options });
+  const outcomes: Record<string, number> = {};
+  const note = (name: string): void => {
+    outcomes[name] = (outcomes[name] ?? 0) + 1;
+  };
+  const send = (count: number, timeoutMs?: number): void => {
+    for (let left = count; left > 0; left--)
+      client.increment("k", 1, timeoutMs === undefined ? {} : { timeoutMs }).then(
+        () => note("done"),
+        (error) => note(`${error.name} ${error.code}`),
+      );
+  };
+  /** Starts `count` calls every 10 ms. */
+  const offer = async (count: number, ms: number, timeoutMs?: number): Promise<void> => {
+    for (let passedMs = 0; passedMs < ms; passedMs += 10) {
+      send(count, timeoutMs);
+      await vi.advanceTimersByTimeAsync(10);
+    }
+  };
+  return { nodes, client, outcomes, send, offer };
+}
+
+describe("the requests in flight", () => {
+  it("stay limited while the only node pauses, and every call succeeds afterwards", async () => {
+    const { nodes, outcomes, offer } = start();
+    nodes.latencyMs = () => Math.max(1, 4_000 - performance.now());
+    await offer(2, 1_500);
+    await offer(0, 2_490);
+    expect(nodes.openMax).toBe(256);
+    expect(nodes.requests.length).toBeLessThan(400);
+    await offer(0, 6_000);
+    expect(outcomes).toEqual({ done: 300 });
+  });
+
+  it("grow with the calls to a distant node", async () => {
+    const { nodes, outcomes, send } = start();
+    nodes.latencyMs = () => 800;
+    send(600);
+    await vi.advanceTimersByTimeAsync(1_600);
+    expect([outcomes, nodes.requests.length]).toEqual([{ done: 600 }, 600]);
+  });
+
+  it("leave room for calls beside scans and watches", async () => {
+    const { nodes, client, outcomes, send } = start();
+    const controller = new AbortController();
+    const { signal } = controller;
+    nodes.latencyMs = ({ path }) => (path.endsWith("/increment") ? 1 : 60_000);
+    for (let left = 300; left > 0; left--) {
+      void failure(client.sum({ prefix: "a", signal }));
+      void client.watch({ signal }).next();
+    }
+    send(1);
+    await vi.advanceTimersByTimeAsync(1);
+    expect([outcomes, nodes.requests.length]).toEqual([{ done: 1 }, 256 + 300 + 1]);
+    controller.abort();
+  });
+
+  it("do not delay a failover from a frozen node", async () => {
+    const { nodes, outcomes, send } = start({ urls: ["http://a", "http://b"] });
+    nodes.latencyMs = ({ host }) => (host === "a" ? 60_000 : 1);
+    send(400);
+    await vi.advanceTimersByTimeAsync(1_550);
+    expect(outcomes).toEqual({ done: 400 });
+  });
+
+  it("cause no failover and no unknown outcome while the node responds", async () => {
+    const { nodes, outcomes, send } = start({ urls: ["http://a", "http://b"] });
+    nodes.latencyMs = () => (nodes.requests.length === 1 ? 1 : 1_400);
+    send(1);
+    await vi.advanceTimersByTimeAsync(1);
+    send(600, 3_200);
+    await vi.advanceTimersByTimeAsync(3_200);
+    const done = nodes.requests.length;
+    expect(outcomes).toEqual({ done, "Unavailable OVERLOADED": 601 - done });
+    expect(done).toBeGreaterThan(512);
+  });
+});
+
+describe("a call that waits for its turn", () => {
+  it("has a known outcome if it is never sent", async () => {
+    const { nodes, client, outcomes, send } = start();
+    nodes.latencyMs = () => 60_000;
+    send(256);
+    send(1, 500);
+    const controller = new AbortController();
+    const aborted = failure(client.increment("k", 1, { signal: controller.signal }));
+    controller.abort("gone");
+    await vi.advanceTimersByTimeAsync(500);
+    expect([outcomes, await aborted]).toEqual([{ "Unavailable OVERLOADED": 1 }, "gone"]);
+    expect(nodes.requests).toHaveLength(256);
+  });
+
+  it("has an unknown outcome if an earlier attempt was sent", async () => {
+    const { nodes, outcomes, offer, send } = start();
+    nodes.latencyMs = () => 60_000;
+    send(1, 2_000);
+    await offer(0, 1_490);
+    send(256);
+    await offer(0, 510);
+    expect([outcomes, nodes.requests.length]).toEqual([{ "OutcomeUnknown OUTCOME_UNKNOWN": 1 }, 256]);
+  });
+});
+
+describe("sharing", () => {
+  async function startSharing() {
+    const started = start({ shareRequests: true });
+    await started.offer(2, 100);
+    expect(started.nodes.requests.at(-1)?.path).toBe("/v1/calls");
+    return started;
+  }
+  const reset = (): Response => {
+    throw new TypeError("fetch failed", { cause: { code: "ECONNRESET" } });
+  };
+
+  it.each([
+    ["silence", { latencyMs: () => 60_000 }],
+    ["shed requests", { respond: () => refusal("TOO_MANY_REQUESTS") }],
+    ["reset connections", { respond: reset }],
+  ])("continues through %s", async (_, fault) => {
+    const { nodes, offer, send } = await startSharing();
+    const { latencyMs, respond } = nodes;
+    Object.assign(nodes, fault);
+    await offer(2, 20, 500);
+    await offer(0, 2_000);
+    await offer(2, 20, 500);
+    await offer(0, 500);
+    Object.assign(nodes, { latencyMs, respond }).requests.length = 0;
+    send(10);
+    await offer(0, 50);
+    expect(nodes.requests.map(({ calls }) => calls)).toEqual([10]);
+  });
+
+  it("stops if a firewall passes only the probes", async () => {
+    const { nodes, offer, outcomes, send } = await startSharing();
+    nodes.respond = ({ calls }) => (calls > 1 ? reset() : undefined);
+    // Without jitter, no retry is alone in its turn.
+    vi.spyOn(Math, "random").mockReturnValue(0);
+    send(200);
+    await offer(0, 1_000);
+    expect(outcomes).toEqual({ done: 220 });
+  });
+
+  it("limits the open requests to a distant node that pauses", async () => {
+    const { nodes, send } = start({ shareRequests: true, attemptTimeoutMs: 10_000 });
+    nodes.latencyMs = () => 100;
+    send(2);
+    await vi.advanceTimersByTimeAsync(500);
+    nodes.latencyMs = () => 60_000;
+    for (let left = 300; left > 0; left--) {
+      send(1);
+      await vi.advanceTimersByTimeAsync(20);
+    }
+    expect(nodes.openMax).toBe(256);
+  });
+});
+
+describe("the retry budget", () => {
+  const urls = ["http://a", "http://b", "http://c"];
+
+  it.each(["OVERLOADED", "TOO_MANY_REQUESTS"] as const)("limits the retries after %s", async (code) => {
+    const { nodes, outcomes, offer } = start({ urls });
+    nodes.respond = () => refusal(code);
+    await offer(1, 500);
+    await offer(0, 10_000);
+    expect(outcomes).toEqual({ [`Unavailable ${code}`]: 50 });
+    expect(nodes.requests.length).toBeLessThanOrEqual(50 + 100 + 10.5 * 10);
+  });
+
+  it("lets every call of a shed burst succeed", async () => {
+    const { nodes, outcomes, offer, send } = start({ urls });
+    nodes.respond = () => (performance.now() < 900 ? refusal("OVERLOADED") : undefined);
+    send(300);
+    await offer(0, 4_000);
+    expect(outcomes).toEqual({ done: 300 });
+  });
+
+  it("lets a call move on from a node that sheds", async () => {
+    const { nodes, outcomes, offer } = start({ urls });
+    nodes.respond = ({ host }) => (host === "a" ? refusal("OVERLOADED") : undefined);
+    await offer(1, 30);
+    expect([outcomes, nodes.requests.map(({ host }) => host)]).toEqual([{ done: 3 }, ["a", "b", "b", "b"]]);
+  });
+
+  it.each([
+    ["an election", () => refusal("NO_LEADER")],
+    ["a token's rate limit", () => refusal("TOO_MANY_REQUESTS", { ratelimit: '"default";r=0;t=1' })],
+  ])("does not delay the retries after %s", async (_, refuse) => {
+    const { nodes, outcomes, offer, send } = start({ urls });
+    nodes.respond = () => (performance.now() < 900 ? refuse() : undefined);
+    send(150);
+    await offer(0, 1_020);
+    expect(outcomes).toEqual({ done: 150 });
+  });
+});
