@@ -25,6 +25,9 @@ const SCRIPT_MAY_PASS = /^-UPGRADEPENDING /;
 /** Stands for the reply of a node that accepts no connections, because it is down or cut off. */
 const NOT_SENT = "-CLUSTERDOWN No connection, nothing was sent";
 
+/** A node sends this instead of reading from a connection beyond its limit. */
+export const TOO_MANY_CLIENTS = "-ERR max number of clients reached\r\n";
+
 interface Asks {
   /** The place of the node that it asks first. */
   readonly first: number;
@@ -113,7 +116,7 @@ export class RedisCaller {
     const cut = setTimeout(() => connection.socket.destroy(), timeoutMs);
     const received = await connection.ask(...request);
     clearTimeout(cut);
-    const reply = connection.hasConnected ? received : NOT_SENT;
+    const reply = connection.hasConnected && received !== TOO_MANY_CLIENTS ? received : NOT_SENT;
     const isLost = request[0] !== "GET" && request[0] !== "EVAL_RO" && this.#wire.losesAnswer();
     if (!reply.startsWith("-") && reply !== "" && !isLost) return reply;
     this.close();

@@ -6,6 +6,7 @@ import { changeMembers } from "./change-members.ts";
 import { CLOCK_SCENARIO } from "./clock.ts";
 import { Cluster } from "./cluster.ts";
 import { ENDINGS_SCENARIO } from "./endings.ts";
+import { LEAK_SCENARIO } from "./leak.ts";
 import { LINK_SCENARIOS, NAMESPACE_SCENARIO } from "./link-scenarios.ts";
 import { LocalCluster } from "./local-cluster.ts";
 import { MIDNIGHT_SCENARIO } from "./midnight.ts";
@@ -83,6 +84,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   ...LINK_SCENARIOS,
   NAMESPACE_SCENARIO,
+  LEAK_SCENARIO,
   CLOCK_SCENARIO,
   ENDINGS_SCENARIO,
   MIDNIGHT_SCENARIO,

@@ -273,6 +273,9 @@ tests:
         alertname: RaftallyMemoryNearLimit
         exp_alerts: []
       - eval_time: 20m
+        alertname: RaftallyConnectionsNearLimit
+        exp_alerts: []
+      - eval_time: 20m
         alertname: RaftallyUnknownOutcomes
         exp_alerts: []
       - eval_time: 20m
@@ -708,6 +711,28 @@ tests:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
               summary: "127.0.0.1:4000 uses 95% of its memory limit."
+
+  # RaftallyConnectionsNearLimit
+  - interval: 5s
+    input_series:
+      - series: 'raftally_client_connections{job="raftally", instance="127.0.0.1:4000", port="redis"}'
+        values: '900x60'
+      - series: 'raftally_client_connections_limit{job="raftally", instance="127.0.0.1:4000", port="redis"}'
+        values: '1000x60'
+      - series: 'raftally_client_connections{job="raftally", instance="127.0.0.1:4000", port="http"}'
+        values: '150x60'
+      - series: 'raftally_client_connections_limit{job="raftally", instance="127.0.0.1:4000", port="http"}'
+        values: '200x60'
+    alert_rule_test:
+      - eval_time: 30s
+        alertname: RaftallyConnectionsNearLimit
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: RaftallyConnectionsNearLimit
+        exp_alerts:
+          - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally", port: "redis" }
+            exp_annotations:
+              summary: "The redis port of 127.0.0.1:4000 has 90% of the connections that it can take."
 
   # RaftallyUnknownOutcomes
   - interval: 5s

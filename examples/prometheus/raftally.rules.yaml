@@ -149,6 +149,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit."
 
+      - alert: RaftallyConnectionsNearLimit
+        expr: raftally_client_connections / raftally_client_connections_limit > 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.port }} port of {{ $labels.instance }} has {{ $value | humanizePercentage }} of the connections that it can take."
+
       - alert: RaftallyUnknownOutcomes
         expr: sum by (job) (increase(raftally_writes_total{outcome="unknown"}[5m])) > 0
         labels: { severity: warning }

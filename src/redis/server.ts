@@ -7,6 +7,7 @@ import {
   Listener,
   type ListenerOptions,
   type NodeService,
+  type PortConnections,
   SecurePort,
   Shedding,
 } from "../node/service/index.ts";
@@ -28,6 +29,7 @@ import { Throttle, type ThrottleOptions } from "./throttle.ts";
 export interface RedisOptions extends ListenerOptions {
   /** If set, the port accepts TLS connections. With `only`, it refuses unencrypted connections. */
   readonly tls?: { readonly certificate: Certificate; readonly only: boolean } | undefined;
+  readonly connections?: PortConnections | undefined;
   /** The timeout for a write that is forwarded over HTTP, ms. */
   readonly writeMs: number;
   /** How long a client may take to authenticate if authentication is required, in ms; 10 s by default. */
@@ -61,6 +63,7 @@ const CUT_OFF_MS = 5_000;
 const CUT_OFF_GRACE_MS = 5_000;
 
 const HANDSHAKE_MS = 10_000;
+const TOO_MANY_CLIENTS = error("ERR max number of clients reached");
 
 /** @throws {ListenError} */
 export async function serveRedis(service: NodeService, options: RedisOptions): Promise<RedisServer> {
@@ -77,6 +80,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   const texts = new ScriptTexts(service);
   const sentinel = new Sentinel(service, options.onError);
   const serve = (socket: Socket): void => {
+    if (options.connections?.isExcess(socket)) return refuse(socket, TOO_MANY_CLIENTS);
     accepted += 1;
     const address = socket.remoteAddress ?? "";
     const identity = new Identity(options.access, socket.remoteAddress);
@@ -119,10 +123,11 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     open.set(socket, connection);
     socket.on("close", () => open.delete(socket)).on("close", () => sentinel.unsubscribe(connection));
   };
-  const secure = options.tls && securePort(options.tls, serve);
+  const secure = options.tls && securePort(options.tls, serve, options.connections);
   // `allowHalfOpen` is set, because a client that has half-closed the connection may still read replies.
   const settings = { noDelay: true, keepAlive: true, allowHalfOpen: true };
   const server = createServer(settings, secure?.accept ?? serve);
+  server.prependListener("connection", (socket) => options.connections?.admit(socket));
   if (secure !== undefined) server.on("connection", (socket) => closeIfSilent(socket, options));
   const listener = await Listener.open(server, options);
   shedding.add(listener);
@@ -197,21 +202,27 @@ function closeIfSilent(
   socket.once("close", () => clearTimeout(timer));
 }
 
+function refuse(socket: Socket, reply: string): void {
+  socket.on("error", () => undefined);
+  socket.end(reply);
+  socket.once("finish", () => socket.destroy());
+}
+
 function securePort(
   { certificate, only }: NonNullable<RedisOptions["tls"]>,
   serve: (socket: Socket) => void,
+  connections: PortConnections | undefined,
 ): SecurePort {
-  const refuse = (socket: Socket): void => {
-    socket.on("error", () => undefined);
-    socket.end(error("ERR This node accepts only TLS connections: use rediss://"));
-    socket.once("finish", () => socket.destroy());
-  };
+  const onlyTls = error("ERR This node accepts only TLS connections: use rediss://");
   return new SecurePort({
     certificate,
     handshakeMs: HANDSHAKE_MS,
     // Connection pools open connections long before they send a command.
     mayStaySilent: true,
-    onPlain: only ? refuse : serve,
-    onSecure: serve,
+    onPlain: only ? (socket) => refuse(socket, onlyTls) : serve,
+    onSecure: (secure, socket) => {
+      connections?.alias(secure, socket);
+      serve(secure);
+    },
   });
 }

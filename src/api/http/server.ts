@@ -17,17 +17,19 @@ import {
   type Admission,
   type Certificate,
   Listener,
+  type PortConnections,
   SecurePort,
   Shedding,
 } from "../../node/service/index.ts";
 import { SCHEME } from "../steps/forward.ts";
 import { endStreamOf } from "../streams/sse.ts";
 import { type Api, makeRequestId } from "./call.ts";
+import { refusesExcess, TOO_MANY_CONNECTIONS } from "./excess.ts";
 import { FastLane } from "./fast-lane.ts";
 import { TOKEN_HEADER } from "./forward-auth.ts";
 import { hasQueuedRequests, isQueued, keepParsing, runInTurn } from "./pipelining.ts";
 import { problemResponse, problemText } from "./problem.ts";
-import { admit, refuseOverload } from "./shed.ts";
+import { admit, refusalCode, refuseOverload } from "./shed.ts";
 import { Slices } from "./slices.ts";
 import { originForm } from "./target.ts";
 
@@ -42,6 +44,7 @@ export interface ServeOptions {
   readonly reusePort?: boolean;
   /** If set, the port also serves HTTPS. */
   readonly tls?: ServerTls | undefined;
+  readonly connections?: PortConnections | undefined;
   /** Called for errors of the listening socket, such as running out of file descriptors. The server keeps running. */
   readonly onError?: (error: Error) => void;
   readonly limits?: Partial<ServerLimits>;
@@ -117,7 +120,7 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
         else refuseEarly(outgoing, refusal);
       });
     };
-  const route = routeTo(api, tls, shedding);
+  const route = routeTo(api, options, shedding);
   const serve = inOrder(route);
   // Node's own check of the Host header sends an error without a body, so `hostProblem` checks it instead.
   const settings = { ...LIMITS, ...options.limits, noDelay: true, requireHostHeader: false };
@@ -147,17 +150,7 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
     if (tls?.only === true && !(socket instanceof TLSSocket)) toNode(socket);
     else lane.take(socket);
   };
-  // With TLS, `SecurePort` calls `accept` only after the handshake, when requests can be read.
-  const secure =
-    tls === undefined
-      ? undefined
-      : new SecurePort({
-          certificate: tls.certificate,
-          handshakeMs: settings.headersTimeout,
-          onPlain: accept,
-          onSecure: accept,
-        });
-  server.on("connection", secure?.accept ?? accept);
+  const secure = onConnection(server, options, accept);
   const listener = await Listener.open(server, { ...options, onError: (error) => options.onError?.(error) });
   shedding.add(listener);
   let closed: Promise<void> | undefined;
@@ -177,11 +170,34 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
   };
 }
 
+/** Calls `accept` when a new connection's requests can be read, which with TLS is after the handshake. */
+function onConnection(
+  server: Server,
+  { tls, connections }: ServeOptions,
+  accept: (socket: Socket) => void,
+): SecurePort | undefined {
+  const secure =
+    tls &&
+    new SecurePort({
+      certificate: tls.certificate,
+      handshakeMs: server.headersTimeout,
+      onPlain: accept,
+      onSecure: (encrypted, socket) => {
+        connections?.alias(encrypted, socket);
+        accept(encrypted);
+      },
+    });
+  const refusal = secure ? undefined : (): string => formatRefusal(TOO_MANY_CONNECTIONS);
+  server.on("connection", (socket) => connections?.admit(socket, refusal));
+  server.on("connection", secure?.accept ?? accept);
+  return secure;
+}
+
 /** The request that each connection has in progress, unless it is exempt from shedding. */
 const ADMITTED: WeakMap<Socket, Admission> = new WeakMap();
 
 /** Returns a listener that checks a request's Host header, target and scheme, and then passes the request to `api`. */
-function routeTo(api: Api, tls: ServerTls | undefined, shedding: Shedding): RequestListener {
+function routeTo(api: Api, { tls, connections }: ServeOptions, shedding: Shedding): RequestListener {
   // `handle` never rejects: errors become responses, either in the application or in `adapterErrorResponse`.
   const handle = getRequestListener(api.fetch, { hostname: "localhost", errorHandler: adapterErrorResponse });
   const slices = new Slices();
@@ -189,6 +205,8 @@ function routeTo(api: Api, tls: ServerTls | undefined, shedding: Shedding): Requ
   const refuse: RequestListener = (incoming, outgoing) =>
     void (refuseOverload(overload, incoming, outgoing) || handle(incoming, outgoing));
   return (incoming, outgoing) => {
+    if (refusesExcess(connections, incoming, outgoing))
+      return refuseEarly(outgoing, { ...TOO_MANY_CONNECTIONS, code: refusalCode(incoming) });
     const host = hostProblem(incoming);
     if (host !== undefined) return refuseEarly(outgoing, host);
     if (!prepareTarget(incoming)) return refuseEarly(outgoing, backslashIn(incoming));
@@ -314,6 +332,7 @@ function refuseEarly(outgoing: ServerResponse, refusal: EarlyRefusal): void {
   outgoing.shouldKeepAlive = false;
   if (location !== undefined) outgoing.setHeader("Location", location);
   outgoing.writeHead(status, {
+    ...(ERRORS[code].retry && { "Retry-After": "1" }),
     "Content-Type": "application/problem+json",
     "Content-Length": Buffer.byteLength(body),
     "X-Request-Id": requestId,
@@ -459,6 +478,12 @@ function handleClientError(error: ClientError, socket: Duplex, latest: LatestReq
 const LINGER_MS = 1_000;
 
 function refuseBytes(refusal: EarlyRefusal, socket: Duplex): void {
+  socket.end(formatRefusal(refusal));
+  // Discard further input for a short time, so that the client can read the response before the socket is destroyed.
+  setTimeout(() => socket.destroy(), LINGER_MS).unref();
+}
+
+function formatRefusal(refusal: EarlyRefusal): string {
   const { code, detail, status = ERRORS[code].status } = refusal;
   const requestId = makeRequestId();
   const body = problemText(code, { detail }, { requestId, status });
@@ -467,11 +492,10 @@ function refuseBytes(refusal: EarlyRefusal, socket: Duplex): void {
     "Content-Type: application/problem+json",
     `Content-Length: ${Buffer.byteLength(body)}`,
     `X-Request-Id: ${requestId}`,
+    ...(ERRORS[code].retry ? ["Retry-After: 1"] : []),
     "Connection: close",
   ];
-  socket.end(`${head.join("\r\n")}\r\n\r\n${body}`);
-  // Discard further input for a short time, so that the client can read the response before the socket is destroyed.
-  setTimeout(() => socket.destroy(), LINGER_MS).unref();
+  return `${head.join("\r\n")}\r\n\r\n${body}`;
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Refuses requests under overload, before they are routed or authorized, so that a refusal costs much less than a response. */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { BODY_BYTES_MAX, ERRORS } from "../../base/index.ts";
+import { BODY_BYTES_MAX, ERRORS, type ErrorCode } from "../../base/index.ts";
 import type { Admission, Overload, Shedding } from "../../node/service/index.ts";
 import { BULK_BYTES_MIN } from "../steps/bulk-queue.ts";
 import { weighText } from "../steps/turns.ts";
@@ -38,6 +38,10 @@ export function admit(shedding: Shedding, incoming: IncomingMessage): Admission 
   // A gateway passes on the Authorization header of its end user.
   const caller = String(headers[TOKEN_HEADER] ?? headers.authorization ?? socket.remoteAddress);
   return shedding.admit({ caller, kind: isCheck ? "check" : "usual", weight: Math.max(1, weighText(bytes)) });
+}
+
+export function refusalCode({ url = "" }: IncomingMessage): ErrorCode {
+  return (CHECK.test(url) && !GATE.test(url) ? CHECK_REFUSAL : REFUSAL).code;
 }
 
 /**

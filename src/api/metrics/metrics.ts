@@ -1,12 +1,13 @@
 /**
  * Serves `/metrics` for Prometheus. Request durations are measured here, and everything else comes from the node's
  * telemetry. To keep cardinality low, no label holds a key, path or caller, apart from the optional counter export, the
- * names of policies and webhooks, and the few tokens that send the most idempotency keys.
+ * names of policies and webhooks, the few tokens that send the most idempotency keys, and the address with the most connections.
  */
 
 import { assert, Buckets, ERRORS, sumCounts } from "../../base/index.ts";
 import type { IdempotencyKeyCounts } from "../../node/access/index.ts";
 import {
+  type ConnectionUse,
   type LimitActivity,
   type NodeService,
   type Overload,
@@ -17,6 +18,7 @@ import {
 import type { ApiContext, ApiHandler, Route } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 import { readSchedule } from "../streams/backup.ts";
+import { sumConnections } from "./connection-metrics.ts";
 import { INLINE_RULE, LimitCounts, sumChecks } from "./limit-counts.ts";
 import {
   type HistogramSeries,
@@ -42,6 +44,7 @@ interface MetricsOptions {
   readonly certificateEndsMs?: () => number | undefined;
   readonly memoryLimitBytes?: number | undefined;
   readonly overload?: Overload;
+  readonly connections?: () => readonly ConnectionUse[];
   /** Fetches the request counts and resource use of the other front-end threads. */
   readonly others?: () => Promise<readonly HttpUse[]>;
   /** Delegates the scrape to another thread, so that per-thread metrics always describe the same thread. */
@@ -60,6 +63,7 @@ export class Metrics {
   readonly #certificateEndsMs: () => number | undefined;
   readonly #memoryLimitBytes: number | undefined;
   readonly #overload: Overload | undefined;
+  readonly #connections: MetricsOptions["connections"];
   #onLeftOut: MetricsOptions["onLeftOut"];
   #redis: (() => RedisUse) | undefined;
   #bulk: { readonly size: number } | undefined;
@@ -74,6 +78,7 @@ export class Metrics {
       certificateEndsMs = () => undefined,
       memoryLimitBytes,
       overload,
+      connections,
       others = () => Promise.resolve([]),
       elsewhere,
     }: MetricsOptions = {},
@@ -85,6 +90,7 @@ export class Metrics {
     this.#certificateEndsMs = certificateEndsMs;
     this.#memoryLimitBytes = memoryLimitBytes;
     this.#overload = overload;
+    this.#connections = connections;
     this.#others = others;
     this.#elsewhere = elsewhere;
   }
@@ -124,6 +130,7 @@ export class Metrics {
       bulkWaiting: this.#bulk?.size,
       shed: this.#overload && { refused: this.#overload.refused, isShedding: this.#overload.isShedding },
       limits: this.limits.activity(),
+      connections: this.#connections?.(),
     };
     return redis === undefined ? use : { ...use, redis };
   }
@@ -135,8 +142,8 @@ export class Metrics {
 
   /**
    * Renders all metrics in the Prometheus text format 0.0.4.
-   * @param withCounters - whether the caller may read every counter. If not, counter values and the names of tokens and
-   * policies are not exported.
+   * @param withCounters - whether the caller may read every counter. If not, counter values, addresses and the names of
+   * tokens and policies are not exported.
    */
   async text(withCounters: boolean): Promise<string> {
     if (this.#elsewhere !== undefined) return await this.#elsewhere(withCounters);
@@ -157,6 +164,10 @@ export class Metrics {
     const text = await registry.text({
       ...{ ...measures, droppedLogLines, certificateEndsMs, http },
       memoryLimitBytes: this.#memoryLimitBytes,
+      ports: sumConnections(
+        http.flatMap(({ connections }) => connections ?? []),
+        withCounters,
+      ),
       recentKeys: sumCounts(withCounters ? http.flatMap(({ recentKeys }) => recentKeys ?? []) : []),
       limitChecks: sumChecks(policies.map(({ policy, total }) => [label(policy), total])),
       backupSchedule: await readSchedule(this.#service),

@@ -3,6 +3,7 @@ import type { KeysByToken } from "../../node/access/index.ts";
 import {
   type CheckCounts,
   COUNTS,
+  type ConnectionUse,
   type CountMetric,
   type CountName,
   findLagMs,
@@ -13,6 +14,7 @@ import {
   type ThreadUse,
 } from "../../node/service/index.ts";
 import type { BackupSchedule } from "../streams/backup.ts";
+import type { PortTotals } from "./connection-metrics.ts";
 
 export interface Scrape extends NodeMeasures {
   readonly droppedLogLines: number;
@@ -23,6 +25,7 @@ export interface Scrape extends NodeMeasures {
   /** Empty unless this node leads. */
   readonly webhooks: readonly StoredWebhook[];
   readonly http: readonly HttpUse[];
+  readonly ports: readonly PortTotals[];
   /** The new idempotency keys of all threads, largest count first. Empty if the caller may not see token names. */
   readonly recentKeys: KeysByToken;
   /** The limit checks of all threads, by the label of their policy. */
@@ -37,6 +40,7 @@ export interface HttpUse {
   readonly thread: ThreadUse;
   readonly requests: readonly HistogramSeries[];
   readonly redis?: RedisUse;
+  readonly connections?: readonly ConnectionUse[] | undefined;
 }
 
 export interface RedisUse {
@@ -263,6 +267,38 @@ const THREADS: readonly NodeMetric[] = [
   ),
 ];
 
+function byPort(field: "open" | "limit" | "refused"): NodeMetric["read"] {
+  return ({ ports }) => ports.map((totals) => ({ labels: { port: totals.port }, value: totals[field] }));
+}
+
+const CONNECTIONS: readonly NodeMetric[] = [
+  gauge(
+    "client_connections",
+    "The number of open connections from clients, by port: `http` or `redis`.",
+    byPort("open"),
+    ["port"],
+  ),
+  gauge(
+    "client_connections_limit",
+    "The number of connections at which the port refuses new ones. It falls while the other port takes more.",
+    byPort("limit"),
+    ["port"],
+  ),
+  counter(
+    "client_connections_refused",
+    "Connections beyond the limit, including those that could still read the status or the metrics.",
+    byPort("refused"),
+    ["port"],
+  ),
+  gauge(
+    "client_connections_top",
+    "The connections of the address that has the most. Absent below half of the limit, and unless the caller's token may read every counter.",
+    ({ ports }) =>
+      ports.flatMap(({ port, top }) => (top ? { labels: { port, address: top[0] }, value: top[1] } : [])),
+    ["port", "address"],
+  ),
+];
+
 const REDIS: readonly NodeMetric[] = [
   gauge("redis_connections", "The number of open connections from Redis clients.", ({ http }) =>
     sum(http.map(({ redis }) => redis?.connections ?? 0)),
@@ -437,6 +473,7 @@ export const NODE_METRICS: readonly NodeMetric[] = [
   ...COUNTERS,
   ...TRAFFIC,
   ...THREADS,
+  ...CONNECTIONS,
   ...REDIS,
   ...BACKLOG,
   ...HEALTH,

@@ -88,7 +88,7 @@ export class ManualPages {
 
   async #markdown(file: string | undefined): Promise<string> {
     if (file === undefined) return errorsMarkdown(this.#document);
-    if (file !== API_FILE && file !== OTHER_API_FILE) return (await readManualFile(file)).toString();
+    if (file !== API_FILE && file !== OTHER_API_FILE) return readManualFile(file).toString();
     const { main, other } = apiMarkdown(this.#document, NODE_URL);
     if (file === OTHER_API_FILE) return `# Compatibility and page routes\n\n${other}`;
     const { title, version } = this.#document.info;

@@ -1,7 +1,6 @@
 /** The files of the manual, the path at which a node serves each, and the sections of the index. */
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { readFile } from "node:fs/promises";
 import { posix, sep } from "node:path";
 import { lexer, type Token, type Tokens } from "marked";
 
@@ -51,8 +50,9 @@ export function loadManual(): Manual {
   return { paths, sections: parseIndex(read(INDEX_FILE), paths), diagrams };
 }
 
-export function readManualFile(file: string): Promise<Buffer<ArrayBuffer>> {
-  return readFile(new URL(file, ROOT));
+/** The read is synchronous, so that concurrent requests do not each hold a file descriptor. */
+export function readManualFile(file: string): Buffer<ArrayBuffer> {
+  return readFileSync(new URL(file, ROOT));
 }
 
 /** Resolves a relative link in the file `from`. The `anchor` includes its `#`, and is empty if the link has none. */

@@ -104,6 +104,7 @@ export class LeaderRouter {
       responseMs: options.forwardAnswerMs ?? 6_000,
       holdMs: options.forwardHoldMs ?? LEADER_WAIT_MS,
       orRedirect: !this.#forwardsAll,
+      descriptors: service.descriptors,
     });
   }
 

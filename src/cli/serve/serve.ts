@@ -41,6 +41,7 @@ import {
 import { type FrontEnd, type FrontEndOptions, listenForProbes, startFrontEnd } from "./front-end/index.ts";
 import { type Log, openLog } from "./log.ts";
 import { type MemoryPlan, planMemory } from "./memory.ts";
+import { type FilePlan, planFiles } from "./open-files.ts";
 import { pageOptions } from "./page.ts";
 import { isSupervised, sendReport } from "./report.ts";
 import { acceptedSecrets, watchSecrets } from "./secrets.ts";
@@ -114,6 +115,7 @@ class Server {
   readonly #config: ServeConfig;
   readonly #values: ServeValues;
   readonly #memory: MemoryPlan;
+  readonly #files: FilePlan;
   readonly #log: Logger;
   readonly #droppedLogLines: () => number;
   readonly #terminal: Terminal;
@@ -133,6 +135,11 @@ class Server {
     this.#config = config;
     this.#values = values;
     this.#memory = planMemory(values);
+    this.#files = planFiles({
+      threads: values.httpThreads,
+      hasRedis: redisAddress(values) !== undefined,
+      hasProbes: values.listenProbes !== undefined,
+    });
     this.#log = log.logger;
     this.#droppedLogLines = log.dropped;
     this.#terminal = terminal;
@@ -160,6 +167,7 @@ class Server {
       this.#telemetry = service.telemetry;
       const { limitBytes, warning, frontEndFlags, workerFlags, collectorFlags } = this.#memory;
       if (warning !== undefined) this.#log.warn({ limitBytes }, warning);
+      if (this.#files.warning !== undefined) this.#log.warn(this.#files.warning);
       for (const flag of frontEndFlags) setFlagsFromString(flag);
       // Listen before touching the data directory, so that no files are left behind if the port is in use.
       api = await this.#listen(service);
@@ -302,6 +310,7 @@ class Server {
       operatorTokens: secret === "" ? [] : acceptedSecrets([], secret, nextSecret).map(operatorToken),
       threads: httpThreads,
       memoryLimitBytes: this.#memory.limitBytes,
+      pools: this.#files.pools,
       hooks: {
         onFatal: (error) => this.#fail(error),
         onError: (err, requestId) => {
@@ -339,7 +348,11 @@ class Server {
   async #listenForProbes(service: LocalService, frontEnd: FrontEnd): Promise<void> {
     const { listenProbes } = this.#values;
     if (listenProbes === undefined) return;
-    await listenForProbes(service, { ...listenProbes, silentMs: () => frontEnd.silentMs() });
+    await listenForProbes(service, {
+      ...listenProbes,
+      connectionsMax: this.#files.probeConnections,
+      silentMs: () => frontEnd.silentMs(),
+    });
   }
 
   async #checkBootstrap(): Promise<void> {

@@ -4,6 +4,7 @@ import { compareDigests, countOf, isLoopback, judgeHealth, type ObservedNode } f
 import { backlogFindings } from "./backlog.ts";
 import { backupFindings } from "./backups.ts";
 import { clusterTimeFindings } from "./cluster-time.ts";
+import { connectionFindings } from "./connections.ts";
 import { diskSpaceFinding, type Finding, freePagesFinding, listed, syncFinding } from "./finding.ts";
 import { idempotencyFindings } from "./idempotency.ts";
 import { lagFindings } from "./lag.ts";
@@ -49,6 +50,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...roundTrips(own, reference?.voters ?? []),
     ...own.flatMap(disks),
     ...own.flatMap(memoryFindings),
+    ...own.flatMap(({ status, ports }) => connectionFindings(status.id, ports)),
     ...backlogFindings(own),
     ...backupFindings(own),
     ...own.flatMap(certificates),

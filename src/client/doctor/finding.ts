@@ -10,6 +10,7 @@ type Section =
   | "Look first"
   | "A follower is behind"
   | "Background work is behind"
+  | "Too many connections"
   | "Add a node"
   | "Remove a node"
   | "Replace a lost disk"

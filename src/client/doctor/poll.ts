@@ -3,6 +3,7 @@
 import type { ConfigurationFields, MemberFields, ObservedNode } from "../../base/index.ts";
 import { FORWARDING_VERSION, LEADER_WAIT_MS } from "../../base/index.ts";
 import { BadResponse, type NodeClient, type NodePicture, NoResponse, type StatusReport } from "../index.ts";
+import { type PortLoad, parsePortLoads } from "./connections.ts";
 import type { DiskReport, StatePages } from "./finding.ts";
 import { locateNodes, type Target, type UrlProblem } from "./locate.ts";
 import { sleep } from "./sleep.ts";
@@ -56,6 +57,7 @@ export interface NodePoll {
   readonly oneOffBackupAgeMs?: number;
   /** Missing if the node has no memory limit. */
   readonly memory?: { readonly usedBytes: number; readonly limitBytes: number };
+  readonly ports?: readonly PortLoad[];
   /** The tokens that have recently sent the most new idempotency keys to the node. */
   readonly recentKeys?: ReadonlyMap<string, number>;
   /** The age of the backlog, by kind of background work. */
@@ -287,6 +289,7 @@ type Measured = Pick<
   | "statePages"
   | "certificateMs"
   | "memory"
+  | "ports"
   | "recentKeys"
   | "hasBackupSchedule"
   | "backupDueInMs"
@@ -315,6 +318,7 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
   return {
     ...(!Number.isNaN(statePages.usedBytes + statePages.freeBytes) && { statePages }),
     ...(!Number.isNaN(usedBytes + limitBytes) && { memory: { usedBytes, limitBytes } }),
+    ports: parsePortLoads(metrics),
     hasBackupSchedule: !Number.isNaN(backupDueInMs),
     ...(!Number.isNaN(backupDueInMs) && { backupDueInMs }),
     ...(!Number.isNaN(oneOffBackupAgeMs) && { oneOffBackupAgeMs }),

@@ -8,7 +8,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { ERRORS, type ErrorCode } from "../../base/index.ts";
-import type { NodeId, Redirect } from "../service/index.ts";
+import type { DescriptorBudget, NodeId, Redirect } from "../service/index.ts";
 import { Relay, type RelayResponse, type RelayResult } from "./relay.ts";
 
 const FORWARDED_BY = "Raftally-Forwarded-By";
@@ -45,6 +45,7 @@ interface ForwardOptions {
    * clients.
    */
   readonly orRedirect: boolean;
+  readonly descriptors?: DescriptorBudget | undefined;
 }
 
 const relayed: WeakSet<Response> = new WeakSet();
@@ -95,7 +96,7 @@ interface ForwardProgress {
 
 export class HttpForwarder {
   readonly #options: ForwardOptions;
-  readonly #relay = new Relay();
+  readonly #relay: Relay;
   /**
    * Whether this node has ever reached a leader at the leader's URL. If so, an unreachable leader is assumed to be
    * down, and requests wait for the next leader.
@@ -109,6 +110,7 @@ export class HttpForwarder {
 
   constructor(options: ForwardOptions) {
     this.#options = options;
+    this.#relay = new Relay(options.descriptors);
   }
 
   /** @param first - the redirect that this node returned for the request. */

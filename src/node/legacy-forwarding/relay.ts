@@ -2,6 +2,7 @@
 
 import type { Agent, Dispatcher } from "undici";
 import { certificateReason } from "../../base/index.ts";
+import type { DescriptorBudget } from "../service/index.ts";
 
 interface RelayRequest {
   readonly method: string;
@@ -33,6 +34,8 @@ interface RelayOptions {
 
 /** The maximum number of concurrent requests to one node. Further requests wait for a connection. */
 const CONNECTIONS_MAX = 256;
+/** With a low limit on open files, these connections take at most this share of the budget. */
+const BUDGET_SHARE_MAX = 1 / 8;
 /** A node that does not accept a connection within this many ms counts as down. */
 const CONNECT_MS = 1_000;
 /**
@@ -55,11 +58,16 @@ const HOP_HEADERS: ReadonlySet<string> = new Set([
 ]);
 
 export class Relay {
+  readonly #budget: DescriptorBudget | undefined;
   #agent: Promise<Agent | undefined> | undefined;
+
+  constructor(budget: DescriptorBudget | undefined) {
+    this.#budget = budget;
+  }
 
   /** undici is loaded on first use, because loading it would slow down every start. */
   #load(): Promise<Agent | undefined> {
-    this.#agent ??= newAgent().catch(() => {
+    this.#agent ??= newAgent(this.#budget).catch(() => {
       // The import can fail temporarily, for example while the program's files are being replaced. The next request tries again.
       this.#agent = undefined;
       return undefined;
@@ -83,9 +91,21 @@ export class Relay {
   }
 }
 
-async function newAgent(): Promise<Agent> {
-  const { Agent } = await import("undici");
-  return new Agent({ connections: CONNECTIONS_MAX, connect: { timeout: CONNECT_MS } });
+async function newAgent(budget: DescriptorBudget | undefined): Promise<Agent> {
+  const { Agent, buildConnector } = await import("undici");
+  const connect = buildConnector({ timeout: CONNECT_MS });
+  return new Agent({
+    connections: Math.min(CONNECTIONS_MAX, Math.ceil((budget?.pools.common ?? Infinity) * BUDGET_SHARE_MAX)),
+    connect: (options, done) => {
+      if (budget?.take("http") === false)
+        return done(new Error("this node has too many open connections"), null);
+      connect(options, (...result) => {
+        if (result[0] === null) result[1].once("close", () => budget?.release("http"));
+        else budget?.release("http");
+        done(...result);
+      });
+    },
+  });
 }
 
 function dispatchOptions(

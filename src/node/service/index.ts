@@ -11,6 +11,7 @@ export { CallerTurns, TURN_WEIGHT, type TurnCaller } from "./caller-turns.ts";
 export { describeClockReset } from "./clock-reset.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export { DATABASES_SETTING, readDatabasesEnabled } from "./databases.ts";
+export { type ClientPort, createPools, DescriptorBudget, type DescriptorPools } from "./descriptors.ts";
 export { type ClientSocket, readWhileConnected, watchDisconnect } from "./disconnect.ts";
 export { type CheckResult, type LimitCheck, Limiter } from "./limiter/limiter.ts";
 export { anchorTime, resolveAnchor } from "./limiter/schedule.ts";
@@ -20,6 +21,7 @@ export { readList } from "./list-reads.ts";
 export { Listener, type ListenerOptions } from "./listener.ts";
 export { afterCallback } from "./microtask.ts";
 export type { Admission, Overload } from "./overload.ts";
+export { type ConnectionUse, PortConnections } from "./port-connections.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
 export {
   type GroupResult,

@@ -21,7 +21,7 @@ export interface SecurePortOptions {
    */
   readonly mayStaySilent?: true;
   readonly onPlain: (socket: Socket) => void;
-  readonly onSecure: (socket: TLSSocket) => void;
+  readonly onSecure: (secure: TLSSocket, socket: Socket) => void;
 }
 
 /**
@@ -93,7 +93,7 @@ export class SecurePort {
     secure.once("secure", () => {
       release();
       secure.off("end", end);
-      this.#options.onSecure(secure);
+      this.#options.onSecure(secure, socket);
       secure.off("error", ignore);
     });
   }

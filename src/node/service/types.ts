@@ -9,6 +9,7 @@ import type { Command, ItemOutcome, Outcome, PackedOutcomes, Ticket } from "../.
 import type { Query, QueryAnswer, SnapshotManifest } from "../../store/index.ts";
 import type { Complete, ResponseBody } from "../schemas/index.ts";
 import type { ClusterWatch } from "./cluster-view.ts";
+import type { DescriptorBudget } from "./descriptors.ts";
 import type { ScriptJob, ScriptSources } from "./scripts.ts";
 import type {
   BacklogMeasure,
@@ -26,6 +27,8 @@ export interface NodeService {
   readonly id: NodeId;
   readonly version: string;
   readonly cluster: ClusterWatch;
+  /** A front-end thread charges the files and connections that it opens for its clients to this budget. */
+  readonly descriptors?: DescriptorBudget | undefined;
   /**
    * Resolves at the latest after the write timeout (5 s by default), which starts again for a usage event whose list was
    * refused. A command that needs a later cluster version is refused (`withUpgradeGate`).

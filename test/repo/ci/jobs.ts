@@ -33,6 +33,7 @@ export const MORE_CHAOS: readonly Job[] = chaos(
   "shared-requests",
   "rolling-restart",
   "change-members",
+  "leak",
   "back-up",
   "midnight",
   "overload",

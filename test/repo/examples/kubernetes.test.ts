@@ -216,7 +216,12 @@ describe("the life of a pod", () => {
     const { listenProbes } = parsedOf(podName(0)).values;
     expect(container.ports.find(({ name }) => name === "probes")?.containerPort).toBe(listenProbes?.port);
     const service = new LocalService({ id: "n1", clusterId: "c", members: [], version: "1" });
-    const { port } = await listenForProbes(service, { host: "127.0.0.1", port: 0, silentMs: () => 0 });
+    const { port } = await listenForProbes(service, {
+      host: "127.0.0.1",
+      port: 0,
+      connectionsMax: 64,
+      silentMs: () => 0,
+    });
     for (const { httpGet } of [startupProbe, livenessProbe, readinessProbe]) {
       expect(httpGet.port).toBe("probes");
       const answer = await (await fetch(`http://127.0.0.1:${port}${httpGet.path}`)).text();

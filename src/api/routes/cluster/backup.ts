@@ -2,6 +2,7 @@ import { z } from "zod";
 import type { BackupStream } from "../../../node/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import type { Call } from "../../http/call.ts";
+import { TOO_MANY_CONNECTIONS } from "../../http/excess.ts";
 import { problemResponse } from "../../http/problem.ts";
 import { jsonBody } from "../../request/body.ts";
 import { expiry, integer } from "../../request/fields.ts";
@@ -67,18 +68,27 @@ const takeBackup = route({
       // A node without a secret has no operator token, with which the data could be rescued after a majority is lost.
       else if (authenticator.hasSecret) throw toProblemError(caller);
     }
+    if (service.descriptors?.take("http") === false)
+      return problemResponse(TOO_MANY_CONNECTIONS.code, TOO_MANY_CONNECTIONS, call.requestId());
     const result = await service.backup();
-    if (result.kind === "failed") return problemResponse(result.code, result, call.requestId());
+    if (result.kind === "failed") {
+      service.descriptors?.release("http");
+      return problemResponse(result.code, result, call.requestId());
+    }
+    const release = (): void => {
+      service.descriptors?.release("http");
+      result.release();
+    };
     try {
       const file = await writeBackup(result, service.version);
       const fail = (error: unknown): boolean => {
         onError(error, call.requestId());
         return call.abortConnection();
       };
-      const stream = streamBackup(file, { release: result.release, gone: call.gone, fail });
+      const stream = streamBackup(file, { release, gone: call.gone, fail });
       return new Response(stream, { headers: fileHeaders(call, file) });
     } catch (error) {
-      result.release();
+      release();
       throw error;
     }
   },

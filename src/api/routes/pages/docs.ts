@@ -1,6 +1,6 @@
 /** The routes of the OpenAPI document and the manual. Their code is loaded on first use, so that a node starts sooner. */
 
-import { readFile } from "node:fs/promises";
+import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
 import { gunzip, gzip } from "node:zlib";
 import type { Call } from "../../http/call.ts";
@@ -176,11 +176,11 @@ export const DOCS_ROUTES = [
     render: async () => (await import("../../reference/docs-style.ts")).DOCS_STYLE,
   }),
   script("/docs/script.js", "readDocsScript", "Get the script of the manual", async () => {
-    const source = await readFile(new URL("../../reference/docs-script.js", import.meta.url), "utf8");
+    const source = readFileSync(new URL("../../reference/docs-script.js", import.meta.url), "utf8");
     return source.replace('import("minisearch")', 'import("./minisearch.js")');
   }),
-  script("/docs/minisearch.js", "readSearchLibrary", "Get the search library", () =>
-    readFile(new URL(import.meta.resolve("minisearch")), "utf8"),
+  script("/docs/minisearch.js", "readSearchLibrary", "Get the search library", async () =>
+    readFileSync(new URL(import.meta.resolve("minisearch")), "utf8"),
   ),
   page({
     path: "/docs/search.json",

@@ -12,6 +12,7 @@ import type {
   BundleResult,
   Certificate,
   ClusterView,
+  DescriptorPools,
   FollowOptions,
   ForwardedMethods,
   MemberUpdate,
@@ -47,6 +48,8 @@ export interface FrontEndSettings {
   readonly authorities?: string | undefined;
   /** The memory that the node is sized for; undefined without a limit. */
   readonly memoryLimitBytes?: number | undefined;
+  /** Without these pools, the number of connections is not limited. */
+  readonly pools?: DescriptorPools | undefined;
   /** The index of this front-end thread, from 0. */
   readonly threadIndex: number;
   /** Whether there are several front-end threads. If so, node-wide limits are counted in the main thread. */

@@ -18,7 +18,10 @@ import { Link } from "../../../threads/index.ts";
 import type { FrontEndCalls, FrontEndSettings, NodeCalls } from "./calls.ts";
 
 export interface FrontEndOptions
-  extends Pick<FrontEndSettings, "api" | "server" | "redis" | "tls" | "authorities" | "memoryLimitBytes"> {
+  extends Pick<
+    FrontEndSettings,
+    "api" | "server" | "redis" | "tls" | "authorities" | "memoryLimitBytes" | "pools"
+  > {
   readonly hooks: FrontEndHooks;
   readonly operatorTokens?: readonly string[];
   /** The host and port at which Redis clients reach this node. */
@@ -103,6 +106,7 @@ export async function startFrontEnd(service: LocalService, options: FrontEndOpti
       },
       operatorTokens,
       memoryLimitBytes: options.memoryLimitBytes,
+      pools: options.pools,
       view: service.cluster.view,
     };
     return connectThread(newThread(settings), service, { server, redis, hooks }, shared);

@@ -15,6 +15,8 @@ const { createServer } = process.getBuiltinModule("node:http");
 export interface ProbeOptions {
   readonly host: string;
   readonly port: number;
+  /** The maximum number of open connections. Health probes need only a few. */
+  readonly connectionsMax: number;
   /** Returns how long the front-end threads have been unresponsive, ms. */
   readonly silentMs: () => number;
 }
@@ -29,8 +31,6 @@ export interface ProbeServer {
  * of 20,000 requests keeps a healthy thread busy for a few seconds.
  */
 const HUNG_MS = 30_000;
-/** The maximum number of open connections on the probe port. Health probes need only a few. */
-const CONNECTIONS_MAX = 64;
 
 /**
  * Opens the port for health probes. The server does not keep the process alive.
@@ -50,7 +50,7 @@ export function listenForProbes(service: LocalService, options: ProbeOptions): P
     });
     end(request, response, body);
   });
-  server.maxConnections = CONNECTIONS_MAX;
+  server.maxConnections = options.connectionsMax;
   server.unref();
   server.on("connection", (socket) => socket.unref());
   return new Promise((resolve, reject) => {

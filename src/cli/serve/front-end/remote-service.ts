@@ -5,6 +5,7 @@ import {
   type BundleResult,
   ClusterWatch,
   createWriters,
+  DescriptorBudget,
   FORWARDED_METHODS,
   type MemberUpdate,
   type NodeId,
@@ -20,7 +21,7 @@ export interface RemoteService extends NodeService {
 }
 
 export function remoteService(
-  settings: Pick<FrontEndSettings, "id" | "version" | "view">,
+  settings: Pick<FrontEndSettings, "id" | "version" | "view" | "pools">,
   node: Link<NodeCalls>,
 ): RemoteService {
   let { view } = settings;
@@ -36,6 +37,7 @@ export function remoteService(
     id: settings.id,
     version: settings.version,
     cluster,
+    descriptors: settings.pools && new DescriptorBudget(settings.pools),
     telemetry,
     followMember,
     ...writers,

@@ -8,6 +8,7 @@ import { Authenticator, memberToken } from "../../../node/access/index.ts";
 import {
   CallerTurns,
   OwnThrottling,
+  PortConnections,
   Shedding,
   type Throttling,
   trustOnly,
@@ -24,6 +25,9 @@ const port = defined(parentPort ?? undefined, "front end: this module runs in a 
 // Calls are sent at the end of the event loop's turn, so that requests from several connections share a message.
 const node = new Link<NodeCalls>(port, setImmediate);
 const service = remoteService(settings, node);
+const { descriptors } = service;
+const httpConnections = descriptors && new PortConnections(descriptors, "http");
+const redisConnections = descriptors && settings.redis && new PortConnections(descriptors, "redis");
 let certificateEndsMs = settings.tls?.certificate.expiresMs;
 const shedding = new Shedding(() => service.cluster.view.leader !== undefined);
 const metrics = new Metrics(service, {
@@ -33,6 +37,7 @@ const metrics = new Metrics(service, {
   exportCounters: settings.api.exportCounters,
   onLeftOut: (counters) => node.notify("logOmittedCounters", counters),
   droppedLogLines: () => node.call("droppedLogLines"),
+  connections: () => [httpConnections, redisConnections].flatMap((one) => one?.use() ?? []),
   others: () => node.call("otherUses"),
   ...(settings.threadIndex === 0 ? {} : { elsewhere: (withCounters) => node.call("metrics", withCounters) }),
 });
@@ -88,6 +93,7 @@ node.serve<FrontEndCalls>({
     portOrFailure(
       serveApi(api, {
         ...settings.server,
+        connections: httpConnections,
         tls: settings.tls,
         shedding,
         onError: (error) => node.notify("reportError", toCloneableError(error)),
@@ -104,6 +110,7 @@ node.serve<FrontEndCalls>({
     const options = {
       ...defined(settings.redis, "front end: the settings have the address of the Redis port"),
       tls: settings.tls,
+      connections: redisConnections,
       writeMs: forwardAnswerMs,
       turns,
       shedding,

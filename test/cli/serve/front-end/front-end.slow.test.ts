@@ -172,7 +172,12 @@ describe("the thread that serves HTTP", () => {
 
 describe("probes at an address of their own", () => {
   async function probes(silentMs: () => number): Promise<number> {
-    const server = await listenForProbes(startingService(), { host: "127.0.0.1", port: 0, silentMs });
+    const server = await listenForProbes(startingService(), {
+      host: "127.0.0.1",
+      port: 0,
+      connectionsMax: 64,
+      silentMs,
+    });
     return server.port;
   }
 

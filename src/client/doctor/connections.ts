@@ -1,0 +1,47 @@
+import type { Finding } from "./finding.ts";
+
+/** The client connections of one port of a node. */
+export interface PortLoad {
+  readonly port: string;
+  readonly open: number;
+  readonly limit: number;
+  /** The address with the most connections. Undefined if the caller may not see addresses. */
+  readonly top: { readonly address: string; readonly open: number } | undefined;
+}
+
+/** The alert RaftallyConnectionsNearLimit has the same threshold. */
+const USED_SHARE_MAX = 0.8;
+
+export function parsePortLoads(metrics: string): readonly PortLoad[] {
+  return ["http", "redis"].flatMap((port) => {
+    const find = (suffix: string): readonly (string | undefined)[] =>
+      new RegExp(
+        `^raftally_client_connections${suffix}\\{port="${port}"(?:,address="([^"]*)")?\\} (\\d+)$`,
+        "m",
+      ).exec(metrics) ?? [];
+    const [[, , open], [, , limit], [, address, most]] = [find(""), find("_limit"), find("_top")];
+    const top = address === undefined ? undefined : { address, open: Number(most) };
+    return limit === undefined ? [] : { port, open: Number(open), limit: Number(limit), top };
+  });
+}
+
+export function connectionFindings(id: string, ports: readonly PortLoad[] = []): readonly Finding[] {
+  return ports
+    .filter(({ open, limit }) => open > limit * USED_SHARE_MAX)
+    .map(({ port, open, limit, top }) => {
+      const isFull = open >= limit;
+      const room = isFull ? "refuses new ones" : `has room for ${limit - open} more`;
+      const source =
+        top === undefined
+          ? "To see which address has the most, run the doctor with a token that may read every counter."
+          : `The address with the most is ${top.address}, with ${top.open}.`;
+      return {
+        code: "connections-near-limit",
+        severity: isFull ? "fault" : "warning",
+        about: id,
+        what: `The ${port === "http" ? "HTTP" : "Redis"} port of ${id} has ${open} connections, and ${room}. ${source}`,
+        todo: "Restart the application if it leaks connections. Otherwise raise the node's limit on open files, and restart the node.",
+        section: "Too many connections",
+      };
+    });
+}

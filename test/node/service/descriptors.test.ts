@@ -1,0 +1,36 @@
+import { once } from "node:events";
+import { Worker } from "node:worker_threads";
+import { expect, it } from "vitest";
+import { type ClientPort, createPools, DescriptorBudget } from "../../../src/node/service/index.ts";
+
+function takeAll(budget: DescriptorBudget, port: ClientPort): number {
+  let taken = 0;
+  while (budget.take(port)) taken++;
+  return taken;
+}
+
+it("keeps a port's own pool from a leak on the other port, however many connections it already has", () => {
+  const budget = new DescriptorBudget(createPools({ common: 10, own: 3, excess: 1 }));
+  for (let count = 0; count < 8; count++) budget.take("http");
+  expect(takeAll(budget, "redis")).toBe(5);
+  expect([budget.available("redis"), budget.available("http")]).toEqual([0, 3]);
+  expect(takeAll(budget, "http")).toBe(3);
+});
+
+it("refills a port's own pool before the pool that a leak can take", () => {
+  const budget = new DescriptorBudget(createPools({ common: 10, own: 3, excess: 1 }));
+  expect([takeAll(budget, "http"), takeAll(budget, "redis")]).toEqual([13, 3]);
+  for (let count = 0; count < 4; count++) budget.release("http");
+  expect([takeAll(budget, "redis"), takeAll(budget, "http")]).toEqual([1, 3]);
+});
+
+it("counts the descriptors of all threads together", async () => {
+  const pools = createPools({ common: 10, own: 3, excess: 1 });
+  const module = new URL("../../../src/node/service/descriptors.ts", import.meta.url).href;
+  const source = `import(${JSON.stringify(module)}).then(({ DescriptorBudget }) => {
+    const budget = new DescriptorBudget(require("node:worker_threads").workerData);
+    for (let count = 0; count < 4; count++) budget.take("redis");
+  });`;
+  await once(new Worker(source, { eval: true, workerData: pools }), "exit");
+  expect(takeAll(new DescriptorBudget(pools), "http")).toBe(9);
+});
