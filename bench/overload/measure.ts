@@ -14,6 +14,7 @@ const RECOVERY_FACTOR = 0.25;
 const CALLERS = [64, 256] as const;
 /** The callers that measure the capacity never give up, so they cause no shedding. */
 const PATIENT_MS = 30_000;
+const WARMUP = { rounds: 12, rate: 2_000, seconds: 0.25 } as const;
 export const STATUS_TIMEOUT_MS = 5_000;
 const STATUS_INTERVAL_MS = 1_000;
 
@@ -152,6 +153,12 @@ export async function measure(system: System, limit: CpuLimit, plan: Plan): Prom
   };
   // Under the limit, optimizing the code and opening the connections would lower the measured capacity.
   await measureRate(call, Math.max(...CALLERS), plan.warmupSeconds);
+  // A node in production has also seen small batches and new connections.
+  for (let left = WARMUP.rounds; left > 0; left--) {
+    await Promise.all(await new Schedule(call).offer(WARMUP.rate, WARMUP.seconds));
+    system.callers.closeIdle();
+  }
+  await measureRate(call, Math.max(...CALLERS), 1);
   const termBefore = (await system.readTerm?.()) ?? 0;
   const { percent, capacity } = await findCapacity(call, limit, plan);
   const loads = await offerLoads(system, new Schedule(call), capacity, plan);

@@ -120,7 +120,8 @@ interface RaftallyRow extends Pick<Row, "id" | "label"> {
 function raftallyRow({ id, label, atFollower, hasTls, createCallers }: RaftallyRow): Row {
   const start: Row["start"] = async (context, nodes) => {
     const certificate = hasTls && (await createCertificate(context.directory));
-    const raftally = await startRaftally(context, nodes, { flags: certificate?.flags ?? [] });
+    const flags = [...(certificate?.flags ?? []), ...(nodes === 1 ? ["--new-cluster"] : [])];
+    const raftally = await startRaftally(context, nodes, { flags });
     const { cluster } = raftally;
     const leader = await cluster.leader();
     const follower = atFollower && cluster.nodes.find((node) => node.id !== leader);

@@ -20,7 +20,7 @@ const { values } = parseArgs({
   options: {
     only: { type: "string", multiple: true },
     nodes: { type: "string", default: "3" },
-    cpu: { type: "string", default: "10" },
+    cpu: { type: "string", default: "20" },
     "capacity-max": { type: "string", default: "2000" },
     warmup: { type: "string", default: "8" },
     seconds: { type: "string", default: "8" },

@@ -49,8 +49,6 @@ const UNREAD_MS = 30_000;
 const LINGER_MS = 100;
 
 const OVERLOADED = error("OVERLOADED Too many commands are waiting for a leader. Nothing was changed");
-/** A refusal under overload takes about this share of the CPU time of a lone `INCR`. */
-const REFUSAL_COST = 0.6;
 const SHED = error("OVERLOADED This node has more requests than it can serve in time. Nothing was changed");
 const DATABASES_UNKNOWN = error("CLUSTERDOWN No leader, nothing was changed");
 /**
@@ -406,7 +404,7 @@ export class Connection {
     if (this.#admission !== undefined) return;
     this.#waiting += 1 - weightOf(plan);
     this.#plans[0] = SHED;
-    if (shedding.overload.chargeRefusal(REFUSAL_COST)) this.end();
+    if (shedding.overload.chargeRefusal()) this.end();
   }
 
   #finishAdmission(): void {

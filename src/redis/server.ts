@@ -123,7 +123,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     open.set(socket, connection);
     socket.on("close", () => open.delete(socket)).on("close", () => sentinel.unsubscribe(connection));
   };
-  const secure = options.tls && securePort(options.tls, serve, options.connections);
+  const secure = options.tls && securePort(options.tls, shedding, serve, options.connections);
   // `allowHalfOpen` is set, because a client that has half-closed the connection may still read replies.
   const settings = { noDelay: true, keepAlive: true, allowHalfOpen: true };
   const server = createServer(settings, secure?.accept ?? serve);
@@ -210,6 +210,7 @@ function refuse(socket: Socket, reply: string): void {
 
 function securePort(
   { certificate, only }: NonNullable<RedisOptions["tls"]>,
+  { admitHandshake }: Shedding,
   serve: (socket: Socket) => void,
   connections: PortConnections | undefined,
 ): SecurePort {
@@ -219,6 +220,7 @@ function securePort(
     handshakeMs: HANDSHAKE_MS,
     // Connection pools open connections long before they send a command.
     mayStaySilent: true,
+    admitHandshake,
     onPlain: only ? (socket) => refuse(socket, onlyTls) : serve,
     onSecure: (secure, socket) => {
       connections?.alias(secure, socket);

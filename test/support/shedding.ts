@@ -7,7 +7,7 @@ export function shedCallers(callers: readonly string[], weight = 1e12): Shedding
   const { overload } = shedding;
   while (!overload.isShedding) {
     const admission = defined(overload.admit({ caller: "", kind: "usual", weight: 1 }), "test: admitted");
-    for (let count = 0; count < 10; count++) overload.abandon(admission);
+    for (let count = 0; count < 10; count++) overload.abandon(admission.startedMs, admission.startedMs);
     overload.finish(admission);
     overload.endWindow({ isIdle: false, hasAcceptQueue: true, hasLeader: true });
   }

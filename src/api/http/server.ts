@@ -150,7 +150,7 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
     if (tls?.only === true && !(socket instanceof TLSSocket)) toNode(socket);
     else lane.take(socket);
   };
-  const secure = onConnection(server, options, accept);
+  const secure = onConnection(server, options, shedding, accept);
   const listener = await Listener.open(server, { ...options, onError: (error) => options.onError?.(error) });
   shedding.add(listener);
   let closed: Promise<void> | undefined;
@@ -174,6 +174,7 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
 function onConnection(
   server: Server,
   { tls, connections }: ServeOptions,
+  { admitHandshake }: Shedding,
   accept: (socket: Socket) => void,
 ): SecurePort | undefined {
   const secure =
@@ -181,6 +182,7 @@ function onConnection(
     new SecurePort({
       certificate: tls.certificate,
       handshakeMs: server.headersTimeout,
+      admitHandshake,
       onPlain: accept,
       onSecure: (encrypted, socket) => {
         connections?.alias(encrypted, socket);
@@ -200,7 +202,7 @@ const ADMITTED: WeakMap<Socket, Admission> = new WeakMap();
 function routeTo(api: Api, { tls, connections }: ServeOptions, shedding: Shedding): RequestListener {
   // `handle` never rejects: errors become responses, either in the application or in `adapterErrorResponse`.
   const handle = getRequestListener(api.fetch, { hostname: "localhost", errorHandler: adapterErrorResponse });
-  const slices = new Slices();
+  const slices = new Slices(undefined, () => shedding.favorsAccepts);
   const { overload } = shedding;
   const refuse: RequestListener = (incoming, outgoing) =>
     void (refuseOverload(overload, incoming, outgoing) || handle(incoming, outgoing));

@@ -16,8 +16,6 @@ const CHECK = /^\/v1\/(?:limit|calls|sessions|policies\/[^/]+\/gate)(?:\?|$)/;
 /** The other requests that applications send in numbers. The status, the metrics, the probes and the settings are never refused. */
 const COUNTING = /^\/(?:v1\/(?:counters\/|batch|usage$)|hit\/|api\/v1\/increment|increment|items)/;
 
-/** A refusal takes about this share of the CPU time of an increment. */
-const REFUSAL_COST = 0.3;
 const DETAIL = "This node has more requests than it can serve in time. Nothing was applied; retry later.";
 
 /** The requests that their route refuses, with their error. */
@@ -56,7 +54,7 @@ export function refuseOverload(
   const { url = "", headers } = incoming;
   const isGate = GATE.test(url);
   const refusal = CHECK.test(url) && !isGate ? CHECK_REFUSAL : REFUSAL;
-  if (overload.chargeRefusal(REFUSAL_COST)) outgoing.shouldKeepAlive = false;
+  if (overload.chargeRefusal()) outgoing.shouldKeepAlive = false;
   if (CALLS.test(url) || (headers.origin !== undefined && !isGate)) {
     SHED.set(incoming, refusal);
     return false;

@@ -12,10 +12,9 @@ export interface ListenerOptions {
 
 /**
  * The length of the accept queue, which the OS may cap (net.core.somaxconn). When a leader dies, all of its clients connect to the other
- * nodes at once, and a connection that overflows the queue is retried only after a second. Under overload the queue is short, because a
- * connection costs as much as several requests, and the callers at the front of a long queue have left.
+ * nodes at once, and a connection that overflows the queue is retried only after a second.
  */
-const BACKLOG = { usual: 4_096, short: 8 } as const;
+const BACKLOG = 4_096;
 /** The pause between two attempts to reopen a port that another process has taken, ms. */
 const REOPEN_RETRY_MS = 500;
 
@@ -27,7 +26,7 @@ export class Listener {
   #retry: NodeJS.Timeout | undefined;
   /** Whether the last attempt to reopen the port failed. Only the first of consecutive failures is reported. */
   #isFailing = false;
-  #backlog: number = BACKLOG.usual;
+  #backlog: number = BACKLOG;
   /** Since when each turn of the event loop has accepted a connection. */
   #acceptingSinceMs: number | undefined;
   #hasAccepted = false;
@@ -54,7 +53,7 @@ export class Listener {
         server.off("error", refuse);
         resolve(new Listener(server, options));
       });
-      listen(server, options, BACKLOG.usual);
+      listen(server, options, BACKLOG);
     });
   }
 
@@ -85,21 +84,30 @@ export class Listener {
     this.#hasAccepted = false;
   };
 
-  /** Resets all waiting connections in one system call, and keeps the queue short from then on. Their requests were never read. */
-  shortenQueue(): void {
-    if (!this.#server.listening || this.#backlog === BACKLOG.short) return;
-    this.#backlog = BACKLOG.short;
+  get isShortened(): boolean {
+    return this.#backlog < BACKLOG;
+  }
+
+  /** The first call also resets all waiting connections, in one system call. Their requests were never read. */
+  shortenQueue(length: number): void {
+    if (this.isShortened) return this.#setBacklog(length);
+    if (!this.#server.listening) return;
+    this.#backlog = length;
     // An HTTP server's own `close` would close its idle connections too.
     Server.prototype.close.call(this.#server);
     this.reopen();
   }
 
   restoreQueue(): void {
-    if (this.#backlog === BACKLOG.usual) return;
-    this.#backlog = BACKLOG.usual;
+    this.#setBacklog(BACKLOG);
+  }
+
+  #setBacklog(backlog: number): void {
+    if (backlog === this.#backlog) return;
+    this.#backlog = backlog;
     // A second listen(2) changes the backlog without closing the port, but Node.js has no public method for that.
     const { _handle: handle } = this.#server as { _handle?: { listen(backlog: number): number } | null };
-    handle?.listen(this.#backlog);
+    handle?.listen(backlog);
   }
 
   /** Makes the system refuse new connections. `onDrained` is called when no accepted connection is left. */

@@ -4,7 +4,7 @@
  * If 800 requests a second reach a node that serves 400, each waits longer than the one before. Once the wait exceeds the callers'
  * timeout, the node works only for callers that have left, and their reconnections keep it there. So while a queue stands and callers
  * abandon their requests, the node limits the requests in progress, and refuses the rest at once. As in TCP's congestion control,
- * abandoned requests halve the limit, and it grows again without them. It thus fits the callers' timeouts, which the node does not know.
+ * abandoned requests lower the limit, and it grows again without them. It thus fits the callers' timeouts, which the node does not know.
  */
 
 /** The load is judged over windows of at least this many ms. A window lasts until a request finishes, so a pause is only one window. */
@@ -19,10 +19,19 @@ const ABANDONED_MIN = 8;
 const ABANDONED_SHARE_MIN = 0.05;
 /** Fewer requests in progress would make small log entries, which cost almost as much as large ones. */
 const LIMIT_MIN = 64;
-/** A lowered limit is at most the work of this many ms. */
-const LOWERED_MS_MAX = 300;
-/** The limit's growth in each window. While requests are slow, it doubles in 17 s, because it soon reaches the callers' timeout again. */
-const GROWTH = { slow: 1.01, fast: 1.5 } as const;
+/** Requests should take this share of their callers' timeout. A longer queue makes larger log entries, but some requests take twice the mean. */
+const TARGET_SHARE = 0.5;
+/** Requests are too slow for further connections only at this multiple of their target. */
+const TOLERANCE = 1.3;
+/** The limit's growth in each window, with requests within and above that target. The second rate finds out whether callers wait longer now. */
+const GROWTH = { fast: 1.25, slow: 1.01 } as const;
+/** The timeout that is assumed at first, if callers have spent an unknown time in the accept queue. */
+const USUAL_TIMEOUT_MS = 1_000;
+const LOWERED_SHARE = 0.6;
+/** A new connection costs more than a response, and only the length of the accept queue limits their number. */
+const ACCEPT_QUEUE = { min: 1, max: 32 } as const;
+/** A TLS handshake costs about ten responses, so the handshakes of a window have a limit of their own, which starts here. */
+const HANDSHAKES_MIN = 2;
 /** Shedding ends after this many windows without a refusal. */
 const CALM_WINDOWS = 4;
 /**
@@ -34,10 +43,10 @@ const LIMIT_FACTORS: Readonly<Record<Work["kind"], number>> = {
   check: 2,
   required: Number.POSITIVE_INFINITY,
 };
-/** Refusals may cost about as much CPU time as responses. A burst of refusals may use what this many responses have saved. */
-const SAVED_RESPONSES_MAX = 256;
-/** Beyond that, one connection is closed for refusals that cost as much as this many responses. A new connection costs over one. */
-const RESPONSES_PER_CLOSE = 4;
+/** A refusal costs about half a response, so each response pays for one refusal. A burst may use what this many responses have saved. */
+const SAVED_REFUSALS_MAX = 256;
+/** Beyond that, one in this many refusals closes its connection. */
+const REFUSALS_PER_CLOSE = 16;
 
 /** The state of the thread at the end of a window. */
 export interface Conditions {
@@ -69,6 +78,7 @@ interface Window {
   waitedMs: number;
   pendingMax: number;
   refused: number;
+  handshakes: number;
 }
 
 export class Overload {
@@ -85,11 +95,16 @@ export class Overload {
   #window: Window;
   #standingWindows = 0;
   #calmWindows = 0;
-  /** The CPU time that is left for refusals, in responses. */
   #refusalBudget = 0;
   /* The requests that were admitted under the current limit, and have finished or were abandoned in the latest windows. */
   #finished = 0;
   #abandoned = 0;
+  /** The longest that one of those callers has waited. */
+  #timeoutMs = 0;
+  #targetMs = 0;
+  #wantsConnections = false;
+  #acceptQueue: number = ACCEPT_QUEUE.min;
+  #handshakesMax = HANDSHAKES_MIN;
 
   constructor(now: () => number) {
     this.#now = now;
@@ -102,6 +117,16 @@ export class Overload {
 
   get isActive(): boolean {
     return this.#pending > 0 || this.#window.finished > 0 || this.isShedding || this.hasQueue;
+  }
+
+  /** Whether the node has time for more callers. */
+  get wantsConnections(): boolean {
+    return this.#wantsConnections || !this.isShedding;
+  }
+
+  /** How many connections should wait to be accepted while the node sheds. */
+  get acceptQueue(): number {
+    return Math.round(this.#acceptQueue);
   }
 
   get hasQueue(): boolean {
@@ -131,34 +156,40 @@ export class Overload {
 
   finish({ work: { caller, weight }, startedMs }: Admission): void {
     this.#addPending(caller, -weight);
-    this.#refusalBudget = Math.min(SAVED_RESPONSES_MAX, this.#refusalBudget + weight);
+    this.#refusalBudget = Math.min(SAVED_REFUSALS_MAX, this.#refusalBudget + weight);
     this.#window.finished += weight;
     this.#window.waitedMs += weight * (this.#now() - startedMs);
     if (startedMs >= this.#loweredMs) this.#finished += 1;
   }
 
   /**
-   * Returns whether a refusal should close its connection. At four times its capacity, a node would spend all its time on refusals.
-   * With fewer connections, the operating system drops the excess instead.
-   * @param cost - the CPU time of the refusal, as a share of that of a response.
+   * Returns whether a refusal should close its connection. At twice its capacity, a node would spend all its time on refusals. With fewer
+   * connections, the operating system drops the excess instead.
    */
-  chargeRefusal(cost: number): boolean {
-    this.#refusalBudget -= cost;
-    if (this.#refusalBudget >= 0) return false;
-    this.#refusalBudget += RESPONSES_PER_CLOSE;
+  chargeRefusal(): boolean {
+    if (--this.#refusalBudget >= 0) return false;
+    this.#refusalBudget += REFUSALS_PER_CLOSE;
     return true;
   }
 
-  /** Reports that the caller had left before its response. */
-  abandon({ startedMs }: Admission): void {
-    if (startedMs >= this.#loweredMs) this.#abandoned += 1;
+  /** Returns whether to start a TLS handshake. Otherwise the connection must be closed. */
+  admitHandshake(): boolean {
+    return ++this.#window.handshakes <= this.#handshakesMax || !this.isShedding;
+  }
+
+  /** Reports that a caller, whose request or handshake began at `startedMs`, left at `leftMs` without its response. */
+  abandon(startedMs: number, leftMs: number): void {
+    if (startedMs < this.#loweredMs) return;
+    this.#abandoned += 1;
+    this.#timeoutMs = Math.max(this.#timeoutMs, leftMs - startedMs);
   }
 
   /** Call this every {@link WINDOW_MS} while {@link isActive}. */
   endWindow({ isIdle, hasAcceptQueue, hasLeader }: Conditions): void {
     const window = this.#window;
-    // One stalled request must not keep the node shedding.
-    if (window.finished === 0 && this.#pending > 0 && (!this.isShedding || window.refused > 0)) return;
+    // A stall does not end the window, but one stalled request at an idle thread must not keep the node shedding.
+    if (window.finished === 0 && this.#pending > 0 && !(this.isShedding && isIdle && window.refused === 0))
+      return;
     const nowMs = this.#now();
     this.#window = this.#openWindow(nowMs);
     const waitMs = window.waitedMs / Math.max(1, window.finished);
@@ -167,17 +198,35 @@ export class Overload {
       this.#baseMs = waitMs;
     const isSlow = waitMs > QUEUE_MS + BASE_FACTOR * this.#baseMs;
     this.#standingWindows = hasLeader && (isSlow || hasAcceptQueue) ? this.#standingWindows + 1 : 0;
-    this.#calmWindows = window.refused > 0 || hasAcceptQueue ? 0 : this.#calmWindows + 1;
     const isAbandoned = this.#abandoned >= Math.max(ABANDONED_MIN, ABANDONED_SHARE_MIN * this.#finished);
-    // Once requests are shed, a lower limit would not help callers that have spent their time in the accept queue.
+    // Once requests are shed, a lower limit helps only if they are slow.
     const mayHelp = isSlow || !this.isShedding;
     if (this.#standingWindows >= STANDING_WINDOWS_MIN && isAbandoned && mayHelp)
-      return this.#lower(window, nowMs);
-    if (this.#calmWindows >= CALM_WINDOWS) this.#limit = Number.POSITIVE_INFINITY;
-    else if (window.pendingMax >= this.#limit) this.#limit *= isSlow ? GROWTH.slow : GROWTH.fast;
+      return this.#lower(window, hasAcceptQueue, nowMs);
+    if (this.isShedding) this.#adjust(window, isSlow ? waitMs : 0, hasAcceptQueue);
+    if (!this.hasQueue) this.#timeoutMs = 0;
     const kept = this.hasQueue ? 0.5 : 0;
     this.#finished *= kept;
     this.#abandoned *= kept;
+  }
+
+  /** @param waitMs - the mean duration of the window's requests, or 0 if they met no queue. */
+  #adjust(
+    { finished, refused, pendingMax, handshakes }: Window,
+    waitMs: number,
+    hasAcceptQueue: boolean,
+  ): void {
+    // The node does not see the connections that a short accept queue drops, so that queue must have grown first.
+    const isCalm = refused === 0 && handshakes <= this.#handshakesMax && !hasAcceptQueue;
+    this.#calmWindows = isCalm ? this.#calmWindows + 1 : 0;
+    if (this.#calmWindows >= CALM_WINDOWS && this.#acceptQueue === ACCEPT_QUEUE.max)
+      this.#limit = Number.POSITIVE_INFINITY;
+    else if (pendingMax >= this.#limit) this.#limit *= waitMs <= this.#targetMs ? GROWTH.fast : GROWTH.slow;
+    // A caller needs a connection even to be refused.
+    this.#wantsConnections = waitMs <= TOLERANCE * this.#targetMs && refused <= finished / 2;
+    const factor = this.#wantsConnections ? GROWTH.fast : LOWERED_SHARE;
+    this.#acceptQueue = Math.min(ACCEPT_QUEUE.max, Math.max(ACCEPT_QUEUE.min, factor * this.#acceptQueue));
+    this.#handshakesMax = HANDSHAKES_MIN + factor * Math.min(handshakes, this.#handshakesMax);
   }
 
   /** A caller within its equal share is admitted even beyond the limit, so that one tenant's flood is refused first. */
@@ -201,12 +250,20 @@ export class Overload {
   }
 
   #openWindow(startedMs: number): Window {
-    return { startedMs, finished: 0, waitedMs: 0, pendingMax: this.#pending, refused: 0 };
+    return { startedMs, finished: 0, waitedMs: 0, pendingMax: this.#pending, refused: 0, handshakes: 0 };
   }
 
-  #lower({ startedMs, finished, pendingMax }: Window, nowMs: number): void {
-    const served = (finished * LOWERED_MS_MAX) / (nowMs - startedMs);
-    this.#limit = Math.max(LIMIT_MIN, Math.min(this.#limit / 2, pendingMax / 2, served));
+  #lower({ startedMs, finished, pendingMax }: Window, hasAcceptQueue: boolean, nowMs: number): void {
+    const isHidden = hasAcceptQueue && !this.isShedding;
+    this.#targetMs = TARGET_SHARE * Math.max(this.#timeoutMs, isHidden ? USUAL_TIMEOUT_MS : 0);
+    const served = (finished * this.#targetMs) / (nowMs - startedMs);
+    // The first limit has to end the queue. Later ones were nearly right.
+    const limit = this.isShedding ? LOWERED_SHARE * Math.min(this.#limit, pendingMax) : served;
+    this.#limit = Math.max(LIMIT_MIN, limit);
+    this.#handshakesMax = HANDSHAKES_MIN;
+    this.#acceptQueue = ACCEPT_QUEUE.min;
+    this.#wantsConnections = false;
+    this.#timeoutMs = 0;
     this.#loweredMs = nowMs;
     this.#calmWindows = 0;
     this.#finished = 0;

@@ -20,6 +20,8 @@ export interface SecurePortOptions {
    * byte.
    */
   readonly mayStaySilent?: true;
+  /** See `Shedding.admitHandshake`. */
+  readonly admitHandshake: () => (() => void) | undefined;
   readonly onPlain: (socket: Socket) => void;
   readonly onSecure: (secure: TLSSocket, socket: Socket) => void;
 }
@@ -78,6 +80,8 @@ export class SecurePort {
   };
 
   #handshake(socket: Socket, release: () => void): void {
+    const abandon = this.#options.admitHandshake();
+    if (abandon === undefined) return void socket.destroy();
     const secure = new TLSSocket(socket, {
       isServer: true,
       secureContext: this.#context,
@@ -89,10 +93,10 @@ export class SecurePort {
     secure.on("_tlsError", () => secure.destroy());
     secure.on("error", ignore);
     const end = (): void => void socket.destroy();
-    secure.once("end", end);
+    secure.once("end", end).once("close", abandon);
     secure.once("secure", () => {
       release();
-      secure.off("end", end);
+      secure.off("end", end).off("close", abandon);
       this.#options.onSecure(secure, socket);
       secure.off("error", ignore);
     });

@@ -10,6 +10,8 @@ const RESET_WAIT_MS = 100;
 const NOTHING = Buffer.alloc(0);
 /** A thread has CPU time to spare if it works less than this share of the time, and its timer was punctual for several windows. */
 const IDLE = { utilizationMax: 0.5, lateMsMax: 20, windowsMin: 3 } as const;
+/** Ordinarily, requests yield to an accept queue only once it has stood for this many ms. */
+const FAVORED_QUEUE_MS = 50;
 /** The callers in an accept queue that has stood for this many ms have left, or will before they are served. */
 const STALE_QUEUE_MS = 500;
 
@@ -26,6 +28,12 @@ export class Shedding {
 
   add(listener: Listener): void {
     this.#listeners.push(listener);
+  }
+
+  /** Whether waiting connections should get more turns of the event loop, so that their callers get a response before they give up. */
+  get favorsAccepts(): boolean {
+    const afterMs = this.overload.isShedding ? 0 : FAVORED_QUEUE_MS;
+    return this.overload.wantsConnections && this.#listeners.some(({ queueMs = -1 }) => queueMs >= afterMs);
   }
 
   /** See {@link Overload.admit}. */
@@ -50,12 +58,13 @@ export class Shedding {
     const { overload } = this;
     overload.endWindow({
       isIdle: this.#idleWindows >= IDLE.windowsMin,
-      hasAcceptQueue: this.#listeners.some(({ queueMs = 0 }) => queueMs >= WINDOW_MS),
+      hasAcceptQueue: this.#hasAcceptQueue,
       hasLeader: this.#hasLeader(),
     });
     for (const listener of this.#listeners) {
       if (!overload.isShedding) listener.restoreQueue();
-      else if ((listener.queueMs ?? 0) >= STALE_QUEUE_MS) listener.shortenQueue();
+      else if (listener.isShortened || (listener.queueMs ?? 0) >= STALE_QUEUE_MS)
+        listener.shortenQueue(overload.acceptQueue);
     }
     this.#timer = undefined;
     if (overload.isActive) this.#beginWindow();
@@ -67,24 +76,48 @@ export class Shedding {
    * @param pending - returns the request in progress.
    */
   watch(socket: Socket, pending: () => Admission | undefined): void {
-    let admission: Admission | undefined;
+    let left: { readonly startedMs: number; readonly atMs: number } | undefined;
+    // Replacing the method of only some sockets would change their shape, and V8 would discard its optimized code during an overload.
+    socket.end = endAfterProbe;
+    const leave = (): void => {
+      const startedMs = this.#showsTimeout(socket) ? pending()?.startedMs : undefined;
+      if (startedMs !== undefined) left ??= { startedMs, atMs: performance.now() };
+    };
     socket.prependListener("end", () => {
-      admission = this.overload.hasQueue ? pending() : undefined;
-      if (admission !== undefined) probeBeforeEnd(socket);
+      if (this.overload.hasQueue) leave();
+      if (left !== undefined) PROBED.add(socket);
     });
     socket.prependListener("error", () => {
-      admission ??= pending();
-      if (admission !== undefined) this.overload.abandon(admission);
+      leave();
+      if (left !== undefined) this.overload.abandon(left.startedMs, left.atMs);
     });
   }
+
+  /** A first request may have spent its time in the accept queue. That is a reason to start shedding, but not to shed more. */
+  #showsTimeout(socket: Socket): boolean {
+    return !this.overload.isShedding || socket.bytesWritten > 0 || !this.#hasAcceptQueue;
+  }
+
+  get #hasAcceptQueue(): boolean {
+    return this.#listeners.some(({ queueMs = 0 }) => queueMs >= WINDOW_MS);
+  }
+
+  /** Returns undefined if the connection must be closed, and otherwise the function to call if its client leaves before the handshake's end. */
+  readonly admitHandshake = (): (() => void) | undefined => {
+    if (this.#timer === undefined) this.#beginWindow();
+    if (!this.overload.admitHandshake()) return undefined;
+    const startedMs = performance.now();
+    return () => void (this.overload.isShedding || this.overload.abandon(startedMs, performance.now()));
+  };
 }
 
-/** Delays the socket's `end`. An empty write then fails if the client has reset the connection. */
-function probeBeforeEnd(socket: Socket): void {
-  const { end } = socket;
-  socket.end = (...args: unknown[]): Socket => {
-    const finish = (error?: Error | null): unknown => error ?? Reflect.apply(end, socket, args);
-    setTimeout(() => socket.writable && socket.write(NOTHING, finish), RESET_WAIT_MS).unref();
-    return socket;
-  };
+/** The sockets whose `end` is delayed. An empty write then fails if the client has reset the connection. */
+const PROBED: WeakSet<Socket> = new WeakSet();
+
+function endAfterProbe(this: Socket, ...args: unknown[]): Socket {
+  const { end: inherited } = Object.getPrototypeOf(this) as Socket;
+  const end = (error?: Error | null): unknown => error ?? Reflect.apply(inherited, this, args);
+  if (PROBED.has(this)) setTimeout(() => this.writable && this.write(NOTHING, end), RESET_WAIT_MS).unref();
+  else end();
+  return this;
 }

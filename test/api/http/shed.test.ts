@@ -95,7 +95,7 @@ it("serves a quiet caller beside a token that floods the node", async () => {
   expect((await connection.send(request(`POST ${INCREMENT}`)).answer()).status).toBe(200);
 });
 
-it("closes a connection once its refusals take more time than the responses", async () => {
+it("closes a connection once refusals outnumber the responses", async () => {
   const { open } = await serve(shedCallers(["127.0.0.1"]));
   const connection = new RawConnection(await open());
   let refusals = 0;
@@ -177,7 +177,7 @@ describe("the accept queue", () => {
   it("is emptied when it is shortened, and has room for a wave of connections once it is restored", async () => {
     const { server, listener, accepted, connectAtOnce } = await listen();
     const stale = await connectAtOnce(100);
-    listener.shortenQueue();
+    listener.shortenQueue(1);
     await once(server, "listening");
     await expect.poll(() => stale.every(({ destroyed }) => destroyed)).toBe(true);
     expect(accepted).toEqual([]);

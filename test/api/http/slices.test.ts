@@ -40,3 +40,16 @@ it("lets nobody overtake those that wait, and runs at once again when all have r
   slices.run(() => ran.push(["at once", 0]));
   expect(ran.at(-1)?.[0]).toBe("at once");
 });
+
+it("lets waiting connections be accepted for the length of a slice before a handler runs", async () => {
+  let nowMs = 0;
+  let hasRun = false;
+  new Slices(
+    () => nowMs,
+    () => true,
+  ).run(() => {
+    hasRun = true;
+  });
+  for (; !hasRun; nowMs++) await new Promise((resolve) => setImmediate(resolve));
+  expect(nowMs).toBe(6);
+});

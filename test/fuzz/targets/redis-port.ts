@@ -124,7 +124,7 @@ function answered(bytes: Buffer): Promise<string> {
     const parts = {
       session,
       runner,
-      shedding: new Shedding(() => true),
+      shedding: Object.assign(new Shedding(() => true), { watch: () => undefined }),
       throttle: { applies: false, admit: async () => [] },
       count: () => undefined,
       onErrorReply: () => undefined,

@@ -71,7 +71,7 @@ class Node {
       this.#queue.shift();
       const { admission, timeoutMs, shares, sent } = next;
       const hasLeft = this.nowMs - admission.startedMs > timeoutMs;
-      if (hasLeft) this.overload.abandon(admission);
+      if (hasLeft) this.overload.abandon(admission.startedMs, admission.startedMs + timeoutMs);
       // A request that has reached the disks cannot be taken back.
       if (this.diskMs === 0 && this.overload.withdraw(admission, hasLeft)) {
         if (!hasLeft) shares.refused += 1 / sent;
@@ -108,7 +108,7 @@ describe("a node whose callers time out", () => {
     const node = new Node();
     node.run(20, { load: 4 });
     node.run(1, { load: 0.25 });
-    expect(node.run(2, { load: 0.25 })).toEqual([{ inTime: expect.closeTo(1, 1), refused: 0 }]);
+    expect(node.run(5, { load: 0.25 })).toEqual([{ inTime: expect.closeTo(1, 1), refused: 0 }]);
     expect(node.overload.isShedding).toBe(false);
   });
 
@@ -137,7 +137,7 @@ describe("a node whose callers time out", () => {
     const node = new Node();
     node.run(5, { load: 2 });
     node.overload.admit({ caller: "upload", kind: "required", weight: 1 });
-    node.run(3);
+    node.run(6);
     expect(node.overload.isShedding).toBe(false);
   });
 
@@ -190,16 +190,40 @@ describe("a node refuses nothing", () => {
   });
 });
 
-it("closes connections only if refusals take more time than responses", () => {
+describe("the new connections of a node that sheds", () => {
+  it("get a short accept queue, which grows again before shedding ends", () => {
+    const node = new Node();
+    node.run(10, { load: 4 });
+    expect([node.overload.acceptQueue, node.overload.wantsConnections]).toEqual([1, false]);
+    node.run(2, { load: 0.25 });
+    expect(node.overload.acceptQueue).toBeGreaterThan(1);
+    expect([node.overload.isShedding, node.overload.wantsConnections]).toEqual([true, true]);
+  });
+
+  it("get few TLS handshakes while requests are refused, and more in each window without a refusal", () => {
+    const node = new Node();
+    const countHandshakes = (load: number): number => {
+      const { length } = Array.from({ length: 100 }).filter(() => node.overload.admitHandshake());
+      node.run(WINDOW_MS / 1_000, { load });
+      return length;
+    };
+    expect(countHandshakes(1)).toBe(100);
+    node.run(10, { load: 4 });
+    expect(Math.max(...Array.from({ length: 20 }, () => countHandshakes(4)))).toBeLessThanOrEqual(5);
+    expect(Array.from({ length: 20 }, () => countHandshakes(0.25)).at(-1)).toBe(100);
+  });
+});
+
+it("closes connections only if refusals outnumber responses", () => {
   const overload = new Overload(() => 0);
   const countCloses = (refusalsPerResponse: number): number => {
     let closes = 0;
     for (let response = 0; response < 640; response++) {
       overload.finish(overload.admit({ caller: "app", kind: "usual", weight: 1 }) as Admission);
-      for (let left = refusalsPerResponse; left > 0; left--) closes += Number(overload.chargeRefusal(0.25));
+      for (let left = refusalsPerResponse; left > 0; left--) closes += Number(overload.chargeRefusal());
     }
     return closes;
   };
-  expect(countCloses(4)).toBe(0);
-  expect(countCloses(8)).toBe(160);
+  expect(countCloses(1)).toBe(0);
+  expect(countCloses(2)).toBe(40);
 });
