@@ -27,6 +27,7 @@ const TOLERANCE = 1.3;
 const GROWTH = { fast: 1.25, slow: 1.01 } as const;
 /** The timeout that is assumed at first, if callers have spent an unknown time in the accept queue. */
 const USUAL_TIMEOUT_MS = 1_000;
+/** The factor by which a limit is lowered. */
 const LOWERED_SHARE = 0.6;
 /** A new connection costs more than a response, and only the length of the accept queue limits their number. */
 const ACCEPT_QUEUE = { min: 1, max: 32 } as const;
@@ -222,8 +223,9 @@ export class Overload {
     if (this.#calmWindows >= CALM_WINDOWS && this.#acceptQueue === ACCEPT_QUEUE.max)
       this.#limit = Number.POSITIVE_INFINITY;
     else if (pendingMax >= this.#limit) this.#limit *= waitMs <= this.#targetMs ? GROWTH.fast : GROWTH.slow;
-    // A caller needs a connection even to be refused.
-    this.#wantsConnections = waitMs <= TOLERANCE * this.#targetMs && refused <= finished / 2;
+    // A caller needs a connection even to be refused. After a long calm, slow requests have shown that their callers are patient.
+    const isTolerated = waitMs <= TOLERANCE * this.#targetMs || this.#calmWindows >= 2 * CALM_WINDOWS;
+    this.#wantsConnections = isTolerated && refused <= finished / 2;
     const factor = this.#wantsConnections ? GROWTH.fast : LOWERED_SHARE;
     this.#acceptQueue = Math.min(ACCEPT_QUEUE.max, Math.max(ACCEPT_QUEUE.min, factor * this.#acceptQueue));
     this.#handshakesMax = HANDSHAKES_MIN + factor * Math.min(handshakes, this.#handshakesMax);
