@@ -183,6 +183,28 @@ describe("the retry budget", () => {
     expect(nodes.requests.length).toBeLessThanOrEqual(50 + 100 + 10.5 * 10);
   });
 
+  it.each([
+    ["limits the retries of shared calls that are shed", {}, true],
+    [
+      "leaves alone the retries of shared calls that a token's rate limit refuses",
+      { ratelimit: "r=0" },
+      false,
+    ],
+  ])("%s", async (_, headers, isLimited) => {
+    const { nodes, offer } = start({ shareRequests: true });
+    await offer(2, 100);
+    const body = { code: "TOO_MANY_REQUESTS", outcome: "not-applied", retryAfterMs: 1_000 };
+    nodes.respond = ({ path, calls }) => {
+      if (path !== "/v1/calls") return refusal("TOO_MANY_REQUESTS", headers);
+      const results = Array.from({ length: calls }, (_, call) => ({ call, status: 429, body }));
+      return Response.json({ results }, { headers });
+    };
+    nodes.requests.length = 0;
+    await offer(10, 100);
+    await offer(0, 10_000);
+    expect(nodes.requests.reduce((sum, { calls }) => sum + calls, 0) < 400).toBe(isLimited);
+  });
+
   it("lets every call of a shed burst succeed", async () => {
     const { nodes, outcomes, offer, send } = start({ urls });
     nodes.respond = () => (performance.now() < 900 ? refusal("OVERLOADED") : undefined);

@@ -130,6 +130,8 @@ interface CallProgress {
   last: Retry | undefined;
   /** Whether the latest failure was a shed request, so that the next attempt needs the {@link RetryBudget}. */
   wasShed: boolean;
+  /** Whether the latest attempt got a redirect, which the next one follows without using the budget. */
+  isRedirected: boolean;
 }
 
 /** The traffic to one node. Scans and changes to the cluster have their own window, so that they do not hold up quick calls. */
@@ -159,6 +161,7 @@ function newProgress(nowMs: number, timeoutMs: number): CallProgress {
     unknownSinceMs: undefined,
     last: undefined,
     wasShed: false,
+    isRedirected: false,
   };
 }
 
@@ -266,8 +269,8 @@ export class Caller {
   }
 
   /** A call without budget skips the rest of its round, and asks again after its pause. */
-  #mayRetry({ wasShed }: CallProgress, round: Round, nowMs: number): boolean {
-    if (!wasShed || this.#budget.take(nowMs)) return true;
+  #mayRetry({ wasShed, isRedirected }: CallProgress, round: Round, nowMs: number): boolean {
+    if (!wasShed || isRedirected || this.#budget.take(nowMs)) return true;
     round.retryable = true;
     return false;
   }
@@ -396,6 +399,7 @@ function findWaitMs(
 }
 
 function record(progress: CallProgress, url: string, verdict: NextStep<unknown>): void {
+  progress.isRedirected = verdict.kind === "redirect";
   progress.attempts.push({ url, result: describe(verdict) });
   if (progress.attempts.length > ATTEMPTS_KEPT) progress.attempts.shift();
   if (verdict.kind === "retry") progress.last = verdict;

@@ -170,7 +170,7 @@ export async function sendShared(
       const { call, status } = (item ?? {}) as Partial<CallResult>;
       if (typeof call !== "number" || typeof status !== "number") return;
       answered++;
-      attempts[call]?.settle(toAttemptResult(item as CallResult, result.base));
+      attempts[call]?.settle(toAttemptResult(item as CallResult, result));
     };
     listResults(result.json)?.forEach(onResult);
     const cause =
@@ -220,8 +220,10 @@ const REPLAYED: HttpResponse["headers"] = {
 
 const readLeader = lenient(object({ leader: object(pick(wire.Leader, "url")) }));
 
-function toAttemptResult({ status, replayed, body }: CallResult, base: string): AttemptResult {
+function toAttemptResult({ status, replayed, body }: CallResult, outer: HttpResponse): AttemptResult {
   const to = status === 307 ? normalizeBaseUrl(readLeader(body, "problem")?.leader.url ?? "") : undefined;
   if (to !== undefined) return { kind: "redirect", to, isBare: false };
-  return { kind: "response", status, headers: replayed ? REPLAYED : NO_HEADERS, json: body, base };
+  // The outer headers tell a rate limit from a shed call.
+  const headers = replayed ? REPLAYED : status === 429 ? outer.headers : NO_HEADERS;
+  return { kind: "response", status, headers, json: body, base: outer.base };
 }

@@ -10,6 +10,8 @@ const REQUESTS = { min: 16, initial: 256, max: 2_048 };
 const GROWTH = { quick: 2, slow: 0.05 };
 /** A slower response has waited in a queue, which more connections would only lengthen. The factor allows for handshakes. */
 const QUICK = { factor: 3, ms: 20 };
+/** Each response raises the time of the fastest one by this much. */
+const FASTEST_AGING_MS = 0.05;
 /** The share of the limit that a lost or shed request takes away. */
 const DECREASE = 0.1;
 
@@ -94,7 +96,7 @@ export class SendWindow {
     this.#inFlight += weight;
     return sender.send(options).then((result) => {
       this.#inFlight -= weight;
-      if (result.kind !== "notSent") this.#adapt(result, weight, sentMs);
+      if (result.kind !== "notSent" && options.signal?.aborted !== true) this.#adapt(result, weight, sentMs);
       while (this.#first !== undefined && this.#inFlight < this.#limit) {
         const { start, next } = this.#first;
         this.#first = next;
@@ -113,7 +115,8 @@ export class SendWindow {
       this.#limit = Math.max(REQUESTS.min, this.#limit * (1 - DECREASE * weight));
       return;
     }
-    this.#fastestMs = Math.min(this.#fastestMs, tookMs);
+    // The baseline ages, because a redirect or a stale read is quicker than any write can be.
+    this.#fastestMs = Math.min(this.#fastestMs + FASTEST_AGING_MS * weight, tookMs);
     const growth = tookMs < QUICK.factor * this.#fastestMs + QUICK.ms ? GROWTH.quick : GROWTH.slow;
     // An unused limit decays, so that an earlier burst does not leave room for a flood of connections.
     const needed = Math.max(REQUESTS.initial, this.#first === undefined ? 2 * this.#inFlight : REQUESTS.max);

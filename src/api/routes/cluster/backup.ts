@@ -70,7 +70,10 @@ const takeBackup = route({
     }
     if (service.descriptors?.take("http") === false)
       return problemResponse(TOO_MANY_CONNECTIONS.code, TOO_MANY_CONNECTIONS, call.requestId());
-    const result = await service.backup();
+    const result = await service.backup().catch((error: unknown) => {
+      service.descriptors?.release("http");
+      throw error;
+    });
     if (result.kind === "failed") {
       service.descriptors?.release("http");
       return problemResponse(result.code, result, call.requestId());
