@@ -317,7 +317,15 @@ export class Caller {
   ): Promise<AttemptResult> {
     if (request.streamed) return attempt(base, request, options);
     const { sharing, quick, slow } = this.#findChannel(base);
-    const [{ shareable }, { shareRequests }] = [request, this.#options];
+    const { shareable } = request;
+    const { shareRequests } = this.#options;
+    // The usual call skips the window, whose bookkeeping would slow it down.
+    if (
+      shareable !== undefined &&
+      (shareRequests ?? this.#nodes.isMember(base)) &&
+      sharing.hasRoomFor(request)
+    )
+      return sharing.attempt(request, options, true);
     // Discovery may allow sharing while the attempt waits for its turn.
     const isOneCluster = (): boolean => shareRequests ?? this.#nodes.isMember(base);
     const isShared = (): boolean =>

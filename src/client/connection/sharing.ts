@@ -80,6 +80,11 @@ export class Sharing {
     });
   }
 
+  /** Whether a request to one cluster would be shared, and find few others ahead of it. */
+  hasRoomFor(request: HttpRequest): boolean {
+    return this.#open <= IN_FLIGHT_MAX && this.#waiting.length < CALLS_MAX && this.weigh(request, true) < 1;
+  }
+
   /** Returns the share of a request that {@link attempt} would use now. */
   weigh(request: HttpRequest, isOneCluster: boolean): number {
     return characters(request) <= CALL_CHARACTERS_MAX && this.#mayShare(request, isOneCluster)
