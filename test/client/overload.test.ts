@@ -185,6 +185,7 @@ describe("the retry budget", () => {
 
   it.each([
     ["limits the retries of shared calls that are shed", {}, true],
+    ["limits them for a token that is within its rate limit, too", { ratelimit: '"default";r=5;t=1' }, true],
     [
       "leaves alone the retries of shared calls that a token's rate limit refuses",
       { ratelimit: "r=0" },

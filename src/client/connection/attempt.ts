@@ -100,14 +100,14 @@ export async function attempt(
 }
 
 /**
- * Whether the node has refused the request because of its load. A token's rate limit has the code of a shed check, but it has a
- * `RateLimit` header.
+ * Whether the node has refused the request because of its load. A token's rate limit has the code of a shed check, but its
+ * `RateLimit` header says that no request remains.
  */
 export function isShed(result: AttemptResult): boolean {
   if (result.kind !== "response" || result.status < 429) return false;
   const { code } = (result.json ?? {}) as { readonly code?: unknown };
   if (code !== "TOO_MANY_REQUESTS") return code === "OVERLOADED";
-  return result.headers.get("ratelimit") === null;
+  return !/\br=0\b/.test(result.headers.get("ratelimit") ?? "");
 }
 
 /** Why an attempt was given up before its response. */
