@@ -1,11 +1,14 @@
 /** The middleware of this and of the released clients, while the node sheds its checks. */
 
 import { join } from "node:path";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished } from "vitest";
+import { serveApi } from "../../src/api/index.ts";
 import type { ErrorCode } from "../../src/base/index.ts";
 import * as current from "../../src/client/index.ts";
+import { makeBench } from "../api/kits/kit.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease, releasesSince, SIXTH_RELEASE } from "../support/released.ts";
+import { LOOPBACK, shedCallers } from "../support/shedding.ts";
 import { memoryCluster } from "./memory-cluster.ts";
 import { refusal } from "./stub-nodes.ts";
 
@@ -49,5 +52,32 @@ it.for(releasesSince(SIXTH_RELEASE))(
       await import(join(checkOutRelease(commit), "src/client/index.ts")),
       "TOO_MANY_REQUESTS",
     );
+  },
+);
+
+it.for([{ version: "this commit", commit: undefined }, ...releasesSince(SIXTH_RELEASE)])(
+  "keeps a subject blocked while a real port sheds the concurrent checks of $version",
+  async ({ commit }, context) => {
+    if (commit !== undefined) requires(context, "history");
+    const { RaftallyClient, fetchRateLimit }: typeof current =
+      commit === undefined ? current : await import(join(checkOutRelease(commit), "src/client/index.ts"));
+    const shedding = shedCallers([]);
+    const { api, service } = makeBench();
+    service.time = Date.now();
+    const server = await serveApi(api, { host: "127.0.0.1", port: 0, shedding });
+    onTestFinished(() => server.close(0));
+    const urls = [`http://127.0.0.1:${server.port}`];
+    const client = new RaftallyClient({ urls, discoverMs: 0, shareRequests: true });
+    await client.policies.put("api", { max: 2, window: "1h" });
+    const options = { policy: "api", timeoutMs: 1_000, pauseMs: 3_600_000, onError: () => undefined };
+    const handle = fetchRateLimit(client, { ...options, subject: ({ url }) => url }, () => new Response());
+    const visit = async (name: string) => (await handle(new Request(`http://site/${name}`))).status;
+    expect([await visit("blocked"), await visit("blocked"), await visit("blocked")]).toEqual([200, 200, 429]);
+    shedding.overload.admit({ caller: LOOPBACK, kind: "required", weight: 1e12 });
+    for (let round = 0; round < 6; round++) {
+      const visits = ["blocked", `a-${round}`, `b-${round}`, `c-${round}`].map(visit);
+      expect(await Promise.all(visits)).toEqual([429, 200, 200, 200]);
+    }
+    expect(shedding.overload.refused).toBeGreaterThanOrEqual(6);
   },
 );

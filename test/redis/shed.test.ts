@@ -1,13 +1,10 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
-import { fairnessKey } from "../../src/node/access/index.ts";
-import { shedCallers } from "../support/shedding.ts";
+import { LOOPBACK, shedCallers } from "../support/shedding.ts";
 import { exchange } from "./restricted.ts";
 import { serveMemory } from "./service.ts";
 
-async function serveOverloaded(
-  shedding = shedCallers([fairnessKey(undefined, "127.0.0.1")]),
-): Promise<number> {
+async function serveOverloaded(shedding = shedCallers([LOOPBACK])): Promise<number> {
   const server = await serveMemory({ shedding });
   onTestFinished(() => server.close(0));
   return server.port;
@@ -31,7 +28,7 @@ describe("the Redis port of an overloaded node", () => {
   });
 
   it("counts a pipelined transaction as load, and runs it", async () => {
-    const shedding = shedCallers([fairnessKey(undefined, "127.0.0.1")]);
+    const shedding = shedCallers([LOOPBACK]);
     const admit = vi.spyOn(shedding, "admit");
     const port = await serveOverloaded(shedding);
     expect(await exchange(port, "MULTI\r\nINCR a\r\nEXEC\r\n")).toBe("+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");

@@ -1,5 +1,9 @@
 import { defined } from "../../src/base/index.ts";
+import { fairnessKey } from "../../src/node/access/index.ts";
 import { Shedding } from "../../src/node/service/index.ts";
+
+/** An anonymous caller on this machine. */
+export const LOOPBACK: string = fairnessKey(undefined, "127.0.0.1");
 
 /** Returns a `Shedding` that refuses these callers, because each has far too much work in progress. */
 export function shedCallers(callers: readonly string[], weight = 1e12): Shedding {

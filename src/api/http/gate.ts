@@ -49,7 +49,7 @@ export class Gate {
       const detail = `pages of ${JSON.stringify(origin.slice(0, 100))} may not change anything here; ${advice}`;
       throw new ProblemError("FOREIGN_ORIGIN", detail);
     }
-    const shed = findShedError(context, "request");
+    const shed = findShedError(context);
     if (shed !== undefined) throw shed;
     return this.leave(context, await handler(context));
   }

@@ -13,6 +13,7 @@ import type { Duplex } from "node:stream";
 import { TLSSocket } from "node:tls";
 import { getRequestListener, RequestError } from "@hono/node-server";
 import { BODY_BYTES_MAX, ERRORS, type ErrorCode } from "../../base/index.ts";
+import type { Authenticator } from "../../node/access/index.ts";
 import {
   type Admission,
   type Certificate,
@@ -29,7 +30,7 @@ import { FastLane } from "./fast-lane.ts";
 import { TOKEN_HEADER } from "./forward-auth.ts";
 import { hasQueuedRequests, isQueued, keepParsing, runInTurn } from "./pipelining.ts";
 import { problemResponse, problemText } from "./problem.ts";
-import { admit, refusalCode, refuseOverload } from "./shed.ts";
+import { admit, refuse, refuseOverload } from "./shed.ts";
 import { Slices } from "./slices.ts";
 import { originForm } from "./target.ts";
 
@@ -50,6 +51,8 @@ export interface ServeOptions {
   readonly limits?: Partial<ServerLimits>;
   /** Shared with the Redis port. */
   readonly shedding?: Shedding;
+  /** Gives each tenant its own share under overload. */
+  readonly access?: Authenticator;
 }
 
 export interface ServerTls {
@@ -199,23 +202,24 @@ function onConnection(
 const ADMITTED: WeakMap<Socket, Admission> = new WeakMap();
 
 /** Returns a listener that checks a request's Host header, target and scheme, and then passes the request to `api`. */
-function routeTo(api: Api, { tls, connections }: ServeOptions, shedding: Shedding): RequestListener {
+function routeTo(api: Api, { tls, connections, access }: ServeOptions, shedding: Shedding): RequestListener {
   // `handle` never rejects: errors become responses, either in the application or in `adapterErrorResponse`.
   const handle = getRequestListener(api.fetch, { hostname: "localhost", errorHandler: adapterErrorResponse });
   const slices = new Slices(undefined, () => shedding.favorsAccepts);
   const { overload } = shedding;
-  const refuse: RequestListener = (incoming, outgoing) =>
+  const shed: RequestListener = (incoming, outgoing) =>
     void (refuseOverload(overload, incoming, outgoing) || handle(incoming, outgoing));
   return (incoming, outgoing) => {
-    if (refusesExcess(connections, incoming, outgoing))
-      return refuseEarly(outgoing, { ...TOO_MANY_CONNECTIONS, code: refusalCode(incoming) });
+    const isExcess = refusesExcess(connections, incoming, outgoing);
     const host = hostProblem(incoming);
     if (host !== undefined) return refuseEarly(outgoing, host);
     if (!prepareTarget(incoming)) return refuseEarly(outgoing, backslashIn(incoming));
     if (tls !== undefined && !recordScheme(incoming, tls)) return refuseEarly(outgoing, toHttps(incoming));
+    if (isExcess)
+      return void (refuse(incoming, outgoing, TOO_MANY_CONNECTIONS.detail) || handle(incoming, outgoing));
     const { socket } = incoming;
-    const admission = admit(shedding, incoming);
-    if (admission === undefined) return refuse(incoming, outgoing);
+    const admission = admit(shedding, access, incoming);
+    if (admission === undefined) return shed(incoming, outgoing);
     // The request may have been queued while other handlers ran. Skip it if the client has disconnected in the meantime.
     if (admission === "exempt")
       return slices.run(() => void (socket.destroyed || handle(incoming, outgoing)));
@@ -228,7 +232,7 @@ function routeTo(api: Api, { tls, connections }: ServeOptions, shedding: Sheddin
       if (socket.destroyed) finish();
       else if (overload.withdraw(admission, socket.readableEnded)) {
         ADMITTED.delete(socket);
-        refuse(incoming, outgoing);
+        shed(incoming, outgoing);
       } else void handle(incoming, outgoing).then(finish);
     });
   };

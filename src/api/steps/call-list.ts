@@ -7,7 +7,7 @@ import { SUBSCRIPTIONS_VERSION } from "../../base/index.ts";
 import type { Caller } from "../../node/access/index.ts";
 import type { ApiContext, Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
-import { findShedError } from "../http/shed.ts";
+import { findCallsError } from "../http/shed.ts";
 import { refuseParameters } from "../http/target.ts";
 import type { TextResponse } from "../http/text-response.ts";
 import { SharedCall, usualBytes } from "../request/shared-call.ts";
@@ -61,7 +61,7 @@ export class CallList {
 
   run(): Promise<Response> {
     const { context, outer, node } = this.#request;
-    const shed = findShedError(context, "calls");
+    const shed = findCallsError(context, this.#items);
     if (shed !== undefined) {
       const refusal = node.respondToError(shed, outer);
       for (const position of this.#items.keys()) this.#add(position, undefined, refusal);

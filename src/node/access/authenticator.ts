@@ -182,6 +182,11 @@ export class Authenticator {
     return this.#identify(token, freshness, nowMs);
   }
 
+  /** Never waits. The result may be outdated, so it must not authorize a request. */
+  findCached(token: string | undefined): Caller | undefined {
+    return this.#lookUp(token);
+  }
+
   /** Like {@link identify}, but queries the cluster for an unknown token even while access control is off. */
   async find(token: string): Promise<Identified> {
     const caller = await this.identify(token, "latest");

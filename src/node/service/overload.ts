@@ -70,6 +70,7 @@ export interface Work {
 export interface Admission {
   readonly work: Work;
   readonly startedMs: number;
+  isTakenBack: boolean;
 }
 
 interface Window {
@@ -136,26 +137,33 @@ export class Overload {
 
   /** Returns undefined if the request must be refused. Otherwise call {@link finish} or {@link withdraw}. */
   admit(work: Work): Admission | undefined {
-    if (!this.#hasRoom(work)) return void this.#countRefusal();
+    if (!this.hasRoom(work)) return void this.#countRefusal();
     this.#addPending(work.caller, work.weight);
     this.#window.pendingMax = Math.max(this.#window.pendingMax, this.#pending);
-    return { work, startedMs: this.#now() };
+    return { work, startedMs: this.#now(), isTakenBack: false };
   }
 
   /**
    * Takes back a request that has waited in a queue, if it is not worth starting. Returns whether to refuse it.
    * @param hasEnded - whether its caller has closed the connection, or only half of it.
    */
-  withdraw({ work, startedMs }: Admission, hasEnded: boolean): boolean {
+  withdraw(admission: Admission, hasEnded: boolean): boolean {
     if (!this.isShedding) return false;
-    const isExcess = startedMs < this.#loweredMs && !this.#hasRoom(work);
-    if (!hasEnded && !isExcess) return false;
-    this.#addPending(work.caller, -work.weight);
-    this.#countRefusal();
-    return true;
+    const isExcess = admission.startedMs < this.#loweredMs && !this.hasRoom(admission.work);
+    // Without a queue, the caller cannot have timed out, and has only half-closed its connection.
+    if (isExcess || (hasEnded && this.hasQueue)) this.takeBack(admission);
+    return admission.isTakenBack;
   }
 
-  finish({ work: { caller, weight }, startedMs }: Admission): void {
+  /** Counts an admitted request as refused. */
+  takeBack(admission: Admission): void {
+    admission.isTakenBack = true;
+    this.#addPending(admission.work.caller, -admission.work.weight);
+    this.#countRefusal();
+  }
+
+  finish({ work: { caller, weight }, startedMs, isTakenBack }: Admission): void {
+    if (isTakenBack) return;
     this.#addPending(caller, -weight);
     this.#refusalBudget = Math.min(SAVED_REFUSALS_MAX, this.#refusalBudget + weight);
     this.#window.finished += weight;
@@ -232,7 +240,7 @@ export class Overload {
   }
 
   /** A caller within its equal share is admitted even beyond the limit, so that one tenant's flood is refused first. */
-  #hasRoom({ caller, kind }: Work): boolean {
+  hasRoom({ caller, kind }: Omit<Work, "weight">): boolean {
     const limit = LIMIT_FACTORS[kind] * this.#limit;
     if (this.#pending < limit) return true;
     const own = this.#callers.get(caller) ?? 0;

@@ -136,6 +136,16 @@ it("refuses a limit check with a code that middleware does not take for an outag
   expect(head).toMatch(/^retry-after: 1\r$/im);
 });
 
+it("refuses each call of a shared request, so that released clients keep sharing", async () => {
+  const { fill, open } = await serve();
+  await fill("http");
+  const calls = JSON.stringify({ calls: [{ path: INCREMENT }] });
+  const head = `POST /v1/calls HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: ${calls.length}`;
+  const answer = await new RawConnection(open("http")).send(`${head}\r\n\r\n${calls}`).answer();
+  expect(JSON.parse(answer.body)).toMatchObject({ results: [{ status: 429 }] });
+  expect(answer.head).toMatch(/^connection: close/im);
+});
+
 it("serves a Redis client during a leak of HTTP connections", async () => {
   const { servers, fill } = await serve();
   await fill("http");

@@ -3,18 +3,20 @@ import { connect, createServer, type Socket } from "node:net";
 import { connect as connectSecurely } from "node:tls";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { serveApi } from "../../../src/api/index.ts";
+import { Authenticator } from "../../../src/node/access/index.ts";
 import { Listener, Shedding } from "../../../src/node/service/index.ts";
 import { Authority } from "../../support/certificates.ts";
-import { shedCallers } from "../../support/shedding.ts";
-import { INCREMENT, makeBench, RawConnection } from "../kits/kit.ts";
+import { LOOPBACK, shedCallers } from "../../support/shedding.ts";
+import { INCREMENT, makeBench, OPERATOR, post, RawConnection } from "../kits/kit.ts";
 
 const AUTHORITY = new Authority();
 const CHECK = '{"key":"a","max":5,"window":"1m"}';
 
 async function serve(shedding: Shedding) {
   const bench = makeBench();
+  const access = new Authenticator(bench.service, []);
   const tls = { certificate: { ...AUTHORITY.issue(), expiresMs: Date.now() + 86_400_000 }, only: false };
-  const server = await serveApi(bench.api, { host: "127.0.0.1", port: 0, tls, shedding });
+  const server = await serveApi(bench.api, { host: "127.0.0.1", port: 0, tls, shedding, access });
   onTestFinished(() => server.close(0));
   const open = async (scheme = "http"): Promise<Socket> => {
     const options = { host: "127.0.0.1", port: server.port, allowHalfOpen: true };
@@ -25,7 +27,7 @@ async function serve(shedding: Shedding) {
     await once(socket, scheme === "http" ? "connect" : "secureConnect");
     return socket;
   };
-  return { ...bench, open };
+  return { ...bench, access, open };
 }
 
 function request(line: string, body = "", headers = ""): string {
@@ -42,7 +44,7 @@ describe.each(["http", "https"])("an overloaded node, over %s,", (scheme) => {
     ["POST /v1/limit", CHECK, 429, "TOO_MANY_REQUESTS"],
     ["POST /v1/sessions", "", 429, "TOO_MANY_REQUESTS"],
   ])("refuses %s without a change, and keeps the connection", async (line, body, status, code) => {
-    const { open, service } = await serve(shedCallers(["127.0.0.1"]));
+    const { open, service } = await serve(shedCallers([LOOPBACK]));
     const { index } = service;
     const connection = new RawConnection(await open(scheme));
     for (let attempt = 0; attempt < 2; attempt++) {
@@ -55,14 +57,14 @@ describe.each(["http", "https"])("an overloaded node, over %s,", (scheme) => {
   });
 
   it.each(["/v1/cluster", "/metrics", "/livez", "/readyz"])("still serves %s", async (path) => {
-    const { open } = await serve(shedCallers(["127.0.0.1"]));
+    const { open } = await serve(shedCallers([LOOPBACK]));
     const answer = await new RawConnection(await open(scheme)).send(request(`GET ${path}`)).answer();
     expect(answer.status).toBe(200);
   });
 });
 
 it("refuses each call of a shared request, and answers a client's probe", async () => {
-  const { open, service } = await serve(shedCallers(["127.0.0.1"]));
+  const { open, service } = await serve(shedCallers([LOOPBACK]));
   const connection = new RawConnection(await open());
   const send = async (calls: object[]) =>
     JSON.parse((await connection.send(request("POST /v1/calls", JSON.stringify({ calls }))).answer()).body);
@@ -75,7 +77,7 @@ it("refuses each call of a shared request, and answers a client's probe", async 
 });
 
 it("lets a web page read its refusal", async () => {
-  const { open, service } = await serve(shedCallers(["127.0.0.1"]));
+  const { open, service } = await serve(shedCallers([LOOPBACK]));
   const connection = new RawConnection(await open());
   const send = (line: string, headers = "") => {
     const text = request(line, "", `Origin: http://localhost\r\n${headers}`);
@@ -87,16 +89,48 @@ it("lets a web page read its refusal", async () => {
   expect(head).toMatch(/^access-control-allow-origin: http:\/\/localhost/im);
 });
 
-it("serves a quiet caller beside a token that floods the node", async () => {
-  const { open } = await serve(shedCallers(["Bearer flood"]));
+it("sheds a shared request without a check before one with a check", async () => {
+  const shedding = shedCallers([]);
+  const usual = { caller: LOOPBACK, kind: "usual", weight: 1 } as const;
+  while (shedding.overload.hasRoom(usual)) shedding.overload.admit(usual);
+  const { open, service } = await serve(shedding);
+  service.time = Date.now();
   const connection = new RawConnection(await open());
-  const flood = request(`POST ${INCREMENT}`, "", "Authorization: Bearer flood\r\n");
-  expect((await connection.send(flood).answer()).status).toBe(503);
-  expect((await connection.send(request(`POST ${INCREMENT}`)).answer()).status).toBe(200);
+  const send = async (...calls: object[]) => {
+    const { body } = await connection.send(request("POST /v1/calls", JSON.stringify({ calls }))).answer();
+    return JSON.parse(body).results.map(({ status }: { status: number }) => status);
+  };
+  for (let round = 0; round < 200; round++) expect(await send({ path: INCREMENT })).toEqual([429]);
+  expect([service.counter("hits"), shedding.overload.refused]).toEqual([undefined, 200]);
+  expect(shedding.overload.hasRoom(usual)).toBe(false);
+  expect(await send({ path: INCREMENT }, { path: "/v1/limit", body: JSON.parse(CHECK) })).toEqual([200, 200]);
+});
+
+it("refuses every token of a tenant that floods the node, and invalid tokens of a flooding address, but serves another tenant", async () => {
+  const bench = await serve(shedCallers(["tenant flood", LOOPBACK]));
+  const createToken = async (name: string, tenant: string): Promise<string> => {
+    const body = JSON.stringify({ name, tenant, may: { count: [""] } });
+    const created = await post(bench, "/v1/tokens", {
+      body,
+      headers: { Authorization: `Bearer ${OPERATOR}` },
+    });
+    expect(created.status, await created.clone().text()).toBe(201);
+    return JSON.parse(await created.text()).token;
+  };
+  const tokens = [await createToken("a", "flood"), await createToken("b", "flood"), "invalid"];
+  tokens.push(await createToken("c", "quiet"));
+  await bench.access.identify(undefined);
+  const connection = new RawConnection(await bench.open());
+  const statuses: number[] = [];
+  for (const token of tokens) {
+    const text = request(`POST ${INCREMENT}`, "", `Authorization: Bearer ${token}\r\n`);
+    statuses.push((await connection.send(text).answer()).status);
+  }
+  expect(statuses).toEqual([503, 503, 503, 200]);
 });
 
 it("closes a connection once refusals outnumber the responses", async () => {
-  const { open } = await serve(shedCallers(["127.0.0.1"]));
+  const { open } = await serve(shedCallers([LOOPBACK]));
   const connection = new RawConnection(await open());
   let refusals = 0;
   while (!(await connection.send(request(`POST ${INCREMENT}`)).answer()).head.includes("Connection: close"))
@@ -118,6 +152,7 @@ describe.each([
     const write = service.write.bind(service);
     const connection = new RawConnection(await open(scheme));
     vi.spyOn(service, "write").mockImplementation(async (command) => {
+      hasQueue.mockClear();
       leave(connection.socket);
       await expect.poll(() => hasQueue.mock.calls.length + abandon.mock.calls.length).toBeGreaterThan(0);
       return await write(command);

@@ -149,7 +149,27 @@ describe("a node whose callers time out", () => {
   });
 });
 
+it("a node that still sheds serves a half-closed request once its queue is gone", () => {
+  const node = new Node();
+  node.run(10, { load: 4 });
+  node.run(2, { load: 0.25 });
+  const admission = node.overload.admit({ caller: "nc", kind: "usual", weight: 1 });
+  expect([node.overload.isShedding, admission && node.overload.withdraw(admission, true)]).toEqual([
+    true,
+    false,
+  ]);
+});
+
 describe("a node refuses nothing", () => {
+  it("in a cold start that is too slow for its first callers", () => {
+    const node = new Node();
+    node.diskMs = 300;
+    node.run(0.3, { load: 0.5, timeoutMs: 250 });
+    node.diskMs = 0;
+    node.run(5, { load: 0.5, timeoutMs: 250 });
+    expect(node.overload.refused).toBe(0);
+  });
+
   it("while many callers wait patiently, even if a few give up", () => {
     const node = new Node();
     node.run(30, { load: 2, timeoutMs: 1e9 }, { load: 0.04 });

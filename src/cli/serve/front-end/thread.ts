@@ -96,6 +96,7 @@ node.serve<FrontEndCalls>({
         connections: httpConnections,
         tls: settings.tls,
         shedding,
+        access,
         onError: (error) => node.notify("reportError", toCloneableError(error)),
       }).then((opened) => {
         server = opened;
