@@ -88,7 +88,8 @@ async function findCapacity(
       capacity = Math.max(capacity, await measureRate(call, callers, plan.seconds / 2));
     if (capacity === 0) throw new Error(`no call was served with ${percent}% of a core`);
     if (capacity <= plan.capacityMax || percent === PERCENT_MIN) return { percent, capacity };
-    percent = Math.max(PERCENT_MIN, Math.floor((percent * plan.capacityMax) / capacity));
+    // A node has fixed costs, so its capacity falls faster than its limit.
+    percent = Math.max(PERCENT_MIN, Math.floor(percent * Math.max(0.5, plan.capacityMax / capacity)));
   }
 }
 
