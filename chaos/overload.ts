@@ -60,6 +60,26 @@ async function raiseUntilShed(cluster: Cluster, flood: Flood): Promise<number> {
   return level;
 }
 
+/** Continues the flood until an operator has read the flooded node's status and metrics through another member. */
+async function inspectDuringFlood(cluster: Cluster, flood: Flood, level: number, id: string): Promise<void> {
+  const url = cluster.nodes.find((node) => node.id !== id)?.url;
+  const read = async (path: string): Promise<void> => {
+    const response = await fetch(`${url}${path}?node=${id}`, {
+      signal: AbortSignal.timeout(RECOVERY_MS_MAX),
+    });
+    const text = await response.text();
+    if (!response.ok) throw new Error(`${path} of the flooded node responded with ${text}`);
+  };
+  let isReading = true;
+  const reading = Promise.all(["/v1/cluster", "/metrics"].map(read)).finally(() => {
+    isReading = false;
+  });
+  const flooding = async (): Promise<void> => {
+    while (isReading) await press(cluster, flood, level);
+  };
+  await Promise.all([reading, flooding()]);
+}
+
 /** Waits until the requests of a whole second are served, and no node sheds. */
 async function awaitRecovery(cluster: Cluster, flood: Flood, level: number): Promise<void> {
   const countUnserved = (): number => flood.count("shed") + flood.count("unknown");
@@ -84,6 +104,7 @@ async function overload({ cluster, act: { faults, load, say } }: Hurt, route: Ro
   const fault = faults.begin("overload", [id], { detail: route });
   try {
     const level = await raiseUntilShed(cluster, flood);
+    await inspectDuringFlood(cluster, flood, level, id);
     const [receded, recededMs] = [Math.floor(Math.min(level / 2, level - RECEDED_LEVELS)), performance.now()];
     await awaitRecovery(cluster, flood, receded);
     const seconds = ((performance.now() - recededMs) / 1_000).toFixed(1);
