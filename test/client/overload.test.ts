@@ -167,7 +167,25 @@ describe("sharing", () => {
       send(1);
       await vi.advanceTimersByTimeAsync(20);
     }
-    expect(nodes.openMax).toBe(256);
+    expect(nodes.openMax).toBeLessThan(80);
+  });
+
+  it("sends a nearby node fewer and larger requests the longer it takes", async () => {
+    const { nodes, offer } = await startSharing();
+    nodes.latencyMs = () => 400;
+    await offer(10, 1_000);
+    nodes.requests.length = 0;
+    await offer(10, 1_000);
+    expect(nodes.requests.length).toBeLessThan(20);
+  });
+
+  it("delays a call by at most a quarter of the time that a nearby node takes", async () => {
+    const { nodes, outcomes, offer } = await startSharing();
+    nodes.latencyMs = () => 160;
+    for (let steps = 1; steps <= 100; steps++) {
+      await offer(10, 10);
+      expect(outcomes["done"]).toBeGreaterThanOrEqual(20 + 10 * (steps - 21));
+    }
   });
 });
 

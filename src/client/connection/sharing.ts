@@ -24,8 +24,10 @@ const OPEN_EAGER_MAX = 64;
 const OPEN_MAX = 256;
 /** A shared attempt counts as this share of a request against the node's window, which thus starts with room for 10,000. */
 const SHARED_WEIGHT = 1 / 40;
-/** A node is nearby if it has ever responded within this time. No attempt waits longer for a slow request. */
+/** A node is nearby if it has ever responded within this time. Attempts wait this long for a slow request. */
 const NEARBY_MS = 10;
+/** Or they wait for this share of that request's age. An overloaded node thus gets few, large requests, which cost it less for each call. */
+const WAIT_SHARE = 1 / 4;
 /** A longer call is sent alone. */
 const CALL_CHARACTERS_MAX = 4_096;
 /** A request takes no further call beyond this length, which stays below the usual limits of proxies. */
@@ -54,9 +56,9 @@ export class Sharing {
   #versionProbe: Promise<AttemptResult> | undefined;
   /** The attempts in flight that were sent without the route. They do not count against `IN_FLIGHT_MAX`. */
   #unshared = 0;
-  /** The requests in flight, without those that have proved to be slow. */
-  readonly #inFlight = new Set<object>();
-  /** The requests in flight, including the slow ones. */
+  /** When each request was sent whose response has not begun, oldest first. */
+  readonly #inFlight = new Map<object, number>();
+  /** The requests whose response has not ended. */
   #open = 0;
   /** The probes that have succeeded after a broken connection, since a shared request last got a response. */
   #breaks = 0;
@@ -168,10 +170,10 @@ export class Sharing {
       this.#isScheduled = false;
       const isEager = !this.#isNearby && this.#open < OPEN_EAGER_MAX;
       if (isEager || this.#inFlight.size < IN_FLIGHT_MAX) return this.#sendWaiting();
-      this.#timer ??= setTimeout(() => {
-        this.#inFlight.clear();
-        this.#sendWaiting();
-      }, NEARBY_MS);
+      if (this.#timer !== undefined) return;
+      const [sentMs = 0] = this.#inFlight.values();
+      const waitMs = Math.max(NEARBY_MS, Math.round(WAIT_SHARE * (performance.now() - sentMs)));
+      this.#timer = setTimeout(() => this.#sendWaiting(), waitMs);
     }, queueMicrotask);
   }
 
@@ -204,8 +206,8 @@ export class Sharing {
   async #send(attempts: readonly SharedAttempt[]): Promise<void> {
     const [first] = attempts;
     if (first === undefined) return;
-    this.#inFlight.add(attempts);
     const sentMs = performance.now();
+    this.#inFlight.set(attempts, sentMs);
     const onResponse = ({ kind }: AttemptResult): void => {
       this.#inFlight.delete(attempts);
       this.#isNearby ||= kind === "response" && performance.now() - sentMs < NEARBY_MS;

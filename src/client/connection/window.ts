@@ -14,6 +14,8 @@ const QUICK = { factor: 3, ms: 20 };
 const FASTEST_AGING_MS = 0.05;
 /** The share of the limit that a lost or shed request takes away. */
 const DECREASE = 0.1;
+/** A queued attempt that has this share of its time left is sent, however slow the node has been. */
+const RESERVED_SHARE_MAX = 0.8;
 
 export interface Sender {
   /** The share of a request that the attempt would take if it were sent now. */
@@ -79,7 +81,7 @@ export class SendWindow {
       const nowMs = performance.now();
       const restMs = Math.ceil(findDueMs() - nowMs);
       // A request that times out costs the node its work and a connection, and leaves the outcome unknown.
-      if (restMs <= Math.min(2 * this.#usualMs, timeoutMs / 2)) return giveUp();
+      if (restMs <= Math.min(2 * this.#usualMs, RESERVED_SHARE_MAX * timeoutMs)) return giveUp();
       leave(this.#send(sender, { ...options, timeoutMs: restMs, leftMs: beganMs + leftMs - nowMs }));
     };
     const waiter: Waiter = { start };
