@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { connect as connectSecurely } from "node:tls";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { RedisConnection } from "../../../chaos/index.ts";
 import { createApi, Metrics, serveApi } from "../../../src/api/index.ts";
 import { connectionFindings, parsePortLoads } from "../../../src/client/doctor/connections.ts";
@@ -122,9 +122,12 @@ describe.each([false, true])("with TLS: %s", (hasTls) => {
 it("sends the refusal to a silent HTTP client that it displaces", async () => {
   const { counts, open, fill } = await serve();
   await fill("http");
+  const admit = vi.spyOn(counts.http, "admit");
   const first = new RawConnection(open("http"));
   await until(() => counts.http.use().refused === 1, "the refusals");
   for (let count = 0; count < EXCESS; count++) open("http");
+  await until(() => counts.http.use().refused === 1 + EXCESS, "the refusals");
+  expect(admit.mock.calls.map(([{ destroyed }]) => destroyed)).toEqual([true, false, false]);
   expect((await first.answer()).status).toBe(503);
 });
 
