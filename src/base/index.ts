@@ -24,6 +24,14 @@ export {
   reaches,
 } from "./health.ts";
 export {
+  describeSlowParts,
+  HEALTH_LEVELS,
+  HEALTH_PARTS,
+  type HealthPart,
+  type PartReport,
+  type SlowPart,
+} from "./health-parts.ts";
+export {
   BATCH_MAX,
   BEARER_TOKEN,
   BODY_BYTES_MAX,
@@ -93,6 +101,7 @@ export {
   FINAL_REFUSALS_VERSION,
   FIRST_VERSION,
   FORWARDING_VERSION,
+  HEALTH_VERSION,
   type IdentityFormat,
   isKnownFormat,
   LIMITER_VERSION,

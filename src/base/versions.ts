@@ -11,7 +11,7 @@
  * | 6 | 0.5.0 | stored periods and the history of limits; patches and results of policy changes; `newPeriod` and `ifClosed`; the times of calls in sliding windows; raised rates of buckets; holds and missing TTLs in fixed windows; refunds ignore holds; policies for IP addresses; plans, grants, slots, labels and notices |
  * | 7 | 0.6.0 | a batch is refused if it gives one `once` ID of a counter two amounts; an event's ID is searched in both neighbouring periods; `asOf`, and the allowance of late usage; anchors on a boundary, in `next` and of gained quotas; the permission `customers`; `blockFor`; seats; `maxOverage` and `notifyBelow`; every settlement of a hold spends grants; claims follow allowances and closing; a limit on the grants that a refund revives; chains have the subtotals of their first labels; the log grows to a quarter of a large snapshot; fragments of a period share its allowance; webhooks |
  * | 8 | 0.7.0 | entries carry the budget of their background work; compare-and-set of settings |
- * | 9 | 0.8.0 | an expired hold does not change the value of a later set |
+ * | 9 | 0.8.0 | an expired hold does not change the value of a later set; nodes report their health |
  */
 
 import { defined } from "./assert.ts";
@@ -70,6 +70,8 @@ export const COMPARED_SETTINGS_VERSION = 8;
 export const PASS_LAG_VERSION = 8;
 /** A void can take back what its grant has paid. */
 export const REBILL_VERSION = 8;
+/** The first cluster version in which nodes report their health to each other. */
+export const HEALTH_VERSION = 9;
 export const NEWEST_VERSION = 9;
 
 /** The formats that the nodes of a cluster version write. */

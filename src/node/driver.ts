@@ -30,6 +30,7 @@ import type { Effects, NodeEvent, NodeTrace, Response } from "./decide/events.ts
 import type { NodeReducer } from "./decide/reducer.ts";
 import { diverged, NOTHING_YET, noRoom, STOPPED } from "./decide/refusals.ts";
 import { asError, RemovedFromCluster, removedMessage } from "./errors.ts";
+import { HealthMonitor, type PingFrontEnd } from "./health-monitor.ts";
 import { LagTrend } from "./lag-trend.ts";
 import { sendWrite } from "./peer-writes.ts";
 import { Peers } from "./peers.ts";
@@ -58,6 +59,7 @@ export interface DriverOptions {
    */
   readonly onLaterVersion: (version: number) => Promise<void>;
   readonly telemetry: Telemetry;
+  readonly pingFrontEnd?: PingFrontEnd | undefined;
   readonly onTrace: (trace: NodeTrace) => void;
   /**
    * Called after each batch of events, before the responses are sent. Callers then see the current leader and members
@@ -98,6 +100,8 @@ const LATE_TICKS = 2;
 const EARLY_MS = 1;
 /** The process counts as having been paused if its tick timer is overdue by more than this many ms. */
 const PAUSE_MS = 100;
+/** A shorter delay of the tick timer is ordinary jitter. */
+const DELAY_MS = 20;
 
 export class NodeDriver {
   readonly #options: DriverOptions;
@@ -182,7 +186,10 @@ export class NodeDriver {
     });
     const sendingTo = (id: NodeId): ReturnType<SnapshotTransfers["sendingTo"]> =>
       this.#transfers.sendingTo(id);
+    const health = new HealthMonitor(options);
     this.#periodic = [
+      every(STALL_CHECK_MS, (nowMs) => this.feed(health.poll(this.#keeper.isTaking, nowMs))),
+      every(CLOCK_MS, (nowMs) => health.broadcast(this.#reachable, nowMs)),
       every(STALL_CHECK_MS, () => this.#telemetry.checkForStalledWrite()),
       every(STALL_CHECK_MS, () => this.#telemetry.checkForStalledState(store.load)),
       every(ANNOUNCE_MS, () => this.#peers.announce(reducer.status().leader)),
@@ -251,8 +258,9 @@ export class NodeDriver {
   #step(event: NodeEvent): void {
     if (this.#closed) return;
     const nowMs = performance.now();
-    if (nowMs - Math.max(this.#untilMs, this.#steppedMs) > PAUSE_MS)
-      this.#reducer.step({ kind: "resumed" }, nowMs);
+    const lateMs = nowMs - Math.max(this.#untilMs, this.#steppedMs);
+    if (lateMs > DELAY_MS) this.#reducer.step({ kind: "delayed", ms: lateMs }, nowMs);
+    if (lateMs > PAUSE_MS) this.#reducer.step({ kind: "resumed" }, nowMs);
     this.#steppedMs = nowMs;
     this.#reducer.step(event, nowMs);
     if (!isRoutine(event)) {
@@ -483,6 +491,8 @@ export class NodeDriver {
         return this.#replyWithClock(from);
       case "diskLevel":
         return this.feed({ kind: "diskLevel", from, level: packet.level });
+      case "health":
+        return this.feed({ ...packet, from });
       case "slowDown":
         return this.feed(packet);
       case "snapshotOffer":
@@ -636,6 +646,7 @@ function isRoutine(event: NodeEvent): boolean {
   if (event.kind === "receive")
     return event.message.kind === "heartbeat" || event.message.kind === "heartbeatResponse";
   if (event.kind === "diskSpace" || event.kind === "diskLevel") return true;
+  if (event.kind === "health" || event.kind === "threads") return true;
   return event.kind === "tick" || event.kind === "clock" || event.kind === "announce";
 }
 

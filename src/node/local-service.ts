@@ -1,21 +1,23 @@
 /**
  * Implements `NodeService` for the whole lifetime of the process. It turns each call into an event for the driver and
- * holds the caller's promise until the response arrives. It also reports the node's status and readiness. Until the
+ * holds the caller's promise until the response arrives. It also reports the node's status. Until the
  * node is running, every request is refused.
  */
 
 import { randomInt } from "node:crypto";
-import { defined, formatBytes } from "../base/index.ts";
+import { defined } from "../base/index.ts";
 import { type Configuration, type Member, type NodeId, nodeId } from "../raft/index.ts";
 import type { Bundle, Command, Totals } from "../state-machine/index.ts";
 import type { NodeStore, Query } from "../store/index.ts";
 import type { Transport } from "../transport/index.ts";
 import type { Forward, NodeEvent, RequestId, Response } from "./decide/events.ts";
-import type { Lag, NodeReducer } from "./decide/reducer.ts";
+import type { NodeReducer } from "./decide/reducer.ts";
 import { STOPPED } from "./decide/refusals.ts";
 import type { NodeDriver } from "./driver.ts";
+import type { PingFrontEnd } from "./health-monitor.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { PeerClient } from "./peer-client.ts";
+import { checkReadiness } from "./readiness.ts";
 import { ScriptCache } from "./scripts/cache.ts";
 import { withSeparateJobs } from "./scripts/separate-jobs.ts";
 import { ScriptSubmitter } from "./scripts/submit.ts";
@@ -26,7 +28,6 @@ import type {
   Check,
   ClusterView,
   Consistency,
-  DiskSpace,
   FollowOptions,
   LeaderOptions,
   LeaderReportResult,
@@ -88,6 +89,8 @@ export class LocalService implements NodeService, NodeView {
   /** Collects the limit checks of the front-end threads for other members. It is set by the front end. */
   collectLimitActivity: (() => Promise<readonly LimitActivity[]>) | undefined;
   collectRefusals: ((query: RefusalQuery) => Promise<readonly ThreadRefusals[]>) | undefined;
+  /** It is set by the front end. */
+  pingFrontEnd: PingFrontEnd | undefined;
   /** The address of the Redis port. It is set by the front end once that port is open. */
   redisAddress: string | undefined;
   /** The value of `--advertise-redis`. It is set by the front end. */
@@ -279,7 +282,8 @@ export class LocalService implements NodeService, NodeView {
 
   #report(): MemberReport {
     const [status, members, checks] = [this.status(), this.members(), this.checks()];
-    return { kind: "report", status, members, checks, clockMs: Date.now() };
+    const isEvacuated = this.#running?.reducer.isEvacuated;
+    return { kind: "report", status, members, checks, isEvacuated, clockMs: Date.now() };
   }
 
   async backup(): Promise<BackupResult> {
@@ -357,6 +361,7 @@ export class LocalService implements NodeService, NodeView {
       leader: leader === undefined ? undefined : { id: leader.id, url: leader.api },
       leaderVersion: reducer.leaderVersion,
       dropsEntries: reducer.dropsEntries,
+      isEvacuated: reducer.isEvacuated,
       configuration,
       clusterVersion,
       isNewCluster: reducer.isNewCluster,
@@ -409,6 +414,8 @@ export class LocalService implements NodeService, NodeView {
       upgradeAwaits: raft.role === "leader" ? reducer.upgradeAwaits : undefined,
       peers: peerStatuses(this.#running),
       alarm: reducer.alarm,
+      slowParts: orUndefined(reducer.health.verdict.slowParts),
+      sick: reducer.health.verdict.sickParts.length > 0 || undefined,
       clockAheadMs: reducer.clockAheadMs(performance.now()),
       ageMs: wholeMs(reducer.ageMs(performance.now())),
       electionTimeoutMs: reducer.electionTicks * this.#running.tickMs,
@@ -486,28 +493,7 @@ export class LocalService implements NodeService, NodeView {
   checks(): readonly Check[] {
     if (this.#running === undefined)
       return [{ name: "started", ok: false, detail: this.#notRunningRefusal().detail }];
-    const { reducer, driver } = this.#running;
-    const { leader, term } = reducer.status();
-    return [
-      {
-        name: "leader",
-        ok: leader !== undefined,
-        detail: leader === undefined ? `no leader is known in term ${term}` : `${leader} leads term ${term}`,
-      },
-      appliedCheck(reducer.lag(performance.now())),
-      catchUpCheck(driver.catchUpProblem),
-      diskCheck(this.telemetry),
-      {
-        name: "state",
-        ok: !reducer.diverged,
-        detail: reducer.alarm ?? "no divergence from other nodes was detected",
-      },
-      {
-        name: "serving",
-        ok: !reducer.stopping,
-        detail: reducer.stopping ? "shutting down" : "not shutting down",
-      },
-    ];
+    return checkReadiness(this.#running, this.telemetry, performance.now());
   }
 }
 
@@ -562,6 +548,7 @@ function peerStatuses({ driver, reducer, transport }: Running): readonly PeerSta
         roundTripMs: roundToMicroseconds(roundTrips.get(id)),
         match: progress?.match,
         state: progress?.state,
+        slowParts: orUndefined(reducer.health.slowPartsOf(id)),
       };
     });
 }
@@ -574,50 +561,14 @@ function memberRole({ voters, outgoing, learners }: Configuration, id: NodeId): 
   return voters.includes(id) ? "voter" : "leaving";
 }
 
+function orUndefined<T>(list: readonly T[]): readonly T[] | undefined {
+  return list.length === 0 ? undefined : list;
+}
+
 function roundToMicroseconds(ms: number | undefined): number | undefined {
   return ms === undefined ? undefined : Math.round(ms * 1_000) / 1_000;
 }
 
 function wholeMs(ms: number | undefined): number | undefined {
   return ms === undefined ? undefined : Math.ceil(ms);
-}
-
-/**
- * The readiness check for unapplied entries. Lag is measured against the leader's commit index, because a follower's
- * own commit index does not include the entries that the follower has not received.
- */
-function appliedCheck({ entries, ageMs, isBehind }: Lag): Check {
-  const name = "applied";
-  if (ageMs === undefined)
-    return { name, ok: false, detail: "has not caught up with the cluster since it started" };
-  const age = isBehind ? `, and the state is up to ${Math.ceil(ageMs / 1_000)} s old` : "";
-  return { name, ok: !isBehind, detail: `${entries} committed entries are not applied${age}` };
-}
-
-function catchUpCheck(problem: string | undefined): Check {
-  const detail = problem === undefined ? "" : `this node cannot catch up: ${problem}`;
-  return { name: "catchup", ok: problem === undefined, detail };
-}
-
-/** A node is not ready if its oldest log write has been waiting for the disk for more than this many ms. */
-const HANGING_MS = 1_000;
-
-interface Disk {
-  readonly writeAgeMs: number;
-  readonly diskSpace: DiskSpace | undefined;
-}
-
-/** The readiness check that fails while the disk is stalled. A node that lacks space stays ready for reads and deletes. */
-export function diskCheck({ writeAgeMs, diskSpace }: Disk): Check {
-  const name = "disk";
-  if (writeAgeMs > HANGING_MS) {
-    const seconds = (writeAgeMs / 1_000).toFixed(1);
-    return { name, ok: false, detail: `a write to the log has been waiting for ${seconds} s` };
-  }
-  if (diskSpace === undefined) return { name, ok: true, detail: "the free disk space is unknown" };
-  const { freeBytes, totalBytes, level } = diskSpace;
-  const left = `${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} are free`;
-  if (level !== "ok")
-    return { name, ok: true, detail: `${level === "low" ? "below the reserve" : "full"}: ${left}` };
-  return { name, ok: true, detail: freeBytes < totalBytes / 10 ? `nearly full: ${left}` : left };
 }

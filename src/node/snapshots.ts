@@ -280,15 +280,21 @@ export class SnapshotKeeper {
   #due: Promise<void> | undefined;
   /** The snapshots whose files are held until the state has been restored from them. */
   #installing: SnapshotMeta[] = [];
+  #unfinished = 0;
 
   constructor(options: SnapshotKeeperOptions) {
     this.#options = options;
   }
 
+  get isTaking(): boolean {
+    return this.#unfinished > 0;
+  }
+
   /** Takes a snapshot, after waiting for any snapshot that is in progress. */
   take(): Promise<SnapshotManifest> {
     const taken = this.#taking.then(() => this.#options.store.takeSnapshot());
-    this.#taking = taken.catch(() => undefined);
+    this.#unfinished += 1;
+    this.#taking = taken.catch(() => undefined).then(() => this.#unfinished--);
     return taken.then((manifest) => {
       this.#options.onTaken(manifest);
       return manifest;

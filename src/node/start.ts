@@ -394,6 +394,7 @@ class Start {
       tickMs: TICK_MS,
       onLaterVersion: (version) => this.#directory.recordClusterVersion(version),
       telemetry,
+      pingFrontEnd: service.pingFrontEnd,
       onTrace: (trace) => {
         telemetry.report(trace);
         onTrace?.(trace);

@@ -63,6 +63,7 @@ const ELECTION_BOUNDS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2, 4, 8, 16, 32];
 const STATUS_CHANGES: ReadonlySet<TelemetryEvent["kind"]> = new Set([
   "role",
   "leader",
+  "health",
   "started",
   "stopping",
 ]);

@@ -56,6 +56,7 @@ export type {
   Ready,
   TraceEvent,
 } from "./events.ts";
+export { OUTPACED_TIMES } from "./leader.ts";
 export { isUpToDate } from "./log.ts";
 export { Raft, type RaftStatus } from "./raft.ts";
 export {

@@ -119,7 +119,7 @@ export function tickLeader(state: State): void {
  * A leader's disk counts as stalled if a log write takes this many times as long on the leader as on another voter. The
  * write must also have been pending for at least the `diskBackoff` delay.
  */
-const OUTPACED_TIMES = 3;
+export const OUTPACED_TIMES = 3;
 
 /** Whether a voter's disk is much faster than the leader's. Call this once per tick: it updates `outpacedTicks`. */
 function isOutpaced(state: State): boolean {

@@ -408,7 +408,7 @@ export class Connection {
   }
 
   #finishAdmission(): void {
-    if (this.#admission !== undefined) this.#parts.shedding.overload.finish(this.#admission);
+    if (this.#admission !== undefined) this.#parts.shedding.finish(this.#admission);
     this.#admission = undefined;
   }
 

@@ -1,7 +1,7 @@
 /**
  * Every node is also a Redis Sentinel, which names the leader as the master. Every node accepts writes, so a client may
  * stay with a former leader. Clients resend their unanswered commands when they switch, which can count twice, so a
- * switch is published only if the node that was named is unreachable.
+ * switch is published only if the node that was named is unreachable, or is sick and has no unanswered writes.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -18,6 +18,8 @@ const LOCATE_MS = 500;
 const ADDRESS_CACHE_MS = 200;
 /** A former leader counts as unreachable once it has not responded for this long, which outlasts a reconnection. */
 const UNREACHABLE_MS = 1_000;
+/** The last replies of an evacuated node need this long to reach their clients. */
+const EVACUATED_MS = 200;
 const PROBE_INTERVAL_MS = 250;
 const WILDCARD = /^(?:0\.0\.0\.0|[0:]+)$/;
 
@@ -27,6 +29,7 @@ interface Address {
   readonly id: NodeId;
   readonly host: string;
   readonly port: string;
+  readonly isEvacuated?: boolean | undefined;
 }
 
 /** `none`: the member responded, but has no Redis port or is too old to report. */
@@ -113,7 +116,8 @@ export class Sentinel {
       .then((report): Located => {
         const address = report.kind === "report" ? findAddress(report.status) : undefined;
         if (address !== undefined) this.#addresses.set(id, address);
-        if (report.kind === "report") return address ?? "none";
+        if (report.kind === "report")
+          return address ? { ...address, isEvacuated: report.isEvacuated } : "none";
         return report.code === "MEMBER_UNREACHABLE" || report.code === "MEMBER_NOT_FOUND"
           ? "unreachable"
           : "none";
@@ -129,6 +133,10 @@ export class Sentinel {
     this.#named.set(subscriber, this.#latestLeader);
     if (this.#latestLeader !== undefined) this.#locate(this.#latestLeader).catch(this.#onError);
     if (!this.#isWatching) this.#watch().catch(this.#onError);
+  }
+
+  isSubscribed(subscriber: Subscriber): boolean {
+    return this.#named.has(subscriber);
   }
 
   unsubscribe(subscriber: Subscriber): void {
@@ -150,8 +158,9 @@ export class Sentinel {
           if (named === undefined) this.#named.set(subscriber, master.id);
         for (const id of new Set([...this.#named.values()].flatMap((named) => named ?? []))) {
           const sinceMs = failingSinceMs.get(id) ?? performance.now();
-          if (id === master.id || (await this.#locate(id)) !== "unreachable") failingSinceMs.delete(id);
-          else if (performance.now() - sinceMs < UNREACHABLE_MS) failingSinceMs.set(id, sinceMs);
+          const waitMs = id === master.id ? undefined : findSwitchDelayMs(await this.#locate(id));
+          if (waitMs === undefined) failingSinceMs.delete(id);
+          else if (performance.now() - sinceMs < waitMs) failingSinceMs.set(id, sinceMs);
           else {
             failingSinceMs.delete(id);
             this.#publishSwitch(id, master);
@@ -175,6 +184,12 @@ export class Sentinel {
       subscriber.publish("+switch-master", `${before} ${master.host} ${master.port}`);
     }
   }
+}
+
+/** How long a former leader must stay in this state before its clients are switched; undefined if they stay. */
+function findSwitchDelayMs(located: Located): number | undefined {
+  if (located === "unreachable") return UNREACHABLE_MS;
+  return located !== "none" && located.isEvacuated === true ? EVACUATED_MS : undefined;
 }
 
 function findAddress({ id, advertisedRedis, redisAddress, peerAddress }: NodeStatus): Address | undefined {

@@ -62,6 +62,9 @@ const CUT_OFF_MS = 5_000;
 /** The time that the clients of a cut-off node get to read their replies, in addition to the write timeout, ms. */
 const CUT_OFF_GRACE_MS = 5_000;
 
+/** Sentinels publish a switch within this many ms. A client that had moved before would be switched while it has commands in flight. */
+const SWITCH_MS = 1_000;
+
 const HANDSHAKE_MS = 10_000;
 const TOO_MANY_CLIENTS = error("ERR max number of clients reached");
 
@@ -131,12 +134,25 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   if (secure !== undefined) server.on("connection", (socket) => closeIfSilent(socket, options));
   const listener = await Listener.open(server, options);
   shedding.add(listener);
+  disconnectWhenEvacuated(service, () => [...open.values()].filter((one) => !sentinel.isSubscribed(one)));
   return {
     port: listener.port,
     use,
     renew: (certificate) => secure?.renew(certificate),
     close: closeWhileCutOff({ listener, leadership: parts.leadership, open, secure }, options),
   };
+}
+
+/** A client that Sentinel has not switched asks for the master again only after its connection has closed. */
+function disconnectWhenEvacuated({ cluster }: NodeService, list: () => readonly Connection[]): void {
+  let wasEvacuated = false;
+  cluster.subscribe(({ isEvacuated = false }) => {
+    const disconnect = (): void => {
+      for (const connection of list()) connection.end();
+    };
+    if (isEvacuated && !wasEvacuated) setTimeout(disconnect, SWITCH_MS).unref();
+    wasEvacuated = isEvacuated;
+  });
 }
 
 interface Port {

@@ -45,7 +45,7 @@ export { blameEntry, describeFailure, EntryFailure, type EntryName, withEntries 
 export { LOST_ADVICE, NoRoom, StorageFailure } from "./errors.ts";
 export { countersIn, NewerBackupError, readBackup } from "./snapshots/backup-read.ts";
 export { writeBackup } from "./snapshots/backup-write.ts";
-export { type RunningTask, readTask } from "./state/state-task.ts";
+export { type RunningTask, readFlushTask, readTask } from "./state/state-task.ts";
 export type {
   BackupManifest,
   BackupStream,

@@ -236,7 +236,7 @@ export interface Applied {
   readonly background: Background;
 }
 
-/** Hints in shared memory. The state machine's thread writes all but `callers`. The first two have one element. */
+/** Hints in shared memory. The state machine's thread writes all but `callers` and `flushTask`. The first two have one element. */
 export interface StateLoad {
   /** The Unix time of the latest limit check or single increment. */
   readonly checkedAtMs: Float64Array;
@@ -244,6 +244,8 @@ export interface StateLoad {
   readonly isFlushBehind: Int32Array;
   /** What the thread is doing: see `runTask`. */
   readonly task: Int32Array;
+  /** What the flush thread is doing: see `runFlushTask`. */
+  readonly flushTask: Int32Array;
   /** The tenants of the checks that were applied, with "" for no tenant. */
   readonly tenants: Activity;
   /** The clients of this node's front-end threads, by `fairnessKey`. */

@@ -42,7 +42,15 @@
  */
 
 import { Packr, RESERVE_START_SPACE, Unpackr } from "msgpackr";
-import { assertNever, crc32c, HASH_MODULUS, type Hash52, plainFault } from "../base/index.ts";
+import {
+  assertNever,
+  crc32c,
+  HASH_MODULUS,
+  type Hash52,
+  HEALTH_LEVELS,
+  HEALTH_PARTS,
+  plainFault,
+} from "../base/index.ts";
 import {
   type Configuration,
   type Entry,
@@ -88,6 +96,7 @@ const ANNOUNCE = 7;
 const CLOCK = 8;
 const DISK_LEVEL = 9;
 const SLOW_DOWN = 10;
+const HEALTH = 11;
 
 const packr = new Packr({ useRecords: false });
 // `copyBuffers` makes msgpackr copy binary data. A decoded log entry stays in memory for a long time, and would
@@ -132,6 +141,11 @@ function encodeContent(content: FrameContent): unknown[] {
       return [DISK_LEVEL, content.level !== "ok", content.level === "full"];
     case "slowDown":
       return [SLOW_DOWN];
+    case "health":
+      return [
+        HEALTH,
+        ...content.parts.flatMap(({ level, delayMs }) => [HEALTH_LEVELS.indexOf(level), delayMs]),
+      ];
     case "snapshotOffer": {
       const { meta, bytes, sha256, digest, token } = content.offer;
       return [SNAPSHOT_OFFER, encodeMeta(meta), bytes, sha256, digest, token];
@@ -167,6 +181,13 @@ function decodeContent(value: unknown): FrameContent {
     }
     case SLOW_DOWN:
       return { kind: "slowDown" };
+    case HEALTH: {
+      const parts = HEALTH_PARTS.map(() => ({
+        level: HEALTH_LEVELS[fields.integer("level", HEALTH_LEVELS.length)] ?? "slow",
+        delayMs: fields.integer("delay"),
+      }));
+      return { kind: "health", parts };
+    }
     case SNAPSHOT_OFFER: {
       const offer = {
         meta: decodeMeta(fields.raw()),

@@ -1,3 +1,4 @@
+import type { PartReport } from "../base/index.ts";
 import type { Member, Message, NodeId, RemovedMember, SnapshotMeta } from "../raft/index.ts";
 import type { Detours } from "./address.ts";
 import type { Secret } from "./secret.ts";
@@ -13,6 +14,8 @@ export type Packet =
   | { readonly kind: "diskLevel"; readonly level: "ok" | "low" | "full" }
   /** Asks the leader for less background work. Sent only from cluster version 8 on. */
   | { readonly kind: "slowDown" }
+  /** One report for each of `HEALTH_PARTS`. Sent only from cluster version 9 on. */
+  | { readonly kind: "health"; readonly parts: readonly PartReport[] }
   /**
    * Asks the receiver to fetch a snapshot from the sender's peer port over HTTP, using the offer's
    * `token`.

@@ -1,7 +1,14 @@
 /** A driver with a scripted reducer and a store that the test provides. */
 
+import { Health } from "../../src/node/decide/health.ts";
 import { NodeDriver } from "../../src/node/driver.ts";
-import { type Effects, LocalService, type NodeEvent, type NodeReducer } from "../../src/node/index.ts";
+import {
+  type Effects,
+  LocalService,
+  NODE_SETTINGS,
+  type NodeEvent,
+  type NodeReducer,
+} from "../../src/node/index.ts";
 import { index, nodeId, type SnapshotMeta, term } from "../../src/raft/index.ts";
 import { EMPTY_TOTALS } from "../../src/state-machine/index.ts";
 import type { NodeStore } from "../../src/store/index.ts";
@@ -66,6 +73,8 @@ export function scriptedDriver(script: Script): NodeDriver {
   const left = [...wants];
   const reducer = {
     step: onStep,
+    health: new Health(NODE_SETTINGS.applyStallMs),
+    clusterVersion: 0,
     drain: () => ({ ...NONE, ...left.shift() }),
     abandon: () => [],
     lag: () => ({ entries: 0, ageMs: 0, isBehind: false }),

@@ -207,7 +207,8 @@ describe("a node at rest", () => {
     const events: { readonly atMs: number; readonly kind: string }[] = [];
     const startMs = performance.now();
     const onStep = ({ kind }: NodeEvent): void => {
-      if (kind !== "clock" && kind !== "announce") events.push({ atMs: performance.now() - startMs, kind });
+      if (!["clock", "announce", "threads", "delayed"].includes(kind))
+        events.push({ atMs: performance.now() - startMs, kind });
     };
     const driver = scriptedDriver({
       ...{ wants: [], store: {}, tickMs: TICK_MS, onFatal: (error: Error) => expect.fail(error.message) },

@@ -1,5 +1,6 @@
 import { expect, it } from "vitest";
-import { diskCheck, LocalService } from "../../src/node/local-service.ts";
+import { LocalService } from "../../src/node/local-service.ts";
+import { diskCheck } from "../../src/node/readiness.ts";
 
 const ROOM = {
   freeBytes: 50e9,

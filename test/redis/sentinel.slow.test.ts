@@ -17,6 +17,7 @@ class Node extends MemoryService {
     ["n3", { redisAddress: "10.0.0.3:4300" }],
   ]);
   readonly asked: string[] = [];
+  readonly evacuated = new Set<string>();
 
   lead(id: string): void {
     const members = ["n1", "n2", "n3"].map((name) => ({ ...OWN, id: nodeId(name) }));
@@ -34,6 +35,7 @@ class Node extends MemoryService {
       status: { ...this.status(), id, ...report },
       members: [],
       checks: [],
+      isEvacuated: this.evacuated.has(id),
       clockMs: 0,
     };
   }
@@ -88,6 +90,32 @@ it("publishes a switch only once the node that it named is unreachable", async (
   expect(await client.ask("PING")).toContain("pong");
   node.reports.delete("n3");
   expect(await client.reply()).toContain("\r\nraftally 10.0.0.3 4300 pod-1.peers 4300\r\n");
+});
+
+it("publishes a switch from a sick node only once that node has no unanswered writes", async () => {
+  const { node, port } = await start("n3");
+  const client = new RedisConnection(port);
+  await client.ask("SUBSCRIBE", "+switch-master");
+  node.reports.set("n3", { ...node.reports.get("n3"), sick: true });
+  node.lead("n1");
+  const { bytesRead } = client.socket;
+  const isProbed = (): boolean => node.asked.filter((id) => id === "n3").length > 4;
+  await until(() => isProbed() || client.socket.bytesRead > bytesRead, "the former leader was probed");
+  expect(await client.ask("PING")).toContain("pong");
+  node.evacuated.add("n3");
+  expect(await client.reply()).toContain("\r\nraftally 10.0.0.3 4300 pod-1.peers 4300\r\n");
+});
+
+it("disconnects the clients of an evacuated node, keeps its subscribers, and accepts new connections", async () => {
+  const { node, port } = await start("n3");
+  const client = new RedisConnection(port);
+  const subscriber = new RedisConnection(port);
+  await client.ask("PING");
+  await subscriber.ask("SUBSCRIBE", "+switch-master");
+  node.about = Object.assign(node.status(), { isEvacuated: true });
+  await until(() => client.socket.readableEnded, "the client is disconnected");
+  expect(await subscriber.ask("PING")).toContain("pong");
+  expect(await new RedisConnection(port).ask("PING")).toBe("+PONG\r\n");
 });
 
 it("publishes a switch to a client that subscribed while the leader was already unreachable", async () => {

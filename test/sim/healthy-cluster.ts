@@ -35,6 +35,10 @@ interface ClusterOptions {
   readonly sharesClocks?: boolean;
   readonly limits?: Limits;
   readonly rowMs?: (id: NodeId) => number;
+  /** The additional duration of a node's next task of this kind, ms. */
+  readonly extraMs?: (id: NodeId, task: "sync" | "apply" | "query") => number;
+  /** The members that send no health reports, like those of older releases. */
+  readonly withoutReports?: readonly NodeId[];
   /** The additional delay of a message that is sent now, ms. */
   readonly delayMs?: () => number;
 }
@@ -75,17 +79,25 @@ export function createHealthyCluster(options: ClusterOptions): readonly SimNode[
         syncMs: (1 - SPREAD) * syncMs,
         diskMs: 0.5,
         rowMs: () => options.rowMs?.(id) ?? 0,
+        batchMs: (task) => options.extraMs?.(id, task) ?? 0,
         segmentBytes: 1_000_000,
         sqlite: false,
         state: { ...INSTANT_WRITE_BACK, prng: new Prng(seed), count: nothing },
         clockRate: 1,
-        perils: { ...NO_PERILS, stall: () => 2 * SPREAD * syncMs * prng.real() },
+        perils: {
+          ...NO_PERILS,
+          stall: () => 2 * SPREAD * syncMs * prng.real() + (options.extraMs?.(id, "sync") ?? 0),
+        },
         core: options.cores?.[id],
         send: (_, message) => send(id, message.to, { kind: "receive", message }),
         forward: nothing,
         sendClock: (_, clockMs) => {
           for (const to of options.sharesClocks ? ids : [])
             if (to !== id) send(id, to, { kind: "clock", from: id, clockMs });
+        },
+        sendHealth: (parts) => {
+          for (const to of options.sharesClocks && !options.withoutReports?.includes(id) ? ids : [])
+            if (to !== id) send(id, to, { kind: "health", from: id, parts });
         },
         sendSlowDown: (_, to) => send(id, to, { kind: "slowDown" }),
         sendDigest: nothing,

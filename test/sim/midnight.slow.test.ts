@@ -55,6 +55,11 @@ describe("a simulated cluster whose rows fall due together", { timeout: 300_000 
     expect(drainMs).toBeLessThan(4_000);
   });
 
+  it("takes no node for sick while a follower applies many slices at once", () => {
+    const { sick, drainMs } = simulate({ due: { counters: 8_000 }, rowMs: 0.1, slowFactor: 3 });
+    expect([sick, drainMs > 4_000]).toEqual([[], true]);
+  });
+
   it("releases holds as fast with a hung follower as with a dead one, once the hang is recognized", () => {
     const due = { holds: 5_000 };
     const { holdsMs, waitsMs } = simulate({ due, follower: "hung" });

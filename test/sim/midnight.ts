@@ -45,6 +45,8 @@ export interface Morning {
   readonly lagMs: number;
   /** The number of entries after the deadline. */
   readonly entries: number;
+  /** The nodes that were ever sick. */
+  readonly sick: readonly NodeId[];
   /** The final value of the counter with the holds, at each working node. */
   readonly values: readonly (bigint | undefined)[];
 }
@@ -74,6 +76,7 @@ class Midnight {
   readonly #nodes: readonly SimNode[];
   readonly #firstApplies: Map<number, { readonly atMs: number; readonly digest: number }> = new Map();
   readonly #probes: { readonly node: SimNode; readonly boot: number; waitMs: number }[] = [];
+  readonly #sick: Set<NodeId> = new Set();
   #slowNode: SimNode | undefined;
   #phase: "filling" | "measuring" | "over" = "filling";
   #lagMs = 0;
@@ -132,6 +135,7 @@ class Midnight {
       drainMs,
       lagMs: this.#lagMs,
       entries,
+      sick: [...this.#sick],
       values,
     };
   }
@@ -209,6 +213,7 @@ class Midnight {
   }
 
   #applied(index: number, digest: number): void {
+    for (const { id, reducer } of this.#nodes) if (reducer?.health.verdict.sickParts[0]) this.#sick.add(id);
     const first = this.#firstApplies.get(index) ?? { atMs: this.#queue.now, digest };
     this.#firstApplies.set(index, first);
     assert(digest === first.digest, "midnight: all nodes do the same work in an entry");

@@ -27,6 +27,8 @@ export interface SimMachineOptions {
   readonly diskMs: number;
   /** Returns the time that an apply takes for each row that it touches, ms. */
   readonly rowMs: () => number;
+  /** Returns the additional duration of a batch, ms. */
+  readonly batchMs?: ((kind: "apply" | "query") => number) | undefined;
   /** Multiplies the size that is reported for a snapshot. */
   readonly snapshotScale: number;
   /** Returns the duration of a restore, ms. */
@@ -81,6 +83,7 @@ export class SimMachine {
     const outcomes: PackedOutcomes[] = [];
     const digests: StateDigest[] = [];
     let done = 0;
+    this.#occupy(this.#options.batchMs?.("apply") ?? 0);
     this.#inTurn(() => {
       const state = this.#state;
       while (done < entries.length) {
@@ -112,7 +115,7 @@ export class SimMachine {
 
   restore(meta: SnapshotMeta): void {
     // A restore copies and opens a file, so it takes longer than an apply, and later requests wait.
-    this.#freeAt = Math.max(this.#freeAt, this.#options.queue.now) + this.#options.restoreMs();
+    this.#occupy(this.#options.restoreMs());
     this.#inTurn(() => {
       this.#restore(meta);
       return true;
@@ -120,6 +123,7 @@ export class SimMachine {
   }
 
   query(ticket: number, queries: readonly Query[]): void {
+    this.#occupy(this.#options.batchMs?.("query") ?? 0);
     this.#inTurn(() => {
       const state = this.#state;
       const [first] = queries;
@@ -183,6 +187,10 @@ export class SimMachine {
       totals: disk.state.totals,
       background: this.#state.background(),
     });
+  }
+
+  #occupy(ms: number): void {
+    this.#freeAt = Math.max(this.#freeAt, this.#options.queue.now) + ms;
   }
 
   #inTurn(job: Job): void {

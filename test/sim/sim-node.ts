@@ -3,7 +3,7 @@
  * It can be killed (even between two effects), paused, stopped and restarted at any moment.
  */
 
-import { defined, FINAL_REFUSALS_VERSION, type Prng } from "../../src/base/index.ts";
+import { defined, FINAL_REFUSALS_VERSION, type PartReport, type Prng } from "../../src/base/index.ts";
 import {
   type Effects,
   type Forward,
@@ -40,7 +40,7 @@ import { LogBytes } from "./log-bytes.ts";
 import { simulatedPeriodAt, withOtherData } from "./periods.ts";
 import { SimClock } from "./sim-clock.ts";
 import { type Crash, type Recovered, SimDisk } from "./sim-disk.ts";
-import { SimMachine } from "./sim-machine.ts";
+import { SimMachine, type SimMachineOptions } from "./sim-machine.ts";
 import type { StateSettings } from "./sim-state.ts";
 import { SimWriter, type Trouble } from "./sim-writer.ts";
 import { CLUSTER_ID, type StateFile } from "./state-file.ts";
@@ -70,6 +70,7 @@ interface SimNodeOptions {
   readonly diskMs: number;
   /** Returns the time that an apply takes for each row that it touches, ms. */
   readonly rowMs: () => number;
+  readonly batchMs?: SimMachineOptions["batchMs"];
   /** The size of a log segment, bytes. */
   readonly segmentBytes: number;
   /** Whether the state is in SQLite. */
@@ -92,6 +93,8 @@ interface SimNodeOptions {
   readonly forward: (from: SimNode, forward: Forward) => void;
   /** Tells all others what its wall clock shows, ms since 1970. */
   readonly sendClock: (from: SimNode, clockMs: number) => void;
+  /** Without this, no node is ever sick. */
+  readonly sendHealth?: ((parts: readonly PartReport[]) => void) | undefined;
   readonly sendSlowDown: (from: SimNode, to: NodeId) => void;
   readonly sendDigest: (from: SimNode, digest: StateDigest) => void;
   readonly sendSnapshot: (from: SimNode, to: NodeId, snapshot: StateFile) => void;
@@ -192,6 +195,7 @@ export class SimNode {
       snapshotScale: options.hasLargeSnapshots === true ? 40 : 1,
       state: options.state,
       rowMs: options.rowMs,
+      batchMs: options.batchMs,
       restoreMs: options.perils.restoreMs,
       mayWrite: () => this.#mayWrite(),
       damaged: (reason) => {
@@ -303,7 +307,9 @@ export class SimNode {
     if (this.#paused === undefined) return;
     const waited = this.#paused;
     this.#paused = undefined;
-    this.#pausedMs += this.clock.ms - this.#pausedSince;
+    const ms = this.clock.ms - this.#pausedSince;
+    this.#pausedMs += ms;
+    this.reducer?.step({ kind: "delayed", ms }, this.clock.ms);
     const ticks = Math.min(this.#missedTicks, this.reducer?.catchUpTicks ?? 0);
     this.#missedTicks = 0;
     if (this.#options.reportsPauses === true) this.feed({ kind: "resumed" });
@@ -470,6 +476,7 @@ export class SimNode {
       const clockMs = Math.max(0, Math.floor(START_MS + this.clock.wallMs));
       this.#step({ kind: "clock", from: this.id, clockMs });
       this.#options.sendClock(this, clockMs);
+      this.#options.sendHealth?.(this.reducer.health.report(this.clock.ms));
     }
     this.#options.queue.after(this.clock.virtual(CLOCK_MS), () => this.#tellClock(boot));
   }

@@ -226,7 +226,7 @@ function routeTo(api: Api, { tls, connections, access }: ServeOptions, shedding:
     ADMITTED.set(socket, admission);
     const finish = (): void => {
       if (ADMITTED.get(socket) === admission) ADMITTED.delete(socket);
-      overload.finish(admission);
+      shedding.finish(admission);
     };
     slices.run(() => {
       if (socket.destroyed) finish();

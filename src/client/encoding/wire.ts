@@ -1793,6 +1793,12 @@ export interface Peer {
   readonly match?: number;
   /** How the leader is replicating its log to this peer. Only the leader reports it */
   readonly state?: "probe" | "replicate" | "snapshot";
+  /** The slow parts that the peer has reported. Absent if there are none */
+  readonly slowParts?: readonly {
+    readonly part: "log" | "flush" | "apply" | "frontEnd";
+    /** How much longer than usual the part's latest slow task has taken, in ms */
+    readonly delayMs: number;
+  }[];
 }
 export const Peer: Readers<Peer> = {
   id: string,
@@ -1802,6 +1808,14 @@ export const Peer: Readers<Peer> = {
   roundTripMs: optional(number),
   match: optional(number),
   state: optional(oneOf("probe", "replicate", "snapshot")),
+  slowParts: optional(
+    list(
+      object({
+        part: oneOf("log", "flush", "apply", "frontEnd"),
+        delayMs: number,
+      }),
+    ),
+  ),
 };
 
 export interface RedisRefusal {
@@ -1877,6 +1891,14 @@ export interface NodeStatus {
   readonly peers: readonly Peer[];
   /** Present if the nodes' checksums (`digest`) differ */
   readonly alarm?: string;
+  /** The parts of this node that stay slow. Absent if there are none */
+  readonly slowParts?: readonly {
+    readonly part: "log" | "flush" | "apply" | "frontEnd";
+    /** How much longer than usual the part's latest slow task has taken, in ms */
+    readonly delayMs: number;
+  }[];
+  /** Present if a slow part is clearly faster on another voter */
+  readonly sick?: boolean;
   /** The value of `--election-timeout`, in ms */
   readonly electionTimeoutMs?: number;
   /** The Redis commands that this node has rejected as incompatible. Absent if there are none */
@@ -1927,6 +1949,15 @@ export const NodeStatus: Readers<NodeStatus> = {
   upgradeAwaits: optional(list(string)),
   peers: list(object(Peer)),
   alarm: optional(string),
+  slowParts: optional(
+    list(
+      object({
+        part: oneOf("log", "flush", "apply", "frontEnd"),
+        delayMs: number,
+      }),
+    ),
+  ),
+  sick: optional(boolean),
   electionTimeoutMs: optional(number),
   redisRefusals: optional(list(object(RedisRefusal))),
   redisAddress: optional(string),

@@ -1,4 +1,4 @@
-import { LEADER_WAIT_MS, SCAN_MS } from "../../base/index.ts";
+import { LEADER_WAIT_MS, type PartReport, SCAN_MS } from "../../base/index.ts";
 import type {
   EntriesToLoad,
   Entry,
@@ -54,6 +54,13 @@ export interface ScriptWrite {
   readonly locks?: ReadonlySet<string>;
 }
 
+/** The latest task of the flush thread or the front end, which the driver can only poll. */
+export interface PolledTask {
+  readonly id: number;
+  readonly allowanceMs: number;
+  readonly isDone: boolean;
+}
+
 export type NodeEvent =
   | { readonly kind: "tick" }
   /** The process has not run for a while, so the messages that follow may be old. */
@@ -86,6 +93,16 @@ export type NodeEvent =
   | { readonly kind: "diskLevel"; readonly from: NodeId; readonly level: DiskLevel }
   /** A follower cannot keep up with the background work. */
   | { readonly kind: "slowDown" }
+  | { readonly kind: "health"; readonly from: NodeId; readonly parts: readonly PartReport[] }
+  /** The main thread could not run for `ms`. */
+  | { readonly kind: "delayed"; readonly ms: number }
+  /** The latest tasks of the threads that the driver polls, and whether a snapshot is being taken. */
+  | {
+      readonly kind: "threads";
+      readonly flush: PolledTask;
+      readonly frontEnd: PolledTask;
+      readonly isCopying: boolean;
+    }
   /** The log write with this sequence number, and all earlier ones, are durable. */
   | { readonly kind: "persisted"; readonly seq: number }
   /** The oldest pending `apply` or `restore` effect has finished. */
@@ -211,7 +228,7 @@ export interface NodeSettings {
   readonly unappliedBytesMax: number;
   /** The maximum size in bytes of one batch of entries for the state machine. */
   readonly applyBytesMax: number;
-  /** A leader transfers leadership if its state machine has not responded for this many ms. */
+  /** A leader transfers leadership if its state machine has not responded, or a part has been slow, for this many ms. */
   readonly applyStallMs: number;
   /**
    * While rows fall due and no client is writing, the leader appends an entry without commands every this many ms. A backlog

@@ -1,12 +1,13 @@
 /**
  * Decides when a leader transfers leadership without being asked, which voter it chooses, and when a voter declines.
  *
- * The successor checks its own health, and ignores the leader's `timeoutNow` message if it is unfit to lead. The
- * leader therefore needs no health reports from its peers. Members on older releases always accept, so they can still
- * replace a stuck leader.
+ * The successor checks its own health, and ignores the leader's `timeoutNow` message if it is unfit to lead. Only a
+ * leader that is slow, but not stuck, needs the health reports of its peers. Members on older releases always accept, so
+ * they can still replace a stuck leader.
  */
 
 import { Backoff, type NodeId, type Raft } from "../../raft/index.ts";
+import type { Verdict } from "./health.ts";
 
 /** The conditions that can prevent a node from responding to the writes that it commits. */
 export interface Fitness {
@@ -15,6 +16,7 @@ export interface Fitness {
   readonly applyWaitMs: number;
   /** The voters that should lead instead, because this leader lacks the disk space that a majority has. */
   readonly successorsWithSpace: readonly NodeId[];
+  readonly health: Verdict;
 }
 
 interface HandoverOptions {
@@ -28,7 +30,7 @@ export class Handover {
   readonly #applyStallMs: number;
   readonly #isReachable: (id: NodeId) => boolean;
   readonly #backoff: Backoff;
-  /** Whether this node is transferring leadership because its state machine has stalled or its disk lacks space. */
+  /** Whether this node is transferring leadership because it is sick, its state machine has stalled, or its disk lacks space. */
   #isAttempting = false;
   #nextAttemptMs = 0;
   /** The successors that this leader has tried in `term`, most recent last. */
@@ -46,15 +48,16 @@ export class Handover {
    * `applyStallMs`, but a follower declines after half that time. The follower's threshold is lower because it starts
    * to apply each entry slightly later than the leader.
    */
-  accepts({ mustLeave, applyWaitMs }: Fitness): boolean {
+  accepts({ mustLeave, applyWaitMs, health }: Fitness): boolean {
+    if (health.sickParts.length > 0) return false;
     return !mustLeave && applyWaitMs < this.#applyStallMs / 2;
   }
 
   /**
-   * Starts a leadership transfer if this node is the leader but is stopping, diverged, stalled or short of disk space.
+   * Starts a leadership transfer if this node is the leader but is stopping, diverged, sick, stalled or short of disk space.
    * Such a node can still win a later election, and then transfers leadership again.
    */
-  advance({ mustLeave, applyWaitMs, successorsWithSpace }: Fitness, nowMs: number): void {
+  advance({ mustLeave, applyWaitMs, successorsWithSpace, health }: Fitness, nowMs: number): void {
     if (this.#raft.transferring) return;
     if (this.#isAttempting) {
       this.#isAttempting = false;
@@ -65,6 +68,8 @@ export class Handover {
     // A transfer blocks writes, so a stalled leader backs off between attempts. A leader that is stopping or has
     // diverged accepts no writes anyway, and retries immediately.
     if (mustLeave) this.begin(undefined);
+    else if (health.healthier.length > 0 && nowMs >= this.#nextAttemptMs)
+      this.#isAttempting = this.begin(undefined, health.healthier);
     else if (applyWaitMs >= this.#applyStallMs && nowMs >= this.#nextAttemptMs)
       this.#isAttempting = this.begin(undefined);
     else if (successorsWithSpace.length > 0 && nowMs >= this.#nextAttemptMs)

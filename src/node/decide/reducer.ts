@@ -50,8 +50,10 @@ import { ClusterChanges } from "./cluster-changes.ts";
 import { Contact } from "./contact.ts";
 import { DiskGuard } from "./disk-guard.ts";
 import { DivergenceCheck } from "./divergence.ts";
+import { Evacuation } from "./evacuation.ts";
 import type { Effects, NodeEvent, NodeSettings, NodeTrace, Origin, Response } from "./events.ts";
 import type { Fitness } from "./handover.ts";
+import { Health } from "./health.ts";
 import { ReadQueue } from "./read-queue.ts";
 import {
   ACCESS_CHANGED,
@@ -59,6 +61,7 @@ import {
   diverged,
   noLeader,
   overloaded,
+  SICK,
   stopping,
   unknown,
 } from "./refusals.ts";
@@ -107,6 +110,8 @@ const CLOSING_TICK_MS = 1_000;
 
 export class NodeReducer {
   readonly electionTicks: number;
+  readonly health: Health;
+  readonly #evacuation: Evacuation;
   readonly #raft: Raft;
   readonly #settings: NodeSettings;
   readonly #self: NodeId;
@@ -144,6 +149,9 @@ export class NodeReducer {
     this.#settings = options.settings;
     this.#self = options.raft.self;
     this.electionTicks = options.raft.settings.electionTicks;
+    this.health = new Health(options.settings.applyStallMs);
+    // A command that waits for a read in the front end must still be refused.
+    this.#evacuation = new Evacuation(options.settings.readMs);
     this.#versions = new Versions(options.raft.self, options.isNewCluster);
     this.#clusterChanges = new ClusterChanges({
       raft: this.#raft,
@@ -204,23 +212,28 @@ export class NodeReducer {
         return this.#disk.reported(event.from, event.level);
       case "slowDown":
         return this.#pace.slowDown(nowMs);
+      case "health":
+      case "delayed":
+      case "threads":
+        return this.health.step(event, nowMs);
       case "applied":
         return this.#applied(event.applied, nowMs);
       case "queried":
+        this.health.queried(event.answers.index, nowMs);
         return this.#reads.queried(event.ticket, event.answers);
       case "snapshotTaken":
         this.#snapshots.taken(event.snapshot, event.bytes);
         return this.#compact();
       case "persisted":
+        this.health.ended("log", event.seq, nowMs);
+        return this.#raft.step(event);
       case "snapshotReceived":
       case "snapshotProgress":
       case "snapshotSent":
       case "entriesLoaded":
         return this.#raft.step(event);
       case "unreachable":
-        this.#clusterChanges.unlinked(event.peer);
-        this.#versions.unlinked(event.peer);
-        this.#disk.reported(event.peer, undefined);
+        this.#unlinked(event.peer);
         return this.#raft.step(event);
       case "linked":
         this.#clusterChanges.linked(event.peer);
@@ -256,6 +269,7 @@ export class NodeReducer {
       Math.min(applyBytesMax, this.#disk.applyBytesMax(this.#applies.handedOut)),
     );
     this.#disk.wrote(ready.write);
+    if (ready.write !== undefined) this.health.writing(ready.write, nowMs);
     if (proposed && ready.write !== undefined) this.#entrySeq = ready.write.seq;
     this.#clusterChanges.sent(ready.send);
     for (const outcome of ready.outcomes) {
@@ -285,10 +299,24 @@ export class NodeReducer {
     };
   }
 
+  #unlinked(peer: NodeId): void {
+    this.#clusterChanges.unlinked(peer);
+    this.#versions.unlinked(peer);
+    this.#disk.reported(peer, undefined);
+    this.health.unlinked(peer);
+  }
+
   #tick(event: NodeEvent & { kind: "tick" }, nowMs: number): void {
     this.#raft.step(event);
     this.#applies.tick();
-    this.#writes.expire(nowMs, this.#settings);
+    const { isLeader, configuration } = this.#raft;
+    this.health.judge(configuration.voters, isLeader, nowMs);
+    const { holdMs, writeMs, applyStallMs } = this.#settings;
+    // A hung node would never apply its pending writes, and their callers cannot move on before they have a response.
+    const waitMs = this.#evacuation.refusesWrites ? Math.min(writeMs, applyStallMs) : writeMs;
+    this.#writes.expire(nowMs, { holdMs, writeMs: waitMs });
+    const { sickParts } = this.health.verdict;
+    this.#evacuation.advance({ sickParts, isLeader, hasWrites: !this.#writes.isEmpty }, nowMs);
     this.#reads.expire(nowMs, this.#settings, this.#raft);
     this.#clusterChanges.tick(nowMs);
     this.#mayRequestReadIndex = true;
@@ -457,6 +485,11 @@ export class NodeReducer {
     return this.#stopping;
   }
 
+  /** Whether this sick node refuses the writes that it would forward, and has responded to all earlier ones. */
+  get isEvacuated(): boolean {
+    return this.#evacuation.isDrained;
+  }
+
   /** The total size in bytes of the commands that have no response yet. */
   get pendingBytes(): number {
     return this.#writes.bytes;
@@ -536,6 +569,7 @@ export class NodeReducer {
       mustLeave,
       applyWaitMs: this.#applies.waitingMs(nowMs),
       successorsWithSpace: this.#disk.successors,
+      health: this.health.verdict,
     };
   }
 
@@ -561,7 +595,7 @@ export class NodeReducer {
 
   #write(event: Omit<NewBundle, "nowMs">, nowMs: number): void {
     const { id, bundle, origin, script } = event;
-    const refusal = (origin && this.#originRefusal(origin)) ?? this.#writeRefusal();
+    const refusal = (origin && this.#originRefusal(origin)) ?? this.#writeRefusal(bundle.forward);
     if (refusal !== undefined) return this.#writes.refuse(event, refusal);
     if (origin !== undefined) this.#accepted.add(origin);
     this.#writes.add({ id, bundle, origin, script, nowMs });
@@ -576,8 +610,9 @@ export class NodeReducer {
     return this.#raft.isLeader && this.#raft.term === term;
   }
 
-  #writeRefusal(): NodeRefusal | undefined {
+  #writeRefusal(isForwarded = false): NodeRefusal | undefined {
     if (this.#divergence.diverged) return diverged(this.alarm);
+    if (isForwarded && this.#evacuation.refusesWrites) return SICK;
     if (this.#writes.bytes >= this.#settings.pendingBytesMax || this.#isFull) return overloaded("writes");
     return undefined;
   }
@@ -757,12 +792,14 @@ export class NodeReducer {
       this.#snapshots.restored(ready.restore.index);
       this.#access.restore(ready.restore.index);
       this.#applies.beginRestore(ready.restore.index, nowMs);
+      this.health.restoring(ready.restore.index, nowMs);
     }
     this.#snapshots.handedOut(ready.apply);
     if (ready.apply.length === 0) return undefined;
     this.#access.handOut(ready.apply);
     this.#writes.findForwarded(ready.apply);
     this.#applies.handOut(ready.apply, nowMs);
+    this.health.applying(ready.apply, this.#pace.hasBacklog, nowMs);
     return {
       entries: ready.apply,
       wantOutcomes: ready.apply.some(({ index }) => this.#writes.awaits(index)),
@@ -776,6 +813,7 @@ export class NodeReducer {
     if (closingPolicies) this.#nextDue = Math.min(this.#nextDue, time + CLOSING_TICK_MS);
     const { indexes, ...times } = this.#applies.applyDone(nowMs);
     this.#pace.applied(applied, times, nowMs);
+    this.health.ended("apply", applied.index, nowMs);
     if (this.#divergence.diverged) {
       // The results from a diverged state are unreliable, so report `OUTCOME_UNKNOWN`. The other nodes still apply the
       // writes.

@@ -5,7 +5,7 @@
  */
 
 import { z } from "zod";
-import { ERRORS } from "../../base/index.ts";
+import { ERRORS, HEALTH_PARTS } from "../../base/index.ts";
 import { bigInteger, int64, ms, nodeId, whole } from "./fields.ts";
 import { GRANT_SCHEMAS } from "./grants.ts";
 import { LIMIT_SCHEMAS } from "./limits.ts";
@@ -303,6 +303,12 @@ const plan = z.object({
 });
 const transferred = z.object({ leader });
 
+const slowParts = z.array(
+  z.object({
+    part: z.enum(HEALTH_PARTS),
+    delayMs: whole.describe("How much longer than usual the part's latest slow task has taken, in ms"),
+  }),
+);
 const peer = z.object({
   id: nodeId,
   api: z.string(),
@@ -315,6 +321,9 @@ const peer = z.object({
   state: z
     .enum(["probe", "replicate", "snapshot"])
     .describe("How the leader is replicating its log to this peer. Only the leader reports it")
+    .optional(),
+  slowParts: slowParts
+    .describe("The slow parts that the peer has reported. Absent if there are none")
     .optional(),
 });
 const redisRefusal = z.object({
@@ -388,6 +397,8 @@ const status = z.object({
     .optional(),
   peers: z.array(peer).describe("The other members"),
   alarm: z.string().meta({ description: "Present if the nodes' checksums (`digest`) differ" }).optional(),
+  slowParts: slowParts.describe("The parts of this node that stay slow. Absent if there are none").optional(),
+  sick: z.boolean().describe("Present if a slow part is clearly faster on another voter").optional(),
   electionTimeoutMs: whole.describe("The value of `--election-timeout`, in ms").optional(),
   redisRefusals: z
     .array(redisRefusal)

@@ -19,6 +19,8 @@ export interface ClusterView {
   readonly leaderVersion?: number | undefined;
   /** Whether this follower falls behind because its disk is full. It then serves only stale reads. */
   readonly dropsEntries?: boolean;
+  /** Whether this sick follower refuses new writes, and has responded to the pending ones. Its clients may then safely resend. */
+  readonly isEvacuated?: boolean;
   readonly configuration: Configuration;
   readonly clusterVersion: number;
   readonly upgradeAwaits: readonly NodeId[] | undefined;
@@ -90,6 +92,7 @@ function isSameView(a: ClusterView, b: ClusterView): boolean {
     a.leader?.url === b.leader?.url &&
     a.leaderVersion === b.leaderVersion &&
     a.dropsEntries === b.dropsEntries &&
+    a.isEvacuated === b.isEvacuated &&
     a.configuration === b.configuration &&
     a.clusterVersion === b.clusterVersion &&
     a.upgradeAwaits?.join() === b.upgradeAwaits?.join() &&

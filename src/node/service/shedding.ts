@@ -18,12 +18,15 @@ const STALE_QUEUE_MS = 500;
 export class Shedding {
   readonly overload: Overload = new Overload(() => performance.now());
   readonly #hasLeader: () => boolean;
+  readonly #progress: Int32Array;
   readonly #listeners: Listener[] = [];
   #timer: NodeJS.Timeout | undefined;
   #idleWindows = 0;
 
-  constructor(hasLeader: () => boolean) {
+  /** @param progress - its element changes with each request, so that the main thread can tell a busy thread from a stuck one. */
+  constructor(hasLeader: () => boolean, progress: Int32Array = new Int32Array(1)) {
     this.#hasLeader = hasLeader;
+    this.#progress = progress;
   }
 
   add(listener: Listener): void {
@@ -39,7 +42,13 @@ export class Shedding {
   /** See {@link Overload.admit}. */
   admit(work: Work): Admission | undefined {
     if (this.#timer === undefined) this.#beginWindow();
+    Atomics.add(this.#progress, 0, 1);
     return this.overload.admit(work);
+  }
+
+  finish(admission: Admission): void {
+    Atomics.add(this.#progress, 0, 1);
+    this.overload.finish(admission);
   }
 
   #beginWindow(): void {

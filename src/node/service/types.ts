@@ -3,7 +3,7 @@
  * are plain data, because the callers run in another thread.
  */
 
-import type { ErrorCode } from "../../base/index.ts";
+import type { ErrorCode, SlowPart } from "../../base/index.ts";
 import type { Configuration, Member, NodeId } from "../../raft/index.ts";
 import type { Command, ItemOutcome, Outcome, PackedOutcomes, Ticket } from "../../state-machine/index.ts";
 import type { Query, QueryAnswer, SnapshotManifest } from "../../store/index.ts";
@@ -307,6 +307,9 @@ export interface NodeStatus
       | "smallValues"
       | "redisRefusals"
       | "defaultSecret"
+      | "slowParts"
+      | "sick"
+      | "peers"
       | "accessRequired"
     >,
     Pick<
@@ -316,12 +319,16 @@ export interface NodeStatus
   readonly digest: number;
   readonly configuration: Configuration;
   readonly defaultSecret?: boolean | undefined;
+  readonly slowParts?: readonly SlowPart[] | undefined;
+  readonly sick?: boolean | undefined;
+  readonly peers: readonly PeerStatus[];
 }
 
 /** The Redis commands of one name that were refused for one reason. */
 export type RedisRefusal = NonNullable<NodeStatus["redisRefusals"]>[number];
 
-export type PeerStatus = NodeStatus["peers"][number];
+export type PeerStatus = Omit<Complete<ResponseBody<"NodeStatus">>["peers"][number], "slowParts"> &
+  Pick<NodeStatus, "slowParts">;
 
 /** One member as this node sees it. Fields that only the leader knows are undefined on other nodes. */
 export type MemberStatus = Complete<ResponseBody<"MemberStatus">>;
@@ -334,6 +341,8 @@ export interface MemberReport {
   readonly status: NodeStatus;
   readonly members: readonly MemberStatus[];
   readonly checks: readonly Check[];
+  /** See `ClusterView.isEvacuated`. */
+  readonly isEvacuated?: boolean | undefined;
   /** Unix time in ms, by the member's clock. */
   readonly clockMs: number;
 }

@@ -3,7 +3,7 @@
  * and the count that it increments.
  */
 
-import { formatBytes } from "../../base/index.ts";
+import { describeSlowParts, formatBytes, type SlowPart } from "../../base/index.ts";
 import type { Configuration, NodeId } from "../../raft/index.ts";
 import type { NodeTrace } from "../decide/events.ts";
 import type { NodeNotice } from "../notices.ts";
@@ -26,6 +26,7 @@ export type TelemetryEvent =
   | { readonly kind: "snapshotSent"; readonly peer: NodeId; readonly index: number }
   | { readonly kind: "snapshotFailed"; readonly peer: NodeId; readonly index: number }
   | ({ readonly kind: "stateStalled"; readonly backlog: readonly string[] } & Stall)
+  | { readonly kind: "health"; readonly slowParts: readonly SlowPart[]; readonly isSick: boolean }
   | { readonly kind: "writeStalled"; readonly ms: number }
   | { readonly kind: "slowWrite"; readonly ms: number };
 
@@ -199,6 +200,15 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
       repeatKey: stall.task ?? "",
     }),
   },
+  health: {
+    log: (health) => ({
+      level: health.slowParts.length > 0 ? "warn" : "info",
+      event: "health",
+      detail: describeHealth("this node", health),
+      repeatKey: `${health.isSick} ${health.slowParts.map(({ part }) => part).join()}`,
+    }),
+    stream: (health, { self }) => streamEvent("disk", describeHealth(self, health)),
+  },
   writeStalled: {
     stream: ({ ms }, { self }) =>
       streamEvent(
@@ -272,6 +282,11 @@ function describeDisk({ level, freeBytes, reserveBytes }: DiskSpace, node: strin
     full: "is full: it stores no more writes. Free some space",
   }[level];
   return `the disk of ${node} (${formatBytes(freeBytes)} free, reserve ${formatBytes(reserveBytes)}) ${state}`;
+}
+
+function describeHealth(node: string, { slowParts, isSick }: EventOfKind<"health">): string {
+  if (slowParts.length === 0) return `${node} works at its usual speed again`;
+  return `${node} is ${isSick ? "sick" : "slow"}: ${describeSlowParts(slowParts)}`;
 }
 
 function describeStall({ ms, task, entries, backlog }: EventOfKind<"stateStalled">): string {

@@ -33,6 +33,8 @@ export interface FlushWorkerOptions {
   readonly port: MessagePort;
   /** A 32-bit counter of the flush thread's replies. */
   readonly answered: SharedArrayBuffer;
+  /** See `StateLoad.flushTask`. */
+  readonly task: Int32Array | undefined;
 }
 
 interface FlushThreadOptions extends Pick<FlushWorkerOptions, "path" | "walBytesMax" | "cacheBytes"> {
@@ -158,10 +160,18 @@ export class FlushThread {
   }
 
   #start(): MessagePort {
-    const { path, walBytesMax, cacheBytes, onFailure } = this.#options;
+    const { path, walBytesMax, cacheBytes, onFailure, load } = this.#options;
     const { port1, port2 } = new MessageChannel();
     const answered = this.#answered.buffer as SharedArrayBuffer;
-    const workerData = { path, walBytesMax, cacheBytes, port: port2, answered } satisfies FlushWorkerOptions;
+    const task = load?.flushTask;
+    const workerData = {
+      path,
+      walBytesMax,
+      cacheBytes,
+      port: port2,
+      answered,
+      task,
+    } satisfies FlushWorkerOptions;
     const worker = startThread("state/flush-worker", {
       name: "raftally-flush",
       workerData,

@@ -1,11 +1,13 @@
 /** The thread that flushes to state.db. */
 
+import { statSync } from "node:fs";
 import { workerData } from "node:worker_threads";
 import type { Database } from "better-sqlite3";
 import { type FlushPiece, joinFlush } from "./flush-pieces.ts";
 import type { FlushReply, FlushRequest, FlushWorkerOptions } from "./flush-thread.ts";
 import { Flusher } from "./flusher.ts";
 import { openToWrite } from "./sqlite-schema.ts";
+import { runFlushTask } from "./state-task.ts";
 
 const {
   path,
@@ -13,6 +15,7 @@ const {
   cacheBytes = Number.POSITIVE_INFINITY,
   port,
   answered,
+  task,
 } = workerData as FlushWorkerOptions;
 
 /** Rows are written in key order, so few pages are revisited. */
@@ -33,6 +36,9 @@ const pieces: FlushPiece[] = [];
  */
 const CHECKPOINT_WAIT_MS = 100;
 
+/** How long a healthy node may take for a flush and for a checkpoint: several times their usual duration. */
+const ALLOWANCE = { ms: 1_000, msPerValue: 0.01, msPerWalByte: 1e-4 } as const;
+
 function open(): Opened {
   const database = openToWrite(path, Math.min(cacheBytes / 8, PAGE_CACHE_BYTES_MAX));
   return { database, flusher: new Flusher(database, walBytesMax, CHECKPOINT_WAIT_MS) };
@@ -48,11 +54,14 @@ function handle(request: FlushRequest): void {
   const { flusher } = opened;
   if (request.kind === "emptyWal") return void flusher.checkpoint("TRUNCATE");
   if (request.kind === "flush") {
+    const values = pieces.reduce((sum, piece) => sum + piece.values.length, 0);
     joinFlush(request.flush.rows, pieces.splice(0));
-    flusher.flush(request.flush);
+    runFlushTask(task, ALLOWANCE.ms + ALLOWANCE.msPerValue * values, () => flusher.flush(request.flush));
     post({ isCommitted: true });
   }
-  flusher.checkpointIfDue(request.kind === "checkpoint");
+  if (!flusher.isDue(request.kind === "checkpoint")) return;
+  const allowanceMs = ALLOWANCE.ms + ALLOWANCE.msPerWalByte * statSync(`${path}-wal`).size;
+  runFlushTask(task, allowanceMs, () => flusher.checkpointIfDue());
 }
 
 function replyTo(request: FlushRequest): FlushReply {

@@ -12,6 +12,7 @@ export function createStateLoad(): StateLoad {
     checkedAtMs: new Float64Array(new SharedArrayBuffer(8)),
     isFlushBehind: new Int32Array(new SharedArrayBuffer(4)),
     task: new Int32Array(new SharedArrayBuffer(8)),
+    flushTask: new Int32Array(new SharedArrayBuffer(8)),
     tenants: createActivity(),
     callers: createActivity(),
   };

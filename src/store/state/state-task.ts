@@ -1,4 +1,4 @@
-/** Publishes what the state machine's thread is doing in shared memory, because a stalled thread cannot send a message. */
+/** Publishes what the state machine's threads are doing in shared memory, because a stalled thread cannot send a message. */
 
 import { QUERY_KINDS, type StateQuery } from "../../state-machine/index.ts";
 import type { StateLoad } from "../types.ts";
@@ -45,4 +45,30 @@ export function runTask<T>(
 export function readTask({ task }: StateLoad): RunningTask | undefined {
   const name = NAMES[Atomics.load(task, ID)];
   return name === undefined ? undefined : { name, serial: Atomics.load(task, SERIAL) };
+}
+
+/* The positions in `StateLoad.flushTask`. The count is odd while a task runs. */
+const COUNT = 0;
+const ALLOWANCE = 1;
+
+/** @param allowanceMs - how long the task may take on a healthy node. */
+export function runFlushTask(words: Int32Array | undefined, allowanceMs: number, run: () => void): void {
+  if (words === undefined) return run();
+  words[ALLOWANCE] = allowanceMs;
+  Atomics.add(words, COUNT, 1);
+  try {
+    run();
+  } finally {
+    Atomics.add(words, COUNT, 1);
+  }
+}
+
+/** Returns the flush thread's latest task. */
+export function readFlushTask({ flushTask }: StateLoad): {
+  readonly id: number;
+  readonly allowanceMs: number;
+  readonly isDone: boolean;
+} {
+  const count = Atomics.load(flushTask, COUNT);
+  return { id: Math.ceil(count / 2), allowanceMs: flushTask[ALLOWANCE] ?? 0, isDone: count % 2 === 0 };
 }

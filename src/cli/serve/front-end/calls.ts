@@ -50,6 +50,8 @@ export interface FrontEndSettings {
   readonly memoryLimitBytes?: number | undefined;
   /** Without these pools, the number of connections is not limited. */
   readonly pools?: DescriptorPools | undefined;
+  /** Shared with the main thread; see `Shedding`. */
+  readonly progress?: Int32Array | undefined;
   /** The index of this front-end thread, from 0. */
   readonly threadIndex: number;
   /** Whether there are several front-end threads. If so, node-wide limits are counted in the main thread. */

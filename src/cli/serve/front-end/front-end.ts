@@ -89,6 +89,7 @@ export async function startFrontEnd(service: LocalService, options: FrontEndOpti
   service.collectLimitActivity = () =>
     Promise.all(shared.links.map(async (link) => (await link.call("use")).limits));
   service.collectRefusals = (query) => Promise.all(shared.links.map((link) => link.call("refusals", query)));
+  const progress = Array.from({ length: threads }, () => new Int32Array(new SharedArrayBuffer(4)));
   const opening = Array.from({ length: threads }, (_, threadIndex) => {
     const reportsRequests = hooks.onRequest !== undefined;
     const settings: FrontEndSettings = {
@@ -107,6 +108,7 @@ export async function startFrontEnd(service: LocalService, options: FrontEndOpti
       operatorTokens,
       memoryLimitBytes: options.memoryLimitBytes,
       pools: options.pools,
+      progress: progress[threadIndex],
       view: service.cluster.view,
     };
     return connectThread(newThread(settings), service, { server, redis, hooks }, shared);
@@ -122,6 +124,11 @@ export async function startFrontEnd(service: LocalService, options: FrontEndOpti
     await close(0);
     throw failure.reason;
   }
+  service.pingFrontEnd = () => {
+    const before = progress.map((count) => Atomics.load(count, 0));
+    for (const link of shared.links) link.notify("ping");
+    return () => progress.every((count, at) => Atomics.load(count, 0) !== before[at]);
+  };
   const [{ port } = server] = frontEnds;
   return {
     port,

@@ -29,7 +29,7 @@ const { descriptors } = service;
 const httpConnections = descriptors && new PortConnections(descriptors, "http");
 const redisConnections = descriptors && settings.redis && new PortConnections(descriptors, "redis");
 let certificateEndsMs = settings.tls?.certificate.expiresMs;
-const shedding = new Shedding(() => service.cluster.view.leader !== undefined);
+const shedding = new Shedding(() => service.cluster.view.leader !== undefined, settings.progress);
 const metrics = new Metrics(service, {
   overload: shedding.overload,
   certificateEndsMs: () => certificateEndsMs,
@@ -140,7 +140,7 @@ node.serve<FrontEndCalls>({
     operatorTokens = tokens;
     access.trust(tokens);
   },
-  ping: () => undefined,
+  ping: () => void (settings.progress && Atomics.add(settings.progress, 0, 1)),
   use: () => metrics.use(),
   refusals: (query) => metrics.limits.refusals.find(query),
   tokenUses: () => access.used,

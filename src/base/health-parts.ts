@@ -1,0 +1,31 @@
+/** The parts of a node whose speed it judges (src/node/decide/health.ts). Health reports list them in this order. */
+export const HEALTH_PARTS = ["log", "flush", "apply", "frontEnd"] as const;
+export type HealthPart = (typeof HEALTH_PARTS)[number];
+
+export interface SlowPart {
+  readonly part: HealthPart;
+  /** How much longer than its size explains the part's latest slow task has taken, or has been running. */
+  readonly delayMs: number;
+}
+
+/** One part in a node's report to its peers. */
+export interface PartReport {
+  readonly delayMs: number;
+  /** `strained`: the part has been slow, but not for long. */
+  readonly level: (typeof HEALTH_LEVELS)[number];
+}
+
+export const HEALTH_LEVELS = ["ok", "strained", "slow"] as const;
+
+const SUBJECTS: Readonly<Record<HealthPart, string>> = {
+  log: "writes to the log are",
+  flush: "flushes to state.db are",
+  apply: "applies of the state machine are",
+  frontEnd: "the front-end thread is",
+};
+
+/** For example "writes to the log are delayed by 250 ms". */
+export function describeSlowParts(parts: readonly SlowPart[]): string {
+  const format = (ms: number): string => (ms < 1_000 ? `${ms} ms` : `${(ms / 1_000).toFixed(1)} s`);
+  return parts.map(({ part, delayMs }) => `${SUBJECTS[part]} delayed by ${format(delayMs)}`).join(", and ");
+}

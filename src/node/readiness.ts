@@ -1,0 +1,92 @@
+/** The checks of `/readyz` for a running node. */
+
+import { describeSlowParts, formatBytes, HEALTH_VERSION } from "../base/index.ts";
+import type { Lag, NodeReducer } from "./decide/reducer.ts";
+import type { NodeDriver } from "./driver.ts";
+import type { Check, DiskSpace } from "./service/index.ts";
+
+export function checkReadiness(
+  { reducer, driver }: { readonly reducer: NodeReducer; readonly driver: Pick<NodeDriver, "catchUpProblem"> },
+  disk: Disk,
+  nowMs: number,
+): readonly Check[] {
+  const { leader, term } = reducer.status();
+  return [
+    {
+      name: "leader",
+      ok: leader !== undefined,
+      detail: leader === undefined ? `no leader is known in term ${term}` : `${leader} leads term ${term}`,
+    },
+    appliedCheck(reducer.lag(nowMs)),
+    catchUpCheck(driver.catchUpProblem),
+    diskCheck({ writeAgeMs: excusesLog(reducer) ? 0 : disk.writeAgeMs, diskSpace: disk.diskSpace }),
+    healthCheck(reducer, nowMs),
+    {
+      name: "state",
+      ok: !reducer.diverged,
+      detail: reducer.alarm ?? "no divergence from other nodes was detected",
+    },
+    {
+      name: "serving",
+      ok: !reducer.stopping,
+      detail: reducer.stopping ? "shutting down" : "not shutting down",
+    },
+  ];
+}
+
+/** A task that writes wait for has failed them after this many ms, so the node is not ready even if no other node is. */
+const HUNG_MS = 5_000;
+
+/** A sick leader stays ready until it has a successor, because some load balancers use only the leader. */
+function healthCheck({ health, isLeader }: NodeReducer, nowMs: number): Check {
+  const { slowParts, sickParts } = health.verdict;
+  const isHung = slowParts.some(({ part }) => part !== "flush" && health.pendingMs(part, nowMs) >= HUNG_MS);
+  const ok = !isHung && (sickParts.length === 0 || isLeader);
+  return { name: "health", ok, detail: describeSlowParts(slowParts) };
+}
+
+/** Whether the node can tell that no other voter has a faster disk. */
+function excusesLog({ health, clusterVersion, configuration }: NodeReducer): boolean {
+  const mayCompare = clusterVersion >= HEALTH_VERSION || configuration.voters.length === 1;
+  return mayCompare && !health.verdict.sickParts.some(({ part }) => part === "log");
+}
+
+/**
+ * The readiness check for unapplied entries. Lag is measured against the leader's commit index, because a follower's
+ * own commit index does not include the entries that the follower has not received.
+ */
+function appliedCheck({ entries, ageMs, isBehind }: Lag): Check {
+  const name = "applied";
+  if (ageMs === undefined)
+    return { name, ok: false, detail: "has not caught up with the cluster since it started" };
+  const age = isBehind ? `, and the state is up to ${Math.ceil(ageMs / 1_000)} s old` : "";
+  return { name, ok: !isBehind, detail: `${entries} committed entries are not applied${age}` };
+}
+
+function catchUpCheck(problem: string | undefined): Check {
+  const detail = problem === undefined ? "" : `this node cannot catch up: ${problem}`;
+  return { name: "catchup", ok: problem === undefined, detail };
+}
+
+/** A node is not ready if its oldest log write has been waiting for the disk for more than this many ms. */
+const HANGING_MS = 1_000;
+
+interface Disk {
+  readonly writeAgeMs: number;
+  readonly diskSpace: DiskSpace | undefined;
+}
+
+/** The readiness check that fails while the disk is stalled. A node that lacks space stays ready for reads and deletes. */
+export function diskCheck({ writeAgeMs, diskSpace }: Disk): Check {
+  const name = "disk";
+  if (writeAgeMs > HANGING_MS) {
+    const seconds = (writeAgeMs / 1_000).toFixed(1);
+    return { name, ok: false, detail: `a write to the log has been waiting for ${seconds} s` };
+  }
+  if (diskSpace === undefined) return { name, ok: true, detail: "the free disk space is unknown" };
+  const { freeBytes, totalBytes, level } = diskSpace;
+  const left = `${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} are free`;
+  if (level !== "ok")
+    return { name, ok: true, detail: `${level === "low" ? "below the reserve" : "full"}: ${left}` };
+  return { name, ok: true, detail: freeBytes < totalBytes / 10 ? `nearly full: ${left}` : left };
+}

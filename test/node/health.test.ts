@@ -1,0 +1,149 @@
+/** What a node does with its verdict. test/sim/slow-nodes.slow.test.ts covers the verdict and the handover. */
+
+import { describe, expect, it } from "vitest";
+import { HEALTH_PARTS, HEALTH_VERSION } from "../../src/base/index.ts";
+import { SICK } from "../../src/node/decide/refusals.ts";
+import { NODE_SETTINGS } from "../../src/node/index.ts";
+import { checkReadiness } from "../../src/node/readiness.ts";
+import { add, Cluster, type Member, type Setup, TICK_MS } from "./cluster.ts";
+
+const FORWARD = { forward: true } as const;
+const DONE = { id: 0, allowanceMs: 0, isDone: true };
+
+function start(size = 3, setup: Setup = {}) {
+  const cluster = new Cluster(size, setup);
+  for (const member of cluster.members)
+    for (const { id } of cluster.members)
+      if (id !== member.id) cluster.step(member, { kind: "requestConnection", peer: id, isUp: true });
+  cluster.elect(cluster.at(1));
+  const threads = { flush: DONE, frontEnd: DONE, isCopying: false };
+  /** Passes time with health reports. `polled` is the member whose threads are in the state `threads`. */
+  const pass = (ms: number, polled?: Member): void => {
+    for (let left = ms; left > 0; left -= 100) {
+      for (const { id: from, reducer } of setup.version === undefined ? cluster.members : [])
+        for (const to of cluster.members.filter(({ id }) => id !== from))
+          cluster.step(to, { kind: "health", from, parts: reducer.health.report(cluster.nowMs) });
+      if (polled !== undefined) cluster.step(polled, { kind: "threads", ...threads });
+      cluster.tick(100 / TICK_MS);
+    }
+  };
+  const failing = ({ reducer }: Member): readonly string[] => {
+    const disk = { writeAgeMs: reducer.health.pendingMs("log", cluster.nowMs), diskSpace: undefined };
+    const checks = checkReadiness({ reducer, driver: { catchUpProblem: undefined } }, disk, cluster.nowMs);
+    return checks.flatMap(({ name, ok }) => (ok || !["disk", "health"].includes(name) ? [] : name));
+  };
+  return { cluster, threads, pass, failing };
+}
+
+describe("a sick follower", () => {
+  it("refuses to forward writes, and is evacuated only once its pending write has a response", () => {
+    const { cluster, pass } = start();
+    const follower = cluster.at(2);
+    follower.holdMachine = true;
+    cluster.write(cluster.at(1), add("a"));
+    pass(1_500);
+    const pending = cluster.write(follower, add("a"), FORWARD);
+    pass(1_000);
+    const refused = cluster.write(follower, add("a"), FORWARD);
+    const redirected = cluster.write(follower, add("a"));
+    cluster.settle();
+    expect([follower.answer(refused), follower.answer(redirected)?.kind]).toEqual([SICK, "redirect"]);
+    expect([follower.answer(pending), follower.reducer.isEvacuated]).toEqual([undefined, false]);
+    pass(1_100);
+    expect(follower.answer(pending)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
+    expect(follower.reducer.isEvacuated).toBe(true);
+  });
+
+  it("forwards writes again after a while, for the clients that know no other node", () => {
+    const { cluster, pass, failing } = start();
+    const follower = cluster.at(2);
+    follower.holdMachine = true;
+    cluster.write(cluster.at(1), add("a"));
+    pass(NODE_SETTINGS.applyStallMs + NODE_SETTINGS.readMs + 300);
+    cluster.write(follower, add("a"), FORWARD);
+    cluster.settle();
+    expect([follower.forwards.length, follower.reducer.isEvacuated]).toEqual([1, false]);
+    expect(failing(follower)).toEqual(["health"]);
+  });
+
+  it("refuses the commands that a stuck front end releases when it wakes up", () => {
+    const { cluster, threads, pass } = start();
+    const follower = cluster.at(2);
+    threads.frontEnd = { id: 1, allowanceMs: 100, isDone: false };
+    pass(20_000, follower);
+    threads.frontEnd = { id: 2, allowanceMs: 100, isDone: true };
+    pass(1_000, follower);
+    const late = cluster.write(follower, add("a"), FORWARD);
+    cluster.settle();
+    expect(follower.answer(late)).toEqual(SICK);
+    pass(3_500, follower);
+    expect([follower.reducer.isEvacuated, follower.reducer.health.verdict.slowParts]).toEqual([false, []]);
+  });
+});
+
+describe("a node stays ready", () => {
+  it("while the disks of all nodes hang for less than the write timeout", () => {
+    const { cluster, pass, failing } = start();
+    for (const member of cluster.members) member.holdDisk = true;
+    cluster.write(cluster.at(1), add("a"));
+    pass(2_500);
+    expect(cluster.members.map(failing)).toEqual([[], [], []]);
+    pass(3_000);
+    expect(cluster.members.map(failing)).toEqual([["health"], ["health"], ["health"]]);
+  });
+
+  it("if it is alone and only its flushes hang", () => {
+    const { cluster, threads, pass, failing } = start(1);
+    const node = cluster.at(1);
+    threads.flush = { id: 1, allowanceMs: 1_000, isDone: false };
+    pass(10_000, node);
+    expect([failing(node), node.reducer.health.verdict.slowParts]).toMatchObject([[], [{ part: "flush" }]]);
+  });
+
+  it.each([
+    [true, []],
+    [false, ["health"]],
+  ])("with slow syncs only if it is taking a snapshot: %s", (isCopying, failed) => {
+    const { cluster, threads, pass, failing } = start();
+    const follower = cluster.at(2);
+    threads.isCopying = isCopying;
+    follower.holdDisk = true;
+    for (let round = 0; round < 15; round++) {
+      cluster.flush(follower);
+      cluster.write(cluster.at(1), add("a"));
+      pass(300, follower);
+    }
+    expect(failing(follower)).toEqual(failed);
+  });
+
+  it("while it applies a large entry for longer than its peers", () => {
+    const { cluster, pass, failing } = start();
+    const follower = cluster.at(2);
+    follower.holdMachine = true;
+    for (let round = 0; round < 10; round++) {
+      cluster.work(follower);
+      for (let key = 0; key < 1_000; key++) cluster.write(cluster.at(1), add(`${key}`.padEnd(500, "k")));
+      pass(300);
+    }
+    expect(failing(follower)).toEqual([]);
+  });
+});
+
+it("a follower whose log hangs is not ready after a second in a cluster of an older version", () => {
+  const { cluster, pass, failing } = start(3, { version: HEALTH_VERSION - 1 });
+  cluster.at(2).holdDisk = true;
+  cluster.write(cluster.at(1), add("a"));
+  pass(1_200);
+  expect(failing(cluster.at(2))).toEqual(["disk"]);
+});
+
+it("a slow leader does not trust the outdated report of a voter", () => {
+  const { cluster, threads } = start();
+  const leader = cluster.at(1);
+  const parts = HEALTH_PARTS.map(() => ({ level: "ok", delayMs: 0 }) as const);
+  cluster.step(leader, { kind: "health", from: cluster.at(2).id, parts });
+  cluster.step(leader, { kind: "threads", ...threads, flush: { id: 1, allowanceMs: 1_000, isDone: false } });
+  cluster.tick(400);
+  expect(leader.reducer.health.verdict).toMatchObject({ slowParts: [{ part: "flush" }], sickParts: [] });
+  expect(leader.reducer.isLeader).toBe(true);
+});

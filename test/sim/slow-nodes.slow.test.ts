@@ -1,0 +1,133 @@
+/** All times are virtual, so the results do not depend on this machine. */
+
+import { describe, expect, it } from "vitest";
+import { RUN_MS, type Slowdown, type SlowRun, simulateSlowNodes } from "./slow-nodes.ts";
+
+const SEEDS = [1, 2];
+const HANG_MS = 2 * RUN_MS;
+const FAULTS = [
+  { part: "log", ms: 250 },
+  { part: "log", ms: HANG_MS },
+  { part: "apply", ms: 500 },
+  { part: "apply", ms: HANG_MS },
+  { part: "frontEnd", ms: 600 },
+  { part: "frontEnd", ms: HANG_MS },
+  { part: "flush", ms: HANG_MS },
+] as const;
+
+function simulate(faults: readonly Slowdown[], run: Partial<SlowRun> = {}) {
+  return SEEDS.map((seed) => simulateSlowNodes({ seed, faults, ...run }));
+}
+
+describe("a simulated cluster with one sick node", { timeout: 120_000 }, () => {
+  it.each(FAULTS)(
+    "replaces a leader within 4 s and one election if its $part takes $ms ms longer",
+    (fault) => {
+      for (const { recoveryMs, ...rest } of simulate([{ ...fault, of: "leader" }])) {
+        expect(recoveryMs).toBeLessThan(4_000);
+        expect(rest).toEqual({
+          elections: 1,
+          everSick: ["leader"],
+          stillSick: ["leader"],
+          slowParts: [fault.part],
+        });
+      }
+    },
+  );
+
+  it.each(FAULTS)(
+    "keeps its leader and fails no check if a follower's $part takes $ms ms longer",
+    (fault) => {
+      for (const result of simulate([{ ...fault, of: "follower" }]))
+        expect(result).toMatchObject({ recoveryMs: 0, elections: 0, stillSick: ["follower"] });
+    },
+  );
+
+  it.each([
+    ["one sync in ten is slow", { share: 0.1 }, {}],
+    ["there are only two checks a second", {}, { checkMs: 500 }],
+    ["the cluster has five nodes", {}, { size: 5 }],
+    ["the nodes are 60 ms apart", {}, { roundTripMs: 60 }],
+  ])("replaces a leader with slow syncs within 10 s even if %s", (_, fault, run) => {
+    for (const result of simulate([{ part: "log", ms: 250, of: "leader", ...fault }], run)) {
+      expect(result.elections).toBe(1);
+      expect(result.recoveryMs).toBeLessThan(10_000);
+    }
+  });
+
+  it("passes over a follower that is slow in another part", () => {
+    const faults = [
+      { part: "log", ms: 250, of: "leader" },
+      { part: "frontEnd", ms: 600, of: "follower" },
+    ] as const;
+    for (const { elections, recoveryMs } of simulate(faults))
+      expect([elections, recoveryMs < 3_000]).toEqual([1, true]);
+  });
+
+  it("replaces a stuck leader although all disks are slow", () => {
+    const faults = [
+      { part: "log", ms: 90, of: "all" },
+      { part: "frontEnd", ms: HANG_MS, of: "leader" },
+    ] as const;
+    for (const result of simulate(faults))
+      expect(result).toMatchObject({ elections: 1, stillSick: ["leader"] });
+  });
+
+  it("does not make the sick node the leader on request", () => {
+    for (const result of simulate([{ part: "log", ms: 150, of: "follower" }], { transferAtMs: 5_000 }))
+      expect(result.elections).toBe(0);
+  });
+
+  it("takes the node for healthy again when its fault has ended", () => {
+    for (const result of simulate([{ part: "log", ms: 250, of: "leader", forMs: RUN_MS - 6_000 }]))
+      expect(result).toMatchObject({ elections: 1, everSick: ["leader"], stillSick: [], slowParts: [] });
+  });
+});
+
+describe("a simulated cluster without a healthier node", { timeout: 120_000 }, () => {
+  const CALM = { elections: 0, everSick: [] };
+
+  it.each(FAULTS.filter(({ part, ms }) => part === "flush" || ms < HANG_MS))(
+    "keeps its leader if the $part of all nodes takes $ms ms longer",
+    (fault) => {
+      for (const result of simulate([{ ...fault, of: "all" }]))
+        expect(result).toMatchObject({ ...CALM, slowParts: [fault.part] });
+    },
+  );
+
+  it("keeps a leader that is only a little slower than its followers", () => {
+    const faults = [
+      { part: "log", ms: 100, of: "leader" },
+      { part: "log", ms: 50, of: "followers" },
+    ] as const;
+    for (const result of simulate(faults)) expect(result).toMatchObject({ ...CALM, slowParts: ["log"] });
+  });
+
+  it.each<[string, Slowdown[], Partial<SlowRun>]>([
+    ["the nodes are 200 ms apart", [], { roundTripMs: 200 }],
+    ["a few of its syncs are slow", [{ part: "log", ms: 200, of: "leader", share: 0.02 }], {}],
+    ["its syncs are slow for a second", [{ part: "log", ms: 250, of: "leader", forMs: 1_000 }], {}],
+    ["reads keep its state thread busy", [{ part: "query", ms: 190, of: "whoever leads" }], {}],
+    ["it has used up its CPU quota", [{ part: "cpu", ms: 95, of: "whoever leads" }], { checkMs: 5 }],
+  ])("keeps a leader, and calls no part slow, if %s", (_, faults, run) => {
+    for (const result of simulate(faults, run)) expect(result).toMatchObject({ ...CALM, slowParts: [] });
+  });
+
+  it("keeps a slow leader whose followers are of an older release", () => {
+    for (const result of simulate([{ part: "log", ms: 250, of: "leader" }], {
+      hasOlderFollowers: true,
+      checkMs: 400,
+    }))
+      expect(result).toMatchObject({ ...CALM, slowParts: ["log"] });
+  });
+
+  it("names the slow part of a single node, which is not sick", () => {
+    for (const result of simulate([{ part: "apply", ms: 500, of: "leader" }], { size: 1 }))
+      expect(result).toMatchObject({ ...CALM, slowParts: ["apply"] });
+  });
+
+  it("stops handing over once each node was slow as the leader", () => {
+    for (const result of simulate([{ part: "log", ms: 200, of: "whoever leads" }]))
+      expect(result).toMatchObject({ elections: 2, stillSick: [] });
+  });
+});
