@@ -67,10 +67,10 @@ describe("a simulated cluster with one sick node", { timeout: 120_000 }, () => {
   it("replaces a stuck leader although all disks are slow", () => {
     const faults = [
       { part: "log", ms: 90, of: "all" },
-      { part: "frontEnd", ms: HANG_MS, of: "leader" },
+      { part: "frontEnd", ms: HANG_MS, of: "leader", fromMs: 5_000 },
     ] as const;
-    for (const result of simulate(faults))
-      expect(result).toMatchObject({ elections: 1, stillSick: ["leader"] });
+    for (const { elections, recoveryMs } of simulate(faults))
+      expect([elections, recoveryMs < 5_000 + 4_000]).toEqual([1, true]);
   });
 
   it("does not make the sick node the leader on request", () => {
@@ -79,7 +79,7 @@ describe("a simulated cluster with one sick node", { timeout: 120_000 }, () => {
   });
 
   it("takes the node for healthy again when its fault has ended", () => {
-    for (const result of simulate([{ part: "log", ms: 250, of: "leader", forMs: RUN_MS - 6_000 }]))
+    for (const result of simulate([{ part: "log", ms: 250, of: "leader", untilMs: RUN_MS - 6_000 }]))
       expect(result).toMatchObject({ elections: 1, everSick: ["leader"], stillSick: [], slowParts: [] });
   });
 });
@@ -106,7 +106,7 @@ describe("a simulated cluster without a healthier node", { timeout: 120_000 }, (
   it.each<[string, Slowdown[], Partial<SlowRun>]>([
     ["the nodes are 200 ms apart", [], { roundTripMs: 200 }],
     ["a few of its syncs are slow", [{ part: "log", ms: 200, of: "leader", share: 0.02 }], {}],
-    ["its syncs are slow for a second", [{ part: "log", ms: 250, of: "leader", forMs: 1_000 }], {}],
+    ["its syncs are slow for a second", [{ part: "log", ms: 250, of: "leader", untilMs: 1_000 }], {}],
     ["reads keep its state thread busy", [{ part: "query", ms: 190, of: "whoever leads" }], {}],
     ["it has used up its CPU quota", [{ part: "cpu", ms: 95, of: "whoever leads" }], { checkMs: 5 }],
   ])("keeps a leader, and calls no part slow, if %s", (_, faults, run) => {

@@ -23,8 +23,9 @@ export interface Slowdown {
   readonly of: Victim;
   /** The share of the tasks that are slow; 1 by default. */
   readonly share?: number;
-  /** How long the fault lasts; by default until the end. */
-  readonly forMs?: number;
+  /** When the fault begins and ends; by default it lasts for the whole run. */
+  readonly fromMs?: number;
+  readonly untilMs?: number;
 }
 
 export interface SlowRun {
@@ -143,8 +144,9 @@ class SlowNodes {
       "whoever leads": position >= 0 && this.#standing.leader?.id === id,
     };
     const fault = this.#run.faults.find((one) => one.part === part && victims[one.of]);
-    const { ms = 0, share = 1, forMs = RUN_MS } = fault ?? {};
-    return ms > 0 && this.#queue.now < FAULT_MS + forMs && this.#prng.chance(share) ? ms : 0;
+    const { ms = 0, share = 1, fromMs = 0, untilMs = RUN_MS } = fault ?? {};
+    const atMs = this.#queue.now - FAULT_MS;
+    return ms > 0 && atMs >= fromMs && atMs < untilMs && this.#prng.chance(share) ? ms : 0;
   }
 
   /** Plays the driver, the polled threads, the reads and the CPU quota of one node. */
