@@ -2,9 +2,11 @@
 
 import { describe, expect, it } from "vitest";
 import { HEALTH_PARTS, HEALTH_VERSION } from "../../src/base/index.ts";
+import { Health } from "../../src/node/decide/health.ts";
 import { SICK } from "../../src/node/decide/refusals.ts";
 import { NODE_SETTINGS } from "../../src/node/index.ts";
 import { checkReadiness } from "../../src/node/readiness.ts";
+import { nodeId } from "../../src/raft/index.ts";
 import { add, Cluster, type Member, type Setup, TICK_MS } from "./cluster.ts";
 
 const FORWARD = { forward: true } as const;
@@ -16,6 +18,10 @@ function start(size = 3, setup: Setup = {}) {
     for (const { id } of cluster.members)
       if (id !== member.id) cluster.step(member, { kind: "requestConnection", peer: id, isUp: true });
   cluster.elect(cluster.at(1));
+  for (const key of ["x", "y"]) {
+    cluster.write(cluster.at(1), add(key));
+    cluster.tick(10);
+  }
   const threads = { flush: DONE, frontEnd: DONE, isCopying: false };
   /** Passes time with health reports. `polled` is the member whose threads are in the state `threads`. */
   const pass = (ms: number, polled?: Member): void => {
@@ -23,7 +29,10 @@ function start(size = 3, setup: Setup = {}) {
       for (const { id: from, reducer } of setup.version === undefined ? cluster.members : [])
         for (const to of cluster.members.filter(({ id }) => id !== from))
           cluster.step(to, { kind: "health", from, parts: reducer.health.report(cluster.nowMs) });
-      if (polled !== undefined) cluster.step(polled, { kind: "threads", ...threads });
+      const done = { ...DONE, id: cluster.nowMs };
+      const healthy = { flush: done, frontEnd: done, isCopying: false };
+      for (const member of cluster.members)
+        cluster.step(member, { kind: "threads", ...(member === polled ? threads : healthy) });
       cluster.tick(100 / TICK_MS);
     }
   };
@@ -52,6 +61,38 @@ describe("a sick follower", () => {
     pass(1_100);
     expect(follower.answer(pending)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
     expect(follower.reducer.isEvacuated).toBe(true);
+  });
+
+  it("is evacuated although it will never apply the writes that it committed as the leader", () => {
+    const { cluster, pass } = start();
+    const former = cluster.at(1);
+    former.holdMachine = true;
+    const write = cluster.write(former, add("a"));
+    pass(2_500);
+    expect([former.answer(write), former.reducer.isEvacuated]).toMatchObject([
+      { code: "OUTCOME_UNKNOWN" },
+      true,
+    ]);
+  });
+
+  it("keeps its clients if only its flushes hang", () => {
+    const { cluster, threads, pass, failing } = start();
+    const follower = cluster.at(2);
+    threads.flush = { id: 1, allowanceMs: 1_000, isDone: false };
+    pass(8_000, follower);
+    expect([failing(follower), follower.reducer.isEvacuated]).toEqual([["health"], false]);
+  });
+
+  it("is ready again soon after one long wait in an idle cluster", () => {
+    const { cluster, pass, failing } = start();
+    const follower = cluster.at(2);
+    follower.holdMachine = true;
+    cluster.write(cluster.at(1), add("a"));
+    pass(2_500);
+    follower.holdMachine = false;
+    expect(failing(follower)).toEqual(["health"]);
+    pass(6_500);
+    expect(failing(follower)).toEqual([]);
   });
 
   it("forwards writes again after a while, for the clients that know no other node", () => {
@@ -146,4 +187,58 @@ it("a slow leader does not trust the outdated report of a voter", () => {
   cluster.tick(400);
   expect(leader.reducer.health.verdict).toMatchObject({ slowParts: [{ part: "flush" }], sickParts: [] });
   expect(leader.reducer.isLeader).toBe(true);
+});
+
+describe("the judgement alone", () => {
+  const [self, peer] = [nodeId("n1"), nodeId("n2")];
+
+  /** Runs log writes of 100 ms, beside a peer whose writes take `peerMs`. */
+  function writeSlowly(health: Health, fromMs: number, seconds: number, peerMs: number, isLeader = false) {
+    const parts = HEALTH_PARTS.map(() => ({ level: "ok", delayMs: peerMs }) as const);
+    for (let seq = fromMs; seq < fromMs + 1_000 * seconds; seq += 100) {
+      health.writing({ seq, append: [] }, seq);
+      health.ended("log", seq, seq + 100);
+      health.step({ kind: "health", from: peer, parts }, seq + 100);
+      health.judge([self, peer], isLeader, seq + 100);
+    }
+    return health.verdict.sickParts.length;
+  }
+
+  it("a node that has just started does not report that it is fast", () => {
+    expect(new Health(2_000).report(0).map(({ delayMs }) => delayMs)).toEqual([2_000, 2_000, 2_000, 2_000]);
+  });
+
+  it("a slow node stays sick through a peer's hiccup, but not beside a peer that is nearly as slow", () => {
+    const health = new Health(2_000);
+    const verdicts = [
+      writeSlowly(health, 0, 3, 1),
+      writeSlowly(health, 3_000, 2, 70),
+      writeSlowly(health, 5_000, 2, 70),
+    ];
+    expect(verdicts).toEqual([1, 1, 0]);
+  });
+
+  it("a node that was sick as the leader twice reports its delay for twice as long", () => {
+    const health = new Health(2_000);
+    const reportAt = (nowMs: number) => {
+      for (let seq = nowMs - 50; seq < nowMs; seq++) {
+        health.writing({ seq, append: [] }, seq);
+        health.ended("log", seq, seq);
+      }
+      return health.report(nowMs)[0]?.delayMs;
+    };
+    writeSlowly(health, 0, 3, 1, true);
+    expect([reportAt(60_000), reportAt(65_000)]).toEqual([100, 0]);
+    writeSlowly(health, 100_000, 3, 1, true);
+    expect([reportAt(220_000), reportAt(225_000)]).toEqual([100, 0]);
+  });
+
+  it("a pause of the process just before a task begins does not make the part slow", () => {
+    const health = new Health(2_000);
+    health.writing({ seq: 1, append: [] }, 60_000);
+    health.step({ kind: "delayed", ms: 60_000 }, 60_000);
+    health.ended("log", 1, 60_001);
+    health.judge([self], true, 60_001);
+    expect(health.verdict.slowParts).toEqual([]);
+  });
 });

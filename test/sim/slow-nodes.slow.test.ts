@@ -95,6 +95,11 @@ describe("a simulated cluster without a healthier node", { timeout: 120_000 }, (
     },
   );
 
+  it("takes no follower for sick if both have slow disks", () => {
+    for (const result of simulate([{ part: "log", ms: 120, of: "followers" }]))
+      expect(result).toMatchObject(CALM);
+  });
+
   it("keeps a leader that is only a little slower than its followers", () => {
     const faults = [
       { part: "log", ms: 100, of: "leader" },

@@ -38,10 +38,15 @@ export class Evacuation {
     if (node.isLeader) this.#phase = "none";
     else if (this.isDrained) {
       if (!isStuck && nowMs - this.#drainedMs >= this.#drainedMsMax) this.#phase = "over";
-    } else if (node.sickParts.length === 0) this.#phase = "none";
+    } else if (!delaysClients(node.sickParts)) this.#phase = "none";
     else if (this.#phase !== "over" || isStuck) {
       this.#phase = node.hasWrites ? "draining" : "drained";
       this.#drainedMs = nowMs;
     }
   }
+}
+
+/** Applies do not wait for a slow flush until their memory is full, and then they are slow themselves. */
+function delaysClients(parts: readonly SlowPart[]): boolean {
+  return parts.some(({ part }) => part !== "flush");
 }

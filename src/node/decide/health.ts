@@ -1,6 +1,6 @@
 /**
  * The node's one judgement of its health. A part is *slow* by its own measure (slowness.ts). The node is *sick* if a part is slow,
- * and another voter reports that the same part is clearly faster there. So if all disks are slow, no node is sick.
+ * and another voter reports that the same part is clearly faster there. If most disks are slow, no node is sick.
  *
  * Members of older releases send no reports, so a node beside them is never sick.
  */
@@ -14,8 +14,13 @@ import { Slowness } from "./slowness.ts";
 const ALLOWANCE = { logMsPerByte: 5e-5, applyMsPerByte: 5e-4, sliceMs: 20, snapshotMs: 500 } as const;
 /** Peers report every second. */
 const REPORT_MS_MAX = 2_500;
-/** A part may be slow because its node leads. A former leader therefore reports its delay for this long, and cannot get the leadership back for it. */
-const REMEMBER_MS = 60_000;
+/** A peer's hiccup must not make the node's readiness flap, so a slow part stays sick for this long after the last comparison. */
+const STAY_SICK_MS = 3_000;
+/**
+ * A part may be slow because its node leads. A former leader therefore keeps reporting its delay, and cannot get the leadership back
+ * for that part. The time doubles with each repetition.
+ */
+const REMEMBER_MS = { first: 60_000, max: 3_600_000 } as const;
 
 export interface Verdict {
   readonly slowParts: readonly SlowPart[];
@@ -32,7 +37,9 @@ export class Health {
   readonly #parts: Readonly<Record<HealthPart, Slowness>>;
   readonly #peers = new Map<NodeId, { readonly parts: readonly PartReport[]; readonly atMs: number }>();
   readonly #polled = new Map<HealthPart, { readonly id: number; readonly atMs: number }>();
-  readonly #whileLeading = new Map<HealthPart, { readonly delayMs: number; readonly atMs: number }>();
+  readonly #whileLeading = new Map<HealthPart, Readonly<Record<"delayMs" | "atMs" | "forMs", number>>>();
+  /** When a voter was last clearly faster in each part. */
+  readonly #outpacedMs = new Map<HealthPart, number>();
   /** The time in which the main thread could not run. A node that lacks CPU time is overloaded, and its clients would follow the leadership. */
   #lostMs = 0;
   #snapshotMs = 0;
@@ -104,8 +111,8 @@ export class Health {
   report(nowMs: number): readonly PartReport[] {
     return HEALTH_PARTS.map((part) => {
       const own = this.#parts[part].judge(nowMs - this.#lostMs);
-      const { delayMs = 0, atMs = nowMs } = this.#whileLeading.get(part) ?? {};
-      return nowMs - atMs < REMEMBER_MS ? { ...own, delayMs: Math.max(own.delayMs, delayMs) } : own;
+      const { delayMs = 0, atMs = nowMs, forMs = 0 } = this.#whileLeading.get(part) ?? {};
+      return nowMs - atMs < forMs ? { ...own, delayMs: Math.max(own.delayMs, delayMs) } : own;
     });
   }
 
@@ -113,24 +120,36 @@ export class Health {
   judge(voters: readonly NodeId[], isLeader: boolean, nowMs: number): void {
     const own = HEALTH_PARTS.map((part) => this.#parts[part].judge(nowMs - this.#lostMs));
     const slowParts = findSlowParts(own);
+    if (slowParts.length === 0) {
+      this.verdict = HEALTHY;
+      return;
+    }
+    const peers = [...this.#peers].filter(
+      ([id, { atMs }]) => voters.includes(id) && nowMs - atMs <= REPORT_MS_MAX,
+    );
     const healthier = new Set<NodeId>();
     const sickParts = slowParts.filter(({ part, delayMs }) => {
       const at = HEALTH_PARTS.indexOf(part);
-      const wasSick = this.verdict.sickParts.some((sick) => sick.part === part);
-      let isSick = false;
-      for (const [id, { parts, atMs }] of this.#peers) {
-        const same = parts[at];
-        if (same === undefined || !voters.includes(id) || nowMs - atMs > REPORT_MS_MAX) continue;
-        const isFaster = same.level === "ok" && OUTPACED_TIMES * same.delayMs <= delayMs;
-        if (isFaster && parts.every(({ level }, other) => level === "ok" || own[other]?.level !== "ok"))
+      const fit = peers.filter(([, { parts }]) => parts[at]?.level === "ok");
+      // The disks of a slow majority are needed for every write, but one front end can serve all clients.
+      const isMinority = 2 * (1 + peers.length - fit.length) <= voters.length || part === "frontEnd";
+      for (const [id, { parts }] of isMinority ? fit : []) {
+        if (OUTPACED_TIMES * (parts[at]?.delayMs ?? delayMs) > delayMs) continue;
+        this.#outpacedMs.set(part, nowMs);
+        if (parts.every(({ level }, other) => level === "ok" || own[other]?.level !== "ok"))
           healthier.add(id);
-        // A peer's hiccup must not make the node's readiness flap.
-        isSick ||= isFaster || (wasSick && same.level !== "slow");
       }
-      if (isSick && isLeader) this.#whileLeading.set(part, { delayMs, atMs: nowMs });
+      const isSick = nowMs - (this.#outpacedMs.get(part) ?? Number.NEGATIVE_INFINITY) < STAY_SICK_MS;
+      if (isSick && isLeader) this.#remember(part, delayMs, nowMs);
       return isSick;
     });
-    this.verdict = slowParts.length === 0 ? HEALTHY : { slowParts, sickParts, healthier: [...healthier] };
+    this.verdict = { slowParts, sickParts, healthier: [...healthier] };
+  }
+
+  #remember(part: HealthPart, delayMs: number, nowMs: number): void {
+    const { atMs = nowMs, forMs = REMEMBER_MS.first } = this.#whileLeading.get(part) ?? {};
+    const factor = nowMs - atMs < REMEMBER_MS.first ? 1 : 2;
+    this.#whileLeading.set(part, { delayMs, atMs: nowMs, forMs: Math.min(REMEMBER_MS.max, factor * forMs) });
   }
 }
 

@@ -316,7 +316,7 @@ export class NodeReducer {
     const waitMs = this.#evacuation.refusesWrites ? Math.min(writeMs, applyStallMs) : writeMs;
     this.#writes.expire(nowMs, { holdMs, writeMs: waitMs });
     const { sickParts } = this.health.verdict;
-    this.#evacuation.advance({ sickParts, isLeader, hasWrites: !this.#writes.isEmpty }, nowMs);
+    this.#evacuation.advance({ sickParts, isLeader, hasWrites: this.#writes.bytes > 0 }, nowMs);
     this.#reads.expire(nowMs, this.#settings, this.#raft);
     this.#clusterChanges.tick(nowMs);
     this.#mayRequestReadIndex = true;

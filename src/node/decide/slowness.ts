@@ -10,8 +10,12 @@ import type { PartReport } from "../../base/index.ts";
 
 /** A check can wait for three applies, and the middleware gives up after 250 ms. */
 const SLOW_TASK_MS = 80;
-/** The rates at which time lowers the score. A pause after a slow task shows nothing, so one slow task a second suffices. */
-const DECAY = { fast: 1 / 2, afterSlow: 1 / 20 } as const;
+/** The rate at which time lowers the score. */
+const DECAY = 1 / 2;
+/** A pause after a slow task shows nothing, so this much of it does not count. One slow task a second then suffices. */
+const PAUSE_MS = 2_000;
+/** A node that has just started does not know its speed before this many tasks. */
+const TASKS_MIN = 2;
 const STRAINED_SHARE = 1 / 4;
 const MEAN_WEIGHT = 1 / 4;
 
@@ -33,6 +37,7 @@ export class Slowness {
   #slowDelayMs = 0;
   #meanDelayMs = 0;
   #isSlow = false;
+  #ended = 0;
 
   /** @param scoreMaxMs - the score at which the part counts as slow. */
   constructor(scoreMaxMs: number) {
@@ -67,6 +72,7 @@ export class Slowness {
       if (this.#wasTaskSlow) this.#slowDelayMs = delayMs;
       this.#meanDelayMs += MEAN_WEIGHT * (delayMs - this.#meanDelayMs);
       this.#endedMs = nowMs;
+      this.#ended += 1;
     }
     while (this.#tasks[0] !== undefined && this.#tasks[0].id <= id) this.#tasks.shift();
   }
@@ -82,7 +88,8 @@ export class Slowness {
   judge(nowMs: number): PartReport {
     const scoreMs = this.#score(nowMs, false);
     this.#isSlow = this.#isSlow ? scoreMs > 0 : scoreMs >= this.#scoreMaxMs;
-    const usualMs = this.#isSlow ? this.#slowDelayMs : this.#meanDelayMs;
+    const meanMs = this.#ended < TASKS_MIN ? this.#scoreMaxMs : this.#meanDelayMs;
+    const usualMs = this.#isSlow ? this.#slowDelayMs : meanMs;
     const delayMs = Math.round(Math.max(this.pendingMs(nowMs), usualMs));
     if (this.#isSlow) return { delayMs, level: "slow" };
     return { delayMs, level: scoreMs >= STRAINED_SHARE * this.#scoreMaxMs ? "strained" : "ok" };
@@ -90,9 +97,10 @@ export class Slowness {
 
   #score(nowMs: number, hasEnded: boolean): number {
     const startedMs = Math.max(this.#endedMs, this.#tasks[0]?.beganMs ?? nowMs);
-    const pauseMs = (startedMs - this.#endedMs) * (this.#wasTaskSlow ? DECAY.afterSlow : DECAY.fast);
+    const pauseMs = Math.max(0, startedMs - this.#endedMs - (this.#wasTaskSlow ? PAUSE_MS : 0));
     const delayMs = this.pendingMs(nowMs);
-    const changeMs = delayMs >= SLOW_TASK_MS ? delayMs : hasEnded ? DECAY.fast * (startedMs - nowMs) : 0;
-    return Math.min(this.#scoreMaxMs, Math.max(0, Math.max(0, this.#scoreMs - pauseMs) + changeMs));
+    const changeMs =
+      delayMs >= SLOW_TASK_MS ? delayMs : hasEnded ? DECAY * Math.min(0, startedMs - nowMs) : 0;
+    return Math.min(this.#scoreMaxMs, Math.max(0, Math.max(0, this.#scoreMs - DECAY * pauseMs) + changeMs));
   }
 }

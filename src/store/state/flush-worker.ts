@@ -52,16 +52,19 @@ function handle(request: FlushRequest): void {
   }
   opened ??= open();
   const { flusher } = opened;
-  if (request.kind === "emptyWal") return void flusher.checkpoint("TRUNCATE");
+  if (request.kind === "emptyWal") return runCheckpoint(() => flusher.checkpoint("TRUNCATE"));
   if (request.kind === "flush") {
     const values = pieces.reduce((sum, piece) => sum + piece.values.length, 0);
     joinFlush(request.flush.rows, pieces.splice(0));
     runFlushTask(task, ALLOWANCE.ms + ALLOWANCE.msPerValue * values, () => flusher.flush(request.flush));
     post({ isCommitted: true });
   }
-  if (!flusher.isDue(request.kind === "checkpoint")) return;
-  const allowanceMs = ALLOWANCE.ms + ALLOWANCE.msPerWalByte * statSync(`${path}-wal`).size;
-  runFlushTask(task, allowanceMs, () => flusher.checkpointIfDue());
+  if (flusher.isDue(request.kind === "checkpoint")) runCheckpoint(() => flusher.checkpointIfDue());
+}
+
+function runCheckpoint(run: () => void): void {
+  const walBytes = statSync(`${path}-wal`, { throwIfNoEntry: false })?.size ?? 0;
+  runFlushTask(task, ALLOWANCE.ms + ALLOWANCE.msPerWalByte * walBytes, run);
 }
 
 function replyTo(request: FlushRequest): FlushReply {
