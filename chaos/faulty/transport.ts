@@ -20,6 +20,7 @@ export function faultyTransport(transport: Transport, fuse: Fuse): Transport {
     sentBytes: (token) => transport.sentBytes(token),
     fetchSnapshot: (from, offer, sink, signal) => transport.fetchSnapshot(from, offer, sink, signal),
     roundTrips: () => transport.roundTrips(),
+    duplicateAt: (peer) => transport.duplicateAt(peer),
     sentToPeers: () => transport.sentToPeers(),
     close: () => transport.close(),
   };

@@ -5,7 +5,7 @@
 
 import { randomBytes } from "node:crypto";
 import { DATABASES_VERSION, ELECTION_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS } from "../base/index.ts";
-import { type Member, memberOf, type NodeId, nodeId, type RaftSettings } from "../raft/index.ts";
+import { LostEntries, type Member, memberOf, type NodeId, nodeId, type RaftSettings } from "../raft/index.ts";
 import {
   type DataDirectory,
   joinDirectory,
@@ -401,7 +401,7 @@ class Start {
       },
       onBatch: () => service.cluster.publish(),
       onResponse: (response) => service.respond(response),
-      onFatal,
+      onFatal: (error) => onFatal(error instanceof LostEntries ? this.#directory.markReverted() : error),
     });
     this.#driver = driver;
     service.run({ ...parts, driver, reducer, clusterId, own, tickMs: TICK_MS });

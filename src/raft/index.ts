@@ -57,7 +57,7 @@ export type {
   TraceEvent,
 } from "./events.ts";
 export { OUTPACED_TIMES } from "./leader.ts";
-export { isUpToDate } from "./log.ts";
+export { isUpToDate, LostEntries } from "./log.ts";
 export { Raft, type RaftStatus } from "./raft.ts";
 export {
   before,

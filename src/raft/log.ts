@@ -7,7 +7,7 @@
  * The configuration in force is the last one in the log, committed or not (§6).
  */
 
-import { assert, defined, type Hash52 } from "../base/index.ts";
+import { assert, defined, type Hash52, InvariantViolation } from "../base/index.ts";
 import { configurationProblem, isNoConfiguration } from "./configuration.ts";
 import {
   before,
@@ -237,7 +237,7 @@ export class RaftLog {
   /** Advances the commit index. A lower value is ignored. */
   commitTo(to: Index): void {
     if (to <= this.#committed) return;
-    assert(to <= this.last.index, "log: committed entries exist - was the log of this node lost or cut?");
+    if (to > this.last.index) throw new LostEntries();
     this.#committed = to;
   }
 
@@ -349,4 +349,14 @@ export function sliceByBytes(entries: readonly Entry[], start: number, bytesMax:
 export function isUpToDate(candidate: EntryId, own: EntryId): boolean {
   if (candidate.term !== own.term) return candidate.term > own.term;
   return candidate.index >= own.index;
+}
+
+/**
+ * The log lacks committed entries. A leader sends a follower no commit index beyond what that follower has acknowledged
+ * as durable, so a follower that throws this has lost acknowledged entries.
+ */
+export class LostEntries extends InvariantViolation {
+  constructor() {
+    super("log: committed entries exist - was the log of this node lost or cut?");
+  }
 }

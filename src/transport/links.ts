@@ -29,8 +29,8 @@ export class OutboundLink {
   /** The peer's address from the configuration. Undefined if there is no usable one. */
   #address: HostPort | undefined;
   /**
-   * The address that the peer advertised in its handshake, if that differs from `#address`. A peer may move before the
-   * log records its new address.
+   * The address that the peer last advertised in a handshake. A peer may move before the log records its new address,
+   * and a node that replays the log passes through addresses that the peer has left.
    */
   #advertised: HostPort | undefined;
   /** Whether {@link #advertised} is more recent than {@link #address}. */
@@ -112,8 +112,8 @@ export class OutboundLink {
   onPeerDialled(address: HostPort | undefined): void {
     const isNew =
       address !== undefined && !areEqual(address, this.#advertised) && !areEqual(address, this.#address);
+    this.#advertised = address ?? this.#advertised;
     if (isNew) {
-      this.#advertised = address;
       this.#isAdvertisedNewer = true;
       if (this.#connection === undefined) this.#resetBackoff();
     }
@@ -386,6 +386,8 @@ export class InboundLink {
   readonly peer: NodeId;
   readonly incarnation: string;
   readonly version: number;
+  /** The advertised address and the source IP address. A cloned machine may advertise the address of its original. */
+  readonly origin: string;
   readonly #secret: string;
   readonly #newer: boolean;
   readonly #socket: Socket;
@@ -412,6 +414,7 @@ export class InboundLink {
     this.#reader = new FrameReader(context.settings.frameBytesMax);
     this.#context = context;
     this.#remote = `${socket.remoteAddress}:${socket.remotePort}`;
+    this.origin = `${accepted.address ? formatAddress(accepted.address) : "no address"} (from ${socket.remoteAddress})`;
     socket.on("data", (chunk: Buffer) => this.#onData(chunk));
     // A "close" event follows every error. This listener only keeps the error from crashing the
     // process.

@@ -6,6 +6,7 @@ import { TLSSocket } from "node:tls";
 import type { NodeId } from "../raft/index.ts";
 import { acceptLink } from "./accept.ts";
 import type { HostPort } from "./address.ts";
+import { CloneDetector } from "./clones.ts";
 import type { Context } from "./context.ts";
 import { isEncrypted } from "./handshake.ts";
 import { JoinAcceptor } from "./join.ts";
@@ -39,6 +40,7 @@ interface ServerOptions {
 }
 
 export class PeerServer {
+  readonly clones: CloneDetector = new CloneDetector();
   readonly #context: Context;
   readonly #offers: SnapshotOffers;
   readonly #options: ServerOptions;
@@ -179,13 +181,19 @@ export class PeerServer {
     }
     // A peer has only one link to this node, so a new link replaces the old one. The old link may still look alive
     // here, for example as a half-open connection after a power cut.
-    this.#links.get(peer)?.close();
+    const replaced = this.#links.get(peer);
+    replaced?.close();
     const link = new InboundLink(accepted, this.#context, (closed) => {
       if (this.#links.get(peer) !== closed) return;
       this.#links.delete(peer);
       if (this.#context.roster.leave(peer)) this.#options.onUnknownPeerGone(peer);
     });
     this.#links.set(peer, link);
+    const origins = this.clones.record(peer, link.origin, replaced?.origin, performance.now());
+    if (origins !== undefined) {
+      const detail = `Two processes run under this ID, at ${origins.join(" and ")}. Stop the copy, and replace ${peer}.`;
+      this.#context.handlers.onNotice({ event: "duplicateNode", remote: peer, detail });
+    }
     this.#options.onAccepted(peer, address);
   }
 

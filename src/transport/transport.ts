@@ -203,6 +203,10 @@ class PeerTransport implements ObservableTransport {
     return trips;
   }
 
+  duplicateAt(peer: NodeId): readonly string[] | undefined {
+    return this.#server.clones.origins(peer, performance.now());
+  }
+
   sentToPeers(): ReadonlyMap<NodeId, number> {
     return new Map([...this.#links].map(([peer, { sentBytes }]) => [peer, sentBytes]));
   }

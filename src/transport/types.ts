@@ -321,6 +321,8 @@ export interface Transport {
   ): Promise<boolean>;
   /** The round-trip time of the last ping to each peer, in ms. Peers whose link is down are omitted. */
   roundTrips(): ReadonlyMap<NodeId, number>;
+  /** The addresses of two processes that both connect as `peer`. Undefined if there is only one. */
+  duplicateAt(peer: NodeId): readonly string[] | undefined;
   /**
    * The bytes sent to each peer since its link was first dialled. Snapshots are not included,
    * because they do not use links.

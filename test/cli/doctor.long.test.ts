@@ -545,6 +545,21 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     expect((await doctor(await cluster(plan, configuration))).codes).not.toContain("short-timeout");
   });
 
+  it("blames a clone, and not the network, for the broken links of its original", async () => {
+    const peers = [
+      { id: "n2", reachable: false, duplicateAt: ["10.0.0.2:4100", "10.0.0.9:4100"] },
+      { id: "n3", reachable: true },
+    ];
+    const report = await doctor(await cluster(with_("n1", { status: { peers } })));
+    expect(report.codes).toEqual(["duplicate-node"]);
+    expect(report.what("duplicate-node")).toBeMessage(
+      "doctor: clone",
+      "n2",
+      "10.0.0.2:4100",
+      "10.0.0.9:4100",
+    );
+  });
+
   it("says nothing that the runbook does not list, and the runbook nothing that it never says", () => {
     const sources = ["client/doctor", "cli/doctor"].flatMap((path) => {
       const folder = new URL(`../../src/${path}/`, import.meta.url);

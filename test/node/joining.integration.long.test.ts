@@ -161,4 +161,25 @@ describe("a cluster that moved", { timeout: PATIENT_MS }, () => {
     );
     expect(await cluster.machine("n2").value("hits")).toBe(1n);
   });
+
+  it("lets a node join that replays the old addresses long before the new ones", async () => {
+    // With one small append at a time, a short log arrives in many steps.
+    const settings = { raft: { messageBytesMax: 64, inflightMessagesMax: 1 } };
+    cluster = await Cluster.plan({ settings, initial: 1, spare: 2 });
+    await cluster.startAll();
+    await cluster.join("n2", "learner").then(({ started }) => started);
+    for (let count = 0; count < 30; count++) await cluster.write({ kind: "add", key: "hits", by: 1n });
+    await cluster.crashAll();
+    const port = await freePortRange(1);
+    const peer = `127.0.0.1:${port}`;
+    const members = [{ ...cluster.site("n1").member, peer }];
+    const moved = await cluster.start("n1", { members, listenPeer: { host: "127.0.0.1", port } });
+    await until(() => moved.service.status().configuration.members[0]?.peer === peer, "n1 has moved");
+    const join = { seeds: () => Promise.resolve([peer]), as: "learner" } as const;
+    const joiner = await cluster.join("n3", "learner", { join });
+    await joiner.started;
+    const { commit } = moved.service.status();
+    await until(() => joiner.service.status().applied >= commit, "n3 has caught up");
+    expect(await joiner.value("hits")).toBe(30n);
+  });
 });

@@ -1,6 +1,7 @@
 /** Real bugs of other implementations around replication and commitment; bugs.ts lists them all. */
 
 import { describe, expect, it } from "vitest";
+import { LostEntries } from "../../src/raft/index.ts";
 import { Cluster, SETTINGS } from "./kit.ts";
 import { entryAfter, entryId, message, termsOf } from "./words.ts";
 
@@ -49,6 +50,7 @@ describe("replication and commitment", () => {
       { commit: entryId(9, 1).index, leaderCommit: entryId(9, 1).index, round: 0 },
     );
     expect(() => cluster.receive(beyond)).toThrow(expect.toBeMessage("commit beyond the log"));
+    expect(() => led().receive(beyond)).toThrow(LostEntries);
     const lost = new Cluster(THREE);
     lost.node("b").disk.hardState = { ...lost.node("b").disk.hardState, commit: entryId(3, 1).index };
     expect(() => lost.restart("b")).toThrow(expect.toBeMessage("commit beyond the log"));

@@ -181,6 +181,16 @@ describe("a peer that moved", () => {
     await until(() => relay?.recorded.length === 2 && isUp(a, "n2"));
   });
 
+  it("is dialled where it says again after a replayed configuration names an address that it has left", async () => {
+    world = await World.of("n1", "n2");
+    const pins = { n1: incarnationOf("n1"), n2: incarnationOf("n2") };
+    const a = await world.open("n1", { pins });
+    const b = await world.open("n2", { pins });
+    await until(() => isUp(a, "n2") && isUp(b, "n1"));
+    a.transport.setPeers([{ ...world.peer("n2", incarnationOf("n2")), address: "127.0.0.1:1" }], []);
+    await until(() => isUp(a, "n2"), 10_000);
+  });
+
   it("is not dialled outside this machine without a secret", async () => {
     world = await World.of("n1", "n4");
     const a = await world.open("n1", { peers: [], unknownPeers: true, secret: "" });

@@ -76,6 +76,11 @@ function damage({ directory, damage, isOlderLogDamaged }: DirectoryReport): read
         section: "Rolling restart and upgrade",
       };
     }
+    if (error.name === "RevertedDirectory") {
+      const todo =
+        "Do not start this node, and do not remove the mark from its directory. Follow the advice above.";
+      return { ...base, code: "reverted", severity: "fault", todo, section: "Replace a lost disk" };
+    }
     if (error.name === "IdentityError") {
       const todo = "Check --data, --id and --cluster-id: a data directory belongs to exactly one node.";
       return { ...base, code: "wrong-directory", severity: "fault", todo, section: "Replace a lost disk" };

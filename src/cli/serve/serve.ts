@@ -457,16 +457,16 @@ class Server {
   /** Exits after a fatal error without cleaning up, because the next start recovers from disk anyway. */
   async #crash(error: unknown, api: FrontEnd | undefined): Promise<number> {
     const err = error instanceof Error ? error : new Error(String(error));
-    // Removal from the cluster is not a bug, so log the message without a stack trace.
-    if (isRemoval(err)) this.#log.warn(err.message);
+    // The loss of membership is not a bug, so log the message without a stack trace.
+    if (isPermanent(err)) this.#log.warn(err.message);
     else this.#log.fatal({ err }, err.message);
     // Other parts of the node keep running briefly. Silence them, so that the last log line is the reason for the exit.
     this.#log.level = "silent";
     sendReport({ kind: "stopping", sentence: err.message });
     // Pending requests have been answered with "outcome unknown". Allow some time for these responses to be sent.
     await api?.close(CRASH_GRACE_MS);
-    if (isRemoval(err)) this.#terminal.error(`raftally: ${err.message}`);
-    process.exit(isRemoval(err) ? EXIT.refused : EXIT.failed);
+    if (isPermanent(err)) this.#terminal.error(`raftally: ${err.message}`);
+    process.exit(isPermanent(err) ? EXIT.refused : EXIT.failed);
   }
 
   #exitNow(signal: string): void {
@@ -504,9 +504,9 @@ function ticks(ms: number): number {
   return Math.max(1, Math.round(ms / TICK_MS));
 }
 
-/** Returns true if the cluster has removed the node, so that it cannot start again. */
-function isRemoval(error: Error): boolean {
-  return error.name === "RemovedFromCluster" || error.name === "RefusedByPeer";
+/** Returns true if the node cannot be a member any more, so that a restart is pointless. */
+function isPermanent(error: Error): boolean {
+  return ["RemovedFromCluster", "RefusedByPeer", "RevertedDirectory"].includes(error.name);
 }
 
 /** The names of errors whose message is written for the operator, and is printed without a stack trace. */
@@ -520,6 +520,7 @@ const REFUSALS: ReadonlySet<string> = new Set([
   "TransportError",
   "RefusedByPeer",
   "RemovedFromCluster",
+  "RevertedDirectory",
 ]);
 
 function isRefusal(error: unknown): error is Error {

@@ -3,6 +3,7 @@
 import { compareDigests, countOf, isLoopback, judgeHealth, type ObservedNode } from "../../base/index.ts";
 import { backlogFindings } from "./backlog.ts";
 import { backupFindings } from "./backups.ts";
+import { cloneFindings } from "./clones.ts";
 import { clusterTimeFindings } from "./cluster-time.ts";
 import { connectionFindings } from "./connections.ts";
 import { diskSpaceFinding, type Finding, freePagesFinding, listed, syncFinding } from "./finding.ts";
@@ -34,15 +35,19 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
   const reference = bestInformed(own.map(({ status }) => status));
   const seen = observe(own, reference?.members ?? []);
   const wrongClocks = clocks(nodes);
+  const clones = cloneFindings(own);
+  // A clone breaks the links of its original, which is no fault of the network.
+  const uncloned = seen.filter(({ id }) => clones.every(({ about }) => about !== id));
   return [
     ...clusters.findings,
+    ...clones,
     ...own.flatMap(alarms),
     ...digests(seen),
     ...(reference === undefined ? [] : quorum(judgeHealth(seen, reference), reference, polls)),
     ...(reference === undefined ? [] : absentMembers(seen, polls, reference)),
     ...urlFindings(own, urls),
     ...(reference === undefined ? [] : silentUrls(polls, urls, reference)),
-    ...(reference === undefined ? [] : links(seen, reference)),
+    ...(reference === undefined ? [] : links(uncloned, reference)),
     ...own.flatMap((node) => lagFindings(node, own)),
     ...own.flatMap((node) => readiness(node, reference?.voters ?? [])),
     ...wrongClocks,

@@ -112,8 +112,8 @@ export function absentMembers(
         `${id} is down or cut off: ${api}: ${reason}, and no other node has a link to it.` +
         (learners.includes(id) ? " It is a learner, so writes do not wait for it." : ""),
       todo:
-        "Start it with its own data directory, and check its log. If its disk is lost, replace it with a new node: " +
-        "raftally member replace.",
+        "Check its log. If its disk is lost or was reverted to an older copy, replace it with a new node: " +
+        "raftally member replace. Otherwise start it with its own data directory.",
       section: learners.includes(id) ? "Remove a node" : "Replace a lost disk",
     };
   });

@@ -1789,6 +1789,8 @@ export interface Peer {
   readonly reachable: boolean;
   /** The latest round-trip time to the peer, in ms */
   readonly roundTripMs?: number;
+  /** Present while two processes connect under this ID: the advertised and the source address of each */
+  readonly duplicateAt?: readonly string[];
   /** The index of the last log entry that this peer is known to have. Only the leader reports it */
   readonly match?: number;
   /** How the leader is replicating its log to this peer. Only the leader reports it */
@@ -1806,6 +1808,7 @@ export const Peer: Readers<Peer> = {
   peer: string,
   reachable: boolean,
   roundTripMs: optional(number),
+  duplicateAt: optional(list(string)),
   match: optional(number),
   state: optional(oneOf("probe", "replicate", "snapshot")),
   slowParts: optional(

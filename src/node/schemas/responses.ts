@@ -315,6 +315,12 @@ const peer = z.object({
   peer: z.string(),
   reachable: z.boolean().describe("Whether this node is connected to the peer"),
   roundTripMs: z.number().describe("The latest round-trip time to the peer, in ms").optional(),
+  duplicateAt: z
+    .array(z.string())
+    .describe(
+      "Present while two processes connect under this ID: the advertised and the source address of each",
+    )
+    .optional(),
   match: whole
     .describe("The index of the last log entry that this peer is known to have. Only the leader reports it")
     .optional(),

@@ -23,6 +23,7 @@ import {
 } from "./identity.ts";
 import { type DirectoryLock, lockDirectory } from "./lock.ts";
 import { openStore, type StoreLimits } from "./open.ts";
+import { markReverted, refuseReverted } from "./reverted.ts";
 
 interface StoreOptions extends StoreLimits {
   /** Called once when the store fails, even if no call is waiting. */
@@ -38,6 +39,8 @@ export interface DataDirectory {
    * directory.
    */
   recordClusterVersion(version: number): Promise<void>;
+  /** Records that the directory lacks acknowledged entries, so that it cannot be opened again. Returns the error to exit with. */
+  markReverted(): Error;
   /**
    * Opens the store. On a cluster's first start this also forms the cluster, so `pinMember` must have been called for
    * every member. The store releases the directory's lock when it closes.
@@ -59,6 +62,7 @@ export async function openDirectory(options: InitOptions): Promise<DataDirectory
   try {
     refuseHalfRecovered(directory);
     const identity = (await loadIdentity(directory, { clusterId, id })) ?? (await initIdentity(options));
+    refuseReverted(directory, identity);
     if (identity.formed) refuseWithoutSelf(identity, options);
     else refuseOtherMembers(identity, options);
     removeLeftovers(directory);
@@ -152,6 +156,10 @@ class LockedDirectory implements DataDirectory {
     await this.#file.recordClusterVersion(version);
   }
 
+  markReverted(): Error {
+    return markReverted(this.#directory, this.identity);
+  }
+
   async pinMember(id: NodeId, incarnation: string): Promise<void> {
     await this.#file.pinMember(id, incarnation);
   }
@@ -212,6 +220,7 @@ export async function joinDirectory(
     const identity = (await loadAnyIdentity(directory, options)) ?? (await initJoining(directory, id));
     if ("joining" in identity) return new Joining(directory, identity, lock);
     if (!identity.formed) throw notFormed(directory, identity);
+    refuseReverted(directory, identity);
     removeLeftovers(directory);
     return {
       kind: "member",

@@ -31,6 +31,7 @@ import { IDENTITY_FILE, loadAnyIdentity, RESTORING_FILE } from "./identity.ts";
 import { isInUse, LOCK_FILE } from "./lock.ts";
 import { planRepair, repairedLog } from "./open.ts";
 import { type EntryContent, type FailingEntry, findFailingEntries, readContent } from "./replay.ts";
+import { refuseReverted } from "./reverted.ts";
 import { findPendingSkip, readSkips, type Skip } from "./skip-list.ts";
 
 /** A log entry that fails when it is applied, and would therefore stop the node. */
@@ -167,6 +168,7 @@ async function inspect(directory: string, scratch: Scratch): Promise<DirectoryRe
     }
   }
   await recordDamage(() => checkLock(directory));
+  await recordDamage(async () => member && refuseReverted(directory, member));
   return {
     directory,
     identity,

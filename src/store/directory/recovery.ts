@@ -51,6 +51,7 @@ import {
 } from "./new-cluster.ts";
 import { readStore } from "./open.ts";
 import { OFFLINE_CACHE_BYTES } from "./replay.ts";
+import { revertedMarkPath } from "./reverted.ts";
 
 interface RecoverOptions {
   readonly directory: string;
@@ -325,6 +326,7 @@ async function installRecovery(disk: Disk, directory: string): Promise<Recovery>
     await disk.syncDirectory(directory);
     await disk.syncDirectory(folder);
   }
+  rmSync(revertedMarkPath(directory, recovery.previous.incarnation), { force: true });
   // Rename the folder before deleting it. Otherwise a crash during the deletion could leave `recovered` without
   // report.json, and the data directory could never be opened again.
   renameSync(folder, join(directory, STAGING_FOLDER));

@@ -85,6 +85,7 @@ it("shows each peer's lag and round trip, and forgets a peer that is gone", asyn
     peer: "127.0.0.1:4101",
     reachable: true,
     roundTripMs: 1.5,
+    duplicateAt: undefined,
     match: 90,
     state: "replicate",
   } as const;

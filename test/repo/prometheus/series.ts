@@ -9,7 +9,7 @@ export async function realOutput(): Promise<string> {
   const bench = makeBench({ exportCounters: true });
   const peer = { api: "http://127.0.0.1:4001", peer: "127.0.0.1:4101", reachable: true, roundTripMs: 1 };
   bench.service.about = {
-    peers: [{ ...peer, id: nodeId("n2"), match: 1, state: "replicate" }],
+    peers: [{ ...peer, id: nodeId("n2"), duplicateAt: undefined, match: 1, state: "replicate" }],
   };
   await post(bench, "/v1/counters/hits/increment");
   return await (await get(bench, "/metrics")).text();
