@@ -38,6 +38,7 @@ import {
   readCertificate,
   watchCertificate,
 } from "./certificate.ts";
+import { exitProcess } from "./exit.ts";
 import { type FrontEnd, type FrontEndOptions, listenForProbes, startFrontEnd } from "./front-end/index.ts";
 import { type Log, openLog } from "./log.ts";
 import { type MemoryPlan, planMemory } from "./memory.ts";
@@ -146,7 +147,7 @@ class Server {
     this.#adapt = adapt;
     this.#stopReason = new Promise((resolve) => {
       this.#stop = (end) => {
-        if (!this.#stopping.signal.aborted) setTimeout(() => this.#exitLate(), values.stopTimeout).unref();
+        if (!this.#stopping.signal.aborted) this.#limitStopTime();
         resolve(end);
         this.#stopping.abort();
       };
@@ -198,6 +199,7 @@ class Server {
     } catch (error) {
       if (this.#failure !== undefined) return await this.#crash(this.#failure.error, api);
       if (this.#stopping.signal.aborted) return await this.#stopEarly(api);
+      this.#limitStopTime();
       if (!isRefusal(error)) return await this.#crash(error, api);
       this.refusal = error.message;
       sendReport({ kind: "stopping", sentence: error.message });
@@ -466,17 +468,22 @@ class Server {
     // Pending requests have been answered with "outcome unknown". Allow some time for these responses to be sent.
     await api?.close(CRASH_GRACE_MS);
     if (isPermanent(err)) this.#terminal.error(`raftally: ${err.message}`);
-    process.exit(isPermanent(err) ? EXIT.refused : EXIT.failed);
+    exitProcess(isPermanent(err) ? EXIT.refused : EXIT.failed);
   }
 
   #exitNow(signal: string): void {
     this.#log.warn({ signal }, "received a second signal; exiting immediately");
-    process.exit(EXIT.failed);
+    exitProcess(EXIT.failed);
+  }
+
+  /** The timer also fires after `run` has returned, if a stuck thread keeps the process alive. */
+  #limitStopTime(): void {
+    setTimeout(() => this.#exitLate(), this.#values.stopTimeout).unref();
   }
 
   #exitLate(): void {
     this.#log.error({ stopTimeout: this.#values.stopTimeout }, "could not stop in time; exiting anyway");
-    process.exit(EXIT.failed);
+    exitProcess("SIGKILL");
   }
 }
 

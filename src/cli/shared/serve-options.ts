@@ -273,7 +273,7 @@ export const SERVE_OPTIONS = {
     "stop-timeout",
     8_000,
     [500, 300_000],
-    "The time limit for a graceful shutdown, after which the process exits anyway.",
+    "The time limit for a graceful shutdown, after which the process sends itself SIGKILL.",
   ),
   logLevel: defaulted("log-level", "info", {
     env: "RAFTALLY_LOG_LEVEL",

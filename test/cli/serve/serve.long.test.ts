@@ -1,12 +1,14 @@
 /** `raftally serve` as a process of its own. */
 
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { freePortRange, type Running, type StartOptions } from "../../../chaos/index.ts";
+import { requires } from "../../support/capability.ts";
 import { run, start } from "../processes.ts";
 
 let directory = "";
@@ -198,5 +200,67 @@ describe("raftally serve", () => {
     expect(ended.exitCode).toBe(1);
     const last = JSON.parse(ended.out.trim().split("\n").at(-1) ?? "") as { level: string; msg: string };
     expect(last).toMatchObject({ level: "fatal", msg: "something broke" });
+  });
+});
+
+describe("raftally serve with a thread that is stuck in a system call", () => {
+  /** Opening a FIFO blocks until it has a writer. SIGUSR2 crashes the node. */
+  async function stuck(
+    thread: "worker" | "pool",
+    stopTimeout: string,
+    under: readonly string[] = [],
+  ): Promise<Running> {
+    const fifo = join(directory, "fifo");
+    execFileSync("mkfifo", [fifo]);
+    const open = `fs.writeSync(2, "blocking"); fs.open${thread === "worker" ? "Sync" : ""}(${JSON.stringify(fifo)}, "r", 0o600, () => {})`;
+    const code = `
+      import fs from "node:fs";
+      import { isMainThread, Worker } from "node:worker_threads";
+      if (isMainThread) {
+        process.on("SIGUSR2", () => { throw new Error("something broke") });
+        ${thread === "worker" ? `new Worker(${JSON.stringify(`const fs = require("fs"); ${open}`)}, { eval: true, execArgv: [] })` : open};
+      }`;
+    const node = start([...founding(), "--stop-timeout", stopTimeout], {
+      node: ["--import", `data:text/javascript,${encodeURIComponent(code)}`],
+      under,
+    });
+    await node.until(/blocking/);
+    await node.until(/"msg":"ready"/);
+    return node;
+  }
+
+  async function ending(node: Running): Promise<object> {
+    const { exitCode, signal, out } = await node.ended;
+    return { exitCode, signal, last: JSON.parse(out.trim().split("\n").at(-1) ?? "") };
+  }
+
+  it("logs the stop timeout and sends itself SIGKILL", async () => {
+    const node = await stuck("worker", "500ms");
+    node.child.kill("SIGTERM");
+    expect(await ending(node)).toMatchObject({ signal: "SIGKILL", last: { stopTimeout: 500 } });
+  });
+
+  it("exits with 137 after the stop timeout if it is PID 1", async (context) => {
+    requires(context, "namespaces");
+    const node = await stuck("worker", "500ms", ["unshare", "--pid", "--fork", "--kill-child"]);
+    const { pid } = node.child;
+    process.kill(Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8"), 10), "SIGTERM");
+    expect(await ending(node)).toMatchObject({ exitCode: 137, last: { stopTimeout: 500 } });
+  });
+
+  it.each(["worker", "pool"] as const)(
+    "exits with 1 after a crash while a %s thread is stuck",
+    async (thread) => {
+      const node = await stuck(thread, "300s");
+      node.child.kill("SIGUSR2");
+      expect(await ending(node)).toMatchObject({ exitCode: 1, last: { level: "fatal" } });
+    },
+  );
+
+  it("exits with 1 at a second signal", async () => {
+    const node = await stuck("worker", "300s");
+    node.child.kill("SIGTERM");
+    node.child.kill("SIGINT");
+    expect(await ending(node)).toMatchObject({ exitCode: 1, last: { signal: expect.any(String) } });
   });
 });
