@@ -258,6 +258,9 @@ tests:
         alertname: RaftallySlowDisk
         exp_alerts: []
       - eval_time: 20m
+        alertname: RaftallyNodeSlow
+        exp_alerts: []
+      - eval_time: 20m
         alertname: RaftallyDiskHangs
         exp_alerts: []
       - eval_time: 20m
@@ -594,6 +597,33 @@ tests:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
               summary: "The 99th percentile of the log sync time on 127.0.0.1:4000 is 249.6ms."
+
+  # RaftallyNodeSlow: n1 reports its own flushes, and only its peers report the front end of n3.
+  - interval: 5s
+    input_series:
+      - series: 'raftally_build_info{job="raftally", instance="127.0.0.1:4000", version="0.8.0", node="n1", cluster="c1"}'
+        values: '1x240'
+      - series: 'raftally_slow_part{job="raftally", instance="127.0.0.1:4000", part="log"}'
+        values: '0x240'
+      - series: 'raftally_slow_part{job="raftally", instance="127.0.0.1:4000", part="flush"}'
+        values: '0x11 1x228'
+      - series: 'raftally_peer_slow_part{job="raftally", instance="127.0.0.1:4000", peer="n3", part="frontEnd"}'
+        values: '_x12 1x228'
+      - series: 'raftally_peer_slow_part{job="raftally", instance="127.0.0.1:4001", peer="n3", part="frontEnd"}'
+        values: '_x12 1x228'
+    alert_rule_test:
+      - eval_time: 90s
+        alertname: RaftallyNodeSlow
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: RaftallyNodeSlow
+        exp_alerts:
+          - exp_labels: { severity: "warning", job: "raftally", node: "n1", part: "flush" }
+            exp_annotations:
+              summary: "The part flush of n1 in raftally stays slow."
+          - exp_labels: { severity: "warning", job: "raftally", node: "n3", part: "frontEnd" }
+            exp_annotations:
+              summary: "The part frontEnd of n3 in raftally stays slow."
 
   # RaftallyDiskHangs
   - interval: 5s

@@ -104,6 +104,17 @@ groups:
         annotations:
           summary: "The background work for {{ $labels.kind }} in {{ $labels.job }} has been behind for {{ $value | humanizeDuration }}."
 
+      - alert: RaftallyNodeSlow
+        # A node whose front end is stuck cannot be scraped, so the reports of its peers count too.
+        expr: >-
+          max by (job, node, part) (
+          raftally_slow_part * on (job, instance) group_left (node) raftally_build_info
+          or label_replace(raftally_peer_slow_part, "node", "$1", "peer", "(.*)")) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The part {{ $labels.part }} of {{ $labels.node }} in {{ $labels.job }} stays slow."
+
       - alert: RaftallySlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le) (rate(raftally_wal_fsync_duration_seconds_bucket[5m]))) > 0.1

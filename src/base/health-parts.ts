@@ -29,3 +29,31 @@ export function describeSlowParts(parts: readonly SlowPart[]): string {
   const format = (ms: number): string => (ms < 1_000 ? `${ms} ms` : `${(ms / 1_000).toFixed(1)} s`);
   return parts.map(({ part, delayMs }) => `${SUBJECTS[part]} delayed by ${format(delayMs)}`).join(", and ");
 }
+
+export interface SlowNode {
+  readonly id: string;
+  readonly parts: readonly SlowPart[];
+  readonly isSick: boolean;
+}
+
+interface Reported {
+  readonly id: string;
+  readonly slowParts?: readonly SlowPart[] | undefined;
+  readonly sick?: boolean | undefined;
+  readonly peers?: readonly Reported[];
+}
+
+/** A node whose own status is missing is described by a peer, and counts as sick if that peer has no slow part. */
+export function findSlowNodes(statuses: readonly Reported[]): readonly SlowNode[] {
+  const byPeers = statuses.flatMap(({ peers = [], slowParts }) =>
+    peers.flatMap((peer) => (peer.slowParts ? { ...peer, sick: slowParts === undefined } : [])),
+  );
+  const best = new Map([...byPeers, ...statuses].map((node) => [node.id, node]));
+  return [...best.values()]
+    .flatMap(({ id, slowParts, sick }) => (slowParts ? { id, parts: slowParts, isSick: sick === true } : []))
+    .sort((a, b) => (a.id < b.id ? -1 : 1));
+}
+
+export function describeSlowNode({ id, parts, isSick }: SlowNode): string {
+  return `${id} is ${isSick ? "sick" : "slow"}: ${describeSlowParts(parts)}`;
+}

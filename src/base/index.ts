@@ -24,11 +24,14 @@ export {
   reaches,
 } from "./health.ts";
 export {
+  describeSlowNode,
   describeSlowParts,
+  findSlowNodes,
   HEALTH_LEVELS,
   HEALTH_PARTS,
   type HealthPart,
   type PartReport,
+  type SlowNode,
   type SlowPart,
 } from "./health-parts.ts";
 export {

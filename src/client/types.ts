@@ -256,7 +256,8 @@ export type PeerView = Explicit<Pick<wire.Peer, "id" | "api" | "reachable" | "ro
 /** A summary of one node's status. A node whose `state` is `joining` or `forming` does not take part in the cluster yet. */
 export interface NodeView
   extends Pick<wire.NodeStatus, "id" | "state" | "clusterId" | "version" | "term" | "commit" | "applied">,
-    Explicit<Pick<wire.NodeStatus, "leader" | "revision" | "counters" | "alarm" | "uptimeMs">> {
+    Explicit<Pick<wire.NodeStatus, "leader" | "revision" | "counters" | "alarm" | "uptimeMs">>,
+    Partial<Explicit<Pick<wire.NodeStatus, "slowParts" | "sick">>> {
   /** The URL of the node that responded. */
   readonly url: string;
   /** The random identity of the node's data directory. Undefined until the directory is open, and for older nodes. */

@@ -44,7 +44,7 @@ async function doctor(...line: readonly string[]): Promise<Said> {
     raftally(["doctor", ...line, "--json"]),
   ]);
   const { findings } = JSON.parse(asJson.out) as { findings: { code: string; severity: string }[] };
-  const busy = ["slow-fsync", "disk-nearly-full", "node-behind", "not-ready"];
+  const busy = ["slow-fsync", "slow-node", "disk-nearly-full", "node-behind", "not-ready"];
   const codes = findings.map(({ code }) => code).filter((code) => !busy.includes(code));
   return { exitCode: codes.length === 0 ? 0 : text.exitCode, codes, text: flat(text.out + text.error) };
 }

@@ -20,6 +20,8 @@ interface Planned {
   readonly anyone?: Extra;
   /** It does not run. */
   readonly isDown?: true;
+  /** It accepts connections, and never responds. */
+  readonly isStuck?: true;
 }
 
 /** A cluster that is well but for what is planned. n1 leads. */
@@ -52,20 +54,22 @@ async function cluster(plan: readonly Planned[], configuration: Extra = {}): Pro
       return performance.now() - firstMs > 300;
     };
     const node = await fakeNode(
-      routes({
-        "GET /v1/cluster/events": (_asked, response) => {
-          const picture = { status: { id: own.id }, ...own.picture };
-          const text = `event: picture\ndata: ${JSON.stringify(picture)}\n\n`;
-          response.writeHead(200, { "content-type": "text/event-stream" });
-          response.write(text + text);
-        },
-        "GET /v1/cluster": (one, response) =>
-          json(200, statusOf(own, at, isLater() ? own.later : {}), own.headers)(one, response),
-        "GET /v1/tokens": json(200, JSON.stringify({ tokens: [], anyone: own.anyone ?? {} })),
-        "GET /readyz": (_asked, response) => void response.end(own.readyz ?? "[+]all ok\n"),
-        "GET /metrics": (_asked, response) =>
-          void response.end(own.metrics ?? "raftally_backup_due_timestamp_seconds 9999999999\n"),
-      }),
+      own.isStuck
+        ? () => {}
+        : routes({
+            "GET /v1/cluster/events": (_asked, response) => {
+              const picture = { status: { id: own.id }, ...own.picture };
+              const text = `event: picture\ndata: ${JSON.stringify(picture)}\n\n`;
+              response.writeHead(200, { "content-type": "text/event-stream" });
+              response.write(text + text);
+            },
+            "GET /v1/cluster": (one, response) =>
+              json(200, statusOf(own, at, isLater() ? own.later : {}), own.headers)(one, response),
+            "GET /v1/tokens": json(200, JSON.stringify({ tokens: [], anyone: own.anyone ?? {} })),
+            "GET /readyz": (_asked, response) => void response.end(own.readyz ?? "[+]all ok\n"),
+            "GET /metrics": (_asked, response) =>
+              void response.end(own.metrics ?? "raftally_backup_due_timestamp_seconds 9999999999\n"),
+          }),
     );
     nodes.push(node);
     urls.push(node.url);
@@ -586,5 +590,62 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     const { sections } = await doctor(await cluster(plan));
     expect(new Set(sections).size).toBeGreaterThanOrEqual(4);
     for (const section of sections) expect(ENTRIES).toContain(section);
+  });
+});
+
+describe("raftally doctor and status, with a slow node", { timeout: 60_000 }, () => {
+  const slow = (part: string): Extra => ({ slowParts: [{ part, delayMs: 250 }] });
+  const severities = ({ text }: Report): readonly string[] => text.match(/FAULT|WARNING/g) ?? [];
+
+  it("reports a sick node as one fault, without its lag, its syncs and its readiness", async () => {
+    const urls = await cluster(
+      with_("n2", {
+        status: { ...slow("log"), sick: true, applied: 40 },
+        readyz: "[-]disk failed: x\n[-]health failed: x\n",
+        picture: { fsync: { count: 30, p50: 250, p99: 260, max: 260 } },
+      }),
+    );
+    const report = await doctor(urls);
+    expect([report.exitCode, report.codes, severities(report)]).toEqual([1, ["sick-node"], ["FAULT"]]);
+    expect(report.what("sick-node")).toBeMessage("sick-node", "n2", "250 ms");
+    expect(ENTRIES).toContain(report.sections[0]);
+  });
+
+  it("still reports a failed readiness check that the slow part does not explain", async () => {
+    const plan = with_("n2", { status: { ...slow("apply"), sick: true }, readyz: "[-]serving failed: x\n" });
+    expect((await doctor(await cluster(plan))).codes).toEqual(["sick-node", "not-ready"]);
+  });
+
+  it.each([
+    ["is ready", "[+]all ok\n", "WARNING"],
+    ["hangs", "[-]health failed: x\n", "FAULT"],
+  ])("reports a slow single node that %s", async (_state, readyz, severity) => {
+    const report = await doctor(await cluster([{ id: "n1", status: slow("apply"), readyz }]));
+    expect([report.codes, severities(report)]).toEqual([["slow-node", "one-voter"], [severity]]);
+  });
+
+  it("blames the front end and not the URL if the peers report it", async () => {
+    const peers = [{ id: "n2", reachable: true, ...slow("frontEnd") }];
+    const urls = await cluster([
+      { id: "n1", status: { peers } },
+      { id: "n2", isStuck: true },
+    ]);
+    const report = await doctor(urls.slice(0, 1));
+    expect(report.codes).toEqual(["sick-node", "even-voters"]);
+    expect(report.text).not.toContain("--advertise");
+  });
+
+  it("distinguishes a single node that accepts connections from a closed port", async () => {
+    const [url = ""] = await cluster([{ id: "n1", isStuck: true }]);
+    const lines = async (at: string): Promise<readonly string[]> =>
+      (await raftally(["doctor", "--url", at, "--timeout", "500ms"])).error.trim().split("\n").slice(1);
+    expect(await lines(url)).toEqual([expect.toBeMessage("doctor: stuck front end", url)]);
+    expect(await lines(await deadUrl())).toEqual([]);
+  });
+
+  it("names the sick part below the table of raftally status", async () => {
+    const status = { ...slow("flush"), sick: true, peers: [], revision: 1, counters: 1, uptimeMs: 1 };
+    const [url = ""] = await cluster([{ id: "n1", status }]);
+    expect((await raftally(["status", "--url", url])).error).toBeMessage("status: sick node", "n1", "250 ms");
   });
 });

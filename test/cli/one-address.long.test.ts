@@ -6,7 +6,7 @@ import { raftally } from "./terminal.ts";
 
 const IDS = ["raftally-0", "raftally-1", "raftally-2"];
 /** Findings that a busy machine can cause. */
-const BUSY = ["slow-fsync", "disk-nearly-full", "node-behind", "not-ready"];
+const BUSY = ["slow-fsync", "slow-node", "disk-nearly-full", "node-behind", "not-ready"];
 
 interface Report {
   readonly seen: readonly string[];

@@ -64,7 +64,9 @@ async function checkAgain(page: Page, code: string): Promise<void> {
 /** Leaves out the findings that depend on the load and the disk of the test machine. */
 async function findingCodes(page: Page): Promise<readonly string[]> {
   const codes = await page.locator(".ops-finding-head code").allTextContents();
-  return codes.filter((code) => !["slow-fsync", "disk-nearly-full", "short-timeout"].includes(code));
+  return codes.filter(
+    (code) => !["slow-fsync", "slow-node", "disk-nearly-full", "short-timeout"].includes(code),
+  );
 }
 
 /** Creates the token `shop` with every option, and returns its secret. */

@@ -24,6 +24,8 @@ export interface Sketch {
   readonly misses?: readonly string[];
   readonly clockAheadMs?: number;
   readonly fsyncMs?: number;
+  readonly health?: Pick<NodePicture["status"], "slowParts" | "sick">;
+  readonly peerHealth?: Readonly<Record<string, Pick<NodePicture["status"], "slowParts">>>;
   readonly checks?: NodePicture["checks"];
   readonly configuration?: PictureConfiguration;
   readonly clusterId?: string;
@@ -76,9 +78,11 @@ export function pictureOf(id: string, configuration: PictureConfiguration, sketc
         id: member.id,
         api: member.api,
         reachable: !misses.includes(member.id),
+        ...sketch.peerHealth?.[member.id],
         ...(matches[member.id] === undefined ? {} : { match: matches[member.id] ?? 0 }),
       })),
     uptimeMs: sketch.uptimeMs ?? 60_000,
+    ...sketch.health,
     ...(sketch.leader === undefined ? {} : { leader: { id: sketch.leader, url: urlOf(sketch.leader) } }),
     ...(sketch.alarm === undefined ? {} : { alarm: sketch.alarm }),
   };

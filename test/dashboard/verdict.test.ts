@@ -271,6 +271,22 @@ describe("the verdict on what is slow", () => {
     ]);
   });
 
+  it("names the part of a sick node in one note", () => {
+    const health = { slowParts: [{ part: "log", delayMs: 340 }], sick: true } as const;
+    const checks = ["disk", "health"].map((name) => ({ name, ok: false, detail: "" }));
+    const verdict = verdictOf({ nodes: { n1: LEADS, n2: { fsyncMs: 340, health, checks }, n3: {} } });
+    expect(verdict).toMatchObject({
+      kind: "degraded",
+      notes: [expect.toBeMessage("sick node", "n2", "340 ms")],
+    });
+  });
+
+  it("names a stuck front end that only the peers report", () => {
+    const peerHealth = { n3: { slowParts: [{ part: "frontEnd", delayMs: 9_000 }] } } as const;
+    const verdict = verdictOf({ nodes: { n1: { ...LEADS, peerHealth }, n2: {} }, gone: { n3: 9_000 } });
+    expect(verdict.notes).toEqual([expect.toBeMessage("stuck front end", "n3", "9.0 s")]);
+  });
+
   it("speaks of several slow disks at once", () => {
     const verdict = verdictOf({ nodes: { n1: { ...LEADS, fsyncMs: 900 }, n2: { fsyncMs: 1_340 }, n3: {} } });
     expect(verdict.notes).toEqual([expect.toBeMessage("slow disks", "n1 and n2", "1,340 ms")]);

@@ -1,4 +1,4 @@
-import { addHistograms, type Histogram } from "../../base/index.ts";
+import { addHistograms, HEALTH_PARTS, type Histogram } from "../../base/index.ts";
 import type { KeysByToken } from "../../node/access/index.ts";
 import {
   type CheckCounts,
@@ -361,6 +361,28 @@ const HEALTH: readonly NodeMetric[] = [
     "1 if the named readiness check of /readyz passes, otherwise 0.",
     ({ checks }) => checks.map(({ name, ok }) => ({ labels: { check: name }, value: bit(ok) })),
     ["check"],
+  ),
+  gauge(
+    "slow_part",
+    "1 if this part of the node stays slow, otherwise 0. The parts are `log`, `flush`, `apply` and `frontEnd`.",
+    ({ status: { slowParts = [] } }) =>
+      HEALTH_PARTS.map((part) => ({
+        labels: { part },
+        value: bit(slowParts.some((slow) => slow.part === part)),
+      })),
+    ["part"],
+  ),
+  gauge("sick", "1 if a slow part of this node is much faster on another voter, otherwise 0.", ({ status }) =>
+    bit(status.sick === true),
+  ),
+  gauge(
+    "peer_slow_part",
+    "1 if the peer reports this part as slow, otherwise absent. A peer whose front end is stuck cannot be scraped itself.",
+    ({ status }) =>
+      status.peers.flatMap(({ id, slowParts = [] }) =>
+        slowParts.map(({ part }) => ({ labels: { peer: id, part }, value: 1 })),
+      ),
+    ["peer", "part"],
   ),
   gauge(
     "state_alarm",

@@ -319,7 +319,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "too many writes are waiting",
   ),
   SHUTTING_DOWN: explain(
-    "The node is shutting down and accepts no new requests.",
+    "The node is shutting down, or is much slower than the other nodes and sends its clients away. Nothing was applied.",
     "Send the request to another node.",
     "this node is shutting down",
   ),

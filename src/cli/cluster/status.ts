@@ -1,5 +1,6 @@
 /** `raftally status`: shows every node of a cluster in one table. */
 
+import { describeSlowNode, findSlowNodes } from "../../base/index.ts";
 import { type Json, type NodeView, printExact, RaftallyClient, RaftallyError } from "../../client/index.ts";
 import {
   accessAdvice,
@@ -96,6 +97,7 @@ function printStatus(seen: readonly SurveyedNode[], views: readonly NodeView[], 
   }
   for (const view of views)
     if (view.alarm !== undefined) terminal.error(`ALARM from ${view.id}: ${view.alarm}`);
+  for (const slow of findSlowNodes(views)) terminal.error(`${describeSlowNode(slow)}. Run raftally doctor.`);
 }
 
 /** Sorts rows by node ID. Nodes that did not respond come last. */

@@ -1,5 +1,6 @@
 /** `raftally doctor`: examines a cluster and a data directory, and reports problems and how to fix them. */
 
+import { connect } from "node:net";
 import { countOf } from "../../base/index.ts";
 import { describeUrlProblems, judgeCluster, type NodePoll, summary } from "../../client/doctor/index.ts";
 import { printExact } from "../../client/index.ts";
@@ -14,7 +15,7 @@ export async function doctor(parsed: ParsedBy<typeof DOCTOR_OPTIONS>, terminal: 
   const hasData = parsed.source("data") !== "default";
   const hasUrl = parsed.source("url") !== "default" || !hasData;
   const nodes = hasUrl ? await pollCluster(withLocalNodes(url, data), timeout, token) : [];
-  const cluster = hasUrl ? examineCluster(nodes, url) : NOTHING;
+  const cluster = hasUrl ? await examineCluster(nodes, url, timeout) : NOTHING;
   const directory = hasData ? await examineDirectory(data, nodes) : NOTHING;
   const settings = await operatorFindings(nodes, timeout, token);
   const findings = [...cluster.findings, ...settings, ...directory.findings];
@@ -34,17 +35,42 @@ export async function doctor(parsed: ParsedBy<typeof DOCTOR_OPTIONS>, terminal: 
   return wrong.length > 0 ? EXIT.unhealthy : EXIT.healthy;
 }
 
-function examineCluster(nodes: readonly NodePoll[], urls: readonly string[]): Examined {
+async function examineCluster(
+  nodes: readonly NodePoll[],
+  urls: readonly string[],
+  timeoutMs: number,
+): Promise<Examined> {
   if (nodes.every(({ status }) => status === undefined)) {
     const reasons = nodes.map(({ url, reason = "no answer" }) => `${url}: ${reason}`).join("; ");
     const subject = urls.length === 1 ? "The specified node does not answer" : "No node answers";
-    return { ...NOTHING, unchecked: [`${subject} (${reasons}). Use --data to check its data directory.`] };
+    const stuck = await Promise.all(
+      nodes.map(async ({ url, timedOut }) =>
+        timedOut && (await acceptsConnections(url, timeoutMs)) ? `${url} ${STUCK}` : [],
+      ),
+    );
+    return {
+      ...NOTHING,
+      unchecked: [`${subject} (${reasons}). Use --data to check its data directory.`, ...stuck.flat()],
+    };
   }
   const isHidden = nodes.some(({ status }) => status?.state === "running" && status.digest === undefined);
   const seen = [summary(nodes), ...describeUrlProblems(nodes), ...(isHidden ? [DIGESTS_HIDDEN] : [])];
   if (nodes.some(({ status, hasBackupSchedule }) => status?.role === "leader" && hasBackupSchedule === false))
     seen.push("No backups are scheduled. To schedule them, run raftally backup --every as a service.");
   return { findings: judgeCluster(nodes, urls), seen, unchecked: [] };
+}
+
+const STUCK =
+  "accepts connections, but sends no response: the node's front-end thread is stuck, or its process is paused. " +
+  "The health events in its log say which. Ask another node, or restart this one.";
+
+function acceptsConnections(url: string, timeout: number): Promise<boolean> {
+  const { hostname, port, protocol } = new URL(url);
+  const host = hostname.replace(/^\[|\]$/g, "");
+  const socket = connect({ host, port: Number(port || (protocol === "https:" ? 443 : 80)), timeout });
+  return new Promise<boolean>((resolve) => {
+    for (const event of ["connect", "error", "timeout"]) socket.on(event, () => resolve(event === "connect"));
+  }).finally(() => socket.destroy());
 }
 
 const DIGESTS_HIDDEN = "The state digests were not compared: that needs a token that may read every counter.";

@@ -14,6 +14,7 @@ import { memoryFindings } from "./memory.ts";
 import { bestInformed, type NodePoll, observe, type PolledStatus, type RespondingNode } from "./poll.ts";
 import { redisFindings } from "./redis.ts";
 import { roundTrips } from "./round-trips.ts";
+import { explainSlowNodes } from "./slow-nodes.ts";
 import { urlFindings } from "./urls.ts";
 
 /**
@@ -38,7 +39,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
   const clones = cloneFindings(own);
   // A clone breaks the links of its original, which is no fault of the network.
   const uncloned = seen.filter(({ id }) => clones.every(({ about }) => about !== id));
-  return [
+  const findings = [
     ...clusters.findings,
     ...clones,
     ...own.flatMap(alarms),
@@ -67,6 +68,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...idempotencyFindings(own),
     ...(reference === undefined ? [] : configurationFindings(reference)),
   ];
+  return explainSlowNodes(own, findings);
 }
 
 /** Summarizes in one sentence which nodes responded and which of them is the leader. */

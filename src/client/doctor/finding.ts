@@ -9,6 +9,7 @@ type Severity = "fault" | "warning" | "note";
 type Section =
   | "Look first"
   | "A follower is behind"
+  | "A node is slow or sick"
   | "Background work is behind"
   | "Too many connections"
   | "Add a node"

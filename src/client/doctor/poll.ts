@@ -35,6 +35,7 @@ export interface NodePoll {
   /** Undefined if the node did not respond, in which case `reason` says why. */
   readonly status: PolledStatus | undefined;
   readonly reason: string | undefined;
+  readonly timedOut?: boolean;
   /** Set if the node responded, but not at its advertised URL. */
   readonly urlProblem: UrlProblem | undefined;
   /** The node's status at the first of two polls, about half a second before `status`. */
@@ -193,11 +194,12 @@ export interface StatusResult extends Target, Pick<NodePoll, "status" | "reason"
   readonly isFinal: boolean;
 }
 
-function withoutDetails({ url, status, reason, clock, urlProblem }: StatusResult): NodePoll {
+function withoutDetails({ url, status, reason, clock, urlProblem, isFinal }: StatusResult): NodePoll {
   return {
     url,
     status,
     reason,
+    timedOut: isFinal,
     clock,
     urlProblem,
     before: undefined,

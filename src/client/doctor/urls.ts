@@ -49,7 +49,9 @@ export function urlFindings(nodes: readonly RespondingNode[], urls: readonly str
 /** Names the nodes that were examined through another URL than they advertise. */
 export function describeUrlProblems(polls: readonly NodePoll[]): readonly string[] {
   const nodes = polls.filter((poll): poll is RespondingNode => poll.status !== undefined);
-  const ids = nodes.flatMap(({ status, urlProblem }) => (urlProblem === undefined ? [] : status.id));
+  const ids = nodes.flatMap(({ status: { id, slowParts }, urlProblem }) =>
+    urlProblem === undefined || slowParts?.some(({ part }) => part === "frontEnd") ? [] : id,
+  );
   if (ids.length === 0) return [];
   const subject = ids.length === 1 ? `URL of ${ids[0]} does` : `URLs of ${listed(ids.toSorted())} do`;
   const harmless = nodes.every(({ status }) => status.writes === "forward")

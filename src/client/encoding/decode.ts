@@ -172,7 +172,8 @@ const readNodeView = explicitObject<Omit<NodeView, "url">>({
     "counters",
   ),
   peers: list(explicitObject(pick(wire.Peer, "id", "api", "reachable", "roundTripMs"))),
-  ...pick(STATUS, "alarm", "uptimeMs"),
+  ...pick(STATUS, "alarm", "uptimeMs", "sick"),
+  slowParts: lenient(STATUS.slowParts),
 });
 
 export function decodeNodeView({ base, json }: HttpResponse): NodeView {

@@ -1,6 +1,16 @@
 /** The notes below the health summary, about individual nodes, broken network links and membership changes. */
 
-import { areLinked, clusterTimeAheadMs, formatTimeSpan, isUp, reaches } from "../../base/index.ts";
+import {
+  areLinked,
+  clusterTimeAheadMs,
+  describeSlowNode,
+  findSlowNodes,
+  formatTimeSpan,
+  type HealthPart,
+  isUp,
+  reaches,
+  type SlowNode,
+} from "../../base/index.ts";
 import { formatAgo, formatInteger, formatList } from "../format.ts";
 import { type ClusterView, FIRST_RESPONSE_MS, soleRelay, type ViewedNode } from "./view.ts";
 
@@ -22,16 +32,27 @@ const FSYNC_SLOW_MS = 250;
 /** Returns all notes, the most urgent first. */
 export function collectNotes(view: NotedView): readonly Note[] {
   const { nodes } = view;
+  const slow = listSlowNodes(nodes);
+  // A slow part explains the symptoms of its node.
+  const unless = (part: HealthPart): readonly ViewedNode[] =>
+    nodes.filter(
+      (node) => !slow.some(({ id, parts }) => id === node.id && parts.some((one) => one.part === part)),
+    );
   return [
-    ...nodes.flatMap((node) => absenceNotes(node, nodes)),
+    ...unless("frontEnd").flatMap((node) => absenceNotes(node, nodes)),
+    ...slow.map((node) => ({ text: `${describeSlowNode(node)}.`, serious: true, concerns: [node.id] })),
     ...isolationNotes(nodes),
     ...cutLinkNotes(nodes),
     ...nodes.flatMap((node) => lagNotes(node)),
     ...clusterTimeNotes(view),
-    ...slowDiskNotes(nodes),
+    ...slowDiskNotes(unless("log")),
     ...nodes.flatMap((node) => readinessNotes(node)),
     ...membershipNotes(view),
   ];
+}
+
+export function listSlowNodes(nodes: readonly ViewedNode[]): readonly SlowNode[] {
+  return findSlowNodes(nodes.flatMap(({ fresh, statusSnapshot }) => (fresh && statusSnapshot?.status) || []));
 }
 
 function absenceNotes(node: ViewedNode, nodes: readonly ViewedNode[]): readonly Note[] {
@@ -190,11 +211,22 @@ function slowDiskNotes(nodes: readonly ViewedNode[]): readonly Note[] {
 }
 
 /** Readiness checks that get no note of their own, because other parts of the summary already report them. */
-const COVERED: ReadonlySet<string> = new Set(["leader", "lag", "digest", "caught-up", "applied", "quorum"]);
+const COVERED: ReadonlySet<string> = new Set([
+  "leader",
+  "lag",
+  "digest",
+  "caught-up",
+  "applied",
+  "quorum",
+  "health",
+]);
 
 function readinessNotes({ id, fresh, statusSnapshot }: ViewedNode): readonly Note[] {
   if (!fresh) return [];
-  const failed = (statusSnapshot?.checks ?? []).filter(({ ok, name }) => !ok && !COVERED.has(name));
+  const isLogSlow = statusSnapshot?.status.slowParts?.some(({ part }) => part === "log");
+  const failed = (statusSnapshot?.checks ?? []).filter(
+    ({ ok, name }) => !ok && !COVERED.has(name) && !(isLogSlow && name === "disk"),
+  );
   return failed.map(({ name, detail }) => ({
     text: `${id} is not ready: ${detail === "" ? name : detail}.`,
     serious: true,

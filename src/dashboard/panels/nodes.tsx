@@ -1,10 +1,11 @@
 import type { VNode } from "preact";
-import { formatBytes, formatTimeSpan } from "../../base/index.ts";
+import { formatBytes, formatTimeSpan, type HealthPart } from "../../base/index.ts";
 import { Card } from "../app/card.tsx";
 import { NodeDot } from "../app/node-dot.tsx";
 import { isSameJson } from "../app/same-json.ts";
 import { useCluster } from "../app/services.ts";
 import { formatDuration, formatInteger, formatRole } from "../format.ts";
+import { listSlowNodes } from "../model/notes.ts";
 import { SNAPSHOT_INTERVAL_MS, type ViewedNode } from "../model/view.ts";
 
 /** A clock skew below this many ms is not shown. */
@@ -83,6 +84,14 @@ const FAILURES: Readonly<Record<string, string>> = {
   serving: "shutting down",
 };
 
+/** These take the place of the check `health`, and are shown even if the node is ready or does not respond. */
+const SLOW_PARTS: Readonly<Record<HealthPart, string>> = {
+  log: "slow log",
+  flush: "slow flushes",
+  apply: "slow applies",
+  frontEnd: "front end stuck",
+};
+
 /** The election timer measures the last contact only while a leader is known, and only in whole ticks. */
 function describeContact({ report, statusSnapshot }: ViewedNode): string {
   if (report?.role === "leader") return "leads";
@@ -131,7 +140,7 @@ export function NodesPanel(): VNode {
 }
 
 function NodeRows(): VNode {
-  const rows = useCluster(({ nodes }) => nodes.map(buildRow), isSameJson);
+  const rows = useCluster(({ nodes }) => nodes.map((node) => buildRow(node, nodes)), isSameJson);
   return (
     <tbody>
       {rows.map(({ id, fresh, leads, cells, checks }) => (
@@ -168,18 +177,25 @@ interface NodeRow extends Pick<ViewedNode, "id" | "fresh" | "leads"> {
   readonly checks: { readonly href: string; readonly text: string; readonly failed: boolean };
 }
 
-function buildRow(node: ViewedNode): NodeRow {
+function buildRow(node: ViewedNode, nodes: readonly ViewedNode[]): NodeRow {
   const { id, fresh, leads, statusSnapshot } = node;
-  const failed = (statusSnapshot?.checks ?? [])
-    .filter(({ ok }) => !ok)
-    .map(({ name }) => FAILURES[name] ?? name);
-  const state = failed.length === 0 ? "ready" : `not ready: ${failed.join(", ")}`;
+  const slow = listSlowNodes(nodes).flatMap((one) =>
+    one.id === id ? one.parts.map(({ part }) => SLOW_PARTS[part]) : [],
+  );
+  const failed = (statusSnapshot?.checks ?? []).filter(({ ok }) => !ok);
+  const reasons = [
+    ...slow,
+    ...failed.flatMap(({ name }) => (name === "health" ? [] : (FAILURES[name] ?? name))),
+  ];
+  const state = failed.length === 0 ? ["ready", ...slow].join(", ") : `not ready: ${reasons.join(", ")}`;
   // Any URL other than the advertised one may lead to another node, so the link then names the node.
   const isDirect = node.route === "advertised" || node.route === "none";
   const checks = {
     href: isDirect ? `${node.url}/readyz?verbose` : `./readyz?verbose&node=${id}`,
-    text: fresh ? state + describeClockSkew(statusSnapshot?.status.clockAheadMs) : "ask it",
-    failed: fresh && failed.length > 0,
+    text: fresh
+      ? state + describeClockSkew(statusSnapshot?.status.clockAheadMs)
+      : slow.join(", ") || "ask it",
+    failed: slow.length > 0 || (fresh && failed.length > 0),
   };
   return { id, fresh, leads, cells: COLUMNS.map(({ text }) => text(node)), checks };
 }

@@ -3,7 +3,7 @@
  * and the count that it increments.
  */
 
-import { describeSlowParts, formatBytes, type SlowPart } from "../../base/index.ts";
+import { describeSlowNode, formatBytes, type SlowPart } from "../../base/index.ts";
 import type { Configuration, NodeId } from "../../raft/index.ts";
 import type { NodeTrace } from "../decide/events.ts";
 import type { NodeNotice } from "../notices.ts";
@@ -286,7 +286,7 @@ function describeDisk({ level, freeBytes, reserveBytes }: DiskSpace, node: strin
 
 function describeHealth(node: string, { slowParts, isSick }: EventOfKind<"health">): string {
   if (slowParts.length === 0) return `${node} works at its usual speed again`;
-  return `${node} is ${isSick ? "sick" : "slow"}: ${describeSlowParts(slowParts)}`;
+  return describeSlowNode({ id: node, parts: slowParts, isSick });
 }
 
 function describeStall({ ms, task, entries, backlog }: EventOfKind<"stateStalled">): string {

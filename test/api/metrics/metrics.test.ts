@@ -110,6 +110,13 @@ it("shows each peer's lag and round trip, and forgets a peer that is gone", asyn
   expect(samplesOf(later, "raftally_peer_round_trip_seconds")).toEqual([]);
   expect(numberOf(later, "raftally_peer_reachable", { peer: "n2" })).toBe(0);
   expect(numberOf(later, "raftally_voters_reachable")).toBe(1);
+  expect([numberOf(later, "raftally_sick"), samplesOf(later, "raftally_peer_slow_part")]).toEqual([0, []]);
+  const stuck = { ...peer, slowParts: [{ part: "frontEnd", delayMs: 3_000 }] } as const;
+  bench.service.about = { peers: [stuck], slowParts: [{ part: "flush", delayMs: 250 }], sick: true };
+  const sick = await scrape();
+  expect(numberOf(sick, "raftally_sick")).toBe(1);
+  expect(["log", "flush"].map((part) => numberOf(sick, "raftally_slow_part", { part }))).toEqual([0, 1]);
+  expect(numberOf(sick, "raftally_peer_slow_part", { peer: "n2", part: "frontEnd" })).toBe(1);
   bench.service.about = {};
   expect(samplesOf(await scrape(), "raftally_peer_reachable")).toEqual([]);
 });
