@@ -184,13 +184,14 @@ function translateFields({ properties = {}, required = [] }: JsonSchema, indent:
     const description = notNull ? field.description?.replace(/\bnull\b/, "absent") : field.description;
     if (description !== undefined) types += `${inner}/** ${description} */\n`;
     types += `${inner}readonly ${name}${isRequired ? "" : "?"}: ${type};\n`;
-    // The formatter gives an argument of several lines its own indentation.
-    const argument = reader.includes("\n")
-      ? `\n${inner}  ${reader.replaceAll("\n", "\n  ")},\n${inner}`
-      : reader;
-    readers += `${inner}${name}: ${isRequired ? reader : `optional(${argument})`},\n`;
+    readers += `${inner}${name}: ${isRequired ? reader : `optional(${formatArgument(reader, inner)})`},\n`;
   }
   return { type: `{\n${types}${indent}}`, reader: `{\n${readers}${indent}}` };
+}
+
+/** The formatter gives an argument of several lines its own indentation. */
+function formatArgument(reader: string, indent: string): string {
+  return reader.includes("\n") ? `\n${indent}  ${reader.replaceAll("\n", "\n  ")},\n${indent}` : reader;
 }
 
 function translate(schema: JsonSchema, indent: string): Source {
@@ -213,7 +214,10 @@ function translate(schema: JsonSchema, indent: string): Source {
         : { type: "number", reader: "number" };
     case "array": {
       const { type, reader } = translate(schema.items ?? {}, indent);
-      return { type: `readonly ${schema.items?.enum ? `(${type})` : type}[]`, reader: `list(${reader})` };
+      return {
+        type: `readonly ${schema.items?.enum ? `(${type})` : type}[]`,
+        reader: `list(${formatArgument(reader, indent)})`,
+      };
     }
     case "object": {
       if (schema.properties === undefined && schema.additionalProperties !== undefined) {
