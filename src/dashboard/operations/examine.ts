@@ -15,6 +15,7 @@ import {
 import { NodeClient, NoResponse, RaftallyError } from "../../client/index.ts";
 import { type Services, useCluster, useServices } from "../app/services.ts";
 import { type Polled, usePoll } from "../app/use-poll.ts";
+import { listSlowNodes } from "../model/notes.ts";
 import { type ClusterView, hasWorkingUrl } from "../model/view.ts";
 
 export interface Examination {
@@ -36,7 +37,7 @@ const PAUSE_MS = 5_000;
  */
 const LOCATION_CODES: readonly string[] = ["unreachable-from-here", "url-leads-elsewhere", "clock-off"];
 
-/** Runs the checks every minute, and as soon as the cluster has lost or regained a node or its leader. */
+/** Runs the checks every minute, and as soon as the leader, or the number of responding or slow nodes, changes. */
 export function useExamination(managesTokens: boolean): Polled<Examination> {
   const services = useServices();
   const examination = usePoll({
@@ -47,7 +48,8 @@ export function useExamination(managesTokens: boolean): Polled<Examination> {
     startsWhileHidden: true,
   });
   const state = useCluster(
-    ({ nodes, leader }) => `${leader?.id} ${nodes.filter(({ fresh }) => fresh).length}`,
+    ({ nodes, leader }) =>
+      `${leader?.id} ${nodes.filter(({ fresh }) => fresh).length} ${listSlowNodes(nodes).length}`,
   );
   useEffect(examination.refresh, [state]);
   return examination;
