@@ -2,6 +2,7 @@
  * Fault injection with real processes. `npm run chaos` runs the scenarios. This entry point gives examples and tests
  * their local cluster. The folder knows only the command line and the client of the product.
  */
+export { SICKNESSES, SickMachines, type Sickness } from "./broken/sick-machines.ts";
 export { clocksIn } from "./clock.ts";
 export { Cluster, type ClusterOptions } from "./cluster.ts";
 export type { Operation as HistoryOperation } from "./history.ts";

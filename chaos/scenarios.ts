@@ -2,6 +2,7 @@
 
 import { backUp } from "./back-up.ts";
 import { BROKEN_MACHINES } from "./broken/scenarios.ts";
+import { SICK_NODE_SCENARIOS } from "./broken/sick-node.ts";
 import { changeMembers } from "./change-members.ts";
 import { CLOCK_SCENARIO } from "./clock.ts";
 import { Cluster } from "./cluster.ts";
@@ -90,6 +91,7 @@ export const SCENARIOS: readonly Scenario[] = [
   MIDNIGHT_SCENARIO,
   OVERLOAD_SCENARIO,
   ...BROKEN_MACHINES,
+  ...SICK_NODE_SCENARIOS,
   {
     name: "rolling-restart",
     about:

@@ -33,7 +33,7 @@ export class Machines {
    * Starts a cluster of three such nodes.
    * @param launch additional launch options for each node.
    */
-  static async start(launch: (id: string) => Launch = () => ({})): Promise<Machines> {
+  static async start(launch: (id: string, directory: string) => Launch = () => ({})): Promise<Machines> {
     const library = await shimLibrary();
     const directory = mkdtempSync(join(tmpdir(), "raftally-disks-"));
     const disks = new Map<string, ShimmedDisk>();
@@ -42,8 +42,8 @@ export class Machines {
       disks.set(id, made);
       return made;
     };
-    const launchOf = (id: string): Launch =>
-      mergedLaunch({ data: disk(id).root, env: disk(id).env }, launch(id));
+    const launchOf = (id: string, clusterDirectory: string): Launch =>
+      mergedLaunch({ data: disk(id).root, env: disk(id).env }, launch(id, clusterDirectory));
     try {
       return new Machines(await Cluster.start({ launch: launchOf }), directory, disks);
     } catch (error) {

@@ -15,6 +15,7 @@ const SETTINGS = {
   skipSyncs: 4,
   killPoint: 5,
   killIn: 6,
+  hang: 7,
 } as const;
 
 const COUNTERS = {
@@ -77,6 +78,12 @@ export class ControlPage {
   delaySyncs(ms: number, pattern = ""): void {
     this.#text(SYNC_PATTERN_AT, pattern);
     this.#set(SETTINGS.syncDelayUs, Math.round(ms * 1_000));
+  }
+
+  /** Blocks or releases all writes and syncs of files whose path contains `pattern`. */
+  hang(isHung: boolean, pattern = ""): void {
+    if (isHung) this.#text(SYNC_PATTERN_AT, pattern);
+    this.#set(SETTINGS.hang, isHung ? 1 : 0);
   }
 
   /** Makes the nth sync from now fail once with EIO. Only files whose path contains `pattern` count. */

@@ -30,7 +30,8 @@ struct control {
   uint64_t skip_syncs;       // 1 for a disk that confirms syncs without doing them
   uint64_t kill_point;       // one of enum point
   uint64_t kill_in;          // the process dies at the nth visit of the point by a matching path; 0 for never
-  uint64_t reserved[9];
+  uint64_t hang;             // writes and syncs of paths that match sync_pattern wait while this is 1
+  uint64_t reserved[8];
   // Counters, written by the shim.
   uint64_t writes;
   uint64_t syncs;

@@ -110,7 +110,14 @@ static bool sync_fails(const char *path) {
   return counts_down(&control->sync_fail_in);
 }
 
+static void wait_while_hung(int fd) {
+  char path[PATH_BYTES];
+  if (load(&control->hang) == 0 || !tracked_path_of(fd, path)) return;
+  while (load(&control->hang) != 0 && fits(control->sync_pattern, path)) usleep(10000);
+}
+
 static int sync_file(int fd, const struct stat *now, struct record record, const char *path) {
+  wait_while_hung(fd);
   char own[PATH_BYTES] = "";
   if (path == NULL) tracked_path_of(fd, own);
   const char *name = path == NULL ? own : path;
@@ -173,6 +180,7 @@ static ssize_t write_parts(int fd, const struct iovec *parts, int count, off_t a
     if (file != NULL && !file->folder) add(&control->not_modelled);
     return at < 0 ? syscall(SYS_writev, fd, parts, count) : syscall(SYS_pwritev, fd, parts, count, at, 0);
   }
+  wait_while_hung(fd);
   reach_fd(POINT_BEFORE_WRITE, fd);
   pthread_mutex_lock(&order);
   fstat(fd, &now);

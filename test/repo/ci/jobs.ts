@@ -37,6 +37,12 @@ export const MORE_CHAOS: readonly Job[] = chaos(
   "back-up",
   "midnight",
   "overload",
+  "slow-syncs",
+  "hung-disk",
+  "slow-applies",
+  "stuck-front-end",
+  "hung-sqlite",
+  "all-disks-slow",
 );
 
 const MUTANT_SHARDS = 20;
