@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster, RedisConnection } from "../../chaos/index.ts";
+import { Cluster, RedisConnection, SickMachines } from "../../chaos/index.ts";
 import { ProxiedNetwork } from "../../chaos/network/proxied.ts";
 import { requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
@@ -83,6 +83,25 @@ it("clients fail over when the leader is cut off from its peers", async (context
     await network.links.trouble(id, running.leader, { cut: true });
     await network.links.trouble(running.leader, id, { cut: true });
   }
+  await running.progress();
+  expectCountedOnce(running);
+});
+
+it("clients leave a leader whose disk hangs, and no command counts twice", async (context) => {
+  requires(context, "redis-py");
+  requires(context, "compiler");
+  const machines = await SickMachines.start();
+  onTestFinished(() => {
+    machines.heal();
+    return machines.staged.stop();
+  });
+  const running = await startClients(machines.cluster);
+  machines.inject("hung-disk", running.leader);
+  // The node cannot apply a write while its disk hangs, so only another node can respond.
+  await running.progress();
+  // The node must not pass on a command that its client has sent again elsewhere.
+  machines.heal();
+  await machines.cluster.ready(running.leader);
   await running.progress();
   expectCountedOnce(running);
 });

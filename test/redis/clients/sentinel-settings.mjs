@@ -15,12 +15,11 @@ export async function connectSentinel(library, ports, resends = false) {
     }).on("error", () => undefined);
   }
   const { createSentinel } = await import("redis");
-  const socket = { socketTimeout: 5_000 };
   return createSentinel({
     name: "raftally",
     sentinelRootNodes: nodes,
-    sentinelClientOptions: { socket, pingInterval: 1_000 },
-    nodeClientOptions: { socket, pingInterval: 1_000 },
+    sentinelClientOptions: { socket: { socketTimeout: 2_000 }, pingInterval: 1_000 },
+    nodeClientOptions: { socket: { socketTimeout: 5_000 }, pingInterval: 1_000 },
     ...(!resends && { maxCommandRediscovers: 0 }),
   })
     .on("error", () => undefined)
