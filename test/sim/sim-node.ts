@@ -476,7 +476,9 @@ export class SimNode {
       const clockMs = Math.max(0, Math.floor(START_MS + this.clock.wallMs));
       this.#step({ kind: "clock", from: this.id, clockMs });
       this.#options.sendClock(this, clockMs);
-      this.#options.sendHealth?.(this.reducer.health.report(this.clock.ms));
+      // The core of an older release has no reports.
+      if (this.#options.core === undefined)
+        this.#options.sendHealth?.(this.reducer.health.report(this.clock.ms));
     }
     this.#options.queue.after(this.clock.virtual(CLOCK_MS), () => this.#tellClock(boot));
   }

@@ -126,7 +126,7 @@ class Server {
   /** The first fatal error, including one that occurs during shutdown. */
   #failure: { readonly error: unknown } | undefined;
   readonly #stopping = new AbortController();
-  #telemetry: Telemetry | undefined;
+  #service: LocalService | undefined;
 
   constructor(
     config: ServeConfig,
@@ -156,7 +156,7 @@ class Server {
 
   /** The node's current role and term, which are added to every log line. */
   get roleAndTerm(): Telemetry["roleAndTerm"] {
-    return this.#telemetry?.roleAndTerm;
+    return this.#service?.telemetry.roleAndTerm;
   }
 
   async run(): Promise<number> {
@@ -165,7 +165,7 @@ class Server {
     let api: FrontEnd | undefined;
     try {
       const service = new LocalService({ ...this.#config, version: version(), writes: this.#values.writes });
-      this.#telemetry = service.telemetry;
+      this.#service = service;
       const { limitBytes, warning, frontEndFlags, workerFlags, collectorFlags } = this.#memory;
       if (warning !== undefined) this.#log.warn({ limitBytes }, warning);
       if (this.#files.warning !== undefined) this.#log.warn(this.#files.warning);
@@ -473,6 +473,8 @@ class Server {
 
   #exitNow(signal: string): void {
     this.#log.warn({ signal }, "received a second signal; exiting immediately");
+    // A further signal would kill the program that `exitProcess` starts, and change the exit code.
+    if (this.#service?.status().slowParts === undefined) process.exit(EXIT.failed);
     exitProcess(EXIT.failed);
   }
 

@@ -257,8 +257,18 @@ describe("raftally serve with a thread that is stuck in a system call", () => {
     },
   );
 
-  it("exits with 1 at a second signal", async () => {
-    const node = await stuck("worker", "300s");
+  it("exits with 1 at a second signal once it has noticed the stuck thread", async () => {
+    const fifo = JSON.stringify(join(directory, "fifo"));
+    const code = `
+      import fs from "node:fs";
+      import { workerData } from "node:worker_threads";
+      if (workerData?.threadIndex === 0) setInterval(() => fs.existsSync(${fifo}) && fs.openSync(${fifo}), 10);`;
+    const node = start([...founding(), "--stop-timeout", "300s"], {
+      node: ["--import", `data:text/javascript,${encodeURIComponent(code)}`],
+    });
+    await node.until(/"msg":"ready"/);
+    execFileSync("mkfifo", [JSON.parse(fifo)]);
+    await node.until(/"event":"health"/);
     node.child.kill("SIGTERM");
     node.child.kill("SIGINT");
     expect(await ending(node)).toMatchObject({ exitCode: 1, last: { signal: expect.any(String) } });
