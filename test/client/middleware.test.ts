@@ -95,10 +95,17 @@ describe.each(Object.entries(FRAMEWORKS))("in %s", (_, serve) => {
     expect((await call("b")).status).toBe(200);
   });
 
-  it("limits the requests without a subject together", async () => {
+  it("limits the requests without a subject together, and warns once for each limiter", async () => {
+    const warn = vi.spyOn(console, "warn").mockReturnValue();
+    onTestFinished(() => warn.mockRestore());
     const { client } = await start();
     const call = await serve(client, API);
+    await call("a");
+    expect(warn).not.toHaveBeenCalled();
     expect([(await call()).status, (await call("")).status]).toEqual([200, 429]);
+    expect(warn).toHaveBeenCalledTimes(1);
+    await (await serve(client, API))();
+    expect(warn).toHaveBeenCalledTimes(2);
     expect(await client.policies.subject("api", "-")).toMatchObject({ used: 1n });
   });
 

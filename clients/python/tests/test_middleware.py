@@ -79,6 +79,16 @@ async def test_callbacks(aclient: AsyncClient, name: str) -> None:
         await site.get(name, "/?-7")
 
 
+@KINDS
+async def test_each_limiter_warns_once_of_a_missing_subject(
+    aclient: AsyncClient, name: str, kind: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    one, other = Site(aclient, kind, cost=0), Site(aclient, kind, cost=0)
+    for site, customer, warnings in [(one, name, 0), (one, "", 1), (one, "", 1), (other, "", 2)]:
+        await site.get(customer)
+        assert [record.levelname for record in caplog.records] == ["WARNING"] * warnings
+
+
 def test_a_dependency_as_subject_with_a_loop_for_each_request(node: Node, name: str) -> None:
     def authenticate(customer: Annotated[str, Header()]) -> str:
         return customer

@@ -123,6 +123,15 @@ export function requestLimiter<Args extends unknown[]>(
       throw error;
     }
   };
+  let hasWarned = false;
+  const missingSubject = (names: readonly string[]): string => {
+    if (!hasWarned)
+      console.warn(
+        `raftally: a request has no subject, and all such requests share the subject "-" of ${names}`,
+      );
+    hasWarned = true;
+    return "-";
+  };
   return async (...args) => {
     const skips = options.skip?.(...args);
     if (isPromise(skips) ? await skips : skips) return SERVE;
@@ -131,7 +140,7 @@ export function requestLimiter<Args extends unknown[]>(
     // A cost often comes from the request, and a visitor must not be able to refund earlier requests.
     if (amount < 0n) throw new RangeError("cost must not be negative");
     const returned = subject(...args);
-    const who = formatSubject(isPromise(returned) ? await returned : returned) || "-";
+    const who = formatSubject(isPromise(returned) ? await returned : returned) || missingSubject(names);
     const checking = queue.check(names, who, amount);
     if (ISOLATES_REQUESTS && queue.hasSlots(names)) outliveRequest(args, checking);
     const outcome = await checking;

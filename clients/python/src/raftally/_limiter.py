@@ -147,6 +147,7 @@ class Limiter(Generic[R]):
         self._remembered: OrderedDict[int, Allowance] = OrderedDict()
         self._ip_policies: set[str] = set()
         self._concurrent_policies: set[str] = set()
+        self._has_warned = False
 
     @asynccontextmanager
     async def admit(self, request: R, subject: FromRequest[R, Subject]) -> AsyncIterator[Decision]:
@@ -174,7 +175,11 @@ class Limiter(Generic[R]):
         # A cost often comes from the request, and a visitor must not be able to refund earlier requests.
         if not isinstance(cost, int) or not 0 <= cost <= COST_MAX:
             raise ValueError("cost must be a 64-bit integer, 0 or more")
-        return Demand((names,) if isinstance(names, str) else tuple(names), format_subject(who) or "-", cost)
+        policies, text = (names,) if isinstance(names, str) else tuple(names), format_subject(who)
+        if not text and not self._has_warned:
+            self._has_warned = True
+            log.warning('a request has no subject, and all such requests share the subject "-" of %s', names)
+        return Demand(policies, text or "-", cost)
 
     def submit(self, demand: Demand) -> asyncio.Future[Decision]:
         """The caller must end the decision."""
