@@ -29,6 +29,17 @@ def test_counters(client: Client, name: str) -> None:
     assert [period["value"] for period in history["periods"]] == [0, 3]
 
 
+def test_query_takes_keys_literally(client: Client, name: str) -> None:
+    keys = sorted(f"{name}:{end}" for end in ("a,b", "post[draft]", "w*", "x+y z", "\\?", "é"))
+    client.batch([{"key": key} for key in [*keys, f"{name}:wide", f"{name}:postd"]])
+    found = client.query([*keys, f"{name}:missing"], consistency="stale")["counters"]
+    assert [counter["key"] for counter in found] == keys
+    found = client.query(globs=[f"{name}:w*"])["counters"]
+    assert [counter["key"] for counter in found] == [f"{name}:w*", f"{name}:wide"]
+    with pytest.raises(Refused, match="INVALID_QUERY"):
+        client.query(name)
+
+
 def test_holds_and_batches(client: Client, name: str) -> None:
     client.batch(
         [{"op": "set", "key": name, "value": 10}, {"key": name, "by": -2, "event": "a", "hold": "1h"}]

@@ -64,11 +64,13 @@ export function decodeStrictly(text: string): string | { readonly problem: strin
 /**
  * The parameters of a query, decoded as forms are (`+` is a space).
  * @param known - the names that this route takes.
+ * @param lists - collects the values of the names that may be repeated.
  * @throws {ProblemError} INVALID_QUERY for an unknown name, a repeated name, or an encoding error.
  */
 export function parseQuery<Name extends string>(
   query: string,
   known: readonly Name[],
+  lists?: ReadonlyMap<string, string[]>,
 ): Readonly<Partial<Record<Name, string>>> {
   const found: Partial<Record<Name, string>> = {};
   for (const pair of query.split("&")) {
@@ -81,7 +83,9 @@ export function parseQuery<Name extends string>(
     if (found[name] !== undefined) throw new ProblemError("INVALID_QUERY", `${name} is given more than once`);
     const value = decodeStrictly(equals === -1 ? "" : pair.slice(equals + 1).replaceAll("+", "%20"));
     if (typeof value === "object") throw new ProblemError("INVALID_QUERY", `${name} ${value.problem}`);
-    found[name] = value;
+    const list = lists?.get(name);
+    if (list === undefined) found[name] = value;
+    else list.push(value);
   }
   return found;
 }

@@ -5,13 +5,14 @@ import type { Input, Parameter } from "../route.ts";
 
 /**
  * Declares the query parameters of a route. The zod `meta` of each field supplies the `description` and `example` for
- * the API reference. The parameter's name is prepended to a field's error message.
+ * the API reference. The parameter's name is prepended to a field's error message. A field that is an array may be repeated.
  */
 export function query<Shape extends Record<string, z.ZodType>>(
   shape: Shape,
 ): Input<z.output<z.ZodObject<Shape>>> {
   const schema = z.object(shape);
   const names = Object.keys(shape);
+  const repeatable = names.filter((name) => isList(shape[name]));
   return {
     // This is a getter, so that the descriptions are built only when the API reference is requested.
     get parameters() {
@@ -19,12 +20,18 @@ export function query<Shape extends Record<string, z.ZodType>>(
     },
     errors: ["INVALID_QUERY"],
     parse(call) {
-      const result = schema.safeParse(parseQuery(queryOf(call.target), names));
+      const lists = repeatable.length === 0 ? undefined : new Map(repeatable.map((name) => [name, []]));
+      const given = parseQuery(queryOf(call.target), names, lists);
+      const result = schema.safeParse(lists ? { ...given, ...Object.fromEntries(lists) } : given);
       if (result.success) return result.data;
       const [issue] = result.error.issues;
       throw new ProblemError("INVALID_QUERY", `${String(issue?.path[0])} ${issue?.message}`);
     },
   };
+}
+
+function isList(field: z.ZodType | undefined): boolean {
+  return field instanceof z.ZodOptional && field.unwrap() instanceof z.ZodArray;
 }
 
 function describeField(name: string, schema: z.ZodType): Parameter {

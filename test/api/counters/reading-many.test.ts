@@ -237,6 +237,29 @@ describe("an expression", () => {
     expect(await keysOf("/v1/query?expression=%5Bab%5D")).toEqual(["a", "b"]);
   });
 
+  it("takes repeated key parameters literally, as a library encodes them", async () => {
+    await set({ "post[draft]": 8 });
+    const keys = ["a", "post[draft]", "q,r", "s t", "w*"];
+    const encoded = new URLSearchParams(
+      [...keys, "items:*", "a"].map((key): [string, string] => ["key", key]),
+    );
+    expect(await keysOf(`/v1/query?${encoded}`)).toEqual(keys);
+    expect(await keysOf("/v1/query?key=b&expression=a")).toEqual(["a", "b"]);
+  });
+
+  it("refuses an empty key, and more than 100 names in key and expression together", async () => {
+    await expectRefusal(await get(bench, "/v1/query?key=a&key="), "INVALID_KEY");
+    expect((await get(bench, `/v1/query?${"key=a&".repeat(100)}`)).status).toBe(200);
+    await expectRefusal(await get(bench, `/v1/query?${"key=a&".repeat(100)}expression=b`), "INVALID_QUERY");
+  });
+
+  it("points to key if an expression with encoded commas finds nothing", async () => {
+    const read = async (expression: string) =>
+      (await get(bench, `/v1/query?expression=${expression}`)).json();
+    expect(await read("a%2Cb")).toMatchObject({ counters: [], hint: expect.stringContaining("key=") });
+    expect(await read("q%2Cr")).not.toHaveProperty("hint");
+  });
+
   it("says if there are more counters than it gives", async () => {
     const row = { key: "a", value: 1n, revision: 1 };
     bench.service.insteadOfAnswers = { kind: "select", rows: [row], more: true };

@@ -19,6 +19,7 @@ const OPERATIONS: Readonly<Record<string, readonly string[]>> = {
   writeBatch: ["operations"],
   listCounters: [],
   sumCounters: [],
+  queryCounters: ["key", "expression"],
   listHolds: [],
   listEvents: [],
   readHistory: [],

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from datetime import date, timedelta
 from typing import Any
 from urllib.parse import quote, urlencode
@@ -73,6 +73,14 @@ def format_query(fields: Mapping[str, object]) -> str:
     pairs = [(name, str(value).lower() if isinstance(value, bool) else value) for name, value in pairs]
     # Without `doseq`, a string enum would be sent by its name.
     return f"?{urlencode(pairs, doseq=True)}" if pairs else ""
+
+
+def format_expression(keys: Iterable[str], globs: Iterable[str]) -> str:
+    """Nodes before 0.8.0 lack the parameter `key`. The commas between the names must not be encoded."""
+    if isinstance(keys, str) or isinstance(globs, str):
+        raise Refused("INVALID_QUERY", "keys and globs must be lists, not strings")
+    names = [*(re.sub(r"[*?[\]\\]", r"\\\g<0>", key) for key in keys), *globs]
+    return ",".join(quote(name, safe="") for name in names)
 
 
 def quote_idempotency_key(key: str) -> str:

@@ -5,7 +5,7 @@ import math
 import random
 import re
 import time
-from collections.abc import Coroutine, Mapping, Sequence
+from collections.abc import Coroutine, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, Literal, TypeVar
 from uuid import UUID, uuid4
@@ -15,6 +15,7 @@ from typing_extensions import TypedDict, Unpack
 from . import types as t
 from ._codes import KEYED_ROUTES
 from ._encoding import (
+    format_expression,
     format_json,
     format_path,
     format_query,
@@ -214,6 +215,19 @@ class Operations:
     @operation
     def counters(self, **options: Unpack[t.ListCountersOptions]) -> Steps[t.Page]:
         return self._call(t.Page, "GET", "/v1/counters", options, "scan")
+
+    @operation
+    def query(
+        self,
+        keys: Iterable[str] = (),
+        *,
+        globs: Iterable[str] = (),
+        **options: Unpack[t.QueryCountersOptions],
+    ) -> Steps[t.Selection]:
+        """Reads up to 100 literal keys and glob patterns in one snapshot, and omits missing counters."""
+        call = self._prepare(t.Selection, "GET", "/v1/query", options, "scan" if globs else "usual")
+        call.path += f"{'&' if '?' in call.path else '?'}expression={format_expression(keys, globs)}"
+        return self._caller.run(call)
 
     @operation
     def sum(self, **options: Unpack[t.SumCountersOptions]) -> Steps[t.Sum]:

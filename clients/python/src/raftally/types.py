@@ -548,6 +548,27 @@ class Sum(TypedDict):
     """Only if nothing was found: a hint about a possible mistake in the query"""
 
 
+class QueryCountersOptions(CallOptions):
+    consistency: NotRequired[Literal["linearizable", "stale"]]
+    """A `linearizable` read includes every write that any node acknowledged before the read began. A `stale` read returns this node's local data immediately, and works without a majority. The `Raftally-Age-Ms` header of the response shows how old the data may be."""
+    min_index: NotRequired[int]
+    """Wait until the node has applied the log entry with this index. To make sure that the read includes a particular write, pass the `index` from that write's response. This works on any node, even with `consistency=stale`."""
+
+
+class Selection(TypedDict):
+    counters: list[CounterRow]
+    more: NotRequired[bool]
+    """True if there are more results than this response contains"""
+    index: int
+    """The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry"""
+    term: int
+    """The Raft term of the log entry at `index`"""
+    ageMs: NotRequired[int]
+    """Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader"""
+    hint: NotRequired[str]
+    """Only if nothing was found: a hint about a possible mistake in the query"""
+
+
 class ListHoldsOptions(CallOptions):
     per: NotRequired[Literal["minute", "hour", "day", "week", "month", "year"]]
     """Use a separate counter for each period of this length. The response contains that counter's key."""

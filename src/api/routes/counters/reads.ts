@@ -4,7 +4,7 @@ import type { Call } from "../../http/call.ts";
 import { ProblemError, problemResponse } from "../../http/problem.ts";
 import { queryOf, rawParameter } from "../../http/target.ts";
 import { decodeCursor, encodeCursor } from "../../request/cursor.ts";
-import { EXPRESSION_MISSING, parseExpression } from "../../request/expression.ts";
+import { parseExpression } from "../../request/expression.ts";
 import { noneMatch, prefersText } from "../../request/headers.ts";
 import { header, KEY } from "../../request/parameters.ts";
 import { periodParameters, periodQuery } from "../../request/period.ts";
@@ -213,6 +213,9 @@ const sumCounters = route({
   },
 });
 
+const LITERAL_KEYS_HINT =
+  "in expression, %2C is part of a key and [ begins a glob; for literal keys, use key=a&key=b";
+
 const queryCounters = route({
   method: "GET",
   path: "/v1/query",
@@ -221,14 +224,15 @@ const queryCounters = route({
   tag: "Reading",
   summary: "Read several counters at once",
   description:
-    "Reads the counters that match `expression`, which is a comma-separated list of keys and glob " +
-    "patterns. All counters are read from one consistent snapshot. A list entry that contains `*`, `?` or " +
-    "`[` is a glob pattern, and `\\` escapes the next character. Write a comma inside a key as `%2C`. The " +
-    "response omits counters that do not exist. The list can have up to 100 entries, and the response has " +
-    "up to 1,000 counters. If more than 1,000 counters match, `more` in the response is true.",
-  help: "?expression=a,b,items:*",
+    "Reads the counters that `key` or `expression` names, from one consistent snapshot. The response omits counters " +
+    "that do not exist. A request can have up to 100 names, and the response has up to 1,000 counters. If more match, " +
+    "`more` in the response is true.\n\n" +
+    "If a library builds the URL, repeat `key`, because libraries encode commas. In `expression`, `%2C` is a comma " +
+    "inside a key. An entry that contains `*`, `?` or `[` is a glob pattern, and `\\` escapes the next character.",
+  help: "?key=a&key=b, or ?expression=a,b,items:*",
   query: query({
-    expression: z.string(EXPRESSION_MISSING).meta({
+    key: z.array(z.string()).optional().meta({ description: "A literal key. Repeat it for each counter." }),
+    expression: z.string().optional().meta({
       example: "visits,items:*",
       description:
         "Comma-separated keys and glob patterns. If a key contains a plus sign, write it as `%2B`.",
@@ -247,9 +251,13 @@ const queryCounters = route({
   errors: [...READ_ERRORS, "INVALID_KEY", "QUERY_TOO_LARGE"],
   curl: { target: "/v1/query?expression=visits,items:*" },
   async handle({ call, query: given }, { service }) {
-    const { keys, globs } = parseExpression(rawParameter(queryOf(call.target), "expression"));
+    const expression = rawParameter(queryOf(call.target), "expression");
+    const { keys, globs } = parseExpression(expression, given.key);
     const read = await readAsCaller(call, service, { kind: "select", keys, globs, limit: PAGE_MAX }, given);
-    const last = { ...readFields(read, ageMsOf(read)), hint: findHint(call, read.answer.rows.length) };
+    const found = read.answer.rows.length;
+    const isEncoded = found === 0 && /%2C|%5B|\[/i.test(expression ?? "");
+    const hint = findHint(call, found) ?? (isEncoded ? LITERAL_KEYS_HINT : undefined);
+    const last = { ...readFields(read, ageMsOf(read)), hint };
     return readResponse(call, read.age, selectionText(read.answer, last));
   },
 });
