@@ -4,6 +4,7 @@
  */
 
 import { createHash } from "node:crypto";
+import { visible } from "../../base/index.ts";
 import { describeAssumption, findMark } from "./decimal-mark.ts";
 import { KeyHashes } from "./duplicates.ts";
 import {
@@ -19,6 +20,7 @@ import {
 import { Findings, ImportError, quote } from "./findings.ts";
 import type { DataRow, Layout, Row } from "./layout.ts";
 import type { DecimalMark } from "./numbers.ts";
+import { foldSpelling, warnOfSpellings } from "./spellings.ts";
 import type { Values } from "./steps.ts";
 import { type Total, TotalFinder } from "./totals.ts";
 
@@ -56,6 +58,7 @@ export interface Checked {
 }
 
 const EXAMPLES = 5;
+const UNUSUAL_KEYS_MAX = 100_000;
 
 /** @throws {ImportError} with the invalid or ambiguous lines. */
 export async function check(layout: Layout, options: CheckOptions): Promise<Checked> {
@@ -63,7 +66,9 @@ export async function check(layout: Layout, options: CheckOptions): Promise<Chec
   for await (const rows of layout.rows()) {
     // Most files have only plain digits, and need no extra pass to find the decimal mark.
     if (options.mark === undefined && !checker.hasSearchedMark && rows.some(hasMark))
-      checker.useMark(await findMark(layout, (row) => (row.kind === "data" && row.value) || []));
+      checker.useMark(
+        await findMark(layout, (row) => (row.kind === "data" && row.value) || [], options.scale),
+      );
     for (const row of rows) checker.add(row);
   }
   return await checker.finish();
@@ -93,6 +98,8 @@ class Checker {
   };
   readonly #totals = new TotalFinder();
   readonly #hashes = new KeyHashes();
+  /** The folded keys that have invisible characters. Comparing all keys would take too much memory. */
+  readonly #unusualKeys = new Set<string>();
   /** The lines of the totals and duplicates that are left out. */
   readonly #dropped = new Set<number>();
   readonly #badLines = createHash("sha256");
@@ -123,11 +130,11 @@ class Checker {
 
   #addData(row: DataRow): void {
     const { line, key = "" } = row;
-    const { add, duplicates, totals, mark } = this.#options;
+    const { add, duplicates, totals, mark, scale } = this.#options;
     const entry = parseEntry(row, this.#options);
     const findsTotals = totals !== "keep";
     if ("why" in entry) {
-      const value = findsTotals ? parseValue(row.value ?? "", mark) : undefined;
+      const value = findsTotals ? parseValue(row.value ?? "", mark, scale) : undefined;
       if (typeof value === "bigint" && key !== "") this.#totals.count(value);
       if (typeof value !== "bigint" || key !== "" || !this.#totals.add(line, key, value))
         this.#fail(line, entry);
@@ -143,6 +150,8 @@ class Checker {
       this.#notes.doubts.add(
         `${this.#at(line)}: a clock change skips or repeats this local time. It is read as ${formatExpiry(entry)}.`,
       );
+    if (this.#unusualKeys.size < UNUSUAL_KEYS_MAX && visible(key) !== key)
+      this.#unusualKeys.add(foldSpelling(entry.key));
     if (DAMAGED_KEY.test(key))
       this.#notes.doubts.add(
         `${this.#at(line)}: the key ${quote(key)} seems to have lost characters when it was saved.`,
@@ -190,6 +199,10 @@ class Checker {
       for await (const entries of this.#entries())
         for (const entry of entries) if (hasExpired(entry, this.#now)) this.#noteExpired(entry);
     }
+    const similar = new Set<string>();
+    for await (const entries of this.#unusualKeys.size === 0 ? [] : this.#entries())
+      for (const { key } of entries) if (this.#unusualKeys.has(foldSpelling(key))) similar.add(key);
+    const notes = Object.values(this.#notes).flatMap((findings) => findings.lines());
     const { totals: skippedTotals, duplicates, expired } = this.#notes;
     return {
       rows: this.#rows,
@@ -200,7 +213,7 @@ class Checker {
         bad: this.#badRows,
       },
       badRowsHash: this.#badRows === 0 ? undefined : this.#badLines.digest("hex"),
-      notes: Object.values(this.#notes).flatMap((findings) => findings.lines()),
+      notes: [...notes, ...warnOfSpellings(similar, "keys")],
       examples: await this.#examples(),
       mark: this.#options.mark,
       checkedAt: this.#now,

@@ -105,7 +105,7 @@ export function assignRoles(all: readonly Column[], options: LayoutOptions, noun
   if (noun === "column" && first && second && rest.length === 2 && key === undefined && value === undefined)
     return { ...assignPair(first, second), expires };
   const keys = key === undefined ? keyCandidates(rest) : [key];
-  const values = value === undefined ? valueCandidates(rest, keys) : [value];
+  const values = value === undefined ? valueCandidates(rest, keys, options) : [value];
   if (keys[0] === undefined || values[0] === undefined || keys.length > 1 || values.length > 1)
     throw unclear(all, { key: keys, value: values }, noun);
   return { key: keys[0], keyRest, value: values[0], expires, isByOrder: false };
@@ -221,7 +221,11 @@ function keyCandidates(columns: readonly Column[]): readonly Column[] {
   return [...new Set([...texts, ...named(possible, / (?:id|key|sku)$/), ...(hasRivals ? numbers : [])])];
 }
 
-function valueCandidates(columns: readonly Column[], keys: readonly Column[]): readonly Column[] {
+function valueCandidates(
+  columns: readonly Column[],
+  keys: readonly Column[],
+  { scale }: LayoutOptions,
+): readonly Column[] {
   const usual = columns.filter(({ name }) => isValueName(name));
   const candidates = keys.some(({ name }) => words(name) === "key") ? preferring("value", usual) : usual;
   const [only] = candidates;
@@ -230,7 +234,9 @@ function valueCandidates(columns: readonly Column[], keys: readonly Column[]): r
     return candidates;
   // A vague name such as `number` loses its claim if another column has whole numbers too.
   const fits = (column: Column): boolean =>
-    column.kind === "integer" && !NEVER_A_VALUE.test(words(column.name)) && !isIndex(column, columns);
+    (scale === undefined ? column.kind === "integer" : isNumeric(column)) &&
+    !NEVER_A_VALUE.test(words(column.name)) &&
+    !isIndex(column, columns);
   return columns.filter((column) => column === only || (fits(column) && !keys.includes(column)));
 }
 

@@ -25,7 +25,7 @@ export function describeAssumption(text: string, mark: DecimalMark | undefined):
 export async function findMark<Row>(
   layout: Pick<Layout, "unlikelyMark"> & { readonly rows: () => AsyncIterable<readonly Row[]> },
   readValues: (row: Row) => string | readonly string[],
-  scale = 1n,
+  scale: number | undefined,
 ): Promise<{ mark?: DecimalMark; assumed?: string }> {
   const marks = new Set<DecimalMark>();
   let assumed: string | undefined;
@@ -47,6 +47,6 @@ export async function findMark<Row>(
   const [mark] = marks;
   // A program that writes `40` without decimals would not pad a fraction to `1,200`. `1,000` alone proves nothing.
   const isLikely = (hasPlain && hasZero) || (hasFraction && mark !== layout.unlikelyMark);
-  const isClear = isLikely && marks.size === 1 && scale === 1n;
+  const isClear = isLikely && marks.size === 1 && (scale ?? 1) === 1;
   return isClear && mark !== undefined && assumed !== undefined ? { mark, assumed } : {};
 }

@@ -5,7 +5,7 @@ import { idProblem, keyProblem } from "../../state-machine/index.ts";
 import { type ExpiryOptions, parseExpiry } from "./expiries.ts";
 import { quote } from "./findings.ts";
 import type { DataRow } from "./layout.ts";
-import { type DecimalMark, ROUNDED, readNumber, valueIn } from "./numbers.ts";
+import { type DecimalMark, FRACTION, ROUNDED, readNumber, valueIn } from "./numbers.ts";
 
 export interface Entry {
   readonly line: number;
@@ -20,6 +20,7 @@ export interface Entry {
 
 export interface EntryOptions extends ExpiryOptions {
   readonly keyPrefix?: string | undefined;
+  readonly scale?: number | undefined;
   /** Undefined if neither the user nor the file has shown which decimal mark the values use. */
   readonly mark?: DecimalMark | undefined;
 }
@@ -51,7 +52,7 @@ export function parseEntry(row: DataRow, options: EntryOptions): Entry | Invalid
   const problem = keyProblem(key);
   if (problem !== undefined) return { why: `the key ${quote(key)} ${problem}`, advice: FIX };
   if (row.value === undefined) return { why: `${quote(row.key)} has no value`, advice: FIX };
-  const value = parseValue(row.value, options.mark);
+  const value = parseValue(row.value, options.mark, options.scale);
   if (typeof value !== "bigint") return value;
   if (row.expires === undefined) return { line, key, value, expires: undefined };
   const expiry = parseExpiry(row.expires.text, row.expires.column, options);
@@ -62,12 +63,18 @@ export function parseEntry(row: DataRow, options: EntryOptions): Entry | Invalid
   return { line, key, value, expires: expiry.kind === "never" ? undefined : expiry.text };
 }
 
-export function parseValue(text: string, mark: DecimalMark | undefined, scale = 1n): bigint | Invalid {
+export function parseValue(text: string, mark: DecimalMark | undefined, scale?: number): bigint | Invalid {
   const written = readNumber(text, scale);
   const value = valueIn(written, { mark });
   if (typeof value === "bigint") {
     if (value >= INT64_MIN && value <= INT64_MAX) return value;
     return { why: `${quote(text)} does not fit into a signed 64-bit integer`, advice: FIX };
+  }
+  if (value === FRACTION) {
+    const isNoise = typeof valueIn(readNumber(text, scale ?? 1), { mark }) === "bigint";
+    const factor = `with a factor that makes all values whole${scale === undefined ? ", such as 100" : ""}`;
+    const advice = `${FIX}, or use --scale ${isNoise ? "1 to round floating-point noise" : factor}`;
+    return { why: `${quote(text)} ${value}`, advice };
   }
   if (value !== undefined) {
     const advice =

@@ -10,6 +10,8 @@ export interface ExpiryOptions {
   readonly zone?: string | undefined;
   /** The meaning of a plain number in the expiry column. */
   readonly expiresFormat?: "ttl" | "ttl-ms" | "unix" | "unix-ms" | undefined;
+  /** Never guessed for expiries, or `--skip-bad-rows` could not resume an import that 0.7.0 began. */
+  readonly dateOrder?: DateOrder | undefined;
 }
 
 export type ParsedExpiry =
@@ -40,10 +42,9 @@ const UNKNOWN = invalid(
 const OUT_OF_RANGE = invalid("is too far in the future", "leave the cell empty if the counter never expires");
 const DAY_OR_MONTH = invalid(
   "could start with the day or with the month",
-  "save the dates in the form 2030-01-31",
+  "save the dates in the form 2030-01-31, or use --date-order dmy or --date-order mdy",
 );
 const NO_ZONE = invalid("has no time zone", "--zone with the file's time zone, such as UTC or Europe/Berlin");
-const WHICH_ORDER = ", or use --date-order dmy or --date-order mdy";
 const WHICH_NUMBER = "--expires-format with ttl (seconds), ttl-ms, unix (seconds since 1970) or unix-ms";
 
 function invalid(why: string, advice: string): ParsedExpiry {
@@ -52,7 +53,7 @@ function invalid(why: string, advice: string): ParsedExpiry {
 
 /** @param column - the name of the column, which may show what a plain number means. */
 export function parseExpiry(cell: string, column: string, options: ExpiryOptions): ParsedExpiry {
-  const text = cell.trim();
+  const text = options.dateOrder === undefined ? cell.trim() : normalizeTime(cell.trim(), options.dateOrder);
   if (text.length > EXPIRY_CHARACTERS_MAX) return UNKNOWN;
   if (text === "" || NEVER.test(text)) return { kind: "never" };
   if (NUMBER.test(text)) return parseNumber(Number(text), column, options);
@@ -72,17 +73,9 @@ const TIME_MS_MAX = Date.UTC(9999, 0) - 1;
 export type DateOrder = "dmy" | "mdy";
 export const SHORT_DATE = /^([0-9]{1,2})[-/]([0-9]{1,2})[-/]([0-9]{4}|[0-9]{2})(?![0-9]),?/;
 
-/** Parses the time of an event or an anchor. If the text has no zone, `local` is the result as if the zone were UTC. */
-export function parseTime(
-  cell: string | undefined,
-  zone: string | undefined,
-  order: DateOrder | undefined,
-): { readonly at: number; readonly local?: number } | { readonly why: string; readonly advice: string } {
-  const advice = "write times like 2026-01-31T12:00:00Z, or as Unix times";
-  if (cell === undefined) return { why: "the time is missing", advice };
-  // Microseconds and nanoseconds are cut to milliseconds.
-  const text = cell
-    .replace(/^([0-9]{13})(?:[0-9]{3}){1,2}$|^([0-9]{10}\.[0-9]{3})[0-9]+$/, "$1$2")
+/** Puts the year of a short date first, and converts AM and PM to 24 hours. */
+function normalizeTime(text: string, order: DateOrder | undefined): string {
+  return text
     .replace(SHORT_DATE, (date, first: string, second: string, year: string) =>
       order === undefined
         ? date
@@ -93,10 +86,23 @@ export function parseTime(
       (_, hours: string, rest: string, half: string) =>
         ` ${(Number(hours) % 12) + (/p/i.test(half) ? 12 : 0)}${rest}`,
     );
+}
+
+/** Parses the time of an event or an anchor. If the text has no zone, `local` is the result as if the zone were UTC. */
+export function parseTime(
+  cell: string | undefined,
+  zone: string | undefined,
+  order: DateOrder | undefined,
+): { readonly at: number; readonly local?: number } | { readonly why: string; readonly advice: string } {
+  const advice = "write times like 2026-01-31T12:00:00Z, or as Unix times";
+  if (cell === undefined) return { why: "the time is missing", advice };
+  // Microseconds and nanoseconds are cut to milliseconds.
+  const cut = cell.replace(/^([0-9]{13})(?:[0-9]{3}){1,2}$|^([0-9]{10}\.[0-9]{3})[0-9]+$/, "$1$2");
+  const text = normalizeTime(cut, order);
   const written = parseExpiry(text, "", {});
   const time = written === NO_ZONE ? parseExpiry(text, "", { zone }) : written;
   if (time.kind === "invalid" && (time === NO_ZONE || time === DAY_OR_MONTH))
-    return { why: `${quote(cell)} ${time.why}`, advice: time.advice + (time === NO_ZONE ? "" : WHICH_ORDER) };
+    return { why: `${quote(cell)} ${time.why}`, advice: time.advice };
   if (time.kind !== "timestamp" || time.at <= 0 || time.at > TIME_MS_MAX)
     return { why: `${quote(cell)} is not a valid date or timestamp`, advice };
   const local = written === NO_ZONE ? parseExpiry(text, "", { zone: "UTC" }) : undefined;

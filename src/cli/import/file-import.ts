@@ -88,7 +88,7 @@ function markerPrefix({ source, layout, checked, mode, values }: Plan): string {
     layout.origin === "json"
       ? { key: values.keyColumn ?? "key", value: values.valueColumn ?? "value" }
       : layout.columns();
-  const { keyPrefix, encoding, headerLine, duplicates } = values;
+  const { keyPrefix, encoding, headerLine, duplicates, scale, dateOrder } = values;
   // Options that are not given add nothing, so an import that an earlier release began can be resumed.
   const options = Object.entries({
     keyPrefix,
@@ -97,6 +97,8 @@ function markerPrefix({ source, layout, checked, mode, values }: Plan): string {
     duplicates,
     totals: checked.skipped.totals,
     badRows: checked.badRowsHash,
+    scale,
+    dateOrder,
   });
   const identity = [source.sha256, mode, checked.mark, key, value, ...options.filter(([, given]) => given)];
   return `raftally-import:${createHash("sha256").update(JSON.stringify(identity)).digest("hex").slice(0, 16)}`;

@@ -41,14 +41,14 @@ const RESTRICTED: readonly (readonly [readonly Kind[], readonly (keyof Values)[]
   [["counters"], ["expiresColumn", "noExpiry", "expiresFormat"]],
   [
     ["counters", "--usage"],
-    ["valueColumn", "decimalMark"],
+    ["valueColumn", "decimalMark", "scale"],
   ],
   [
     ["--usage", "--subjects"],
-    ["subjectColumn", "where", "dateOrder"],
+    ["subjectColumn", "where"],
   ],
   [["counters", "--subjects"], ["duplicates"]],
-  [["--usage"], ["timeColumn", "idColumn", "labelColumn", "subject", "scale"]],
+  [["--usage"], ["timeColumn", "idColumn", "labelColumn", "subject"]],
   [["--subjects"], ["planColumn", "anchorColumn", "startColumn", "zoneColumn", "plan"]],
 ];
 

@@ -12,6 +12,8 @@ export interface LayoutOptions {
   readonly noExpiry?: boolean | undefined;
   readonly headerLine?: number | undefined;
   readonly noHeader?: boolean | undefined;
+  /** With a scale, a column of fractions can be the value. */
+  readonly scale?: number | undefined;
 }
 
 /** A line with data. A missing or empty cell is undefined. */

@@ -29,18 +29,21 @@ export function isNumeric(text: string): boolean {
   return written.kind !== "wrong" || written.why !== NO_NUMBER;
 }
 
-/** @param scale - multiplies the number, so that a fraction can become whole. */
-export function readNumber(text: string, scale = 1n): Written {
+/**
+ * @param scale - multiplies the number, so that a fraction can become whole, and rounds floating-point noise. Without a scale,
+ * noise stays invalid, or `--skip-bad-rows` could not resume an import that 0.7.0 began.
+ */
+export function readNumber(text: string, scale?: number): Written {
   if (text.length > NUMBER_CHARACTERS_MAX) return { kind: "wrong", why: NO_NUMBER };
   const trimmed = text.trim().replace(PARENTHESES, "-$1").trimEnd();
   const sign = /^[-\u2212]/.test(trimmed) ? -1n : 1n;
   const digits = trimmed.replace(/^[-+\u2212]/, "");
-  if (PLAIN.test(digits)) return { kind: "whole", value: sign * scale * BigInt(digits) };
+  if (PLAIN.test(digits)) return { kind: "whole", value: sign * BigInt(scale ?? 1) * BigInt(digits) };
   const scientific = SCIENTIFIC.exec(digits);
   if (scientific !== null) return readScientific(sign, scientific, scale);
   const spaced = SPACED.exec(digits)?.[0];
   const rest = spaced === undefined ? digits : spaced.replace(/[^0-9]/g, "") + digits.slice(spaced.length);
-  if (PLAIN.test(rest)) return { kind: "whole", value: sign * scale * BigInt(rest) };
+  if (PLAIN.test(rest)) return { kind: "whole", value: sign * BigInt(scale ?? 1) * BigInt(rest) };
   const [point, comma] = [wholeWith(".", rest, scale), wholeWith(",", rest, scale)];
   if (typeof point === "string" && typeof comma === "string")
     return { kind: "wrong", why: point === comma ? point : FRACTION };
@@ -64,14 +67,13 @@ const ROUND_DIGITS_MAX = 10;
 function readScientific(
   sign: bigint,
   [, whole = "", fraction = "", exponent]: RegExpExecArray,
-  scale: bigint,
+  scale: number | undefined,
 ): Written {
   const mantissa = BigInt(whole + fraction);
   const missing = Number(exponent) - fraction.length;
-  const power = 10n ** BigInt(Math.abs(missing));
-  if (missing < 0 && (mantissa * scale) % power !== 0n) return { kind: "wrong", why: FRACTION };
-  const value = missing < 0 ? (mantissa * scale) / power : mantissa * scale * power;
-  const digits = String(value / scale);
+  const value = toWhole(mantissa * 10n ** BigInt(Math.max(0, missing)), Math.max(0, -missing), scale);
+  if (typeof value === "string") return { kind: "wrong", why: value };
+  const digits = String(value / BigInt(scale ?? 1));
   const isExact =
     missing <= 0
       ? digits.length <= FLOAT_DIGITS_MAX
@@ -91,16 +93,22 @@ export const FRACTION = "is not a whole number";
  * Parses `text` with `mark` as the decimal mark and the other of point and comma as the thousands separator. If the
  * result is not a whole number, returns the reason as a string.
  */
-function wholeWith(mark: DecimalMark, text: string, scale: bigint): bigint | string {
+function wholeWith(mark: DecimalMark, text: string, scale: number | undefined): bigint | string {
   const other = mark === "." ? "," : "\\.";
   // The Indian system groups digits in pairs above the thousands, as in 1,23,456.
   const indian = mark === "." ? "|[1-9][0-9]?(?:,[0-9]{2})+,[0-9]{3}" : "";
   const form = new RegExp(`^([0-9]+|[1-9][0-9]{0,2}(?:${other}[0-9]{3})+${indian})(?:\\${mark}([0-9]+))?$`);
   const [, whole, fraction = ""] = form.exec(text) ?? [];
   if (whole === undefined) return NO_NUMBER;
-  const scaled = BigInt(whole.replace(/[^0-9]/g, "") + fraction) * scale;
-  const power = 10n ** BigInt(fraction.length);
-  return scaled % power === 0n ? scaled / power : FRACTION;
+  return toWhole(BigInt(whole.replace(/[^0-9]/g, "") + fraction), fraction.length, scale);
+}
+
+/** Returns `digits / 10 ** decimals * scale`, or {@link FRACTION}. Noise is a relative error of at most 1e-15. */
+function toWhole(digits: bigint, decimals: number, scale: number | undefined): bigint | string {
+  const [scaled, power] = [digits * BigInt(scale ?? 1), 10n ** BigInt(decimals)];
+  const nearest = (scaled + power / 2n) / power;
+  const noise = scale === undefined ? 0n : scaled / 10n ** BigInt(FLOAT_DIGITS_MAX);
+  return nearest * power >= scaled - noise && nearest * power <= scaled + noise ? nearest : FRACTION;
 }
 
 export interface Style {

@@ -6,7 +6,7 @@ import { type Column, words } from "./columns.ts";
 import { FIX, type Invalid, nameProblem, parseValue } from "./entries.ts";
 import { type DateOrder, parseTime } from "./expiries.ts";
 import { quote } from "./findings.ts";
-import { type DecimalMark, FRACTION } from "./numbers.ts";
+import type { DecimalMark } from "./numbers.ts";
 import { findNamed, findRole, NAMES, readCell, requireRole } from "./record-columns.ts";
 import type { Item } from "./record-import.ts";
 import type { RecordRow, Records } from "./records.ts";
@@ -32,7 +32,6 @@ export type EventColumns = Readonly<
   Record<"subject" | "time" | "value" | "ID" | "label" | "type" | "traits", readonly Column[]>
 >;
 
-const SCALE = `${FIX}, or use --scale with a factor that makes all values whole, such as 100`;
 const SAMPLE_ROWS = 1_000;
 const TYPE = [
   /^(?:event ?(?:name|type)|(?:meter|metric)(?: name| id)?)$/,
@@ -86,7 +85,7 @@ interface EventOptions {
   readonly zone: string;
   readonly order: DateOrder | undefined;
   readonly mark: DecimalMark | undefined;
-  readonly scale: bigint;
+  readonly scale: number | undefined;
   /** The ignored columns that an earlier import may have used as IDs. */
   readonly unusedIds: readonly Column[];
 }
@@ -105,18 +104,19 @@ export function parseEvent(
     return { why: `the label ${quote(label)} has more than ${LABEL_BYTES_MAX} bytes`, advice: FIX };
   const time = parseTime(readCell(row, columns.time), zone, order);
   if ("why" in time) return time;
-  let by = columns.value.length === 0 ? scale : 0n;
+  const factor = BigInt(scale ?? 1);
+  let by = columns.value.length === 0 ? factor : 0n;
   for (const column of columns.value) {
     const text = readCell(row, [column]);
     const part =
       text === undefined ? { why: "the value is missing", advice: FIX } : parseValue(text, mark, scale);
     const sum = typeof part === "bigint" && by !== 0n ? parseValue(String(by + part), mark) : part;
-    if (typeof sum !== "bigint") return sum.why.endsWith(FRACTION) ? { ...sum, advice: SCALE } : sum;
+    if (typeof sum !== "bigint") return sum;
     by = sum;
   }
   const traits = columns.traits.flatMap((column) => readCell(row, [column]) ?? []).join("\n");
   // The zone and the scale are left out, so that a rerun that changes them can be detected.
-  const unscaled = by % scale === 0n ? by / scale : Number(by) / Number(scale);
+  const unscaled = by % factor === 0n ? by / factor : Number(by) / Number(factor);
   const content = `${subject}\n${time.local ?? time.at} ${unscaled} ${traits}`;
   const [identity, hasZone] = [id === undefined ? content : `${subject}\n${id}`, time.local === undefined];
   return {

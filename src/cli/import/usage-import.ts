@@ -1,16 +1,17 @@
 /** `raftally import FILE --usage POLICY`: records past events, each in the period of its timestamp. */
 
-import { CALLS_MAX, countOf, visible } from "../../base/index.ts";
+import { CALLS_MAX, countOf } from "../../base/index.ts";
 import { type RaftallyClient, Refused } from "../../client/index.ts";
 import { reached } from "./before-writing.ts";
 import { type Column, listNames, suggest } from "./columns.ts";
 import { chosenMark, describeAssumption, findMark } from "./decimal-mark.ts";
 import { FIX } from "./entries.ts";
 import { DAY_MS } from "./expiries.ts";
-import { Findings, ImportError, quote } from "./findings.ts";
+import { ImportError, quote } from "./findings.ts";
 import { findDateOrder, findNamedZone, fitsRole, readCell } from "./record-columns.ts";
 import { RecordImport, type Written } from "./record-import.ts";
 import { readRecords } from "./records.ts";
+import { warnOfSpellings } from "./spellings.ts";
 import type { Run } from "./steps.ts";
 import {
   deriveId,
@@ -43,7 +44,7 @@ export async function importUsage(run: Run): Promise<number> {
   );
   const all = findEventColumns(records.columns, values);
   const { type, traits: _, ...columns } = all;
-  const scale = BigInt(values.scale ?? 1);
+  const { scale } = values;
   const { mark = chosenMark(values), assumed } =
     values.decimalMark === undefined
       ? await findMark(
@@ -80,7 +81,7 @@ export async function importUsage(run: Run): Promise<number> {
       ...(hasZones
         ? []
         : [`Dates and times without a zone are read in ${zone}. If that is wrong, use --zone.`]),
-      ...warnOfSpellings(earliest.keys()),
+      ...warnOfSpellings(earliest.keys(), "subjects"),
       `The file has events of ${countOf(earliest.size, "subject")}, from ${formatTime(first)} to ${formatTime(last)}.`,
       `The import records them as usage of the policy ${policy}.`,
     ],
@@ -117,22 +118,6 @@ function describeIds(columns: EventColumns, possibleIds: readonly Column[]): rea
     `${source}, and equal rows are numbered. A changed row counts again.`,
     `Warning: the events' IDs could be in ${listNames(possibleIds)}. Use ${suggest("--id-column", possibleIds)} only for rows that are not imported yet, or they count twice. To rerun this import, add --id-column none.`,
   ];
-}
-
-/** Warns about subjects that differ only in case, spaces or invisible characters. */
-function warnOfSpellings(subjects: Iterable<string>): readonly string[] {
-  const [spellings, warnings] = [new Map<string, string>(), new Findings()];
-  for (const subject of subjects) {
-    const plain = subject
-      .normalize("NFKC")
-      .toLowerCase()
-      .replace(/[\s\p{Cf}]/gu, "");
-    const first = spellings.get(plain);
-    if (first === undefined) spellings.set(plain, subject);
-    else
-      warnings.add(`Warning: ${quote(visible(first))} and ${quote(visible(subject))} count as two subjects.`);
-  }
-  return warnings.lines();
 }
 
 function createProbe(client: RaftallyClient, policy: string) {

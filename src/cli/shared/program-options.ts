@@ -37,12 +37,12 @@ export const IMPORT_FILE_OPTIONS = {
   plan: optional("plan", { placeholder: "NAME", help: "For --subjects: the plan of all rows.", read: text }),
   scale: optional("scale", {
     placeholder: "N",
-    help: "For --usage: multiply the values by N. With 100, 0.25 counts as 25.",
+    help: "Multiply the values by N, and round floating-point noise. With 100, 0.25 counts as 25.",
     read: wholeNumber(1, 1_000_000_000_000),
   }),
   dateOrder: optional("date-order", {
     placeholder: "ORDER",
-    help: "For --usage and --subjects: dmy if 01/02/2030 is 1 February, or mdy if it is 2 January.",
+    help: "The order in dates: dmy if 01/02/2030 is 1 February, or mdy if it is 2 January.",
     read: choice("dmy", "mdy"),
   }),
   where: optional("where", {

@@ -1,5 +1,6 @@
 /** Imports of usage, subjects and stock, against the real API and state machine in this process. */
 
+import { hash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, it, vi } from "vitest";
@@ -176,6 +177,14 @@ describe("--usage", () => {
     await usage(content, "--scale 10");
     expect((await usage(content, "--scale 100")).exitCode).toBe(1);
     expect(await counters()).toEqual({ [JANUARY]: 15 });
+  });
+
+  it("gives a value with floating-point noise the ID that 0.7.0 gave the exact value", async () => {
+    const at = new Date("2030-01-05");
+    const event = `import-${hash("sha256", `ada\n${at.getTime()} 6.6 `).slice(0, 24)}-1`;
+    await client.usage.record([{ policy: "llm", subject: "ada", event, by: 660, at }]);
+    const { exitCode } = await usage(`${PLAIN}ada,2030-01-05,6.6000000000000005`, "--scale 100");
+    expect([exitCode, await counters()]).toEqual([0, { [JANUARY]: 660 }]);
   });
 
   it.each(["Ada Inc", "ada\u00a0inc", "ada inc\u200b"])(
@@ -509,6 +518,80 @@ it("needs only the documented permissions", async () => {
 });
 
 describe("an import of counters", () => {
+  it.each([
+    ["sku;stock\ncup;39,5", "--scale 100", 3_950],
+    ["sku,stock\ncup,3.0000000000000004", "--scale 1", 3],
+    [lines({ sku: "cup", stock: 6.6000000000000005 }), "--scale 100", 660],
+  ])("stops at the fraction in %j, and imports it with %s", async (content, flags, cup) => {
+    const { exitCode, error } = await run(content);
+    expect([exitCode, /--scale \D*([0-9]+)/.exec(error)?.[1]]).toEqual([1, flags.split(" ")[1]]);
+    await run(content, flags);
+    expect(await counters()).toEqual({ cup });
+  });
+
+  it("does not advise the scale that was too small", async () => {
+    const { exitCode, error } = await run("sku,stock\ncup,0.125", "--scale 100");
+    expect([exitCode, /--scale \D*100/.test(error)]).toEqual([1, false]);
+  });
+
+  it("skips a scaled total without a key", async () => {
+    await run("sku;stock\ncup;1,5\njug;2\n;3,5", "--scale 10 --totals skip");
+    expect(await counters()).toEqual({ cup: 15, jug: 20 });
+  });
+
+  it.each([
+    ["sku,stock\ncup,1.250\njug,40", "--decimal-mark"],
+    ["sku,kg,shelf\ncup,1.5,7\njug,2.5,9", "--value-column kg"],
+  ])("stops if a scale makes %j ambiguous", async (content, option) => {
+    expect((await run(content, "--scale 100")).error).toContain(option);
+    expect(await counters()).toEqual({});
+  });
+
+  it.each([
+    ["25/11/2031", "dmy", "2031-11-25T00:00:00Z"],
+    ["02/03/2031", "dmy", "2031-03-02T00:00:00Z"],
+    ["2/3/31 3:00 PM", "mdy", "2031-02-03T15:00:00Z"],
+  ])("stops at the expiry %s, and reads it in the order %s", async (cell, order, at) => {
+    const content = `sku,stock,expires\ncup,1,${cell}`;
+    expect((await run(content, "--zone UTC")).error).toContain(`--date-order ${order}`);
+    await run(content, `--zone UTC --date-order ${order}`);
+    expect((await client.get("cup"))?.expiresAt).toBe(new Date(at).toISOString());
+  });
+
+  it("resumes an import of 0.7.0, which skipped noise and dates with slashes", async () => {
+    const content = "key,value,expires\ncup,1,\njug,3.0000000000000004,\nmug,1,25/11/2031";
+    const badRows = ["badRows", hash("sha256", "3,4,")];
+    const identity = JSON.stringify([hash("sha256", content), "add", null, "key", "value", badRows]);
+    await client.set(`raftally-import:${hash("sha256", identity).slice(0, 16)}:0`, 1);
+    await client.set("cup", 1);
+    expect((await run(content, "--add --skip-bad-rows --zone UTC")).exitCode).toBe(0);
+    expect(await counters()).toEqual({ cup: 1 });
+  });
+
+  it.each([
+    ["--scale 10 --date-order dmy", 15],
+    ["--scale 100 --date-order dmy", 165],
+    ["--scale 10 --date-order mdy", 30],
+  ])("resumes only with the same scale and date order: %s gives %i", async (flags, cup) => {
+    const content = "key,value,expires\ncup,1.5,02/03/2031";
+    // Failing to delete the markers leaves the state of an import that was interrupted after its last batch.
+    vi.stubGlobal("fetch", ((url, init) =>
+      String(init?.body).includes('"delete"')
+        ? Promise.resolve(new Response("", { status: 400 }))
+        : cluster.fetch(url, init)) satisfies typeof fetch);
+    await run(content, "--add --zone UTC --scale 10 --date-order dmy");
+    vi.stubGlobal("fetch", cluster.fetch);
+    await run(content, `--add --zone UTC ${flags}`);
+    expect(await counters()).toMatchObject({ cup });
+  });
+
+  it.each(["red\u00a0cup", "red cup\u200b"])("warns about the second spelling %j of a key", async (key) => {
+    const { error } = await run(`sku,qty\nred cup,1\njug,5\nJug,9\n${key},2`, "--key-prefix S:");
+    const warnings = error.split("\n").filter((line) => /"S:(?:red cup|jug)"/.test(line));
+    expect(warnings).toEqual([expect.stringContaining("<U+")]);
+    expect(await counters()).toEqual({ "S:red cup": 1, "S:jug": 5, "S:Jug": 9, [`S:${key}`]: 2 });
+  });
+
   it.each([lines(CLOUD_EVENT), "specversion,id,source\n1.0,a,/b"])(
     "stops at CloudEvents",
     async (content) => {

@@ -7,6 +7,52 @@ const RUNS = { seed: ownSeed(39_117), numRuns: cases(2_000) };
 
 const read = (text: string, mark?: "." | ","): unknown => valueIn(readNumber(text), { mark });
 
+describe("a scaled number", () => {
+  const scaled = (text: string, scale?: number): unknown =>
+    valueIn(readNumber(text, scale), { mark: undefined });
+
+  it.each([
+    ["6.6000000000000005", 100, 660n],
+    ["-6,5999999999999996", 100, -660n],
+    ["6.6000000000000005e-05", 1_000_000, 66n],
+    ["3.0000000000000004", 1, 3n],
+    ["3.0000000000000004", undefined, FRACTION],
+    ["1.000000000000001", 1, 1n],
+    ["1.0000000000000011", 1, FRACTION],
+    ["0.9999999999999989", 1, FRACTION],
+    ["5.551115123125783e-17", 100, FRACTION],
+    ["6.605", 100, undefined],
+    ["0.605", 100, FRACTION],
+    ["9223372036854775807.0", 1, 2n ** 63n - 1n],
+  ])("%s with the scale %s is %s", (text, scale, wanted) => {
+    expect(scaled(text, scale)).toBe(wanted);
+  });
+
+  it("is the exact sum if a program has added two amounts as floating-point numbers", () => {
+    const units = fc.integer({ min: 0, max: 10 ** 12 });
+    fc.assert(
+      fc.property(units, units, fc.constantFrom(8, 100, 1_000, 10 ** 9), (a, b, scale) => {
+        const sum = a / scale + b / scale;
+        for (const text of [String(sum), sum.toExponential(16)])
+          expect(valueIn(readNumber(text, scale), { mark: "." })).toBe(BigInt(a + b));
+      }),
+      RUNS,
+    );
+  });
+
+  it("is rounded exactly if its relative error is at most 1e-15", () => {
+    const error = fc.bigInt({ min: -20n, max: 20n }).filter((tenths) => tenths !== -10n);
+    fc.assert(
+      fc.property(fc.bigInt({ min: 1n, max: 10n ** 14n }), error, (cents, tenths) => {
+        const digits = String(cents * (10n ** 16n + tenths)).padStart(19, "0");
+        const text = `${digits.slice(0, -18)}.${digits.slice(-18)}`;
+        expect(scaled(text, 100)).toBe(tenths >= -10n && tenths <= 10n ? cents : FRACTION);
+      }),
+      RUNS,
+    );
+  });
+});
+
 describe("a whole number", () => {
   it.each([
     ["42", 42n],
