@@ -1,6 +1,8 @@
 """FastAPI in uvicorn, on a Unix socket."""
 
 import asyncio
+import functools
+import inspect
 import tempfile
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -146,6 +148,39 @@ async def test_the_task_of_a_returned_response_holds_no_slot(
             seen.clear()
         may_end.set()
     assert shared.background is task
+
+
+class PartialRoute(RebuiltRoute):
+    """Looks for a coroutine function behind partials and then decorators, as newer FastAPI does."""
+
+    def get_route_handler(self) -> Any:
+        dependant, call = self.dependant, self.dependant.call
+        inner: Any = call
+        while isinstance(inner, functools.partial):
+            inner = inner.func
+        is_async = inspect.iscoroutinefunction(inspect.unwrap(inner))
+        dependant.call = Greeter().greet if is_async else lambda: None
+        handler = super().get_route_handler()
+        dependant.call = call
+        return handler
+
+
+class Greeter:
+    async def greet(self, text: str = "hello") -> str:
+        return text
+
+
+@pytest.mark.parametrize("kind", ["partial", "method"])
+async def test_a_route_that_holds_a_slot_stays_async(aclient: AsyncClient, name: str, kind: str) -> None:
+    greet = Greeter().greet
+    decorated = functools.wraps(greet)(lambda text: greet(text))
+    limit = rate_limit(aclient, policy="jobs", subject=lambda _: name, timeout=30)
+    route_class = PartialRoute if kind == "partial" else RebuiltRoute
+    app, router = FastAPI(), APIRouter(dependencies=[limit], route_class=route_class)
+    router.add_api_route("/", functools.partial(decorated, text="hi") if kind == "partial" else greet)
+    app.include_router(router)
+    async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as http:
+        assert [(await http.get("http://site/")).status_code for _ in range(2)] == [200, 200]
 
 
 async def test_subjects_and_costs(client: Client, aclient: AsyncClient, name: str) -> None:

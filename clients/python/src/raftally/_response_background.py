@@ -31,21 +31,19 @@ async def prepend_releases_later(result: Awaitable[Any]) -> Any:
     return prepend_releases(await result)
 
 
-def wrap_route(route: Any) -> None:
-    call = getattr(getattr(route, "dependant", None), "call", None)
-    if call is None or hasattr(call, "_raftally_wrapped"):
-        return
+class Endpoint(functools.partial[Any]):
+    """FastAPI looks through a partial to see whether a route is async or a generator."""
 
-    def run(*args: Any, **values: Any) -> Any:
-        result = call(*args, **values)
+    def __call__(self, /, *args: Any, **values: Any) -> Any:
+        result = super().__call__(*args, **values)
         return prepend_releases_later(result) if inspect.iscoroutine(result) else prepend_releases(result)
 
-    async def run_async(*args: Any, **values: Any) -> Any:
-        return await run(*args, **values)
 
-    # When FastAPI 0.118 builds a handler again, it would run a plain function in a thread.
-    route.dependant.call = functools.wraps(call)(run_async if inspect.iscoroutinefunction(call) else run)
-    route.dependant.call._raftally_wrapped = True
+def wrap_route(route: Any) -> None:
+    call = getattr(getattr(route, "dependant", None), "call", None)
+    if call is not None and not hasattr(call, "_raftally_wrapped"):
+        route.dependant.call = functools.wraps(call)(Endpoint(call))
+        route.dependant.call._raftally_wrapped = True
 
 
 @contextmanager
