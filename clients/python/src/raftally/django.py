@@ -7,6 +7,7 @@ from typing import Any, TypeVar, cast
 
 from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
 from django.http import HttpRequest, HttpResponse
+from django.http.response import HttpResponseBase, ResponseHeaders
 from typing_extensions import Unpack
 
 from ._blocking_limiter import Admission, BlockingLimiter, Body, resolve
@@ -25,7 +26,10 @@ def rate_limit(
     subject: FromRequest[HttpRequest, Subject],
     **options: Unpack[Options[HttpRequest]],
 ) -> Callable[[View], View]:
-    """Returns a decorator for sync and async views. For a class, pass it to `method_decorator`."""
+    """Returns a decorator for sync and async views. For a class, pass it to `method_decorator`.
+
+    The decorator also works as an entry of `MIDDLEWARE`.
+    """
     limiter = BlockingLimiter(client, policy, subject, **options)
 
     def admit(request: HttpRequest) -> Admission:
@@ -69,8 +73,24 @@ def refuse(status: int) -> HttpResponse:
     return HttpResponse(format_refusal(status), status=status, content_type=REFUSAL_TYPE)
 
 
+class UncachedHeaders(ResponseHeaders):  # type: ignore[misc]
+    """A cache pickles the response, and must not show one visitor's limits to the next."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        private = ("ratelimit", "ratelimit-policy")
+        return ResponseHeaders, ({name: self[name] for name in self if name.lower() not in private},)
+
+
 def finish(request: HttpRequest, response: Any, admission: Admission) -> Any:
     """Sets the headers, and frees the slot once the response needs no more work."""
+    if not isinstance(response, HttpResponseBase):
+        # Django REST framework ignores the result of a hook such as `initial`, and so would ignore a refusal.
+        if hasattr(request, "_request"):
+            raise TypeError("rate_limit must decorate a method that returns a response, such as get")
+        # Django Ninja builds the response later.
+        admission.end()
+        return response
+    response.headers = UncachedHeaders(response.headers)
     for name, value in admission.headers.items():
         response[name] = f"{response[name]}, {value}" if response.has_header(name) else value
     if not admission.has_slot or (not response.streaming and getattr(response, "is_rendered", True)):

@@ -2,12 +2,13 @@
 
 import functools
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from flask import Request, Response, abort, after_this_request, current_app, make_response, request
 from typing_extensions import Unpack
 
-from ._blocking_limiter import BlockingLimiter, Body
+from ._blocking_limiter import Admission, BlockingLimiter, Body
 from ._client import AsyncClient, Client
 from ._limiter import FromRequest, Options, Policies, Subject
 
@@ -20,28 +21,31 @@ def rate_limit(
     policy: Policies | FromRequest[Request, Policies],
     subject: FromRequest[Request, Subject],
     **options: Unpack[Options[Request]],
-) -> Callable[[Callable[..., Any]], Callable[..., Response]]:
-    """Returns a decorator, which belongs below `@app.route`. A refusal goes to the app's error handlers."""
+) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
+    """Returns a decorator, which belongs below `@app.route` or `@app.before_request`.
+
+    A refusal goes to the app's error handlers.
+    """
     limiter = BlockingLimiter(client, policy, subject, **options)
 
-    def decorate(view: Callable[..., Any]) -> Callable[..., Response]:
+    def decorate(view: Callable[..., Any]) -> Callable[..., Any]:
         @functools.wraps(view)
-        def limited(*args: Any, **kwargs: Any) -> Response:
+        def limited(*args: Any, **kwargs: Any) -> Any:
             admission = limiter.admit(request)
             after_this_request(functools.partial(add_headers, admission.headers))
             if admission.status is not None:
                 abort(admission.status)
             try:
-                response = make_response(current_app.ensure_sync(view)(*args, **kwargs))
+                result = current_app.ensure_sync(view)(*args, **kwargs)
+                # A hook returns None, and an outer decorator may serialize an object.
+                with suppress(TypeError):
+                    return end_with(admission, make_response(result))
             except BaseException:
                 admission.end()
                 raise
-            if admission.has_slot and response.is_streamed:
-                # Werkzeug ignores `call_on_close` for the response of `send_file`.
-                response.response = Body[Any](response.response, admission)
-            else:
-                admission.end()
-            return response
+            if admission.has_slot:
+                end_with_request(admission)
+            return result
 
         return limited
 
@@ -51,3 +55,30 @@ def rate_limit(
 def add_headers(headers: dict[str, str], response: Response) -> Response:
     response.headers.extend(headers)
     return response
+
+
+def end_with(admission: Admission, response: Response) -> Response:
+    if admission.has_slot and response.is_streamed:
+        # Werkzeug ignores `call_on_close` for the response of `send_file`.
+        response.response = Body[Any](response.response, admission)
+    else:
+        admission.end()
+    return response
+
+
+def end_with_request(admission: Admission) -> None:
+    """Flask closes the request before it sends a stream, and even if an exception prevents a response."""
+    close_request, has_response = request.close, False
+
+    @after_this_request
+    def watch(response: Response) -> Response:
+        nonlocal has_response
+        has_response = True
+        return end_with(admission, response)
+
+    def close() -> None:
+        if not has_response:
+            admission.end()
+        close_request()
+
+    request.close = close  # type: ignore[method-assign]
