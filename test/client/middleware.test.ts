@@ -5,6 +5,7 @@ import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import express from "express";
 import { type Context, Hono } from "hono";
+import { cors } from "hono/cors";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { CannotSend } from "../../src/client/connection/transport.ts";
 import {
@@ -84,6 +85,19 @@ async function summary(pending: Promise<Response> | Response): Promise<readonly 
 async function noLeader(): Promise<Response> {
   return Response.json({ code: "NO_LEADER", retryAfterMs: 600_000 }, { status: 503 });
 }
+
+it("counts no preflight behind Hono's CORS middleware, and lets the page read a refusal", async () => {
+  const { client } = await start();
+  const app = new Hono().use(cors({ origin: "*", exposeHeaders: ["Retry-After"] }));
+  app.use(honoRateLimit(client, { ...API, subject: () => "a" })).all("/", () => new Response("ok"));
+  for (const status of [200, 429]) {
+    expect(await summary(app.request("/", { method: "OPTIONS" }))).toEqual([204, false, null, null, null]);
+    const response = await app.request("/", { method: "PUT" });
+    expect(response.status).toBe(status);
+    expect(response.headers.get("Access-Control-Allow-Origin")).toBe("*");
+    expect(response.headers.get("Access-Control-Expose-Headers")).toBe("Retry-After");
+  }
+});
 
 describe.each(Object.entries(FRAMEWORKS))("in %s", (_, serve) => {
   it("limits each subject, and sets the headers", async () => {

@@ -56,7 +56,7 @@ it("passes the example's tests, and runs the manual's code", async () => {
 
 it("serves the manual's examples for FastAPI, Django and Flask", async () => {
   const blocks = blocksOf("docs/how-to/python-middleware.md").filter(({ language }) => language === "python");
-  expect(blocks).toHaveLength(3);
+  expect(blocks).toHaveLength(4);
   for (const [index, { text }] of blocks.entries()) {
     // A busy machine must not pass for an outage.
     const patient = text.replaceAll("policy=", "timeout=30, policy=");
@@ -64,5 +64,5 @@ it("serves the manual's examples for FastAPI, Django and Flask", async () => {
   }
   const test = readFileSync(join(import.meta.dirname, "python-middleware.py"));
   writeFileSync(join(python.directory, "test_manual.py"), test);
-  expect(await python.run(python.directory, [...PYTEST, "test_manual.py"])).toMatch(/^3 passed/m);
+  expect(await python.run(python.directory, [...PYTEST, "test_manual.py"])).toMatch(/^4 passed/m);
 });

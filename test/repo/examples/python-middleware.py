@@ -1,41 +1,108 @@
 """Serves each example of docs/how-to/python-middleware.md on a Unix socket, where requests have no address."""
 
 import os
+import re
 import socket
 import subprocess
 import sys
 import tempfile
+from pathlib import Path
 
 import httpx
 import pytest
+
+ORIGIN = {"Origin": "https://example.com"}
+# The rest of a Django project. The manual's blocks are added to the files that they name.
+PROJECT = """
+# settings.py
+SECRET_KEY, ROOT_URLCONF, ALLOWED_HOSTS = "test", "urls", ["*"]
+INSTALLED_APPS = ["django.contrib.auth", "django.contrib.contenttypes", "rest_framework.authtoken"]
+DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "users.db"}}
+# urls.py
+import views
+from django.urls import path
+urlpatterns = [path("login", views.log_in), path("profile", views.Profile.as_view())]
+# project.py
+from django.core.asgi import get_asgi_application
+from django.core.management import call_command
+from django.core.wsgi import get_wsgi_application
+wsgi, asgi = get_wsgi_application(), get_asgi_application()
+if __name__ == "__main__":
+    from django.contrib.auth.models import User
+    from rest_framework.authtoken.models import Token
+    call_command("migrate")
+    for name in ("ann", "bob"):
+        Token.objects.create(key=name, user=User.objects.create(username=name))
+"""
+ENV = {**os.environ, "DJANGO_SETTINGS_MODULE": "settings"}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def create_project():
+    text = PROJECT + "\n".join(Path(f"manual_{index}.py").read_text() for index in (1, 2))
+    parts = re.split(r"^# (\w+\.py)$", text, flags=re.MULTILINE)
+    for name, code in zip(parts[1::2], parts[2::2]):
+        with open(name, "a") as file:
+            file.write(code)
+    subprocess.run([sys.executable, "project.py"], env=ENV, check=True)
+
+
+def check_logins(http, node):
+    assert [http.post("/login").status_code for _ in range(6)] == [200] * 5 + [429]
+    assert node.client.limit("api", "-")["used"] == 7
+
+
+def check_tokens(http):
+    def get(token):
+        return http.get("/profile", headers={"Authorization": f"Token {token}"})
+
+    assert [get("ann").status_code for _ in range(6)] == [200] * 5 + [429]
+    assert (get("bob").json(), get("eve").status_code) == ({"name": "bob"}, 401)
+
+
+def check_cors(http, node):
+    node.client.put_policy("api", max=1, window="1h", subjects="ip")
+    node.advance("2h")
+    for status in (200, 429, 429):
+        preflight = http.options("/login", headers={**ORIGIN, "Access-Control-Request-Method": "POST"})
+        assert preflight.is_success and "Welcome" not in preflight.text
+        response = http.post("/login", headers=ORIGIN)
+        assert response.status_code == status
+        for each in (preflight, response):
+            assert each.headers["Access-Control-Allow-Origin"] == ORIGIN["Origin"]
+        assert response.headers["Access-Control-Expose-Headers"] == "Retry-After"
+    assert "Welcome" not in http.options("/login", headers=ORIGIN).text
 
 
 @pytest.mark.parametrize(
     "command",
     [
         "uvicorn manual_0:app --fd {}",
-        "gunicorn manual_1:application --preload --bind fd://{}",
-        "gunicorn manual_2:app --preload --bind fd://{}",
+        "gunicorn project:wsgi --preload --bind fd://{}",
+        "uvicorn project:asgi --lifespan off --fd {}",
+        "gunicorn manual_3:app --preload --bind fd://{}",
     ],
 )
 def test_example(raftally_session_node, command):
     node = raftally_session_node
     for policy, limit in {"api": 100, "logins": 5}.items():
         node.client.put_policy(policy, max=limit, window="1h", subjects="ip")
+    node.client.put_policy("users", max=5, window="1h")
     node.advance("2h")
     with tempfile.TemporaryDirectory() as directory:
-        with open("manual_settings.py", "w") as settings:
-            settings.write("ROOT_URLCONF = 'manual_1'")
         with socket.create_server(f"{directory}/socket", family=socket.AF_UNIX) as listener:
             server = subprocess.Popen(
                 [sys.executable, "-m", *command.format(listener.fileno()).split()],
-                env={**os.environ, "RAFTALLY_URL": node.url, "DJANGO_SETTINGS_MODULE": "manual_settings"},
+                env={**ENV, "RAFTALLY_URL": node.url},
                 pass_fds=[listener.fileno()],
             )
         try:
-            with httpx.Client(transport=httpx.HTTPTransport(uds=f"{directory}/socket"), timeout=60) as http:
-                assert [http.post("http://localhost/login").status_code for _ in range(6)] == [200] * 5 + [429]
+            transport = httpx.HTTPTransport(uds=f"{directory}/socket")
+            with httpx.Client(transport=transport, base_url="http://localhost", timeout=60) as http:
+                check_logins(http, node)
+                if "project" in command:
+                    check_tokens(http)
+                check_cors(http, node)
         finally:
             server.terminate()
             server.wait()
-    assert node.client.limit("api", "-")["used"] == 7
