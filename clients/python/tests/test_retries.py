@@ -17,6 +17,7 @@ def pauses(monkeypatch: pytest.MonkeyPatch) -> list[float]:
     slept: list[float] = []
     monkeypatch.setattr(time, "sleep", slept.append)
     monkeypatch.setattr(time, "monotonic", lambda: sum(slept))
+    monkeypatch.setattr("raftally._retries.monotonic", lambda: sum(slept))
     return slept
 
 

@@ -56,6 +56,6 @@ async def test_a_slow_resolver_sends_nothing_later(
         await increment(is_async, node.url.replace("127.0.0.1", "localhost"), name)
     ended.set()
     for thread in threading.enumerate():
-        if thread.name == "raftally-request":
+        if thread.name == "raftally-dns":
             thread.join(60)
     assert node.client.get(name) is None

@@ -1,8 +1,14 @@
 """A user's transport in several processes and event loops."""
 
 import asyncio
+import http.client
 import multiprocessing
+import sqlite3
+import threading
+from collections import defaultdict
 from collections.abc import Callable
+from contextlib import closing
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import httpx
 import pytest
@@ -72,4 +78,122 @@ def test_connections_stay_on_their_loop(node: Node, name: str) -> None:
 def test_a_transport_without_idle_connections_serves_any_loop(node: Node, name: str) -> None:
     transport = httpx.AsyncHTTPTransport(limits=httpx.Limits(max_keepalive_connections=0))
     client = AsyncClient(node.url, transport=transport, timeout=60)
+    assert [asyncio.run(client.increment(name))["value"] for _ in range(2)] == [1, 2]
+
+
+class Oneshot(httpx.BaseTransport):
+    """Closes its connection after each request."""
+
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        with httpx.HTTPTransport() as inner:
+            response = inner.handle_request(request)
+            return httpx.Response(response.status_code, content=response.read())
+
+
+def test_a_stateless_transport_crosses_a_fork() -> None:
+    class Handler(BaseHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"
+
+        def do_GET(self) -> None:
+            self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
+
+    # Other tests leave pools with connections to the node, which could be this transport's.
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        url = f"http://127.0.0.1:{server.server_port}"
+        client = Client(url, transport=Oneshot(), timeout=60)
+        # The connection of a client without a transport is no reason to refuse.
+        with Client(url, timeout=60) as other:
+            other.request("GET", "/v1/top")
+            client.request("GET", "/v1/top")
+            fork(lambda: client.request("GET", "/v1/top"))
+        server.shutdown()
+
+
+@pytest.mark.parametrize("kind", ["connected before", "proxy", "mock", "async"])
+def test_a_pool_that_httpx_cannot_see_does_not_cross_a_fork(node: Node, name: str, kind: str) -> None:
+    connection = http.client.HTTPConnection(node.url.removeprefix("http://"), timeout=60)
+    if kind == "connected before":
+        connection.connect()
+
+    def forward(request: httpx.Request) -> httpx.Response:
+        connection.request(request.method, request.url.path, request.content, dict(request.headers))
+        response = connection.getresponse()
+        return httpx.Response(response.status, content=response.read())
+
+    class Hidden(httpx.BaseTransport, httpx.AsyncBaseTransport):
+        def handle_request(self, request: httpx.Request) -> httpx.Response:
+            return forward(request)
+
+        async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
+            return forward(request)
+
+    transport = httpx.MockTransport(forward) if kind == "mock" else Hidden()
+    url = "http://127.0.0.1:1" if kind == "proxy" else node.url
+
+    def increment() -> int:
+        if kind == "async":
+            return asyncio.run(AsyncClient(url, transport=transport, timeout=60).increment(name))["value"]
+        return Client(url, transport=transport, timeout=60).increment(name)["value"]
+
+    def count() -> None:
+        with pytest.raises(RuntimeError, match="before a fork"):
+            increment()
+
+    with closing(connection):
+        increment()
+        fork(count)
+        assert increment() == 2
+
+
+def test_a_transport_runs_in_the_thread_of_its_caller(node: Node, name: str) -> None:
+    with closing(sqlite3.connect(":memory:")) as database:
+
+        def forward(request: httpx.Request) -> httpx.Response:
+            database.execute("select 1")
+            assert 0 < request.extensions["timeout"]["read"] <= 60
+            return Oneshot().handle_request(request)
+
+        client = Client(node.url, transport=httpx.MockTransport(forward), timeout=60, attempt_timeout=99)
+        assert client.increment(name)["value"] == 1
+
+
+class Pools(httpx.AsyncBaseTransport):
+    def __init__(self, find_key: Callable[[], object]) -> None:
+        self.find_key = find_key
+        self.pools: dict[object, httpx.AsyncHTTPTransport] = defaultdict(httpx.AsyncHTTPTransport)
+
+    async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
+        return await self.pools[self.find_key()].handle_async_request(request)
+
+
+def test_a_transport_with_a_pool_for_each_loop_serves_any_loop(node: Node, name: str) -> None:
+    client = AsyncClient(node.url, transport=Pools(asyncio.get_running_loop), timeout=60)
+    assert [asyncio.run(client.increment(name))["value"] for _ in range(2)] == [1, 2]
+
+
+def test_a_wrapped_pool_does_not_cross_a_fork(node: Node, name: str) -> None:
+    transport = Pools(lambda: None)
+    transport.pools[None] = httpx.AsyncHTTPTransport(limits=httpx.Limits(keepalive_expiry=None))
+    client = AsyncClient(node.url, transport=transport, timeout=60)
+
+    def count() -> None:
+        with pytest.raises(RuntimeError, match="another event loop or process"):
+            asyncio.run(client.increment(name))
+
+    with closing(asyncio.new_event_loop()) as loop:
+        loop.run_until_complete(client.increment(name))
+        fork(count)
+        assert loop.run_until_complete(client.increment(name))["value"] == 2
+        loop.run_until_complete(transport.pools[None].aclose())
+
+
+@pytest.mark.parametrize("has_thread", [False, True])
+def test_an_async_transport_can_wrap_a_blocking_one(node: Node, name: str, has_thread: bool) -> None:
+    class Adapter(httpx.AsyncBaseTransport):
+        async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
+            send = Oneshot().handle_request
+            return await asyncio.to_thread(send, request) if has_thread else send(request)
+
+    client = AsyncClient(node.url, transport=Adapter(), timeout=60)
     assert [asyncio.run(client.increment(name))["value"] for _ in range(2)] == [1, 2]

@@ -21,7 +21,7 @@ def pauses(node: Node, monkeypatch: pytest.MonkeyPatch) -> list[float]:
         node.advance(timedelta(seconds=seconds, milliseconds=1))
 
     monkeypatch.setattr(time, "sleep", sleep)
-    monkeypatch.setattr(time, "monotonic", lambda: sum(slept))
+    monkeypatch.setattr("raftally._operations.monotonic", lambda: sum(slept))
     return slept
 
 

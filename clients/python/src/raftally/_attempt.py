@@ -1,117 +1,136 @@
-"""Sends one request within its timeout. httpx times only each read, and cannot interrupt a resolver."""
+"""Sends one request within its timeout, in the caller's thread or task."""
 
-import asyncio
-import contextvars
+import inspect
 import sys
 import threading
-from concurrent.futures import Future
+from collections.abc import Coroutine, Iterator
 from contextlib import closing
 from typing import Any
 
 import anyio
 import httpx
 
+from ._clock import call_later
+from ._network import Deadline, current_deadline, limit_stream, limit_timeout
 from ._retries import Reply, Send
-from ._transports import Connections
+from ._transports import Connections, own_streams
 
 # The timeouts of httpx fire first, because they know more precisely whether a request was sent.
 GRACE_SECONDS = 0.05
+CONNECTING = ("connect_tcp.started", "connect_unix_socket.started")
+CONNECTED = ("connect_tcp.complete", "connect_unix_socket.complete", "start_tls.complete")
+
+
+class Progress:
+    """The `trace` extension of a request, which httpcore calls at each stage, even inside a wrapper."""
+
+    def __init__(self, connections: Connections | None) -> None:
+        self._connections = connections
+        # An asynchronous transport may run a blocking one in a thread.
+        self._lock = threading.Lock()
+        self._is_connecting = self._is_sent = self._is_abandoned = False
+
+    def __call__(self, event: str, info: dict[str, Any]) -> Coroutine[Any, Any, None] | None:
+        # Either client may have either kind of transport. httpcore demands a coroutine only if it awaits.
+        if sys._getframe(1).f_code.co_flags & inspect.CO_COROUTINE:
+            return self._note_async(event, info)
+        self._note(event, info, is_async=False)
+        return None
+
+    async def _note_async(self, event: str, info: dict[str, Any]) -> None:
+        self._note(event, info, is_async=True)
+
+    def _note(self, event: str, info: dict[str, Any], is_async: bool) -> None:
+        if event.endswith("send_request_headers.started"):
+            if not self._is_sent:
+                limit_timeout(
+                    info["request"].extensions.get("timeout", {}).get("write"), httpx.ConnectTimeout
+                )
+            with self._lock:
+                # The caller may already have reported that nothing has changed.
+                if self._is_abandoned:
+                    raise httpx.ConnectTimeout("the attempt was abandoned")
+                self._is_connecting, self._is_sent = False, True
+        elif event.endswith(CONNECTED):
+            stream = info["return_value"]
+            if not is_async:
+                limit_stream(stream)
+            if self._connections is None:
+                own_streams.add(stream)
+            elif is_async:
+                self._connections.add_async_stream(stream)
+            else:
+                self._connections.add_stream(stream)
+        elif event.endswith(CONNECTING):
+            self._is_connecting = not self._is_sent
+        elif event.endswith("start_tls.started") and "timeout" in info:
+            # httpcore passes these arguments on. Raising here would leave the socket open.
+            deadline = current_deadline.get()
+            if deadline and info["timeout"] is not None:
+                info["timeout"] = min(info["timeout"], max(deadline.left(), 0.001))
+
+    def abandon(self) -> httpx.RequestError:
+        with self._lock:
+            self._is_abandoned = True
+            return (httpx.ConnectTimeout if self._is_connecting else httpx.ReadTimeout)("timed out")
+
+
+class TimedBody(httpx.SyncByteStream):
+    """Ends a dripping response of a transport that is not built on httpcore."""
+
+    def __init__(self, stream: Any, deadline: Deadline) -> None:
+        self._stream, self._deadline = stream, deadline
+
+    def __iter__(self) -> Iterator[bytes]:
+        for index, chunk in enumerate(self._stream):
+            # A late response in one piece is better than an unknown outcome.
+            if index > 0 and self._deadline.left() <= 0:
+                raise httpx.ReadTimeout("timed out")
+            yield chunk
+
+    def close(self) -> None:
+        self._stream.close()
 
 
 class Attempt:
-    def __init__(self, http: httpx.Client | httpx.AsyncClient, step: Send) -> None:
-        call, self._step = step.call, step
+    def __init__(
+        self, http: httpx.Client | httpx.AsyncClient, step: Send, connections: Connections | None
+    ) -> None:
+        call, self._step, self._progress = step.call, step, Progress(connections)
         url = step.node_url + call.path
         self._request = http.build_request(
             call.method, url, content=call.body, headers=call.headers, timeout=step.timeout
         )
-        self._lock = threading.Lock()
-        self._is_connecting = self._is_sent = self._is_abandoned = False
+        self._request.extensions["trace"] = self._progress
 
     def send(self, http: httpx.Client) -> Reply:
-        """Blocking I/O cannot be cancelled, so it runs in a thread that the caller can abandon."""
-        # Before Python 3.12, starting a thread from a finalizer at exit blocks forever.
-        if sys.is_finalizing():
-            return self._read(http)
-        reply: Future[Reply] = Future()
-
-        def run() -> None:
-            try:
-                reply.set_result(self._read(http))
-            except BaseException as error:
-                reply.set_exception(error)
-
-        self._request.extensions["trace"] = self._trace
-        context = contextvars.copy_context()
-        thread = threading.Thread(target=context.run, args=[run], name="raftally-request", daemon=True)
+        token = current_deadline.set(deadline := Deadline(self._step))
         try:
-            thread.start()
-        except RuntimeError:
-            # Python starts no thread while it shuts down.
-            return self._read(http)
-        try:
-            # The thread ends with the attempt, because Python warns if a process with threads forks.
-            thread.join(self._step.timeout + GRACE_SECONDS)
-            if not reply.done() and self._is_connecting:
-                # Another attempt would wait for the same slow resolver.
-                thread.join(min(self._step.remaining - self._step.timeout, threading.TIMEOUT_MAX))
-            return reply.result() if reply.done() or not self._is_timed() else self._abandon()
-        except BaseException:
-            self._abandon()
-            raise
+            with closing(http.send(self._request, stream=True)) as response:
+                if self._is_timed() and "network_stream" not in response.extensions:
+                    response.stream = TimedBody(response.stream, deadline)
+                response.read()
+            return response
+        except httpx.RequestError as error:
+            return error
+        finally:
+            current_deadline.reset(token)
 
-    async def send_async(self, http: httpx.AsyncClient, connections: Connections | None) -> Reply:
-        async def trace(event: str, info: dict[str, Any]) -> None:
-            self._trace(event, info)
-            if connections and event.endswith(("connect_tcp.complete", "connect_unix_socket.complete")):
-                connections.add_async_stream(info["return_value"])
-
+    async def send_async(self, http: httpx.AsyncClient) -> Reply:
         def expire() -> None:
             if self._is_timed():
                 scope.cancel()
 
-        self._request.extensions["trace"] = trace
         with anyio.CancelScope() as scope:
-            timer = asyncio.get_running_loop().call_later(self._step.timeout + GRACE_SECONDS, expire)
+            timer = call_later(self._step.timeout + GRACE_SECONDS, expire)
             try:
                 return await http.send(self._request)
             except httpx.RequestError as error:
                 return error
             finally:
                 timer.cancel()
-        return self._abandon()
-
-    def _read(self, http: httpx.Client) -> Reply:
-        try:
-            with closing(http.send(self._request, stream=True)) as response:
-                body = bytearray()
-                for chunk in response.iter_bytes():
-                    if self._is_abandoned:
-                        return self._abandon()
-                    body += chunk
-            # The body is already decoded.
-            headers = [field for field in response.headers.raw if field[0].lower() != b"content-encoding"]
-            return httpx.Response(
-                response.status_code, headers=headers, content=bytes(body), extensions=response.extensions
-            )
-        except httpx.RequestError as error:
-            return error
+        return self._progress.abandon()
 
     def _is_timed(self) -> bool:
         """A transport can turn the timeouts of a request off."""
         return "timeout" in self._request.extensions
-
-    def _trace(self, event: str, info: dict[str, Any]) -> None:
-        if event.endswith(("connect_tcp.started", "connect_unix_socket.started")):
-            self._is_connecting = not self._is_sent
-        elif event.endswith("send_request_headers.started"):
-            with self._lock:
-                # The caller may already have reported that nothing has changed.
-                if self._is_abandoned:
-                    raise httpx.ConnectTimeout("the attempt was abandoned")
-                self._is_connecting, self._is_sent = False, True
-
-    def _abandon(self) -> httpx.RequestError:
-        with self._lock:
-            self._is_abandoned = True
-            return (httpx.ConnectTimeout if self._is_connecting else httpx.ReadTimeout)("timed out")

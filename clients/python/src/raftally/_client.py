@@ -18,7 +18,9 @@ import httpx
 from typing_extensions import Self
 
 from ._attempt import Attempt
+from ._clock import call_later, monotonic, sleep
 from ._items import find_cursor
+from ._network import install_backend
 from ._operations import AsyncOperations, BlockingOperations, Operations
 from ._reservation import AsyncReservation, Reservation
 from ._retries import Caller, Reply, Send, Steps
@@ -78,8 +80,13 @@ class Client(BaseClient, BlockingOperations):
     """Create one client for the process. Threads and forked processes can share it."""
 
     def _open(self, **settings: Any) -> None:
-        self._settings, self._http, self._pid = settings, httpx.Client(**settings), os.getpid()
-        self._connections = find_connections(settings["transport"])
+        transport = settings["transport"]
+        self._connections = find_connections(transport)
+        if transport is None:
+            transport = httpx.HTTPTransport(settings["verify"], limits=settings["limits"], trust_env=False)
+        install_backend(transport)
+        self._http = httpx.Client(**{**settings, "transport": transport})
+        self._settings, self._pid = settings, os.getpid()
 
     def _find_http(self) -> httpx.Client:
         # On an inherited connection, a forked process could read the response to another process.
@@ -131,11 +138,10 @@ class Client(BaseClient, BlockingOperations):
 
     def _send(self, step: Send) -> Reply:
         http = self._find_http()
+        descriptors = self._connections.begin_attempt() if self._connections else None
+        reply = Attempt(http, step, self._connections).send(http)
         if self._connections:
-            self._connections.close_inherited()
-        reply = Attempt(http, step).send(http)
-        if self._connections:
-            self._connections.add_reply(reply)
+            self._connections.end_attempt(step.node_url, reply, descriptors)
         return reply
 
 
@@ -217,7 +223,7 @@ class AsyncClient(BaseClient, AsyncOperations):
                     if isinstance(step, Send):
                         step = steps.send(await self._send(step))
                     else:
-                        await asyncio.sleep(step)
+                        await sleep(step)
                         step = next(steps)
             except StopIteration as end:
                 return cast(T, end.value)
@@ -225,18 +231,29 @@ class AsyncClient(BaseClient, AsyncOperations):
     async def _send(self, step: Send) -> Reply:
         if self._connections:
             self._connections.check_loop()
-        pool, start = self._find_pool(), time.monotonic()
-        try:
-            # The rest of the time is for the response, so that a queue does not cause unknown outcomes.
-            with anyio.fail_after(step.timeout / 2):
-                await pool.room[step.node_url].acquire()
-        except TimeoutError:
-            return httpx.PoolTimeout(f"{IN_FLIGHT_MAX} other requests are in flight")
+        pool, timeout = self._find_pool(), step.timeout
+        room = pool.room[step.node_url]
+        if room.locked():
+            start = monotonic()
+            with anyio.CancelScope() as scope:
+                # The rest of the time is for the response, so that a queue does not cause unknown outcomes.
+                timer = call_later(timeout / 2, scope.cancel)
+                try:
+                    await room.acquire()
+                finally:
+                    timer.cancel()
+            if scope.cancelled_caught:
+                return httpx.PoolTimeout(f"{IN_FLIGHT_MAX} other requests are in flight")
+            timeout = max(timeout / 2, timeout - (monotonic() - start))
+        else:
+            await room.acquire()
         http = pool.idle.pop() if pool.idle else httpx.AsyncClient(**self._settings)
         try:
-            timeout = max(step.timeout / 2, step.timeout - (time.monotonic() - start))
-            attempt = Attempt(http, replace(step, timeout=timeout))
-            return await attempt.send_async(http, self._connections)
+            descriptors = self._connections.begin_attempt() if self._connections else None
+            reply = await Attempt(http, replace(step, timeout=timeout), self._connections).send_async(http)
+            if self._connections:
+                self._connections.end_attempt(step.node_url, reply, descriptors)
+            return reply
         finally:
             pool.idle.append(http)
-            pool.room[step.node_url].release()
+            room.release()

@@ -50,8 +50,8 @@ def format_json(body: object) -> str:
 
 def refuse_missing_amounts(fields: object, prefix: str = "") -> None:
     """The cluster reads None as 1, and would then refuse the event's true amount as a conflict."""
-    # A confirmation without an amount keeps the whole hold, and a renewal or a release counts nothing.
-    if not isinstance(fields, Mapping) or fields.get("op") == "confirm":
+    # A confirmation without an amount keeps the whole hold. A renewal and the other operations take none.
+    if not isinstance(fields, Mapping) or fields.get("op") not in (None, "increment", "resize"):
         return
     if fields.get("renew") or fields.get("release"):
         return

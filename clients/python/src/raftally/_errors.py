@@ -16,11 +16,27 @@ class RaftallyError(Exception):
     _is_overload = False
 
     def __init__(self, code: str, detail: str) -> None:
-        super().__init__(f"{code}: {detail}")
-        self.code = code
+        if not self._restore(code, detail):
+            self.code = code
+            # Celery stores only `args` as JSON, and then calls `cls(*args)`.
+            super().__init__(f"{code}: {detail}", self.__dict__)
+
+    def _restore(self, message: object, attributes: object) -> bool:
+        """Returns whether the arguments of the constructor are the `args` of another error."""
+        if not (isinstance(message, str) and isinstance(attributes, dict) and "code" in attributes):
+            return False
+        self.__dict__.update(attributes)
+        self.args = message, self.__dict__
+        return True
+
+    def __str__(self) -> str:
+        return str(self.args[0]) if self.args else ""
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({str(self)!r})"
 
     def __reduce__(self) -> tuple[Any, ...]:
-        # Task queues pickle errors, and the default would call `__init__` with `args`.
+        # The default would call `__init__` with `args`, which a subclass may not accept.
         return type(self).__new__, (type(self), *self.args), self.__dict__
 
 
@@ -28,14 +44,16 @@ class Refused(RaftallyError):
     """Nothing has changed, and the same request would be refused again."""
 
     def __init__(self, code: str, detail: str, problem: Problem | None = None) -> None:
-        super().__init__(code, detail)
         self.problem = problem
+        super().__init__(code, detail)
 
 
 class LimitExceeded(Refused):
     """A reservation does not fit the limit of `policy`. `headers` are those of a response with status 429."""
 
     def __init__(self, policies: Sequence[str], result: LimitResult) -> None:
+        if self._restore(policies, result):
+            return
         self.result = result
         self.policy = policies[result.get("position", 0)]
         self.headers = format_headers(policies, result)
@@ -50,5 +68,6 @@ class OutcomeUnknown(RaftallyError):
     """The write may have been applied. A repeat is safe with `idempotency_key`, or if it records usage."""
 
     def __init__(self, detail: str, idempotency_key: str | None) -> None:
-        super().__init__("OUTCOME_UNKNOWN", detail)
-        self.idempotency_key = idempotency_key
+        if not self._restore(detail, idempotency_key):
+            super().__init__("OUTCOME_UNKNOWN", detail)
+            self.idempotency_key = idempotency_key

@@ -4,7 +4,6 @@ import asyncio
 import math
 import random
 import re
-import time
 from collections.abc import Coroutine, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, Literal, TypeVar
@@ -13,6 +12,7 @@ from uuid import UUID, uuid4
 from typing_extensions import TypedDict, Unpack
 
 from . import types as t
+from ._clock import monotonic
 from ._codes import KEYED_ROUTES
 from ._encoding import (
     format_expression,
@@ -270,11 +270,11 @@ class Operations:
             raise ValueError("wait must be 0 or more")
         if "idempotency_key" in options:
             raise TypeError("wait_for_limit takes no idempotency_key, because each check needs its own")
-        deadline = time.monotonic() + seconds
+        deadline = monotonic() + seconds
         while True:
             # An error ends the wait, because a failed check may have counted.
             result = yield from self._limit({"policy": policy, "subject": subject, **options})
-            left, pause = deadline - time.monotonic(), max(map(find_pause, list_verdicts(result)))
+            left, pause = deadline - monotonic(), max(map(find_pause, list_verdicts(result)))
             if result["allowed"] or left <= 0 or pause == math.inf or pause > max(left, POLL_SECONDS):
                 return result
             yield min(left, pause + random.uniform(0, min(pause / 4, POLL_SECONDS)))

@@ -11,6 +11,7 @@ from contextlib import asynccontextmanager, contextmanager
 from datetime import timedelta
 from typing import Any, Literal
 
+from ._clock import sleep
 from ._encoding import format_body, format_path, parse_seconds
 from ._errors import LimitExceeded, OutcomeUnknown, RaftallyError, Unavailable
 from ._operations import AsyncOperations, BlockingOperations, Operations
@@ -224,7 +225,7 @@ class AsyncReservation(BaseReservation):
         async def renew() -> None:
             is_useful = True
             while is_useful:
-                await asyncio.sleep(self._renew_seconds)
+                await sleep(self._renew_seconds)
                 is_useful = await self._client._run(self._renew())
 
         async def free() -> None:

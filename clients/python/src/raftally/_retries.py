@@ -2,15 +2,15 @@
 
 import random
 import re
-import time
 from collections import deque
 from collections.abc import Generator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 import httpx
 
 from ._budget import RetryBudget
+from ._clock import monotonic
 from ._codes import FINAL, PERMANENT, RETRYABLE
 from ._errors import OutcomeUnknown, Refused, Unavailable
 
@@ -40,6 +40,8 @@ class Call:
     attempt_timeout: float
     # False if a second attempt could apply the write again.
     is_repeatable: bool
+    # The name lookups that have outlasted their attempts.
+    abandoned_lookups: list[Any] = field(default_factory=list)
 
 
 @dataclass
@@ -70,6 +72,13 @@ class Failure:
     is_shed: bool = False
     # Also true for a token's rate limit, and for a timeout in the client's queue.
     is_overload: bool = False
+
+
+def wait(seconds: float) -> Steps[float]:
+    """Returns the seconds that a test has skipped by replacing `time.sleep`."""
+    end = monotonic() + seconds
+    yield seconds
+    return max(0, end - monotonic())
 
 
 def classify(call: Call, reply: Reply) -> dict[str, Any] | Failure:
@@ -124,7 +133,7 @@ class Caller:
             raise
 
     def _try_nodes(self, call: Call) -> Steps[Any]:
-        now = time.monotonic()
+        now = monotonic()
         deadline = now + call.timeout
         failures: dict[str, Failure] = {}
         is_unknown = was_shed = False
@@ -133,7 +142,7 @@ class Caller:
             first, count = self._preferred, len(self._urls)
             round_failures, lacks_budget = [], False
             for node in [*range(first, count), *range(first)]:
-                now, url = time.monotonic() if failures else now, self._urls[node]
+                now, url = monotonic() if failures else now, self._urls[node]
                 needed = min(LAST_ATTEMPT_SECONDS_MIN, call.timeout / 4) if call.is_write else 0
                 if deadline - now <= (needed if failures and not is_unknown else 0):
                     break
@@ -174,9 +183,9 @@ class Caller:
             jittered = min(0.05 * backoff, 1) * random.uniform(0.5, 1)
             pause = max([jittered, *(failure.retry_after for failure in round_failures)])
             is_retryable = lacks_budget or any(failure.is_retryable for failure in round_failures)
-            if time.monotonic() + pause >= deadline or not is_retryable:
+            if monotonic() + pause >= deadline or not is_retryable:
                 raise describe_failures(call, failures, is_unknown)
-            yield pause
+            deadline -= yield from wait(pause)
             backoff = min(2 * backoff, 256)
 
 
