@@ -144,14 +144,57 @@ it("repeats a check that timed out during a stall, and counts it once", async ()
   expect(onError).not.toHaveBeenCalled();
 });
 
-it("probes again after a probe that never ends, as in a cancelled Worker", async () => {
+it("probes again after a probe that never ends, as in a frozen process", async () => {
   const { cluster, run } = start(5n, { fail: "closed" });
   cluster.latencyMs = Infinity;
   for (let round = 0; round < 3; round++) await run("a", 1, 2_000);
   vi.spyOn(cluster, "limit").mockReturnValueOnce(new Promise(() => undefined));
+  expect(await run("a", 2, 2_000)).toEqual({ 503: 2 });
+  cluster.latencyMs = 100;
+  await run("a", 1);
+  expect(await run("a", 1)).toEqual({ 200: 1 });
+});
+
+it("checks again after a check of a long outage that never ends, as in a cancelled Worker", async () => {
+  const { cluster, run } = start(5n, { fail: "closed" });
+  cluster.latencyMs = Infinity;
+  for (let round = 0; round < 3; round++) await run("a", 1, 6_000);
+  vi.spyOn(cluster, "limit").mockReturnValueOnce(new Promise(() => undefined));
   expect(await run("a", 2, 2_000)).toEqual({ 503: 1 });
   cluster.latencyMs = 100;
   expect(await run("a", 1)).toEqual({ 200: 1 });
+});
+
+it("shares the breaker between the limiters of a client, unless their timeouts differ", async () => {
+  const { cluster, run } = start(0n);
+  cluster.latencyMs = 300;
+  for (let round = 0; round < 3; round++) await run("a", 1, 300);
+  const decide = (timeoutMs: number) =>
+    requestLimiter(cluster as unknown as RaftallyClient, {
+      policy: "other",
+      subject: () => "a",
+      timeoutMs,
+    })();
+  const limit = vi.spyOn(cluster, "limit");
+  const [same, patient] = [decide(250), decide(1_000)];
+  await vi.advanceTimersByTimeAsync(300);
+  expect([(await same).refusal?.status, (await patient).refusal?.status]).toEqual([undefined, 429]);
+  expect(limit).toHaveBeenCalledOnce();
+});
+
+it("reports a failed probe, and opens the breaker at the first failure after a successful one", async () => {
+  const { cluster, onError, run } = start(5n, { fail: "closed" });
+  cluster.latencyMs = Infinity;
+  for (let round = 0; round < 3; round++) await run("a", 1, 1_300);
+  expect(await run("b", 1, 0)).toEqual({ 503: 1 });
+  await vi.advanceTimersByTimeAsync(1_300);
+  expect(onError).toHaveBeenLastCalledWith(expect.any(OutcomeUnknown), "b");
+  cluster.latencyMs = 100;
+  await run("a", 1);
+  cluster.latencyMs = Infinity;
+  expect(await run("a", 1, 0)).toEqual({});
+  await vi.advanceTimersByTimeAsync(300);
+  expect(await run("a", 1, 0)).toEqual({ 503: 1 });
 });
 
 it("fails locally with the last remaining amount, then the limit of each window, and serves unknown subjects", async () => {

@@ -293,18 +293,20 @@ describe("the options", () => {
   });
 });
 
-it("stops waiting after three failures in a row, and then lets one request at a time probe the cluster", async () => {
+it("stops waiting after three failures in a row, and then probes the cluster in the background without counting", async () => {
   const cluster = await start(100);
   const clock = vi.spyOn(performance, "now").mockReturnValue(0);
   onTestFinished(() => clock.mockRestore());
   const options = { ...API, fail: "closed", subject: () => "a", onError: () => undefined } as const;
   const handle = fetchRateLimit(cluster.client, options, () => new Response("ok"));
+  const checks = vi.spyOn(cluster.client, "limit");
   /** The status of each of `count` consecutive requests, and the number of requests that reached the cluster. */
   const run = async (count: number, intercept?: MemoryCluster["intercept"]): Promise<readonly unknown[]> => {
     cluster.intercept = intercept;
     const before = cluster.sent.length;
     const statuses = new Set<number>();
     for (let call = 0; call < count; call++) statuses.add((await handle(new Request(URL))).status);
+    await Promise.allSettled(checks.mock.results.map(({ value }) => value));
     return [...statuses, cluster.sent.length - before];
   };
   await run(1);
@@ -317,13 +319,13 @@ it("stops waiting after three failures in a row, and then lets one request at a 
   expect(await run(3, noLeader)).toEqual([503, 1]);
 
   clock.mockReturnValue(2_000);
-  let probe: Promise<unknown> | undefined;
-  const respond = await new Promise<() => void>((hasArrived) => {
-    probe = run(1, (_, send) => new Promise((resolve) => hasArrived(() => resolve(send()))));
+  const arrived = new Promise<() => void>((hasArrived) => {
+    cluster.intercept = (_, send) => new Promise((resolve) => hasArrived(() => resolve(send())));
   });
-  expect(await run(3)).toEqual([503, 0]);
-  respond();
-  expect(await probe).toEqual([200, 1]);
+  for (let call = 0; call < 3; call++) expect((await handle(new Request(URL))).status).toBe(503);
+  (await arrived)();
+  await run(0);
+  expect(await cluster.client.limit({ policy: "api", subject: "a" })).toMatchObject({ used: 3n });
   const concurrent = await Promise.all([handle(new Request(URL)), handle(new Request(URL))]);
   expect(concurrent.map(({ status }) => status)).toEqual([200, 200]);
 });

@@ -9,7 +9,7 @@ import { ISOLATES_REQUESTS } from "../connection/runtime.ts";
 import { OutcomeUnknown } from "../errors.ts";
 import { isConcurrent, type LimitOptions, type LimitResult, type PolicyLimit } from "../limiter/limit.ts";
 import { Allowance, Allowances } from "./allowance.ts";
-import { CircuitBreaker, FAILURES_MAX, isOutage, isOverload } from "./circuit-breaker.ts";
+import { type CircuitBreaker, FAILURES_MAX, findBreaker, isOutage, isOverload } from "./circuit-breaker.ts";
 import { keepSlot, Lease } from "./lease.ts";
 import { StallClock } from "./stall-clock.ts";
 
@@ -30,7 +30,12 @@ interface Settings {
   readonly pauseMs: number;
 }
 
-export type CheckOutcome = { readonly error?: unknown; readonly lease?: Lease } & (
+export type CheckOutcome = {
+  readonly error?: unknown;
+  readonly lease?: Lease;
+  /** The probe that this request has started. It resolves with its error, if any. */
+  readonly probe?: Promise<unknown>;
+} & (
   | { readonly kind: "checked" | "estimated"; readonly result: LimitResult }
   | { readonly kind: "unchecked" | "unavailable" | "misconfigured" }
 );
@@ -57,10 +62,6 @@ export class CheckQueue {
   readonly #settings: Settings;
   readonly #breaker: CircuitBreaker;
   readonly #remembered = new Allowances();
-  /** The number of checks that have got a result. */
-  #results = 0;
-  /** Until then, `open` acts like `local`. Visitors can cause an overload, and must not turn the limit off that way. */
-  #overloadedUntilMs = 0;
   /** The policies that count addresses by their network. A visitor could otherwise open a lane for each of its addresses. */
   readonly #ipPolicies = new Set<string>();
   readonly #concurrentPolicies = new Set<string>();
@@ -72,12 +73,16 @@ export class CheckQueue {
   constructor(client: RaftallyClient, settings: Settings) {
     this.#client = client;
     this.#settings = settings;
-    this.#breaker = new CircuitBreaker(settings.pauseMs, settings.timeoutMs);
+    this.#breaker = findBreaker(client, settings.pauseMs, settings.timeoutMs);
   }
 
   /** Never rejects. */
   check(policies: readonly string[], subject: string, cost: bigint): Promise<CheckOutcome> {
     const lane = this.#lane(policies, subject);
+    if (this.#breaker.needsProbe) {
+      const probe = this.#probe(lane, cost);
+      return Promise.resolve({ ...this.#decideLocally(lane, cost), probe });
+    }
     if (this.#hasRoom(lane)) return this.#send(lane, cost);
     const waiters = this.#flooded.get(lane) ?? [];
     this.#flooded.set(lane, waiters);
@@ -119,7 +124,7 @@ export class CheckQueue {
     lane.inFlight += 1;
     lane.inFlightCost += cost;
     const errors: unknown[] = [];
-    const resultsBefore = this.#results;
+    const resultsBefore = this.#breaker.results;
     try {
       // During a flood, failed checks are repeated until the breaker has had enough failures to confirm an outage.
       for (let round = 0; round < (this.#flooded.size > 0 ? FAILURES_MAX : 1); round++) {
@@ -132,7 +137,7 @@ export class CheckQueue {
           return { kind: "checked", result, lease };
         } catch (error) {
           if (!isOutage(error)) return { kind: "misconfigured", error };
-          const isBusy = this.#results > resultsBefore || this.#lanes.size >= BURST_SUBJECTS_MIN;
+          const isBusy = this.#breaker.results > resultsBefore || this.#lanes.size >= BURST_SUBJECTS_MIN;
           if (isBusy || isOverload(error)) this.#noteOverload();
           // The client has already retried as often as its budget allows.
           if (isOverload(error) && error.attempts.length > 0) break;
@@ -150,10 +155,24 @@ export class CheckQueue {
     }
   }
 
+  /** Repeats a request's check as a dry run, which counts nothing and takes no slot. */
+  async #probe(lane: Lane, cost: bigint): Promise<unknown> {
+    lane.inFlight += 1;
+    try {
+      await this.#breaker.run(() => this.#limit(lane, cost, [], { dryRun: true }), true);
+      return undefined;
+    } catch (error) {
+      if (isOverload(error)) this.#noteOverload();
+      return error;
+    } finally {
+      this.#release(lane, 0n);
+    }
+  }
+
   /** An overload can open the breaker, so it is assumed to last until a lone probe has had time to show an outage. */
   #noteOverload(): void {
     const { pauseMs, timeoutMs } = this.#settings;
-    this.#overloadedUntilMs = performance.now() + pauseMs + COLD_TIMEOUTS * timeoutMs;
+    this.#breaker.overloadedUntilMs = performance.now() + pauseMs + COLD_TIMEOUTS * timeoutMs;
   }
 
   #slotLimits({ policies, subject }: Lane, event: string): PolicyLimit[] {
@@ -171,7 +190,7 @@ export class CheckQueue {
   }
 
   #remember(lane: Lane, result: LimitResult): void {
-    this.#results += 1;
+    this.#breaker.results += 1;
     lane.last = new Allowance(result);
     const known = this.#ipPolicies.size;
     for (const [at, policy] of lane.policies.entries()) {
@@ -186,7 +205,7 @@ export class CheckQueue {
   }
 
   /** @param errors - the failures of this check so far, to which further failures are added. */
-  async #limit(lane: Lane, cost: bigint, errors: unknown[]): Promise<LimitResult> {
+  async #limit(lane: Lane, cost: bigint, errors: unknown[], options?: LimitOptions): Promise<LimitResult> {
     const target = toLimits(lane, cost);
     const usualMs = this.#settings.timeoutMs;
     for (let stalledMs = 0; ; ) {
@@ -194,7 +213,7 @@ export class CheckQueue {
       const timeoutMs = Math.max(usualMs, Math.min(extendedMs, EXTENDED_TIMEOUT_MS_MAX));
       const before = this.#clock.stalledMs;
       try {
-        return await this.#client.limit(target, { timeoutMs, ...repeating(errors) });
+        return await this.#client.limit(target, { timeoutMs, ...(options ?? repeating(errors)) });
       } catch (error) {
         errors.push(error);
         stalledMs = this.#clock.stalledMs - before;
@@ -206,7 +225,7 @@ export class CheckQueue {
 
   #decideLocally(lane: Lane, cost: bigint, requests = 1): CheckOutcome {
     const isFlood = this.#flooded.has(lane) && !this.#breaker.isOpen;
-    const isLocal = this.#settings.fail === "local" || performance.now() < this.#overloadedUntilMs;
+    const isLocal = this.#settings.fail === "local" || performance.now() < this.#breaker.overloadedUntilMs;
     const allowance =
       (isLocal ? this.#remembered.get(lane.key) : undefined) ?? (isFlood ? lane.last : undefined);
     if (this.#settings.fail === "closed" || (isFlood && allowance === undefined))

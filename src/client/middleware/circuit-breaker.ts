@@ -1,6 +1,7 @@
 /** Stops callers from waiting for a cluster that is down. */
 
 import { distrust } from "../connection/attempt.ts";
+import { ISOLATES_REQUESTS } from "../connection/runtime.ts";
 import { TokenFailure } from "../connection/token.ts";
 import { CannotSend } from "../connection/transport.ts";
 import { Malformed } from "../encoding/readers.ts";
@@ -9,13 +10,32 @@ import { OutcomeUnknown, RaftallyError, Refused } from "../errors.ts";
 /** The number of consecutive failures that opens the breaker. */
 export const FAILURES_MAX = 3;
 
+/** After this many pauses without a failed probe, the outage may be long over, so a request waits for its check. */
+const STALE_PAUSES = 5;
+
+const breakers = new WeakMap<object, Map<string, CircuitBreaker>>();
+
+/** The limiters of a client share a breaker, unless one's shorter timeout or longer pause could switch the other off. */
+export function findBreaker(client: object, pauseMs: number, timeoutMs: number): CircuitBreaker {
+  const known = breakers.get(client) ?? new Map<string, CircuitBreaker>();
+  const key = `${pauseMs} ${timeoutMs}`;
+  const breaker = known.get(key) ?? new CircuitBreaker(pauseMs, timeoutMs);
+  breakers.set(client, known.set(key, breaker));
+  return breaker;
+}
+
 export class CircuitBreaker {
+  /** The number of checks that have got a result. */
+  results = 0;
+  /** Until then, `open` acts like `local`. Visitors can cause an overload, and must not turn the limit off that way. */
+  overloadedUntilMs = 0;
   readonly #pauseMs: number;
   readonly #timeoutMs: number;
   #failures = 0;
   /** The number of failures ever counted. Calls that overlap a counted failure belong to the same stall. */
   #counted = 0;
   #probeAtMs = 0;
+  #failedAtMs = 0;
 
   /**
    * @param pauseMs - the time from a failure to the next probe.
@@ -30,8 +50,18 @@ export class CircuitBreaker {
     return this.#failures >= FAILURES_MAX;
   }
 
-  /** While the breaker is open, only one call at a time runs, as a probe. The others return undefined at once. */
-  async run<T>(call: () => Promise<T>): Promise<T | undefined> {
+  /** Cloudflare Workers would cancel a probe in the background. */
+  get needsProbe(): boolean {
+    if (!this.isOpen || ISOLATES_REQUESTS) return false;
+    const nowMs = performance.now();
+    return nowMs >= this.#probeAtMs && nowMs <= this.#failedAtMs + STALE_PAUSES * this.#pauseMs;
+  }
+
+  /**
+   * While the breaker is open, only one call at a time runs. The others return undefined at once.
+   * @param isProbe - a probe writes nothing, so one failed call after it opens the breaker again.
+   */
+  async run<T>(call: () => Promise<T>, isProbe = false): Promise<T | undefined> {
     if (this.isOpen) {
       if (performance.now() < this.#probeAtMs) return undefined;
       // The next probe must not depend on the end of this one, which Cloudflare Workers may cancel.
@@ -40,7 +70,7 @@ export class CircuitBreaker {
     const countedAtStart = this.#counted;
     try {
       const result = await call();
-      this.#failures = 0;
+      this.#failures = isProbe ? Math.min(this.#failures, FAILURES_MAX - 1) : 0;
       return result;
     } catch (error) {
       if (!isOutage(error)) this.#failures = 0;
@@ -48,7 +78,8 @@ export class CircuitBreaker {
         this.#failures += 1;
         this.#counted += 1;
       }
-      this.#probeAtMs = performance.now() + this.#pauseMs;
+      this.#failedAtMs = performance.now();
+      this.#probeAtMs = this.#failedAtMs + this.#pauseMs;
       throw error;
     }
   }

@@ -32,7 +32,7 @@ export interface RateLimitOptions<Args extends unknown[], Reply> {
   readonly fail?: "open" | "closed" | "local";
   /** The timeout of a check, in ms. 250 by default. During a flood, a request can wait for several timeouts. */
   readonly timeoutMs?: number;
-  /** After three failed checks in a row, requests do not wait for the cluster for this many ms. 1,000 by default. */
+  /** After three failed checks in a row, requests skip the cluster, and probes are this many ms apart. 1,000 by default. */
   readonly pauseMs?: number;
   /** Receives the error of every failed check, renewal or release. The default writes it to `console.error`. */
   readonly onError?: (error: RaftallyError, ...args: Args) => void;
@@ -95,9 +95,12 @@ export function requestLimiter<Args extends unknown[]>(
     headers: { "Retry-After": `${Math.ceil(pauseMs / 1_000)}` },
     refusal: { status: 503, text: "Service unavailable\n" },
   };
+  const notify = (error: unknown, args: Args): unknown =>
+    error instanceof RaftallyError && (options.onError ?? logError)(error, ...args);
   const decide = (outcome: CheckOutcome, names: readonly string[], args: Args): Decision => {
     const { kind, error } = outcome;
-    if (error instanceof RaftallyError) detach((options.onError ?? logError)(error, ...args));
+    if (error !== undefined) detach(notify(error, args));
+    if (outcome.probe) detach(outcome.probe.then((failure) => notify(failure, args)));
     if (kind === "misconfigured") throw error;
     if (!("result" in outcome)) return kind === "unchecked" ? SERVE : unavailable;
     const { result } = outcome;
