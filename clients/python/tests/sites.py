@@ -3,6 +3,7 @@
 import asyncio
 import io
 import os
+import sys
 import time
 from collections.abc import AsyncIterator, Iterator
 from typing import Any
@@ -74,12 +75,17 @@ def query_database(request: Any) -> UUID:
         return UUID(cursor.execute("SELECT %s", [request.GET["who"]]).fetchone()[0])
 
 
-async def find_django_policy(request: Any) -> Any:
-    return request.GET["policy"]
+def delay(value: str) -> Any:
+    """Greenlets share a thread, in which only one event loop can run."""
+    return value if "gevent" in sys.modules else asyncio.sleep(0, value)
 
 
-async def find_flask_policy(_: object) -> str:
-    return flask.request.args["policy"]
+def find_django_policy(request: Any) -> Any:
+    return delay(request.GET["policy"])
+
+
+def find_flask_policy(_: object) -> Any:
+    return delay(flask.request.args["policy"])
 
 
 settings.configure(

@@ -22,6 +22,7 @@ from raftally.testing import Node
 COMMANDS = {
     "processes": "gunicorn sites:wsgi --preload --workers 3 --bind fd://{}",
     "threads": "gunicorn sites:wsgi --preload --workers 2 --threads 8 --bind fd://{}",
+    "gevent": "gunicorn sites:wsgi --workers 2 --worker-class gevent --bind fd://{}",
     "uvicorn": "uvicorn sites:django_asgi --lifespan off --no-access-log --fd {}",
 }
 
@@ -42,15 +43,20 @@ def server(
     log = tmp_path_factory.mktemp("server") / "log"
     listener, frozen = socket.create_server(("127.0.0.1", 0)), socket.create_server(("127.0.0.1", 0))
     url, frozen_url = (f"http://127.0.0.1:{each.getsockname()[1]}" for each in (listener, frozen))
+    # A host name needs the resolver, which gevent replaces.
+    node_url = node.url.replace("127.0.0.1", "localhost") if request.param == "gevent" else node.url
     with listener, log.open("w") as output:
         process = subprocess.Popen(
             [sys.executable, "-m", *COMMANDS[request.param].format(listener.fileno()).split()],
             cwd=Path(__file__).parent,
-            env={**os.environ, "RAFTALLY_URL": node.url, "FROZEN_URL": frozen_url},
+            env={**os.environ, "RAFTALLY_URL": node_url, "FROZEN_URL": frozen_url},
             pass_fds=[listener.fileno()],
             stderr=output,
         )
     kinds = ["django", "async", "class", "async-class", "async-method"]
+    if request.param == "gevent":
+        # Django's own async views do not work in greenlets.
+        kinds = ["django", "class"]
     with (
         frozen,
         httpx.Client(base_url=url, timeout=60, trust_env=False, headers={"Connection": "close"}) as http,

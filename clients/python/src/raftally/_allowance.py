@@ -1,9 +1,9 @@
 """Estimates from a subject's last result how much the subject may still use."""
 
 import math
-import time
 from typing import Any, cast
 
+from ._clock import monotonic
 from ._results import find_room, is_concurrent, list_verdicts
 from .types import LimitResult
 
@@ -13,7 +13,7 @@ SLOT_RETRY_MS = 1000
 
 class Allowance:
     def __init__(self, result: LimitResult) -> None:
-        self._received = time.monotonic()
+        self._received = monotonic()
         # Their times count from the arrival of the result.
         self._verdicts = [verdict.copy() for verdict in list_verdicts(result)]
         # The calls in progress may have ended since the result.
@@ -22,7 +22,7 @@ class Allowance:
 
     def spend(self, cost: int) -> LimitResult | None:
         """Deducts a cost that fits. Otherwise returns the refusal."""
-        age_ms = int((time.monotonic() - self._received) * 1000)
+        age_ms = int((monotonic() - self._received) * 1000)
         limits: list[dict[str, Any]] = []
         for verdict in self._verdicts:
             window, reset = verdict["windowMs"], verdict["resetAfterMs"]

@@ -9,7 +9,7 @@ import sys
 import threading
 import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
-from concurrent import futures
+from contextlib import suppress
 from typing import Any, Generic, TypeVar, cast
 
 import httpx
@@ -17,6 +17,7 @@ from typing_extensions import Unpack
 
 from ._client import AsyncClient, Client
 from ._limiter import Decision, Demand, FromRequest, Limiter, Options, Policies, Subject
+from ._loop import Loop, start_loop
 
 R = TypeVar("R")
 T = TypeVar("T")
@@ -30,17 +31,15 @@ class Background:
 
     def __init__(self) -> None:
         self._lock = threading.RLock()
-        self._loop: asyncio.AbstractEventLoop | None = None
+        self._loop: Loop | None = None
         self.clients: weakref.WeakSet[AsyncClient] = weakref.WeakSet()
         self.admissions: weakref.WeakSet[Admission] = weakref.WeakSet()
 
-    def run(self, work: Coroutine[Any, Any, T]) -> futures.Future[T]:
+    def run(self, work: Coroutine[Any, Any, T], timeout: float = float("inf")) -> T:
         with self._lock:
             if self._loop is None:
-                loop = asyncio.new_event_loop()
-                threading.Thread(target=loop.run_forever, name="raftally", daemon=True).start()
-                self._loop = loop
-        return asyncio.run_coroutine_threadsafe(work, self._loop)
+                self._loop = start_loop()
+        return self._loop.run(work, timeout)
 
     async def finish(self) -> None:
         for admission in self.admissions:
@@ -59,7 +58,8 @@ def find_background() -> Background:
 @atexit.register
 def finish_background() -> None:
     if background := _backgrounds.get(os.getpid()):
-        futures.wait([background.run(background.finish())], EXIT_SECONDS_MAX)
+        with suppress(Exception):
+            background.run(background.finish(), EXIT_SECONDS_MAX)
 
 
 class Admission:
@@ -79,7 +79,7 @@ class Admission:
         # The garbage collector can close a body on the loop's own thread, or after that has stopped.
         if self.has_slot and threading.get_ident() != self._thread and not sys.is_finalizing():
             self.has_slot = False
-            find_background().run(self._limiter.end(self.decision)).result()
+            find_background().run(self._limiter.end(self.decision))
 
 
 class Body(Iterator[T]):
@@ -107,6 +107,10 @@ async def resolve(value: Awaitable[T]) -> T:
     return await value
 
 
+# The limiters of a client share its copy, and thereby connections and circuit breakers.
+_copies: weakref.WeakKeyDictionary[Client, AsyncClient] = weakref.WeakKeyDictionary()
+
+
 def copy_as_async(client: Client) -> AsyncClient:
     if not isinstance(client._settings["transport"], httpx.AsyncBaseTransport | None):
         raise TypeError("a rate limit with a custom transport needs an AsyncClient")
@@ -117,7 +121,7 @@ def copy_as_async(client: Client) -> AsyncClient:
         client._attempt_timeout,
     )
     copy._open(**client._settings)
-    return copy
+    return _copies.setdefault(client, copy)
 
 
 class BlockingLimiter(Generic[R]):
@@ -150,7 +154,7 @@ class BlockingLimiter(Generic[R]):
             demand = cast(Demand | None, end.value)
         if demand is None:
             return Admission(self._limiter, Decision())
-        return find_background().run(self._decide(demand)).result()
+        return find_background().run(self._decide(demand))
 
     async def _decide(self, demand: Demand) -> Admission:
         # The checks that were in flight at a fork never end in the child.

@@ -1,13 +1,21 @@
 """Sends the middleware's checks, and tells an outage from an overload or a blocked event loop."""
 
 import asyncio
+import inspect
 import logging
+import os
+import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
+from weakref import WeakValueDictionary
+
+import anyio
 
 from ._client import AsyncClient
-from ._errors import OutcomeUnknown, RaftallyError, Refused
+from ._clock import monotonic
+from ._errors import OutcomeUnknown, RaftallyError, Refused, Unavailable
 from ._retries import OVERLOAD
 from .types import LimitResult
 
@@ -21,6 +29,8 @@ OVERLOAD_TIMEOUTS = 8
 # This many checks at once can all time out at a healthy cluster.
 BURST_CHECKS_MIN = 32
 TICK_SECONDS = 0.01
+# After this many pauses without a failed probe, the outage may be long over, so a request is checked.
+STALE_PAUSES = 5
 
 
 def is_outage(error: RaftallyError) -> bool:
@@ -43,18 +53,17 @@ class Checker:
 
     @property
     def is_paused(self) -> bool:
-        """While the breaker is open, only one check at a time runs, as a probe."""
-        return self.is_open and time.monotonic() < self._probe_at
+        return self.is_open and monotonic() < self._probe_at
 
     @property
     def is_overloaded(self) -> bool:
-        return time.monotonic() < self._overloaded_until
+        return monotonic() < self._overloaded_until
 
     async def check(self, fields: dict[str, Any], is_flood: Callable[[], bool]) -> LimitResult | None:
         """Returns None in an outage. If the check may have counted, `fields` gets its idempotency key."""
         self._in_flight += 1
         if self._in_flight == 1:
-            self._ticked_at = time.monotonic()
+            self._ticked_at = monotonic()
             self._tick()
         try:
             return await self._repeat(fields, is_flood)
@@ -64,18 +73,18 @@ class Checker:
                 self._timer.cancel()
 
     async def _repeat(self, fields: dict[str, Any], is_flood: Callable[[], bool]) -> LimitResult | None:
-        results_before, stalled = self._results, 0.0
+        results_before, stalled, is_probe = self._results, 0.0, "dry_run" in fields
         for attempt in range(1, FAILURES_MAX + 1):
-            if self.is_paused:
+            if not is_probe and self._skip(fields):
                 break
-            start, stalled_before = time.monotonic(), self._measure_stalls()
+            start, stalled_before = monotonic(), self._measure_stalls()
             timeout = max(
                 self._timeout, min(attempt * self._timeout + 4 * stalled, EXTENDED_TIMEOUT_SECONDS_MAX)
             )
             if self.is_open:
                 self._probe_at = start + timeout + self._pause
             try:
-                result = await self._client.limit(**fields, timeout=timeout)
+                result = await self._send(fields, timeout)
             except RaftallyError as error:
                 if not is_outage(error):
                     self._failures = 0
@@ -83,7 +92,7 @@ class Checker:
                 log.error("a rate limit check failed: %s", error)
                 if isinstance(error, OutcomeUnknown):
                     fields["idempotency_key"] = error.idempotency_key
-                now, stalled = time.monotonic(), self._measure_stalls() - stalled_before
+                now, stalled = monotonic(), self._measure_stalls() - stalled_before
                 is_busy = self._results > results_before or self._in_flight >= BURST_CHECKS_MIN
                 if is_busy or error._is_overload:
                     self._overloaded_until = now + self._pause + OVERLOAD_TIMEOUTS * self._timeout
@@ -97,13 +106,51 @@ class Checker:
                 if not is_flood() or error.code in OVERLOAD:
                     break
             else:
-                self._failures, self._results = 0, self._results + 1
+                # A probe writes nothing, so one failed check after it opens the breaker again.
+                self._failures = min(self._failures, FAILURES_MAX - 1) if is_probe else 0
+                self._results += 1
                 return result
         return None
 
+    def _skip(self, fields: dict[str, Any]) -> bool:
+        """Returns whether the open breaker skips this check, and starts a probe if one is due."""
+        if not self.is_open or self.is_paused:
+            return self.is_open
+        if monotonic() > self._failed_at + STALE_PAUSES * self._pause:
+            return False
+        self._probe_at = monotonic() + self._timeout + self._pause
+        self._client._spawn(self._probe({name: fields[name] for name in ("subject", "cost", "limits")}))
+        return True
+
+    async def _probe(self, fields: dict[str, Any]) -> None:
+        # An error of configuration closes the breaker, and the next check raises it.
+        with suppress(Exception):
+            await self.check({**fields, "dry_run": True}, lambda: False)
+
+    async def _send(self, fields: dict[str, Any], timeout: float) -> LimitResult:
+        if inspect.isbuiltin(time.monotonic):
+            return await self._client.limit(**fields, timeout=timeout)
+        # A test has replaced the clock, as freezegun does, so the timers of this loop may never fire.
+        with anyio.CancelScope() as scope:
+            timer = threading.Timer(timeout, asyncio.get_running_loop().call_soon_threadsafe, [scope.cancel])
+            timer.start()
+            try:
+                return await self._client.limit(**fields, timeout=timeout)
+            finally:
+                timer.cancel()
+        raise Unavailable("UNREACHABLE", "the check timed out")
+
     def _measure_stalls(self) -> float:
-        return self._stalled + max(0, time.monotonic() - self._ticked_at - 2 * TICK_SECONDS)
+        return self._stalled + max(0, monotonic() - self._ticked_at - 2 * TICK_SECONDS)
 
     def _tick(self) -> None:
-        self._stalled, self._ticked_at = self._measure_stalls(), time.monotonic()
+        self._stalled, self._ticked_at = self._measure_stalls(), monotonic()
         self._timer = asyncio.get_running_loop().call_later(TICK_SECONDS, self._tick)
+
+
+_checkers: WeakValueDictionary[object, Checker] = WeakValueDictionary()
+
+
+def find_checker(client: AsyncClient, timeout: float, pause: float) -> Checker:
+    """Limiters share a breaker, unless one's shorter timeout or longer pause could switch the other off."""
+    return _checkers.setdefault((os.getpid(), id(client), timeout, pause), Checker(client, timeout, pause))

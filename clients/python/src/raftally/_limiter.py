@@ -21,7 +21,7 @@ from uuid import UUID
 from typing_extensions import TypedDict, Unpack
 
 from ._allowance import Allowance
-from ._checks import Checker
+from ._checks import find_checker
 from ._client import AsyncClient
 from ._errors import RaftallyError
 from ._results import find_room, format_headers, is_concurrent, list_verdicts
@@ -142,7 +142,7 @@ class Limiter(Generic[R]):
         self._timeout = timeout = options.get("timeout", 0.25)
         if not (timeout > 0 and self._pause > 0):
             raise ValueError("timeout and pause must be positive")
-        self._checker = Checker(client, timeout, self._pause)
+        self._checker = find_checker(client, timeout, self._pause)
         self._lanes: dict[int, Lane] = {}
         self._remembered: OrderedDict[int, Allowance] = OrderedDict()
         self._ip_policies: set[str] = set()

@@ -1,0 +1,116 @@
+"""The circuit breaker that limiters share, and limiters under freezegun."""
+
+import asyncio
+import socket
+import subprocess
+import sys
+from typing import Any
+
+import httpx
+import pytest
+from faults import Network, until
+from test_middleware import Site
+from test_wsgi import get, limit
+
+from raftally import AsyncClient, Client
+
+pytestmark = pytest.mark.anyio
+
+
+class Clock:
+    now = 1000.0
+
+
+@pytest.fixture
+def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
+    clock = Clock()
+    monkeypatch.setattr("raftally._checks.monotonic", lambda: clock.now)
+    return clock
+
+
+async def open_breaker(aclient: AsyncClient, network: Network, name: str, **options: Any) -> Site:
+    site = Site(aclient, **{"fail": "closed", "timeout": 0.02, "pause": 100, **options})
+    network.is_down = True
+    assert [(await site.get(name)).status_code for _ in range(3)] == [503] * 3
+    network.is_down = False
+    return site
+
+
+def test_ten_views_share_the_failures_of_their_client(name: str, caplog: pytest.LogCaptureFixture) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        client = Client(f"http://127.0.0.1:{silent.getsockname()[1]}")
+        views = [limit(client, name, timeout=0.02, pause=3600) for _ in range(10)]
+        assert [get(view) for view in views[:3]] == [200] * 3
+        caplog.clear()
+        assert [get(view) for view in views[3:]] == [200] * 7
+        assert not caplog.records
+
+
+async def test_a_short_timeout_does_not_switch_off_another_limit(
+    aclient: AsyncClient, network: Network, name: str
+) -> None:
+    await open_breaker(aclient, network, name)
+    assert (await Site(aclient, pause=100, cost=21).get(name)).status_code == 429
+
+
+@pytest.mark.parametrize("policy", ["api", "jobs"])
+async def test_no_request_waits_for_a_probe_and_it_counts_nothing(
+    client: Client, aclient: AsyncClient, network: Network, name: str, clock: Clock, policy: str
+) -> None:
+    site = await open_breaker(aclient, network, name, policy=policy)
+    requests, may_respond = network.requests, asyncio.Event()
+    network.after = lambda _: may_respond.wait()
+    clock.now += 100
+    assert [(await asyncio.wait_for(site.get(name), 30)).status_code for _ in range(3)] == [503] * 3
+    may_respond.set()
+    await until(lambda: not aclient._find_pool().tasks)
+    assert network.requests == requests + 1
+    assert client.limit(policy, name, cost=0, dry_run=True)["used"] == 0
+    assert (await site.get(name)).status_code == 200
+
+
+async def test_one_failed_check_after_a_probe_opens_the_breaker_again(
+    aclient: AsyncClient, network: Network, name: str, clock: Clock
+) -> None:
+    async def fail_writes(request: httpx.Request) -> None:
+        if b"dryRun" not in request.content:
+            raise httpx.ReadTimeout("the disk hangs")
+
+    site = await open_breaker(aclient, network, name)
+    network.before = fail_writes
+    clock.now += 100
+    await site.get(name)
+    await until(lambda: not aclient._find_pool().tasks)
+    await site.get(name)
+    requests = network.requests
+    await site.get(name)
+    assert network.requests == requests
+
+
+async def test_the_first_request_long_after_an_outage_is_checked(
+    aclient: AsyncClient, network: Network, name: str, clock: Clock
+) -> None:
+    site = await open_breaker(aclient, network, name)
+    clock.now += 501
+    assert (await site.get(name)).status_code == 200
+
+
+@pytest.mark.parametrize("is_listening", [False, True])
+def test_fail_applies_under_freezegun_without_a_node(is_listening: bool) -> None:
+    program = f"""
+import socket, fastapi, fastapi.testclient, freezegun, werkzeug.test
+import raftally.asgi, raftally.wsgi
+port = socket.socket()
+port.bind(("127.0.0.1", 0))
+if {is_listening}:
+    port.listen()
+url = "http://127.0.0.1:%d" % port.getsockname()[1]
+options = dict(policy="api", subject=lambda _: "ada", fail="closed")
+wsgi = raftally.wsgi.RateLimitMiddleware(None, raftally.Client(url), **options)
+asgi = raftally.asgi.RateLimitMiddleware(fastapi.FastAPI(), raftally.AsyncClient(url), **options)
+with freezegun.freeze_time("2031-01-01"):
+    for http in (werkzeug.test.Client(wsgi), fastapi.testclient.TestClient(asgi)):
+        print(*(http.get("/").status_code for _ in range(4)))
+"""
+    result = subprocess.run([sys.executable, "-c", program], capture_output=True, timeout=60, text=True)
+    assert result.stdout.split() == ["503"] * 8, result.stderr
