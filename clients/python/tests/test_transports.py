@@ -13,7 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import httpx
 import pytest
 
-from raftally import AsyncClient, Client
+from raftally import AsyncClient, Client, OutcomeUnknown
 from raftally.testing import Node
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
@@ -110,16 +110,20 @@ def test_a_stateless_transport_crosses_a_fork() -> None:
         server.shutdown()
 
 
-@pytest.mark.parametrize("kind", ["connected before", "proxy", "mock", "async"])
+@pytest.mark.parametrize("kind", ["connected before", "proxy", "mock", "async", "timed out"])
 def test_a_pool_that_httpx_cannot_see_does_not_cross_a_fork(node: Node, name: str, kind: str) -> None:
     connection = http.client.HTTPConnection(node.url.removeprefix("http://"), timeout=60)
     if kind == "connected before":
         connection.connect()
+    faults = [httpx.ReadTimeout("late")] if kind == "timed out" else []
 
     def forward(request: httpx.Request) -> httpx.Response:
         connection.request(request.method, request.url.path, request.content, dict(request.headers))
         response = connection.getresponse()
-        return httpx.Response(response.status, content=response.read())
+        content = response.read()
+        if faults:
+            raise faults.pop()
+        return httpx.Response(response.status, content=content)
 
     class Hidden(httpx.BaseTransport, httpx.AsyncBaseTransport):
         def handle_request(self, request: httpx.Request) -> httpx.Response:
@@ -141,9 +145,14 @@ def test_a_pool_that_httpx_cannot_see_does_not_cross_a_fork(node: Node, name: st
             increment()
 
     with closing(connection):
-        increment()
+        if faults:
+            # This write is not repeated, so the transport has never returned a response.
+            with pytest.raises(OutcomeUnknown):
+                Client(url, transport=transport, timeout=60).remove_webhook(name)
+        else:
+            increment()
         fork(count)
-        assert increment() == 2
+        assert increment() == (1 if kind == "timed out" else 2)
 
 
 def test_a_transport_runs_in_the_thread_of_its_caller(node: Node, name: str) -> None:

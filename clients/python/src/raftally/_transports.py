@@ -4,6 +4,7 @@ import _socket
 import asyncio
 import os
 import stat
+from collections import Counter
 from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any
@@ -11,7 +12,7 @@ from weakref import WeakSet
 
 import httpx
 
-from ._retries import Reply
+from ._retries import NEVER_SENT, Reply
 
 Owner = tuple[int, asyncio.AbstractEventLoop]
 
@@ -19,6 +20,9 @@ FOREIGN_LOOP = (
     "the transport has connections of another event loop or process; "
     "create a transport for each loop, or await aclose() before a loop ends"
 )
+
+# Listing the descriptors is slow in a busy server, and a pool connects in its first attempts.
+WATCHED_ATTEMPTS_PER_NODE = 16
 
 # The connections of clients without a custom transport, which no transport can share.
 own_streams: WeakSet[Any] = WeakSet()
@@ -70,34 +74,40 @@ class Connections:
         # The process that has used a transport which does not reveal its connections.
         self._opaque_pid: int | None = None
         # Where its hidden connections may lead: to a node, or to a peer that an attempt stayed connected to.
-        self._node_urls: set[str] = set()
+        self._attempts: Counter[str] = Counter()
         self._peers: set[Any] = set()
 
-    def begin_attempt(self) -> set[str] | None:
+    def begin_attempt(self, node_url: str) -> set[str] | None:
         """Returns the argument for `end_attempt`."""
         self._close_inherited()
         is_known = self._is_local or (self._is_revealing and self._opaque_pid is None)
-        return None if is_known else list_descriptors()
+        is_watched = not is_known and self._attempts[node_url] < WATCHED_ATTEMPTS_PER_NODE
+        return list_descriptors() if is_watched else None
 
     def end_attempt(self, node_url: str, reply: Reply, descriptors: set[str] | None) -> None:
-        if self._is_local or not isinstance(reply, httpx.Response):
+        if self._is_local or isinstance(reply, NEVER_SENT):
             return
-        if stream := reply.extensions.get("network_stream"):
+        if not isinstance(reply, httpx.Response):
+            # Otherwise the late response may still arrive on a hidden connection.
+            if self._is_revealing:
+                return
+        elif stream := reply.extensions.get("network_stream"):
             self._is_revealing = True
             if not hasattr(stream, "aclose"):
                 self.add_stream(stream)
             return
         self._opaque_pid = os.getpid()
-        if not self._is_mock:
-            self._node_urls.add(node_url)
+        self._attempts[node_url] += 1
         if descriptors is not None:
             self._peers |= find_peers(list_descriptors() - descriptors)
 
     def add_stream(self, stream: Any) -> None:
+        self._is_revealing = True
         self._streams.setdefault(os.getpid(), WeakSet()).add(stream)
 
     def add_async_stream(self, stream: Any) -> None:
         """Only its own event loop can use or close a connection."""
+        self._is_revealing = True
         owner, write, close = find_owner(), stream.write, stream.aclose
         if self._has_one_pool and (socket := stream.get_extra_info("socket")):
             self._sockets[socket] = owner
@@ -132,7 +142,8 @@ class Connections:
             return not self._is_mock
         sockets = [stream.get_extra_info("socket") for stream in own_streams.copy()]
         peers = find_peers(descriptors - {str(socket.fileno()) for socket in sockets if socket})
-        urls = map(httpx.URL, self._node_urls.copy())
+        # A mock has the URL of a node without connecting to it.
+        urls = [] if self._is_mock else [httpx.URL(url) for url in list(self._attempts)]
         ports = {url.port or (443 if url.scheme == "https" else 80) for url in urls}
         return any(peer in self._peers or (isinstance(peer, tuple) and peer[1] in ports) for peer in peers)
 
