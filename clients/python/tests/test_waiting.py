@@ -22,6 +22,7 @@ def pauses(node: Node, monkeypatch: pytest.MonkeyPatch) -> list[float]:
 
     monkeypatch.setattr(time, "sleep", sleep)
     monkeypatch.setattr("raftally._operations.monotonic", lambda: sum(slept))
+    monkeypatch.setattr("raftally._retries.monotonic", lambda: sum(slept))
     return slept
 
 

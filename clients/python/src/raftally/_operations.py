@@ -26,7 +26,7 @@ from ._encoding import (
 from ._errors import Refused
 from ._methods import Awaiting, Blocking, listing, operation
 from ._results import POLL_SECONDS, find_pause, list_verdicts
-from ._retries import Call, Caller, Steps
+from ._retries import Call, Caller, Steps, pause_call
 
 T = TypeVar("T")
 # A usual write has an idempotency key. An unkeyed write is safe to repeat without a key, and so is a change,
@@ -277,7 +277,8 @@ class Operations:
             left, pause = deadline - monotonic(), max(map(find_pause, list_verdicts(result)))
             if result["allowed"] or left <= 0 or pause == math.inf or pause > max(left, POLL_SECONDS):
                 return result
-            yield min(left, pause + random.uniform(0, min(pause / 4, POLL_SECONDS)))
+            jitter = random.uniform(0, min(pause / 4, POLL_SECONDS))
+            deadline -= yield from pause_call(min(left, pause + jitter))
 
     @operation
     def record(

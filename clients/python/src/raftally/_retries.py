@@ -74,7 +74,7 @@ class Failure:
     is_overload: bool = False
 
 
-def wait(seconds: float) -> Steps[float]:
+def pause_call(seconds: float) -> Steps[float]:
     """Returns the seconds that a test has skipped by replacing `time.sleep`."""
     end = monotonic() + seconds
     yield seconds
@@ -185,7 +185,7 @@ class Caller:
             is_retryable = lacks_budget or any(failure.is_retryable for failure in round_failures)
             if monotonic() + pause >= deadline or not is_retryable:
                 raise describe_failures(call, failures, is_unknown)
-            deadline -= yield from wait(pause)
+            deadline -= yield from pause_call(pause)
             backoff = min(2 * backoff, 256)
 
 
