@@ -65,7 +65,7 @@ def server(
     process.terminate()
     process.wait(60)
     print(text := log.read_text())
-    for complaint in ("Exception ignored", "Task was destroyed", "never awaited", "SIGKILL"):
+    for complaint in ("Exception ignored", "Task was destroyed", "never awaited", "SIGKILL", "SIGSEGV"):
         assert complaint not in text
 
 

@@ -17,7 +17,7 @@ from typing_extensions import Unpack
 
 from ._client import AsyncClient, Client
 from ._limiter import Decision, Demand, FromRequest, Limiter, Options, Policies, Subject
-from ._loop import Loop, start_loop
+from ._loop import Loop, find_gevent, start_loop
 
 R = TypeVar("R")
 T = TypeVar("T")
@@ -41,7 +41,15 @@ class Background:
                 self._loop = start_loop()
         return self._loop.run(work, timeout)
 
-    async def finish(self) -> None:
+    def stop(self) -> None:
+        with suppress(Exception):
+            self.run(self._finish(), EXIT_SECONDS_MAX)
+        if find_gevent("socket") and self._loop is not None:
+            loop, self._loop = self._loop, None
+            with suppress(Exception):
+                loop.shut_down(EXIT_SECONDS_MAX)
+
+    async def _finish(self) -> None:
         for admission in self.admissions:
             admission.decision.end()
         await asyncio.gather(*(client.aclose() for client in self.clients))
@@ -58,8 +66,7 @@ def find_background() -> Background:
 @atexit.register
 def finish_background() -> None:
     if background := _backgrounds.get(os.getpid()):
-        with suppress(Exception):
-            background.run(background.finish(), EXIT_SECONDS_MAX)
+        background.stop()
 
 
 class Admission:

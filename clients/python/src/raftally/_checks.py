@@ -1,21 +1,16 @@
 """Sends the middleware's checks, and tells an outage from an overload or a blocked event loop."""
 
 import asyncio
-import inspect
 import logging
 import os
-import threading
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 from weakref import WeakValueDictionary
 
-import anyio
-
 from ._client import AsyncClient
 from ._clock import monotonic
-from ._errors import OutcomeUnknown, RaftallyError, Refused, Unavailable
+from ._errors import OutcomeUnknown, RaftallyError, Refused
 from ._retries import OVERLOAD
 from .types import LimitResult
 
@@ -84,7 +79,7 @@ class Checker:
             if self.is_open:
                 self._probe_at = start + timeout + self._pause
             try:
-                result = await self._send(fields, timeout)
+                result = await self._client.limit(**fields, timeout=timeout)
             except RaftallyError as error:
                 if not is_outage(error):
                     self._failures = 0
@@ -126,19 +121,6 @@ class Checker:
         # An error of configuration closes the breaker, and the next check raises it.
         with suppress(Exception):
             await self.check({**fields, "dry_run": True}, lambda: False)
-
-    async def _send(self, fields: dict[str, Any], timeout: float) -> LimitResult:
-        if inspect.isbuiltin(time.monotonic):
-            return await self._client.limit(**fields, timeout=timeout)
-        # A test has replaced the clock, as freezegun does, so the timers of this loop may never fire.
-        with anyio.CancelScope() as scope:
-            timer = threading.Timer(timeout, asyncio.get_running_loop().call_soon_threadsafe, [scope.cancel])
-            timer.start()
-            try:
-                return await self._client.limit(**fields, timeout=timeout)
-            finally:
-                timer.cancel()
-        raise Unavailable("UNREACHABLE", "the check timed out")
 
     def _measure_stalls(self) -> float:
         return self._stalled + max(0, monotonic() - self._ticked_at - 2 * TICK_SECONDS)

@@ -7,7 +7,6 @@ import _queue
 import _socket
 import asyncio
 import functools
-import importlib
 import sys
 import threading
 from collections.abc import Callable, Coroutine
@@ -20,8 +19,9 @@ T = TypeVar("T")
 
 def find_gevent(patched: str) -> Any:
     """Returns gevent if it has patched the given module."""
+    # An import would take a lock of gevent, which does not reliably wake another thread.
     monkey = sys.modules.get("gevent.monkey")
-    return importlib.import_module("gevent") if monkey and monkey.is_module_patched(patched) else None
+    return sys.modules["gevent"] if monkey and monkey.is_module_patched(patched) else None
 
 
 def start_thread(run: Callable[[], object]) -> None:
@@ -32,6 +32,21 @@ def start_thread(run: Callable[[], object]) -> None:
 
 
 class Loop(asyncio.SelectorEventLoop):
+    def __init__(self) -> None:
+        super().__init__()
+        self._stopped: _queue.SimpleQueue[None] = _queue.SimpleQueue()
+
+    def serve(self) -> None:
+        self.run_forever()
+        if gevent := find_gevent("socket"):
+            gevent.get_hub().destroy()
+        self._stopped.put(None)
+
+    def shut_down(self, timeout: float) -> None:
+        """A thread that still waits in gevent can crash the interpreter at its exit."""
+        self.call_soon_threadsafe(self.stop)
+        self._stopped.get(timeout=timeout)
+
     def time(self) -> float:
         return monotonic()
 
@@ -39,8 +54,7 @@ class Loop(asyncio.SelectorEventLoop):
         """Waits in another thread for the result. Under gevent, the other greenlets continue."""
         wake: Callable[[], object]
         if gevent := find_gevent("socket"):
-            # The locks of gevent do not reliably wake another thread.
-            done = importlib.import_module("gevent.event").Event()
+            done = gevent.event.Event()
             wake = functools.partial(gevent.get_hub().loop.run_callback_threadsafe, done.set)
         else:
             done = threading.Event()
@@ -87,7 +101,7 @@ def start_loop() -> Loop:
         except Exception as error:
             created.put(error)
         else:
-            loop.run_forever()
+            loop.serve()
 
     start_thread(run)
     if isinstance(result := created.get(), Exception):
