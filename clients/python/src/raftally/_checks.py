@@ -3,13 +3,14 @@
 import asyncio
 import logging
 import os
+import threading
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 from weakref import WeakValueDictionary
 
 from ._client import AsyncClient
-from ._clock import monotonic
+from ._clock import call_later, monotonic
 from ._errors import OutcomeUnknown, RaftallyError, Refused
 from ._retries import OVERLOAD
 from .types import LimitResult
@@ -40,7 +41,7 @@ class Checker:
         self._failed_at = self._probe_at = self._overloaded_until = 0.0
         # The time for which the event loop has been blocked. Timers then fire before responses are read.
         self._stalled = self._ticked_at = 0.0
-        self._timer: asyncio.TimerHandle | None = None
+        self._timer: asyncio.TimerHandle | threading.Timer | None = None
 
     @property
     def is_open(self) -> bool:
@@ -127,7 +128,8 @@ class Checker:
 
     def _tick(self) -> None:
         self._stalled, self._ticked_at = self._measure_stalls(), monotonic()
-        self._timer = asyncio.get_running_loop().call_later(TICK_SECONDS, self._tick)
+        if self._in_flight:
+            self._timer = call_later(TICK_SECONDS, self._tick)
 
 
 _checkers: WeakValueDictionary[object, Checker] = WeakValueDictionary()
