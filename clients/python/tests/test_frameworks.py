@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator
+from decimal import Decimal
 from typing import Any
 
 import django
@@ -69,6 +70,32 @@ def test_django_passes_on_the_results_of_ninja_operations(
     limit = raftally.django.rate_limit(client, policy=policy, subject=lambda _: name, timeout=30)
     assert limit(lambda _: result)(RequestFactory().get("/")) is result
     assert has_free_slots(client, name)
+
+
+def test_a_ninja_operation_is_limited_and_keeps_its_string_annotations(client: Client, name: str) -> None:
+    # Django Ninja reads the settings when it is imported.
+    from ninja import Router
+    from ninja.testing import TestClient
+
+    router = Router()
+
+    @router.get("/")
+    @raftally.django.rate_limit(client, policy="api", subject=lambda _: name, cost=15, timeout=30)
+    def double(request: object, number: "Decimal") -> dict[str, int]:
+        return {"double": int(2 * number)}
+
+    served, refused = (TestClient(router).get("/?number=1.5") for _ in range(2))
+    assert (served.json(), refused.status_code) == ({"double": 3}, 429)
+
+
+def test_a_ninja_authenticator_that_would_accept_the_refusal_is_an_error(client: Client, name: str) -> None:
+    class Bearer:
+        def authenticate(self, request: object, token: str) -> str:
+            return token
+
+    limit = raftally.django.rate_limit(client, policy="api", subject=lambda _: name, timeout=30)
+    with pytest.raises(TypeError):
+        method_decorator(limit)(Bearer.authenticate)(Bearer(), RequestFactory().get("/"), "token")
 
 
 def test_a_rest_framework_hook_that_would_drop_the_refusal_is_an_error(client: Client, name: str) -> None:

@@ -4,7 +4,6 @@ import asyncio
 import http.client
 import multiprocessing
 import sqlite3
-import threading
 from collections import defaultdict
 from collections.abc import Callable
 from contextlib import closing
@@ -97,17 +96,21 @@ def test_a_stateless_transport_crosses_a_fork() -> None:
         def do_GET(self) -> None:
             self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
 
-    # Other tests leave pools with connections to the node, which could be this transport's.
+    # The node's connections from other tests, or the server's end of a connection, could be this transport's.
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        process = multiprocessing.get_context("fork").Process(target=server.serve_forever, daemon=True)
+        process.start()
         url = f"http://127.0.0.1:{server.server_port}"
-        client = Client(url, transport=Oneshot(), timeout=60)
+    client = Client(url, transport=Oneshot(), timeout=60)
+    try:
         # The connection of a client without a transport is no reason to refuse.
         with Client(url, timeout=60) as other:
             other.request("GET", "/v1/top")
             client.request("GET", "/v1/top")
             fork(lambda: client.request("GET", "/v1/top"))
-        server.shutdown()
+    finally:
+        process.kill()
+        process.join()
 
 
 @pytest.mark.parametrize("kind", ["connected before", "proxy", "mock", "async", "timed out"])

@@ -2,7 +2,9 @@
 
 import functools
 import inspect
+import re
 from collections.abc import AsyncIterator, Callable
+from contextlib import suppress
 from typing import Any, TypeVar, cast
 
 from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
@@ -36,6 +38,10 @@ def rate_limit(
         return limiter.admit(request, lambda value: async_to_sync(resolve)(value))
 
     def decorate(view: View) -> View:
+        # Django ignores the result of `setup`, and Django Ninja would take a refusal for a user.
+        if re.search(r"(?<!>)\.(setup|authenticate)$", name := getattr(view, "__qualname__", "")):
+            raise TypeError(f"rate_limit must decorate a view, not {name}")
+
         def limited(request: HttpRequest, /, *args: Any, **kwargs: Any) -> Any:
             admission = admit(request)
             try:
@@ -57,7 +63,11 @@ def rate_limit(
                 await sync_to_async(admission.end)()
                 raise
 
-        return cast(View, functools.wraps(view)(limited_async if is_async(view) else limited))
+        wrapper: Any = functools.wraps(view)(limited_async if is_async(view) else limited)
+        # Django Ninja would look for the names in string annotations in this module.
+        with suppress(Exception):
+            wrapper.__signature__ = inspect.signature(view, eval_str=True)
+        return cast(View, wrapper)
 
     return decorate
 
