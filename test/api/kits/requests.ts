@@ -29,7 +29,10 @@ export function requestOf(operation: RouteOperation, example?: unknown): Sent {
   const path = operation.path.replaceAll(/:([a-z]+)/g, (_, name: string) =>
     exampleOf(operation, "path", name),
   );
-  const needed = operation.parameters.filter((parameter) => parameter.in === "query" && parameter.required);
+  // A query needs `expression` or `key`, so the document marks neither as required.
+  const needed = operation.parameters.filter(
+    (parameter) => parameter.in === "query" && (parameter.required || parameter.name === "expression"),
+  );
   const query = needed.map(({ name }) => `${name}=${exampleOf(operation, "query", name)}`);
   const [first] = Object.values(operation.body?.examples ?? {});
   const body = operation.body === undefined ? undefined : JSON.stringify(example ?? first);

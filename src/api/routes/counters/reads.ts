@@ -231,13 +231,13 @@ const queryCounters = route({
     "inside a key. An entry that contains `*`, `?` or `[` is a glob pattern, and `\\` escapes the next character.",
   help: "?key=a&key=b, or ?expression=a,b,items:*",
   query: query({
-    key: z.array(z.string()).optional().meta({ description: "A literal key. Repeat it for each counter." }),
     expression: z.string().optional().meta({
       example: "visits,items:*",
       description:
         "Comma-separated keys and glob patterns. If a key contains a plus sign, write it as `%2B`.",
     }),
     ...FRESHNESS,
+    key: z.array(z.string()).optional().meta({ description: "A literal key. Repeat it for each counter." }),
   }),
   responses: {
     200: {
