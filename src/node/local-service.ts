@@ -380,7 +380,8 @@ export class LocalService implements NodeService, NodeView {
   status(): NodeStatus {
     const uptimeMs = Math.round(performance.now() - this.#startedMs);
     const { version } = this;
-    if (this.#running === undefined) return { ...this.#startingStatus(), version, uptimeMs };
+    const processId = this.telemetry.run;
+    if (this.#running === undefined) return { ...this.#startingStatus(), version, processId, uptimeMs };
     const { driver, reducer, clusterId, own } = this.#running;
     const raft = reducer.status();
     const { totals } = driver;
@@ -424,6 +425,7 @@ export class LocalService implements NodeService, NodeView {
       advertisedRedis: this.advertisedRedis,
       defaultSecret: this.hasDefaultSecret || undefined,
       redisRefusals: this.telemetry.redisRefusals.list(),
+      processId,
       uptimeMs,
     };
   }

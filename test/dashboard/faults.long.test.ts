@@ -113,7 +113,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     const [one, two] = await followers();
     await act(one, "kill");
     await act(two, "kill");
-    await verdict(page, /No majority: .* 2 are needed/);
+    await verdict(page, /No majority: .* needs 1 of them/);
     await recover();
   });
 
@@ -162,7 +162,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
 
   it("says that there is no majority while every link is cut and all nodes run", async () => {
     await cut(...ids.map((id) => [id]));
-    await verdict(page, /No majority: .* 2 are needed/);
+    await verdict(page, /No majority: .* needs 1 of them/);
     await cutLinks(page, 3);
     for (const id of ids) expect(await look(page, id)).not.toMatch(/down|silent/);
     await recover();

@@ -1918,6 +1918,8 @@ export interface NodeStatus {
   readonly clockAheadMs?: number;
   /** How stale this node's data may be, in ms: the node has every write that was acknowledged at least this long ago. Absent until the node has heard from a leader */
   readonly ageMs?: number;
+  /** A random ID that changes each time the node starts */
+  readonly processId?: string;
   /** The time since the process started, in ms */
   readonly uptimeMs: number;
   /** Whether authentication is on. If false, anonymous clients may do everything. Absent in the status snapshots of the event stream */
@@ -1969,6 +1971,7 @@ export const NodeStatus: Readers<NodeStatus> = {
   writes: optional(oneOf("redirect", "forward")),
   clockAheadMs: optional(number),
   ageMs: optional(number),
+  processId: optional(string),
   uptimeMs: number,
   accessRequired: optional(boolean),
 };

@@ -106,7 +106,9 @@ export class ClusterModel {
       if (url === this.#homeUrl) this.#homeId = id;
       this.#connections.setState(url, "live", nowMs, { id, atMs: nowMs });
     }
-    if (this.#isFromBestStream(url, statusSnapshot, nowMs)) this.#record(url, statusSnapshot, nowMs);
+    const isLatest = this.#promiseTracker.addSnapshot(statusSnapshot);
+    if (isLatest && this.#isFromBestStream(url, statusSnapshot, nowMs))
+      this.#record(url, statusSnapshot, nowMs);
     return true;
   }
 
@@ -118,15 +120,12 @@ export class ClusterModel {
     const known = this.#known.get(status.id);
     if (known === undefined || (known.url === url && known.statusSnapshot.via === via)) return true;
     const ageMs = nowMs - known.receivedAtMs;
-    // One stream can overtake another. An older snapshot would look like a restart of the node.
-    if (ageMs < STALE_MS && status.uptimeMs < known.statusSnapshot.status.uptimeMs) return false;
     if (known.url === url || ageMs > SWITCH_STREAM_MS || !this.#isFresh(known, nowMs)) return true;
     return via === undefined && known.relayedSinceMs !== undefined;
   }
 
   #record(url: string, statusSnapshot: NodePicture, nowMs: number): void {
     const { id } = statusSnapshot.status;
-    this.#promiseTracker.addSnapshot(statusSnapshot);
     const before = this.#known.get(id);
     const wasFresh = before !== undefined && this.#isFresh(before, nowMs);
     const relayedSinceMs =
@@ -178,6 +177,8 @@ export class ClusterModel {
     const health = judgeHealth(seen, this.#configuration);
     const nodes = seen.map((node) => (node.id === health.leader ? { ...node, leads: true } : node));
     const leader = nodes.find(({ leads }) => leads);
+    const leaderStatus = leader?.fresh === true ? leader.statusSnapshot?.status : undefined;
+    const isCurrent = leaderStatus?.term === this.#promiseTracker.term;
     const home = this.#connections.get(this.#homeUrl);
     const homeKnown = this.#homeId === undefined ? undefined : this.#known.get(this.#homeId);
     return {
@@ -186,10 +187,7 @@ export class ClusterModel {
       health,
       configuration: this.#configuration,
       leader,
-      promises: this.#promiseTracker.promises(
-        leader?.fresh === true ? leader.statusSnapshot?.status.revision : undefined,
-        nowMs,
-      ),
+      promises: this.#promiseTracker.promises(isCurrent ? leaderStatus.revision : undefined, nowMs),
       term,
       commit: this.#commits.at(-1)?.commit ?? 0,
       events: this.#events,

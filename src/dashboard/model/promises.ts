@@ -1,6 +1,7 @@
 /** Detects lost writes by comparing the number of acknowledged changes with the number of applied changes. */
 
 import type { NodePicture } from "../../client/index.ts";
+import { type Process, Processes } from "./processes.ts";
 
 /** The totals of one node since its process started. */
 interface NodeTotals {
@@ -37,25 +38,10 @@ export interface Promises {
  */
 const SETTLE_MS = 3_000;
 
-/** The latest counts reported by one node process. */
-interface ProcessCounts {
-  /** Identifies the process. A node gets a new value with every restart. */
-  readonly process: string;
-  readonly uptimeMs: number;
-  readonly revision: number;
-  readonly tally: NodePicture["tally"];
-}
-
-interface ExitedTotals {
-  readonly acknowledged: number;
-  readonly replays: number;
-  readonly unknown: number;
-}
-
 interface AckRecord {
   readonly atMs: number;
   readonly total: number;
-  readonly byProcess: ReadonlyMap<string, ProcessCounts>;
+  readonly byProcess: ReadonlyMap<Process, NodePicture>;
 }
 
 /**
@@ -67,54 +53,51 @@ interface AckRecord {
  *   first of them started. This finds changes that were lost with a dead leader.
  */
 export class PromiseTracker {
-  readonly #latest = new Map<string, ProcessCounts>();
-  #processes = 0;
-  #exited: ExitedTotals = { acknowledged: 0, replays: 0, unknown: 0 };
+  readonly #processes = new Processes();
   /** The lowest revision at which any tracked process started. */
   #startRevision: number | undefined;
   #missingSinceMs: number | undefined;
   /** Past acknowledgement counts, oldest first. Only the first record may be older than `SETTLE_MS`. */
   #records: AckRecord[] = [];
 
-  addSnapshot({ status, tally }: NodePicture): void {
-    if (status.state !== "running") return;
-    const { id, uptimeMs, revision } = status;
-    const before = this.#latest.get(id);
-    const isNewProcess = before === undefined || !isSameProcess(before, { uptimeMs, tally });
-    if (before !== undefined && isNewProcess) {
-      this.#exited = {
-        acknowledged: this.#exited.acknowledged + before.tally.acknowledgedChanges,
-        replays: this.#exited.replays + before.tally.replays,
-        unknown: this.#exited.unknown + before.tally.unknown,
-      };
-    }
-    const process = isNewProcess ? `${id} ${++this.#processes}` : before.process;
-    this.#latest.set(id, { process, uptimeMs, revision, tally });
-    this.#startRevision = Math.min(this.#startRevision ?? tally.revisionAtStart, tally.revisionAtStart);
+  /** Returns false if a later snapshot of the same process has already arrived. */
+  addSnapshot(snapshot: NodePicture): boolean {
+    const { revisionAtStart } = snapshot.tally;
+    if (snapshot.status.state === "running")
+      this.#startRevision = Math.min(this.#startRevision ?? revisionAtStart, revisionAtStart);
+    return this.#processes.add(snapshot);
+  }
+
+  /** The highest term of any snapshot. A leader of an earlier term lacks the changes of its successors. */
+  get term(): number {
+    return Math.max(0, ...this.#processes.all.map(({ latest }) => latest.status.term));
   }
 
   /** @param leaderRevision - the current revision of the leader; undefined if there is no leader. */
   promises(leaderRevision: number | undefined, nowMs: number): Promises {
-    const latest = [...this.#latest].sort(([a], [b]) => (a < b ? -1 : 1));
+    const running = this.#processes.all.filter(({ latest }) => latest.status.state === "running");
     const sum = (select: (tally: NodePicture["tally"]) => number): number =>
-      latest.reduce((total, [, { tally }]) => total + select(tally), 0);
-    const acknowledged = this.#exited.acknowledged + sum((tally) => tally.acknowledgedChanges);
-    const byProcess = new Map(latest.map(([, counts]) => [counts.process, counts]));
+      running.reduce((total, { latest }) => total + select(latest.tally), 0);
+    const acknowledged = sum((tally) => tally.acknowledgedChanges);
+    const byProcess = new Map(running.map((process) => [process, process.latest]));
     const due = this.#settledRecord({ atMs: nowMs, total: acknowledged, byProcess });
-    const perNode = latest.map(([id, counts]) => ({
-      id,
-      acknowledged: counts.tally.acknowledgedChanges,
-      settled: settledChanges(counts, due?.byProcess.get(counts.process)),
-      applied: counts.revision - counts.tally.revisionAtStart,
-    }));
+    const byNode = [...new Map(running.map((process) => [process.latest.status.id, process]))];
+    const perNode = byNode
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(([id, process]) => ({
+        id,
+        acknowledged: process.latest.tally.acknowledgedChanges,
+        settled: settledChanges(process.latest, due?.byProcess.get(process)),
+        applied: process.latest.status.revision - process.latest.tally.revisionAtStart,
+      }));
     const lostPerNode = perNode.map(({ settled, applied }) => Math.max(0, settled - applied));
     const lostInCluster = this.#missing(due?.total ?? 0, leaderRevision, nowMs);
     return {
       perNode,
       acknowledged,
       lost: Math.max(lostInCluster, ...lostPerNode),
-      replays: this.#exited.replays + sum((tally) => tally.replays),
-      unknown: this.#exited.unknown + sum((tally) => tally.unknown),
+      replays: sum((tally) => tally.replays),
+      unknown: sum((tally) => tally.unknown),
     };
   }
 
@@ -147,26 +130,11 @@ export class PromiseTracker {
 }
 
 /**
- * Returns false if the node has restarted. The uptime alone does not show that: after a gap in the status snapshots,
- * a new process may have run for longer than the old process had.
- */
-function isSameProcess(
-  before: ProcessCounts,
-  { uptimeMs, tally }: Pick<ProcessCounts, "uptimeMs" | "tally">,
-): boolean {
-  return (
-    uptimeMs >= before.uptimeMs &&
-    tally.revisionAtStart === before.tally.revisionAtStart &&
-    tally.acknowledgedChanges >= before.tally.acknowledgedChanges
-  );
-}
-
-/**
  * The number of changes that a node process must have applied by now: those that it had acknowledged by the earlier
  * status snapshot `before`. Returns 0 if the process stopped reporting soon after `before`, because its last report may
  * predate applying them. Those changes are then checked only against the leader's revision.
  */
-function settledChanges(counts: ProcessCounts, before: ProcessCounts | undefined): number {
-  if (before === undefined || counts.uptimeMs - before.uptimeMs < SETTLE_MS / 2) return 0;
+function settledChanges({ status }: NodePicture, before: NodePicture | undefined): number {
+  if (before === undefined || status.uptimeMs - before.status.uptimeMs < SETTLE_MS / 2) return 0;
   return before.tally.acknowledgedChanges;
 }

@@ -102,21 +102,22 @@ function forming({ nodes }: Facts): ClusterVerdict {
 function withoutQuorum(facts: Facts): ClusterVerdict {
   const { best, voters, spare, halves } = facts.health.quorum;
   const needed = best.length - spare(best);
+  const others = `the other ${voters.length - 1}`;
   const together =
     best.length === 0
-      ? `none of ${voters.length} nodes answers the others`
+      ? `none of ${voters.length} nodes answers the others, and ${needed} are needed`
       : best.length === 1 && facts.nodes.filter(({ fresh }) => fresh).length > 1
-        ? `no node reaches any of the other ${voters.length - 1}`
+        ? `no node reaches any of ${others}, and a leader needs ${needed - 1} of them`
         : best.length === 1
-          ? `${best[0]} reaches none of the other ${voters.length - 1}`
-          : `${best.length} of ${voters.length} nodes reach each other`;
+          ? `${best[0]} reaches none of ${others}, and needs ${needed - 1} of them`
+          : `${best.length} of ${voters.length} nodes reach each other, and ${needed} are needed`;
   const both = halves.length > 1 ? ", of the old voters and of the new ones" : "";
   const relay = soleRelay(facts.nodes);
   const caveat = `This page sees the cluster only through ${relay}. The nodes that ${relay} cannot reach may still have a majority.`;
   return verdict({
     kind: "noQuorum",
     tone: "bad",
-    sentence: `No majority${relay === undefined ? "" : ` at ${relay}`}: ${together}, and ${needed} are needed${both}`,
+    sentence: `No majority${relay === undefined ? "" : ` at ${relay}`}: ${together}${both}`,
     notes: [
       ...(relay === undefined ? [] : [advice(caveat)]),
       advice("Writes and linearizable reads wait. Nothing that was acknowledged is lost."),

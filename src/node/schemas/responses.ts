@@ -442,6 +442,7 @@ const status = z.object({
         "long ago. Absent until the node has heard from a leader",
     )
     .optional(),
+  processId: z.string().describe("A random ID that changes each time the node starts").optional(),
   uptimeMs: ms.describe("The time since the process started, in ms"),
   accessRequired: z
     .boolean()

@@ -307,6 +307,7 @@ export interface NodeStatus
       | "smallValues"
       | "redisRefusals"
       | "defaultSecret"
+      | "processId"
       | "slowParts"
       | "sick"
       | "peers"
@@ -319,6 +320,7 @@ export interface NodeStatus
   readonly digest: number;
   readonly configuration: Configuration;
   readonly defaultSecret?: boolean | undefined;
+  readonly processId?: string;
   readonly slowParts?: readonly SlowPart[] | undefined;
   readonly sick?: boolean | undefined;
   readonly peers: readonly PeerStatus[];
