@@ -31,6 +31,7 @@ import { BulkQueue } from "./steps/bulk-queue.ts";
 import { type ForwardOptions, LeaderRouter } from "./steps/forward.ts";
 import { type BackupWriter, writeBackupFile } from "./streams/backup.ts";
 import type { WatchLimits } from "./streams/watch.ts";
+import { adviseOnPath, matchesRoute } from "./unknown-path.ts";
 
 export interface ApiOptions extends ForwardOptions {
   /** Called when an invariant is violated. The process must then stop. */
@@ -153,11 +154,9 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
 function refuseRoute(context: ApiContext, routes: readonly RouteDeclaration[], gate: Gate): Response {
   const call = new Call(context);
   const path = pathOf(call.target);
-  const candidates = routes.filter((route) => matches(route.path, path));
+  const candidates = routes.filter((route) => matchesRoute(route.path, path));
   if (candidates.length === 0) {
-    const advice = routes.some((route) => matchesWithSlashes(route, context.req.method, path))
-      ? "encode a slash in a key as %2F. If you did, a proxy has decoded it: configure the proxy to pass paths unchanged"
-      : "GET / lists the routes";
+    const advice = adviseOnPath(routes, context.req.method, path);
     const detail = `there is no ${path.slice(0, 200)}; ${advice}`;
     return problemResponse("ROUTE_NOT_FOUND", { detail }, call.requestId());
   }
@@ -192,31 +191,6 @@ function isPreflight(call: Call): boolean {
 
 function allowed(routes: readonly RouteDeclaration[]): string {
   return routes.map(({ method, noHead }) => (method === "GET" && !noHead ? "GET, HEAD" : method)).join(", ");
-}
-
-/** Whether `path` matches `route`. Parameters may be empty here, unlike in the router. */
-function matches(route: string, path: string): boolean {
-  const wanted = route.split("/");
-  const given = path.split("/");
-  return (
-    wanted.length === given.length && wanted.every((part, at) => part.startsWith(":") || part === given[at])
-  );
-}
-
-/** Whether `path` would match `route` if keys could contain unencoded slashes. */
-function matchesWithSlashes(
-  { method, path: route }: RouteDeclaration,
-  requestMethod: string,
-  path: string,
-): boolean {
-  const [before, after] = route.split(/:(?:key|tenant)/);
-  if (
-    before === undefined ||
-    after === undefined ||
-    method !== (requestMethod === "HEAD" ? "GET" : requestMethod)
-  )
-    return false;
-  return path.startsWith(before) && path.endsWith(after) && path.length > before.length + after.length;
 }
 
 function respondToError(error: Error, requestId: string, options: ApiOptions): Response {

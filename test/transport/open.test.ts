@@ -1,5 +1,6 @@
 import { execFile } from "node:child_process";
 import { createServer } from "node:net";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import fc from "fast-check";
 import { afterAll, describe, expect, it } from "vitest";
@@ -137,7 +138,7 @@ describe("opening a transport", () => {
 
 describe("closing a transport", () => {
   it("leaves nothing behind that would keep the process alive", async () => {
-    const script = new URL("./open-and-close.ts", import.meta.url).pathname;
+    const script = fileURLToPath(new URL("./open-and-close.ts", import.meta.url));
     // The child fails if a timer is left, and never exits if a socket is left.
     const { stdout } = await promisify(execFile)(process.execPath, [script], { timeout: 60_000 });
     expect(stdout).toBe("a packet arrived, a snapshot and a join were under way, all are closed\n");

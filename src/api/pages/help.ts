@@ -1,12 +1,16 @@
 import { pathTemplate, type RouteDeclaration } from "../route.ts";
 
 const REQUEST_WIDTH = 35;
+/** The IDs of the routes that a new user needs first. */
+const FIRST = ["incrementCounter", "readCounter"];
 
 /** @param base - the URL of the node, for the example commands. */
 export function helpText(routes: readonly RouteDeclaration[], base: string): string {
+  const isFirst = ({ id }: RouteDeclaration): boolean => FIRST.includes(id);
+  const listed = [...routes.filter(isFirst), ...routes.filter((route) => !isFirst(route))];
   return `Raftally: counters that do not lose a count.
 
-${routes.flatMap(helpLines).join("\n")}
+${listed.flatMap(helpLines).join("\n")}
 
 Try it (-L follows the redirect to the leader):
 

@@ -442,6 +442,18 @@ describe("a target is refused", () => {
     await expectRefusal(response, "ROUTE_NOT_FOUND", message("decoded slash", path));
   });
 
+  it.each([
+    ["/count", "/v1/counters/KEY"],
+    ["/status", "/v1/cluster"],
+    ["/health", "/readyz"],
+    ["/counters/a", "/v1/counters/a?"],
+    ["/counters/a/increment/", "/v1/counters/a/increment?"],
+    ["/v1/cluster/", "/v1/cluster?"],
+    ["/v1/counters/a/", "/v1/counters/a?"],
+  ])("%s by suggesting %s", async (path, meant) => {
+    await expectRefusal(await bench.api.request(path), "ROUTE_NOT_FOUND", expect.stringContaining(meant));
+  });
+
   it("a path that no key explains by naming the list of routes", async () => {
     for (const path of ["/v1/cluster/members/a/b", "/v1/counter/a/increment", "/v1"]) {
       await refuses(() => post(bench, path), "ROUTE_NOT_FOUND", message("no such route", path));
