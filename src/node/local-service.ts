@@ -89,7 +89,7 @@ export class LocalService implements NodeService, NodeView {
   /** Collects the limit checks of the front-end threads for other members. It is set by the front end. */
   collectLimitActivity: (() => Promise<readonly LimitActivity[]>) | undefined;
   collectRefusals: ((query: RefusalQuery) => Promise<readonly ThreadRefusals[]>) | undefined;
-  /** It is set by the front end. */
+  /** Lets the driver notice a stuck front end, which sets it. */
   pingFrontEnd: PingFrontEnd | undefined;
   /** The address of the Redis port. It is set by the front end once that port is open. */
   redisAddress: string | undefined;

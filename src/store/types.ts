@@ -244,7 +244,7 @@ export interface StateLoad {
   readonly isFlushBehind: Int32Array;
   /** What the thread is doing: see `runTask`. */
   readonly task: Int32Array;
-  /** What the flush thread is doing: see `runFlushTask`. */
+  /** The flush thread's latest task: see `runFlushTask`. */
   readonly flushTask: Int32Array;
   /** The tenants of the checks that were applied, with "" for no tenant. */
   readonly tenants: Activity;

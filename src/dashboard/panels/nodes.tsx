@@ -84,7 +84,7 @@ const FAILURES: Readonly<Record<string, string>> = {
   serving: "shutting down",
 };
 
-/** These take the place of the check `health`, and are shown even if the node is ready or does not respond. */
+/** The slow parts replace the check `health`, and are shown even if the node is ready or does not respond. */
 const SLOW_PARTS: Readonly<Record<HealthPart, string>> = {
   log: "slow log",
   flush: "slow flushes",
