@@ -56,8 +56,11 @@ export const healthCommand = command({
     } = parsed.values;
     const name = live ? "livez" : "readyz";
     const probe = `${url}/${name}`;
+    const { fetchRedialing } = await import("../survey/index.ts");
     try {
-      const response = await new NodeClient(url).probe(name, { timeoutMs: timeout });
+      const response = await new NodeClient(url, { fetch: fetchRedialing }).probe(name, {
+        timeoutMs: timeout,
+      });
       const text = response.text.trim();
       if (response.status === 200) {
         terminal.out(text);

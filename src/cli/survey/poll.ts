@@ -15,7 +15,7 @@ import {
   RaftallyError,
 } from "../../client/index.ts";
 import { systemReason } from "../shared/index.ts";
-import { cancellingPendingConnections } from "./pending-connections.ts";
+import { fetchRedialing } from "./redial.ts";
 
 /** Polls the nodes at these URLs, and all members that they list. */
 export async function pollCluster(
@@ -29,7 +29,7 @@ export async function pollCluster(
 function createPoller(timeoutMs: number, token: string | undefined): Poller {
   return {
     timeoutMs,
-    connect: ({ url, node }) => new NodeClient(url, { token, node }),
+    connect: ({ url, node }) => new NodeClient(url, { token, node, fetch: fetchRedialing }),
     describeFailure,
     readSnapshot: (id, client) => fetchSnapshot(client, id, timeoutMs),
   };
@@ -41,7 +41,7 @@ export function fetchStatuses(
   timeoutMs: number,
   token: string | undefined,
 ): Promise<readonly StatusResult[]> {
-  return cancellingPendingConnections(() => findMembers(urls, createPoller(timeoutMs, token)));
+  return findMembers(urls, createPoller(timeoutMs, token));
 }
 
 const TOKEN_ADVICE = "specify --secret-file with the cluster secret, or --token";

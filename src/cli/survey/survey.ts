@@ -3,7 +3,7 @@
 import { locateNodes, type Reply, type Target } from "../../client/doctor/index.ts";
 import { type NodeView, RaftallyClient, RaftallyError, Refused } from "../../client/index.ts";
 import { omitUndefined } from "../shared/index.ts";
-import { cancellingPendingConnections } from "./pending-connections.ts";
+import { fetchRedialing } from "./redial.ts";
 
 export type SurveyedNode =
   | {
@@ -26,19 +26,17 @@ export async function survey(
   timeoutMs: number,
   token: string | undefined,
 ): Promise<readonly SurveyedNode[]> {
-  const found = await cancellingPendingConnections(() =>
-    locateNodes<NodeView>(urls, {
-      timeoutMs,
-      graceMs: 0,
-      query: (target, ms, signal) => queryNode(target, { timeoutMs: ms, signal, token }),
-      identify: ({ id, clusterId, apiUrl = "", peers }) => ({
-        id,
-        clusterId,
-        incarnation: undefined,
-        members: [{ id, api: apiUrl }, ...peers],
-      }),
+  const found = await locateNodes<NodeView>(urls, {
+    timeoutMs,
+    graceMs: 0,
+    query: (target, ms, signal) => queryNode(target, { timeoutMs: ms, signal, token }),
+    identify: ({ id, clusterId, apiUrl = "", peers }) => ({
+      id,
+      clusterId,
+      incarnation: undefined,
+      members: [{ id, api: apiUrl }, ...peers],
     }),
-  );
+  });
   return found.map((node): SurveyedNode => {
     const { url } = node;
     if (!("reason" in node)) return { url, view: node.status, relayed: node.relayed === true };
@@ -62,6 +60,7 @@ async function queryNode(
       urls: [url],
       timeoutMs,
       discoverMs: 0,
+      fetch: fetchRedialing,
       ...once,
       ...omitUndefined({ token }),
     });
