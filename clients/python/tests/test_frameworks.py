@@ -1,5 +1,6 @@
 """The decorators among caches, hooks and the extensions of Django and Flask."""
 
+import asyncio
 import json
 from collections.abc import Iterator
 from decimal import Decimal
@@ -96,6 +97,26 @@ def test_a_ninja_authenticator_that_would_accept_the_refusal_is_an_error(client:
     limit = raftally.django.rate_limit(client, policy="api", subject=lambda _: name, timeout=30)
     with pytest.raises(TypeError):
         method_decorator(limit)(Bearer.authenticate)(Bearer(), RequestFactory().get("/"), "token")
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_refused_ninja_auth_function_lets_nobody_in(client: Client, name: str, is_async: bool) -> None:
+    from ninja import Router
+    from ninja.testing import TestAsyncClient, TestClient
+
+    limit = raftally.django.rate_limit(client, policy="api", subject=lambda _: name, cost=15, timeout=30)
+    router = Router(auth=limit(lambda _: "ada"))
+
+    def greet(request: Any) -> str:
+        return str(request.auth)
+
+    async def greet_async(request: Any) -> str:
+        return greet(request)
+
+    router.get("/")(greet_async if is_async else greet)
+    get: Any = (TestAsyncClient if is_async else TestClient)(router).get
+    served, refused = (asyncio.run(get("/")) if is_async else get("/") for _ in range(2))
+    assert (served.json(), refused.status_code) == ("ada", 401)
 
 
 def test_a_rest_framework_hook_that_would_drop_the_refusal_is_an_error(client: Client, name: str) -> None:

@@ -2,12 +2,16 @@
 
 import asyncio
 import http.client
+import itertools
 import multiprocessing
+import os
+import socket
 import sqlite3
 from collections import defaultdict
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import ExitStack, closing, nullcontext
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
 
 import httpx
 import pytest
@@ -158,6 +162,65 @@ def test_a_pool_that_httpx_cannot_see_does_not_cross_a_fork(node: Node, name: st
         assert increment() == (1 if kind == "timed out" else 2)
 
 
+@pytest.mark.parametrize("kind", ["proxy", "socket pair", "pipe"])
+def test_a_channel_from_before_the_first_call_does_not_cross_a_fork(node: Node, kind: str) -> None:
+    class Relay(httpx.BaseTransport):
+        def __init__(self, channel: object) -> None:
+            self.pools = {"default": [channel]}
+
+        def handle_request(self, request: httpx.Request) -> httpx.Response:
+            return httpx.Response(200, json={})
+
+    def read() -> None:
+        with pytest.raises(RuntimeError, match="before a fork"):
+            client.request("GET", "/v1/top")
+
+    with ExitStack() as stack:
+        ends: Any = multiprocessing.Pipe(duplex=False) if kind == "pipe" else socket.socketpair()
+        for end in ends:
+            stack.enter_context(end)
+        proxy = stack.enter_context(connect(node))
+        client = Client("http://127.0.0.1:1", transport=Relay(proxy if kind == "proxy" else ends[1]))
+        client.request("GET", "/v1/top")
+        fork(read)
+
+
+def connect(node: Node) -> socket.socket:
+    return socket.create_connection(("127.0.0.1", httpx.URL(node.url).port or 80))
+
+
+@pytest.mark.parametrize("kind", ["late", "crowded", "proxy variable", "unrelated"])
+def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
+    node: Node, monkeypatch: pytest.MonkeyPatch, kind: str
+) -> None:
+    """A library written in C has no socket objects."""
+    descriptors = [connect(node).detach()] if kind in ("proxy variable", "unrelated") else []
+    monkeypatch.setenv("http_proxy", node.url if kind == "proxy variable" else "")
+    if kind == "crowded":
+        monkeypatch.setattr("raftally._transports.WATCHED_DESCRIPTORS_MAX", 0)
+    url, calls = node.url, itertools.count(1)
+
+    class Native(httpx.BaseTransport):
+        def handle_request(self, request: httpx.Request) -> httpx.Response:
+            if next(calls) == 30 and not descriptors:
+                descriptors.append(
+                    socket.create_connection(("127.0.0.1", httpx.URL(url).port or 80)).detach()
+                )
+            return httpx.Response(200, json={})
+
+    def read() -> None:
+        with nullcontext() if kind == "unrelated" else pytest.raises(RuntimeError, match="before a fork"):
+            client.request("GET", "/v1/top")
+
+    client = Client("http://127.0.0.1:1", transport=Native())
+    try:
+        for _ in range(30):
+            client.request("GET", "/v1/top")
+        fork(read)
+    finally:
+        os.close(descriptors[0])
+
+
 def test_a_transport_runs_in_the_thread_of_its_caller(node: Node, name: str) -> None:
     with closing(sqlite3.connect(":memory:")) as database:
 
@@ -184,13 +247,24 @@ def test_a_transport_with_a_pool_for_each_loop_serves_any_loop(node: Node, name:
     assert [asyncio.run(client.increment(name))["value"] for _ in range(2)] == [1, 2]
 
 
-def test_a_wrapped_pool_does_not_cross_a_fork(node: Node, name: str) -> None:
-    transport = Pools(lambda: None)
+class Rebuilder(Pools):
+    async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
+        copy = httpx.Request(request.method, request.url, headers=request.headers, content=request.content)
+        return await super().handle_async_request(copy)
+
+
+@pytest.mark.parametrize(
+    ("wrapper", "refusal"), [(Pools, "another event loop or process"), (Rebuilder, "before a fork")]
+)
+def test_a_wrapped_pool_does_not_cross_a_fork(
+    node: Node, name: str, wrapper: type[Pools], refusal: str
+) -> None:
+    transport = wrapper(lambda: None)
     transport.pools[None] = httpx.AsyncHTTPTransport(limits=httpx.Limits(keepalive_expiry=None))
     client = AsyncClient(node.url, transport=transport, timeout=60)
 
     def count() -> None:
-        with pytest.raises(RuntimeError, match="another event loop or process"):
+        with pytest.raises(RuntimeError, match=refusal):
             asyncio.run(client.increment(name))
 
     with closing(asyncio.new_event_loop()) as loop:

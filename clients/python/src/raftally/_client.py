@@ -138,7 +138,7 @@ class Client(BaseClient, BlockingOperations):
 
     def _send(self, step: Send) -> Reply:
         http = self._find_http()
-        descriptors = self._connections.begin_attempt(step.node_url) if self._connections else None
+        descriptors = self._connections.begin_attempt() if self._connections else None
         reply = Attempt(http, step, self._connections).send(http)
         if self._connections:
             self._connections.end_attempt(step.node_url, reply, descriptors)
@@ -249,7 +249,7 @@ class AsyncClient(BaseClient, AsyncOperations):
             await room.acquire()
         http = pool.idle.pop() if pool.idle else httpx.AsyncClient(**self._settings)
         try:
-            descriptors = self._connections.begin_attempt(step.node_url) if self._connections else None
+            descriptors = self._connections.begin_attempt() if self._connections else None
             reply = await Attempt(http, replace(step, timeout=timeout), self._connections).send_async(http)
             if self._connections:
                 self._connections.end_attempt(step.node_url, reply, descriptors)

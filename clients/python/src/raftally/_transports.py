@@ -1,17 +1,15 @@
 """Keeps the connections of a user's transport to the process and the event loop that opened them."""
 
-import _socket
 import asyncio
 import os
-import stat
-from collections import Counter
-from collections.abc import Iterable
-from contextlib import suppress
+import re
 from typing import Any
+from urllib.request import getproxies
 from weakref import WeakSet
 
 import httpx
 
+from ._descriptors import find_peers, holds_channel, list_descriptors
 from ._retries import NEVER_SENT, Reply
 
 Owner = tuple[int, asyncio.AbstractEventLoop]
@@ -21,8 +19,8 @@ FOREIGN_LOOP = (
     "create a transport for each loop, or await aclose() before a loop ends"
 )
 
-# Listing the descriptors is slow in a busy server, and a pool connects in its first attempts.
-WATCHED_ATTEMPTS_PER_NODE = 16
+# Listing more descriptors than this for each attempt would slow a busy server down.
+WATCHED_DESCRIPTORS_MAX = 256
 
 # The connections of clients without a custom transport, which no transport can share.
 own_streams: WeakSet[Any] = WeakSet()
@@ -32,38 +30,15 @@ def find_owner() -> Owner:
     return os.getpid(), asyncio.get_running_loop()
 
 
-def list_descriptors() -> set[str]:
-    """The set is empty if the system does not list them."""
-    try:
-        # The listing has its own descriptor, the lowest free one, which the next connection would get.
-        os.close(free := os.open("/dev/fd", os.O_RDONLY))
-        names = set(os.listdir("/dev/fd"))
-    except OSError:
-        return set()
-    return names - {str(free)}
-
-
-def find_peers(descriptors: Iterable[str]) -> set[Any]:
-    """Returns the remote addresses of the descriptors that are connected sockets."""
-    peers = set()
-    for descriptor in map(int, descriptors):
-        with suppress(OSError):
-            if stat.S_ISSOCK(os.fstat(descriptor).st_mode):
-                # gevent's socket class, or a default timeout, would make the descriptor non-blocking.
-                kind = _socket.SOCK_STREAM | getattr(_socket, "SOCK_NONBLOCK", 0)
-                is_blocking = os.get_blocking(descriptor)
-                socket = _socket.socket(_socket.AF_INET6, kind, 0, descriptor)
-                try:
-                    if is_blocking and not os.get_blocking(descriptor):
-                        os.set_blocking(descriptor, True)
-                    peers.add(socket.getpeername())
-                finally:
-                    socket.detach()
-    return peers - {"", b""}
+def find_port(url: str) -> int:
+    """The URL of a proxy may lack its scheme."""
+    port = re.search(r":(\d+)(?:/|$)", url)
+    return int(port[1]) if port else 443 if url.startswith("https:") else 80
 
 
 class Connections:
     def __init__(self, transport: object) -> None:
+        self._transport = transport
         self._is_mock = isinstance(transport, httpx.MockTransport)
         self._is_local = isinstance(transport, httpx.WSGITransport | httpx.ASGITransport)
         send = getattr(type(transport), "handle_async_request", None)
@@ -74,15 +49,20 @@ class Connections:
         # The process that has used a transport which does not reveal its connections.
         self._opaque_pid: int | None = None
         # Where its hidden connections may lead: to a node, or to a peer that an attempt stayed connected to.
-        self._attempts: Counter[str] = Counter()
+        self._node_urls: set[str] = set()
         self._peers: set[Any] = set()
+        self._is_crowded = False
+        self._has_unwatched_attempt = False
 
-    def begin_attempt(self, node_url: str) -> set[str] | None:
+    def begin_attempt(self) -> set[str] | None:
         """Returns the argument for `end_attempt`."""
         self._close_inherited()
         is_known = self._is_local or (self._is_revealing and self._opaque_pid is None)
-        is_watched = not is_known and self._attempts[node_url] < WATCHED_ATTEMPTS_PER_NODE
-        return list_descriptors() if is_watched else None
+        if is_known or self._is_crowded:
+            return None
+        descriptors = list_descriptors()
+        self._is_crowded = len(descriptors) > WATCHED_DESCRIPTORS_MAX
+        return descriptors
 
     def end_attempt(self, node_url: str, reply: Reply, descriptors: set[str] | None) -> None:
         if self._is_local or isinstance(reply, NEVER_SENT):
@@ -92,13 +72,16 @@ class Connections:
             if self._is_revealing:
                 return
         elif stream := reply.extensions.get("network_stream"):
-            self._is_revealing = True
             if not hasattr(stream, "aclose"):
-                self.add_stream(stream)
-            return
+                return self.add_stream(stream)
+            # A wrapper that builds a new request drops the trace, so its connections have no guard.
+            if "write" in getattr(stream, "__dict__", ()):
+                return
         self._opaque_pid = os.getpid()
-        self._attempts[node_url] += 1
-        if descriptors is not None:
+        self._node_urls.add(node_url)
+        if descriptors is None:
+            self._has_unwatched_attempt = True
+        else:
             self._peers |= find_peers(list_descriptors() - descriptors)
 
     def add_stream(self, stream: Any) -> None:
@@ -137,14 +120,23 @@ class Connections:
                 self._streams.pop(pid, None)
 
     def _may_hide_connections(self) -> bool:
+        kind = type(self._transport)
+        methods = [getattr(kind, name, None) for name in ("handle_request", "handle_async_request")]
+        if holds_channel([self._transport, *methods], ignored=Connections):
+            return True
+        # A library may keep its pool in C, or in a module.
         descriptors = list_descriptors()
         if not descriptors:
             return not self._is_mock
         sockets = [stream.get_extra_info("socket") for stream in own_streams.copy()]
         peers = find_peers(descriptors - {str(socket.fileno()) for socket in sockets if socket})
         # A mock has the URL of a node without connecting to it.
-        urls = [] if self._is_mock else [httpx.URL(url) for url in list(self._attempts)]
-        ports = {url.port or (443 if url.scheme == "https" else 80) for url in urls}
+        if self._is_mock:
+            return not self._peers.isdisjoint(peers)
+        if self._has_unwatched_attempt:
+            return bool(peers)
+        proxies = [url for scheme, url in getproxies().items() if scheme != "no"]
+        ports = set(map(find_port, [*self._node_urls, *proxies]))
         return any(peer in self._peers or (isinstance(peer, tuple) and peer[1] in ports) for peer in peers)
 
     def check_loop(self) -> None:

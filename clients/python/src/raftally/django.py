@@ -3,6 +3,7 @@
 import functools
 import inspect
 import re
+import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from typing import Any, TypeVar, cast
@@ -79,8 +80,14 @@ def is_async(view: Callable[..., Any]) -> bool:
     return iscoroutinefunction(view) or getattr(instance, "view_is_async", False)
 
 
+class Refusal(HttpResponse):  # type: ignore[misc]
+    def __bool__(self) -> bool:
+        """Ninja takes any true result of an `auth` function for a user. Django needs a true response."""
+        return not sys._getframe(1).f_globals.get("__name__", "").startswith(("ninja.", "ninja_extra."))
+
+
 def refuse(status: int) -> HttpResponse:
-    return HttpResponse(format_refusal(status), status=status, content_type=REFUSAL_TYPE)
+    return Refusal(format_refusal(status), status=status, content_type=REFUSAL_TYPE)
 
 
 class UncachedHeaders(ResponseHeaders):  # type: ignore[misc]

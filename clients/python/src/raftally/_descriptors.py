@@ -1,0 +1,81 @@
+"""Finds the open connections of this process, which a forked process would share."""
+
+import _socket
+import gc
+import io
+import logging
+import os
+import stat
+from collections.abc import Iterable
+from contextlib import suppress
+from types import FrameType, FunctionType, ModuleType
+from typing import Any
+
+# The socket of a `requests.Session` behind a proxy is 21 references away from the session.
+REFERENCES_DEPTH_MAX = 32
+
+
+def list_descriptors() -> set[str]:
+    """The set is empty if the system does not list them."""
+    try:
+        # The listing has its own descriptor, the lowest free one, which the next connection would get.
+        os.close(free := os.open("/dev/fd", os.O_RDONLY))
+        names = set(os.listdir("/dev/fd"))
+    except OSError:
+        return set()
+    return names - {str(free)}
+
+
+def find_peers(descriptors: Iterable[str]) -> set[Any]:
+    """Returns the remote addresses of the descriptors that are connected sockets."""
+    peers = set()
+    for descriptor in map(int, descriptors):
+        with suppress(OSError):
+            if stat.S_ISSOCK(os.fstat(descriptor).st_mode):
+                # gevent's socket class, or a default timeout, would make the descriptor non-blocking.
+                kind = _socket.SOCK_STREAM | getattr(_socket, "SOCK_NONBLOCK", 0)
+                is_blocking = os.get_blocking(descriptor)
+                socket = _socket.socket(_socket.AF_INET6, kind, 0, descriptor)
+                try:
+                    if is_blocking and not os.get_blocking(descriptor):
+                        os.set_blocking(descriptor, True)
+                    peers.add(socket.getpeername())
+                finally:
+                    socket.detach()
+    return peers - {"", b""}
+
+
+def holds_channel(roots: list[Any], ignored: type) -> bool:
+    """Whether the objects refer to a connected socket or a pipe, other than the standard streams."""
+    seen: dict[int, Any] = {}
+    for _ in range(REFERENCES_DEPTH_MAX):
+        level = {id(item): item for item in roots if id(item) not in seen}
+        seen |= level
+        if any(map(is_channel, level.values())):
+            return True
+        roots = [referent for item in level.values() for referent in list_referents(item, ignored)]
+    return False
+
+
+def list_referents(item: Any, ignored: type) -> list[Any]:
+    # `isinstance` would evaluate a lazy object. Through these types, every object is reachable.
+    if issubclass(type(item), (ignored, type, ModuleType, FrameType, logging.Logger)):
+        return []
+    if type(item) is FunctionType:
+        return [item.__closure__, item.__defaults__, *map(item.__globals__.get, item.__code__.co_names)]
+    return gc.get_referents(item)
+
+
+def is_channel(item: Any) -> bool:
+    kind = type(item)
+    is_pipe = kind.__name__ == "Connection" and kind.__module__ == "multiprocessing.connection"
+    if not is_pipe and not issubclass(kind, (_socket.socket, io.FileIO)):
+        return False
+    try:
+        descriptor = item.fileno()
+        mode = os.fstat(descriptor).st_mode
+        if issubclass(kind, _socket.socket):
+            item.getpeername()
+    except (OSError, ValueError):
+        return False
+    return descriptor > 2 and (stat.S_ISSOCK(mode) or stat.S_ISFIFO(mode))
