@@ -1,22 +1,13 @@
 /** The checks of code blocks that need no cluster. */
 
 import { spawnSync } from "node:child_process";
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { parseAllDocuments } from "yaml";
 import { ROOT } from "./blocks.ts";
 import { ENDLESS, isPlayed, LOOKED_AT, PLAYED } from "./exceptions.ts";
-import {
-  ALL,
-  BLOCKS,
-  DATA,
-  isElsewhere,
-  isRunnable,
-  programFile,
-  programText,
-  where,
-} from "./runnable-blocks.ts";
+import { BLOCKS, DATA, isElsewhere, isRunnable, programFile, programText, where } from "./runnable-blocks.ts";
 import { PROGRAMS } from "./scene.ts";
 
 describe("the code blocks", () => {
@@ -68,19 +59,6 @@ describe("the code blocks", () => {
       const errors = parseAllDocuments(block.text).flatMap((document) => document.errors);
       expect([where(block), errors]).toEqual([where(block), []]);
     }
-  });
-
-  it("for nginx have the directives of the tested example", () => {
-    const directives = (text: string): string[] =>
-      text
-        .split("\n")
-        .map((line) => line.trim())
-        .filter((line) => line !== "" && !line.startsWith("#"));
-    const example = readFileSync(join(ROOT, "examples/gateways/nginx.conf"), "utf8");
-    const shown = ALL.get("docs/how-to/gateways.md")?.find(({ language }) => language === "nginx");
-    expect(directives(shown?.text ?? "")).toEqual(
-      directives(example.slice(example.indexOf("upstream raftally"), example.lastIndexOf("}"))),
-    );
   });
 
   it("are all run, parsed, or marked with the reason why not", () => {

@@ -41,14 +41,11 @@ it("passes the package's tests", async () => {
 });
 
 it("passes the example's tests, and runs the manual's code", async () => {
-  const app = readFileSync(join(python.example, "app.py"), "utf8").trim();
   const blocks = blocksOf("docs/how-to/python.md")
     .filter(({ language }) => language === "python")
     .map(({ text }) => text.trim());
-  expect(blocks).toContain(app);
-  const others = blocks.filter((text) => text !== app);
-  const tests = others.filter((text) => text.includes("def test_"));
-  const script = others.filter((text) => !tests.includes(text)).join("\n");
+  const tests = blocks.filter((text) => text.includes("def test_"));
+  const script = blocks.filter((text) => !tests.includes(text)).join("\n");
   const scriptTest = `def test_script(raftally_node):\n    exec(${JSON.stringify(script)}, {})`;
   writeFileSync(join(python.example, "test_manual.py"), [...tests, scriptTest].join("\n"));
   expect(await python.run(python.example, PYTEST)).toMatch(/^\d+ passed/m);

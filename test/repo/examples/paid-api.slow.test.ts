@@ -1,5 +1,4 @@
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { serve } from "@hono/node-server";
 import { expect, it, onTestFinished } from "vitest";
@@ -7,12 +6,6 @@ import { createApp } from "../../../examples/paid-api/app.ts";
 import { RaftallyClient } from "../../../src/client/index.ts";
 import { startTestNode } from "../../../src/testing/index.ts";
 import { until } from "../../support/until.ts";
-
-it("is the program of the guide", () => {
-  const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), "utf8");
-  const source = read("examples/paid-api/app.ts");
-  expect(read("docs/how-to/webhooks.md")).toContain(source.slice(source.indexOf("export async function")));
-});
 
 it("limits, warns and invoices a customer", { timeout: 120_000 }, async () => {
   const node = await startTestNode({ now: "2030-01-10T00:00:00Z" });

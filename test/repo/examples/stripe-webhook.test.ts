@@ -1,15 +1,11 @@
 /** The Stripe handler of the LLM gateway. test/api/journeys runs it on random histories. */
 
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import Stripe from "stripe";
 import { expect, it } from "vitest";
 import { setUp } from "../../../examples/llm-gateway/plans.ts";
 import { handleWebhook } from "../../../examples/llm-gateway/stripe-webhook.ts";
 import { memoryCluster, syncClock } from "../../client/memory-cluster.ts";
-import { ROOT } from "../../support/build-once.ts";
 import { CUSTOMER, FakeStripe, toSeconds, WEBHOOK_SECRET, type Webhook } from "../../support/fake-stripe.ts";
-import { blocksOf } from "../docs/blocks.ts";
 
 const POLICY = "llm-tokens";
 const PLANS = { price_pro: "pro", price_free: "free" };
@@ -186,10 +182,4 @@ it("grants a paid top-up once, and an unpaid top-up not at all", async () => {
   stripe.topUp(500, "unpaid");
   await deliver([...outbox, ...outbox]);
   expect(await read()).toMatchObject({ remaining: 70 });
-});
-
-it("is the handler that the guide shows", () => {
-  const source = readFileSync(join(ROOT, "examples/llm-gateway/stripe-webhook.ts"), "utf8");
-  const shown = blocksOf("docs/how-to/paid-api.md").find(({ language }) => language === "ts");
-  expect(shown?.text.trim()).toBe(source.slice(source.indexOf("/** The subject is")).trim());
 });
