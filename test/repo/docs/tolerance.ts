@@ -9,7 +9,7 @@
  * - in sentences: `index 7`, `term 7`, `up to 7`, `at byte 7`, `append 7`, digests, days and times of day, the id that a
  *   recovered cluster draws, the revision at which it continues, and the number in the name of a segment;
  * - the width of columns, and empty lines (curl is told to end each answer with a line, which JSON answers do not);
- * - a line `…` stands for any number of lines.
+ * - a line `…` stands for any number of lines. In wrapped output, `…` stands for any number of words.
  */
 
 const RULES: readonly (readonly [RegExp, string])[] = [
@@ -55,11 +55,13 @@ function figures(line: string): string {
  * @param wrapped whether the program wraps lines, so that line breaks depend on the length of addresses
  */
 export function difference(said: string, printed: string, wrapped = false): string | undefined {
-  const whole = (text: string): string => (wrapped ? text.replaceAll(/\s+/g, " ") : text);
-  const expected = normalised(whole(said));
-  const actual = normalised(whole(printed));
+  const parts = (text: string): readonly string[] =>
+    wrapped ? normalised(text.replaceAll(/\s+/g, " ")).flatMap((line) => line.split(" ")) : normalised(text);
+  const expected = parts(said);
+  const actual = parts(printed);
   if (fits(expected, actual)) return undefined;
-  return `says\n${indent(expected)}\nbut it prints\n${indent(actual)}\nas it came:\n${printed}`;
+  const shown = (all: readonly string[]): string => indent(wrapped ? [all.join(" ")] : all);
+  return `says\n${shown(expected)}\nbut it prints\n${shown(actual)}\nas it came:\n${printed}`;
 }
 
 function fits(expected: readonly string[], actual: readonly string[]): boolean {
