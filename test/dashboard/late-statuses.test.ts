@@ -3,6 +3,8 @@
 import { describe, expect, it } from "vitest";
 import { compareDigests, Prng } from "../../src/base/index.ts";
 import type { NodePicture } from "../../src/client/index.ts";
+import { Access } from "../../src/dashboard/live/access.ts";
+import { Writer } from "../../src/dashboard/live/writer.ts";
 import { ClusterModel } from "../../src/dashboard/model/cluster.ts";
 import { configurationOf, pictureOf, START, urlOf } from "./status-snapshots.ts";
 
@@ -13,7 +15,17 @@ const FAULTS_MS = 40_000;
 const CALM_MS = 20_000;
 const SEEDS = Array.from({ length: 12 }, (_, at) => at + 1);
 
-type Fault = "lost changes" | "diverged replica";
+const CLICK_MS = 4_000;
+/** The time of a scenario's incident, in the midst of the late statuses. */
+const INCIDENT_MS = START + 5 * CLICK_MS;
+/** Later changes raise the revision, so a small loss shows only once the writes pause. */
+const PAUSE_MS = START + FAULTS_MS + 10_000;
+
+interface Scenario {
+  readonly restarts?: false;
+  readonly lostChanges?: number;
+  readonly incident?: "divergence" | "repeated revision" | "stall" | "clock jump" | "new cluster";
+}
 
 /** Three nodes that count, restart and change their leader. */
 class Nodes {
@@ -22,12 +34,17 @@ class Nodes {
   replays = 0;
   revision = 0;
   isDiverged = false;
+  clockAheadMs = 0;
+  /** The state at which the state machines are stuck. */
+  stalled: { readonly applied: number; readonly revision: number } | undefined;
+  #clusterId = "c";
   #leader = "n1";
   #term = 1;
   readonly #processes = new Map(IDS.map((id) => [id, this.#start(START - 60_000)]));
 
   #start(startMs: number) {
-    return { startMs, acknowledgedChanges: 0, replays: 0, revisionAtStart: this.revision };
+    const revisionAtStart: number = this.stalled?.revision ?? this.revision;
+    return { startMs, acknowledgedChanges: 0, replays: 0, revisionAtStart };
   }
 
   count(): void {
@@ -46,43 +63,66 @@ class Nodes {
     this.#term += 1;
   }
 
-  loseChanges(nowMs: number): void {
-    this.revision -= 6;
+  loseChanges(count: number, nowMs: number): void {
+    this.revision -= count;
     this.restart(this.#leader, nowMs);
+  }
+
+  suffer(incident: Scenario["incident"], nowMs: number): void {
+    if (incident === "divergence") this.isDiverged = true;
+    if (incident === "clock jump") this.clockAheadMs = 3_600_000;
+    if (incident === "stall") this.stalled = { applied: this.acknowledged + 1, revision: this.revision };
+    if (incident !== "new cluster") return;
+    this.#clusterId = "d";
+    this.revision = 0;
+    for (const id of IDS) this.restart(id, nowMs);
   }
 
   status(id: string, nowMs: number, hasIds: boolean): NodePicture {
     const { startMs, ...tally } = this.#processes.get(id) ?? this.#start(0);
+    const { applied, revision } = this.stalled ?? { applied: this.acknowledged + 1, revision: this.revision };
     const picture = pictureOf(id, THREE, {
+      clusterId: this.#clusterId,
       role: id === this.#leader ? "leader" : "follower",
       leader: this.#leader,
       term: this.#term,
       commit: this.acknowledged + 1,
-      revision: this.revision,
-      digest: this.acknowledged + Number(this.isDiverged && id === "n3"),
+      applied,
+      revision,
+      digest: applied + Number(this.isDiverged && id === "n3"),
       uptimeMs: nowMs - startMs,
       tally,
     });
     const status = { ...picture.status, ...(hasIds && { processId: `${id} ${startMs}` }) };
-    return { ...picture, status, atMs: nowMs };
+    return { ...picture, status, atMs: nowMs + this.clockAheadMs };
   }
 }
 
-function watch(seed: number, hasIds: boolean, fault?: Fault) {
+async function watch(seed: number, hasIds: boolean, { restarts, lostChanges, incident }: Scenario) {
   const prng = new Prng(seed);
   const nodes = new Nodes();
   const model = new ClusterModel(urlOf("n1"), START);
+  let view = model.view(START);
+  let nowMs = START;
+  let clickRevision = 0;
+  const respond: typeof fetch = async (url) => {
+    if (String(url).endsWith("/v1/cluster")) return Response.json(nodes.status("n1", nowMs, hasIds).status);
+    if (incident !== "repeated revision" || nowMs !== INCIDENT_MS) clickRevision = nodes.revision;
+    return Response.json({ key: "k", value: 1, revision: clickRevision, changed: true, index: 1, term: 1 });
+  };
+  const writer = new Writer({ get: () => view, subscribe: () => () => {} }, new Access(() => [], respond));
   let inFlight: { readonly atMs: number; readonly url: string; readonly picture: NodePicture }[] = [];
   const seen = { lost: 0, hasDiverged: false, overcount: 0 };
-  let asleepUntilMs = 0;
-  for (let nowMs = START; nowMs < START + FAULTS_MS + CALM_MS; nowMs += STEP_MS) {
+  let sleep = { untilMs: 0, closesStreams: false };
+  for (; nowMs < START + FAULTS_MS + CALM_MS; nowMs += STEP_MS) {
     const isRough = nowMs > START && nowMs < START + FAULTS_MS;
-    if (isRough && fault === undefined && prng.chance(0.04)) nodes.restart(prng.pick(IDS), nowMs);
-    if (isRough && prng.chance(0.01)) asleepUntilMs = nowMs + 8_000;
-    if (nowMs === START + FAULTS_MS + 10_000 && fault === "lost changes") nodes.loseChanges(nowMs);
-    nodes.isDiverged = fault === "diverged replica" && nowMs > START + FAULTS_MS;
-    // Later changes raise the revision, so a small loss shows only once the writes pause.
-    if (nowMs < START + FAULTS_MS + 10_000) nodes.count();
+    if (isRough && restarts !== false && prng.chance(0.04)) nodes.restart(prng.pick(IDS), nowMs);
+    if (isRough && prng.chance(0.01)) sleep = { untilMs: nowMs + 8_000, closesStreams: prng.chance(0.5) };
+    if (nowMs === INCIDENT_MS) nodes.suffer(incident, nowMs);
+    if (nowMs === PAUSE_MS) nodes.stalled = undefined;
+    if (nowMs === PAUSE_MS && lostChanges !== undefined) nodes.loseChanges(lostChanges, nowMs);
+    if (nowMs < PAUSE_MS) nodes.count();
+    if (isRough && nowMs % CLICK_MS === 0) await writer.increment("k", 1n);
     for (const id of IDS)
       for (const via of [undefined, "n1", "n1"]) {
         if (isRough && prng.chance(0.5)) continue;
@@ -93,34 +133,57 @@ function watch(seed: number, hasIds: boolean, fault?: Fault) {
         };
         inFlight.push({ atMs, url: urlOf(via ?? id), picture });
       }
-    if (nowMs < asleepUntilMs) continue;
+    if (nowMs < sleep.untilMs) {
+      if (sleep.closesStreams) inFlight = [];
+      continue;
+    }
     const due = inFlight.filter(({ atMs }) => atMs <= nowMs).sort((a, b) => a.atMs - b.atMs);
     inFlight = inFlight.filter(({ atMs }) => atMs > nowMs);
     for (const { url, picture } of due) model.addSnapshot(url, picture, nowMs);
-    const view = model.view(nowMs);
+    view = model.view(nowMs);
     const { lost, acknowledged, replays } = view.promises;
     seen.lost = Math.max(seen.lost, lost);
     seen.hasDiverged ||= compareDigests(view.nodes).fault !== undefined;
     seen.overcount = Math.max(seen.overcount, acknowledged - nodes.acknowledged, replays - nodes.replays);
   }
-  return seen;
+  const { sent, counted, sameRevision } = writer.totals;
+  return {
+    ...seen,
+    sameRevision,
+    uncountedClicks: sent - counted,
+    unseenReplays: nodes.replays - view.promises.replays,
+  };
 }
+
+const KEPT = { lost: 0, hasDiverged: false, overcount: 0, sameRevision: 0, uncountedClicks: 0 };
 
 describe.each([
   ["with process IDs", true],
   ["of older releases", false],
 ])("late statuses from nodes %s", (_, hasIds) => {
-  it.each([
-    ["break no promise, and count nothing twice", undefined, {}],
-    ["do not hide lost changes", "lost changes", { lost: 6 }],
-    ["do not hide a diverged replica", "diverged replica", { hasDiverged: true }],
-  ] as const)("%s", (_, fault, expected) => {
+  it.each<[string, Scenario, object]>([
+    ["break no promise, and count nothing twice", {}, {}],
+    ["break no promise while the state machines are stalled", { incident: "stall" }, {}],
+    ["break no promise when the nodes' clocks jump", { incident: "clock jump" }, {}],
+    ["break no promise when a new cluster repeats the clicks' revisions", { incident: "new cluster" }, {}],
+    [
+      "do not hide lost changes, or recognised retries",
+      { restarts: false, lostChanges: 6 },
+      { lost: 6, unseenReplays: 0 },
+    ],
+    // Changes that a dead process never reported raise the revision, so they hide a loss of the same size.
+    [
+      "do not hide lost changes after restarts",
+      { lostChanges: 300 },
+      { lost: expect.toSatisfy((lost) => lost > 0 && lost <= 300) },
+    ],
+    ["do not hide a diverged replica", { incident: "divergence" }, { hasDiverged: true }],
+    ["do not hide two clicks with one revision", { incident: "repeated revision" }, { sameRevision: 1 }],
+  ])("%s", async (_, scenario, expected) => {
     for (const seed of SEEDS)
-      expect({ seed, ...watch(seed, hasIds, fault) }).toEqual({
+      expect({ seed, ...(await watch(seed, hasIds, scenario)) }).toMatchObject({
         seed,
-        lost: 0,
-        hasDiverged: false,
-        overcount: 0,
+        ...KEPT,
         ...expected,
       });
   });

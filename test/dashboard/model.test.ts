@@ -20,24 +20,28 @@ function counting(id: string, { acknowledged, revision, start = 0, uptimeMs = 1_
   return pictureOf(id, THREE, { revision, uptimeMs, tally });
 }
 
+function leaderAt(revision: number): NodePicture["status"] {
+  return pictureOf("n1", THREE, { revision }).status;
+}
+
 describe("the ledger of promises", () => {
   it("finds nothing lost where each node has applied at least what it acknowledged", () => {
     const ledger = new PromiseTracker();
     ledger.addSnapshot(counting("n1", { acknowledged: 300, revision: 310 }));
     ledger.addSnapshot(counting("n2", { acknowledged: 10, revision: 310 }));
-    expect(ledger.promises(310, START)).toMatchObject({ acknowledged: 310, lost: 0, replays: 4 });
+    expect(ledger.promises(leaderAt(310), START)).toMatchObject({ acknowledged: 310, lost: 0, replays: 4 });
   });
 
   it("finds a node that acknowledged more than it applied", () => {
     const ledger = new PromiseTracker();
     ledger.addSnapshot(counting("n1", { acknowledged: 13, revision: 110, start: 100 }));
     // Not at once: plain adds are answered a moment before they are applied.
-    expect(ledger.promises(110, START).lost).toBe(0);
+    expect(ledger.promises(leaderAt(110), START).lost).toBe(0);
     ledger.addSnapshot(counting("n1", { acknowledged: 20, revision: 110, start: 100, uptimeMs: 4_500 }));
-    expect(ledger.promises(110, START + 2_900).lost).toBe(0);
-    expect(ledger.promises(110, START + 3_000).lost).toBe(3);
+    expect(ledger.promises(leaderAt(110), START + 2_900).lost).toBe(0);
+    expect(ledger.promises(leaderAt(110), START + 3_000).lost).toBe(3);
     ledger.addSnapshot(counting("n1", { acknowledged: 20, revision: 113, start: 100, uptimeMs: 4_600 }));
-    expect(ledger.promises(113, START + 3_100).lost).toBe(0);
+    expect(ledger.promises(leaderAt(113), START + 3_100).lost).toBe(0);
   });
 
   it("does not take for lost what a node that died had answered and not applied yet", () => {
@@ -45,7 +49,7 @@ describe("the ledger of promises", () => {
     ledger.addSnapshot(counting("n1", { acknowledged: 13, revision: 10 }));
     for (const laterMs of [0, 3_000, 6_000, 60_000]) {
       ledger.addSnapshot(counting("n2", { acknowledged: 0, revision: 13, uptimeMs: 1_000 + laterMs }));
-      expect(ledger.promises(13, START + laterMs).lost).toBe(0);
+      expect(ledger.promises(leaderAt(13), START + laterMs).lost).toBe(0);
     }
   });
 
@@ -53,16 +57,19 @@ describe("the ledger of promises", () => {
     const ledger = new PromiseTracker();
     ledger.addSnapshot(counting("n1", { acknowledged: 50, revision: 50, uptimeMs: 90_000 }));
     ledger.addSnapshot(counting("n1", { acknowledged: 5, revision: 55, start: 50, uptimeMs: 700 }));
-    expect(ledger.promises(55, START)).toMatchObject({ acknowledged: 55, lost: 0 });
+    expect(ledger.promises(leaderAt(55), START)).toMatchObject({ acknowledged: 55, lost: 0 });
   });
 
   it("knows a process that was started again by its beginning, too: it may have run for longer by now", () => {
     const ledger = new PromiseTracker();
     ledger.addSnapshot(counting("n1", { acknowledged: 35_000, revision: 35_000, uptimeMs: 120_000 }));
-    ledger.promises(35_000, START);
+    ledger.promises(leaderAt(35_000), START);
     const later = { acknowledged: 5, revision: 35_005, start: 35_000, uptimeMs: 600_000 };
     ledger.addSnapshot(counting("n1", later));
-    expect(ledger.promises(35_005, START + 700_000)).toMatchObject({ acknowledged: 35_005, lost: 0 });
+    expect(ledger.promises(leaderAt(35_005), START + 700_000)).toMatchObject({
+      acknowledged: 35_005,
+      lost: 0,
+    });
   });
 
   it("finds changes that died with the leader that had acknowledged them", () => {
@@ -70,10 +77,10 @@ describe("the ledger of promises", () => {
     ledger.addSnapshot(counting("n1", { acknowledged: 50, revision: 50 }));
     ledger.addSnapshot(counting("n2", { acknowledged: 0, revision: 46 }));
     // Not at once: who is elected applies what it already holds a moment later.
-    expect(ledger.promises(46, START).lost).toBe(0);
-    expect(ledger.promises(46, START + 3_000).lost).toBe(0);
-    expect(ledger.promises(46, START + 6_000).lost).toBe(4);
-    expect(ledger.promises(50, START + 6_100).lost).toBe(0);
+    expect(ledger.promises(leaderAt(46), START).lost).toBe(0);
+    expect(ledger.promises(leaderAt(46), START + 3_000).lost).toBe(0);
+    expect(ledger.promises(leaderAt(46), START + 6_000).lost).toBe(4);
+    expect(ledger.promises(leaderAt(50), START + 6_100).lost).toBe(0);
   });
 
   it("does not judge while nobody leads", () => {

@@ -25,6 +25,7 @@ function writerFor(...answers: readonly Answer[]): {
   const sent: Sent[] = [];
   const send: typeof fetch = async (input, init) => {
     const url = String(input);
+    if (url.endsWith("/v1/cluster")) return Response.json(VIEW.leader?.statusSnapshot?.status);
     // What the client asks beside the writes, to learn who belongs to the cluster.
     if (!url.endsWith("/increment")) return new Response("{}", { status: 503 });
     const key = new Headers(init?.headers).get("idempotency-key");

@@ -126,10 +126,12 @@ export class Writer {
     this.#totals = { ...this.#totals, sent: this.#totals.sent + 1 };
     const startMs = performance.now();
     const finish = this.#onSend?.();
+    const clusterId = currentClusterId(this.#store.get());
     let result: ClickResult;
     try {
       const done = await this.#incrementWithRetries(key, by, idempotencyKey);
       const ms = performance.now() - startMs;
+      await this.#checkRevision(done.revision, clusterId);
       result = this.#recordSuccess(done, { key, by, ms, attempts });
     } catch (error) {
       result = this.#recordFailure(error, key);
@@ -154,6 +156,22 @@ export class Writer {
     }
   }
 
+  /** @param clusterId - the cluster that the page knew when it sent the click. */
+  async #checkRevision(revision: number, clusterId: string | undefined): Promise<void> {
+    const change = `${revision} ${clusterId}`;
+    const isRepeated = this.#revisions.has(change);
+    this.#revisions.add(change);
+    if (this.#revisions.size > REVISIONS_MAX)
+      this.#revisions.delete(this.#revisions.keys().next().value ?? "");
+    if (!isRepeated) return;
+    // A new cluster can respond before its first status snapshot arrives.
+    const status = await this.client()
+      .status()
+      .catch(() => undefined);
+    if (clusterId === undefined || status?.clusterId === clusterId)
+      this.#totals = { ...this.#totals, sameRevision: this.#totals.sameRevision + 1 };
+  }
+
   #recordSuccess(
     done: Incremented,
     {
@@ -165,22 +183,12 @@ export class Writer {
   ): ClickResult {
     // A node that forwards the write to the leader may have retried it too. Only `replayed` reveals such a retry.
     const retries = Math.max(attempts.count - 1, done.replayed ? 1 : 0);
-    const change = `${done.revision} ${currentClusterId(this.#store.get())}`;
-    const isDuplicate = this.#revisions.has(change);
-    this.#revisions.add(change);
-    if (this.#revisions.size > REVISIONS_MAX) {
-      for (const oldest of this.#revisions) {
-        this.#revisions.delete(oldest);
-        break;
-      }
-    }
-    const { counted, retried, replayed, sameRevision } = this.#totals;
+    const { counted, retried, replayed } = this.#totals;
     this.#totals = {
       ...this.#totals,
       counted: counted + 1,
       retried: retried + (retries > 0 ? 1 : 0),
       replayed: replayed + (done.replayed ? 1 : 0),
-      sameRevision: sameRevision + (isDuplicate ? 1 : 0),
     };
     const { nodes } = this.#store.get();
     const node = nodes.find(({ url, route }) => route === "advertised" && url === attempts.responderUrl)?.id;

@@ -187,7 +187,7 @@ export class ClusterModel {
       health,
       configuration: this.#configuration,
       leader,
-      promises: this.#promiseTracker.promises(isCurrent ? leaderStatus.revision : undefined, nowMs),
+      promises: this.#promiseTracker.promises(isCurrent ? leaderStatus : undefined, nowMs),
       term,
       commit: this.#commits.at(-1)?.commit ?? 0,
       events: this.#events,

@@ -3,6 +3,8 @@
 import type { NodePicture } from "../../client/index.ts";
 import { type Process, Processes } from "./processes.ts";
 
+type Progress = Pick<NodePicture["status"], "revision" | "applied" | "last">;
+
 /** The totals of one node since its process started. */
 interface NodeTotals {
   readonly id: string;
@@ -73,8 +75,8 @@ export class PromiseTracker {
     return Math.max(0, ...this.#processes.all.map(({ latest }) => latest.status.term));
   }
 
-  /** @param leaderRevision - the current revision of the leader; undefined if there is no leader. */
-  promises(leaderRevision: number | undefined, nowMs: number): Promises {
+  /** @param leader - undefined if there is no leader. */
+  promises(leader: Progress | undefined, nowMs: number): Promises {
     const running = this.#processes.all.filter(({ latest }) => latest.status.state === "running");
     const sum = (select: (tally: NodePicture["tally"]) => number): number =>
       running.reduce((total, { latest }) => total + select(latest.tally), 0);
@@ -91,6 +93,8 @@ export class PromiseTracker {
         applied: process.latest.status.revision - process.latest.tally.revisionAtStart,
       }));
     const lostPerNode = perNode.map(({ settled, applied }) => Math.max(0, settled - applied));
+    const commit = Math.max(0, ...[...(due?.byProcess.values() ?? [])].map(({ status }) => status.commit));
+    const leaderRevision = leader === undefined || isApplying(leader, commit) ? undefined : leader.revision;
     const lostInCluster = this.#missing(due?.total ?? 0, leaderRevision, nowMs);
     return {
       perNode,
@@ -136,5 +140,10 @@ export class PromiseTracker {
  */
 function settledChanges({ status }: NodePicture, before: NodePicture | undefined): number {
   if (before === undefined || status.uptimeMs - before.status.uptimeMs < SETTLE_MS / 2) return 0;
-  return before.tally.acknowledgedChanges;
+  return isApplying(status, before.status.commit) ? 0 : before.tally.acknowledgedChanges;
+}
+
+/** Whether the node's log has unapplied entries up to `index`. Their changes are late, but not lost. */
+function isApplying({ applied, last }: Progress, index: number): boolean {
+  return applied < Math.min(last, index);
 }

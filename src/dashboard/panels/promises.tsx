@@ -76,9 +76,8 @@ function checkLostCounts({ promises }: ClusterView): Finding {
   const summary =
     lost > 0
       ? "The leader has applied fewer changes than the nodes acknowledged"
-      : "A change counts as lost if it is not applied 3 s after its acknowledgement";
-  const caption =
-    lost > 0 ? `acknowledged changes were not applied` : `acknowledged, and all of them applied: 0 lost`;
+      : "A change counts as lost if a node has applied its log, and still lacks the change after 3 s";
+  const caption = lost > 0 ? `acknowledged changes were not applied` : "acknowledged, and 0 lost";
   return {
     tone: lost > 0 ? "bad" : "good",
     figure: formatInteger(lost > 0 ? lost : acknowledged),
