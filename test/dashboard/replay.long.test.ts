@@ -11,7 +11,7 @@ afterEach(() => stage.closePages());
 afterAll(() => stage.close(), 60_000);
 
 const POLL = { timeout: 30_000 };
-const BALLOT = "preCampaign .*preVote .*campaign .*vote .*win commit .*follow click$";
+const BALLOT = "preCampaign .*preVote .*campaign .*vote .*win follow commit .*click$";
 
 async function awaitHealthy(page: Page): Promise<void> {
   await verdict(page, /3 of 3 nodes, \w+ leads term/);
@@ -30,6 +30,13 @@ async function readReplay(page: Page): Promise<{ kinds: string; end: string | nu
   const end = await page.locator("#replay-text[aria-live]").textContent();
   await page.keyboard.press("Escape");
   return { kinds: kinds.join(" "), end };
+}
+
+async function readLogs(page: Page): Promise<{ isDimmed: boolean; hasNote: boolean }> {
+  const isDimmed = await page
+    .locator(".log-lane .log-strip")
+    .evaluateAll((strips) => strips.every((strip) => Number(getComputedStyle(strip).opacity) < 0.5));
+  return { isDimmed, hasNote: await page.locator(".log-live").isVisible() };
 }
 
 describe("the replay", { timeout: 180_000 }, () => {
@@ -52,6 +59,12 @@ describe("the replay", { timeout: 180_000 }, () => {
         end: expect.stringMatching(/counted.* returned \d/),
       });
 
+    await cluster.heal();
+    await expect
+      .poll(async () => (await readReplay(page)).kinds, POLL)
+      .toMatch(/commit return follow click$/);
+    expect(await readLogs(page)).toEqual({ isDimmed: false, hasNote: false });
+
     // Leaving the replay has returned the focus to its button.
     await page.keyboard.press("Enter");
     await page.locator(`.replay [data-node="${old}"][data-look="down"]`).waitFor();
@@ -64,6 +77,7 @@ describe("the replay", { timeout: 180_000 }, () => {
     await card.getByRole("button", { name: "Back", exact: true }).click();
     expect(await text.textContent()).toBe(paused);
     expect((await page.locator(".replay-stack").boundingBox())?.height).toBe(height);
+    expect(await readLogs(page)).toEqual({ isDimmed: true, hasNote: true });
     expect(await violations(page)).toEqual([]);
     await card.getByRole("button", { name: "Return to live" }).click();
     await page.locator(".topology-legend").waitFor();
@@ -71,7 +85,7 @@ describe("the replay", { timeout: 180_000 }, () => {
   });
 
   it.for(["isolated", "silent"])(
-    "shows that the leader was %s, and does not play under reduced motion",
+    "shows that the leader was %s, scrolls into view on a phone, and does not play under reduced motion",
     async (fault, context) => {
       const cluster = await stage.real(context);
       await cluster.heal();
@@ -86,7 +100,11 @@ describe("the replay", { timeout: 180_000 }, () => {
         .toMatch(new RegExp(`^lead ${fault} .*${BALLOT}`));
       const card = page.locator("#topology-card");
       const height = (await card.boundingBox())?.height;
+      await page.locator(".replay-button").evaluate((button) => button.scrollIntoView({ block: "end" }));
       await page.keyboard.press("Enter");
+      const box = await page.locator(".replay").boundingBox();
+      expect(box?.y).toBeGreaterThanOrEqual(0);
+      expect((box?.y ?? 0) + (box?.height ?? 0)).toBeLessThanOrEqual(700);
       expect(await card.getByRole("button", { name: "Play", exact: true }).count()).toBe(1);
       expect((await card.boundingBox())?.height).toBe(height);
       await cluster.heal();

@@ -70,6 +70,11 @@ class ReportingCluster extends Cluster {
     return this;
   }
 
+  /** Reports a start, as a new process does. */
+  reportStart(member: Member): void {
+    this.#telemetry(member).report({ kind: "started", last: 1, committed: 1 });
+  }
+
   events(): ClusterEvent[] {
     return JSON.parse(
       JSON.stringify(this.members.flatMap((member) => this.#telemetry(member).events(0).events)),
@@ -122,13 +127,13 @@ function watching(...views: readonly ClusterView[]): ElectionRecord {
 
 const KILLED = withoutLeader("connecting", ["n2"]);
 const ISOLATED = view({ n1: { role: "leader", term: 1, misses: ["n2", "n3"] } });
-const BALLOT = ["preCampaign n2", "preVote n3", "campaign n2", "vote n3", "win n2", "commit n2"];
+const BALLOT = ["preCampaign n2", "preVote n3", "campaign n2", "vote n3", "win n2", "follow n3", "commit n2"];
 
 describe("the replay", () => {
   it("orders the steps by cause, in whichever order the streams arrive and repeat", () => {
     const events = failOver().events();
     const steps = replay(events, watching(KILLED));
-    expect(outline(steps)).toEqual(["lead n1", "down n1", ...BALLOT, "follow n3", "click"]);
+    expect(outline(steps)).toEqual(["lead n1", "down n1", ...BALLOT, "click"]);
     expect(story(steps)).toBeMessage("replay: killed leader");
     const reversed = events.toSorted((a, b) => b.node.localeCompare(a.node));
     expect(replay([...reversed, ...events], watching(KILLED))).toEqual(steps);
@@ -161,11 +166,11 @@ describe("the replay", () => {
     cluster.cut.clear();
     cluster.tick(5);
     const steps = replay(cluster.events(), watching(ISOLATED));
-    expect(outline(steps).slice(2)).toEqual([...BALLOT, "loseQuorum n1", "follow n1 n3", "click"]);
+    expect(outline(steps).slice(2)).toEqual([...BALLOT, "loseQuorum n1", "follow n1", "click"]);
     const draw = (kind: string): string[] => {
       const { nodes, edges } = buildReplayScene(
         steps,
-        steps.findIndex((step) => step.kind === kind),
+        steps.findLastIndex((step) => step.kind === kind),
         IDS,
       );
       return [...nodes.map(({ appearance }) => appearance), ...edges.map(({ state }) => state)];
@@ -175,15 +180,65 @@ describe("the replay", () => {
     expect(draw("follow")).toEqual(["follower", "leader", "follower", "open", "open", "open"]);
   });
 
+  it.for([
+    ["restarted", KILLED, "down"],
+    ["resumed", withoutLeader("silent", []), "silent"],
+  ] as const)(
+    "shows a leader that was %s return after the commit, in a step of its own",
+    ([how, seen, look]) => {
+      const cluster = failOver();
+      if (how === "restarted") cluster.reportStart(cluster.at(1));
+      cluster.cut.clear();
+      cluster.tick(5);
+      const steps = replay(cluster.events(), watching(seen));
+      expect(outline(steps).slice(2)).toEqual([...BALLOT, "return n1", "follow n1", "click"]);
+      const looks = [-4, -3].map(
+        (at) => buildReplayScene(steps, steps.length + at, IDS).nodes[0]?.appearance,
+      );
+      expect(looks).toEqual([look, "follower"]);
+      expect(story(steps.slice(-3, -1))).toBeMessage(`replay: ${how} leader`);
+    },
+  );
+
+  it("shows the restart of the old leader before the election that it wins", () => {
+    const cluster = new ReportingCluster(3);
+    cluster.reportStart(cluster.at(1));
+    cluster.loseLeader().tick(60, [cluster.at(1)]);
+    cluster.cut.clear();
+    cluster.cut.add(cluster.at(3).id);
+    cluster.elect(cluster.at(2));
+    const steps = outline(replay(cluster.events(), watching(KILLED)));
+    expect(steps.slice(1, 3)).toEqual(["down n1", "return n1"]);
+    expect(steps.slice(-6, -1)).toEqual(["vote n2", "win n1", "follow n2", "missing", "commit n1"]);
+  });
+
+  it("shows the commit after the restart if the majority needed the restarted node", () => {
+    const cluster = new ReportingCluster(3).loseLeader();
+    cluster.drops = ({ kind, to }) => to === "n3" && !/vote/i.test(kind);
+    cluster.elect(cluster.at(2));
+    cluster.reportStart(cluster.at(1));
+    cluster.cut.clear();
+    cluster.tick(5, [cluster.at(2)]);
+    const steps = outline(replay(cluster.events(), watching(KILLED)));
+    expect(steps.slice(-4, -1)).toEqual(["return n1", "follow n1", "commit n2"]);
+  });
+
+  it("leaves out a restart after the node has followed the new leader", () => {
+    const cluster = failOver();
+    cluster.reportStart(cluster.at(3));
+    expect(outline(replay(cluster.events())).slice(2, -1)).toEqual(BALLOT);
+  });
+
   it("shows a handover, which has no pre-vote", () => {
     const cluster = new ReportingCluster(3);
     cluster.transfer(cluster.at(1), cluster.at(3).id);
     cluster.tick(3);
-    expect(outline(replay(cluster.events())).slice(1, -2)).toEqual([
+    expect(outline(replay(cluster.events())).slice(1, -1)).toEqual([
       "takeOver n1",
       "campaign n3",
       "vote n1 n2",
       "win n3",
+      "follow n1 n2",
       "commit n3",
     ]);
   });
@@ -195,7 +250,7 @@ describe("the replay", () => {
     cluster.cut.clear();
     cluster.tick(5);
     cluster.loseLeader().elect(cluster.at(2));
-    expect(outline(replay(cluster.events())).slice(2, -2)).toEqual(BALLOT);
+    expect(outline(replay(cluster.events())).slice(2, -1)).toEqual(BALLOT);
   });
 
   it("shows a split vote of five nodes before the term that decides", () => {
@@ -228,7 +283,7 @@ describe("the replay", () => {
         .filter(({ node }) => node !== id),
     );
     expect(outline(steps).slice(2, -1)).toEqual(
-      id === "n2" ? ["missing", "win n2", "missing", "follow n3"] : [...BALLOT, "missing"],
+      id === "n2" ? ["missing", "win n2", "follow n3", "missing"] : BALLOT.with(-2, "missing"),
     );
   });
 

@@ -18,7 +18,7 @@ export function LogPanel(): VNode {
   const root = useRef<HTMLDivElement>(null);
   const width = useWidth(root);
   return (
-    <Card name="log" title="The log">
+    <Card name="log" title="The log" actions={<p class="log-live">Live, not part of the replay</p>}>
       <div id="log" class="log" ref={root}>
         <LaneList width={width} />
         <p class="small faint">

@@ -38,7 +38,10 @@ export function Player({ steps, members, width, onClose }: PlayerProps): VNode {
     return () => clearTimeout(timer);
   }, [plays, step]);
   const playButton = useRef<HTMLButtonElement>(null);
-  useLayoutEffect(() => playButton.current?.focus({ preventScroll: true }), []);
+  useLayoutEffect(() => {
+    playButton.current?.closest(".card")?.scrollIntoView({ block: "nearest" });
+    playButton.current?.focus({ preventScroll: true });
+  }, []);
   useShortcuts([
     { key: "ArrowLeft", description: "go back a step in the replay", run: () => move(-1) },
     { key: "ArrowRight", description: "go to the next step of the replay", run: () => move(1) },

@@ -38,6 +38,8 @@ export interface Election {
   readonly winner: Readonly<Leadership>;
   /** The reports of the terms after `previous`, up to the winner's. Each node's reports are in the node's own order. */
   readonly reports: readonly Report[];
+  /** The nodes that started after they had last known `previous` as the leader, and before they entered the winner's term. */
+  readonly restarted: readonly string[];
   /** The clicks that were in flight, oldest first. A click that is still waiting has no result. */
   readonly clicks: readonly (ClickResult | undefined)[];
 }
@@ -64,8 +66,9 @@ export class ElectionRecord {
 
   addEvent(event: ClusterEvent): void {
     const { node, peer, election, kind } = event;
-    if (election === undefined && kind !== "leader") return;
-    const report = { ...event, step: peer === undefined ? "win" : "follow", ...election };
+    if (election === undefined && kind !== "leader" && kind !== "started") return;
+    const step = kind === "started" ? "start" : peer === undefined ? "win" : "follow";
+    const report = { ...event, step, ...election };
     const reports = this.#reports.get(node) ?? new Map<string, Report>();
     // A restarted node reuses sequence numbers, so the key includes the timestamp.
     this.#reports.set(node, reports.set(`${event.atMs}/${event.seq}`, report));
@@ -105,16 +108,21 @@ export class ElectionRecord {
   latest(): Election | undefined {
     const [winner, previous] = this.#leaders;
     if (winner === undefined || previous === undefined) return undefined;
-    const reports = [...this.#reports.keys()].sort().flatMap((node) => {
+    const recent = [...this.#reports.keys()].sort().flatMap((node) => {
       const own = [...(this.#reports.get(node)?.values() ?? [])];
       // A pre-vote after which the node returned to the previous leader is no part of this election.
-      const start = own.findLastIndex(({ step, term }) => step === "follow" && term <= previous.term) + 1;
-      return own.slice(start).filter(({ term }) => term > previous.term && term <= winner.term);
+      const start =
+        own.findLastIndex(({ step, term }) => ["follow", "win"].includes(step) && term <= previous.term) + 1;
+      return own.slice(start).filter(({ term }) => term <= winner.term);
     });
+    const reports = recent.filter(({ step, term }) => step !== "start" && term > previous.term);
+    // A node that starts in term 0 is new.
+    const starts = recent.filter(({ step, term }) => step === "start" && term > 0 && term < winner.term);
+    const restarted = [...new Set(starts.map(({ node }) => node))];
     const clicks = this.#clicks.filter(
       ({ fromTerm, toTerm }) => fromTerm < winner.term && toTerm > previous.term,
     );
-    return { previous, winner, reports, clicks: clicks.map(({ result }) => result) };
+    return { previous, winner, reports, restarted, clicks: clicks.map(({ result }) => result) };
   }
 
   #addLeader(id: string, term: number): void {

@@ -26,7 +26,9 @@ export function buildReplayScene(
   const leader = past.findLast(({ role }) => role === "leader")?.nodes[0];
   const nodes = ids.map((id, at): SceneNode => {
     // A node that only follows in the end may have been down during the election.
-    const takesPart = steps.some((step) => step.kind !== "follow" && step.nodes.includes(id));
+    const takesPart = steps.some(
+      (step) => !["follow", "return"].includes(step.kind) && step.nodes.includes(id),
+    );
     const own = past.filter((step) => step.nodes.includes(id));
     const last = own.findLast((step) => step.role)?.role ?? (takesPart ? "follower" : "unheard");
     const [appearance, role] = LOOKS[last === "leader" && id !== leader ? "formerLeader" : last];

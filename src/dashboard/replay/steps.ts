@@ -1,6 +1,6 @@
 /**
  * Turns an election into steps with one sentence each. The nodes' clocks can differ by more than an election takes, so the
- * steps are ordered by term, and within a term by cause: pre-vote, candidacy, votes, victory, commit.
+ * steps are ordered by term, and within a term by cause: pre-vote, candidacy, votes, victory, followers, commit.
  */
 
 import { formatDuration, formatInteger, formatList } from "../format.ts";
@@ -22,7 +22,7 @@ export interface Step {
 
 /** @param members - the current voters, which are used if no report names the voters of the election. */
 export function buildSteps(election: Election, members: readonly string[]): readonly Step[] {
-  const { previous, winner, reports } = election;
+  const { previous, winner, reports, restarted } = election;
   const terms = [...new Set([...reports.map(({ term }) => term), winner.term])].sort((a, b) => a - b);
   const ballots = terms.flatMap((term, at) => {
     const first = (terms[at - 1] ?? previous.term) + 1;
@@ -36,15 +36,25 @@ export function buildSteps(election: Election, members: readonly string[]): read
     const text = `${node} has stepped down by itself, because a leader that hears from no majority cannot commit writes.`;
     return { kind: "loseQuorum", text, nodes: [node], role: "follower" };
   });
-  // Unless the old leader took part, nothing shows that it stepped down before the election.
-  const tookPart = ballots.some(({ nodes }) => nodes.includes(previous.id));
+  const cause = causeStep(election);
+  const recovery = [...returnSteps(election, cause), ...stepDown];
+  // Unless a node took part, nothing shows that it was back, or had stepped down, before the election ended.
+  const tookPart = (id: string): boolean => ballots.some(({ nodes }) => nodes.includes(id));
+  const isLate = (id: string): boolean =>
+    !tookPart(id) && (restarted.includes(id) || (id === previous.id && cause.kind === previous.fault?.kind));
   const voters = reports.find((report) => report.voters !== undefined)?.voters ?? members;
   const text = `${previous.id} leads term ${previous.term}, so all writes go through it: a term is a numbered period with at most one leader.`;
   return [
     { kind: "lead", text, nodes: [previous.id], role: "leader", term: previous.term },
-    causeStep(election),
-    ...(tookPart ? [...stepDown, ...ballots] : [...ballots, ...stepDown]),
-    ...closingSteps(election, voters),
+    cause,
+    ...recovery.filter(({ nodes }) => nodes.some(tookPart)),
+    ...ballots,
+    ...closingSteps(
+      election,
+      voters,
+      isLate,
+      recovery.filter(({ nodes }) => !nodes.some(tookPart)),
+    ),
     { kind: "click", text: describeClicks(election), nodes: [] },
   ];
 }
@@ -73,6 +83,16 @@ function causeStep({ previous: { id, term, fault }, reports }: Election): Step {
       ? `This page loses contact with ${id}, as it does when a node is killed.`
       : `${id} falls silent without closing its connection, as a paused node does.`;
   return { kind: fault.kind, text, nodes, role: fault.kind };
+}
+
+function returnSteps({ previous: { id }, reports, restarted }: Election, cause: Step): readonly Step[] {
+  const steps = restarted.map((node): Step => {
+    const text = `${node} restarts as a follower, with the log that it had on its disk.`;
+    return { kind: "return", text, nodes: [node], role: "follower" };
+  });
+  const isHeard = reports.some(({ node, peer, step }) => node === id || (peer === id && step !== "follow"));
+  if (!["down", "silent"].includes(cause.kind) || !isHeard || restarted.includes(id)) return steps;
+  return [...steps, { kind: "return", text: `${id} responds again.`, nodes: [id], role: "follower" }];
 }
 
 function termSteps({ previous, winner, reports: all }: Election, term: number): readonly Step[] {
@@ -143,42 +163,59 @@ function victorySteps(id: string, term: number, own: readonly Report[]): readonl
   const victory = { kind: "win", nodes: [id], role: "leader", term } as const;
   const isOlder = win !== undefined && win.voters === undefined;
   const votes = select(own, "vote").length + 1;
-  const steps: Step[] =
-    win?.voters === undefined || select(own, "campaign", "takeOver").length === 0
-      ? [
-          missing(
-            isOlder
-              ? `${id} runs an older version, which reports neither votes nor commits`
-              : `this page lacks the report of ${id} on its votes`,
-          ),
-          { ...victory, text: `${id} becomes the leader of term ${term}.` },
-        ]
-      : [
-          {
-            ...victory,
-            text: `${id} gets ${votes} of ${win.voters.length} votes, which is a majority (more than half), so it leads term ${term}.`,
-          },
-        ];
-  if (isOlder) return steps;
-  if (select(own, "commit").length === 0)
-    return [...steps, missing(`${id} has reported no commit in term ${term}`)];
-  const text = `${id} commits its first log entry of term ${term}: a majority has stored it, so its log is permanent up to there.`;
-  return [...steps, { kind: "commit", text, nodes: [id] }];
+  return win?.voters === undefined || select(own, "campaign", "takeOver").length === 0
+    ? [
+        missing(
+          isOlder
+            ? `${id} runs an older version, which reports neither votes nor commits`
+            : `this page lacks the report of ${id} on its votes`,
+        ),
+        { ...victory, text: `${id} becomes the leader of term ${term}.` },
+      ]
+    : [
+        {
+          ...victory,
+          text: `${id} gets ${votes} of ${win.voters.length} votes, which is a majority (more than half), so it leads term ${term}.`,
+        },
+      ];
 }
 
-function closingSteps({ previous, winner, reports }: Election, voters: readonly string[]): readonly Step[] {
+function commitSteps({ winner: { id, term }, reports }: Election): readonly Step[] {
+  const own = reports.filter((report) => report.node === id && report.term === term);
+  if (select(own, "win").some(({ voters }) => voters === undefined)) return [];
+  if (select(own, "commit").length === 0) return [missing(`${id} has reported no commit in term ${term}`)];
+  const text = `${id} commits its first log entry of term ${term}: a majority has stored it, so its log is permanent up to there.`;
+  return [{ kind: "commit", text, nodes: [id] }];
+}
+
+/** @param recovery - the steps of nodes that were away during the ballots. */
+function closingSteps(
+  election: Election,
+  voters: readonly string[],
+  isLate: (id: string) => boolean,
+  recovery: readonly Step[],
+): readonly Step[] {
+  const { previous, winner, reports } = election;
   const { id, term } = winner;
-  const nodes = reporters(select(reports, "follow"));
+  const followers = reporters(select(reports, "follow"));
   const absent = voters.filter(
     (voter) => voter !== id && voter !== previous.id && !reporters(reports).includes(voter),
   );
-  const text = `${formatClause(nodes, "follow")} ${id} in the new term: a follower copies the leader's log.`;
-  const message = { label: "follows", to: [id] };
-  const follow: Step = { kind: "follow", text, nodes, role: "follower", term, message };
-  return [
-    ...(nodes.length > 0 ? [follow] : []),
+  const follow = (nodes: readonly string[], ending: string): Step[] => {
+    const text = `${formatClause(nodes, "follow")} ${id} ${ending}.`;
+    const message = { label: "follows", to: [id] };
+    return nodes.length > 0 ? [{ kind: "follow", text, nodes, role: "follower", term, message }] : [];
+  };
+  const prompt = followers.filter((node) => !isLate(node));
+  const first = [
+    ...follow(prompt, "in the new term: a follower copies the leader's log"),
     ...(absent.length > 0 ? [missing(`this page has no report from ${formatList(absent)}`)] : []),
   ];
+  const late = [...recovery, ...follow(followers.filter(isLate), "too: the leader sends the missed entries")];
+  const commit = commitSteps(election);
+  // The commit needs a majority, so it may have had to wait for a late node.
+  const hadMajority = 1 + prompt.length > voters.length / 2;
+  return hadMajority ? [...first, ...commit, ...late] : [...first, ...late, ...commit];
 }
 
 function describeClicks({ clicks }: Election): string {
