@@ -41,7 +41,7 @@ const CLUSTER_EVENTS = [
   "elections",
   "crashes",
   "crashes with unsynced writes",
-  "crashes that lost a write",
+  "crashes that discarded unsynced writes",
   "crashes of everybody",
   "crashes between effects",
   "crashes during recovery",

@@ -103,7 +103,7 @@ function crash(hurt: Hurt, fault: Fault, node: SimNode): void {
   if (node.disk.hasUnsynced) coverage.count("crashes with unsynced writes");
   const { lost, older, remains } = node.crash(fault.prng);
   if (remains === "torn") coverage.count("crashes that tore a batch");
-  if (lost) coverage.count("crashes that lost a write");
+  if (lost) coverage.count("crashes that discarded unsynced writes");
   if (older) coverage.count("crashes that took the state back");
   fault.note(`${node.id} crashes${lost ? ", losing unsynced writes" : ""}`);
   breakLinks(hurt, fault, node.id);

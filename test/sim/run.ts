@@ -2,7 +2,7 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { type Case, formatCase, parseCase } from "./tool/case.ts";
-import { draw, type FailureOptions, reportFailure, tell } from "./tool/failure.ts";
+import { draw, type FailureOptions, reportFailure, reproduce, tell } from "./tool/failure.ts";
 import { HELP, type Plan, parsePlan } from "./tool/plan.ts";
 import { runPool } from "./tool/pool.ts";
 import { Totals } from "./tool/totals.ts";
@@ -11,6 +11,8 @@ import type { Done } from "./tool/worker.ts";
 
 /** The interval between progress reports, ms: on a terminal, and elsewhere. */
 const PROGRESS_MS = { terminal: 200, otherwise: 5_000 } as const;
+
+const PASSED = "PASSED: no invariant was violated";
 
 const print = (line: string): void => {
   process.stdout.write(`${line}\n`);
@@ -41,6 +43,7 @@ function tellProgress(totals: Totals): () => void {
 async function runSeeds(plan: Plan): Promise<number> {
   const totals = new Totals(now);
   const failures: Done[] = [];
+  print(`Simulating one cluster per seed, with random faults, starting at seed ${plan.from}.`);
   const quiet = tellProgress(totals);
   let seed = plan.from;
   try {
@@ -63,17 +66,24 @@ async function runSeeds(plan: Plan): Promise<number> {
   const smallest = reportFailure(drawnBy(first.seed, plan), first.broken, failureOptions(plan));
   if (plan.save !== undefined) writeFileSync(plan.save, formatCase(smallest));
   if (plan.story > 0) tell(drawnBy(first.seed, plan), plan.story, print);
-  print(totals.line);
+  print(`\n${totals.line}`);
+  print(`FAILED: seed ${first.seed} violates "${first.broken.invariant}"`);
+  print(reproduce(drawnBy(first.seed, plan)));
   return 1;
 }
 
 function finish(totals: Totals, plan: Plan): number {
   if (plan.story > 0) tell(drawnBy(plan.from, plan), plan.story, print);
-  for (const line of totals.summary) print(line);
+  if (plan.coverage) for (const line of ["", ...totals.details]) print(line);
+  for (const line of ["", ...totals.summary, ""]) print(line);
   // Runs of a single length cannot produce every event.
-  const lacks = totals.lacks && plan.length === undefined;
-  print(lacks ? "something that is counted never happened" : "nothing was violated");
-  return lacks ? 1 : 0;
+  if (totals.lacks && plan.length === undefined) {
+    print(`Never occurred: ${totals.coverage.missing.join(", ")}`);
+    print("FAILED: no invariant was violated, but the seeds did not cover every event");
+    return 1;
+  }
+  print(PASSED);
+  return 0;
 }
 
 function runCase(file: string, plan: Plan): number {
@@ -81,10 +91,12 @@ function runCase(file: string, plan: Plan): number {
   const { broken, result } = tryCase(one);
   if (plan.story > 0) tell(one, plan.story, print);
   if (broken === undefined) {
-    print(`${result?.events} events, ${result?.virtualMs.toFixed(2)} virtual ms: nothing was violated`);
+    print(`${result?.events} events, ${result?.virtualMs.toFixed(2)} ms of cluster time`);
+    print(PASSED);
     return 0;
   }
   draw(one, failureOptions(plan));
+  print(`\nFAILED: the case violates "${broken.invariant}"`);
   return 1;
 }
 

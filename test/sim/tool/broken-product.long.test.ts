@@ -59,6 +59,7 @@ describe("npm run sim, on a product whose quorums are too small", { timeout: TIM
     const [, seed] = /^reproduce: npm run sim -- --seed ([0-9]+)$/m.exec(stdout) ?? [];
     const smallest = parseCase(readFileSync(file, "utf8"));
     expect(stdout).toContain(`seed ${seed} breaks "${smallest.invariant}"`);
+    expect(stdout.trimEnd().split("\n").at(-2)).toBe(`FAILED: seed ${seed} violates "${smallest.invariant}"`);
     expect(smallest).toMatchObject({ seed: Number(seed), showed: expect.stringContaining("") });
     expect(smallest.faults?.length).toBeLessThan(5);
     expect(stdout).toMatch(/^ {8}ms │ n1 .*│ n2 /m);
@@ -69,7 +70,7 @@ describe("npm run sim, on a product whose quorums are too small", { timeout: TIM
     // The case breaks the broken product, and not the product.
     expect(await sim(ROOT, "--case", file)).toMatchObject({
       code: 0,
-      stdout: expect.stringContaining("nothing was"),
+      stdout: expect.stringMatching(/^PASSED: .*\n$/m),
     });
   });
 });
@@ -77,11 +78,18 @@ describe("npm run sim, on a product whose quorums are too small", { timeout: TIM
 describe("npm run sim", { timeout: TIMEOUT }, () => {
   it("runs seeds on two threads, each of them twice, and sums up what happened", async () => {
     const { code, stdout } = await sim(ROOT, "--seeds", "4", "--jobs", "2", "--check");
-    expect(stdout).toMatch(/^4 seeds, [0-9,]+ events/m);
-    expect(stdout).toMatch(/events\/s per core/);
-    expect(stdout).toMatch(/simulated cluster-hours, [0-9,]+ effective faults: [0-9,]+ in each/);
-    expect(stdout).toMatch(/^never happened: /m);
-    expect(stdout).toContain("nothing was violated");
+    const lines = stdout.trimEnd().split("\n");
+    expect(stdout).toMatch(/simulated +4 seeds.*[1-9][0-9,]* writes.*[1-9][0-9,]* events/s);
+    expect(lines.length).toBeLessThan(24);
+    expect(lines.at(-1)).toMatch(/^PASSED: /);
+    expect(code).toBe(0);
+  });
+
+  it("prints the count of every event before the verdict with --coverage", async () => {
+    const { code, stdout } = await sim(ROOT, "--seed", "1", "--coverage");
+    expect(stdout).toMatch(/^ +[1-9][0-9,]* {2}elections$/m);
+    expect(stdout).toMatch(/^ +0 {2}\w/m);
+    expect(stdout).toMatch(/events per CPU second.*[0-9,]+ effective faults.*\nPASSED: [^\n]*\n$/s);
     expect(code).toBe(0);
   });
 

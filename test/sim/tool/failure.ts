@@ -77,7 +77,7 @@ export function storyOf(one: Case): string {
   return [...lines, reproduce(one)].join("\n");
 }
 
-function reproduce({ seed, length }: Pick<Case, "seed" | "length">): string {
+export function reproduce({ seed, length }: Pick<Case, "seed" | "length">): string {
   return `reproduce: npm run sim -- --seed ${seed}${length === undefined ? "" : ` --length ${length}`}`;
 }
 

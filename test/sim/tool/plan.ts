@@ -5,21 +5,33 @@ import { parseArgs } from "node:util";
 import { RUN_LENGTHS, type RunLength } from "../profile.ts";
 import { ENOUGH_SEEDS } from "./totals.ts";
 
-export const HELP: string = `npm run sim -- --seed N                      one seed
-npm run sim -- --seeds N [--from M]          N seeds from M on (from 1, unless said)
-npm run sim -- --minutes M [--from N]        seeds from N on, for so long (from one that the time of day gives)
-npm run sim -- --case FILE                   a case, as in test/sim/corpus
+export const HELP: string = `Usage: npm run sim -- (--seed N | --seeds N | --minutes M | --case FILE) [options]
 
-  --length LENGTH      short, long or calm, for every seed instead of what it draws
-  --jobs N             seeds at the same time; as many as there are cores, unless said
-  --check              runs each seed twice, and fails if the second run is not the same
-  --shrink-seconds N   what finding a smaller case may take; 60 unless said, 0 for not at all
-  --save FILE          writes the smaller case there
-  --story N            with --seed or --case: prints the last N events in all detail
+Simulates whole clusters with faulty networks, disks and clocks, and checks the invariants
+after every event. Each seed is one reproducible run.
 
-Exit code 0: nothing was violated, and everything that is counted has happened; 1: something was violated, or from
-${ENOUGH_SEEDS} seeds on something never happened; 2: bad arguments.
-`;
+What to run:
+  --seed N             Run seed N.
+  --seeds N            Run N seeds.
+  --minutes M          Run seeds for M minutes.
+  --case FILE          Run a saved case, such as a file in test/sim/corpus.
+
+Options:
+  --from N             Start at seed N (default: 1, or the current time with --minutes).
+  --length LENGTH      Make every run short, long or calm (default: the seed decides).
+  --jobs N             Run N seeds in parallel (default: the number of cores).
+  --check              Run each seed twice, and fail if the runs differ.
+  --coverage           Print how often each fault and notable event occurred.
+  --shrink-seconds N   Shrink a failing case for up to N seconds (default: 60, 0 disables it).
+  --save FILE          Write the shrunk case to FILE.
+  --story N            With --seed or --case, print the last N events in full.
+  --help               Print this help.
+
+Exit codes:
+  0  PASSED: no invariant was violated.
+  1  FAILED: an invariant was violated, or an event of --coverage never occurred in
+     ${ENOUGH_SEEDS} or more seeds without --length.
+  2  An argument is wrong.`;
 
 export interface Plan {
   readonly from: number;
@@ -30,6 +42,7 @@ export interface Plan {
   /** Undefined to let each seed draw its length. */
   readonly length: RunLength | undefined;
   readonly check: boolean;
+  readonly coverage: boolean;
   readonly shrinkMs: number;
   readonly save: string | undefined;
   readonly story: number;
@@ -53,6 +66,7 @@ export function parsePlan(args: readonly string[], nowMs: number): Plan | "help"
       length: { type: "string" },
       jobs: { type: "string" },
       check: { type: "boolean" },
+      coverage: { type: "boolean" },
       "shrink-seconds": { type: "string" },
       save: { type: "string" },
       story: { type: "string" },
@@ -80,6 +94,7 @@ export function parsePlan(args: readonly string[], nowMs: number): Plan | "help"
     jobs: isOne ? 1 : jobs,
     length: values.length === undefined ? undefined : lengthOf(values.length),
     check: values.check === true,
+    coverage: values.coverage === true,
     shrinkMs: whole("shrink-seconds", 60) * 1_000,
     save: values.save,
     story: whole("story", 0),

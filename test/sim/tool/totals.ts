@@ -9,7 +9,7 @@ import type { Done } from "./worker.ts";
  */
 const EFFECTIVE: readonly Counted[] = [
   "crashes with unsynced writes",
-  "crashes that lost a write",
+  "crashes that discarded unsynced writes",
   "crashes that tore a batch",
   "crashes between effects",
   "crashes during recovery",
@@ -89,34 +89,52 @@ export class Totals {
 
   /** The progress on one line. */
   get line(): string {
-    const { seeds, events, elapsedMs } = this;
-    const seconds = elapsedMs / 1_000;
-    const rate = count(events / Math.max(seconds, 0.001));
-    return `${count(seeds)} seeds, ${count(events)} events (${rate}/s), ${this.#hours} simulated hours, ${seconds.toFixed(1)} s`;
+    return `${this.#seeds} passed, ${count(this.events)} events checked, ${formatDuration(this.elapsedMs)}`;
   }
 
-  get #hours(): string {
-    return (this.virtualMs / 3_600_000).toFixed(2);
+  get #seeds(): string {
+    return this.seeds === 1 ? "1 seed" : `${count(this.seeds)} seeds`;
   }
 
-  /** The final report. */
   get summary(): readonly string[] {
-    const { counts, missing } = this.coverage;
+    const sum = (...names: readonly Counted[]): string =>
+      count(names.reduce((total, name) => total + this.coverage.counts[name], 0));
+    const disks = sum(
+      "flushes on a slow disk",
+      "flushes that hung",
+      "flushes that failed",
+      "flushes on a full disk",
+      "bits that rotted",
+      "disks wiped",
+    );
+    const clocks = sum("clocks that stood still", "wall clocks set");
+    return [
+      `  simulated  ${this.#seeds}, ${formatDuration(this.virtualMs)} of cluster time in ${formatDuration(this.elapsedMs)}`,
+      `  injected   ${sum("crashes")} crashes, ${sum("pauses")} pauses, ${sum("partitions")} partitions, ${sum("messages lost")} dropped messages,`,
+      `             ${disks} disk faults, ${clocks} clock faults`,
+      `  completed  ${sum("writes acknowledged")} writes, ${sum("linearizable reads", "stale reads")} reads, ${sum("elections")} leader elections`,
+      `  checked    the invariants after each of ${count(this.events)} events, such as: one leader`,
+      "             per term, no acknowledged write lost or applied twice, linearizable reads",
+    ];
+  }
+
+  /** The output of `--coverage`. */
+  get details(): readonly string[] {
     const hours = this.virtualMs / 3_600_000;
     const perHour = count(this.effective / Math.max(hours, 1e-9));
     const perCore = count(this.events / Math.max(this.cpuMs / 1_000, 1e-9));
-    const counted = Object.entries(counts).map(([name, times]) => `${count(times).padStart(14)}  ${name}`);
-    const never =
-      missing.length === 0 || this.seeds === 1 ? [] : ["", `never happened: ${missing.join(", ")}`];
     return [
-      ...counted,
+      ...Object.entries(this.coverage.counts).map(([name, times]) => `${count(times).padStart(14)}  ${name}`),
       "",
-      `${perCore} events/s per core (of its own time), every checker on`,
-      `${this.#hours} simulated cluster-hours, ${count(this.effective)} effective faults: ${perHour} in each of them`,
-      ...never,
-      this.line,
+      `${perCore} events per CPU second, with all checkers`,
+      `${count(this.effective)} effective faults, ${perHour} per simulated hour`,
     ];
   }
+}
+
+function formatDuration(ms: number): string {
+  if (ms < 120_000) return `${(ms / 1_000).toFixed(1)} s`;
+  return ms < 7_200_000 ? `${(ms / 60_000).toFixed(1)} min` : `${(ms / 3_600_000).toFixed(1)} h`;
 }
 
 function count(value: number): string {
