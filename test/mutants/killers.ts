@@ -15,6 +15,8 @@ export interface Finding {
   readonly by: readonly string[];
   /** Failures that were not declared. */
   readonly strays: readonly string[];
+  /** The message of the simulator's checker. */
+  readonly detail?: string | undefined;
   /** The seed that noticed it. */
   readonly seed: number | undefined;
   /** How many seeds were run. */
@@ -36,7 +38,7 @@ export function endAll(): void {
   for (const child of running) child.kill("SIGKILL");
 }
 
-function runNode(cwd: string, args: readonly string[]): Promise<Ended> {
+function runNode(cwd: string, args: readonly string[], onOutput: (text: string) => void): Promise<Ended> {
   const startedMs = performance.now();
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [...args], {
@@ -50,6 +52,7 @@ function runNode(cwd: string, args: readonly string[]): Promise<Ended> {
     child.stdout.setEncoding("utf8").on("data", (text: string) => {
       stdout += text;
       watchdog.refresh();
+      onOutput(text);
     });
     let stderr = "";
     child.stderr.setEncoding("utf8").on("data", (text: string) => {
@@ -71,6 +74,7 @@ function errorIn(stderr: string): string {
 
 interface Simulated {
   readonly killedBy?: string;
+  readonly detail?: string;
   readonly seed: number;
   readonly strays: Readonly<Record<string, number>>;
 }
@@ -83,13 +87,17 @@ export async function runSimulator(
     readonly seeds: number;
     readonly seconds?: number | undefined;
     readonly until: readonly string[];
+    /** Called when a seed begins. */
+    readonly onSeed?: (seed: number) => void;
   },
 ): Promise<Finding> {
   const { from, seeds, seconds, until } = plan;
   const args = ["test/mutants/simulate.ts", "--from", String(from), "--seeds", String(seeds)];
   if (seconds !== undefined) args.push("--seconds", String(seconds));
   for (const declared of until) args.push("--until", declared);
-  const { stdout, stderr, hung, ms } = await runNode(cwd, args);
+  const { stdout, stderr, hung, ms } = await runNode(cwd, args, (text) => {
+    for (const [, seed] of text.matchAll(/^seed (\d+)$/gm)) plan.onSeed?.(Number(seed));
+  });
   const last = stdout.trimEnd().split("\n").at(-1) ?? "";
   if (hung) {
     const seed = Number(/seed (\d+)/.exec(last)?.[1] ?? from);
@@ -111,11 +119,12 @@ export async function runSimulator(
       ms,
     };
   }
-  const { killedBy, seed, strays } = JSON.parse(last) as Simulated;
+  const { killedBy, detail, seed, strays } = JSON.parse(last) as Simulated;
   const found = killedBy !== undefined;
   return {
     by: found ? [killedBy] : [],
     strays: Object.keys(strays),
+    detail,
     seed: found ? seed : undefined,
     seeds: found ? seed - from + 1 : seed - from,
     ms,

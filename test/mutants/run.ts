@@ -10,25 +10,42 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { EQUIVALENTS, MUTANTS, type Mutant, plant, sourcesOf } from "./catalogue.ts";
 import { endAll, runSimulator, runTests } from "./killers.ts";
+import { Progress } from "./progress.ts";
+import { formatResult, formatSummary } from "./report.ts";
 import { saveKillingSeeds } from "./seeds.ts";
 import { isKilled, type Plan, Trials, type Verdict } from "./trial.ts";
 import { Workspace } from "./workspace.ts";
 
-const HELP = `npm run mutants                     plants each bug, until one of its declared killers notices
-npm run mutants -- --only NAME      only this one (may be said more than once)
-npm run mutants -- --folder NAME    only those that change this folder of src
-npm run mutants -- --quick          only those that die within 20 s
-npm run mutants -- --shard I/N      only every Nth of the selected ones, starting with number I
-npm run mutants -- --all            every declared killer, not only the first: all of them have to notice
-npm run mutants -- --simulator      the simulator alone, also where it is not declared
-npm run mutants -- --seconds N      limits the simulator's search for a killing seed, which otherwise tries 250
-npm run mutants -- --save-seeds     stores each killing seed, to be tried first from then on
-npm run mutants -- --jobs N         so many at a time (as many as there are cores, at most 4)
-npm run mutants -- --trusted        not first without a mutant, for where all tests have just passed
-npm run mutants -- --list           what there is, without running it
+const HELP = `Usage: npm run mutants -- [options]
+
+Plants one bug (a mutant) at a time in a temporary copy of the source. Then checks that one
+of the mutant's killers, the tests and simulator checks declared for it, catches the bug.
+
+Select mutants (default: all):
+  --only NAME     Run this mutant. The option can be repeated.
+  --folder NAME   Run the mutants that change this folder of src.
+  --quick         Skip the mutants that take more than 20 s.
+  --shard I/N     Run every Nth selected mutant, starting with number I.
+
+Options:
+  --list          List all mutants and their killers, and run nothing.
+  --all           Require every killer to catch the bug, not only one.
+  --simulator     Run only the simulator, even if it is not a declared killer.
+  --seconds N     Limit the search for a failing seed to N seconds (default: try 250 seeds).
+  --save-seeds    Store each failing seed, so that later runs try it first.
+  --jobs N        Run N mutants in parallel (default: the number of cores, at most 4).
+  --trusted       Skip the control run, which checks that the killers pass without a bug.
+  --help          Print this help.
+
+Exit codes:
+  0    PASSED: every bug was caught.
+  1    FAILED: a bug was not caught as declared, a diff does not apply, or the control run failed.
+  2    An argument is wrong.
+  130  The run was interrupted.
 `;
 
 const ROOT = join(import.meta.dirname, "..", "..");
+const PACKAGES = join(ROOT, "node_modules");
 /** Seeds that must pass without a mutant. */
 const CONTROL_SEEDS = 40;
 
@@ -111,59 +128,77 @@ function list(): void {
 async function control(
   workspace: Workspace,
   { mutants, simulatorOnly }: Chosen,
+  progress: Progress,
 ): Promise<string | undefined> {
   const tests = simulatorOnly ? [] : [...new Set(mutants.flatMap(({ tests }) => tests))];
   if (tests.length > 0) {
-    process.stdout.write(`control: ${tests.length} declared tests without any mutant\n`);
+    progress.begin(`control run: the declared tests (${tests.length}) must pass without a bug`);
     const { by, strays, ran } = await runTests(workspace.path, tests);
-    if (by.length + strays.length > 0) return `fails without any mutant: ${[...by, ...strays].join(", ")}`;
+    if (by.length + strays.length > 0)
+      return `tests fail without a planted bug: ${[...by, ...strays].join(", ")}`;
     if (ran < tests.length) return `only ${ran} of ${tests.length} declared tests exist or ran`;
   }
   if (mutants.every(({ simulator }) => simulator.length === 0) && !simulatorOnly) return undefined;
-  process.stdout.write(`control: ${CONTROL_SEEDS} seeds without any mutant\n`);
-  const plan = { from: 1, seeds: CONTROL_SEEDS, until: [] };
+  progress.begin(`control run: ${CONTROL_SEEDS} simulator seeds must pass without a bug`);
+  const onSeed = (seed: number): void => {
+    progress.status = `control run: seed ${seed} of ${CONTROL_SEEDS}`;
+  };
+  const plan = { from: 1, seeds: CONTROL_SEEDS, until: [], onSeed };
   const { strays } = await runSimulator(workspace.path, plan);
-  return strays.length === 0 ? undefined : `the simulator fails without any mutant: ${strays.join(", ")}`;
+  return strays.length === 0 ? undefined : `the simulator fails without a planted bug: ${strays.join(", ")}`;
 }
 
-function row({ mutant, by, strays, seeds, ms, note }: Verdict): readonly string[] {
-  const declared = [...(mutant.simulator.length === 0 ? [] : [`sim ${mutant.simulator.join("/")}`])];
-  if (mutant.tests.length > 0)
-    declared.push(`${mutant.tests.length} test${mutant.tests.length > 1 ? "s" : ""}`);
-  const killer =
-    by.length > 0 ? by.join("; ") : strays.length > 0 ? `UNDECLARED: ${strays.join("; ")}` : "SURVIVED";
-  const time = `${(ms / 1_000).toFixed(1)} s`;
-  return [
-    mutant.name,
-    declared.join(", "),
-    killer + (note ?? ""),
-    seeds === undefined ? "" : String(seeds),
-    time,
-  ];
+function announce(mutants: readonly Mutant[]): string {
+  const [first] = mutants;
+  if (first === undefined) return "No mutant matches the options.";
+  if (mutants.length > 1)
+    return `Planting ${mutants.length} bugs, one at a time, in temporary copies of the source.`;
+  return `Planting a bug in a temporary copy of the source. The tests must catch it.\n${first.name}: ${first.stands}`;
 }
 
-function table(verdicts: readonly Verdict[]): string {
-  const rows = [["mutant", "declared", "killed by", "seeds", "time"], ...verdicts.map(row)];
-  const widths = [0, 1].map((at) => Math.max(...rows.map((cells) => (cells[at] ?? "").length)));
-  return rows
-    .map(([name = "", declared = "", killer = "", seeds = "", time = ""]) =>
-      [
-        name.padEnd(widths[0] ?? 0),
-        declared.padEnd(widths[1] ?? 0),
-        seeds.padStart(5),
-        time.padStart(8),
-        killer,
-      ].join("  "),
-    )
-    .join("\n");
+/** Runs the mutants in copies of `sound`, and adds the copies to `workspaces` for their removal. */
+async function runTrials(
+  chosen: Chosen,
+  sound: Workspace,
+  workspaces: Workspace[],
+  progress: Progress,
+): Promise<readonly Verdict[]> {
+  const { mutants, jobs } = chosen;
+  const queue = [...mutants];
+  const verdicts: Verdict[] = [];
+  const running = new Set<string>();
+  const updateStatus = (): void => {
+    progress.status = `running the checks against ${[...running].join(", ")}`;
+  };
+  const work = async (): Promise<void> => {
+    const workspace = new Workspace(sound.path, PACKAGES);
+    workspaces.push(workspace);
+    const trials = new Trials(workspace, sound, chosen);
+    for (let mutant = queue.shift(); mutant !== undefined; mutant = queue.shift()) {
+      running.add(mutant.name);
+      updateStatus();
+      if (mutants.length === 1) progress.print("planted the bug; running the checks");
+      const verdict = await trials.run(mutant);
+      verdicts.push(verdict);
+      running.delete(mutant.name);
+      updateStatus();
+      const result = `${formatResult(verdict)}, ${(verdict.ms / 1_000).toFixed(1)} s`;
+      if (mutants.length > 1)
+        progress.print(`${verdicts.length}/${mutants.length} ${mutant.name}: ${result}`);
+    }
+  };
+  await Promise.all(Array.from({ length: Math.min(jobs, mutants.length) }, work));
+  return verdicts.sort((a, b) => mutants.indexOf(a.mutant) - mutants.indexOf(b.mutant));
 }
 
 async function run(chosen: Chosen): Promise<number> {
-  const { mutants, jobs } = chosen;
+  const { mutants } = chosen;
+  process.stdout.write(`${announce(mutants)}\n`);
   if (mutants.length === 0) return 0;
-  const packages = join(ROOT, "node_modules");
+  const progress = new Progress();
   const workspaces: Workspace[] = [];
   const clean = (): void => {
+    progress.stop();
     endAll();
     for (const workspace of workspaces) workspace.remove();
   };
@@ -174,40 +209,17 @@ async function run(chosen: Chosen): Promise<number> {
     });
   }
   try {
-    const sound = new Workspace(ROOT, packages);
+    const sound = new Workspace(ROOT, PACKAGES);
     workspaces.push(sound);
     const sources = sourcesOf(ROOT);
     for (const one of mutants) plant(one, sources);
-    const problem = chosen.trusted ? undefined : await control(sound, chosen);
+    const problem = chosen.trusted ? undefined : await control(sound, chosen, progress);
     if (problem !== undefined) throw new Error(problem);
-    const queue = [...mutants];
-    const verdicts: Verdict[] = [];
-    const work = async (): Promise<void> => {
-      const workspace = new Workspace(sound.path, packages);
-      workspaces.push(workspace);
-      const trials = new Trials(workspace, sound, chosen);
-      for (let mutant = queue.shift(); mutant !== undefined; mutant = queue.shift()) {
-        const verdict = await trials.run(mutant);
-        verdicts.push(verdict);
-        const [name, , killer, seeds, time] = row(verdict);
-        process.stdout.write(
-          `${verdicts.length}/${mutants.length} ${name}: ${killer} (${seeds ? `${seeds} seeds, ` : ""}${time})\n`,
-        );
-      }
-    };
-    await Promise.all(Array.from({ length: Math.min(jobs, mutants.length) }, work));
-    const order = new Map(mutants.map(({ name }, at) => [name, at]));
-    verdicts.sort((a, b) => (order.get(a.mutant.name) ?? 0) - (order.get(b.mutant.name) ?? 0));
+    const verdicts = await runTrials(chosen, sound, workspaces, progress);
     if (chosen.saveSeeds)
       saveKillingSeeds(new Map(verdicts.filter(isKilled).map(({ mutant, seed }) => [mutant.name, seed])));
-    const alive = verdicts.filter((verdict) => !isKilled(verdict));
-    process.stdout.write(
-      `\n${table(verdicts)}\n\n${verdicts.length - alive.length} of ${verdicts.length} killed`,
-    );
-    process.stdout.write(`, ${EQUIVALENTS.length} equivalent (--list gives the proofs)\n`);
-    for (const verdict of alive)
-      process.stdout.write(`NOT KILLED AS DECLARED: ${row(verdict).join(" | ")}\n`);
-    return alive.length === 0 ? 0 : 1;
+    process.stdout.write(`${formatSummary(verdicts).join("\n")}\n`);
+    return verdicts.every(isKilled) ? 0 : 1;
   } finally {
     clean();
   }
@@ -225,7 +237,7 @@ else if (chosen !== undefined) {
   try {
     process.exitCode = await run(chosen);
   } catch (error) {
-    process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);
+    process.stderr.write(`FAILED: ${error instanceof Error ? error.message : String(error)}\n`);
     process.exitCode = 1;
   }
 }

@@ -16,8 +16,6 @@ export interface Plan {
 
 export interface Verdict extends Finding {
   readonly mutant: Mutant;
-  /** Added to the names of the killers. */
-  readonly note: string | undefined;
   /** Declared killers that did not notice it, if all must. */
   readonly failed: readonly string[];
 }
@@ -62,12 +60,11 @@ export class Trials {
       if (this.#plan.everyKiller) failed.push(...missedBy(finding));
       else if (finding.by.length > 0) break;
     }
-    const { seed, seeds } = findings.find((finding) => finding.seeds !== undefined) ?? {};
+    const { seed, seeds, detail } = findings.find((finding) => finding.seeds !== undefined) ?? {};
     const ms = findings.reduce((sum, finding) => sum + finding.ms, 0);
     const by = findings.flatMap((finding) => finding.by);
     const strays = findings.flatMap((finding) => finding.strays);
-    const note = failed.length === 0 ? undefined : ` BUT NOT BY ${failed.join("; ")}`;
-    return { mutant, by, strays, seed, seeds, ms, note, failed };
+    return { mutant, by, strays, detail, seed, seeds, ms, failed };
   }
 
   /** Cheapest first. */
