@@ -62,44 +62,43 @@ const OPTIONS = {
 
 const HELP: string = `Usage: npm run bench -- [options]
 
-Measures Raftally and its peers on this machine: starts each with everything that it needs,
-puts it to work, compares what it has counted with what it acknowledged, and stops it; then
-the next one, and so on, several rounds (A, B, C, A, B, C), because machines are noisy. Says
-how it gets on, and ends with a table of medians with their spread, and a JSON file.
+Measures Raftally and other systems on this machine. The benchmark starts each system, puts
+it under load, and checks its counts against the acknowledged writes. The systems take turns
+over several rounds (A, B, C, A, B, C) to even out noise. The result is a table of medians
+and ranges, and a JSON file.
 
-Peers that are not installed are skipped, and named. Nothing else should run on the machine:
-look at the load average that the result gives.
+Systems that are not installed are listed and skipped. Run nothing else on the machine, and
+check the load average in the result.
 
 Options:
-  --quick          A short form of a few minutes, to see whether something has
-                   become slower: ${QUICK.rounds} rounds of ${QUICK.seconds} s each, and no result files unless --out
-                   says where. Its figures are rough.
-  --install        First install what is missing of etcd, PostgreSQL, Redis and wrk from
-                   Debian's packages (needs root). Their services are not started. With
-                   micromamba, also install Redis 8 from conda-forge, which has WAITAOF.
-  --main           Only the main rows: 100,000 random keys at Raftally and at Redis, limits,
-                   scripts, and the CPU time of the state machine.
-  --only WHAT      Only this contender, or only this workload of one: etcd, raftally/hot-key.
-                   May be given several times, or with commas. --list shows them all.
-  --list           Show who is measured and at what, and whether this machine has them.
-  --rounds N       How often each is measured, 1 to ${ROUNDS_MAX}. (default ${FULL.rounds})
-  --seconds S      How long each workload is measured, up to ${SECONDS_MAX}. Some need longer and
-                   say so in --list; with --quick those are short as well. (default ${FULL.seconds})
-  --warmup S       How long each works before anything counts. (default ${FULL.warmupSeconds})
-  --out DIR        Where the results go: DATE.json and DATE.md. (default bench/results)
-  --compare FILE   The JSON file of an earlier run: say what has become slower or faster.
+  --quick          Run a rough check of a few minutes: ${QUICK.rounds} rounds of ${QUICK.seconds} s per workload.
+                   Result files are written only with --out.
+  --install        First install etcd, PostgreSQL, Redis and wrk from Debian's packages if they
+                   are missing (needs root), without starting their services. With micromamba,
+                   also install Redis 8 from conda-forge, which has WAITAOF.
+  --main           Measure only the main rows: 100,000 random keys on Raftally and Redis,
+                   limits, scripts, and the CPU time of the state machine.
+  --only NAME      Measure only this system or workload, such as etcd or raftally/hot-key.
+                   Repeat the option, or separate names with commas.
+  --list           List the systems and workloads, and show which systems are installed.
+  --rounds N       Measure each workload N times, 1 to ${ROUNDS_MAX} (default: ${FULL.rounds}).
+  --seconds S      Measure each workload for S seconds, up to ${SECONDS_MAX} (default: ${FULL.seconds}). --list shows
+                   the workloads that take longer, except with --quick.
+  --warmup S       Run each workload for S seconds before measuring it (default: ${FULL.warmupSeconds}).
+  --out DIR        Write DATE.json and DATE.md to DIR (default: bench/results).
+  --compare FILE   Report what is slower or faster than in this JSON file of an earlier run.
   --baseline REV   Also measure this commit, in turn with the working tree, and report the
-                   ratios to it.
+                   ratios between them.
   --baseline-seconds S
                    Shorten the long workloads of the baseline to S seconds.
-  --dir DIR        Where the systems keep their data meanwhile: on the disk that is to be
-                   measured. Removed at the end. (default: the system's temporary directory)
-  --fsync-ms MS    Make each sync of Raftally's nodes so much slower, up to ${SLOW_MS_MAX}.
-  --rtt-ms MS      Make the way from one node of Raftally to another and back so much longer.
-  --memory-mb MIB  Give each node of Raftally this memory limit, and fail if a node exceeds it.
-  --sockets        Make the load over HTTP with the sockets of this process, also where wrk
-                   is installed. (They cost more CPU, which the systems then lack.)
-  --help           Show this text.
+  --dir DIR        Keep the systems' data in DIR, on the disk to be measured. The data is
+                   removed at the end (default: the temporary directory).
+  --fsync-ms MS    Add MS milliseconds to each sync of Raftally's nodes, up to ${SLOW_MS_MAX}.
+  --rtt-ms MS      Add MS milliseconds to the round trip between Raftally's nodes.
+  --memory-mb MIB  Give each Raftally node this memory limit, and fail if a node exceeds it.
+  --sockets        Generate the HTTP load in this process, even if wrk is installed. This
+                   leaves less CPU for the measured systems.
+  -h, --help       Print this help.
 
 Examples:
   npm run bench -- --install
@@ -108,10 +107,10 @@ Examples:
   npm run bench -- --only raftally/hot-key --only raftally/sessions --fsync-ms 5 --rtt-ms 50
 
 Exit codes:
-  0  everything that was measured counted right
-  1  something counted wrong, or failed
-  2  the command line is wrong, or there was nothing to measure
-  130  interrupted`;
+  0    Every measured system counted correctly.
+  1    A system miscounted or failed.
+  2    An argument is wrong, or there was nothing to measure.
+  130  The run was interrupted.`;
 
 /** `help` and `wrong` carry the text to print. */
 export type Parsed =
