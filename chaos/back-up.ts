@@ -35,7 +35,9 @@ export async function backUp(cluster: Cluster, { load, faults, say }: Act): Prom
     }
     await cluster.kill(fresh);
     fault.end({ effective: true, detail: `digest ${digest}` });
-    say(`backup of ${id}: ${seconds} s, longest stall ${stall} ms; restored with the same digest, ${digest}`);
+    say(
+      `backup of ${id}: ${seconds} s, longest outage ${stall} ms; restored with the same digest, ${digest}`,
+    );
   }
 }
 

@@ -28,7 +28,7 @@ class Steps {
     fault.end({ effective: true });
     const seconds = ((performance.now() - began) / 1_000).toFixed(1);
     const stall = Math.round(this.#load.lap());
-    this.#say(`${what}: ${seconds} s, longest stall ${stall} ms${found === undefined ? "" : `; ${found}`}`);
+    this.#say(`${what}: ${seconds} s, longest outage ${stall} ms${found === undefined ? "" : `; ${found}`}`);
   }
 }
 

@@ -100,7 +100,7 @@ const FLAGS = ["--election-timeout", "2s"];
 
 export const CLOCK_SCENARIO: Scenario = {
   name: "clock-jump",
-  about: "lets the wall clocks of nodes jump by up to a day in both directions; nobody may be elected for it",
+  about: "shifts the nodes' wall clocks by up to a day in both directions; no election may follow",
   needs: { "clock-jump": 5 },
   ...onNodes((hurt) => jumps(hurt, clocksIn(hurt.cluster.directory)), {
     flags: FLAGS,

@@ -40,7 +40,7 @@ async function endings({ cluster, nemesis, act }: Hurt, clocks: Clocks): Promise
     await startsOver(client, window);
     clocks.set(wrong, 0);
     say(
-      `round ${round + 1}: ${wrong} was ${offS} s off, ${leader} died, and the ends came ${lateMs} ms late`,
+      `round ${round + 1}: ${wrong} was ${offS} s off, ${leader} was killed, and expiry was ${lateMs} ms late`,
     );
   }
   await served(load, 100);
@@ -77,8 +77,7 @@ async function startsOver(client: RaftallyClient, key: string): Promise<void> {
 
 export const ENDINGS_SCENARIO: Scenario = {
   name: "endings",
-  about:
-    "lets counters end and holds come back while the leader dies and one clock is wrong by a day, six times",
+  about: "kills the leader six times while counters and holds expire and one clock is wrong by a day",
   needs: { "clock-jump": ROUNDS, kill: ROUNDS },
   ...onNodes((hurt) => endings(hurt, clocksIn(hurt.cluster.directory)), {
     launch: (id, directory) => clocksIn(directory).launch(id),

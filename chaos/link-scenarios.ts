@@ -137,26 +137,27 @@ export const LINK_SCENARIOS: readonly Scenario[] = [
   {
     name: "partition",
     about:
-      "splits 5 nodes in two (the leader in the smaller half, too), into a ring, and into halves that meet in one node, 4 s each, by proxies",
+      "partitions 5 nodes for 4 s at a time: into two sides, into a ring, and into two sides that share a node",
     needs: { partition: 7 },
     ...onProxies(partitions, { size: 5 }),
   },
   {
     name: "one-way",
     about:
-      "makes the leader deaf, then mute, and cuts a third of all ways in one direction, 4 s each, by proxies",
+      "blocks messages to the leader, from the leader, and on a third of all links in one direction, for 4 s each",
     needs: { "one-way": 4 },
     ...onProxies(oneWays),
   },
   {
     name: "isolate-leader",
-    about: "cuts the leader off from all other nodes, but not from clients, four times for 4 s, by proxies",
+    about: "cuts the leader off from all other nodes, but not from clients, four times for 4 s",
     needs: { "isolate-leader": 4 },
     ...onProxies(isolations),
   },
   {
     name: "slow-link",
-    about: "delays, narrows, loses, doubles, damages and resets what nodes say to each other, by proxies",
+    about:
+      "delays, throttles, drops, duplicates and corrupts messages between nodes, and resets their connections",
     needs: { "slow-link": 3, "lossy-link": 1, "damaged-link": 1, reset: 3 },
     ...onProxies(slowLinks),
   },
@@ -181,7 +182,7 @@ async function packets({ cluster, nemesis, act: { load, random } }: Hurt): Promi
 export const NAMESPACE_SCENARIO: Scenario = {
   name: "namespaces",
   about:
-    "isolates, splits, deafens and mutes nodes in network namespaces, and loses a tenth of all packets, by nftables",
+    "uses network namespaces and nftables to isolate nodes, cut links in one or both directions, and drop 10% of packets",
   needs: { "isolate-leader": 1, "one-way": 2, partition: 1, "lossy-link": 1 },
   ...onNetwork(packets, () => NamespaceNetwork.open()),
   lacks: () => NamespaceNetwork.lack(),

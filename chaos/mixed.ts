@@ -76,7 +76,7 @@ async function powerLoss({ nemesis, act: { random } }: Hurt, disks: Disks): Prom
 
 async function replaceOne({ nemesis, act: { random, say } }: Hurt): Promise<void> {
   const lost = random.pick(nemesis.ids);
-  say(`${await nemesis.replace(lost)} in the place of ${lost}`);
+  say(`${await nemesis.replace(lost)} replaced ${lost}`);
 }
 
 /** Faults of processes. Each runs once before any is repeated. */
@@ -130,7 +130,7 @@ async function mixed(hurt: Hurt, disks: Disks | undefined): Promise<void> {
   const { load, random } = act;
   const processFaults: Fault[] = [...PROCESS_FAULTS];
   if (disks !== undefined) processFaults.splice(1, 0, (each) => powerLoss(each, disks));
-  else act.say(`without power loss: it needs ${Disks.lack()}`);
+  else act.say(`power losses are skipped, because they need ${Disks.lack()}`);
   await served(load, SERVED);
   await Promise.all([
     lane(processFaults, hurt, () => served(load, SERVED, PATIENCE_MS)),
@@ -153,7 +153,7 @@ export const MIXED_SCENARIO: Scenario = {
   name: "mixed",
   isTimed: true,
   about:
-    "nodes die, lose power, pause, restart and are replaced while ways are cut, slow and lossy, for --minutes (1 if not said)",
+    "combines kills, power losses, pauses, restarts and replacements with cut, slow and lossy links, for --minutes (default: 1)",
   needs: { kill: 1, pause: 1, "isolate-leader": 1, partition: 1, "one-way": 1 },
   harmless: false,
   lacks: async () => ProxiedNetwork.lack(),

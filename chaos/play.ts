@@ -99,7 +99,10 @@ async function perform(scenario: Scenario, stage: Stage, options: PlayOptions): 
     const failure = await Promise.race([run, abortOf(signal)]);
     const seconds = (performance.now() - began) / 1_000;
     progress?.phase("reading the final counts", () => formatTally(recorder.tally));
-    const result = await load.stop();
+    // A cluster that never recovers has an outage that no acknowledgement ends.
+    const openStallMs = failure === undefined ? 0 : load.lap();
+    const stopped = await load.stop();
+    const result = { ...stopped, longestStallMs: Math.max(stopped.longestStallMs, openStallMs) };
     // If the run failed, the cluster may not be able to answer all reads.
     const unread = failure === undefined ? await load.verify() : [];
     const broken = scenario.harmless ? failures(result) : [];
@@ -122,7 +125,7 @@ async function perform(scenario: Scenario, stage: Stage, options: PlayOptions): 
 /** @throws {Error} when the signal aborts. */
 function abortOf(signal: AbortSignal): Promise<never> {
   return new Promise((_, reject) => {
-    signal.addEventListener("abort", () => reject(new Error("it was broken off")));
+    signal.addEventListener("abort", () => reject(new Error("the scenario was interrupted")));
   });
 }
 
@@ -132,12 +135,12 @@ async function failureOf(run: Promise<void>): Promise<string | undefined> {
     await run;
     return undefined;
   } catch (error) {
-    return `it did not come to its end: ${error instanceof Error ? error.message : String(error)}`;
+    return `the scenario did not finish: ${error instanceof Error ? error.message : String(error)}`;
   }
 }
 
 /** In a harmless scenario no request may fail. */
 function failures({ unknown, refused, failedReads }: LoadResult): readonly string[] {
   const failed = unknown + refused + failedReads;
-  return failed === 0 ? [] : [`${failed} requests failed, and none should`];
+  return failed === 0 ? [] : [`${failed} requests failed, but this scenario allows no failure`];
 }

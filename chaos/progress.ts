@@ -1,37 +1,46 @@
-/** Reports a run while it lasts. It prints whole lines, so a pipe or a CI log gets the same as a terminal. */
+/** Reports a run while it lasts. */
 
 import type { FaultSpan } from "./faults.ts";
 import type { NoteText, Tally } from "./history-recorder.ts";
+import { grouped } from "./page/markup.ts";
 import type { Scenario } from "./scenario.ts";
 
 export const PROGRESS_INTERVAL_MS = 5_000;
 
 export class Progress {
   readonly #print: (line: string) => void;
+  readonly #printStatus: (line: string) => void;
   readonly #beganMs: number = performance.now();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(print: (line: string) => void) {
+  /** @param printStatus prints the repeated line of the phase, which a terminal may overwrite. */
+  constructor(print: (line: string) => void, printStatus: (line: string) => void = print) {
     this.#print = print;
+    this.#printStatus = printStatus;
   }
 
   /** Prints the phase now, and repeatedly until the next phase or {@link stop}. */
   phase(name: string, status?: (phaseMs: number) => string): void {
     this.stop();
     const beganMs = performance.now();
-    const print = (): void =>
-      this.print(status === undefined ? name : `${name}: ${status(performance.now() - beganMs)}`);
+    const print = (): void => {
+      const line = status === undefined ? name : `${name}: ${status(performance.now() - beganMs)}`;
+      this.#printStatus(this.#stamp(line));
+    };
     this.#timer = setInterval(print, PROGRESS_INTERVAL_MS);
     print();
   }
 
-  note({ f, phase, nodes, detail }: NoteText): void {
-    const verb = { begin: " begins", end: " ends", once: "" }[phase];
-    this.print(`${f}${verb}: ${nodes.join(", ")}${detail === undefined ? "" : ` (${detail})`}`);
+  note(note: NoteText): void {
+    this.print(formatNote(note));
   }
 
   print(line: string): void {
-    this.#print(`[${formatTime(performance.now() - this.#beganMs)}] ${line}`);
+    this.#print(this.#stamp(line));
+  }
+
+  #stamp(line: string): string {
+    return `[${formatTime(performance.now() - this.#beganMs)}] ${line}`;
   }
 
   stop(): void {
@@ -39,8 +48,21 @@ export class Progress {
   }
 }
 
-export function formatTally({ ok, fail, info }: Tally): string {
-  return `${ok} operations done, ${fail} refused or failed, ${info} of unknown outcome`;
+function formatNote({ f, phase, nodes, detail }: NoteText): string {
+  const names = nodes.join(", ");
+  const suffix = detail === undefined ? "" : ` (${detail})`;
+  if (f === "leader") return `${names} is the leader${suffix}`;
+  if (f === "kill" || f === "kill-all")
+    return `${phase === "end" ? "restarted" : "killed"} ${names}${suffix}`;
+  // The details of these faults count unsynced disk writes as "lost", which reads like a lost count.
+  if (f === "power-loss") return `${phase === "end" ? "restarted" : "cut the power of"} ${names}`;
+  if (f === "failing-disk") return `made a sync fail on ${names}`;
+  const verb = { begin: " begins", end: " ends", once: "" }[phase];
+  return `${f}${verb}${names === "" ? "" : `: ${names}`}${suffix}`;
+}
+
+export function formatTally({ ok }: Tally): string {
+  return `${grouped(ok)} reads and writes served`;
 }
 
 /** A scenario that is not timed ends after its faults, so its time is estimated from their pace. */

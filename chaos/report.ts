@@ -1,52 +1,73 @@
 /** The report on the terminal. */
 
-import { type Judged, median } from "./verdict.ts";
+import { describeFaults, FIGURE_NAMES, listFigures, OUTCOME_TEXTS } from "./figures.ts";
+import type { Unplayed } from "./page/page.ts";
+import type { Judged } from "./verdict.ts";
 
-const WRONG_MAX = 20;
+/** Keeps the figures on the screen. The HTML report lists more. */
+const REASONS_MAX = 8;
+const LABEL_WIDTH = 16;
 
-/** The lines for one judged run. */
-export function reportOf({
-  played,
-  outcome,
-  verdicts,
-  wrong,
-  lacking,
-  operations,
-  info,
-  bounded,
-  fail,
-  failovers,
-}: Judged): string[] {
-  const { seconds, result, faults, reigns, history } = played;
-  const rate = Math.round(operations / seconds);
-  const lines = [
-    `${operations} operations done in ${seconds.toFixed(1)} s (${rate} a second), ${bounded} at their bound, ` +
-      `${fail} not done, ${info} of unknown outcome; ` +
-      `${result.scripts} by Lua scripts; ${result.repeated} sent again later; in client sessions ${result.inSessions}, ` +
-      `${result.replayedInSessions} of them answered from an earlier attempt`,
-    `faults: ${[...faults.counts].map(([kind, { done, effective }]) => `${kind} ${effective} effective of ${done}`).join(", ")}`,
-    `leaders: ${reigns.length} seen; ${failoversInWords(failovers)}`,
-    `longest time without an acknowledged write: ${Math.round(result.longestStallMs)} ms`,
-    ...verdicts.map(({ checker, valid, operations: judgedOperations, detail, ms }) => {
-      const word = valid === true ? "right" : valid === false ? "WRONG" : "UNKNOWN";
-      return `${checker}: ${word} (${judgedOperations} operations, ${ms} ms): ${detail}`;
-    }),
-    `history: ${history}`,
-  ];
-  if (outcome === "kept") return [...lines, "KEPT: every promise held"];
-  if (outcome === "inconclusive")
-    return [...lines, "INCONCLUSIVE: this run proves nothing", ...lacking.map((line) => `  ${line}`)];
-  const more = wrong.length > WRONG_MAX ? [`  … and ${wrong.length - WRONG_MAX} more`] : [];
+/** The figures of one scenario, and the reasons if it is broken or inconclusive. */
+export function reportOf(judged: Judged): string[] {
+  const { played, outcome, wrong, lacking } = judged;
+  const [label, reasons] =
+    outcome === "broken" ? ["failed checks", sampleReasons(wrong)] : ["missing", lacking];
   return [
-    ...lines,
-    "BROKEN: a promise did not hold",
-    ...wrong.slice(0, WRONG_MAX).map((line) => `  ${line}`),
-    ...more,
+    ...labelled("faults", describeFaults(played.faults.spans)),
+    ...listFigures(judged).flatMap(({ name, value, note }) =>
+      labelled(name, [note === undefined ? value : `${value} (${note})`]),
+    ),
+    ...labelled(label, reasons),
   ];
 }
 
-function failoversInWords(failovers: readonly number[]): string {
-  const p50 = median(failovers);
-  if (p50 === undefined) return "none was taken away while all else was well";
-  return `taken away ${failovers.length} times while all else was well, missed for ${Math.round(p50)} ms (p50), ${Math.round(Math.max(...failovers))} ms (max)`;
+/** The checkers' findings come last, after any number of similar findings of the load. */
+function sampleReasons(reasons: readonly string[]): readonly string[] {
+  if (reasons.length <= REASONS_MAX) return reasons;
+  return [
+    ...reasons.slice(0, 3),
+    `… ${reasons.length - REASONS_MAX} more …`,
+    ...reasons.slice(3 - REASONS_MAX),
+  ];
+}
+
+function labelled(label: string, lines: readonly string[]): string[] {
+  return lines.map((line, at) => (at === 0 ? label : "").padEnd(LABEL_WIDTH) + line);
+}
+
+/** A table with a row for each scenario. */
+export function formatOverview(judgements: readonly Judged[], unplayed: readonly Unplayed[]): string[] {
+  const head = ["scenario", "verdict", ...FIGURE_NAMES];
+  const rows = judgements.map((judged) => [
+    judged.played.scenario.name,
+    judged.outcome.toUpperCase(),
+    ...listFigures(judged).map(({ value }) => value),
+  ]);
+  const others = unplayed.map(({ name, outcome, why }) => [name, outcome.toUpperCase(), why]);
+  const all = [head, ...rows, ...others];
+  // The last cell of a row may span several columns.
+  const widths = head.map((_, at) => Math.max(...all.map((row) => row.slice(0, -1)[at]?.length ?? 0)));
+  return all.map((row) =>
+    row
+      .map((cell, at) => cell.padEnd(widths[at] ?? 0))
+      .join("  ")
+      .trimEnd(),
+  );
+}
+
+/** The outcome of the whole command, and its last line. */
+export function conclude(results: readonly Pick<Judged | Unplayed, "outcome">[]): {
+  readonly outcome: Judged["outcome"];
+  readonly line: string;
+} {
+  const count = (wanted: string): number => results.filter(({ outcome }) => outcome === wanted).length;
+  // A run in which every scenario was skipped is not a success either.
+  const isProven = count("inconclusive") === 0 && count("kept") > 0;
+  const outcome = count("broken") > 0 ? "broken" : isProven ? "kept" : "inconclusive";
+  const counts = ["kept", "broken", "inconclusive", "skipped"]
+    .filter((one) => count(one) > 0)
+    .map((one) => `${count(one)} ${one}`);
+  const scenarios = results.length > 1 ? ` (scenarios: ${counts.join(", ")})` : "";
+  return { outcome, line: `${outcome.toUpperCase()}: ${OUTCOME_TEXTS[outcome]}${scenarios}` };
 }

@@ -7,7 +7,7 @@ import { parseArgs } from "node:util";
 import { pageOf, type Unplayed } from "./page/page.ts";
 import { play } from "./play.ts";
 import { Progress } from "./progress.ts";
-import { reportOf } from "./report.ts";
+import { conclude, formatOverview, reportOf } from "./report.ts";
 import type { Scenario } from "./scenario.ts";
 import { SCENARIOS } from "./scenarios.ts";
 import { type Judged, judgeInThread } from "./verdict.ts";
@@ -15,23 +15,27 @@ import { type Judged, judgeInThread } from "./verdict.ts";
 const EXIT = { kept: 0, broken: 1, inconclusive: 2, interrupted: 130 } as const;
 const DEFAULT_MINUTES = 1;
 
-const HELP = `usage: npm run chaos -- [options] [SCENARIO...]
+const HELP = `Usage: npm run chaos -- [options] [SCENARIO...]
 
-Starts real nodes, injects faults under load, and checks that the responses are linearizable.
-Without arguments, it runs all ${SCENARIOS.length} scenarios, which takes about 20 minutes.
+Starts real nodes, and injects faults under load. Then checks that no acknowledged write
+was lost or counted twice, and that the responses are linearizable.
+
+Without arguments, the command runs all ${SCENARIOS.length} scenarios, which takes about 20 minutes.
 For a short run, try: npm run chaos -- kill-leader
 
-  --list        lists the scenarios
-  --minutes M   the duration of "mixed" (${DEFAULT_MINUTES}); runs only "mixed" unless you name scenarios
-  --seed N      repeats the faults of an earlier run, but not their timing
-  --keep DIR    writes the results below DIR, and keeps the data of the nodes too
-  -h, --help    prints this help
+Options:
+  --list        List the scenarios.
+  --minutes M   Run the scenario "mixed" for M minutes (default: ${DEFAULT_MINUTES}). Other scenarios
+                then run only if you name them.
+  --seed N      Repeat the faults of an earlier run, but not their timing.
+  --keep DIR    Write the results to a folder in DIR, and keep the nodes' data too.
+  -h, --help    Print this help.
 
-exit codes:
-  0     KEPT: every promise held
-  1     BROKEN: a promise did not hold
-  2     INCONCLUSIVE: too few operations or faults, only skipped scenarios, or a wrong argument
-  130   interrupted`;
+Exit codes:
+  0    KEPT: every guarantee held.
+  1    BROKEN: a check failed.
+  2    INCONCLUSIVE: too few requests or faults, only skipped scenarios, or a wrong argument.
+  130  The run was interrupted.`;
 
 interface Command {
   readonly scenarios: readonly Scenario[];
@@ -42,8 +46,17 @@ interface Command {
   readonly keepData: boolean;
 }
 
+const CLEAR_LINE = process.stdout.isTTY ? "\r\u001b[K" : "";
+
 function say(line: string): void {
-  process.stdout.write(`${line}\n`);
+  process.stdout.write(`${CLEAR_LINE}${line}\n`);
+}
+
+/** On a terminal, the next output overwrites the status, so that a run fits on one screen. */
+function printStatus(line: string): void {
+  const { isTTY, columns } = process.stdout;
+  if (isTTY) process.stdout.write(`${CLEAR_LINE}  ${line.slice(0, (columns || 80) - 3)}`);
+  else say(`  ${line}`);
 }
 
 function list(): void {
@@ -116,13 +129,14 @@ async function playOne(
 ): Promise<Judged | Unplayed> {
   const { seed, durationMs, directory, keepData, scenarios } = command;
   const { name } = scenario;
-  say(`\n${name} (${scenarios.indexOf(scenario) + 1} of ${scenarios.length}): ${scenario.about}`);
+  const position = scenarios.length > 1 ? ` (${scenarios.indexOf(scenario) + 1} of ${scenarios.length})` : "";
+  say(`\n${name}${position}: ${scenario.about}`);
   const lack = await scenario.lacks?.();
   if (lack !== undefined) {
     say(`  SKIPPED: ${lack}`);
     return { name, outcome: "skipped", why: lack };
   }
-  const progress = new Progress((line) => say(`  ${line}`));
+  const progress = new Progress((line) => say(`  ${line}`), printStatus);
   try {
     const played = await play(scenario, {
       ...{ seed, durationMs, keepData, signal, progress },
@@ -131,6 +145,7 @@ async function playOne(
     });
     progress.phase("checking the history");
     const result = await judgeInThread(played, signal);
+    say("");
     for (const line of reportOf(result)) say(`  ${line}`);
     return result;
   } catch (error) {
@@ -154,7 +169,7 @@ async function main(argv: readonly string[]): Promise<number> {
   process.once("SIGINT", () => controller.abort());
   const judgements: Judged[] = [];
   const unplayed: Unplayed[] = [];
-  say(`seed ${command.seed}; everything is kept in ${command.directory}`);
+  say(`Seed ${command.seed}. Histories and logs: ${command.directory}`);
   for (const scenario of command.scenarios) {
     if (controller.signal.aborted) break;
     const result = await playOne(scenario, command, controller.signal);
@@ -163,13 +178,15 @@ async function main(argv: readonly string[]): Promise<number> {
   }
   const page = join(command.directory, "report.html");
   writeFileSync(page, pageOf(judgements, unplayed, new Date()));
-  say(`\nreport: ${page}`);
-  for (const { name, outcome, why } of unplayed) say(`${outcome.toUpperCase()} ${name}: ${why}`);
-  if (controller.signal.aborted) return EXIT.interrupted;
-  const outcomes = [...judgements, ...unplayed].map(({ outcome }) => outcome);
-  if (outcomes.includes("broken")) return EXIT.broken;
-  // A run without a single scenario is not a success either.
-  return outcomes.includes("inconclusive") || judgements.length === 0 ? EXIT.inconclusive : EXIT.kept;
+  if (command.scenarios.length > 1) say(`\n${formatOverview(judgements, unplayed).join("\n")}`);
+  say(`\nReport with a timeline: ${page}`);
+  if (controller.signal.aborted) {
+    say("INTERRUPTED: the run did not finish");
+    return EXIT.interrupted;
+  }
+  const { outcome, line } = conclude([...judgements, ...unplayed]);
+  say(line);
+  return EXIT[outcome];
 }
 
 process.exitCode = await main(process.argv.slice(2));

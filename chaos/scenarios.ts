@@ -58,7 +58,7 @@ async function replaceEach({ nemesis, act: { load, say } }: Hurt): Promise<void>
     await served(load, 200);
     const began = performance.now();
     const fresh = await nemesis.replace(lost);
-    say(`${fresh} in the place of ${lost}: ${((performance.now() - began) / 1_000).toFixed(1)} s`);
+    say(`${fresh} replaced ${lost} in ${((performance.now() - began) / 1_000).toFixed(1)} s`);
   }
   await served(load, 300);
 }
@@ -66,20 +66,20 @@ async function replaceEach({ nemesis, act: { load, say } }: Hurt): Promise<void>
 export const SCENARIOS: readonly Scenario[] = [
   {
     name: "kill-leader",
-    about: "kills the leader with SIGKILL five times under load, and starts it again each time",
+    about: "kills the leader with SIGKILL five times under load, and restarts it each time",
     needs: { kill: 5 },
     ...onNodes(killLeaders),
   },
   SHARED_REQUESTS_SCENARIO,
   {
     name: "kill-all",
-    about: "kills all nodes at once with SIGKILL under load, three times, and starts them again",
+    about: "kills all nodes at once with SIGKILL under load, three times, and restarts them",
     needs: { "kill-all": 3 },
     ...onNodes(killAll),
   },
   {
     name: "pause",
-    about: "stops the leader with SIGSTOP for 5 s, twice, then all but the leader, then all nodes at once",
+    about: "pauses the leader twice for 5 s with SIGSTOP, then all followers, and then all nodes",
     needs: { pause: 4 },
     ...onNodes(pauses),
   },
@@ -105,14 +105,14 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "replace-node",
-    about: "loses each node with its disk in turn, lets a new one join, and puts that in its place",
+    about: "destroys each node and its disk in turn, and replaces it with a new node",
     needs: { "replace-node": 3 },
     ...onNodes(replaceEach),
   },
   {
     name: "change-members",
     about:
-      "3 to 5 to 4 to 3 nodes, the leader removed, every node replaced, a removed one coming back; no request may fail",
+      "resizes the cluster from 3 to 5 to 3 nodes, removes the leader, replaces every node, and restarts a removed node; no request may fail",
     harmless: true,
     needs: { "change-members": 1 },
     stage: async () => {
@@ -143,7 +143,7 @@ async function restartEach(cluster: LocalCluster, { load, say, faults }: Act): P
     );
     await cluster.rollingRestart((line) => {
       const ofNode = /^n\d+ \(/.test(line);
-      say(ofNode ? `${line} Longest stall: ${Math.round(load.lap())} ms.` : line);
+      say(ofNode ? `${line} Longest outage: ${Math.round(load.lap())} ms.` : line);
     });
     fault.end({ effective: true });
   }

@@ -2,6 +2,8 @@
 
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
+import { countMiscounts, type Miscounts } from "./checkers/arithmetic.ts";
+import { isAnswered, operationsOf } from "./checkers/calls.ts";
 import { judge } from "./checkers/judge.ts";
 import type { Verdict } from "./checkers/verdict.ts";
 import type { FaultSpan } from "./faults.ts";
@@ -23,6 +25,9 @@ export interface Judged {
   readonly lacking: readonly string[];
   /** Operations that succeeded. */
   readonly operations: number;
+  /** Writes that succeeded. A write that was sent again counts once. */
+  readonly acknowledged: number;
+  readonly miscounts: Miscounts;
   readonly info: number;
   /** Bounded increments that were refused at their bound. */
   readonly bounded: number;
@@ -43,7 +48,7 @@ const MISSED_WITHIN_MS = 5_000;
  */
 const RECOVERED_MS = 2_000;
 
-interface CheckedHistory extends Pick<Judged, "verdicts" | "operations" | "info" | "bounded" | "fail"> {
+interface CheckedHistory extends Omit<Judged, "played" | "outcome" | "wrong" | "lacking" | "failovers"> {
   /** The number of operations, whatever their outcome. */
   readonly all: number;
 }
@@ -56,7 +61,10 @@ export function checkHistory(file: string): CheckedHistory {
     outcome.type === "fail" && outcome.error === "LIMIT_REACHED";
   const bounded = history.calls.filter(isBounded).length;
   const [operations, info, fail] = [count("ok"), count("info"), count("fail") - bounded];
-  return { verdicts, operations, info, bounded, fail, all: history.calls.length };
+  const writes = operationsOf(history.calls).filter(({ op }) => op.f !== "read");
+  const acknowledged = writes.filter(isAnswered).length;
+  const miscounts = countMiscounts(history.calls);
+  return { verdicts, operations, acknowledged, miscounts, info, bounded, fail, all: history.calls.length };
 }
 
 /** Like {@link judged}, but leaves this thread free for progress and Ctrl-C, because the check can take minutes. */
@@ -72,12 +80,13 @@ export async function judgeInThread(played: Played, signal: AbortSignal): Promis
 
 /** Judges the recorded history, and whether the run had enough operations and faults. */
 export function judged(played: Played, checked: CheckedHistory = checkHistory(played.history)): Judged {
-  const { verdicts, operations, info, bounded, fail, all } = checked;
+  const { all, ...figures } = checked;
+  const { verdicts, operations } = figures;
   const wrong = [...played.wrong, ...verdicts.filter(({ valid }) => valid !== true).map(inWords)];
   const failovers = failoversOf(played.faults.spans, played.samples.gaps);
   const lacking = lacks(played, { operations, all });
   const outcome = wrong.length > 0 ? "broken" : lacking.length > 0 ? "inconclusive" : "kept";
-  return { played, outcome, verdicts, wrong, lacking, operations, info, bounded, fail, failovers };
+  return { played, outcome, wrong, lacking, failovers, ...figures };
 }
 
 function inWords({ checker, valid, detail }: Verdict): string {
@@ -92,18 +101,19 @@ function lacks(
   const { operations, all } = traffic;
   const rate = operations / seconds;
   if (rate < OPERATIONS_PER_SECOND_MIN)
-    found.push(`${rate.toFixed(0)} operations a second, and ${OPERATIONS_PER_SECOND_MIN} are needed`);
-  if (operations < all * SHARE_DONE_MIN) found.push(`only ${operations} of ${all} operations were done`);
-  if (result.scripts === 0) found.push("no Lua script was answered");
+    found.push(
+      `${rate.toFixed(0)} requests succeeded per second, but ${OPERATIONS_PER_SECOND_MIN} are required`,
+    );
+  if (operations < all * SHARE_DONE_MIN) found.push(`only ${operations} of ${all} requests succeeded`);
+  if (result.scripts === 0) found.push("no Lua script succeeded");
   for (const [kind, needed] of Object.entries(scenario.needs)) {
     const { effective = 0 } = faults.counts.get(kind) ?? {};
     if (effective < needed)
-      found.push(`${effective} effective faults of kind ${kind}, and ${needed} are needed`);
+      found.push(`${effective} faults of kind ${kind} had an effect, but the minimum is ${needed}`);
   }
   if (faults.spans.every(({ effective }) => !effective)) found.push("no fault had an effect");
   const tookLeader = faults.spans.some(({ effective, hitsLeader }) => effective && hitsLeader);
-  if (tookLeader && reigns.length < 2)
-    found.push("the leader was taken away, and nobody else was seen to lead");
+  if (tookLeader && reigns.length < 2) found.push("a fault hit the leader, but no new leader was observed");
   return found;
 }
 

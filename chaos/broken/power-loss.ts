@@ -57,7 +57,9 @@ export async function losePower(machines: Machines, act: Act, times: number = PO
   }
   await served(load, SERVED);
   machines.checkModel();
-  say(`taken back: ${sum.takenBack} writes, of which ${sum.torn} in part, and ${sum.names} names`);
+  say(
+    `the power losses discarded ${sum.takenBack} unsynced disk writes (${sum.torn} partly) and ${sum.names} directory changes`,
+  );
 }
 
 async function loseOnce(machines: Machines, { faults, random, say }: Act, sum: Sum): Promise<void> {
@@ -65,7 +67,7 @@ async function loseOnce(machines: Machines, { faults, random, say }: Act, sum: S
   const detail = losses.map((loss, at) => `${machines.ids[at]} ${inWords(loss)}`).join("; ");
   const effective = losses.some(({ takenBack, namesTakenBack }) => takenBack + namesTakenBack > 0);
   faults.once("power-loss", machines.ids, { effective, detail });
-  say(`power lost: ${detail}`);
+  say(`discarded ${losses.reduce((all, { takenBack }) => all + takenBack, 0)} unsynced disk writes`);
   for (const { takenBack, torn, namesTakenBack } of losses) {
     sum.takenBack += takenBack;
     sum.torn += torn;

@@ -29,13 +29,13 @@ export const BROKEN_MACHINES: readonly Scenario[] = [
   {
     name: "power-loss",
     about:
-      "all nodes at once lose power under load, six times and also while they recover; unsynced writes are lost",
+      "cuts the power of all nodes at least six times, even during recovery, which discards unsynced writes",
     needs: { "power-loss": POWER_LOSSES },
     ...shimmed((machines, act) => losePower(machines, act), mixedMachines),
   },
   {
     name: "kill-points",
-    about: "a node dies at each of 14 exact points of its work, as leader and as follower, and comes back",
+    about: "kills a leader and a follower at each of 14 exact points of their work, and restarts them",
     harmless: false,
     needs: { "kill-point": KILL_POINTS },
     stage: stageKillPoints,
@@ -43,26 +43,25 @@ export const BROKEN_MACHINES: readonly Scenario[] = [
   {
     name: "kill-syscalls",
     about:
-      "a node dies between two system calls (appended and not synced, …), and half of the time its machine too",
+      "kills a node between two system calls, such as a write and its sync, and cuts its power half of the time",
     needs: { "kill-point": KILLED_SYSCALLS },
     ...shimmed((machines, act) => killSyscalls(machines, act), restlessMachines),
   },
   {
     name: "slow-disk",
-    about: "syncs of a follower, of the leader and of all take 30 ms to 2 s longer for a while",
+    about: "delays the syncs of a follower, the leader and all nodes by 30 ms to 2 s",
     needs: { "slow-disk": SLOW_DISKS },
     ...shimmed(slowDisks),
   },
   {
     name: "failing-disk",
-    about: "a sync fails (EIO): the node ends at once, its power fails too, and it comes back",
+    about: "makes a sync fail with EIO, cuts the power when the node has exited, and restarts the node",
     needs: { "failing-disk": FAILING_DISKS },
     ...shimmed(failingDisks),
   },
   {
     name: "disk-full",
-    about:
-      "the disk of a follower, of the leader and of all fills up; there is room again, and writes resume",
+    about: "fills the disks of a follower, the leader and all nodes; writes must resume when space is freed",
     harmless: false,
     lacks: needsSmallDisk,
     needs: { "disk-full": FULL_DISKS },
@@ -70,7 +69,7 @@ export const BROKEN_MACHINES: readonly Scenario[] = [
   },
   {
     name: "strace",
-    about: "a node is killed before its nth write or sync, or that fails with EIO or ENOSPC, by strace",
+    about: "uses strace to kill a node before its nth write or sync, or to fail that call with EIO or ENOSPC",
     harmless: false,
     lacks: needsStrace,
     needs: { strace: STRACED },

@@ -115,7 +115,7 @@ function onSickMachines(
 export const SICK_NODE_SCENARIOS: readonly Scenario[] = [
   ...SICKNESSES.map((sickness) => ({
     name: sickness.name,
-    about: `${sickness.about}, on the leader and then on a follower; leadership must move once`,
+    about: `degrades the leader and then a follower (${sickness.about}); leadership must move once`,
     needs: { [sickness.name]: 2 },
     ...onSickMachines(async (machines, act) => {
       await sicken(machines, act, sickness, "leader");
@@ -124,7 +124,7 @@ export const SICK_NODE_SCENARIOS: readonly Scenario[] = [
   })),
   {
     name: "all-disks-slow",
-    about: "syncs take 250 ms longer on all nodes; the leader must stay, and all nodes must stay ready",
+    about: "delays the syncs of all nodes by 250 ms; the leader must stay, and all nodes must stay ready",
     needs: { "slow-syncs": 1 },
     ...onSickMachines(slowAllDisks),
   },

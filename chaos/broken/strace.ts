@@ -80,7 +80,7 @@ async function injectAll(cluster: Cluster, under: Map<string, readonly string[]>
     const detail = `${injection.name} (${injection.calls}, number ${nth} of a thread) on ${id}: ${signal ?? exitCode}`;
     if (ended && !died) throw new Error(`${id} did not stop as it should: ${detail}`);
     faults.once("strace", [id], { effective: ended && died, detail });
-    say(`${ended ? "" : "DID NOT COME BY: "}${detail}`);
+    say(`${ended ? "" : "crash point not reached: "}${detail}`);
     await cluster.startAll();
   }
   await served(load, 200);

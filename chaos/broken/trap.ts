@@ -54,7 +54,7 @@ export async function spring(trap: Trap, { cluster, act, lag, whenDead }: TrapOp
   const after = whenDead?.(id) ?? "";
   const detail = `${trap.name} on ${id}, ${trap.role}, by ${trap.way}${after === "" ? "" : `; ${after}`}`;
   faults.once("kill-point", [id], { effective, detail });
-  say(`${effective ? "died" : "DID NOT COME BY"}: ${detail}`);
+  say(`${effective ? "killed" : "crash point not reached"}: ${detail}`);
   await cluster.startAll();
 }
 

@@ -67,6 +67,40 @@ function checkSum(key: string, writes: readonly Call[], finals: readonly Answere
   return undefined;
 }
 
+/** Lower limits, because a lost write and a duplicate cancel out in a sum. */
+export interface Miscounts {
+  /** Acknowledged adds that every final read lacks. */
+  readonly lost: number;
+  /** Adds that counted more than once. */
+  readonly doubled: number;
+}
+
+/**
+ * Counts the writes that the sums prove to be lost or doubled. Only counters that never decrease can prove either:
+ * on other counters, a lost increment has the same result as a doubled decrement.
+ */
+export function countMiscounts(calls: readonly Call[]): Miscounts {
+  let [lost, doubled] = [0, 0];
+  for (const counter of byKey(operationsOf(calls)).values()) {
+    const writes = counter.filter(({ op }) => op.f !== "read");
+    if (writes.some((call) => call.op.f === "set" || byOf(call) < 0n)) continue;
+    const finals = finalReads(counter).map(({ outcome }) => BigInt(outcome.value));
+    const largestAdd = largest(writes.map(byOf));
+    if (finals.length === 0 || largestAdd === 0n) continue;
+    // A lower final read may be stale, which does not prove a loss.
+    const final = largest(finals);
+    const fewestAdds = (amount: bigint): number =>
+      amount > 0n ? Number((amount + largestAdd - 1n) / largestAdd) : 0;
+    lost += fewestAdds(sum(writes.filter(isAnswered)) - final);
+    doubled += fewestAdds(final - sum(writes));
+  }
+  return { lost, doubled };
+}
+
+function largest(values: readonly bigint[]): bigint {
+  return values.reduce((a, b) => (a > b ? a : b), 0n);
+}
+
 function byOf({ op }: Call): bigint {
   return op.f === "add" ? BigInt(op.by) : 0n;
 }

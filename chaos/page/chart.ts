@@ -51,10 +51,10 @@ export function chartOf(input: ChartInput): string {
     times(endMs, latencyTop + LATENCY_HEIGHT, [lanesTop, latencyTop + LATENCY_HEIGHT], x),
     heading(14, "Leader and faults"),
     lanes(input, lanesTop, endMs, x),
-    heading(rateTop - 18, "Operations a second"),
+    heading(rateTop - 18, "Requests served per second"),
     stalls(input.gaps, rateTop, RATE_HEIGHT, x),
     rates(columns, rateTop, x),
-    heading(latencyTop - 18, "Time to an acknowledged write"),
+    heading(latencyTop - 18, "Write latency"),
     stalls(input.gaps, latencyTop, LATENCY_HEIGHT, x),
     latencies(columns, latencyTop, x),
   ];

@@ -1,6 +1,7 @@
 /** The report of a whole run as one self-contained page. */
 
-import { type Judged, median } from "../verdict.ts";
+import { describeFaults, FIGURE_NAMES, listFigures, OUTCOME_TEXTS } from "../figures.ts";
+import type { Judged } from "../verdict.ts";
 import { chartOf, STALL_MS } from "./chart.ts";
 import { duration, escaped, grouped, table } from "./markup.ts";
 import { colourOf, STYLE } from "./style.ts";
@@ -25,7 +26,7 @@ export function pageOf(judgements: readonly Judged[], unplayed: readonly Unplaye
 <style>${STYLE}</style>
 <main>
 <h1>Raftally under chaos</h1>
-<p class="faint">${escaped(date.toUTCString())}. Real processes, real faults; every answer was recorded and judged.</p>
+<p class="faint">${escaped(date.toUTCString())}. Real nodes ran under load while faults were injected. Checkers then verified the recorded requests and responses.</p>
 ${summary(judgements, unplayed)}
 ${sections}
 </main>
@@ -38,63 +39,58 @@ function badge(outcome: string): string {
 }
 
 function summary(judgements: readonly Judged[], unplayed: readonly Unplayed[]): string {
-  const rows = judgements.map(({ played, outcome, operations, failovers }) => [
-    escaped(played.scenario.name),
-    badge(outcome),
-    duration(played.seconds * 1_000),
-    grouped(operations),
-    grouped(operations / played.seconds),
-    String(played.faults.spans.filter(({ effective }) => effective).length),
-    failoverText(failovers),
+  const rows = judgements.map((judged) => [
+    escaped(judged.played.scenario.name),
+    badge(judged.outcome),
+    ...listFigures(judged).map(({ value }) => value),
   ]);
   const left = unplayed.map(({ name, outcome, why }) => [escaped(name), badge(outcome), escaped(why)]);
-  const head = [
-    "scenario",
-    "verdict",
-    "time",
-    "operations",
-    "a second",
-    "effective faults",
-    "failover p50 / max",
-  ];
-  return `<section>${table(head, [...rows, ...left])}</section>`;
-}
-
-function failoverText(failovers: readonly number[]): string {
-  const p50 = median(failovers);
-  return p50 === undefined ? "–" : `${duration(p50)} / ${duration(Math.max(...failovers))}`;
+  return `<section>${table(["scenario", "verdict", ...FIGURE_NAMES], [...rows, ...left])}</section>`;
 }
 
 function section(judged: Judged): string {
-  const { played, outcome, operations, info, fail, failovers } = judged;
-  const { scenario, samples, faults, reigns, seconds, result, seed } = played;
+  const { played, outcome } = judged;
+  const { scenario, samples, faults, reigns, seconds, seed } = played;
   const spans = faults.spans;
   const nodes = [...new Set([...reigns.map(({ id }) => id), ...spans.flatMap((span) => span.nodes)])].sort();
-  const figures: readonly (readonly [string, string])[] = [
-    [grouped(operations), `operations, ${grouped(operations / seconds)} a second`],
-    [grouped(judged.bounded), "at their bound"],
-    [grouped(fail), "not done"],
-    [grouped(info), "of unknown outcome"],
-    [grouped(result.repeated), "sent again later"],
-    [String(spans.filter(({ effective }) => effective).length), `effective faults of ${spans.length}`],
-    [failoverText(failovers), `failover p50 / max, of ${failovers.length}`],
-    [duration(result.longestStallMs), "longest without a write"],
-  ];
+  const figures = listFigures(judged).map(
+    ({ name, value, note = "" }) =>
+      `<div class="figure"><span>${name}</span><b>${value}</b><span>${note}</span></div>`,
+  );
   return `<section>
-<div class="head"><h2>${escaped(scenario.name)}</h2>${badge(outcome)}</div>
-<p class="faint">${escaped(scenario.about)}. Seed ${seed}.</p>
+<div class="head"><h2>${escaped(scenario.name)}</h2>${badge(outcome)}<span>${OUTCOME_TEXTS[outcome]}</span></div>
+<p class="faint">The scenario ${escaped(scenario.about)}. It ran for ${duration(seconds * 1_000)} with seed ${seed}.</p>
+<p><b>Faults:</b> ${escaped(describeFaults(spans).join(", "))}.</p>
+<div class="figures">${figures.join("")}</div>
 ${complaints(judged)}
-<div class="figures">${figures.map(([value, name]) => `<div class="figure"><b>${value}</b><span>${name}</span></div>`).join("")}</div>
 ${chartOf({ spans, reigns, pieces: samples.pieces, gaps: samples.gaps, nodes })}
 ${legend([...faults.counts.keys()])}
 <h3>Checkers</h3>
 ${verdictTable(judged)}
-<h3>Faults</h3>
-${table(
-  ["kind", "done", "effective"],
-  [...faults.counts].map(([kind, { done, effective }]) => [escaped(kind), String(done), String(effective)]),
-)}
+<h3>Requests</h3>
+${requestTable(judged)}
 </section>`;
+}
+
+function requestTable({ operations, bounded, fail, info, played: { result } }: Judged): string {
+  const rows: readonly (readonly [string, number, string])[] = [
+    [
+      "served",
+      operations,
+      `Reads and writes, including ${grouped(result.scripts)} Lua scripts and ${grouped(result.repeated)} writes that were sent again on purpose.`,
+    ],
+    [
+      "refused by a limit",
+      bounded,
+      "The write would have crossed the minimum or maximum that the client set.",
+    ],
+    ["failed", fail, "The request changed nothing. For example, a reader asked a node that was down."],
+    ["unknown outcome", info, "The client got no result, so the write may count once or not at all."],
+  ];
+  return table(
+    ["result", "requests", "meaning"],
+    rows.map(([name, count, meaning]) => [name, grouped(count), meaning]),
+  );
 }
 
 function complaints({ outcome, wrong, lacking }: Judged): string {
@@ -105,31 +101,40 @@ function complaints({ outcome, wrong, lacking }: Judged): string {
   return `<ul class="${outcome}">${items.join("")}${more}</ul>`;
 }
 
+const CHECKER_RULES: Readonly<Record<string, string>> = {
+  arithmetic: "Each final value is the sum of the acknowledged writes and some writes of unknown outcome.",
+  counting: "Counters that only increase are linearizable.",
+  linearizable: "Counters with limits, decrements or sets are linearizable.",
+  witness: "The log indexes in all responses agree with one order.",
+  replays: "A write that is sent again gets the same response.",
+};
+
 function verdictTable({ verdicts }: Judged): string {
-  const rows = verdicts.map(({ checker, valid, operations, ms, detail }) => {
-    const word = valid === true ? "right" : valid === false ? "wrong" : "unknown";
+  const rows = verdicts.map(({ checker, valid, operations, detail }) => {
+    const [style, word] =
+      valid === true ? ["right", "passed"] : valid === false ? ["wrong", "failed"] : ["unknown", "unknown"];
+    const finding = valid === true ? "" : `<br><code>${escaped(detail)}</code>`;
     return [
       escaped(checker),
-      `<b class="${word}">${word}</b>`,
+      `<b class="${style}">${word}</b>`,
       grouped(operations),
-      duration(ms),
-      escaped(detail),
+      `${CHECKER_RULES[checker] ?? ""}${finding}`,
     ];
   });
-  return table(["checker", "verdict", "operations", "took", "what it says"], rows);
+  return table(["checker", "result", "requests", "rule"], rows);
 }
 
 function legend(kinds: readonly string[]): string {
   const byColour = new Map<string, string[]>();
   for (const kind of kinds) byColour.set(colourOf(kind), [...(byColour.get(colourOf(kind)) ?? []), kind]);
   const items: readonly (readonly [string, string])[] = [
-    ["var(--lead)", "leads"],
+    ["var(--lead)", "leader"],
     ...[...byColour].map(([colour, alike]) => [colour, alike.join(", ")] as const),
     ["var(--write)", "writes"],
     ["var(--read)", "reads"],
-    ["var(--p50)", "p50 of writes"],
-    ["var(--p99)", "p99 of writes"],
-    ["var(--stalled)", `no write acknowledged for ${STALL_MS} ms or more`],
+    ["var(--p50)", "median write latency"],
+    ["var(--p99)", "p99 write latency"],
+    ["var(--stalled)", `outage of ${STALL_MS} ms or more`],
   ];
   const shown = items.map(
     ([colour, name]) => `<span><i style="background:${colour}"></i>${escaped(name)}</span>`,

@@ -28,6 +28,7 @@ section { background: var(--panel); border: 1px solid var(--line); border-radius
 .badge { font-size: 12px; font-weight: 700; padding: 2px 10px; border-radius: 999px; border: 1.5px solid currentColor; }
 .kept, .right { color: var(--good); } .broken, .wrong { color: var(--bad); } .inconclusive, .unknown, .skipped { color: var(--odd); }
 .figures { display: flex; flex-wrap: wrap; gap: 8px 36px; margin: 14px 0 10px; }
+.figure { max-width: 220px; }
 .figure b { display: block; font-size: 20px; font-variant-numeric: tabular-nums; }
 .figure span { color: var(--faint); font-size: 13px; }
 .scroll { overflow-x: auto; }

@@ -35,6 +35,8 @@ interface BrokenProduct {
   readonly play: string;
   /** What must be said of it. */
   readonly wrong: RegExp;
+  /** Figures that the report must show. */
+  readonly figures?: Readonly<Record<string, unknown>>;
   readonly needs: readonly Capability[];
 }
 
@@ -51,6 +53,7 @@ const PRODUCTS: readonly BrokenProduct[] = [
     mutants: ["no-deduplication"],
     play: "calm",
     wrong: /and the same again \d+ as new/,
+    figures: { "counted twice": expect.stringMatching(/^at least [1-9]/), linearizable: "no" },
     needs: [],
   },
   {
@@ -58,6 +61,7 @@ const PRODUCTS: readonly BrokenProduct[] = [
     mutants: ["applied-before-committed", "outcome-when-durable-here"],
     play: "lonely-death",
     wrong: /but \d+ were acknowledged/,
+    figures: { lost: expect.stringMatching(/^(?:at least|unknown)/), linearizable: "no" },
     needs: [],
   },
   {
@@ -71,11 +75,12 @@ const PRODUCTS: readonly BrokenProduct[] = [
 ];
 
 describe("chaos", { timeout: 180_000 }, () => {
-  for (const { without, mutants, play, wrong, needs } of PRODUCTS) {
+  for (const { without, mutants, play, wrong, figures = {}, needs } of PRODUCTS) {
     it(`goes red on a product without ${without}`, async (context) => {
       requires(context, ...needs);
       const judgement = await playOn(mutants, play);
       expect(judgement.wrong.filter((line) => wrong.test(line))).not.toEqual([]);
+      expect(judgement.figures).toMatchObject(figures);
     });
   }
 
@@ -85,6 +90,7 @@ describe("chaos", { timeout: 180_000 }, () => {
     async (play) => {
       const judgement = await playOn([], play);
       expect(judgement).toMatchObject({ ended: true, wrong: [] });
+      expect(judgement.figures).toMatchObject({ lost: "0", "counted twice": "0", linearizable: "yes" });
       expect(judgement.acknowledged).toBeGreaterThan(500);
       expect(judgement.faults).toBeGreaterThan(0);
     },

@@ -48,7 +48,7 @@ describe("a play", { timeout: 3 * PATIENT_MS }, () => {
     await expect(judgeInThread(played, interrupt.signal)).rejects.toMatchObject({ name: "AbortError" });
     const { outcome, wrong, lacking, failovers, verdicts } = await judgeInThread(played, options().signal);
     // How much is served in a second is for a machine that does nothing else.
-    expect({ wrong, lacking: lacking.filter((line) => !line.includes("a second")) }).toEqual({
+    expect({ wrong, lacking: lacking.filter((line) => !line.includes("per second")) }).toEqual({
       wrong: [],
       lacking: [],
     });
@@ -57,6 +57,21 @@ describe("a play", { timeout: 3 * PATIENT_MS }, () => {
     expect(verdicts.length).toBeGreaterThan(3);
     expect(played.faults.spans[0]?.detail).toMatch(/; 0 bytes passed, [1-9]\d* held back$/);
     expect(readFileSync(join(directory, "nodes", "n1.log"), "utf8")).toContain('"msg":"ready"');
+  });
+
+  it("counts an outage that lasts until the scenario fails", async () => {
+    const scenario: Scenario = {
+      name: "short",
+      about: "kills all nodes, and waits longer than any earlier outage",
+      needs: {},
+      ...onNodes(async ({ nemesis, act: { load } }) => {
+        await served(load, 20);
+        await nemesis.kill("kill-all", ...nemesis.ids);
+        await served(load, 1_000, 2 * load.samples.longestStallMs + 1_000);
+      }),
+    };
+    const { result, samples } = await play(scenario, options());
+    expect(result.longestStallMs).toBeGreaterThan(samples.longestStallMs);
   });
 
   it("is broken when a node ends though nobody wanted it, and when it does not come to its end", async () => {
@@ -74,7 +89,7 @@ describe("a play", { timeout: 3 * PATIENT_MS }, () => {
     const { outcome, wrong } = judged(await play(scenario, options()));
     expect(outcome).toBe("broken");
     expect(wrong).toEqual(
-      expect.arrayContaining(["it did not come to its end: enough", "n2 ended by itself, with SIGKILL"]),
+      expect.arrayContaining(["the scenario did not finish: enough", "n2 ended by itself, with SIGKILL"]),
     );
   });
 });

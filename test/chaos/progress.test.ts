@@ -23,6 +23,17 @@ it("repeats only the current phase, and prints a fault at once", () => {
 });
 
 it.for([
+  ["kill", "begin", "killed n1 (why)"],
+  ["kill", "end", "restarted n1 (why)"],
+  ["leader", "once", "n1 is the leader (why)"],
+  ["power-loss", "once", "cut the power of n1"],
+] as const)("describes the note %s (%s) as: %s", ([f, phase, text]) => {
+  const lines: string[] = [];
+  new Progress((line) => lines.push(line)).note({ f, phase, nodes: ["n1"], detail: "why" });
+  expect(lines).toEqual([`[0:00] ${text}`]);
+});
+
+it.for([
   [true, 0, 20_000, "1:40 left"],
   [true, 0, 130_000, "finishing"],
   [false, 0, 20_000, "0 of 5 required faults"],

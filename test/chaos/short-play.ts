@@ -12,11 +12,11 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Machines } from "../../chaos/broken/machines.ts";
 import { losePower } from "../../chaos/broken/power-loss.ts";
-import { judge } from "../../chaos/checkers/judge.ts";
 import { Cluster } from "../../chaos/cluster.ts";
-import { readHistory } from "../../chaos/history-reader.ts";
+import { listFigures } from "../../chaos/figures.ts";
 import { play } from "../../chaos/play.ts";
 import { type Scenario, type Stage, served } from "../../chaos/scenario.ts";
+import { judged } from "../../chaos/verdict.ts";
 
 export interface Judgement {
   /** Whether the scenario ran to its end. */
@@ -26,6 +26,8 @@ export interface Judgement {
   /** The number of effective faults. */
   readonly faults: number;
   readonly acknowledged: number;
+  /** The figures of the report, by name. */
+  readonly figures: Readonly<Record<string, string>>;
 }
 
 const SERVED = 300;
@@ -105,15 +107,17 @@ async function main(name: string): Promise<Judgement> {
   try {
     const options = { seed: 7, durationMs: 0, directory, say: () => undefined, signal };
     const played = await play(scenario, options);
-    const verdicts = judge(readHistory(played.history)).filter(({ valid }) => valid !== true);
+    const result = judged(played);
+    const verdicts = result.verdicts.filter(({ valid }) => valid !== true);
     return {
       ended: true,
       wrong: [...played.wrong, ...verdicts.map(({ checker, detail }) => `${checker}: ${detail}`)],
       faults: played.faults.spans.filter(({ effective }) => effective).length,
       acknowledged: played.result.acknowledged,
+      figures: Object.fromEntries(listFigures(result).map((figure) => [figure.name, figure.value])),
     };
   } catch (error) {
-    return { ended: false, wrong: [String(error)], faults: 0, acknowledged: 0 };
+    return { ended: false, wrong: [String(error)], faults: 0, acknowledged: 0, figures: {} };
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

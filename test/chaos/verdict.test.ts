@@ -5,12 +5,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { FaultLog, type FaultSpan } from "../../chaos/faults.ts";
+import { describeFaults, listFigures } from "../../chaos/figures.ts";
 import { HistoryRecorder, type Played } from "../../chaos/index.ts";
 import { pageOf } from "../../chaos/page/page.ts";
-import { reportOf } from "../../chaos/report.ts";
+import { conclude, formatOverview, reportOf } from "../../chaos/report.ts";
 import { Samples } from "../../chaos/samples.ts";
 import { SCENARIOS } from "../../chaos/scenarios.ts";
-import { failoversOf, judged, median } from "../../chaos/verdict.ts";
+import { failoversOf, type Judged, judged, median } from "../../chaos/verdict.ts";
 
 let directory = "";
 let recorder: HistoryRecorder;
@@ -85,7 +86,14 @@ describe("a play", () => {
     const result = judged(played({ needs: { kill: 1 } }));
     expect(result).toMatchObject({ outcome: "kept", operations: 101, info: 0, fail: 0, bounded: 0 });
     expect(result.verdicts.map(({ valid }) => valid)).not.toContain(false);
-    expect(reportOf(result).at(-1)).toBe("KEPT: every promise held");
+    expect(reportOf(result).map((line) => line.split(/ {2,}| \(/).slice(0, 2))).toEqual([
+      ["faults", "killed a node once"],
+      ["acknowledged", "100 writes"],
+      ["lost", "0"],
+      ["counted twice", "0"],
+      ["linearizable", "yes"],
+      ["longest outage", "0 ms"],
+    ]);
   });
 
   it("proves nothing with too little traffic", () => {
@@ -93,7 +101,7 @@ describe("a play", () => {
     faults.once("kill", ["n1"], { effective: true });
     const result = judged(played());
     expect(result.outcome).toBe("inconclusive");
-    expect(result.lacking).toEqual(["21 operations a second, and 50 are needed"]);
+    expect(result.lacking).toEqual(["21 requests succeeded per second, but 50 are required"]);
   });
 
   it("proves nothing without a script", () => {
@@ -108,7 +116,7 @@ describe("a play", () => {
     faults.once("kill", ["n1"], { effective: true });
     const client = recorder.process();
     for (let at = 0; at < 150; at++) client.invoke({ f: "read", key: "k" }).fail("READ_TIMEOUT");
-    expect(judged(played()).lacking).toEqual(["only 101 of 251 operations were done"]);
+    expect(judged(played()).lacking).toEqual(["only 101 of 251 requests succeeded"]);
   });
 
   it("proves nothing when faults had no effect, or not those that it is about", () => {
@@ -118,7 +126,7 @@ describe("a play", () => {
     const result = judged(played({ needs: { partition: 1 } }));
     expect(result.outcome).toBe("inconclusive");
     expect(result.lacking).toEqual([
-      "0 effective faults of kind partition, and 1 are needed",
+      "0 faults of kind partition had an effect, but the minimum is 1",
       "no fault had an effect",
     ]);
   });
@@ -130,7 +138,7 @@ describe("a play", () => {
     const { lacking } = judged(played({ reigns: [{ id: "n1", term: 1, atMs: 0 }] }));
     expect(lacking).toEqual([
       "7 bytes passed through a cut",
-      "the leader was taken away, and nobody else was seen to lead",
+      "a fault hit the leader, but no new leader was observed",
     ]);
   });
 
@@ -141,11 +149,109 @@ describe("a play", () => {
     faults.once("kill", ["n1"], { effective: true });
     const result = judged(played());
     expect(result.outcome).toBe("broken");
-    expect(reportOf(result)).toContain("BROKEN: a promise did not hold");
+    expect(reportOf(result)).toContainEqual(expect.stringMatching(/^failed checks +arithmetic: /));
   });
 
   it("is broken, and not only inconclusive, when the load found something wrong", () => {
     expect(judged(played({ wrong: ["n2 ended by itself, with exit code 1"] })).outcome).toBe("broken");
+  });
+});
+
+/** Records sequential requests on one counter: `+5=7` is an add of 5 that returned 7, `+5?` has an unknown outcome, `+5!` failed, and `=7` is a read. */
+function record(steps: string): void {
+  for (const [at, step] of steps.split(" ").entries()) {
+    const [, by, end, value = ""] = /^([+-]\d+)?([=?!])(\d*)$/.exec(step) ?? [];
+    const client = recorder.process();
+    const call =
+      by === undefined
+        ? client.invoke({ f: "read", key: "k" })
+        : client.invoke({ f: "add", key: "k", by: String(Number(by)) }, `id-${at}`);
+    if (end === "=") call.ok({ value, revision: 0, index: 0, term: 0 });
+    else if (end === "?") call.info("NO_ANSWER");
+    else call.fail("NO_LEADER");
+  }
+}
+
+function figureValues(result: Judged): Record<string, string> {
+  return Object.fromEntries(listFigures(result).map(({ name, value }) => [name, value]));
+}
+
+describe("the figures", () => {
+  it.for([
+    ["is correct", "+1=1 +1=2 =2", "0", "0", "yes"],
+    ["applies one of two unknown writes", "+1=1 +1? +1? =2", "0", "0", "yes"],
+    ["loses two counts", "+1=1 +1=2 +1=3 +1=2 =2", "at least 2", "unknown", "no"],
+    ["doubles a count", "+1=1 +1=3 =3", "unknown", "at least 1", "no"],
+    ["loses one large add", "+2=2 +500=502 =2", "at least 1", "unknown", "no"],
+    ["doubles one large add", "+2=2 +500=1002 =1002", "unknown", "at least 1", "no"],
+    ["doubles a count beside an unknown write", "+1? +1=3 =3", "unknown", "at least 1", "no"],
+    ["loses one count and doubles another", "+1=1 +1=1 +1=3 =3", "unknown", "unknown", "no"],
+    ["hides a loss behind an unknown write", "+1=1 +1=1 +1? =2", "unknown", "unknown", "no"],
+    ["may have applied a failed write", "+1=1 +1! =2", "unknown", "unknown", "no"],
+    ["lost an increment or doubled a decrement", "+1=1 +1=2 -1=1 =0", "unknown", "unknown", "no"],
+    ["has a stale final read", "+1=1 +1=2 =1 =2", "unknown", "unknown", "no"],
+    ["has no final read", "+1=1 +1=2", "unknown", "unknown", "yes"],
+  ] as const)(
+    "of a history that %s (%s) are: lost %s, counted twice %s, linearizable %s",
+    ([, steps, lost, twice, linearizable]) => {
+      record(steps);
+      const result = judged(played());
+      expect(figureValues(result)).toMatchObject({ lost, "counted twice": twice, linearizable });
+      const page = pageOf([result], [], new Date(0));
+      expect(page).toContain(`<span>lost</span><b>${lost}</b>`);
+      expect(page).toContain(`<span>counted twice</span><b>${twice}</b>`);
+    },
+  );
+
+  it("count a write that was sent again once, and as doubled if it was applied again", () => {
+    const client = recorder.process();
+    const position = { revision: 0, index: 0, term: 0 };
+    for (const value of ["1", "2"])
+      client.invoke({ f: "add", key: "k", by: "1" }, "same").ok({ value, ...position });
+    record("=2");
+    expect(figureValues(judged(played()))).toMatchObject({
+      acknowledged: "1 write",
+      "counted twice": "at least 1",
+    });
+  });
+
+  it("leave linearizability unknown if a checker gave up", () => {
+    traffic(3);
+    const result = judged(played());
+    const verdicts = result.verdicts.map((one) =>
+      one.checker === "linearizable" ? { ...one, valid: "unknown" as const } : one,
+    );
+    expect(figureValues({ ...result, verdicts })).toMatchObject({ lost: "unknown", linearizable: "unknown" });
+  });
+
+  it("name the leader only if every kill hit it, and mention faults without an effect", () => {
+    const [leader, follower] = [span("kill", 0, 1, true), span("kill", 2, 3, false)];
+    expect(describeFaults([leader, leader])).toEqual(["killed the leader 2 times"]);
+    expect(describeFaults([leader, { ...follower, effective: false }])).toEqual([
+      "killed a node 2 times (1 without a proven effect)",
+    ]);
+  });
+});
+
+describe("the end of the output", () => {
+  it.for([
+    [["kept", "skipped"], "kept"],
+    [["kept", "inconclusive"], "inconclusive"],
+    [["inconclusive", "broken", "kept"], "broken"],
+    [["skipped"], "inconclusive"],
+  ] as const)("of the scenarios %j is %s", ([outcomes, expected]) => {
+    const { outcome, line } = conclude(outcomes.map((one) => ({ outcome: one })));
+    expect([outcome, line.split(":")[0]]).toEqual([expected, expected.toUpperCase()]);
+  });
+
+  it("has a row for each scenario, even a skipped one", () => {
+    record("+1=1 =0");
+    const lack = { name: "clock-jump", outcome: "skipped", why: "needs libfaketime" } as const;
+    expect(formatOverview([judged(played())], [lack]).map((line) => line.split(/ {2,}/))).toEqual([
+      ["scenario", "verdict", "acknowledged", "lost", "counted twice", "linearizable", "longest outage"],
+      ["sample", "BROKEN", "1 write", "at least 1", "unknown", "no", "0 ms"],
+      ["clock-jump", "SKIPPED", "needs libfaketime"],
+    ]);
   });
 });
 
