@@ -1,5 +1,6 @@
 /** The dashboard's promises while statuses are delayed, repeated, reordered and lost, nodes restart, and the tab sleeps. */
 
+import { setImmediate } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { compareDigests, Prng } from "../../src/base/index.ts";
 import type { NodePicture } from "../../src/client/index.ts";
@@ -24,7 +25,13 @@ const PAUSE_MS = START + FAULTS_MS + 10_000;
 interface Scenario {
   readonly restarts?: false;
   readonly lostChanges?: number;
-  readonly incident?: "divergence" | "repeated revision" | "stall" | "clock jump" | "new cluster";
+  readonly incident?:
+    | "divergence"
+    | "repeated revision"
+    | "forgotten key"
+    | "stall"
+    | "clock jump"
+    | "new cluster";
 }
 
 /** Three nodes that count, restart and change their leader. */
@@ -105,10 +112,17 @@ async function watch(seed: number, hasIds: boolean, { restarts, lostChanges, inc
   let view = model.view(START);
   let nowMs = START;
   let clickRevision = 0;
-  const respond: typeof fetch = async (url) => {
+  const keys = new Set<string | null>();
+  const respond: typeof fetch = async (url, init) => {
     if (String(url).endsWith("/v1/cluster")) return Response.json(nodes.status("n1", nowMs, hasIds).status);
     if (incident !== "repeated revision" || nowMs !== INCIDENT_MS) clickRevision = nodes.revision;
-    return Response.json({ key: "k", value: 1, revision: clickRevision, changed: true, index: 1, term: 1 });
+    const key = new Headers(init?.headers).get("idempotency-key");
+    const isForgotten = keys.has(key) && incident === "forgotten key" && nowMs === INCIDENT_MS;
+    const revision = clickRevision + Number(isForgotten);
+    keys.add(key);
+    // Each click counts as retried, so that the page repeats it.
+    const headers = { "idempotency-replayed": String(!isForgotten) };
+    return Response.json({ key: "k", value: 1, revision, changed: true, index: 1, term: 1 }, { headers });
   };
   const writer = new Writer({ get: () => view, subscribe: () => () => {} }, new Access(() => [], respond));
   let inFlight: { readonly atMs: number; readonly url: string; readonly picture: NodePicture }[] = [];
@@ -122,7 +136,10 @@ async function watch(seed: number, hasIds: boolean, { restarts, lostChanges, inc
     if (nowMs === PAUSE_MS) nodes.stalled = undefined;
     if (nowMs === PAUSE_MS && lostChanges !== undefined) nodes.loseChanges(lostChanges, nowMs);
     if (nowMs < PAUSE_MS) nodes.count();
-    if (isRough && nowMs % CLICK_MS === 0) await writer.increment("k", 1n);
+    if (isRough && nowMs % CLICK_MS === 0) {
+      await writer.increment("k", 1n);
+      await setImmediate();
+    }
     for (const id of IDS)
       for (const via of [undefined, "n1", "n1"]) {
         if (isRough && prng.chance(0.5)) continue;
@@ -146,16 +163,24 @@ async function watch(seed: number, hasIds: boolean, { restarts, lostChanges, inc
     seen.hasDiverged ||= compareDigests(view.nodes).fault !== undefined;
     seen.overcount = Math.max(seen.overcount, acknowledged - nodes.acknowledged, replays - nodes.replays);
   }
-  const { sent, counted, sameRevision } = writer.totals;
+  const { sent, counted, sameRevision, countedTwice } = writer.totals;
   return {
     ...seen,
     sameRevision,
+    countedTwice,
     uncountedClicks: sent - counted,
     unseenReplays: nodes.replays - view.promises.replays,
   };
 }
 
-const KEPT = { lost: 0, hasDiverged: false, overcount: 0, sameRevision: 0, uncountedClicks: 0 };
+const KEPT = {
+  lost: 0,
+  hasDiverged: false,
+  overcount: 0,
+  sameRevision: 0,
+  countedTwice: 0,
+  uncountedClicks: 0,
+};
 
 describe.each([
   ["with process IDs", true],
@@ -179,6 +204,7 @@ describe.each([
     ],
     ["do not hide a diverged replica", { incident: "divergence" }, { hasDiverged: true }],
     ["do not hide two clicks with one revision", { incident: "repeated revision" }, { sameRevision: 1 }],
+    ["do not hide a click that counts twice", { incident: "forgotten key" }, { countedTwice: 1 }],
   ])("%s", async (_, scenario, expected) => {
     for (const seed of SEEDS)
       expect({ seed, ...(await watch(seed, hasIds, scenario)) }).toMatchObject({

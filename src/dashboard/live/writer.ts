@@ -38,6 +38,8 @@ export interface ClickTotals {
    * revision, so a duplicate would mean a lost increment. This must stay 0.
    */
   readonly sameRevision: number;
+  /** Clicks that counted again when the page repeated them with their idempotency key. This must stay 0. */
+  readonly countedTwice: number;
 }
 
 /** The timeout of an increment, ms. It is long enough for an election, and for the user to restart nodes by hand. */
@@ -49,6 +51,8 @@ const RETRIES_MAX = 4;
  * because such responses would arrive close together.
  */
 const REVISIONS_MAX = 20_000;
+/** A repetition that takes longer than this many ms proves nothing, because its idempotency key may have expired. */
+const REPEAT_MS_MAX = 5_000;
 
 interface Attempts {
   /** The number of requests sent, not counting redirected requests. */
@@ -78,7 +82,9 @@ export class Writer {
     retried: 0,
     replayed: 0,
     sameRevision: 0,
+    countedTwice: 0,
   };
+  #isRepeating = false;
   #waiting = 0;
   readonly #onSend: SendListener | undefined;
 
@@ -133,6 +139,10 @@ export class Writer {
       const ms = performance.now() - startMs;
       await this.#checkRevision(done.revision, clusterId);
       result = this.#recordSuccess(done, { key, by, ms, attempts });
+      if (attempts.count > 1 || done.replayed)
+        void this.#checkRepeat(done, clusterId, () =>
+          this.client().increment(key, { by }, { idempotencyKey }),
+        );
     } catch (error) {
       result = this.#recordFailure(error, key);
     }
@@ -163,13 +173,33 @@ export class Writer {
     this.#revisions.add(change);
     if (this.#revisions.size > REVISIONS_MAX)
       this.#revisions.delete(this.#revisions.keys().next().value ?? "");
-    if (!isRepeated) return;
-    // A new cluster can respond before its first status snapshot arrives.
+    if (isRepeated && (await this.#isSameCluster(clusterId)))
+      this.#totals = { ...this.#totals, sameRevision: this.#totals.sameRevision + 1 };
+  }
+
+  /** The page cannot see whether a lost attempt has counted, so it sends a retried click once more, and expects the same response. */
+  async #checkRepeat(
+    done: Incremented,
+    clusterId: string | undefined,
+    repeat: () => Promise<Incremented>,
+  ): Promise<void> {
+    if (this.#isRepeating) return;
+    this.#isRepeating = true;
+    // `performance.now` stops while the computer sleeps.
+    const startMs = Date.now();
+    const { revision } = await repeat().catch(() => done);
+    this.#isRepeating = false;
+    if (revision === done.revision || Date.now() - startMs > REPEAT_MS_MAX) return;
+    if (await this.#isSameCluster(clusterId))
+      this.#totals = { ...this.#totals, countedTwice: this.#totals.countedTwice + 1 };
+  }
+
+  /** A new cluster can respond before its first status snapshot arrives. */
+  async #isSameCluster(clusterId: string | undefined): Promise<boolean> {
     const status = await this.client()
       .status()
       .catch(() => undefined);
-    if (clusterId === undefined || status?.clusterId === clusterId)
-      this.#totals = { ...this.#totals, sameRevision: this.#totals.sameRevision + 1 };
+    return clusterId === undefined || status?.clusterId === clusterId;
   }
 
   #recordSuccess(

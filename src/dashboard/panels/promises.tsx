@@ -35,7 +35,7 @@ export function PromisesPanel(): VNode {
       <div id="promises" class="promises">
         <Tile title="No count is lost" check={checkLostCounts} />
         <Tile title="All replicas are equal" check={checkReplicas} />
-        <Tile title="Each write counts once" check={checkRetries} />
+        <Tile title="Each write counts once" check={(view) => checkRetries(view, writer.totals)} />
         <Tile title="This page's own clicks" check={() => checkClicks(writer.totals)} />
       </div>
     </Card>
@@ -111,8 +111,17 @@ function checkReplicas({ nodes }: ClusterView): Finding {
   };
 }
 
-function checkRetries({ promises }: ClusterView): Finding {
+function checkRetries({ promises }: ClusterView, { countedTwice }: ClickTotals): Finding {
   const { replays, unknown, perNode } = promises;
+  if (countedTwice > 0) {
+    const evidence = "The cluster did not recognise a repeated idempotency key";
+    return {
+      tone: "bad",
+      figure: formatInteger(countedTwice),
+      caption: "of this page's clicks counted twice",
+      evidence,
+    };
+  }
   if (perNode.length === 0) return NO_DATA;
   const caption =
     replays === 1
