@@ -12,8 +12,8 @@ const NOTHING = Buffer.alloc(0);
 const IDLE = { utilizationMax: 0.5, lateMsMax: 20, windowsMin: 3 } as const;
 /** Ordinarily, requests yield to an accept queue only once it has stood for this many ms. */
 const FAVORED_QUEUE_MS = 50;
-/** The callers in an accept queue that has stood for this many ms have left, or will before they are served. */
-const STALE_QUEUE_MS = 500;
+/** The callers in an accept queue that has stood for this many windows have left, or soon will. A pause is only one window. */
+const STALE_WINDOWS = 2;
 
 export class Shedding {
   readonly overload: Overload = new Overload(() => performance.now());
@@ -22,6 +22,7 @@ export class Shedding {
   readonly #listeners: Listener[] = [];
   #timer: NodeJS.Timeout | undefined;
   #idleWindows = 0;
+  #queuedWindows = 0;
 
   /** @param progress - its element changes with each request, so that the main thread can tell a busy thread from a stuck one. */
   constructor(hasLeader: () => boolean, progress: Int32Array = new Int32Array(1)) {
@@ -70,10 +71,11 @@ export class Shedding {
       hasAcceptQueue: this.#hasAcceptQueue,
       hasLeader: this.#hasLeader(),
     });
+    this.#queuedWindows = this.#hasAcceptQueue ? this.#queuedWindows + 1 : 0;
     for (const listener of this.#listeners) {
+      const isStale = this.#queuedWindows >= STALE_WINDOWS && (listener.queueMs ?? 0) >= WINDOW_MS;
       if (!overload.isShedding) listener.restoreQueue();
-      else if (listener.isShortened || (listener.queueMs ?? 0) >= STALE_QUEUE_MS)
-        listener.shortenQueue(overload.acceptQueue);
+      else if (listener.isShortened || isStale) listener.shortenQueue(overload.acceptQueue);
     }
     this.#timer = undefined;
     if (overload.isActive) this.#beginWindow();

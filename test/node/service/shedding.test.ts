@@ -1,0 +1,29 @@
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import type { Listener } from "../../../src/node/service/index.ts";
+import { WINDOW_MS } from "../../../src/node/service/overload.ts";
+import { shedCallers } from "../../support/shedding.ts";
+
+/** Ends one window for each age of the accept queue, and returns how often the waiting connections were reset. */
+function countResets(agesMs: readonly (number | undefined)[]): number {
+  vi.useFakeTimers({ toFake: ["setTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const listener = { queueMs: undefined as number | undefined, isShortened: false, shortenQueue: vi.fn() };
+  const shedding = shedCallers([]);
+  shedding.add(listener as unknown as Listener);
+  shedding.admit({ caller: "", kind: "required", weight: 1 });
+  for (const ageMs of agesMs) {
+    listener.queueMs = ageMs;
+    vi.advanceTimersByTime(WINDOW_MS);
+  }
+  return listener.shortenQueue.mock.calls.length;
+}
+
+describe("a node that sheds requests", () => {
+  it("resets the connections of an accept queue that stands through two windows", () => {
+    expect(countResets([WINDOW_MS, 2 * WINDOW_MS])).toBe(1);
+  });
+
+  it("keeps the connections that have waited only because the thread paused", () => {
+    expect(countResets([undefined, 2_000, undefined, 2_000])).toBe(0);
+  });
+});
