@@ -74,9 +74,9 @@ const PRODUCTS: readonly BrokenProduct[] = [
   },
 ];
 
-describe("chaos", { timeout: 180_000 }, () => {
+describe("a chaos run", { timeout: 180_000 }, () => {
   for (const { without, mutants, play, wrong, figures = {}, needs } of PRODUCTS) {
-    it(`goes red on a product without ${without}`, async (context) => {
+    it(`reports a violation on a build without ${without}`, async (context) => {
       requires(context, ...needs);
       const judgement = await playOn(mutants, play);
       expect(judgement.wrong.filter((line) => wrong.test(line))).not.toEqual([]);
@@ -86,7 +86,7 @@ describe("chaos", { timeout: 180_000 }, () => {
 
   // `.ci/run` plays the others at greater length: power-loss, and kill-leader, which is calm at first.
   it.for(["naps", "lonely-death"])(
-    "stays green on the product as it is, in the same play (%s)",
+    "reports no violation on the unmodified build (scenario %s)",
     async (play) => {
       const judgement = await playOn([], play);
       expect(judgement).toMatchObject({ ended: true, wrong: [] });

@@ -5,8 +5,8 @@ import { describe, expect, it } from "vitest";
 import { Cluster } from "../../chaos/cluster.ts";
 import { FAULTY_NODE, FUSE_VARIABLE, Fuse } from "../../chaos/faulty/index.ts";
 
-describe("a node with a fuse", { timeout: 180_000 }, () => {
-  it("dies at the armed point and nowhere else, and what was durable there is back after a restart", async () => {
+describe("a node with an injected crash point", { timeout: 180_000 }, () => {
+  it("crashes exactly after the chosen log write, and recovers that unacknowledged write on restart", async () => {
     const directory = mkdtempSync(join(tmpdir(), "raftally-fuse-test-"));
     const fuse = new Fuse(join(directory, "fuse"));
     const cluster = await Cluster.start({

@@ -1,4 +1,4 @@
-/** The proxies between nodes, without nodes: what they let through, and what they count. */
+/** The proxies between nodes, tested without nodes: which bytes they pass, and which faults they count. */
 
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
@@ -105,7 +105,7 @@ function names(count: number, from = 0): string[] {
 
 const later = (): string[] => far.texts().slice(2);
 
-describe("a way between two nodes", () => {
+describe("the fault-injecting proxy between two nodes", () => {
   it("carries messages whole and in order, in both directions, and counts them", async () => {
     await link();
     send(50);
@@ -123,7 +123,7 @@ describe("a way between two nodes", () => {
     expect(faults).toEqual([]);
   });
 
-  it("lets no byte through a cut, and everything in order once it is over", async () => {
+  it("passes no byte during a partition, and delivers all messages in order after it heals", async () => {
     await link();
     proxies.trouble("a", "b", { cut: true });
     const { bytes } = proxies.passed("a", "b");
@@ -139,7 +139,7 @@ describe("a way between two nodes", () => {
     expect(later()).toEqual(names(20));
   });
 
-  it("does not even let anybody connect through a cut", async () => {
+  it("delays a new connection until the partition heals", async () => {
     proxies.trouble("a", "b", { cut: true });
     await dial();
     near.write(HEAD);
@@ -149,7 +149,7 @@ describe("a way between two nodes", () => {
     await until(() => far.arrived.length === HEAD.length, "the head has arrived");
   });
 
-  it("holds back the end of a connection as well", async () => {
+  it("delays the close of a connection until the partition heals", async () => {
     await link();
     const ended = once(far.sockets[0] ?? near, "end");
     let hasEnded = false;
@@ -166,7 +166,7 @@ describe("a way between two nodes", () => {
     expect(later()).toEqual(["m0"]);
   });
 
-  it("loses, doubles and damages whole messages, never parts, and counts which", async () => {
+  it("drops, duplicates and corrupts only whole messages, and counts each kind of fault", async () => {
     await link();
     proxies.trouble("a", "b", { loss: 0.3, duplication: 0.3 });
     send(400);
@@ -191,7 +191,7 @@ describe("a way between two nodes", () => {
     expect(far.texts().at(-1)?.length).toBeGreaterThan(0);
   });
 
-  it("takes the time that it was told, keeps the order, and keeps to the rate", async () => {
+  it("applies the configured delay and bandwidth limit without reordering messages", async () => {
     await link();
     proxies.trouble("a", "b", { delayMs: 80, jitterMs: 40 });
     const began = performance.now();
@@ -207,7 +207,7 @@ describe("a way between two nodes", () => {
     expect(performance.now() - narrowed).toBeGreaterThan(190);
   });
 
-  it("resets every connection of a pair", async () => {
+  it("closes the connections between two nodes on a reset, and returns their number", async () => {
     await link();
     const broken = new Promise((resolve) => near.once("close", resolve));
     expect(proxies.reset("b", "a")).toBe(1);
@@ -216,14 +216,14 @@ describe("a way between two nodes", () => {
   });
 });
 
-describe("who has connected", () => {
-  it("is asked of the system, and a process that is nobody's is turned away", async () => {
+describe("the proxy's identification of the connecting node", () => {
+  it("closes a connection from a process that is not a known node", async () => {
     await dial(false);
     await once(near, "close");
     expect(far.sockets).toEqual([]);
   });
 
-  it("is doubted when somebody else introduces himself", async () => {
+  it("reports a connection whose handshake names another node than its process", async () => {
     await dial();
     near.write(HEAD);
     near.write(message('{"from":"c"}'));
@@ -232,8 +232,8 @@ describe("who has connected", () => {
   });
 });
 
-describe("what is cut into messages", () => {
-  it("does not depend on how the bytes come", () => {
+describe("the proxy's message splitter", () => {
+  it("finds the same messages however the stream is split into chunks", () => {
     const whole = Buffer.concat([
       Buffer.from(HEAD),
       message("one"),
@@ -255,13 +255,13 @@ describe("what is cut into messages", () => {
     );
   });
 
-  it("is each record, once the messages are encrypted", () => {
+  it("treats each TLS record as one message once the link is encrypted", () => {
     const records = [Buffer.from([22, 3, 1, 0, 2, 7, 7]), Buffer.from([20, 3, 3, 0, 1, 1])];
     const parts = new Splitter().push(Buffer.concat([Buffer.from(HEAD), message("hello"), ...records]));
     expect(parts.slice(2)).toEqual(records.map((bytes, at) => ({ bytes, message: at + 1 })));
   });
 
-  it("leaves alone what is no upgrade", () => {
+  it("finds no messages in an HTTP request that is not an upgrade", () => {
     const plain = Buffer.from("GET /raft/snapshots/x HTTP/1.1\r\nhost: n\r\n\r\n\0\0\0\u0001abcdefgh");
     expect(new Splitter().push(plain).every((part) => part.message === undefined)).toBe(true);
   });

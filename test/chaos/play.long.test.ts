@@ -1,4 +1,4 @@
-/** Whole plays on real processes: short ones, that are judged as any other. */
+/** Short chaos scenarios on real processes, with the usual checkers. */
 
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -23,8 +23,8 @@ function options(): Parameters<typeof play>[1] {
   return { seed: 3, durationMs: 0, directory, say: () => undefined, signal };
 }
 
-describe("a play", { timeout: 3 * PATIENT_MS }, () => {
-  it("cuts a leader off without a byte, is judged, and keeps the logs of the nodes", async () => {
+describe("a chaos scenario on real nodes", { timeout: 3 * PATIENT_MS }, () => {
+  it("that isolates the leader passes the checkers, records one failover, and keeps the nodes' logs", async () => {
     const scenario: Scenario = {
       name: "short",
       about: "isolates the leader once",
@@ -59,7 +59,7 @@ describe("a play", { timeout: 3 * PATIENT_MS }, () => {
     expect(readFileSync(join(directory, "nodes", "n1.log"), "utf8")).toContain('"msg":"ready"');
   });
 
-  it("counts an outage that lasts until the scenario fails", async () => {
+  it("includes an outage in the longest stall even if the outage lasts until the scenario fails", async () => {
     const scenario: Scenario = {
       name: "short",
       about: "kills all nodes, and waits longer than any earlier outage",
@@ -74,7 +74,7 @@ describe("a play", { timeout: 3 * PATIENT_MS }, () => {
     expect(result.longestStallMs).toBeGreaterThan(samples.longestStallMs);
   });
 
-  it("is broken when a node ends though nobody wanted it, and when it does not come to its end", async () => {
+  it("is reported as broken when a node exits unexpectedly and the scenario throws", async () => {
     const scenario: Scenario = {
       name: "short",
       about: "lets a node end behind the back of the cluster",

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { freePortRange, freePorts } from "../../chaos/index.ts";
 
-it("gives out no port that another process was given, also while nobody listens there", async () => {
+it("does not allocate a port that another process has reserved, even if nothing listens on it", async () => {
   const [port = 0] = await freePorts(1);
   // Another process that draws the same port first.
   const draw = (port - 10_000 + 0.5) / 20_000;
@@ -23,7 +23,7 @@ it("gives out no port that another process was given, also while nobody listens 
   expect(other).not.toBe(port);
 });
 
-it("gives out no port that fetch refuses", async () => {
+it("does not allocate a port that fetch blocks as a bad port", async () => {
   const refusal = (port: number): Promise<unknown> =>
     fetch(`http://127.0.0.1:${port}/`, {
       dispatcher: {

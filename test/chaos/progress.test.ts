@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { formatTimeLeft, PROGRESS_INTERVAL_MS, Progress } from "../../chaos/progress.ts";
 
-it("repeats only the current phase, and prints a fault at once", () => {
+it("prints the current phase at each interval, and a fault as soon as it begins", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const lines: string[] = [];
@@ -27,7 +27,7 @@ it.for([
   ["kill", "end", "restarted n1 (why)"],
   ["leader", "once", "n1 is the leader (why)"],
   ["power-loss", "once", "cut the power of n1"],
-] as const)("describes the note %s (%s) as: %s", ([f, phase, text]) => {
+] as const)("prints the fault event %s (%s) as: %s", ([f, phase, text]) => {
   const lines: string[] = [];
   new Progress((line) => lines.push(line)).note({ f, phase, nodes: ["n1"], detail: "why" });
   expect(lines).toEqual([`[0:00] ${text}`]);
@@ -41,12 +41,15 @@ it.for([
   [false, 2, 25_000, "2 of 5 required faults, about 0:25 left"],
   [false, 2, 90_000, "2 of 5 required faults, about 0:20 left"],
   [false, 7, 20_000, "5 of 5 required faults"],
-] as const)("gives the time left (timed: %s, %i faults, %i ms)", ([isTimed, effective, elapsedMs, text]) => {
-  const spans = Array.from({ length: 9 }, (_, at) => ({
-    kind: "kill",
-    effective: at < effective,
-    toMs: (at + 1) * 10_000,
-  }));
-  const time = { elapsedMs, durationMs: 120_000 };
-  expect(formatTimeLeft({ isTimed, needs: { kill: 5 } }, spans, time)).toBe(text);
-});
+] as const)(
+  "formats the time or faults left in a scenario (timed: %s, %i faults, %i ms elapsed)",
+  ([isTimed, effective, elapsedMs, text]) => {
+    const spans = Array.from({ length: 9 }, (_, at) => ({
+      kind: "kill",
+      effective: at < effective,
+      toMs: (at + 1) * 10_000,
+    }));
+    const time = { elapsedMs, durationMs: 120_000 };
+    expect(formatTimeLeft({ isTimed, needs: { kill: 5 } }, spans, time)).toBe(text);
+  },
+);

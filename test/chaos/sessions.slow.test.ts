@@ -1,4 +1,4 @@
-/** That the load judges client sessions too: a service that keeps their promise, and two that do not. */
+/** The workload checks client sessions too. It runs against one service that deduplicates retries, and two that do not. */
 
 import type { ServerResponse } from "node:http";
 import { expect, it } from "vitest";
@@ -69,19 +69,19 @@ async function judged(
   return { wrong: [...problems, ...(await load.verify())], inSessions, replayed: replayedInSessions };
 }
 
-it("writes a share in sessions, has answers lost there, and finds nothing wrong with a service that remembers", async () => {
+it("the workload reports no error if the service deduplicates session writes whose responses were lost", async () => {
   const { wrong, inSessions, replayed } = await judged("remembers");
   expect(wrong).toEqual([]);
   expect(inSessions).toBeGreaterThan(ENOUGH / 8);
   expect(replayed).toBeGreaterThan(ENOUGH / 80);
 });
 
-it("finds the counts that went twice in sessions alone", async () => {
+it("the workload detects double counts if the service does not deduplicate session writes", async () => {
   const { wrong } = await judged("forgets sessions");
   expect(wrong.join("\n")).toMatch(/after \d+ increments|more than was ever sent/);
 });
 
-it("finds the counts that went twice whatever the service forgets", async () => {
+it("the workload detects double counts if the service deduplicates no retries at all", async () => {
   const { wrong } = await judged("forgets");
   expect(wrong.join("\n")).toMatch(/after \d+ increments|more than was ever sent/);
 });

@@ -1,4 +1,4 @@
-/** What is made of a play: when it counts, when it does not, and what the page says. */
+/** The verdict on a chaos run, and its reports. */
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -79,8 +79,8 @@ function span(kind: string, fromMs: number, toMs: number, hitsLeader: boolean): 
   return { kind, nodes: ["n1"], fromMs, toMs, effective: true, hitsLeader, detail: undefined };
 }
 
-describe("a play", () => {
-  it("is kept when enough was asked and hurt, and every checker agrees", () => {
+describe("the verdict on a chaos run", () => {
+  it("is a pass if there were enough requests and faults, and no checker found a violation", () => {
     traffic(100);
     faults.once("kill", ["n1"], { effective: true });
     const result = judged(played({ needs: { kill: 1 } }));
@@ -96,7 +96,7 @@ describe("a play", () => {
     ]);
   });
 
-  it("proves nothing with too little traffic", () => {
+  it("is inconclusive with fewer than 50 successful requests per second", () => {
     traffic(20);
     faults.once("kill", ["n1"], { effective: true });
     const result = judged(played());
@@ -104,14 +104,14 @@ describe("a play", () => {
     expect(result.lacking).toEqual(["21 requests succeeded per second, but 50 are required"]);
   });
 
-  it("proves nothing without a script", () => {
+  it("is inconclusive if the workload ran no Lua script", () => {
     traffic(100);
     faults.once("kill", ["n1"], { effective: true });
     const run = played();
     expect(judged({ ...run, result: { ...run.result, scripts: 0 } }).outcome).toBe("inconclusive");
   });
 
-  it("proves nothing when most operations were not done", () => {
+  it("is inconclusive if most requests failed", () => {
     traffic(100);
     faults.once("kill", ["n1"], { effective: true });
     const client = recorder.process();
@@ -119,7 +119,7 @@ describe("a play", () => {
     expect(judged(played()).lacking).toEqual(["only 101 of 251 requests succeeded"]);
   });
 
-  it("proves nothing when faults had no effect, or not those that it is about", () => {
+  it("is inconclusive if the required faults had no effect", () => {
     traffic(100);
     faults.begin("partition", ["n1"]).end({ effective: false });
     faults.once("kill", ["n1"], { effective: false });
@@ -131,7 +131,7 @@ describe("a play", () => {
     ]);
   });
 
-  it("proves nothing when a cut was none, or when nobody took over from a leader that was taken away", () => {
+  it("is inconclusive if a partition leaked bytes, or no new leader followed a fault of the leader", () => {
     traffic(100);
     faults.doubt("7 bytes passed through a cut");
     faults.once("kill", ["n1"], { effective: true, hitsLeader: true });
@@ -142,7 +142,7 @@ describe("a play", () => {
     ]);
   });
 
-  it("is broken when an acknowledged increment is gone, however much else is well", () => {
+  it("is broken if a read misses an acknowledged increment", () => {
     traffic(100);
     const client = recorder.process();
     client.invoke({ f: "read", key: "k" }).ok({ value: "99", revision: 99, index: 101, term: 1 });
@@ -152,7 +152,7 @@ describe("a play", () => {
     expect(reportOf(result)).toContainEqual(expect.stringMatching(/^failed checks +arithmetic: /));
   });
 
-  it("is broken, and not only inconclusive, when the load found something wrong", () => {
+  it("is broken instead of inconclusive if a node exited unexpectedly in a run without traffic", () => {
     expect(judged(played({ wrong: ["n2 ended by itself, with exit code 1"] })).outcome).toBe("broken");
   });
 });
@@ -176,7 +176,7 @@ function figureValues(result: Judged): Record<string, string> {
   return Object.fromEntries(listFigures(result).map(({ name, value }) => [name, value]));
 }
 
-describe("the figures", () => {
+describe("the figures in the chaos report", () => {
   it.for([
     ["is correct", "+1=1 +1=2 =2", "0", "0", "yes"],
     ["applies one of two unknown writes", "+1=1 +1? +1? =2", "0", "0", "yes"],
@@ -203,7 +203,7 @@ describe("the figures", () => {
     },
   );
 
-  it("count a write that was sent again once, and as doubled if it was applied again", () => {
+  it("count a retried write as acknowledged once, and as counted twice if it was applied again", () => {
     const client = recorder.process();
     const position = { revision: 0, index: 0, term: 0 };
     for (const value of ["1", "2"])
@@ -224,7 +224,7 @@ describe("the figures", () => {
     expect(figureValues({ ...result, verdicts })).toMatchObject({ lost: "unknown", linearizable: "unknown" });
   });
 
-  it("name the leader only if every kill hit it, and mention faults without an effect", () => {
+  it('say "the leader" only if every kill hit the leader, and mention faults without an effect', () => {
     const [leader, follower] = [span("kill", 0, 1, true), span("kill", 2, 3, false)];
     expect(describeFaults([leader, leader])).toEqual(["killed the leader 2 times"]);
     expect(describeFaults([leader, { ...follower, effective: false }])).toEqual([
@@ -233,13 +233,13 @@ describe("the figures", () => {
   });
 });
 
-describe("the end of the output", () => {
+describe("the final summary of a chaos run", () => {
   it.for([
     [["kept", "skipped"], "kept"],
     [["kept", "inconclusive"], "inconclusive"],
     [["inconclusive", "broken", "kept"], "broken"],
     [["skipped"], "inconclusive"],
-  ] as const)("of the scenarios %j is %s", ([outcomes, expected]) => {
+  ] as const)('combines the scenario verdicts %j into the verdict "%s"', ([outcomes, expected]) => {
     const { outcome, line } = conclude(outcomes.map((one) => ({ outcome: one })));
     expect([outcome, line.split(":")[0]]).toEqual([expected, expected.toUpperCase()]);
   });
@@ -255,18 +255,18 @@ describe("the end of the output", () => {
   });
 });
 
-describe("a failover", () => {
+describe("the failover time in the chaos report", () => {
   const gaps = [
     { fromMs: 990, toMs: 1_600 },
     { fromMs: 3_000, toMs: 3_100 },
     { fromMs: 9_990, toMs: 12_000 },
   ];
 
-  it("is the longest gap after a fault that took the leader away", () => {
+  it("is the longest gap in service after a fault that hit the leader", () => {
     expect(failoversOf([span("kill", 1_000, 1_000, true)], gaps)).toEqual([610]);
   });
 
-  it("is not one where the leader stayed, or where something else was wrong as well", () => {
+  it("is not measured for a fault that missed the leader or overlapped another fault", () => {
     expect(failoversOf([span("kill", 1_000, 1_000, false)], gaps)).toEqual([]);
     const both = [span("kill", 10_000, 10_000, true), span("partition", 9_000, 11_000, false)];
     expect(failoversOf(both, gaps)).toEqual([]);
@@ -274,14 +274,14 @@ describe("a failover", () => {
     expect(failoversOf(apart, gaps)).toEqual([2_010]);
   });
 
-  it("has a median", () => {
+  it("is summarized as the median, which is undefined without any failover", () => {
     expect(median([3, 1, 2])).toBe(2);
     expect(median([])).toBeUndefined();
   });
 });
 
-describe("the page", () => {
-  it("shows the play, what was skipped, and loads nothing from elsewhere", () => {
+describe("the HTML chaos report", () => {
+  it("shows results and skipped scenarios, escapes their texts, and loads no external resources", () => {
     traffic(100);
     faults.once("kill", ["n1"], { effective: true });
     faults.begin("partition", ["n2"], { detail: "<n2> & the rest" }).end({ effective: true });
@@ -302,7 +302,7 @@ describe("the page", () => {
 });
 
 describe("the list of scenarios", () => {
-  it("has every one once, with one line that says what happens, and knows when it proves something", () => {
+  it("gives each scenario a unique name, a one-line description and its required faults", () => {
     const names = SCENARIOS.map(({ name }) => name);
     expect(new Set(names).size).toBe(names.length);
     for (const { name, about, needs } of SCENARIOS) {

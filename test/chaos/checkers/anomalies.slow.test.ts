@@ -33,8 +33,8 @@ function verdicts(calls: readonly Call[]): Readonly<Record<string, boolean | "un
 
 const RIGHT = { arithmetic: true, counting: true, linearizable: true, witness: true, replays: true };
 
-describe("the checkers", () => {
-  it("accept what a service that works answers, with unknown outcomes, repeats and counters of every kind", () => {
+describe("the history checkers", () => {
+  it("accept random histories of a correct service, including unknown outcomes and retries", () => {
     for (let seed = 0; seed < cases(800); seed++) {
       const prng = new Prng(seed);
       const demand: Demand = {
@@ -50,30 +50,33 @@ describe("the checkers", () => {
     }
   });
 
-  it.each(Object.entries(ANOMALIES))("reject %s", (name, { inject, claimedBy }) => {
-    let injected = 0;
-    for (let seed = 0; seed < cases(600); seed++) {
-      const prng = new Prng(seed);
-      const operations = prng.between(4, 40);
-      const right = serve(prng, {
-        operations,
-        clients: prng.between(1, 8),
-        keys: ["a"],
-        unknown: 0,
-        repeated: 0,
-        draw: counting,
-      });
-      expect(countsUp(right)).toBe(true);
-      const wrong = inject(prng, right);
-      if (wrong === undefined) continue;
-      injected++;
-      const found = verdicts(wrong);
-      for (const checker of claimedBy) {
-        expect(found[checker], `${checker} must see ${name}, seed ${seed}\n${draw(wrong)}`).toBe(false);
+  it.each(Object.entries(ANOMALIES))(
+    "reject a history with this injected anomaly: %s",
+    (name, { inject, claimedBy }) => {
+      let injected = 0;
+      for (let seed = 0; seed < cases(600); seed++) {
+        const prng = new Prng(seed);
+        const operations = prng.between(4, 40);
+        const right = serve(prng, {
+          operations,
+          clients: prng.between(1, 8),
+          keys: ["a"],
+          unknown: 0,
+          repeated: 0,
+          draw: counting,
+        });
+        expect(countsUp(right)).toBe(true);
+        const wrong = inject(prng, right);
+        if (wrong === undefined) continue;
+        injected++;
+        const found = verdicts(wrong);
+        for (const checker of claimedBy) {
+          expect(found[checker], `${checker} must see ${name}, seed ${seed}\n${draw(wrong)}`).toBe(false);
+        }
       }
-    }
-    expect(injected).toBeGreaterThan(least(400));
-  });
+      expect(injected).toBeGreaterThan(least(400));
+    },
+  );
 
   it("reject a history with unknown outcomes and an anomaly if and only if brute force does", () => {
     const tally = { wrong: 0, excused: 0 };

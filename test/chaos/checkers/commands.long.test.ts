@@ -45,7 +45,7 @@ function run(
 }
 
 describe("node chaos/check.ts", () => {
-  it("ends with 0 for a right history", () => {
+  it("exits with 0 for a linearizable history", () => {
     record("5");
     const { status, out } = run("check", file);
     expect(out).toMatch(/^right\s+counting\s+1 counters that only count up are linearizable \(7 operations/m);
@@ -53,7 +53,7 @@ describe("node chaos/check.ts", () => {
     expect(status).toBe(0);
   });
 
-  it("ends with 1 for a wrong one, and names the operations", () => {
+  it("exits with 1 for a history with a lost write, and prints the offending operations", () => {
     record("4");
     const { status, out } = run("check", file);
     expect(out).toMatch(/^WRONG\s+arithmetic\s+visits was 4 in the end, and 5 were acknowledged/m);
@@ -68,7 +68,7 @@ describe("node chaos/check.ts", () => {
     });
   });
 
-  it("ends with 2 where too little happened, and where there is no history", () => {
+  it("exits with 2 for too few faults or leaders, a file that is not a history, or an unknown flag", () => {
     record("5");
     const { status, out } = run("check", file, "--faults", "2", "--leaders", "3");
     expect(out).toContain("INCONCLUSIVE  there were 1 faults, fewer than 2");
@@ -85,7 +85,7 @@ describe("node chaos/check.ts", () => {
 });
 
 describe("node chaos/to-edn.ts", () => {
-  it("writes Jepsen's maps", () => {
+  it("converts a history to Jepsen's EDN format, one map per line", () => {
     record("5");
     const { status, out } = run("to-edn", file);
     expect(status).toBe(0);
@@ -108,7 +108,7 @@ describe("node chaos/to-edn.ts", () => {
     ]);
   });
 
-  it("writes the operations of one counter with plain values", () => {
+  it("exports only the selected counter's operations, without the key in their values", () => {
     const step = { i: 3, t: 7, p: 0 };
     const set: HistoryLine = { ...step, type: "invoke", op: { f: "set", key: "a", value: "-5" } };
     const refused: HistoryLine = {
@@ -128,14 +128,14 @@ describe("node chaos/to-edn.ts", () => {
     expect(toEdn(stale, "b")).toBeUndefined();
   });
 
-  it("refuses what is no history", () => {
+  it("exits with 2 for a file that is not a history", () => {
     writeFileSync(file, "{}\n");
     expect(run("to-edn", file)).toMatchObject({ status: 2 });
   });
 });
 
-describe("a history in which little happened", () => {
-  it("is not worth a verdict", () => {
+describe("a history without successful operations, faults or leaders", () => {
+  it("is reported as inconclusive, with each minimum that it misses", () => {
     const failing: HistoryLine[] = [
       { i: 0, t: 0, p: 0, type: "invoke", op: READ },
       { i: 1, t: 1e9, p: 0, type: "fail", op: READ, error: "NO_LEADER" },

@@ -28,8 +28,8 @@ function ticking(): () => bigint {
   };
 }
 
-describe("a recorder", () => {
-  it("writes what is read back", () => {
+describe("the history recorder", () => {
+  it("writes operations, outcomes and faults to a file that reads back unchanged", () => {
     const recorder = HistoryRecorder.open(file, ticking());
     const [one, two] = [recorder.process(), recorder.process()];
     const adding = one.invoke(ADD, "key-1");
@@ -66,7 +66,7 @@ describe("a recorder", () => {
     ]);
   });
 
-  it("keeps apart operations that differ in one field", () => {
+  it("records operations that differ in only one field as different operations", () => {
     const operations: Operation[] = [
       ADD,
       { ...ADD, script: "declared" },
@@ -85,7 +85,7 @@ describe("a recorder", () => {
     expect(readHistory(file).calls.map(({ op }) => op)).toEqual(operations);
   });
 
-  it("retires a process after an unknown outcome", () => {
+  it("gives a client a new process number after an unknown outcome", () => {
     const recorder = HistoryRecorder.open(file);
     const [one, two] = [recorder.process(), recorder.process()];
     one.invoke(ADD).info("OUTCOME_UNKNOWN");
@@ -96,7 +96,7 @@ describe("a recorder", () => {
     expect(readHistory(file).calls.map(({ process }) => process)).toEqual([0, 2]);
   });
 
-  it("takes the client's errors for what they promise", () => {
+  it("records a client error as info if a write may have been applied, and as fail otherwise", () => {
     const recorder = HistoryRecorder.open(file);
     const client = recorder.process();
     const unknown = new OutcomeUnknown("k", "no answer", []);
@@ -115,7 +115,7 @@ describe("a recorder", () => {
     ]);
   });
 
-  it("refuses a client that does two things at a time, and an operation that ends twice", () => {
+  it("throws if a client starts a second concurrent operation, or completes an operation twice", () => {
     const recorder = HistoryRecorder.open(file);
     const client = recorder.process();
     const call = client.invoke(ADD);
@@ -125,12 +125,12 @@ describe("a recorder", () => {
     recorder.close();
   });
 
-  it("never writes over an earlier history", () => {
+  it("refuses to overwrite an existing history file", () => {
     HistoryRecorder.open(file).close();
     expect(() => HistoryRecorder.open(file)).toThrow("EEXIST");
   });
 
-  it("has in the file all that led to a fault, and drops what comes after the end", () => {
+  it("flushes the file when a fault is recorded, and ignores completions after it is closed", () => {
     const recorder = HistoryRecorder.open(file);
     const call = recorder.process().invoke(ADD);
     expect(readFileSync(file, "utf8")).toBe("");
@@ -141,7 +141,7 @@ describe("a recorder", () => {
     expect(readHistory(file).lines).toBe(2);
   });
 
-  it("keeps long histories and any character in order", () => {
+  it("keeps the order of 20,000 operations, and keys with Unicode and line breaks", () => {
     const recorder = HistoryRecorder.open(file);
     const key = "né:🙂:\n\u2028";
     const client = recorder.process();
@@ -158,21 +158,21 @@ describe("a recorder", () => {
 const INVOKE = { i: 0, t: 5, p: 0, type: "invoke", op: ADD };
 const OK = { i: 1, t: 6, p: 0, type: "ok", op: ADD, ...ANSWER };
 
-describe("a reader", () => {
+describe("the history file reader", () => {
   const wrong: Readonly<Record<string, { lines: readonly object[]; error: string }>> = {
     "a field that is missing": {
       lines: [{ ...INVOKE, p: undefined }],
       error: "line 1: p: Invalid input: expected number, received undefined",
     },
-    "a field that nobody knows": {
+    "an unknown field": {
       lines: [{ ...INVOKE, extra: 1 }],
       error: 'line 1: Unrecognized key: "extra"',
     },
-    "a value that is no text": {
+    "a value that is not a string": {
       lines: [INVOKE, { ...OK, value: 5 }],
       error: "line 2: value: Invalid input",
     },
-    "a value that is no number": {
+    "an amount that is not a decimal number": {
       lines: [{ ...INVOKE, op: { ...ADD, by: "0x1" } }],
       error: expect.toBeMessage("history: no number", "line 1: op.by"),
     },
@@ -182,41 +182,44 @@ describe("a reader", () => {
       error: "line 1: op.f: Invalid",
     },
     "a line that is missing": { lines: [INVOKE, { ...OK, i: 2 }], error: "line 2: i: is 2, and should be 1" },
-    "a clock that goes back": { lines: [INVOKE, { ...OK, t: 4 }], error: "line 2: t: goes back from 5 to 4" },
-    "two things at a time": {
+    "a timestamp that goes backwards": {
+      lines: [INVOKE, { ...OK, t: 4 }],
+      error: "line 2: t: goes back from 5 to 4",
+    },
+    "two concurrent operations of one process": {
       lines: [INVOKE, { ...INVOKE, i: 1 }],
       error: "line 2: p: process 0 begins something while it still waits",
     },
-    "an end without a beginning": {
+    "a completion without an invocation": {
       lines: [{ ...OK, i: 0 }],
       error: "line 1: p: process 0 ends what it never began",
     },
-    "the end of something else": {
+    "a completion of another operation than the invoked one": {
       lines: [INVOKE, { ...OK, op: READ }],
       error: 'line 2: op: ends "read of visits", but process 0 began "add 1 to visits"',
     },
-    "another idempotency key": {
+    "a completion with another idempotency key than its invocation": {
       lines: [
         { ...INVOKE, id: "a" },
         { ...OK, id: "b" },
       ],
       error: "line 2: id: ends b, but process 0 began a",
     },
-    "a process that acts after its end": {
+    "a process that continues after an unknown outcome": {
       lines: [INVOKE, { i: 1, t: 6, p: 0, op: ADD, type: "info", error: "LOST" }, { ...INVOKE, i: 2, t: 7 }],
       error: "line 3: p: process 0 acts after an unknown outcome",
     },
-    "a note without its phase": {
+    "a fault record without its phase": {
       lines: [{ i: 0, t: 1, p: "nemesis", type: "info", f: "kill", nodes: [] }],
       error: "line 1: phase: Invalid option",
     },
   };
-  it.each(Object.entries(wrong))("refuses %s, and says where", (_, { lines, error }) => {
+  it.each(Object.entries(wrong))("rejects %s, and reports the line number", (_, { lines, error }) => {
     writeFileSync(file, lines.map((line) => `${JSON.stringify(line)}\n`).join(""));
     expect(() => readHistory(file)).toThrow(error);
   });
 
-  it("refuses what is not JSON, and a last line that is cut off", () => {
+  it("rejects a line that is not JSON, and a truncated last line", () => {
     writeFileSync(file, `${JSON.stringify(INVOKE)}\nhello\n`);
     expect(() => readHistory(file)).toThrow('line 2: is not JSON: "hello"');
     writeFileSync(file, `${JSON.stringify(INVOKE)}\n${JSON.stringify(OK)}`);

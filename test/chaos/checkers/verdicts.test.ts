@@ -13,31 +13,33 @@ import { add, failed, keyed, ok, READ, STALE, set, unknown } from "./told.ts";
 
 const NEAR_THE_END: Operation = { f: "set", key: "k", value: String(2n ** 63n - 2n) };
 
-describe("arithmetic", () => {
+describe("the checker of final sums", () => {
   const cases: Cases = {
-    "accepts the sum": { calls: [ok(add(1), [0, 1], 1), ok(add(5), [2, 3], 6), ok(READ, [4, 5], 6)] },
-    "accepts a part of the unknown": {
+    "accepts a final value that equals the sum of the acknowledged adds": {
+      calls: [ok(add(1), [0, 1], 1), ok(add(5), [2, 3], 6), ok(READ, [4, 5], 6)],
+    },
+    "accepts a final value that includes only some of the adds with an unknown outcome": {
       calls: [unknown(add(3), 0), ok(add(1), [1, 2], 4), unknown(add(5), 3), ok(READ, [4, 5], 4)],
     },
-    "accepts that a bound was reached": {
+    "accepts a final value that excludes an add refused at its maximum": {
       calls: [ok(add(1), [0, 1], 1), failed(add(1, { max: "1" }), [2, 3]), ok(READ, [4, 5], 1)],
     },
-    "rejects what is missing": {
+    "rejects a final value below the sum of the acknowledged adds": {
       calls: [ok(add(1), [0, 1], 1), ok(add(1), [2, 3], 2), ok(READ, [4, 5], 1)],
       detail: /k was 1 in the end, and 2 were acknowledged/,
       offenders: [4],
     },
-    "rejects what is too much": {
+    "rejects a final value above the sum of all acknowledged and unknown adds": {
       calls: [unknown(add(2), 0), ok(add(1), [1, 2], 1), ok(READ, [4, 5], 4)],
       detail: /some of 1 unknown adds, 2 in all, do not make up for it/,
       offenders: [4],
     },
-    "rejects an unknown add that only began afterwards": {
+    "rejects a read that includes an unknown add which began after the read": {
       calls: [ok(add(1), [0, 1], 1), ok(READ, [2, 3], 3), unknown(add(2), 4)],
       detail: /some of 0 unknown adds/,
       offenders: [2],
     },
-    "rejects one of several last reads": {
+    "rejects a history in which one of several final reads is wrong": {
       calls: [ok(add(1), [0, 1], 1), ok(READ, [2, 3], 1), ok(READ, [4, 5], 0)],
       detail: /k was 0/,
       offenders: [4],
@@ -45,7 +47,7 @@ describe("arithmetic", () => {
   };
   it.each(Object.entries(cases))("%s", (_, one) => expectVerdict(checkArithmetic, one));
 
-  it("does not know where nobody read in the end", () => {
+  it("returns unknown if no linearizable read follows the last write", () => {
     const { valid, detail } = checkArithmetic([
       ok(add(1), [0, 2], 1),
       ok(READ, [1, 3], 1),
@@ -55,7 +57,7 @@ describe("arithmetic", () => {
     expect(detail).toBe("k was not read when all its writes were over");
   });
 
-  it("finds sums of some parts as trying all does", () => {
+  it("agrees with brute force on whether a total is the sum of a subset of the amounts", () => {
     const prng = new Prng(1);
     for (let round = 0; round < (IS_QUICK ? 300 : 3_000); round++) {
       const parts = Array.from({ length: prng.between(0, 8) }, () => BigInt(prng.between(-6, 12)));
@@ -69,7 +71,7 @@ describe("arithmetic", () => {
     }
   });
 
-  it("looks at range and divisor only where there are too many sums", () => {
+  it("checks only the range and the common divisor if there are too many subset sums", () => {
     const parts = Array.from({ length: 40 }, (_, at) => 6n * (1n << BigInt(at)));
     expect(isSumOfSome(6n * 123_456_789n, parts)).toBe(true);
     expect(isSumOfSome(6n * 123_456_789n + 3n, parts)).toBe(false);
@@ -77,12 +79,12 @@ describe("arithmetic", () => {
   });
 });
 
-describe("counting", () => {
+describe("the linearizability checker for increment-only counters", () => {
   const cases: Cases = {
-    "leaves sets, bounds and adds that count down to the search": {
+    "skips a counter that has sets or adds with a limit": {
       calls: [ok(set(5), [0, 1], 7), ok(add(1, { max: "9" }), [2, 3], 1)],
     },
-    "joins the repeats of a write also where another write was asked for first under their key": {
+    "merges the retries of a write even if a failed write used their idempotency key first": {
       calls: [
         keyed(failed(set(9), [0, 1], "NO_LEADER"), "id"),
         keyed(unknown(add(1), 2), "id"),
@@ -90,53 +92,53 @@ describe("counting", () => {
         keyed(ok(add(1), [5, 6], 1, { replayed: true }), "id"),
       ],
     },
-    "lets a stale read be of any time before": {
+    "accepts a stale read of any earlier value": {
       calls: [ok(add(1), [0, 1], 1), ok(add(1), [2, 3], 2), ok(STALE, [4, 5], 0), ok(READ, [6, 7], 2)],
     },
-    "rejects a stale read of what had not been asked": {
+    "rejects a stale read that shows an add which began after the read ended": {
       calls: [ok(STALE, [0, 1], 1), ok(add(1), [2, 3], 1)],
       detail: /the read on k that answered 1 was over before the add of 1 on k that answered 1 began/,
       offenders: [0, 2],
     },
-    "rejects two adds to one value": {
+    "rejects two adds that return the same value": {
       calls: [ok(add(1), [0, 1], 1), ok(add(1), [2, 3], 1)],
       detail: /two adds on k both made it 1/,
       offenders: [0, 2],
     },
-    "rejects an add that leaps over a value": {
+    "rejects a read of a value that an atomic add skipped over": {
       calls: [ok(add(1), [0, 9], 1), ok(add(5), [1, 8], 6), ok(READ, [2, 7], 3)],
       detail: /the add of 5 that made k 6 leapt over 3, which it was/,
       offenders: [2, 1],
     },
-    "rejects a value that no add leads to": {
+    "rejects an add that returns less than its own amount": {
       calls: [ok(add(5), [0, 1], 3)],
       detail: /an add of 5 is said to have made k 3, and it only counts up from 0/,
       offenders: [0],
     },
-    "rejects a hole that nobody can fill": {
+    "rejects a gap between values that no add with an unknown outcome can explain": {
       calls: [unknown(add(2), 0), ok(add(1), [1, 2], 2), ok(READ, [3, 4], 2)],
       detail:
         /k went from 0 to 1, but nobody was told of adding that 1; .* 1 adds of unknown outcome had begun/,
       offenders: [1],
     },
-    "rejects a hole that was there before what could fill it had begun": {
+    "rejects a gap between values that only a later unknown add could explain": {
       calls: [ok(add(1), [0, 1], 2), unknown(add(1), 2), ok(READ, [3, 4], 2)],
       detail: /k went from 0 to 1.* 0 adds of unknown outcome had begun/,
       offenders: [0],
     },
-    "uses each unknown add once": {
+    "rejects two gaps between values that need the same unknown add": {
       calls: [unknown(add(1), 0), ok(add(1), [1, 2], 2), ok(add(1), [3, 4], 4)],
       detail: /k went from 2 to 3/,
       offenders: [3],
     },
-    "finds which unknown adds fill which holes": {
+    "accepts two gaps between values that different sets of unknown adds explain": {
       calls: [
         ...[3, 2, 4].map((by, at) => unknown(add(by), at)),
         ok(add(10), [5, 6], 15),
         ok(add(10), [7, 8], 29),
       ],
     },
-    "sees that unknown adds fill one hole or the other, and not both": {
+    "accepts gaps of 5 and 3 between values, given unknown adds of 3, 2 and 5": {
       calls: [
         ...[3, 2, 5].map((by, at) => unknown(add(by), at)),
         ok(add(10), [5, 6], 15),
@@ -146,7 +148,7 @@ describe("counting", () => {
   };
   it.each(Object.entries(cases))("%s", (_, one) => expectVerdict(checkCounting, one));
 
-  it("says how much it has judged", () => {
+  it("reports the number of operations that it checked, without those of skipped counters", () => {
     const calls = [
       ok(add(1), [0, 1], 1),
       ok(READ, [2, 3], 1),
@@ -156,25 +158,25 @@ describe("counting", () => {
   });
 });
 
-describe("the search", () => {
+describe("the general linearizability checker", () => {
   const cases: Cases = {
-    "accepts a refusal where the bound was reached": {
+    "accepts a refused add when the counter was at the add's maximum": {
       calls: [ok(set(5), [0, 1], 5), failed(add(1, { max: "5" }), [2, 3]), ok(READ, [4, 5], 5)],
     },
-    "rejects a refusal where it was not": {
+    "rejects a refused add when the counter was below the add's maximum": {
       calls: [ok(set(5), [0, 1], 5), failed(add(1, { max: "6" }), [2, 3])],
       detail: /"add 1 to k within ..6" was refused, which cannot have taken effect .* the counter was 5/,
       offenders: [0, 2],
     },
-    "accepts a stale read of what an unknown set once made": {
+    "accepts a stale read of the value of a set with an unknown outcome": {
       calls: [unknown(set(7), 0), ok(set(5), [1, 2], 5), ok(add(1), [3, 4], 6), ok(STALE, [5, 6], 7)],
     },
-    "rejects a stale read of what never was": {
+    "rejects a stale read of a value that the counter never had": {
       calls: [ok(set(5), [1, 2], 5), ok(STALE, [5, 6], 7)],
       detail: /"stale read of k" answered 7, which is of no time before it/,
       offenders: [1, 5],
     },
-    "keeps apart what the counter had in one way and in another": {
+    "rejects two reads that need the same unknown add at different positions": {
       // The add of 3 either made 8 of 5, and then nothing makes 9 of 6, or it made 9, and then the counter never was 8.
       calls: [
         unknown(add(3), 0),
@@ -186,7 +188,7 @@ describe("the search", () => {
       detail: /"stale read of k" answered 8, which is of no time before it/,
       offenders: [5, 7],
     },
-    "lets no stale read see what was only set later": {
+    "rejects a stale read of a set that later reads show had not taken effect yet": {
       calls: [
         ok(set(6), [0, 2], 6),
         ok(set(8), [1, 20], 8),
@@ -197,7 +199,7 @@ describe("the search", () => {
       detail: /"read of k" answered 8, which cannot have taken effect/,
       offenders: [5, 1, 7],
     },
-    "knows that an unknown add cannot have left the range": {
+    "rejects a value that needs an unknown add to have overflowed 64 bits": {
       calls: [
         ok(NEAR_THE_END, [0, 1], String(2n ** 63n - 2n)),
         unknown(add(2), 2),
@@ -206,7 +208,7 @@ describe("the search", () => {
       detail: /after "set k to 9223372036854775806" ended the counter was 9223372036854775806/,
       offenders: [0, 3],
     },
-    "rejects an answer beyond a bound": {
+    "rejects an add that returns a value above its maximum": {
       calls: [ok(add(2, { max: "1" }), [0, 1], 2)],
       detail: /at the beginning the counter was 0/,
       offenders: [0],
@@ -214,7 +216,7 @@ describe("the search", () => {
   };
   it.each(Object.entries(cases))("%s", (_, one) => expectVerdict(checkLinearizable, one));
 
-  it("does not know when there is more to look at than it may", () => {
+  it("returns unknown when the search exceeds its budget", () => {
     // Any of 40 sets of unknown outcome and as many adds, in any order, and a value that none of them leads to.
     const unknowns = Array.from({ length: 40 }, (_, at) => [
       unknown(set(3 * 2 ** at), 2 * at),
@@ -227,31 +229,31 @@ describe("the search", () => {
   });
 });
 
-describe("replays", () => {
+describe("the checker of retries with an idempotency key", () => {
   const first = keyed(ok(add(1), [0, 1], 1, { revision: 1, index: 5, term: 1 }), "id");
   const cases: Cases = {
-    "accepts the same answer again": {
+    "accepts a retry that replays the original response": {
       calls: [first, keyed(ok(add(1), [2, 3], 1, { revision: 1, index: 9, term: 1, replayed: true }), "id")],
     },
-    "leaves another operation under the same key alone": {
+    "accepts the refusal of a different operation that reuses the key": {
       calls: [first, keyed(failed(add(2), [2, 3], "IDEMPOTENCY_KEY_REUSED"), "id")],
     },
-    "rejects another value": {
+    "rejects a retry that returns another value than the original": {
       calls: [first, keyed(ok(add(1), [2, 3], 2, { revision: 2, index: 9, term: 1 }), "id")],
       detail: /with the idempotency key id was answered differently/,
       offenders: [0, 2],
     },
-    "rejects a second first answer": {
+    "rejects two responses for one key of which neither is marked as a replay": {
       calls: [first, keyed(ok(add(1), [2, 3], 1, { revision: 1, index: 9, term: 1 }), "id")],
       detail: /was twice answered as if for the first time/,
       offenders: [0, 2],
     },
-    "rejects a refusal of what was done": {
+    "rejects a retry that is refused at a limit after the original succeeded": {
       calls: [first, keyed(failed(add(1), [2, 3]), "id")],
       detail: /was answered, and refused by the counter/,
       offenders: [0, 2],
     },
-    "rejects a repeat before the original": {
+    "rejects a replay at a lower log index than the original": {
       calls: [first, keyed(ok(add(1), [2, 3], 1, { revision: 1, index: 4, term: 1, replayed: true }), "id")],
       detail: /was repeated at an index before that of the original/,
       offenders: [0, 2],
@@ -259,7 +261,7 @@ describe("replays", () => {
   };
   it.each(Object.entries(cases))("%s", (_, one) => expectVerdict(checkReplays, one));
 
-  it("are one operation for all other checkers", () => {
+  it("merges all attempts with one key into a single operation for the other checkers", () => {
     const lost = keyed(unknown(add(1), 0), "a");
     const found = keyed(ok(add(1), [4, 5], 1, { replayed: true }), "a");
     expect(operationsOf([lost, ok(READ, [2, 3], 1), found])).toMatchObject([

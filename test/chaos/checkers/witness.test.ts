@@ -5,7 +5,7 @@ import { add, ok, READ, STALE, set, unknown } from "./told.ts";
 
 const SCRIPT = { ...add(1), script: "declared" } as const;
 
-describe("the witness", () => {
+describe("the checker of the log indexes and revisions in responses", () => {
   const at = (
     revision: number,
     index: number,
@@ -16,7 +16,7 @@ describe("the witness", () => {
     term,
   });
   const cases: Cases = {
-    "accepts one committed order": {
+    "accepts responses that fit a single commit order": {
       calls: [
         ok(add(1), [0, 5], 1, at(1, 4)),
         ok(add(1), [1, 2], 2, at(2, 4)),
@@ -25,7 +25,7 @@ describe("the witness", () => {
         ok(STALE, [10, 11], 0, at(0, 3)),
       ],
     },
-    "accepts what unknown writes have made": {
+    "accepts skipped revisions that writes with an unknown outcome explain": {
       calls: [
         unknown(add(1), 0),
         unknown(set(9), 1),
@@ -33,7 +33,7 @@ describe("the witness", () => {
         ok(READ, [4, 5], 10, at(3, 6)),
       ],
     },
-    "accepts what writes without a position have made, each once": {
+    "rejects two skipped revisions that need the same write without a log index": {
       calls: [ok(add(1), [0, 1], 1), ok(add(1), [2, 3], 2, at(2, 5)), ok(add(1), [4, 5], 4, at(4, 6))],
       detail: /k came to 4 .* 1 is missing/,
       offenders: [4],
@@ -46,78 +46,78 @@ describe("the witness", () => {
       detail: /k came to 2 .* 2 is missing/,
       offenders: [4],
     },
-    "rejects two values of one revision": {
+    "rejects two different values at the same revision": {
       calls: [ok(READ, [0, 1], 1, at(1, 4)), ok(READ, [2, 3], 2, at(1, 4))],
       detail: /revision 1 is k at 1, and k at 2/,
       offenders: [0, 2],
     },
-    "rejects one revision of two changes": {
+    "rejects two writes that both created the same revision": {
       calls: [ok(add(1), [0, 2], 1, at(1, 4)), ok(add(1), [1, 3], 1, at(1, 4))],
       detail: /two writes both made revision 1/,
       offenders: [0, 1],
     },
-    "rejects a value that nobody wrote": {
+    "rejects a nonzero value of a counter that was never written": {
       calls: [ok(READ, [0, 1], 1, at(0, 4))],
       detail: /k was never written, and yet 1/,
       offenders: [0],
     },
-    "rejects terms that go back": {
+    "rejects a lower term at a higher log index": {
       calls: [ok(add(1), [0, 2], 1, at(1, 4, 2)), ok(add(1), [1, 3], 2, at(2, 5, 1))],
       detail: /entry 5 is of term 1, and entry 4 of term 2/,
       offenders: [0, 1],
     },
-    "rejects two terms of one index": {
+    "rejects two different terms at the same log index": {
       calls: [ok(add(1), [0, 2], 1, at(1, 4, 1)), ok(add(1), [1, 3], 2, at(2, 4, 2))],
       detail: /entry 4 is of term 2, and entry 4 of term 1/,
       offenders: [0, 1],
     },
-    "rejects revisions that go back where indexes go on": {
+    "rejects a lower revision at a higher log index": {
       calls: [ok(add(1), [0, 2], 1, at(1, 5)), ok(add(1), [1, 3], 2, at(2, 4))],
       detail: /revision 1 was made at index 5, and 2 before, at 4/,
       offenders: [0, 1],
     },
-    "rejects a write in an entry that had been answered": {
+    "rejects a write at a log index that a response had shown before the write began": {
       calls: [ok(READ, [0, 1], 0, at(0, 4)), ok(add(1), [2, 3], 1, at(1, 4))],
       detail: /a write was carried by entry 4, and index 4 had been answered before it began/,
       offenders: [0, 2],
     },
-    "rejects a read of an index before one that had been answered": {
+    "rejects a read at a lower log index than an earlier response": {
       calls: [ok(READ, [0, 1], 0, at(0, 4)), ok(READ, [2, 3], 0, at(0, 3))],
       detail: /a read is of index 3, and index 4 had been answered before it began/,
       offenders: [0, 2],
     },
-    "rejects a change of a revision before one that had been seen": {
+    "rejects a write with a lower revision than an earlier response": {
       calls: [ok(add(1), [0, 2], 1, { ...at(2, 4), replayed: true }), ok(add(1), [3, 4], 2, at(1, 5))],
       detail: /a write made revision 1, and revision 2 had been seen before it began/,
       offenders: [0, 3],
     },
-    "rejects a read of a revision before one that had been seen": {
+    "rejects a read with a lower revision than an earlier response": {
       calls: [ok(READ, [0, 1], 1, at(1, 4)), ok(READ, [2, 3], 0, at(0, 5))],
       detail: /k was at revision 0, and had been seen at 1 before that was asked/,
       offenders: [0, 2],
     },
-    "rejects a read that lacks a change before its index": {
+    "rejects a read that misses a write below its log index": {
       calls: [ok(add(1), [0, 3], 1, at(1, 4)), ok(READ, [1, 2], 0, at(0, 5))],
       detail: /a read of index 5 shows revision 0, and not 1, made at 4/,
       offenders: [0, 1],
     },
-    "rejects a read that shows a change behind its index": {
+    "rejects a read that shows a write above its log index": {
       calls: [ok(add(1), [0, 3], 1, at(1, 6)), ok(STALE, [1, 2], 1, at(1, 5))],
       detail: /a read of index 5 shows revision 1, but 1 was made at 6/,
       offenders: [0, 1],
     },
-    "rejects values that do not follow from each other": {
+    "rejects an add whose result is not the previous revision's value plus its amount": {
       calls: [ok(add(1), [0, 1], 1, at(1, 4)), ok(add(1), [2, 3], 3, at(2, 5))],
       detail:
         /k came to 3 at revision 2 by an add of 1, and was 1 at the revision seen before: 1 is missing, with room for 0/,
       offenders: [2],
     },
-    "rejects a change that nobody can have made": {
+    "rejects a read of a change that no earlier or concurrent write explains": {
       calls: [ok(add(1), [0, 1], 1, at(1, 4)), ok(READ, [2, 3], 2, at(2, 5)), unknown(add(1), 4)],
       detail: /k came to 2 at revision 2 by nobody who was told/,
       offenders: [2],
     },
-    "uses each unknown add once": {
+    "rejects two skipped revisions that need the same add with an unknown outcome": {
       calls: [unknown(add(1), 0), ok(add(1), [1, 2], 2, at(2, 5)), ok(add(1), [3, 4], 4, at(4, 6))],
       detail: /k came to 4 at revision 4/,
       offenders: [3],
@@ -125,7 +125,7 @@ describe("the witness", () => {
   };
   it.each(Object.entries(cases))("%s", (_, one) => expectVerdict(checkWitness, one));
 
-  it("leaves answers that say no index to the others", () => {
+  it("skips responses without a log index", () => {
     expect(checkWitness([ok(add(1), [0, 1], 1), ok(READ, [2, 3], 0)])).toMatchObject({
       valid: true,
       operations: 0,

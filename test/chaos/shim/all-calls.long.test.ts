@@ -12,8 +12,8 @@ const BY_THE_SHIM = /^(?:pwritev|renameat2|unlinkat|mkdirat|ftruncate|linkat)$/;
 const CHANGES =
   "write,pwrite64,writev,pwritev,pwritev2,truncate,ftruncate,fallocate,rename,renameat,renameat2,link,linkat,symlink,symlinkat,unlink,unlinkat,rmdir,mkdir,mkdirat,copy_file_range,sendfile,splice,io_uring_setup";
 
-describe("the shim and a real node", { timeout: 120_000 }, () => {
-  it("sees every call by which the node changes its data directory, as strace counts them", async (context) => {
+describe("the disk fault shim under a real node", { timeout: 120_000 }, () => {
+  it("intercepts every system call that changes the data directory, according to strace", async (context) => {
     requires(context, "compiler", "strace");
     const directory = mkdtempSync(join(tmpdir(), "raftally-calls-"));
     const trace = join(directory, "trace.txt");

@@ -1,4 +1,4 @@
-/** What the log's writer leaves to its successor when a sync of the real file system's has failed. */
+/** The log that the next process finds after an fsync has failed on a real file system. */
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,8 +10,8 @@ import { shimLibrary } from "../../../chaos/shim/library.ts";
 import { createRealLog, readContents, startAppending } from "../../store/real-log.ts";
 import { requires } from "../../support/capability.ts";
 
-describe("a process that opens the log after a sync of it has failed", { timeout: 180_000 }, () => {
-  it("makes durable what it finds there, so that a power failure takes nothing of it", async (context) => {
+describe("a process that reopens the log after a failed fsync", { timeout: 180_000 }, () => {
+  it("makes the entries that it finds durable, so that they survive a later power loss", async (context) => {
     requires(context, "compiler");
     const directory = mkdtempSync(join(tmpdir(), "raftally-failed-sync-"));
     try {

@@ -9,8 +9,8 @@ const durably = (text: string, at = 0): Step => ({ do: "writeDurably", file: "f"
 const sync: Step = { do: "fsync", file: "f" };
 const folder: Step = { do: "syncFolder", file: "." };
 
-describe("what the shim can do to a running process", () => {
-  it("fails the nth sync with EIO, and nothing that it was to make durable becomes so by another", async (context) => {
+describe("the disk fault shim", () => {
+  it("fails the nth fsync with EIO, and a later fsync does not make the affected data durable", async (context) => {
     requires(context, "compiler");
     await withDesk(({ disk, run, read }) => {
       run([write("a"), sync, folder]);
@@ -23,7 +23,7 @@ describe("what the shim can do to a running process", () => {
     });
   });
 
-  it("makes what was written anew after a failed sync durable", async (context) => {
+  it("keeps data that was rewritten and synced after a failed fsync through a power loss", async (context) => {
     requires(context, "compiler");
     await withDesk(({ disk, run, read }) => {
       run([write("a"), sync, folder]);
@@ -34,7 +34,7 @@ describe("what the shim can do to a running process", () => {
     });
   });
 
-  it("fills the disk: what fits is written, then nothing, and what is there can be overwritten", async (context) => {
+  it("simulates a full disk with a short write and then ENOSPC, but still allows overwrites", async (context) => {
     requires(context, "compiler");
     await withDesk(({ disk, run, read }) => {
       run([write("a"), sync]);
@@ -53,7 +53,7 @@ describe("what the shim can do to a running process", () => {
     });
   });
 
-  it("lies about syncs, so that power loss takes what was said to be durable", async (context) => {
+  it("can skip fsyncs while reporting success, so that a power loss drops the synced data", async (context) => {
     requires(context, "compiler");
     await withDesk(({ disk, run, read }) => {
       run([write("a"), sync, folder]);
@@ -65,7 +65,7 @@ describe("what the shim can do to a running process", () => {
     });
   });
 
-  it("makes the syncs of some files slow", async (context) => {
+  it("delays fsync only for the files that match a pattern", async (context) => {
     requires(context, "compiler");
     await withDesk(({ disk, run }) => {
       const timed = (): number => {
@@ -81,7 +81,7 @@ describe("what the shim can do to a running process", () => {
     });
   });
 
-  it("kills at an exact point: before and after a write, a sync and a change of names", async (context) => {
+  it("kills the process exactly before or after a write or a rename, or after an fsync", async (context) => {
     requires(context, "compiler");
     const steps = [durably("b"), { do: "rename", file: "f", to: "g" }, durably("c")] as const;
     const cases = [
@@ -106,7 +106,7 @@ describe("what the shim can do to a running process", () => {
     }
   });
 
-  it("counts what it cannot take back, so that nobody relies on it", async (context) => {
+  it("counts a hard link as an operation that a simulated power loss cannot undo", async (context) => {
     requires(context, "compiler");
     await withDesk(({ disk, run }) => {
       run([write("a"), { do: "link", file: "f", to: "g" }]);

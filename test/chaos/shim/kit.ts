@@ -16,7 +16,7 @@ export interface Desk {
 }
 
 /** Creates a folder under the shim for `use`, and removes it afterwards. */
-export async function withDesk(use: (authenticator: Desk) => void): Promise<void> {
+export async function withDesk(use: (fixture: Desk) => void): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "raftally-shim-test-"));
   try {
     const disk = new ShimmedDisk(join(directory, "root"), await shimLibrary());

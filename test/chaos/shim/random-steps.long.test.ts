@@ -25,9 +25,9 @@ function drawn(random: Random, names: readonly string[]): Step {
   return fresh === file ? { do: "fsync", file } : { do: "rename", file, to: fresh };
 }
 
-describe("the shim on random steps", () => {
+describe("the disk fault shim after 1,000 random file operations", () => {
   for (const seed of [1, 2, 3]) {
-    it(`leaves exactly what is durable when everything else is lost (seed ${seed})`, async (context) => {
+    it(`leaves exactly the synced data after a power loss that drops all unsynced data (seed ${seed})`, async (context) => {
       requires(context, "compiler");
       await withDesk(({ disk, run, read }) => {
         const random = new Random(seed);
