@@ -6,9 +6,9 @@ import { TARGETS, targetOf } from "./targets/index.ts";
 /** Tests only detect hangs. The time limit of each target applies in `npm run fuzz`. */
 const HANG_MS = 60_000;
 
-describe("an input that once broke a promise", () => {
+describe("a saved fuzz input that once found a bug", () => {
   it.each(cases().map((kept) => [kept.file.slice(import.meta.dirname.length), kept] as const))(
-    "breaks none any more: %s",
+    "no longer fails its target: %s",
     async (_, { target, input }) => {
       const known = targetOf(target);
       if (known === undefined) throw new Error(`there is no target ${target}`);
@@ -17,7 +17,7 @@ describe("an input that once broke a promise", () => {
   );
 });
 
-describe("an input that once broke a promise and is too long to keep", () => {
+describe("a deeply nested input that once found a bug", () => {
   /** A manifest with a field that no version knows, nested so deeply that JSON can be read and not written. */
   const manifest = `{"format":1,"origin":"taken","sha256":"${"0".repeat(64)}","later":${"[".repeat(9_000)}${"]".repeat(9_000)}}`;
 
@@ -30,15 +30,15 @@ describe("an input that once broke a promise and is too long to keep", () => {
     ["payloads", payload(3_300)],
     ["payloads", payload(4_500)],
     ["snapshot-manifest", Buffer.concat([Buffer.from([1]), Buffer.from(manifest)])],
-  ])("breaks none any more: %s", async (name, input) => {
+  ])("no longer fails the fuzz target %s", async (name, input) => {
     const target = targetOf(name);
     if (target === undefined) throw new Error(`there is no target ${name}`);
     expect(await feedAlone({ ...target, msMax: HANG_MS }, input)).toBeUndefined();
   });
 });
 
-describe("the targets", () => {
-  it("take more than a million inputs in all, and have names of their own", () => {
+describe("the fuzz targets", () => {
+  it("have unique names, and run at least a million inputs in total", () => {
     const all = TARGETS.reduce((sum, { inputs }) => sum + inputs, 0);
     expect(all).toBeGreaterThanOrEqual(1_000_000);
     expect(new Set(TARGETS.map(({ name }) => name)).size).toBe(TARGETS.length);

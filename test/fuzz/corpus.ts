@@ -1,4 +1,4 @@
-/** Inputs that once broke a promise, kept as text: `corpus/TARGET/NAME.hex`, with what it was in lines after `#`. */
+/** Inputs that once found a bug. Each is in `corpus/TARGET/NAME.hex`, and its `#` lines describe the failure. */
 
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";

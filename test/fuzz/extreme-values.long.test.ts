@@ -20,7 +20,7 @@ function partsOf(step: Step): readonly string[] {
   return [`${step.method} ${step.route}`, ...(step.body?.match(/\w+(?=":)/g) ?? [])];
 }
 
-it("lets no extreme argument of any route or Redis command into the log that a node cannot apply", async () => {
+it("extreme arguments of HTTP routes and Redis commands never create a log entry that cannot be applied", async () => {
   const prng = new Prng(SEED);
   const logged = new Set<string>();
   for (let cluster = 0; cluster < CLUSTERS; cluster++) {
@@ -39,7 +39,7 @@ it("lets no extreme argument of any route or Redis command into the log that a n
   expect(ways.filter((way) => !logged.has(way))).toEqual([]);
 });
 
-it("lets no extreme limit check, policy or override into the log that a node cannot apply", async () => {
+it("extreme limit checks, policies and overrides never create a log entry that cannot be applied", async () => {
   const prng = new Prng(SEED);
   const logged = new Set<string>();
   for (let cluster = 0; cluster < 1.5 * CLUSTERS; cluster++) {
@@ -67,7 +67,10 @@ it.each([
   ["10", "0", "1"],
   ["10", "4000000000000", "1"],
   ["10", "9223372036854775807", "1"],
-])("refuses a sliding window with the arguments %s %s %s", async (...args) => {
-  const script = ["EVALSHA", "e8ac2a60cb040b0dbb56815a1e9c6fd032ce62e7", "2", "a", "b", ...args];
-  expect(await runSteps([[script]])).toEqual([]);
-});
+])(
+  "refuses a sliding-window script with the out-of-range arguments %s %s %s before it reaches the log",
+  async (...args) => {
+    const script = ["EVALSHA", "e8ac2a60cb040b0dbb56815a1e9c6fd032ce62e7", "2", "a", "b", ...args];
+    expect(await runSteps([[script]])).toEqual([]);
+  },
+);

@@ -11,9 +11,9 @@ const PATIENT = { timeout: 120_000 };
 /** Tests only detect hangs. The time limit of each target applies in `npm run fuzz`. */
 const HANG_MS = 60_000;
 
-describe("a sample of hostile input", PATIENT, () => {
+describe("a fixed sample of fuzz inputs", PATIENT, () => {
   it.each(TARGETS.map((target) => [target.name, target] as const))(
-    "breaks no promise of %s",
+    "causes no crash, hang, leak or invariant violation in the target %s",
     async (_, target) => {
       const inputs = target.sample;
       const outcome = await fuzz({ ...target, msMax: HANG_MS }, { seed: SEED, from: 0, inputs });

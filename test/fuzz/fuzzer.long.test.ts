@@ -34,7 +34,7 @@ async function failureOf(target: Target, inputs = 3_000): Promise<string> {
 const PATIENT = { timeout: 120_000 };
 
 describe("the fuzzer", PATIENT, () => {
-  it("passes code that keeps its promises, and counts what it accepts", async () => {
+  it("passes a correct target, and counts the accepted inputs", async () => {
     const target = toy((input) => ((input[0] ?? 0) < 128 ? accepted("small") : refused('"x" is 300')));
     const { kind, tally } = await fuzz(target, { seed: 1, from: 0, inputs: 1_000 });
     expect(kind).toBe("passed");
@@ -43,7 +43,7 @@ describe("the fuzzer", PATIENT, () => {
     expect([...tally.reasons.keys()].sort()).toEqual(["+ small", "- * is *"]);
   });
 
-  it("sees an exception that is no refusal", async () => {
+  it("reports an unexpected exception as a crash", async () => {
     const target = toy((input) => {
       if (input[7] === 0x42) throw new TypeError("cannot read properties of null");
       return refused("no");
@@ -51,7 +51,7 @@ describe("the fuzzer", PATIENT, () => {
     expect(await failureOf(target)).toMatch(/^crash: TypeError: cannot read/);
   });
 
-  it("sees an exception that comes later", async () => {
+  it("reports an asynchronous exception as a crash", async () => {
     const target = toy(async () => {
       await Promise.resolve();
       throw new RangeError("too deep");
@@ -59,7 +59,7 @@ describe("the fuzzer", PATIENT, () => {
     expect(await failureOf(target)).toMatch(/^crash: RangeError/);
   });
 
-  it("sees a promise that the target itself finds broken", async () => {
+  it("reports a failed invariant check of the target", async () => {
     let state = 0;
     const target = toy((input) => {
       if (input[0] === 3) state += 1;
@@ -69,7 +69,7 @@ describe("the fuzzer", PATIENT, () => {
     expect(await failureOf(target)).toBe("state: a refused input changed something");
   });
 
-  it("sees an input that takes too long, but not one that had to wait once", async () => {
+  it("reports an input that is always slow as a hang, but not an input that was slow once", async () => {
     const spin = (ms: number): void => {
       const began = process.cpuUsage();
       for (let user = 0; user < ms * 1_000; user = process.cpuUsage(began).user);
@@ -88,12 +88,12 @@ describe("the fuzzer", PATIENT, () => {
     expect(await failureOf({ ...slow, msMax: 20 })).toMatch(/^hang: an input took/);
   });
 
-  it("sees an answer that never comes", async () => {
+  it("reports a target that never responds as a hang", async () => {
     const silent = toy(() => new Promise(() => undefined));
     expect(await failureOf({ ...silent, msMax: 20 })).toMatch(/^hang: there was no answer/);
   });
 
-  it("sees memory that is kept, and an input that takes too much of it", async () => {
+  it("reports a memory leak, and a single input that allocates too much memory", async () => {
     const kept: Buffer[] = [];
     const leak = toy(() => {
       kept.push(Buffer.alloc(1_048_576, 1));
@@ -108,7 +108,7 @@ describe("the fuzzer", PATIENT, () => {
     expect(await failureOf(bomb)).toMatch(/^memory: one input took/);
   });
 
-  it("sees a prototype that an input has changed", async () => {
+  it("reports prototype pollution", async () => {
     const target = toy((input) => {
       if (input[0] === 7) Object.assign(Object.prototype, { polluted: 1 });
       return refused("no");
@@ -120,7 +120,7 @@ describe("the fuzzer", PATIENT, () => {
     }
   });
 
-  it("says that a run proves nothing in which all was refused, or nothing", async () => {
+  it("flags a run as meaningless if the target refused all inputs or accepted all inputs", async () => {
     for (const verdict of [refused("no"), accepted("yes")]) {
       const target = toy(() => verdict);
       const { tally } = await fuzz(target, { seed: 1, from: 0, inputs: 200 });
@@ -129,8 +129,8 @@ describe("the fuzzer", PATIENT, () => {
   });
 });
 
-describe("an input", PATIENT, () => {
-  it("is the same for the same seed and number, alone or after others", async () => {
+describe("a fuzz input", PATIENT, () => {
+  it("depends only on the seed and its number, and not on earlier inputs", async () => {
     for (const target of TARGETS.filter(({ name }) => name !== "running-node")) {
       const [one, other] = [await target.open(5), await target.open(5)];
       const draw = (subject: Subject, ordinal: number): string =>
@@ -143,7 +143,7 @@ describe("an input", PATIENT, () => {
     }
   });
 
-  it("is made as small as it can be", async () => {
+  it("is shrunk to the smallest input that fails in the same way", async () => {
     const target = toy((input) => {
       if (input.includes(0x42) && input.at(-1) !== 0x42) throw new TypeError("at 42");
       return refused("no");
@@ -157,7 +157,7 @@ describe("an input", PATIENT, () => {
     expect(small).toEqual(Buffer.from([0x42, 0]));
   });
 
-  it("is kept as a case that says what it was", () => {
+  it("is saved to the corpus as hex with a description of the failure, and reads back unchanged", () => {
     const folder = mkdtempSync(join(tmpdir(), "raftally-corpus-"));
     try {
       const input = Buffer.from(Array.from({ length: 200 }, (_, at) => at));
@@ -171,11 +171,11 @@ describe("an input", PATIENT, () => {
   });
 });
 
-describe("who watches a target", PATIENT, () => {
+describe("the supervisor of a fuzz child process", PATIENT, () => {
   it.each([
     ["die", /^crash: the process ended with SIGKILL/],
     ["hang", /^hang: it never came to an end/],
-  ])("knows the input at which it came to %s", async (name, what) => {
+  ])("reports the input that made the child %s", async (name, what) => {
     const silenceMs = name === "hang" ? 5_000 : 60_000;
     const job = { seed: 3, from: 10, inputs: 100, onProgress: () => undefined, silenceMs };
     const target = toy(() => refused("no"), { name });
@@ -188,7 +188,7 @@ describe("who watches a target", PATIENT, () => {
     expect(outcome.failure.input).toEqual(subject.draw(new Prng(seedOf(3, name, 13))));
   });
 
-  it("hears from it how a real target fared", async () => {
+  it("returns the child's result for a target that passes", async () => {
     const target = TARGETS.find(({ name }) => name === "peer-packets");
     if (target === undefined) throw new Error("it is there");
     const { outcome } = await watch(target, { seed: 1, from: 0, inputs: 400, onProgress: () => undefined });

@@ -1,4 +1,4 @@
-/** What clients of the Redis port send: whole, and cut anywhere. */
+/** Input to the Redis port, both in one piece and split at random positions. */
 
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";

@@ -1,4 +1,4 @@
-/** Settings of the cluster that say who may do what, whatever is in them, against requests for two counters. */
+/** Arbitrary access settings, tested with requests for two counters. */
 
 import { type Api, createApi } from "../../../src/api/index.ts";
 import { Authenticator, hashOfToken } from "../../../src/node/access/index.ts";
@@ -57,7 +57,7 @@ async function feed(input: Buffer): Promise<Verdict> {
   const done: string[] = [];
   for (const [method, path, right, start] of REQUESTS) {
     const before = service.digest;
-    // Each has a desk of its own, because one desk asks the cluster for unknown tokens no more often than every 100 ms.
+    // Each has its own authenticator, because an authenticator looks up unknown tokens at most every 100 ms.
     const api = createApi(service, { access: new Authenticator(service, []), onFatal: () => undefined });
     const status = await statusOf(api, method, path);
     const isRefused = status === 401 || status === 403;
