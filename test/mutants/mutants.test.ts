@@ -41,7 +41,7 @@ function filesWith(mutant: Mutant): ReturnType<typeof plant> {
 
 describe("each mutant", () => {
   it.each(CATALOGUE.map((mutant) => [mutant.name, mutant] as const))(
-    "%s is planted where its text stands, and changes it",
+    "%s has a diff that still applies to the sources and changes them",
     (_name, mutant) => {
       const files = filesWith(mutant);
       expect(files.size).toBeGreaterThan(0);
@@ -49,7 +49,7 @@ describe("each mutant", () => {
     },
   );
 
-  it("has a name of its own, and no two do the same", () => {
+  it("has a unique name and a unique diff", () => {
     const names = CATALOGUE.map(({ name }) => name);
     expect(new Set(names).size).toBe(names.length);
     const changes = CATALOGUE.map((mutant) => JSON.stringify([...filesWith(mutant)]));
@@ -58,7 +58,7 @@ describe("each mutant", () => {
 });
 
 describe("the catalogue of mutants", () => {
-  it("is as long as was promised, and gives each mutant a killer", () => {
+  it("has at least 45 mutants, each with a test or a simulator check that kills it", () => {
     expect(MUTANTS.length).toBeGreaterThanOrEqual(45);
     const without = MUTANTS.filter(({ simulator, tests }) => simulator.length + tests.length === 0);
     expect(without.map(({ name }) => name)).toEqual([]);
@@ -83,7 +83,7 @@ describe("the catalogue of mutants", () => {
     expect(missing).toEqual([]);
   });
 
-  it("proves in words that an equivalent change alters nothing", () => {
+  it("gives a written proof for each equivalent mutant", () => {
     for (const { proof } of EQUIVALENTS) expect(proof?.length).toBeGreaterThan(80);
   });
 });
@@ -111,7 +111,7 @@ function mayBe(known: string, declared: string): boolean {
   );
 }
 
-describe("a section of the catalogue", () => {
+describe("a section of the mutant catalogue", () => {
   const section = `# Subject
 
 ## two-is-three
@@ -139,7 +139,7 @@ one too high
     return mutant;
   };
 
-  it("says what a mutant stands for, who notices, and what is planted", () => {
+  it("is parsed into the mutant's name, description, killing tests and diff", () => {
     const mutant = read(section);
     expect(mutant).toMatchObject({ name: "two-is-three", stands: "A number is one too high", slow: true });
     expect(mutant).toMatchObject({
@@ -152,7 +152,7 @@ one too high
     ]);
   });
 
-  it("finds its text in another file, indented and wrapped in another way", () => {
+  it("still applies after its code was moved to another file and reformatted", () => {
     const moved = new Map([
       ["src/c.ts", "{\n  const one = add(1, 0);\n  const two = add(\n    1,\n    1,\n  );\n}\n"],
     ]);
@@ -161,7 +161,7 @@ one too high
     ]);
   });
 
-  it("is refused where its text is gone, or stands twice", () => {
+  it("fails to apply if its code is missing from the sources, or occurs twice", () => {
     expect(() => plant(read(section), new Map([["src/b.ts", "const two = 2;"]]))).toThrow(
       "does not stand in the sources",
     );
@@ -173,8 +173,16 @@ one too high
     ["no reason", section.replace("A number is\none too high\n", ""), "what it stands for"],
     ["no difference", section.replace(/^-const.*\n^\+const.*\n/m, ""), "changes nothing"],
     ["no block", section.slice(0, section.indexOf("```")), "plants nothing"],
-    ["a line of no kind", section.replace(" const one", "~const one"), "neither space, - nor +"],
-    ["a killer of no kind", section.replace("- slow", "- somebody"), "nothing that is known: - somebody"],
+    [
+      "a diff line with an unknown prefix",
+      section.replace(" const one", "~const one"),
+      "neither space, - nor +",
+    ],
+    [
+      "a list item that is neither a test nor a simulator check",
+      section.replace("- slow", "- somebody"),
+      "nothing that is known: - somebody",
+    ],
   ])("is refused with %s", (_what, broken, message) => {
     expect(broken).not.toBe(section);
     expect(() => parseCatalogue(broken)).toThrow(message);
