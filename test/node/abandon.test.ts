@@ -2,9 +2,9 @@ import { describe, expect, it } from "vitest";
 import { add } from "./cluster.ts";
 import { led, memberNamed } from "./membership-kit.ts";
 
-describe("a node that ends what waits, and lives on until its servers are closed", () => {
+describe("a stopping node that abandons its pending requests", () => {
   it.each(["write", "membership"] as const)(
-    "answers a %s that is in the log as unknown, and takes its outcome without a word",
+    "fails an uncommitted %s request with OUTCOME_UNKNOWN, and does not respond again when it commits",
     (what) => {
       const [cluster, leader] = led(3);
       for (const at of [2, 3]) cluster.cut.add(cluster.at(at).id);

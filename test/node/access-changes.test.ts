@@ -23,8 +23,8 @@ function start(applied: number, ...bodies: readonly EntryBody[]) {
   return { log, changes: new AccessChanges(log) };
 }
 
-describe("the changes of access in a log", () => {
-  it("outdate a write before they are applied, and a read only afterwards", () => {
+describe("a change of the access rules in the log", () => {
+  it("invalidates writes authorized under older rules at once, and reads only once it is applied", () => {
     const { log, changes } = start(0, ADD, REVOCATION, ADD);
     expect([1, 2, undefined].map((version) => changes.isOutdatedInLog(version))).toEqual([
       true,
@@ -38,19 +38,19 @@ describe("the changes of access in a log", () => {
     expect([changes.isOutdatedInLog(2), changes.isOutdatedInState(2)]).toEqual([false, false]);
   });
 
-  it("include a new rule for anonymous clients", () => {
+  it("invalidates writes authorized under older rules if it changes the rule for anonymous clients", () => {
     const { changes } = start(0, ADD, payload([command({ operation: setting("access", "{}") })]));
     expect([changes.isOutdatedInLog(1), changes.isOutdatedInLog(2)]).toEqual([true, false]);
   });
 
-  it("are found in entries that replace searched ones", () => {
+  it("is detected in entries that a new leader wrote over already scanned entries", () => {
     const { log, changes } = start(0, ADD, ADD, ADD);
     expect(changes.isOutdatedInLog(1)).toBe(false);
     log.entries = append(log.entries.slice(0, 1), 2, REVOCATION, ADD);
     expect(changes.isOutdatedInLog(1)).toBe(true);
   });
 
-  it("may be anywhere in a stored state or a snapshot", () => {
+  it("is assumed at the last index of a stored state or a restored snapshot", () => {
     const { changes } = start(2, ADD, ADD);
     expect([changes.isOutdatedInState(1), changes.isOutdatedInState(2)]).toEqual([true, false]);
     changes.restore(9);
@@ -58,8 +58,8 @@ describe("the changes of access in a log", () => {
   });
 });
 
-describe("a node is behind its own log", () => {
-  it("until it applies the revocation that it started with", () => {
+describe("the access rules of a restarted node count as outdated", () => {
+  it("until the node applies the revocation that was in its log at startup", () => {
     const { log, changes } = start(0, ADD, REVOCATION);
     changes.handOut(log.entries);
     log.applied = index(1);
@@ -68,13 +68,13 @@ describe("a node is behind its own log", () => {
     expect(changes.isBehindOwnLog).toBe(false);
   });
 
-  it("until a leader replaces that revocation", () => {
+  it("until a new leader overwrites the unapplied revocation in the node's log", () => {
     const { log, changes } = start(0, ADD, REVOCATION);
     log.entries = append(log.entries.slice(0, 1), 2, ADD);
     expect(changes.isBehindOwnLog).toBe(false);
   });
 
-  it("not because of increments, or of a revocation that arrives after the start", () => {
+  it("neither for unapplied increments, nor for a revocation that arrives after startup", () => {
     const { log, changes } = start(1, REVOCATION, ADD);
     log.entries = append(log.entries, 1, REVOCATION);
     expect(changes.isBehindOwnLog).toBe(false);

@@ -8,15 +8,15 @@ function applied(index: number, backlog: Background["backlog"]): PackedApplied {
   return { index, background: { nextDue: 0, backlog } } as PackedApplied;
 }
 
-describe("the pace of background work", () => {
-  it("recognizes a hang after 200 ms, however long an apply before the backlog took", () => {
+describe("a follower's backpressure on background expiry", () => {
+  it("stops once an apply has hung for 200 ms, even if an earlier apply without a backlog was slow", () => {
     const pace = new BackgroundPace();
     pace.applied(applied(1, undefined), { tookMs: 100, waitedMs: 100 }, 0);
     expect(pace.takeSlowDown(150, 1_150)).toBe(true);
     expect(pace.takeSlowDown(250, 1_250)).toBe(false);
   });
 
-  it("keeps asking to slow down after a long apply of the backlog", () => {
+  it("lasts longer before an apply counts as hung if an earlier apply of the backlog was slow", () => {
     const pace = new BackgroundPace();
     pace.applied(applied(1, { counters: 0 }), { tookMs: 100, waitedMs: 100 }, 0);
     expect(pace.takeSlowDown(750, 1_750)).toBe(true);

@@ -1,4 +1,4 @@
-/** What a node concludes from a majority of others while a configuration is joint: it takes one of each half (§6). */
+/** In a joint configuration, a decision by majority needs a majority of both the old and the new voters (§6). */
 
 import { describe, expect, it } from "vitest";
 import { Contact } from "../../src/node/decide/contact.ts";
@@ -28,7 +28,7 @@ describe.each([
   ["stays", joint([1, 4, 5], [1, 2, 3])],
   ["comes", joint([1, 4, 5], [2, 3, 4])],
   ["goes", joint([3, 4, 5], [1, 2, 3])],
-])("a node that %s", (_, configuration) => {
+])("during joint consensus, a node that %s", (_, configuration) => {
   it.each(SETS.map((set) => [set.join(" ") || "nobody", set] as const))(
     "believes both halves, and neither alone: %s",
     (_who, set) => {

@@ -12,7 +12,7 @@ function at(
   return new Map([[LEARNER, { match, last, snapshot }]]);
 }
 
-it("counts entries against the end of the log as it was at the beginning, and time by the rate until now", () => {
+it("measures a learner's progress against the initial end of the log, and estimates the time left from its rate", () => {
   const catchUp = new CatchUp();
   expect(catchUp.progress(LEARNER)).toBeUndefined();
   catchUp.sample(at(0, 1_000), 0);
@@ -22,7 +22,7 @@ it("counts entries against the end of the log as it was at the beginning, and ti
   expect(catchUp.progress(LEARNER)).toEqual({ percent: 25, msLeft: 3_400 });
 });
 
-it("counts the bytes of a snapshot as the entries that it stands for", () => {
+it("counts a partly sent snapshot as the same share of the entries that the snapshot covers", () => {
   const catchUp = new CatchUp();
   catchUp.sample(at(0, 1_000, { index: 800, share: 0 }), 0);
   catchUp.sample(at(0, 1_000, { index: 800, share: 0.5 }), 2_000);
@@ -36,7 +36,7 @@ it("counts the bytes of a snapshot as the entries that it stands for", () => {
   expect(catchUp.progress(LEARNER)?.percent).toBe(80);
 });
 
-it("never says that it is done, and promises no time while nothing moves", () => {
+it("caps a learner's progress at 99%, and estimates no time left while the learner is stalled", () => {
   const catchUp = new CatchUp();
   catchUp.sample(at(0, 1_000), 0);
   catchUp.sample(at(1_200, 1_300), 1_000);
@@ -45,7 +45,7 @@ it("never says that it is done, and promises no time while nothing moves", () =>
   expect(catchUp.progress(LEARNER)).toEqual({ percent: 99, msLeft: undefined });
 });
 
-it("forgets whoever has caught up", () => {
+it("discards the progress of a learner that has caught up, and starts afresh if it lags again", () => {
   const catchUp = new CatchUp();
   catchUp.sample(at(10, 1_000), 0);
   catchUp.sample(new Map(), 250);

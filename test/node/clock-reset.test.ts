@@ -24,7 +24,7 @@ function corrected(): Cluster {
   return cluster;
 }
 
-describe("a clock reset", () => {
+describe("a reset of a cluster time that ran a year ahead", () => {
   it("resets the clock of every node", () => {
     const cluster = corrected();
     const excess = (): number[] =>
@@ -54,7 +54,7 @@ describe("a clock reset", () => {
     expect(leader.answer(write)).toMatchObject(THIS_YEAR);
   });
 
-  it("binds the writes and reads of a new leader that has not applied it yet", () => {
+  it("applies to the writes and reads at a new leader that has not applied the reset entry yet", () => {
     const cluster = corrected();
     const [old, next, follower] = [cluster.at(1), cluster.at(2), cluster.at(3)];
     next.holdMachine = true;
@@ -87,7 +87,7 @@ describe("a clock reset", () => {
     expect(leader.answer(read)).toMatchObject({ answer: { key: "visits:2027" } });
   });
 
-  it("does not go back to a single slow clock, even with a bare majority", () => {
+  it("does not adopt the time of a single slow clock, even if only a bare majority has reported", () => {
     const voters = ["n1", "n2", "n3"].map((id) => nodeId(id));
     const clock = new ClusterClock();
     clock.record(nodeId("n1"), 1_000, 0);
@@ -98,7 +98,7 @@ describe("a clock reset", () => {
 });
 
 describe("the reported difference between the cluster time and the clocks", () => {
-  it("shrinks at half speed in an idle cluster, as the next entry's time would", () => {
+  it("shrinks by 1 s every 2 s in an idle cluster whose time is ahead", () => {
     const cluster = corrected();
     const { reducer } = cluster.at(2);
     const before = reducer.clockAheadMs(cluster.nowMs) ?? 0;
@@ -106,7 +106,7 @@ describe("the reported difference between the cluster time and the clocks", () =
     expect((reducer.clockAheadMs(cluster.nowMs) ?? 0) - before).toBe(1_000);
   });
 
-  it("is logged once it has lasted, and then every 10 minutes", () => {
+  it("is logged once it has been large for 3 s, and then every 10 minutes", () => {
     const alarm = new ClockAlarm();
     const logged = (excessMs: number, aheadMs: number, times: readonly number[]): number[] =>
       times.filter((nowMs) =>

@@ -22,8 +22,8 @@ function tell(clock: ClusterClock, nowMs: number, aheadMs: readonly (number | un
   }
 }
 
-describe("a counter whose time is over", () => {
-  it("goes without a write, also if time has passed without the cluster", () => {
+describe("a counter with a TTL", () => {
+  it("is removed on all nodes without a client write when the wall clocks jump past its expiry", () => {
     const cluster = new Cluster(3);
     const leader = cluster.at(1);
     cluster.elect(leader);
@@ -41,7 +41,7 @@ describe("a counter whose time is over", () => {
 });
 
 describe("the cluster's time", () => {
-  it("is unknown until a majority of all voters has told its clock", () => {
+  it("is unknown until a majority of the voters has reported a clock", () => {
     const clock = new ClusterClock();
     expect(clock.next(VOTERS, 0)).toBe(0);
     clock.record(N1, START, 0);
@@ -63,7 +63,7 @@ describe("the cluster's time", () => {
     }
   });
 
-  it("is late and never early when only a bare majority is left, one of it wrong", () => {
+  it("may be late but is never early if only two of three clocks report, and one is wrong", () => {
     for (const [ahead, expected] of [
       [DAY, 0],
       [-DAY, -DAY],
@@ -74,14 +74,14 @@ describe("the cluster's time", () => {
     }
   });
 
-  it("goes on by itself while no majority can be asked", () => {
+  it("advances with the monotonic clock while no clock reports arrive", () => {
     const clock = new ClusterClock();
     tell(clock, 0, [0, 0, 0]);
     clock.next(VOTERS, 0);
     expect(clock.next(VOTERS, 3_600_000)).toBe(START + 3_600_000);
   });
 
-  it("goes forward at once, and back at half speed, where a majority of the clocks jumps", () => {
+  it("follows a forward jump of most clocks at once, and runs at half speed after they jump back", () => {
     const clock = new ClusterClock();
     tell(clock, 0, [0, 0, 0]);
     clock.next(VOTERS, 0);
@@ -93,7 +93,7 @@ describe("the cluster's time", () => {
     expect(clock.next(VOTERS, 4_000)).toBe(START + 2_500 + DAY);
   });
 
-  it("goes on from the entries of others, and says how far a clock is off", () => {
+  it("advances from the time of the latest entry, and reports each node's clock offset", () => {
     const clock = new ClusterClock();
     clock.reached(START, 100);
     expect(clock.at(350)).toBe(START + 250);
@@ -105,14 +105,14 @@ describe("the cluster's time", () => {
     expect(clock.aheadOf(N2, VOTERS, 350 + 10_001)).toBeUndefined();
   });
 
-  it("calls no clock wrong because a node heard late of the last entry", () => {
+  it("reports no offset for correct clocks when the latest entry arrived a minute late", () => {
     const clock = new ClusterClock();
     clock.reached(START, 60_000);
     tell(clock, 60_000, [0, 0, 5_000]);
     expect(VOTERS.map((id) => clock.aheadOf(id, VOTERS, 60_000))).toEqual([0, 0, 5_000]);
   });
 
-  it("never goes back, whatever the clocks do", () => {
+  it("never goes backwards, whatever the nodes' clocks report", () => {
     const step = fc.record({
       passedMs: fc.nat(2_000),
       aheadMs: fc.array(fc.option(fc.integer({ min: -DAY, max: DAY }), { nil: undefined }), {

@@ -2,7 +2,7 @@ import { expect, it, onTestFinished } from "vitest";
 import type { ClusterView } from "../../src/node/service/index.ts";
 import { Cluster, PATIENT_MS } from "./machines.ts";
 
-it("publishes the cluster view before the response that changed it, and not for other writes", {
+it("notifies cluster view subscribers of a changed setting before the write's response, and not of increments", {
   timeout: PATIENT_MS,
 }, async () => {
   const cluster = await Cluster.formed(undefined, 1);

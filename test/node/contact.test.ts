@@ -12,13 +12,13 @@ const configuration = { voters: IDS, outgoing: [], learners: [], members: [], re
 const follows = { leads: false, self: SELF, configuration };
 const leads = { leads: true, self: SELF, configuration };
 
-describe("the age of what a node knows", () => {
-  it("is unknown before the first contact", () => {
+describe("the staleness of a node's state", () => {
+  it("is unknown before the first contact with a peer", () => {
     expect(new Contact().ageMs(100, follows)).toBeUndefined();
     expect(new Contact().ageMs(100, leads)).toBeUndefined();
   });
 
-  it("counts on a follower from the latest moment whose commits it has all applied", () => {
+  it("is measured on a follower from the last commit index of the leader that it has fully applied", () => {
     const contact = new Contact();
     contact.recordContact(THREE, 5);
     expect(contact.ageMs(8, follows)).toBeUndefined();
@@ -35,7 +35,7 @@ describe("the age of what a node knows", () => {
     expect(contact.ageMs(100, follows)).toBe(40);
   });
 
-  it("stays bounded and true while a state machine lags behind for long", () => {
+  it("stays correct while the state machine lags 10,000 commits behind", () => {
     const contact = new Contact();
     for (let at = 1; at <= 10_000; at++) contact.leaderCommitted(at, at, 0);
     contact.applied(40);
@@ -44,7 +44,7 @@ describe("the age of what a node knows", () => {
     expect(contact.ageMs(10_000, follows)).toBeGreaterThanOrEqual(0);
   });
 
-  it("counts on a leader from when it last heard from a majority, itself included", () => {
+  it("is measured on a leader from its last contact with a majority", () => {
     const contact = new Contact();
     contact.recordContact(TWO, 10);
     expect(contact.ageMs(100, leads)).toBe(90);
@@ -54,7 +54,7 @@ describe("the age of what a node knows", () => {
     expect(contact.ageMs(100, leads)).toBe(20);
   });
 
-  it("is 0 on a leader that is a majority by itself", () => {
+  it("is 0 on a leader that is the only voter", () => {
     const alone = { ...leads, configuration: { ...configuration, voters: [SELF] } };
     expect(new Contact().ageMs(100, alone)).toBe(0);
   });

@@ -52,7 +52,7 @@ function leaders(cluster: Cluster): readonly string[] {
   return cluster.members.filter(({ reducer }) => reducer.isLeader).map(({ id }) => id);
 }
 
-describe("the level of a disk", () => {
+describe("the free-space level of a disk (ok, low or full)", () => {
   it.each<[string, Partial<StoreSpace>, string]>([
     ["at the reserve", { freeBytes: 84 * MIB }, "ok"],
     ["below the reserve", { freeBytes: 84 * MIB - 1 }, "low"],
@@ -68,12 +68,12 @@ describe("the level of a disk", () => {
     expect(cluster.at(1).reducer.diskSpace?.level).toBe(level);
   });
 
-  it("follows a fixed reserve", () => {
+  it("uses the configured reserve instead of the default to decide on DISK_FULL", () => {
     expect(write(start(["low"], { node: { diskReserveBytes: 40 * MIB } }), add("a"))).toBe("applied");
     expect(write(start(["ok"], { node: { diskReserveBytes: 1_001 * MIB } }), add("a"))).toBe("DISK_FULL");
   });
 
-  it("counts the entries since the last poll, until state.db has them", () => {
+  it("counts entries written since the last poll as used space, until state.db has them", () => {
     const cluster = start(["ok"]);
     const space = { freeBytes: 84 * MIB + 5_000, storedIndex: cluster.at(1).position.index };
     measure(cluster, cluster.at(1), space);
@@ -85,7 +85,7 @@ describe("the level of a disk", () => {
     expect(write(cluster, add("a"))).toBe("applied");
   });
 
-  it("is traced once for each change", () => {
+  it("emits one trace event for each change", () => {
     const cluster = start(["low"]);
     cluster.tick(3);
     measure(cluster, cluster.at(1), {});
@@ -95,7 +95,7 @@ describe("the level of a disk", () => {
   });
 });
 
-describe("a leader below the reserve", () => {
+describe("a leader whose free disk space is below the reserve", () => {
   const set = { kind: "set", key: "a", value: 1n } as const;
   const release = { kind: "resolveHold", key: "a", id: "h", confirms: false } as const;
 
@@ -141,7 +141,7 @@ describe("a leader below the reserve", () => {
     expect(cluster.at(1).table.totals().counters).toBe(left);
   });
 
-  it("frees space when it refuses a write just above the reserve", () => {
+  it("starts a snapshot to free space when it refuses a write just above the reserve", () => {
     const cluster = start(["ok"]);
     const leader = cluster.at(1);
     const space = { freeBytes: 84 * MIB + 1, snapshotBytes: 20 * MIB };
@@ -181,7 +181,7 @@ describe("a leader below the reserve", () => {
   });
 });
 
-describe("a cluster whose disks differ", () => {
+describe("a cluster whose nodes have different levels of free disk space", () => {
   it.each([
     [["ok", "low", "ok"], "n1", "applied", "applied"],
     [["ok", "full", "ok"], "n1", "applied", "applied"],
@@ -202,7 +202,7 @@ describe("a cluster whose disks differ", () => {
     expect([write(cluster, add("a"), member), write(cluster, DELETE, member)]).toEqual([added, deleted]);
   });
 
-  it("does not count on the room of a voter that is down", () => {
+  it("refuses an add with DISK_FULL if a majority with free space would need a voter that is down", () => {
     const cluster = start(["ok", "low", "ok"]);
     cluster.cut.add(cluster.at(3).id);
     cluster.step(cluster.at(1), { kind: "unreachable", peer: cluster.at(3).id });
@@ -210,7 +210,7 @@ describe("a cluster whose disks differ", () => {
   });
 });
 
-describe("a full follower", () => {
+describe("a follower whose disk is full", () => {
   it("stores no commands until it has room", () => {
     const cluster = start(["ok", "full", "ok"]);
     write(cluster, add("a"));
@@ -220,7 +220,7 @@ describe("a full follower", () => {
     expect(cluster.at(2).table.counter("a")?.value).toBe(1n);
   });
 
-  it("still stores the last entries of a leader that is about as full", () => {
+  it("still stores an entry that the leader sent before it learned of the full disk", () => {
     const cluster = start(["ok", "ok", "ok"]);
     // The reports of the followers have not reached the leader yet.
     for (const at of [2, 3])
@@ -250,13 +250,13 @@ describe("a full follower", () => {
     expect(cluster.at(2).table.counter("a")?.value).toBe(1n);
   });
 
-  it("receives a snapshot only if the snapshot fits twice", () => {
+  it("accepts a snapshot only if twice its size is free", () => {
     const { reducer } = start(["ok", "low", "ok"]).at(2);
     expect([24, 25].map((mib) => reducer.hasRoomForSnapshot(mib * MIB))).toEqual([true, false]);
   });
 });
 
-describe("a long log", () => {
+describe("a long log on a disk with a reserve", () => {
   it.each([
     [300, 300],
     [10, 64],
@@ -272,7 +272,7 @@ describe("a long log", () => {
     expect(guard.snapshotAfterBytes).toBe(after * MIB);
   });
 
-  it("is allowed after a large snapshot that the node did not take itself", () => {
+  it("triggers no snapshot by its entry count if the disk already has a large snapshot", () => {
     const cluster = start(["ok"], { node: { snapshotEntries: 5 } });
     measure(cluster, cluster.at(1), { snapshotBytes: 512 * MIB });
     for (let count = 0; count < 10; count++) write(cluster, add("a"));

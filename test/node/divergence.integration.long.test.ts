@@ -60,8 +60,8 @@ async function expectDiverged(machine: Machine): Promise<void> {
 /** One command in each entry, so that an index that is compared soon comes. */
 const SMALL_ENTRIES = { node: { entryBytesMax: 1 } };
 
-describe("a node whose state is wrong, without any damage to see", { timeout: PATIENT_MS }, () => {
-  it("stops serving once a majority knows better; of two nodes nobody can tell, and both raise the alarm", async () => {
+describe("a node whose state has silently diverged", { timeout: PATIENT_MS }, () => {
+  it("raises an alarm while only two nodes compare digests, and stops serving once a majority disagrees with it", async () => {
     cluster = await Cluster.formed(SMALL_ENTRIES);
     await cluster.write({ kind: "add", key: "hits", by: 5n });
     await cluster.digests();
@@ -108,7 +108,7 @@ describe("a node whose state is wrong, without any damage to see", { timeout: PA
     );
   });
 
-  it("hears of it also if the others had passed the index before it was back", async () => {
+  it("stops serving even if it was down when the other nodes compared their digests", async () => {
     cluster = await Cluster.formed(SMALL_ENTRIES);
     await cluster.write({ kind: "add", key: "hits", by: 5n });
     await cluster.digests();

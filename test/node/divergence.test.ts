@@ -16,21 +16,21 @@ function at(position: number, digest: number): { index: ReturnType<typeof index>
   return { index: index(position), digest };
 }
 
-describe("the digest watch", () => {
-  it("says nothing before it knows its own digest, whatever the others say", () => {
+describe("the comparison of state digests", () => {
+  it("reports no difference between peers before the node's own digest is known", () => {
     const watch = new DigestWatch(ONE);
     expect(watch.add(TWO, at(10, 1), configuration)).toEqual({ kind: "equal" });
     expect(watch.add(THREE, at(10, 2), configuration)).toEqual({ kind: "equal" });
   });
 
-  it("compares only what stands at the same index", () => {
+  it("compares only digests of the same log index", () => {
     const watch = new DigestWatch(ONE);
     watch.add(TWO, at(20, 2), configuration);
     expect(watch.add(ONE, at(10, 1), configuration)).toEqual({ kind: "equal" });
     expect(watch.add(ONE, at(20, 1), configuration)).toMatchObject({ kind: "differ" });
   });
 
-  it("needs a majority of all voters, not of those that have spoken", () => {
+  it("blames the node's own state only if a majority of all voters agrees on another digest", () => {
     const watch = new DigestWatch(ONE);
     watch.add(TWO, at(10, 2), configuration);
     watch.add(THREE, at(10, 2), configuration);

@@ -146,7 +146,7 @@ async function live(seed: number): Promise<number> {
   return claimed.length;
 }
 
-it("tells of what was done, and of nothing else", async () => {
+it("reports each finished store job to the reducer exactly once and in order, under random schedules", async () => {
   let claims = 0;
   for (let seed = 1; seed <= cases(100); seed++) {
     claims += await live(seed).catch((cause: unknown) => {

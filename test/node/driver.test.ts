@@ -41,7 +41,7 @@ function recordedDriver(wants: readonly Partial<Effects>[]): { driver: NodeDrive
   return { driver: scriptedDriver({ wants, store, onFatal: (error) => calls.push(error.message) }), calls };
 }
 
-it("holds the snapshot that the log is to begin with until the state has been replaced, overtaken ones too", async () => {
+it("keeps the files of installed snapshots, even superseded ones, until the state has been restored", async () => {
   const { driver, calls } = recordedDriver([
     { write: { seq: 1, append: [], install: metaAt(5) } },
     { write: { seq: 2, append: [], install: metaAt(9) } },
@@ -56,7 +56,7 @@ it("holds the snapshot that the log is to begin with until the state has been re
   expect(calls).toEqual(["hold 5", "write 5", "hold 9", "write 9", "restore 9", "release 5", "release 9"]);
 });
 
-it("answers the first clock of each link with its own, so that writes need not wait for the next telling", () => {
+it("replies to the first clock report on each new link with its own clock, and not to later reports", () => {
   const peer = nodeId("n2");
   const sent: string[] = [];
   const onSend = (to: string, { kind }: { readonly kind: string }): void =>
@@ -185,17 +185,17 @@ async function happenings(busyMs: number): Promise<readonly (string | number)[]>
   return seen.slice(0, 2);
 }
 
-it("counts all the time for which the loop was busy, once it has read what arrived meanwhile", async () => {
+it("after a 100 ms stall of the event loop, reads pending messages first, and then delivers all missed ticks", async () => {
   const [first, ticks] = await happenings(100);
   expect(first).toBe("mail");
   expect(ticks).toBeGreaterThanOrEqual(100 / TICK_MS);
 });
 
-it("does not count all of a pause", async () => {
+it("delivers only a limited number of the missed ticks after a long stall of the event loop", async () => {
   expect(await happenings(400)).toEqual(["mail", CATCH_UP_TICKS]);
 });
 
-describe("a node at rest", () => {
+describe("the timer of an idle node", () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => void vi.useRealTimers());
 
@@ -228,7 +228,7 @@ describe("a node at rest", () => {
 
   const HEARTBEAT = { kind: "raft", message: { kind: "heartbeat" } } as unknown as Packet;
 
-  it("counts its ticks when one matters, and each of them again once there is work", () => {
+  it("delivers ticks in batches, and one by one again once there is work", () => {
     const { driver, told } = watched(5);
     vi.advanceTimersByTime(320);
     expect(told(200)).toEqual(["202: tick × 5", "252: tick × 5", "302: tick × 5"]);
@@ -238,7 +238,7 @@ describe("a node at rest", () => {
     driver.close();
   });
 
-  it("sleeps through ticks while it only follows, and counts them before the next append", () => {
+  it("does not wake a follower for each tick, and delivers the missed ticks before the next append", () => {
     const { driver, told } = watched(100, 5);
     vi.advanceTimersByTime(35);
     driver.receive(nodeId("n2"), { kind: "raft", message: { kind: "append" } } as unknown as Packet);
@@ -247,7 +247,7 @@ describe("a node at rest", () => {
     driver.close();
   });
 
-  it("counts the silence before a heartbeat before it, and then waits on", () => {
+  it("delivers the elapsed ticks before a received heartbeat, and then sleeps again", () => {
     const { driver, told } = watched(100);
     vi.advanceTimersByTime(150);
     const hear = (): void => driver.receive(nodeId("n2"), HEARTBEAT);
@@ -262,7 +262,7 @@ describe("a node at rest", () => {
     driver.close();
   });
 
-  it("counts the silence before a link breaks, too: the time until an election begins there", () => {
+  it("delivers the elapsed ticks before it reports a broken link", () => {
     const { driver, told } = watched(100);
     vi.advanceTimersByTime(160);
     driver.unlinked(nodeId("n2"));

@@ -12,7 +12,7 @@ function link(cluster: Cluster, members: readonly Member[]): void {
   }
 }
 
-it("nodes that were all started together have a leader as soon as a majority is there, without waiting out their timers", () => {
+it("a new cluster elects a leader as soon as a majority is connected, before a full election timeout", () => {
   const cluster = new Cluster(5, { raft: { electionTicks: ELECTION_TICKS } });
   const [first, second, third] = cluster.members;
   const here = [first, second, third].map((member) => defined(member, "test: there are five"));

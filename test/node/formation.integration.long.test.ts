@@ -29,7 +29,7 @@ function identityOf(id: string): {
 }
 
 describe("the first start of a cluster", { timeout: PATIENT_MS }, () => {
-  it("waits for every member, says for whom, lives without being ready, and survives restarts", async () => {
+  it("is live but not ready until all members have connected, and survives a restart in between", async () => {
     const third = await cluster.start("n3");
     expect(await third.noticed("forming", /n1/)).toBe("first start: waiting for n1, n2");
     const first = await cluster.start("n1");
@@ -82,7 +82,7 @@ describe("the first start of a cluster", { timeout: PATIENT_MS }, () => {
     expect(await Promise.all(first)).toEqual([200, 200, 200]);
   });
 
-  it("ends when it is told to stop", async () => {
+  it("aborts if the node is stopped while it waits for the other members", async () => {
     const alone = await cluster.start("n2");
     await alone.noticed("forming", /n1, n3/);
     await cluster.crash("n2");
@@ -93,8 +93,10 @@ describe("the first start of a cluster", { timeout: PATIENT_MS }, () => {
   });
 });
 
-describe("a data directory that is not this node's", { timeout: PATIENT_MS }, () => {
-  it("is refused, by itself or by the others, and the others go on", async () => {
+describe("a data directory that is in use, wiped, too new, or from another node or cluster", {
+  timeout: PATIENT_MS,
+}, () => {
+  it("makes the node's start fail, while the rest of the cluster keeps serving", async () => {
     await cluster.startAll();
     await cluster.write({ kind: "add", key: "hits", by: 1n });
 

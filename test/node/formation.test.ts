@@ -5,8 +5,8 @@ import { nodeId } from "../../src/raft/index.ts";
 const TWO = nodeId("n2");
 const THREE = nodeId("n3");
 
-describe("the formation of a cluster", () => {
-  it("is complete when every other member has been met, and not before", async () => {
+describe("the bootstrap of a cluster", () => {
+  it("completes only when every other member has connected", async () => {
     const formation = new Formation([TWO, THREE]);
     let complete = false;
     const done = formation.complete(new AbortController().signal).then(() => {
@@ -22,11 +22,11 @@ describe("the formation of a cluster", () => {
     expect(complete).toBe(true);
   });
 
-  it("is complete at once for a node that is alone", async () => {
+  it("completes at once for a single node", async () => {
     await expect(new Formation([]).complete(new AbortController().signal)).resolves.toBeUndefined();
   });
 
-  it("listens for so long as it is told in any case, and fails with what it hears meanwhile", async () => {
+  it("waits for its minimum duration even if all members have connected, and fails on a refusal in that time", async () => {
     vi.useFakeTimers();
     try {
       const formation = new Formation([TWO], 2_000);
@@ -60,14 +60,14 @@ describe("the formation of a cluster", () => {
     }
   });
 
-  it("fails with the refusal of a member", async () => {
+  it("fails with the error of a member that refuses this node", async () => {
     const formation = new Formation([TWO]);
     const refused = new Error("n2 knows this node under another incarnation");
     formation.fail(refused);
     await expect(formation.complete(new AbortController().signal)).rejects.toBe(refused);
   });
 
-  it("ends when the start is stopped, before or while it waits", async () => {
+  it("aborts if the node is stopped before or during the wait", async () => {
     const stop = new AbortController();
     const waiting = new Formation([TWO]).complete(stop.signal);
     stop.abort();
@@ -75,7 +75,7 @@ describe("the formation of a cluster", () => {
     await expect(new Formation([TWO]).complete(stop.signal)).rejects.toThrow("stopped");
   });
 
-  it("says again and again what to do about those that do not come, until they do", async () => {
+  it("periodically logs advice about missing members until they connect", async () => {
     vi.useFakeTimers();
     try {
       const formation = new Formation([TWO, THREE]);

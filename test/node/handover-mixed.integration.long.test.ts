@@ -73,10 +73,13 @@ it.each([
   { old: ["n1"], stuck: ["n1"], leader: "n2", term: 2 },
   { old: ["n1"], stuck: ["n1", "n2", "n3"], leader: "n1", term: 1 },
   { old: ["n2"], stuck: ["n1", "n2", "n3"], leader: "n2", term: 2 },
-])("with $old on the release and $stuck stuck, $leader leads term $term", ({ old, stuck, leader, term }) => {
-  const cluster = mixed(old);
-  for (const member of cluster.members) member.holdMachine = stuck.includes(member.id);
-  cluster.write(cluster.at(1), add("a"));
-  cluster.tick(3 * STALL_TICKS);
-  for (const { reducer } of cluster.members) expect(reducer.status()).toMatchObject({ leader, term });
-});
+])(
+  "with $old on an older release and the state machines of $stuck stuck, $leader leads term $term",
+  ({ old, stuck, leader, term }) => {
+    const cluster = mixed(old);
+    for (const member of cluster.members) member.holdMachine = stuck.includes(member.id);
+    cluster.write(cluster.at(1), add("a"));
+    cluster.tick(3 * STALL_TICKS);
+    for (const { reducer } of cluster.members) expect(reducer.status()).toMatchObject({ leader, term });
+  },
+);

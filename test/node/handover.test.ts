@@ -57,7 +57,7 @@ describe("an entry that is slow to apply on all nodes", () => {
     expect(leader.answer(write)).toMatchObject({ kind: "applied" });
   });
 
-  it("doubles the pause between attempts up to a limit, and a quiet period resets it", () => {
+  it("doubles the pause between the leader's transfer attempts up to a limit, and a quiet period resets it", () => {
     const [cluster, leader] = led(3);
     const pauses = (count: number): readonly number[] =>
       Array.from({ length: count }, () => Math.round(ticksToAttempt(cluster, leader) / STALL_TICKS));
@@ -81,7 +81,7 @@ describe("an entry that is slow to apply on all nodes", () => {
 });
 
 describe("a leader whose state machine is stuck", () => {
-  it("hands over at its first attempt, and not to a voter that is down", () => {
+  it("transfers leadership at the first attempt, and skips a voter that is down", () => {
     const [cluster, leader] = led(3);
     stall(cluster, leader, [leader]);
     cluster.cut.add(cluster.at(2).id);
@@ -89,7 +89,7 @@ describe("a leader whose state machine is stuck", () => {
     expect([leaderOf(cluster), attempts(leader)]).toEqual(["n3", 1]);
   });
 
-  it("finds the only voter whose state machine works", () => {
+  it("transfers leadership to the only voter whose state machine works", () => {
     const [cluster, leader] = led(5);
     stall(cluster, leader, cluster.members.slice(0, 4));
     cluster.tick(10 * STALL_TICKS);
@@ -97,8 +97,8 @@ describe("a leader whose state machine is stuck", () => {
   });
 });
 
-describe("a leader that must leave", () => {
-  it("passes over a voter that is stopping too", () => {
+describe("a leader that is stopping or has diverged", () => {
+  it("does not transfer leadership to a voter that is also stopping", () => {
     const [cluster, leader] = led(3);
     for (const member of [cluster.at(2), leader]) cluster.step(member, { kind: "stop" });
     cluster.tick(15);
@@ -106,7 +106,7 @@ describe("a leader that must leave", () => {
     expect(leader.reducer.isDrained).toBe(true);
   });
 
-  it("passes over a voter whose state has diverged too", () => {
+  it("does not transfer leadership to a voter whose state has also diverged", () => {
     const [cluster] = led(5);
     for (const member of cluster.members)
       for (const [at, { id }] of cluster.members.entries())

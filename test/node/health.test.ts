@@ -1,4 +1,4 @@
-/** What a node does with its verdict. test/sim/slow-nodes.slow.test.ts covers the verdict and the handover. */
+/** How a node acts on its health verdict. test/sim/slow-nodes.slow.test.ts covers the verdict and the handover. */
 
 import { describe, expect, it } from "vitest";
 import { HEALTH_PARTS, HEALTH_VERSION } from "../../src/base/index.ts";
@@ -44,8 +44,8 @@ function start(size = 3, setup: Setup = {}) {
   return { cluster, threads, pass, failing };
 }
 
-describe("a sick follower", () => {
-  it("refuses to forward writes, and is evacuated only once its pending write has a response", () => {
+describe("a follower that is unhealthy because it is slow", () => {
+  it("refuses to forward new writes, and drops its clients only after its pending write has a response", () => {
     const { cluster, pass } = start();
     const follower = cluster.at(2);
     follower.holdMachine = true;
@@ -63,7 +63,7 @@ describe("a sick follower", () => {
     expect(follower.reducer.isEvacuated).toBe(true);
   });
 
-  it("is evacuated although it will never apply the writes that it committed as the leader", () => {
+  it("drops its clients even if it never applies a write that it committed as the leader", () => {
     const { cluster, pass } = start();
     const former = cluster.at(1);
     former.holdMachine = true;
@@ -75,7 +75,7 @@ describe("a sick follower", () => {
     ]);
   });
 
-  it("keeps its clients if only its flushes hang", () => {
+  it("fails its health check but keeps its clients if only its state flushes hang", () => {
     const { cluster, threads, pass, failing } = start();
     const follower = cluster.at(2);
     threads.flush = { id: 1, allowanceMs: 1_000, isDone: false };
@@ -107,7 +107,7 @@ describe("a sick follower", () => {
     expect(failing(follower)).toEqual(["health"]);
   });
 
-  it("refuses the commands that a stuck front end releases when it wakes up", () => {
+  it("refuses the queued writes that a stuck front-end thread submits when it resumes", () => {
     const { cluster, threads, pass } = start();
     const follower = cluster.at(2);
     threads.frontEnd = { id: 1, allowanceMs: 100, isDone: false };
@@ -170,7 +170,7 @@ describe("a node stays ready", () => {
   });
 });
 
-it("a follower whose log hangs is not ready after a second in a cluster of an older version", () => {
+it("a follower whose log write hangs fails its disk check after a second in a cluster of an older version", () => {
   const { cluster, pass, failing } = start(3, { version: HEALTH_VERSION - 1 });
   cluster.at(2).holdDisk = true;
   cluster.write(cluster.at(1), add("a"));
@@ -178,7 +178,7 @@ it("a follower whose log hangs is not ready after a second in a cluster of an ol
   expect(failing(cluster.at(2))).toEqual(["disk"]);
 });
 
-it("a slow leader does not trust the outdated report of a voter", () => {
+it("a slow leader keeps its leadership if the only health report of a faster voter is outdated", () => {
   const { cluster, threads } = start();
   const leader = cluster.at(1);
   const parts = HEALTH_PARTS.map(() => ({ level: "ok", delayMs: 0 }) as const);
@@ -189,7 +189,7 @@ it("a slow leader does not trust the outdated report of a voter", () => {
   expect(leader.reducer.isLeader).toBe(true);
 });
 
-describe("the judgement alone", () => {
+describe("the detection of slow nodes", () => {
   const [self, peer] = [nodeId("n1"), nodeId("n2")];
 
   /** Runs log writes of 100 ms, beside a peer whose writes take `peerMs`. */
@@ -208,7 +208,7 @@ describe("the judgement alone", () => {
     expect(new Health(2_000).report(0).map(({ delayMs }) => delayMs)).toEqual([2_000, 2_000, 2_000, 2_000]);
   });
 
-  it("a slow node stays sick through a peer's hiccup, but not beside a peer that is nearly as slow", () => {
+  it("a slow node stays unhealthy if its peer is briefly slow too, and recovers if the peer stays slow", () => {
     const health = new Health(2_000);
     const verdicts = [
       writeSlowly(health, 0, 3, 1),
@@ -218,7 +218,7 @@ describe("the judgement alone", () => {
     expect(verdicts).toEqual([1, 1, 0]);
   });
 
-  it("a node that was sick as the leader twice reports its delay for twice as long", () => {
+  it("a node that was a slow leader for the second time keeps reporting its delay for twice as long", () => {
     const health = new Health(2_000);
     const reportAt = (nowMs: number) => {
       for (let seq = nowMs - 50; seq < nowMs; seq++) {
@@ -233,7 +233,7 @@ describe("the judgement alone", () => {
     expect([reportAt(220_000), reportAt(225_000)]).toEqual([100, 0]);
   });
 
-  it("a pause of the process just before a task begins does not make the part slow", () => {
+  it("a process pause just before a log write does not mark the log as slow", () => {
     const health = new Health(2_000);
     health.writing({ seq: 1, append: [] }, 60_000);
     health.step({ kind: "delayed", ms: 60_000 }, 60_000);

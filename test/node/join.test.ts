@@ -34,13 +34,13 @@ function request(name: string, differing: Partial<JoinRequest> = {}): JoinReques
   };
 }
 
-/** What the desk of n1 says, and what it asked for. */
+/** The reply of n1's join handler, and the membership changes that it requested. */
 async function answer(
   asked: JoinRequest,
   { leader, result }: { leader?: typeof ONE | undefined; result?: MembershipResult } = { leader: ONE },
 ): Promise<{ answer: JoinReply; changes: MembershipRequest[] }> {
   const changes: MembershipRequest[] = [];
-  const authenticator = new JoinHandler({
+  const handler = new JoinHandler({
     clusterId: "counters",
     self: ONE,
     known: () => ({ committedConfiguration: CONFIGURATION, configuration: CONFIGURATION, leader }),
@@ -49,10 +49,10 @@ async function answer(
       return result === undefined ? Promise.reject(new Error("nothing is changed")) : Promise.resolve(result);
     },
   });
-  return { answer: await authenticator.handle(asked), changes };
+  return { answer: await handler.handle(asked), changes };
 }
 
-it("adds a node that nobody knows as a learner, and tells it whom to know", async () => {
+it("adds an unknown node that asks to join as a learner, and returns the member list", async () => {
   const members = [...CONFIGURATION.members, memberNamed("n3")];
   const configuration = { ...CONFIGURATION, learners: [nodeId("n3")], members };
   const given = await answer(request("n3"), {
@@ -63,7 +63,7 @@ it("adds a node that nobody knows as a learner, and tells it whom to know", asyn
   expect(given.answer).toEqual({ kind: "member", clusterId: "counters", members });
 });
 
-it("tells a member that it is one, without any change, whoever leads", async () => {
+it("returns the member list to an existing member without a membership change, even with no leader", async () => {
   for (const leader of [ONE, TWO, undefined]) {
     const given = await answer(request("n2", { ask: "wait" }), { leader });
     expect(given).toEqual({
@@ -73,7 +73,7 @@ it("tells a member that it is one, without any change, whoever leads", async () 
   }
 });
 
-it("sends to the leader, and asks for patience while there is none, or while nobody has added the node", async () => {
+it("redirects a join to the leader, and asks for a retry if there is no leader or the node cannot be added yet", async () => {
   expect((await answer(request("n3"), { leader: TWO })).answer).toEqual({ kind: "redirect", peer: "n2:1" });
   expect((await answer(request("n3"), { leader: undefined })).answer).toMatchObject({ kind: "later" });
   const waits = await answer(request("n3", { ask: "wait" }));
@@ -89,7 +89,7 @@ it("sends to the leader, and asks for patience while there is none, or while nob
   expect(busy.answer).toEqual({ kind: "later", detail: "Another change.", retryMs: 500 });
 });
 
-it("refuses for good what can never be", async () => {
+it("permanently refuses a join with another cluster's ID, a removed node or a used node ID", async () => {
   const refused = async (asked: JoinRequest): Promise<JoinReply> =>
     (await answer(asked, { leader: TWO })).answer;
   expect(await refused(request("n3", { clusterId: "another" }))).toMatchObject({ code: "cluster" });

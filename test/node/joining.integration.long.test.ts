@@ -15,7 +15,7 @@ afterEach(async () => {
 });
 
 describe("a node that joins", { timeout: PATIENT_MS }, () => {
-  it("waits until somebody adds it, says who it is meanwhile, and goes on after a restart", async () => {
+  it("waits until an operator adds it, and keeps its identity across a restart while it waits", async () => {
     cluster = await Cluster.plan({ initial: 1, spare: 1 });
     await cluster.startAll();
     const first = await cluster.join("n2", "wait");
@@ -36,7 +36,7 @@ describe("a node that joins", { timeout: PATIENT_MS }, () => {
     expect(second.service.status()).toMatchObject({ state: "running", clusterId: "counters", incarnation });
   });
 
-  it("is told why it cannot, once and for all", async () => {
+  it("fails to start if its ID is taken, if it tries to bootstrap, or if it names another cluster", async () => {
     cluster = await Cluster.plan({ initial: 1, spare: 1 });
     await cluster.startAll();
     const taken = { id: "n1", members: [{ ...cluster.site("n2").member, id: "n1" }] };
@@ -57,7 +57,7 @@ describe("a node that joins", { timeout: PATIENT_MS }, () => {
     await cluster.forget("n2");
   });
 
-  it("catches up by snapshot, and the leader knows how far it is", async () => {
+  it("catches up from a snapshot while the leader reports its progress and refuses to promote it", async () => {
     const node: Partial<NodeSettings> = { snapshotEntries: 8 };
     const settings = { node, raft: { trailingEntriesMax: 2, retainedBytesMax: 0 } };
     cluster = await Cluster.plan({ settings, initial: 1, spare: 1 });
@@ -102,8 +102,8 @@ describe("a node that joins", { timeout: PATIENT_MS }, () => {
   });
 });
 
-describe("a node that moved", { timeout: PATIENT_MS }, () => {
-  it("announces its new addresses, and is found there", async () => {
+describe("a node that restarts at new addresses", { timeout: PATIENT_MS }, () => {
+  it("announces the addresses, and its peers reconnect to it", async () => {
     cluster = await Cluster.plan({ initial: 3, spare: 1 });
     await cluster.startAll();
     const [moved, other] = await cluster.followers();
@@ -132,8 +132,8 @@ describe("a node that moved", { timeout: PATIENT_MS }, () => {
   });
 });
 
-describe("a cluster that moved", { timeout: PATIENT_MS }, () => {
-  it("finds itself again although all nodes moved at once, if it is told where to", async () => {
+describe("a cluster that restarts at new addresses", { timeout: PATIENT_MS }, () => {
+  it("recovers after all nodes moved at once, if each is given the new member list", async () => {
     cluster = await Cluster.plan({ initial: 3, spare: 3 });
     await cluster.startAll();
     await cluster.write({ kind: "add", key: "hits", by: 1n });

@@ -31,9 +31,12 @@ describe("the lag of a follower that gets heartbeats but no entries", () => {
     { entries: 1_001, forMs: 0, isBehind: true },
     { entries: 5, forMs: NODE_SETTINGS.readMs + 1, isBehind: true },
     { entries: 0, forMs: NODE_SETTINGS.readMs + 1, isBehind: false },
-  ])("is too large: $isBehind, with $entries entries after $forMs ms", ({ entries, forMs, isBehind }) => {
-    expect(lagAfter(entries, forMs)).toMatchObject({ entries, isBehind });
-  });
+  ])(
+    "counts as too large ($isBehind) with $entries entries missing for $forMs ms",
+    ({ entries, forMs, isBehind }) => {
+      expect(lagAfter(entries, forMs)).toMatchObject({ entries, isBehind });
+    },
+  );
 });
 
 class Follower {
@@ -59,8 +62,8 @@ class Follower {
   }
 }
 
-describe("a follower that is behind", () => {
-  it("can catch up while it loads one snapshot, however long that takes", () => {
+describe("the catch-up check of a lagging follower", () => {
+  it("reports no problem while the follower loads its first snapshot, however long that takes", () => {
     const follower = new Follower();
     follower.loadSnapshot();
     expect(follower.trend.problem).toBeUndefined();
@@ -68,7 +71,7 @@ describe("a follower that is behind", () => {
     expect(follower.trend.problem).toBeUndefined();
   });
 
-  it("cannot catch up while its lag keeps growing", () => {
+  it("reports a problem while the lag keeps growing, and clears it when the lag shrinks", () => {
     const follower = new Follower();
     follower.run(TREND_MS, 10);
     expect(follower.trend.problem).toBeUndefined();
@@ -78,7 +81,7 @@ describe("a follower that is behind", () => {
     expect(follower.trend.problem).toBeUndefined();
   });
 
-  it("cannot catch up if it needs a second snapshot, until it has caught up after all", () => {
+  it("reports a problem if a second snapshot in a row is needed, until the follower has caught up", () => {
     const follower = new Follower();
     follower.loadSnapshot();
     follower.run(1_000, 100, { isLoading: true });
@@ -87,7 +90,7 @@ describe("a follower that is behind", () => {
     expect(follower.trend.problem).toBeUndefined();
   });
 
-  it("may need another snapshot from a new leader", () => {
+  it("reports no problem if the second snapshot comes from a new leader", () => {
     const follower = new Follower();
     follower.loadSnapshot(1);
     follower.loadSnapshot(2);

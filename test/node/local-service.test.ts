@@ -46,7 +46,7 @@ function runningNode(ageMs: () => number | undefined) {
   return { service, asked, run };
 }
 
-it("does not tell settings until a new node has caught up, because an empty state allows everything", async () => {
+it("refuses to read the settings until a new node has caught up, because an empty state has no access rules", async () => {
   let ageMs: number | undefined;
   const { service, asked, run } = runningNode(() => ageMs);
   run();
@@ -58,7 +58,7 @@ it("does not tell settings until a new node has caught up, because an empty stat
   service.telemetry.close();
 });
 
-it("lets the first request to a new cluster wait for its leader", () => {
+it("turns a stale read of the settings into a linearizable read in a newly bootstrapped cluster", () => {
   const { service, asked, run } = runningNode(() => undefined);
   service.begin({ state: "forming", incarnation: "0", clusterId: "c" });
   run();

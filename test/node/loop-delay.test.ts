@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { LOOP_WATCHED_MS, LoopDelay } from "../../src/node/telemetry/loop-delay.ts";
 
-describe("how late the event loop is", () => {
+describe("the histogram of event loop delay", () => {
   afterEach(() => {
     vi.useRealTimers();
   });
@@ -11,7 +11,7 @@ describe("how late the event loop is", () => {
     return [0.001, 0.02, 0.1].map((bound) => below.get(bound) ?? -1);
   };
 
-  it("counts for each stall the looks that fell into it, so that shares of looks are shares of time", () => {
+  it("adds the samples that a stall has skipped, so that percentiles are weighted by time", () => {
     const delay = new LoopDelay();
     for (let look = 0; look < 950; look++) delay.observe(look % 2 === 0 ? 0.4 : -0.2);
     expect(counted(delay)).toEqual([950, 950, 950]);
@@ -21,13 +21,13 @@ describe("how late the event loop is", () => {
     expect(counted(delay)).toEqual([951, 961, 1_001]);
   });
 
-  it("takes the sleep of a machine for a long stall, and is soon done with it", () => {
+  it("limits the number of samples that it adds for a week-long suspend of the machine", () => {
     const delay = new LoopDelay();
     delay.observe(7 * 24 * 3_600_000);
     expect(delay.read().count).toBe(30_001);
   });
 
-  it("is looked at no more when nobody has asked for long, and again when somebody does", () => {
+  it("stops sampling when it has not been read for a while, and resumes at the next read", () => {
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "performance"] });
     const delay = new LoopDelay();
     expect(delay.isRunning).toBe(false);

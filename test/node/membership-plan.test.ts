@@ -63,8 +63,8 @@ const replace = (name: string, by: string): MembershipRequest => ({
   by: id(by),
 });
 
-describe("a judgement", () => {
-  it("takes what is so already as done, so that asking twice does no harm", () => {
+describe("the validation of a membership change", () => {
+  it("reports a change that is already in effect as done, so that retries are safe", () => {
     const cluster = { ...THREE, learners: ["n4"], removed: ["n0"] };
     expect(verdict(cluster, { kind: "add", member: memberNamed("n4") })).toBe("done");
     expect(verdict(cluster, promote("n2"))).toBe("done");
@@ -74,7 +74,7 @@ describe("a judgement", () => {
     expect(verdict(cluster, remove("n4"))).toBe("change");
   });
 
-  it("never lets an id or a data directory be used twice, and says what to do instead", () => {
+  it("refuses to reuse a node ID or a data directory, and suggests an alternative", () => {
     const cluster = { ...THREE, removed: ["n4"] };
     const wiped = { ...memberNamed("n3"), incarnation: "f".repeat(32) };
     expect(verdict(cluster, { kind: "add", member: wiped })).toBeMessage("ID of a member", "ID_USED", "n3");
@@ -92,7 +92,7 @@ describe("a judgement", () => {
     );
   });
 
-  it("names the members when one is meant that is none", () => {
+  it("refuses an unknown node with MEMBER_NOT_FOUND, and lists the members", () => {
     const cluster = { ...THREE, removed: ["n4"] };
     expect(verdict(cluster, promote("n9"))).toBeMessage(
       "not a member",
@@ -106,7 +106,7 @@ describe("a judgement", () => {
     expect(verdict(cluster, { kind: "move", member: memberNamed("n9") })).toMatch(/^MEMBER_NOT_FOUND/);
   });
 
-  it("promotes nobody who has not caught up, and says how far it is", () => {
+  it("refuses to promote a learner that has not caught up, and reports its progress", () => {
     const cluster = { ...THREE, learners: ["n4"], behind: ["n4"] };
     expect(verdict(cluster, promote("n4"))).toBeMessage(
       "learner is behind",
@@ -119,27 +119,27 @@ describe("a judgement", () => {
     expect(verdict({ ...cluster, behind: [] }, replace("n3", "n4"))).toBe("change");
   });
 
-  it("promotes nobody who is not responding, though it was there a moment ago", () => {
+  it("refuses to promote a caught-up learner that has stopped responding", () => {
     const cluster = { ...THREE, learners: ["n4"], silent: ["n4"] };
     for (const request of [promote("n4"), replace("n3", "n4")])
       expect(verdict(cluster, request)).toBeMessage("learner is silent", "NOT_CAUGHT_UP", "n4");
     expect(verdict({ ...cluster, silent: ["n3"] }, promote("n4"))).toBe("change");
   });
 
-  it("moves nobody who is running, for it says itself where it is", () => {
+  it("refuses to change the address of a running member, but allows it for a member that is down", () => {
     const moved: MembershipRequest = { kind: "move", member: { ...memberNamed("n2"), api: "http://b" } };
     expect(verdict(THREE, moved)).toBeMessage("plan to move a running member", "INVALID_CHANGE", "n2");
     expect(plan(THREE, moved).refusal?.code).toBe("INVALID_CHANGE");
     expect(verdict({ ...THREE, down: ["n2"] }, moved)).toBe("change");
   });
 
-  it("waits for a change that is under way, but says first what could never be", () => {
+  it("returns ALREADY_CHANGING during another change, unless the request is invalid anyway", () => {
     const cluster = { ...THREE, unsettled: true };
     expect(verdict(cluster, remove("n3"))).toMatch(/^ALREADY_CHANGING/);
     expect(verdict(cluster, remove("n9"))).toMatch(/^MEMBER_NOT_FOUND/);
   });
 
-  it("makes no change after which, or during which, no majority could be reached", () => {
+  it("refuses a change that would leave no reachable quorum during or after it", () => {
     expect(verdict({ ...THREE, down: ["n3"] }, remove("n2"))).toBeMessage(
       "no quorum after a change",
       "WOULD_LOSE_QUORUM",
@@ -156,7 +156,7 @@ describe("a judgement", () => {
     expect(verdict(four, promote("n3"))).toMatch(/^WOULD_LOSE_QUORUM: During/);
   });
 
-  it("keeps the last voter, and replaces only who has a vote", () => {
+  it("refuses to remove the last voter, to replace a learner, or to replace a node with itself", () => {
     const one = { voters: ["n1"], learners: ["n2", "n3"] };
     expect(verdict(one, remove("n1"))).toBeMessage("only voter", "INVALID_CHANGE", "n1");
     expect(verdict(one, replace("n1", "n2"))).toBe("change");
@@ -164,14 +164,14 @@ describe("a judgement", () => {
     expect(verdict(one, replace("n1", "n1"))).toBeMessage("replace by itself", "INVALID_CHANGE", "n1");
   });
 
-  it("lets a voter take the place of another one by removing that", () => {
+  it("turns the replacement of a voter by another voter into a plain removal", () => {
     const judgement = judgeOperatorRequest(standing(THREE), replace("n3", "n2"));
     expect(judgement).toMatchObject({ kind: "change", change: { promote: [], remove: ["n3"] } });
   });
 });
 
-describe("a plan", () => {
-  it("says what a change would do to the fault tolerance", () => {
+describe("the dry run of a membership change", () => {
+  it("reports the fault tolerance before and after the change", () => {
     const cluster = { ...THREE, learners: ["n4", "n5"], down: ["n3"] };
     expect(plan(cluster, promote("n4"))).toEqual({
       before: { voters: 3, mayFail: 1, reachable: 2 },
@@ -187,7 +187,7 @@ describe("a plan", () => {
     });
   });
 
-  it("says so also of a change that would be refused now, and why it would", () => {
+  it("reports both the effect and the error of a change that would be refused now", () => {
     const refused = plan({ ...THREE, learners: ["n4"], behind: ["n4"] }, promote("n4"));
     expect(refused.after).toEqual({ voters: 4, mayFail: 1, reachable: 4 });
     expect(refused.refusal?.code).toBe("NOT_CAUGHT_UP");
@@ -196,7 +196,7 @@ describe("a plan", () => {
     expect(impossible.refusal?.code).toBe("MEMBER_NOT_FOUND");
   });
 
-  it("changes nothing of what is so already, or while a change is under way", () => {
+  it("reports no effect if the change is already made, or another change is in progress", () => {
     expect(plan(THREE, promote("n2"))).toMatchObject({ after: { voters: 3 }, refusal: undefined });
     const joint = { voters: ["n1", "n2"], outgoing: ["n1", "n2", "n3"], unsettled: true };
     const refused = plan(joint, remove("n2"));

@@ -28,7 +28,7 @@ function count(): { stop(): Promise<number> } {
   };
 }
 
-describe("a cluster that changes while it counts", { timeout: PATIENT_MS }, () => {
+describe("a running cluster whose membership changes", { timeout: PATIENT_MS }, () => {
   it("grows from one node to three and five by joining, and shrinks to three, without losing a count", async () => {
     cluster = await Cluster.plan({ initial: 1, spare: 4 });
     await cluster.startAll();
@@ -67,7 +67,7 @@ describe("a cluster that changes while it counts", { timeout: PATIENT_MS }, () =
     expect((await cluster.leader()).service.status().term).toBe(term);
   });
 
-  it("replaces a node that lost its disk by one under a new id, at the same place", async () => {
+  it("replaces a node that lost its disk with a node that has a new ID and the same address", async () => {
     cluster = await Cluster.plan({ initial: 3, spare: 1 });
     await cluster.startAll();
     await cluster.write({ kind: "add", key: "hits", by: 1n });
@@ -94,7 +94,7 @@ describe("a cluster that changes while it counts", { timeout: PATIENT_MS }, () =
     expect(await fresh.value("hits")).toBe(1n);
   });
 
-  it("removes its leader, who hands over, answers first and ends", async () => {
+  it("removes its leader, which responds and then exits, and a new leader serves writes", async () => {
     cluster = await Cluster.formed();
     const leader = await cluster.leader();
     const result = await leader.service.changeMembership({ kind: "remove", id: nodeId(leader.id) });
@@ -108,8 +108,8 @@ describe("a cluster that changes while it counts", { timeout: PATIENT_MS }, () =
   });
 });
 
-describe("a node that does not come back", { timeout: PATIENT_MS }, () => {
-  it("is removed by a leader that was told to, which says so", async () => {
+describe("a crashed learner", { timeout: PATIENT_MS }, () => {
+  it("is removed and logged by a leader that has automatic removal enabled", async () => {
     cluster = await Cluster.plan({ initial: 1, spare: 1 });
     const leader = await cluster.start("n1", { autoremoveMs: 500, wantedVoters: 1 });
     await leader.started;
@@ -121,8 +121,8 @@ describe("a node that does not come back", { timeout: PATIENT_MS }, () => {
   });
 });
 
-describe("handing over, and copying", { timeout: PATIENT_MS }, () => {
-  it("makes the node lead that is named, and gives a backup of what it holds", async () => {
+describe("leadership transfer and backup", { timeout: PATIENT_MS }, () => {
+  it("the named follower becomes the leader, and the old leader's backup matches its applied state", async () => {
     cluster = await Cluster.formed();
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();

@@ -8,7 +8,7 @@ function noticeOf(event: TelemetryEvent): NodeNotice | undefined {
   return findReporting(event)?.log?.(event);
 }
 
-it("names everyone of a configuration, and who leaves it", () => {
+it("logs the voters, outgoing voters and learners of a new configuration", () => {
   const configuration = {
     voters: [nodeId("n1"), nodeId("n4")],
     outgoing: [nodeId("n1"), nodeId("n2")],
@@ -27,7 +27,7 @@ it("names everyone of a configuration, and who leaves it", () => {
   );
 });
 
-it("warns of a member that is removed for its silence, and passes over what nobody reads", () => {
+it("logs a warning for the automatic removal of a silent member, and nothing for routine events", () => {
   expect(noticeOf({ kind: "autoremove", peer: nodeId("n3"), silentMs: 61_400 })).toMatchObject({
     level: "warn",
     detail: expect.toBeMessage("autoremove notice", "n3", 61),
@@ -47,8 +47,8 @@ function written(notice: (at: number) => NodeNotice, forMs: number): readonly st
   return times.flatMap((ms) => filter.filter(notice(ms), ms)?.detail ?? []);
 }
 
-describe("a line that comes again and again", () => {
-  it("is said five times, and then every ten minutes with a count", () => {
+describe("a repeated log message", () => {
+  it("is logged five times, and then every ten minutes with a count", () => {
     expect(written(() => unlinked, 21 * MINUTE_MS)).toEqual([
       ...Array.from({ length: 4 }, () => "down"),
       expect.toBeMessage("notice is suppressed", "down", 10),
@@ -57,7 +57,7 @@ describe("a line that comes again and again", () => {
     ]);
   });
 
-  it("is the same from whichever port, and another one about another host or peer", () => {
+  it("is throttled across the ports of one host, but separately for other hosts and other texts", () => {
     const from = (remote: string): NodeNotice =>
       transportNotice({ event: "badRequest", remote, detail: "no" });
     expect(written((ms) => from(`10.0.0.9:${30_000 + ms / 5_000}`), MINUTE_MS)).toHaveLength(5);
@@ -65,11 +65,11 @@ describe("a line that comes again and again", () => {
     expect(written((ms) => (ms % 10_000 === 0 ? linked : unlinked), MINUTE_MS)).toHaveLength(10);
   });
 
-  it("passes where it tells of a term: those are judged elsewhere", () => {
+  it("is not throttled by this filter if it carries a Raft term", () => {
     expect(written(() => ({ ...linked, term: term(3) }), MINUTE_MS)).toHaveLength(12);
   });
 
-  it("does not fill the memory", () => {
+  it("is forgotten after 1,000 other messages, so that the filter's memory is limited", () => {
     const filter = new NoticeFilter();
     const of = (at: number): NodeNotice => ({ ...linked, detail: `n${at} is reachable` });
     for (let at = 0; at < 1_001; at++) for (let time = 0; time < 5; time++) filter.filter(of(at), 0);

@@ -66,7 +66,7 @@ describe("a request for the leader", () => {
     },
   );
 
-  it("is sent again after a loss if it changes nothing", async () => {
+  it("is resent after a lost response if it is read-only", async () => {
     expect(await follower(["lost", DONE]).forward({})).toEqual(DONE);
   });
 
@@ -85,7 +85,7 @@ describe("a query about a member", () => {
     ["lost", 4, "MEMBER_UNREACHABLE"],
     ["silent", 4, "MEMBER_UNREACHABLE"],
     ["down", 3, "UPGRADE_PENDING"],
-  ] as const)("that is %s, with version %i, fails with %s", async (fate, version, code) => {
+  ] as const)("whose connection is %s, at link version %i, fails with %s", async (fate, version, code) => {
     const result = follower([fate], version).client.query(N2, { kind: "report" });
     await vi.runAllTimersAsync();
     expect(await result).toMatchObject({ code });
@@ -108,7 +108,7 @@ describe("a node that is still starting", () => {
     });
   }
 
-  it("reports on itself, and refuses changes", async () => {
+  it("returns its status to a peer, and refuses a membership change with NO_LEADER", async () => {
     expect(await handle({ kind: "report" })).toMatchObject({ status: { id: "n1", state: "forming" } });
     const change = { kind: "changeMembership", request: { kind: "remove", id: "n3" } };
     expect(await handle(change)).toMatchObject({ code: "NO_LEADER" });
@@ -120,11 +120,11 @@ describe("a node that is still starting", () => {
     { kind: "changeMembership", request: { kind: "add", member: { id: "n4" } } },
     { kind: "transferLeadership", to: 2 },
     { kind: "follow", snapshotsMs: 0 },
-  ])("does nothing for the request %j", async (body) => {
+  ])('responds "unsupported" to the unknown or malformed peer request %j', async (body) => {
     expect(await handle(body)).toEqual({ kind: "unsupported" });
   });
 
-  it("keeps the states of its request connections for a later listener", () => {
+  it("reports the peer connections that are already up to a listener that subscribes later", () => {
     const requests = new PeerRequests(startingService());
     for (const [peer, isUp] of [
       [N2, true],

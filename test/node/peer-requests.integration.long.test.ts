@@ -67,18 +67,21 @@ describe("operator requests at a follower", { timeout: PATIENT_MS }, () => {
     });
   });
 
-  it.each(["follower", "leader"] as const)("get their response when they remove the %s", async (role) => {
-    await formCluster();
-    const [leader, [follower]] = [await cluster.leader(), await cluster.followers()];
-    const id = idOf({ leader, follower }[role]);
-    expect(await follower.service.changeMembership({ kind: "remove", id }, FORWARD)).toMatchObject({
-      kind: "changed",
-      configuration: { removed: [{ id }] },
-    });
-  });
+  it.each(["follower", "leader"] as const)(
+    "get a response even if they remove the %s from the cluster",
+    async (role) => {
+      await formCluster();
+      const [leader, [follower]] = [await cluster.leader(), await cluster.followers()];
+      const id = idOf({ leader, follower }[role]);
+      expect(await follower.service.changeMembership({ kind: "remove", id }, FORWARD)).toMatchObject({
+        kind: "changed",
+        configuration: { removed: [{ id }] },
+      });
+    },
+  );
 });
 
-describe("the node parameter", { timeout: PATIENT_MS }, () => {
+describe("a request with ?node=, which is relayed to that member", { timeout: PATIENT_MS }, () => {
   let url: string;
   beforeAll(async () => {
     await formCluster();
@@ -97,7 +100,7 @@ describe("the node parameter", { timeout: PATIENT_MS }, () => {
     await until(() => cluster.machine(node).service.telemetry.watchers === 0, "the subscription has ended");
   });
 
-  it("says which member leads", async () => {
+  it("reports in /readyz?leader whether the named member is the leader", async () => {
     const [leader, [follower]] = [await cluster.leader(), await cluster.followers()];
     expect(
       await fetch(`${follower.url}/readyz?leader&verbose&node=${leader.id}`).then((r) => r.text()),

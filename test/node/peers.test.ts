@@ -49,7 +49,7 @@ class World {
 }
 
 describe("the peers of a node", () => {
-  it("are those of the configuration in force and of the committed one, told once for each change", () => {
+  it("are the members of the latest and the committed configuration, passed to the transport once per change", () => {
     const world = new World();
     const before = configuration(["n1", "n2", "n3"]);
     const after = configuration(["n1", "n2", "n4"]);
@@ -68,7 +68,7 @@ describe("the peers of a node", () => {
     expect(world.subject.isRemoved).toBe(false);
   });
 
-  it("are looked for at the other address that is known of them, by turns, until they are reached", () => {
+  it("are dialed alternately at their configured and their hinted address until they are reached", () => {
     const world = new World();
     const three = configuration(["n1", "n2", "n3"]);
     world.subject.alternateAddresses(new Set());
@@ -88,13 +88,13 @@ describe("the peers of a node", () => {
     ]);
   });
 
-  it("are left as they are until the log names any", () => {
+  it("are not updated while the log has no configuration", () => {
     const world = new World();
     world.subject.follow({ configuration: NO_CONFIGURATION, committedConfiguration: NO_CONFIGURATION });
     expect(world.peers).toEqual([]);
   });
 
-  it("are left for good once the committed configuration says that this very node was removed", () => {
+  it("are given up only when a committed configuration removes this node's own incarnation", () => {
     const world = new World();
     const other = { id: OWN.id, incarnation: "f".repeat(32) };
     const without = configuration(["n2", "n3"]);
@@ -109,11 +109,11 @@ describe("the peers of a node", () => {
   });
 });
 
-describe("an announcement", () => {
+describe("a node's announcement of its addresses", () => {
   const known = configuration(["n1", "n2"]);
   const moved = { ...OWN, peer: "elsewhere:1" };
 
-  it("is made to the leader while the configuration says something else of this node, and only then", () => {
+  it("is sent to the leader only while the configuration has other addresses for the node", () => {
     const world = new World(moved);
     world.subject.announce(LEADER);
     world.subject.follow({ configuration: known, committedConfiguration: known });
@@ -130,14 +130,14 @@ describe("an announcement", () => {
     expect(world.sent).toHaveLength(1);
   });
 
-  it("is made by a leader to itself", () => {
+  it("is handled locally if the node is the leader", () => {
     const world = new World(moved);
     world.subject.follow({ configuration: known, committedConfiguration: known });
     world.subject.announce(OWN.id);
     expect([world.sent, world.own]).toEqual([[], [moved]]);
   });
 
-  it("asks for a vote while this node is a learner that wants one", () => {
+  it("requests a promotion only while the node is a learner that wants to become a voter", () => {
     const learner = configuration(["n2"], ["n1"]);
     const content = new World(OWN, false);
     content.subject.follow({ configuration: learner, committedConfiguration: learner });

@@ -23,11 +23,11 @@ function commit(cluster: Cluster, leader: Member, command: Command): void {
   cluster.tick(2);
 }
 
-describe("a write with an access version", () => {
+describe("a write that was authorized under an earlier version of the access rules", () => {
   it.each([
     ["a revocation", REVOKE.operation],
     ["a new rule for anonymous clients", setting("access", "{}")],
-  ])("is refused after %s, and keeps its idempotency key", (_, operation) => {
+  ])("is refused after %s, without using up its idempotency key", (_, operation) => {
     const { cluster, leader, accessVersion } = start();
     commit(cluster, leader, { operation });
     const refused = cluster.write(leader, add("a", "once"), { accessVersion });
@@ -38,7 +38,7 @@ describe("a write with an access version", () => {
     expect(leader.answer(retry)).toMatchObject({ outcome: { replayed: false, results: [{ value: 1n }] } });
   });
 
-  it("is applied after a new token and after other settings", () => {
+  it("is still applied if only a new token or an unrelated setting was added since", () => {
     const { cluster, leader, accessVersion } = start();
     commit(cluster, leader, {
       operation: { kind: "setting", name: "token:new", value: "{}", ifAbsent: true },
@@ -68,7 +68,7 @@ describe("a write with an access version", () => {
   });
 });
 
-describe("a read with an access version", () => {
+describe("a read that was authorized before a revocation", () => {
   it("is refused if it is linearizable, even at a follower that has missed the revocation", () => {
     const { cluster, leader, follower, accessVersion } = start();
     cluster.cut.add(follower.id);
@@ -117,10 +117,10 @@ describe("a restarted node that is cut off", () => {
   });
 });
 
-describe("the age of the state after a pause", () => {
+describe("the reported staleness of a node after a process pause", () => {
   const PAUSE_MS = 30_000;
 
-  it("counts no heartbeat that has waited in a follower's socket", () => {
+  it("is not reset by a heartbeat that waited in the follower's socket", () => {
     const { cluster, leader, follower } = start();
     cluster.tick(5);
     const heartbeat = leader.sent.findLast(({ kind, to }) => kind === "heartbeat" && to === follower.id);
@@ -135,7 +135,7 @@ describe("the age of the state after a pause", () => {
     expect(follower.reducer.ageMs(cluster.nowMs)).toBe(0);
   });
 
-  it("counts no response that has waited in a leader's socket", () => {
+  it("is not reset by a response that waited in the leader's socket", () => {
     const { cluster, leader, follower } = start();
     const response = follower.sent.findLast(({ kind }) => kind === "appendResponse");
     cluster.nowMs += PAUSE_MS;

@@ -32,20 +32,20 @@ function led(): { cluster: Cluster; leader: Member } {
   return { cluster, leader: cluster.at(1) };
 }
 
-describe("digests", () => {
-  it("are told to the peers as the state machine passes them", () => {
+describe("state digests", () => {
+  it("are sent to the peers when the state machine computes them", () => {
     const { cluster, leader } = led();
     tell(cluster, leader, { n1: 7 });
     expect(leader.digests).toEqual([{ index: AT, digest: 7 }]);
   });
 
-  it("that agree mean nothing", () => {
+  it("raise no alarm if all nodes agree", () => {
     const { cluster, leader } = led();
     tell(cluster, leader, { n1: 7, n2: 7, n3: 7 });
     expect(leader.reducer).toMatchObject({ alarm: undefined, diverged: false });
   });
 
-  it("raise the alarm where another differs from the majority, and this node goes on", () => {
+  it("raise an alarm if a peer differs from the majority, while this node keeps serving", () => {
     const { cluster, leader } = led();
     tell(cluster, leader, { n1: 7, n2: 7, n3: 8 });
     expect(leader.reducer.alarm).toContain("n3");
@@ -56,7 +56,7 @@ describe("digests", () => {
     expect(leader.answer(id)).toMatchObject({ kind: "applied" });
   });
 
-  it("end the alarm once whoever differed is no member any more", () => {
+  it("clear the alarm once the diverged node is no longer a member", () => {
     const [n1, n2, n3, n4] = ["n1", "n2", "n3", "n4"].map(nodeId) as [NodeId, NodeId, NodeId, NodeId];
     const of = (...voters: NodeId[]): Configuration => ({
       ...{ voters, outgoing: [], learners: [], removed: [] },
@@ -78,7 +78,7 @@ describe("digests", () => {
     expect(soundness.alarm).toBeUndefined();
   });
 
-  it("stop a node in the minority from serving: everything is refused, and leadership is handed over", () => {
+  it("make a leader that differs from the majority step down and refuse requests with STATE_DIVERGED", () => {
     const { cluster, leader } = led();
     tell(cluster, leader, { n1: 8, n2: 7, n3: 7 });
     cluster.tick(3);
@@ -94,7 +94,7 @@ describe("digests", () => {
     }
   });
 
-  it("without a majority raise the alarm and stop nobody", () => {
+  it("raise an alarm but do not stop the node if all three differ", () => {
     const { cluster, leader } = led();
     tell(cluster, leader, { n1: 7, n2: 8, n3: 9 });
     expect(leader.reducer.alarm).toBeMessage("no majority for a digest", leader.reducer.self, /n\d, n\d/, AT);

@@ -130,7 +130,7 @@ describe("a forwarded write", () => {
     expect(n3.table.counter("a")?.value).toBe(1n);
   });
 
-  it("keeps later writes from the next leader until its own fate is known", () => {
+  it("with an undecided outcome is sent to the next leader before any later write", () => {
     const { cluster, n1, n2, n3 } = started();
     cluster.write(n2, add("a"), FORWARD);
     cluster.cut.add(n1.id);
@@ -173,7 +173,7 @@ describe("a forwarded write", () => {
     expect(n1.table.counter("a")?.value).toBe(1n);
   });
 
-  it("is refused if it never left the follower, and unknown if it did", () => {
+  it("times out with NO_LEADER if it was never sent, and with OUTCOME_UNKNOWN if it was sent", () => {
     const { cluster, n1, n2 } = started();
     const sent = cluster.write(n2, add("a"), FORWARD);
     cluster.act(n2);
@@ -203,7 +203,7 @@ describe("a forwarded write", () => {
     expect(n2.forwards).toEqual([]);
   });
 
-  it("is not retried if it has waited too long at a leader that keeps leading", () => {
+  it("fails with OVERLOADED and is not retried if it times out in the leader's queue", () => {
     const { cluster, n1, n2 } = started({ node: { holdMs: 2 * TICK_MS } });
     n1.holdDisk = true;
     cluster.write(n1, add("b"));
@@ -230,7 +230,7 @@ describe("a forwarded write", () => {
     ]);
   });
 
-  it("is not refused as overtaken if a snapshot may hide its entry", () => {
+  it("is not reported as skipped by a later write if an installed snapshot may contain it", () => {
     const { cluster, n1, n2 } = started();
     cluster.write(n2, add("a"), FORWARD);
     cluster.act(n2);
@@ -365,7 +365,7 @@ describe("a forwarded script", () => {
     expect(commit([SCRIPT], { seq: 1, note: "" })).toEqual({ found: [], skipped: [] });
   });
 
-  it("finds its response in the log, and leaves an earlier write pending", () => {
+  it("takes its response from the committed log entry, and leaves an earlier write pending", () => {
     const note = "\xff:1\r\n";
     expect(commit([WRITE, SCRIPT], { seq: 2, note })).toMatchObject({ found: [{ note }], skipped: [] });
   });

@@ -16,8 +16,8 @@ function successor(cluster: Cluster, gone: Member): Member {
   return next;
 }
 
-describe("a change of the membership", () => {
-  it("adds a learner, promotes it once it has caught up, and counts on its vote", () => {
+describe("a membership change", () => {
+  it("promotes a new learner only once it has caught up, and commits then need its acknowledgement", () => {
     const [cluster, leader] = led(1);
     const joined = cluster.newcomer("n2");
     cluster.cut.add(joined.id);
@@ -45,7 +45,7 @@ describe("a change of the membership", () => {
     expect(leader.answer(write)).toMatchObject({ kind: "applied" });
   });
 
-  it("is answered when it is not joint any more, not when its first entry is committed", () => {
+  it("gets its response when the final configuration commits, and not when the joint one does", () => {
     const [cluster, leader] = led(3);
     learner(cluster, leader, "n4");
     const { committed } = leader.reducer.status();
@@ -66,7 +66,7 @@ describe("a change of the membership", () => {
     });
   });
 
-  it("that was begun and whose leader is gone is finished by the next one, and answered once, by the old one", () => {
+  it("is completed by the next leader after a failover, and the old leader responds once it reconnects", () => {
     const [cluster, leader] = led(3);
     learner(cluster, leader, "n4");
     const asked = cluster.change(leader, { kind: "promote", id: id("n4") });
@@ -86,7 +86,7 @@ describe("a change of the membership", () => {
     });
   });
 
-  it("that is lost with its leader is asked of the next one, by redirect", () => {
+  it("is redirected to the new leader if its entry was lost in a failover", () => {
     const [cluster, leader] = led(3);
     cluster.cut.add(leader.id);
     const asked = cluster.change(leader, { kind: "remove", id: id("n3") });
@@ -99,7 +99,7 @@ describe("a change of the membership", () => {
     expect(leader.reducer.configuration).toMatchObject({ voters: ["n1", "n2", "n3"], outgoing: [] });
   });
 
-  it("ends as unknown after the write timeout, and only once, although it is made later", () => {
+  it("gets a single OUTCOME_UNKNOWN response at the write timeout, even if it commits later", () => {
     const [cluster, leader] = led(3, { node: { writeMs: 300 } });
     cluster.cut.add(id("n2")).add(id("n3"));
     const asked = cluster.change(leader, { kind: "add", member: memberNamed("n4") });
@@ -111,7 +111,7 @@ describe("a change of the membership", () => {
     expect(leader.operated.get(asked)).toHaveLength(1);
   });
 
-  it("is redirected by a follower, and held and then refused where no leader is known", () => {
+  it("is redirected by a follower, and fails with NO_LEADER after a wait if no leader is known", () => {
     const [cluster, leader] = led(3, { node: { holdMs: 200 } });
     const request: MembershipRequest = { kind: "remove", id: id("n3") };
     expect(ask(cluster, cluster.at(2), request)).toEqual({
@@ -129,7 +129,7 @@ describe("a change of the membership", () => {
     expect(leader.reducer.configuration.voters).toEqual(["n1", "n2", "n3"]);
   });
 
-  it("waits until a leader that has just taken office may change anything", () => {
+  it("that arrives before the election is applied once the new leader may change the configuration", () => {
     const cluster = new Cluster(3);
     const leader = cluster.at(1);
     leader.holdDisk = false;
@@ -139,7 +139,7 @@ describe("a change of the membership", () => {
     expect(leader.outcome(asked)).toMatchObject({ kind: "changed", configuration: { learners: ["n4"] } });
   });
 
-  it("is not refused for whom a leader has only had no time to hear of", () => {
+  it("waits instead of failing while a new leader has not yet heard from a voter that the quorum needs", () => {
     const [cluster, leader] = led(3);
     const next = successor(cluster, leader);
     const [, silent] = cluster.members.filter((member) => member !== next);
@@ -157,7 +157,7 @@ describe("a change of the membership", () => {
     expect(ask(other, first, { kind: "remove", id: id("n2") })).toMatchObject({ code: "WOULD_LOSE_QUORUM" });
   });
 
-  it("is refused for whose link is down, although it was heard of a moment ago", () => {
+  it("fails with WOULD_LOSE_QUORUM as soon as the link to a voter that the quorum needs is down", () => {
     const [cluster, leader] = led(3);
     const request = { kind: "remove", id: id("n3") } as const;
     cluster.tick(15);
@@ -168,7 +168,7 @@ describe("a change of the membership", () => {
     expect(ask(cluster, leader, request)).toMatchObject({ kind: "changed" });
   });
 
-  it("is made one at a time: a second one is refused while the first is under way", () => {
+  it("fails with ALREADY_CHANGING while a different change is in progress, but a duplicate shares the result", () => {
     const [cluster, leader] = led(3);
     cluster.cut.add(id("n2")).add(id("n3"));
     const first = cluster.change(leader, { kind: "add", member: memberNamed("n4") });
@@ -184,7 +184,7 @@ describe("a change of the membership", () => {
     expect(leader.outcome(same)).toEqual(leader.outcome(first));
   });
 
-  it("that removes the leader is answered by it, and another one leads", () => {
+  it("that removes the leader gets its response from that leader, and another node takes over", () => {
     const [cluster, leader] = led(3);
     expect(ask(cluster, leader, { kind: "remove", id: id("n1") })).toMatchObject({
       kind: "changed",
@@ -197,7 +197,7 @@ describe("a change of the membership", () => {
     expect(leaders).toHaveLength(1);
   });
 
-  it("that removes the leader leaves no write of its clients in doubt", () => {
+  it("that removes the leader leaves no concurrent write with an unknown outcome", () => {
     const [cluster, leader] = led(3);
     const asked = cluster.change(leader, { kind: "remove", id: id("n1") });
     const writes: number[] = [];
@@ -213,7 +213,7 @@ describe("a change of the membership", () => {
     expect(ended.length + left.length).toBe(writes.length);
   });
 
-  it("is told what stops it, and where to go on, when the node stops", () => {
+  it("fails with SHUTTING_DOWN at a stopping node, or with OUTCOME_UNKNOWN if it is already in the log", () => {
     const [cluster, leader] = led(1);
     cluster.step(leader, { kind: "stop" });
     expect(ask(cluster, leader, { kind: "add", member: memberNamed("n2") })).toMatchObject({

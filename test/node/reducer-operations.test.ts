@@ -3,7 +3,7 @@ import { nodeId as id } from "../../src/raft/index.ts";
 import { add, type Cluster } from "./cluster.ts";
 import { ask, learner, led, memberNamed } from "./membership-kit.ts";
 
-describe("a member that announces itself", () => {
+describe("a member that announces its addresses to the leader", () => {
   it("gets its new addresses into the configuration", () => {
     const [cluster, leader] = led(3);
     const known = leader.reducer.configuration.members[1];
@@ -18,7 +18,7 @@ describe("a member that announces itself", () => {
     expect(leader.reducer.status().last).toBe(last);
   });
 
-  it("speaks for nobody else, and not for another data directory", () => {
+  it("is ignored if it names another node, or has another data directory than the configured one", () => {
     const [cluster, leader] = led(3);
     const { members } = leader.reducer.configuration;
     const other = { ...memberNamed("n2", "0"), api: "http://elsewhere" };
@@ -29,7 +29,7 @@ describe("a member that announces itself", () => {
     expect(leader.reducer.configuration.members).toEqual(members);
   });
 
-  it("is promoted once it has caught up if it wants a vote, and not before", () => {
+  it("is promoted on its own request, but only once it has caught up", () => {
     const [cluster, leader] = led(3);
     const joined = cluster.newcomer("n4");
     cluster.cut.add(joined.id);
@@ -49,7 +49,7 @@ describe("a member that announces itself", () => {
   });
 });
 
-describe("a leader that removes by itself", () => {
+describe("the automatic removal of silent members", () => {
   const LONG = { node: { autoremoveMs: 2_000, wantedVoters: 3 } };
 
   /** Cuts a member off for so many ticks. */
@@ -61,7 +61,7 @@ describe("a leader that removes by itself", () => {
     );
   }
 
-  it("removes a voter that is silent for too long, where enough are left, and says so", () => {
+  it("removes a voter after the timeout if enough voters remain, and emits an event", () => {
     const [cluster, leader] = led(4, LONG);
     silence(cluster, "n4", 190);
     expect(leader.reducer.configuration.voters).toHaveLength(4);
@@ -73,7 +73,7 @@ describe("a leader that removes by itself", () => {
     expect(leader.trace).toContainEqual(expect.objectContaining({ kind: "autoremove", peer: "n4" }));
   });
 
-  it("never goes below the wanted number of voters, and removes a silent learner all the same", () => {
+  it("keeps the configured minimum of voters, but still removes a silent learner", () => {
     const [cluster, leader] = led(3, LONG);
     learner(cluster, leader, "n4");
     cluster.cut.add(id("n4"));
@@ -85,7 +85,7 @@ describe("a leader that removes by itself", () => {
     });
   });
 
-  it("gives a node that was only just added the time to be started", () => {
+  it("gives a newly added node the full timeout to start", () => {
     const [cluster, leader] = led(3, LONG);
     cluster.tick(500);
     ask(cluster, leader, { kind: "add", member: memberNamed("n4") });
@@ -95,7 +95,7 @@ describe("a leader that removes by itself", () => {
     expect(leader.reducer.configuration.learners).toEqual([]);
   });
 
-  it("never removes what the quorum needs", () => {
+  it("removes silent voters as long as the remaining voters have a quorum", () => {
     const [cluster, leader] = led(5, { node: { autoremoveMs: 2_000, wantedVoters: 1 } });
     cluster.cut.add(id("n5"));
     silence(cluster, "n4", 500);
@@ -105,7 +105,7 @@ describe("a leader that removes by itself", () => {
     expect(leader.reducer.configuration.voters).toEqual(["n1", "n2"]);
   });
 
-  it("does not hold against others what it was paused for, nor the time before its office", () => {
+  it("does not count the leader's own pause, or the time before its election, as silence", () => {
     const [cluster, leader] = led(4, LONG);
     silence(cluster, "n4", 150);
     cluster.nowMs += 60_000;
@@ -120,15 +120,15 @@ describe("a leader that removes by itself", () => {
     expect(cluster.at(2).reducer.configuration.voters).toEqual(["n1", "n2", "n3"]);
   });
 
-  it("removes nobody unless it was told to", () => {
+  it("is off by default", () => {
     const [cluster, leader] = led(5);
     silence(cluster, "n5", 2_000);
     expect(leader.reducer.configuration.voters).toHaveLength(5);
   });
 });
 
-describe("handing over on request", () => {
-  it("is answered once the named voter leads", () => {
+describe("a requested leadership transfer", () => {
+  it("gets its response once the named voter is the leader", () => {
     const [cluster, leader] = led(3);
     const asked = cluster.transfer(leader, id("n3"));
     cluster.settle();
@@ -142,7 +142,7 @@ describe("handing over on request", () => {
     expect(cluster.at(3).outcome(redirected)).toMatchObject({ kind: "redirect" });
   });
 
-  it("is done once, however often it is asked for, when it says who is to lead no longer", () => {
+  it("moves leadership only once, even if repeated, if it names the leader to replace", () => {
     const [cluster, leader] = led(3);
     const first = cluster.transfer(leader, undefined, leader.id);
     cluster.settle();
@@ -159,7 +159,7 @@ describe("handing over on request", () => {
     expect(cluster.at(Number(next.slice(1))).outcome(onward)).not.toMatchObject({ leader: next });
   });
 
-  it("is refused in a sentence where it cannot be done", () => {
+  it("is refused with a reason for an unknown node, a learner, an unreachable voter or a single node", () => {
     const [cluster, leader] = led(3);
     learner(cluster, leader, "n4");
     const refused = (to: string): unknown => {
@@ -189,7 +189,7 @@ describe("handing over on request", () => {
     expect(only.outcome(asked)).toMatchObject({ code: "INVALID_CHANGE", retryAfterMs: undefined });
   });
 
-  it("fails once when the successor does not take over, and this node leads on", () => {
+  it("fails with TRANSFER_FAILED if the successor does not take over, and the leader keeps serving", () => {
     const [cluster, leader] = led(3);
     cluster.tick(1);
     cluster.cut.add(id("n3"));

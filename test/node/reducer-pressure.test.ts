@@ -22,7 +22,7 @@ function writeEach(cluster: Cluster, member: Member, count: number): number[] {
 }
 
 describe("a state machine that is slower than the log", () => {
-  it("is handed two portions at a time, and the next when it has answered, until all is done", () => {
+  it("gets at most two batches of entries at a time, and eventually applies all in order", () => {
     const { cluster, leader } = slow({ node: { applyBytesMax: 1 } });
     const ids = writeEach(cluster, leader, 6);
     expect(leader.machine).toHaveLength(2);
@@ -38,7 +38,7 @@ describe("a state machine that is slower than the log", () => {
     expect(values).toEqual([1n, 2n, 3n, 4n, 5n, 6n]);
   });
 
-  it("makes a leader refuse writes, definitely, when the memory for entries is full, and take them again later", () => {
+  it("makes the leader refuse writes with OVERLOADED while the unapplied entries exceed their memory limit", () => {
     const { cluster, leader } = slow({ node: { unappliedBytesMax: 430 } });
     const taken = writeEach(cluster, leader, 6);
     const refused = cluster.write(leader, add("a"));
@@ -64,7 +64,7 @@ describe("a state machine that is slower than the log", () => {
     expect(follower.reducer.status().applied).toBe(cluster.at(1).reducer.status().applied);
   });
 
-  it("costs a leader its office when it does not answer at all", () => {
+  it("makes the leader step down if it stalls completely", () => {
     const { cluster, leader } = slow({ node: { applyStallMs: 50 } });
     writeEach(cluster, leader, 1);
     expect(leader.reducer.status().role).toBe("leader");
@@ -74,8 +74,8 @@ describe("a state machine that is slower than the log", () => {
   });
 });
 
-describe("reads", () => {
-  it("beyond the bound are refused, also while answered ones wait for a late state machine", () => {
+describe("pending reads", () => {
+  it("above the limit are refused with OVERLOADED, counting timed-out reads still queued at the state machine", () => {
     const { cluster, leader } = slow({ node: { pendingReadsMax: 3, readMs: 100 } });
     const stale = [1, 2, 3].map(() => cluster.read(leader, GET, "stale"));
     cluster.settle();
@@ -95,8 +95,8 @@ describe("reads", () => {
   });
 });
 
-describe("a state machine that nobody waits for", () => {
-  it("is handed what was committed within a tick together, and at once when a read wants it", () => {
+describe("a follower's state machine", () => {
+  it("gets committed entries in batches, but at once when a read waits for them", () => {
     const cluster = new Cluster(3);
     cluster.elect(cluster.at(1));
     const follower = cluster.at(2);

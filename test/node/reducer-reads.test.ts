@@ -48,7 +48,7 @@ describe("a linearizable read", () => {
     expect(leader.sent.filter(({ kind }) => kind === "heartbeat")).toHaveLength(before + 2);
   });
 
-  it("is tried again under a fresh id after each failure, at the next tick and not at once", () => {
+  it("retries a failed ReadIndex request with a new ID at the next tick", () => {
     const { cluster, leader } = led(3);
     const follower = cluster.at(2);
     cluster.cut.add(leader.id);
@@ -77,7 +77,7 @@ describe("a linearizable read", () => {
     expect(follower.answer(read)).toMatchObject({ kind: "answer", answer: { row: { value: 1n } } });
   });
 
-  it("does not take the answer to a read of an earlier process of its node for its own", () => {
+  it("ignores a ReadIndex response that was meant for the node's process before a restart", () => {
     const { cluster, leader } = led(3);
     const before = cluster.at(2);
     cluster.read(before, GET);
@@ -109,7 +109,7 @@ describe("a linearizable read", () => {
     expect(after.answer(read)).toBeUndefined();
   });
 
-  it("of today takes the day from the leader, whatever this node's clock shows", () => {
+  it("of a daily counter takes the current day from the leader's time, and not from the follower's clock", () => {
     const { cluster, leader } = led(3);
     const follower = cluster.at(2);
     const today = { ...GET, per: "day utc" };
@@ -130,7 +130,7 @@ describe("a linearizable read", () => {
     expect(follower.answer(later)).toMatchObject({ answer: { key: "a:2027-01-17" } });
   });
 
-  it("of a billing month selects among the resolved periods by the cluster's time", () => {
+  it("of a billing month picks the period by the cluster's time, or fails with CLOCK_SKEW if none fits", () => {
     const { cluster } = led(3);
     const follower = cluster.at(2);
     const read = (...days: number[]) => {
@@ -149,7 +149,7 @@ describe("a linearizable read", () => {
     expect(read(1, 31)).toMatchObject({ kind: "failed", code: "CLOCK_SKEW" });
   });
 
-  it("of today waits for the upgrade of the cluster", () => {
+  it("of a daily counter fails with UPGRADE_PENDING in a cluster of version 2", () => {
     const { cluster, leader } = led(3, { version: 2 });
     const reads = [leader, cluster.at(2)].map((member) => ({
       member,
@@ -171,7 +171,7 @@ describe("a linearizable read", () => {
     expect(leader.answer(read)).toMatchObject({ kind: "failed", code: "READ_TIMEOUT" });
   });
 
-  it("waits longer for a scan, but only once the scan has begun", () => {
+  it("gets a longer timeout if it is a scan, but only once the scan has begun", () => {
     const { cluster, leader } = led(3, { node: { readMs: 50, scanMs: 100 }, raft: { electionTicks: 30 } });
     const sum = { kind: "sum", prefix: "", depth: 0, limit: 1 } as const;
     leader.holdMachine = true;
@@ -186,7 +186,7 @@ describe("a linearizable read", () => {
     expect(leader.answer(begun)).toMatchObject({ code: "READ_TIMEOUT" });
   });
 
-  it("that was refused is not answered again when its confirmation comes after all", () => {
+  it("that has timed out gets no second response when its confirmation arrives late", () => {
     const { cluster, leader } = led(3, { node: { readMs: 50 }, raft: { electionTicks: 30 } });
     cluster.cut.add(leader.id);
     const read = cluster.read(leader, GET);
@@ -199,7 +199,7 @@ describe("a linearizable read", () => {
 });
 
 describe("a stale read", () => {
-  it("is answered at once from the state as it is, and says how old that may be", () => {
+  it("is served at once from the local state of a partitioned follower, and reports the state's age", () => {
     const { cluster, leader } = led(3);
     const follower = cluster.at(2);
     cluster.tick(2);
@@ -230,7 +230,7 @@ describe("a stale read", () => {
   });
 });
 
-describe("a read that asks for an index", () => {
+describe("a read with a minimum index", () => {
   function behind(): { cluster: Cluster; follower: Member } {
     const { cluster, leader } = led(3);
     const follower = cluster.at(2);
@@ -243,7 +243,7 @@ describe("a read that asks for an index", () => {
     return { cluster, follower };
   }
 
-  it("is answered by a follower, stale or not, only once it has applied so far", () => {
+  it("is served by a follower only once it has applied that index, even if the read is stale", () => {
     const { cluster, follower } = behind();
     const stale = cluster.read(follower, GET, "stale", 3);
     const known = cluster.read(follower, GET, "stale", 2);
@@ -259,7 +259,7 @@ describe("a read that asks for an index", () => {
     });
   });
 
-  it("waits beyond its read index, while others of the same attempt are answered", () => {
+  it("waits for an index above its read index, without delaying other reads of the same round", () => {
     const { cluster, leader } = led(3);
     const follower = cluster.at(2);
     const now = cluster.read(follower, GET);
@@ -272,7 +272,7 @@ describe("a read that asks for an index", () => {
     expect(follower.answer(later)).toMatchObject({ index: 3, ageMs: 0, answer: { row: { value: 2n } } });
   });
 
-  it("never goes below its read index either", () => {
+  it("still waits for its read index if the minimum index is lower", () => {
     const { cluster, leader } = led(3);
     const follower = cluster.at(2);
     cluster.tick(2);
@@ -288,7 +288,7 @@ describe("a read that asks for an index", () => {
     expect(follower.answer(read)).toMatchObject({ index: 3, answer: { row: { value: 2n } } });
   });
 
-  it("is refused in time with how far this node is, and holds nothing up afterwards", () => {
+  it("times out with the node's applied index in the error, and does not delay a later shutdown", () => {
     const { cluster, leader } = led(3, { node: { readMs: 50 } });
     const stale = cluster.read(leader, GET, "stale", 1_000_000);
     const confirmed = cluster.read(leader, GET, "linearizable", 1_000_000);
@@ -309,7 +309,7 @@ describe("a read that asks for an index", () => {
 });
 
 describe("a scan", () => {
-  it("holds up no other read: each has a ticket of its own", () => {
+  it("runs as a separate job, so that it does not delay reads of single keys", () => {
     const { cluster, leader } = led(1);
     leader.holdMachine = true;
     const sum = { kind: "sum", prefix: "", depth: 0, limit: 10 } as const;
@@ -330,8 +330,8 @@ describe("a scan", () => {
   });
 });
 
-describe("reads when the process ends", () => {
-  it("are refused, each once", () => {
+describe("pending reads at shutdown", () => {
+  it("each fail once with SHUTTING_DOWN", () => {
     const { cluster, leader } = led(3);
     cluster.cut.add(leader.id);
     const reads = [1, 2].map(() => cluster.read(leader, GET));

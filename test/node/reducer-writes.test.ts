@@ -57,7 +57,7 @@ describe("group commit", () => {
     expect(writes.map((id) => leader.answer(id))).toEqual([undefined, undefined, undefined]);
   });
 
-  it("names the period that its time belongs to, once for all commands", () => {
+  it("counts all per-hour adds of an entry in the period of the entry's timestamp", () => {
     const cluster = new Cluster(3);
     cluster.elect(cluster.at(1));
     const operation = { kind: "add", key: "a", by: 1n, per: "hour asia/kathmandu" } as const;
@@ -69,7 +69,7 @@ describe("group commit", () => {
     ]);
   });
 
-  it("keeps an entry within its bytes, but for a single command that is larger", () => {
+  it("keeps an entry within the size limit, unless a single command is larger", () => {
     const { cluster, leader } = led(1, { node: { entryBytesMax: 1 } });
     leader.holdDisk = true;
     const writes = [1, 2].map(() => cluster.write(leader, add("a")));
@@ -82,7 +82,7 @@ describe("group commit", () => {
   });
 });
 
-describe("how a write ends", () => {
+describe("a write", () => {
   it("is redirected by a follower that knows the leader", () => {
     const { cluster, leader } = led(3);
     const id = cluster.write(cluster.at(2), add("a"));
@@ -106,7 +106,7 @@ describe("how a write ends", () => {
     expect(cluster.at(1).answer(id)).toMatchObject({ kind: "applied" });
   });
 
-  it("is refused when no leader is found in time, and nothing has been applied", () => {
+  it("fails with NO_LEADER if no leader is found in time", () => {
     const cluster = new Cluster(3, { node: { holdMs: 300 } });
     const alone = cluster.at(2);
     cluster.cut.add(alone.id);
@@ -118,7 +118,7 @@ describe("how a write ends", () => {
     expect(alone.reducer.pendingBytes).toBe(0);
   });
 
-  it("is refused when too much is waiting, and taken in again when that is done", () => {
+  it("fails with OVERLOADED while too many bytes are pending, and is accepted again afterwards", () => {
     const { cluster, leader } = led(1, { node: { pendingBytesMax: 300 } });
     leader.holdDisk = true;
     const taken = [1, 2].map(() => cluster.write(leader, add("a")));
@@ -133,7 +133,7 @@ describe("how a write ends", () => {
     expect(leader.answer(again)).toMatchObject({ outcome: { results: [{ value: 3n }] } });
   });
 
-  it("is refused when the log has too much that is not committed", () => {
+  it("fails with OVERLOADED while the log has too many uncommitted bytes", () => {
     const { cluster, leader } = led(3, { raft: { uncommittedBytesMax: 1 } });
     cluster.cut.add(leader.id);
     const taken = cluster.write(leader, add("a"));
@@ -144,7 +144,7 @@ describe("how a write ends", () => {
     expect(leader.answer(refused)).toMatchObject({ kind: "failed", code: "OVERLOADED" });
   });
 
-  it("goes back to waiting when another entry was committed in its place, and is then redirected", () => {
+  it("is redirected to the new leader if another entry was committed at its index", () => {
     const { cluster, leader } = led(3);
     const [, second] = cluster.members as [Member, Member];
     cluster.cut.add(leader.id);
@@ -163,7 +163,7 @@ describe("how a write ends", () => {
     expect(leader.reducer.pendingBytes).toBe(0);
   });
 
-  it("is not proposed again once it has ended as unknown, though its entry came to nothing", () => {
+  it("is not proposed again after OUTCOME_UNKNOWN, even if its entry was overwritten", () => {
     const { cluster, leader } = led(3, { node: { writeMs: 40 }, raft: { electionTicks: 30 } });
     cluster.cut.add(leader.id);
     const id = cluster.write(leader, add("a"));
@@ -229,7 +229,7 @@ describe("how a write ends", () => {
     expect(leader.answer(id)).toMatchObject({ kind: "failed" });
   });
 
-  it("is answered when it is applied here, not when it is committed", () => {
+  it("gets its response when the leader has applied it, and not already at the commit", () => {
     const { cluster, leader } = led(3);
     leader.holdMachine = true;
     const id = cluster.write(leader, add("a"));
@@ -241,7 +241,7 @@ describe("how a write ends", () => {
     expect(leader.answer(id)).toMatchObject({ kind: "applied", index: 2, term: 1 });
   });
 
-  it("ends when the process does: refused if it was in no log, unknown if it was", () => {
+  it("fails at shutdown with SHUTTING_DOWN if it was not proposed, and with OUTCOME_UNKNOWN if it was", () => {
     const { cluster, leader } = led(3);
     leader.holdDisk = true;
     const proposed = cluster.write(leader, add("a"));
@@ -259,7 +259,7 @@ describe("how a write ends", () => {
   });
 });
 
-describe("log time", () => {
+describe("the elapsed time recorded in log entries", () => {
   it("is 0 for the first entry of a term, then whole milliseconds with the rest carried over", () => {
     const { cluster, leader } = led(1);
     const elapsed: (number | undefined)[] = [];
@@ -296,7 +296,7 @@ describe("log time", () => {
 });
 
 describe("a graceful stop", () => {
-  it("hands leadership over, redirects what arrives, and is drained when nobody waits", () => {
+  it("transfers leadership, redirects new writes, and finishes once no request is pending", () => {
     const { cluster, leader } = led(3);
     const before = cluster.write(leader, add("a"));
     cluster.settle();
@@ -311,7 +311,7 @@ describe("a graceful stop", () => {
     expect(leader.reducer).toMatchObject({ isDrained: true, stopping: true });
   });
 
-  it("of a single node lets no write in that it could not answer, and is drained at once", () => {
+  it("of a single node refuses new writes with SHUTTING_DOWN, and finishes at once", () => {
     const { cluster, leader } = led(1);
     cluster.step(leader, { kind: "stop" });
     const id = cluster.write(leader, add("a"));
@@ -331,7 +331,7 @@ describe("snapshots", () => {
     cluster.tick(1);
   }
 
-  it("begin after so many entries, one at a time, and the log is cut when they are done", () => {
+  it("begin after the configured number of entries, one at a time, and then compact the log", () => {
     const { cluster, leader } = led(1, { node: { snapshotEntries: 5 } });
     grow(cluster, leader, 3);
     expect(leader.snapshotsAsked).toBe(0);
@@ -344,7 +344,7 @@ describe("snapshots", () => {
     expect(leader.snapshotsAsked).toBe(2);
   });
 
-  it("begin after so many bytes", () => {
+  it("begin after the configured number of log bytes", () => {
     const { cluster, leader } = led(1, { node: { snapshotBytes: 400 } });
     grow(cluster, leader, 3);
     expect(leader.snapshotsAsked).toBe(0);
@@ -399,7 +399,7 @@ describe("snapshots", () => {
     expect(leader.snapshotsAsked).toBe(2);
   });
 
-  it("count the log from the snapshot of a backup", () => {
+  it("are scheduled by the log's growth since the last snapshot, even if a backup took that snapshot", () => {
     const { cluster, leader, bytes } = withLargeSnapshot();
     grow(cluster, leader, 20);
     cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes });
@@ -435,7 +435,7 @@ describe("snapshots", () => {
     expect(leader.snapshotsAsked).toBe(1);
   });
 
-  it("may hold more than this node was told is applied: the log is cut when it is told", () => {
+  it("compact the log only after the state machine has reported their last entry as applied", () => {
     const { cluster, leader } = led(1, { node: { snapshotEntries: 2 } });
     grow(cluster, leader, 2);
     leader.holdMachine = true;
@@ -451,16 +451,16 @@ describe("snapshots", () => {
   });
 });
 
-describe("the next tick that matters", () => {
+describe("the next timer wake-up of a node", () => {
   const RARE = { raft: { heartbeatTicks: 8, electionTicks: 24 } };
 
-  it("is soon on a leader, however rare its heartbeats are: counters must expire", () => {
+  it("is within 5 ticks on a leader even with rare heartbeats, so that counters expire on time", () => {
     const { cluster, leader } = led(3, RARE);
     expect(leader.reducer.nextTick).toBeLessThanOrEqual(5);
     expect(cluster.at(2).reducer.nextTick).toBeGreaterThan(5);
   });
 
-  it("is the next one while a request waits", () => {
+  it("is the very next tick while a request is pending", () => {
     const { cluster } = led(3, RARE);
     const follower = cluster.at(2);
     cluster.cut.add(follower.id);

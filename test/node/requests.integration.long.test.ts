@@ -29,8 +29,8 @@ function counted(result: WriteResult): bigint | undefined {
   return result.outcome.results[0]?.value;
 }
 
-describe("writes and reads", { timeout: PATIENT_MS }, () => {
-  it("are taken by the leader, redirected by followers, and seen everywhere at once", async () => {
+describe("a cluster of three real nodes", { timeout: PATIENT_MS }, () => {
+  it("redirects writes to the leader with 307, and shows an acknowledged write at every node at once", async () => {
     const leader = await cluster.leader();
     expect(await increment(leader, "hits")).toMatchObject({ status: 200, body: { value: 1 } });
     for (const follower of await cluster.followers()) {
@@ -46,7 +46,7 @@ describe("writes and reads", { timeout: PATIENT_MS }, () => {
     }
   });
 
-  it("are forwarded by a follower on request, and counted by the leader's metrics alone", async () => {
+  it("applies writes that followers forward, and counts them only in the leader's metrics", async () => {
     const [leader, followers] = [await cluster.leader(), await cluster.followers()];
     const done = () => Promise.all(cluster.machines.map(({ service }) => service.telemetry.measures()));
     const before = await done();
@@ -66,7 +66,7 @@ describe("writes and reads", { timeout: PATIENT_MS }, () => {
     expect(added).toEqual(cluster.machines.map((machine) => (machine === leader ? 2 : 0)));
   });
 
-  it("gives a stale read with its age", async () => {
+  it("reports the age of a stale read in the body and in a header", async () => {
     await increment(await cluster.leader(), "stale");
     for (const machine of cluster.machines) {
       const answer = await until(async () => {
@@ -80,7 +80,7 @@ describe("writes and reads", { timeout: PATIENT_MS }, () => {
     }
   });
 
-  it("gives 200 concurrent increments of one key 200 values, in fewer entries", async () => {
+  it("returns 200 distinct values for 200 concurrent increments of a key, in fewer than 20 log entries", async () => {
     const leader = await cluster.leader();
     const before = leader.traces("entry").length;
     const results = await Promise.all(Array.from({ length: 200 }, () => leader.increment("hot")));
@@ -96,7 +96,7 @@ describe("writes and reads", { timeout: PATIENT_MS }, () => {
     ]);
   });
 
-  it("shows a setting of the cluster at every node, and that it has changed", async () => {
+  it("shows a changed setting at every node, and counts the change in the status", async () => {
     const operation = { kind: "setting", name: "a", value: "1" } as const;
     const written = await (await cluster.leader()).service.write({ operation });
     expect(written).toMatchObject({ kind: "applied", outcome: { kind: "done", results: [] } });
@@ -108,7 +108,7 @@ describe("writes and reads", { timeout: PATIENT_MS }, () => {
     }
   });
 
-  it("does the same when they come one by one over HTTP", async () => {
+  it("returns 200 distinct values for 200 concurrent HTTP increments of a key, in fewer log entries", async () => {
     const leader = await cluster.leader();
     const before = leader.traces("entry").length;
     const answers = await Promise.all(Array.from({ length: 200 }, () => increment(leader, "warm")));
@@ -117,7 +117,7 @@ describe("writes and reads", { timeout: PATIENT_MS }, () => {
     expect(leader.traces("entry").length - before).toBeLessThan(200);
   });
 
-  it("does a batch entirely or not at all", async () => {
+  it("applies a batch atomically, and none of it if one operation hits its limit", async () => {
     const { url } = await cluster.leader();
     const batch = (operations: readonly unknown[]): Promise<Answer> =>
       ask(`${url}/v1/batch`, { body: { operations } });
@@ -134,7 +134,7 @@ describe("writes and reads", { timeout: PATIENT_MS }, () => {
   });
 });
 
-describe("a retry", { timeout: PATIENT_MS }, () => {
+describe("a retry with an idempotency key or in a session", { timeout: PATIENT_MS }, () => {
   const keyed = { "Idempotency-Key": "order-17" };
 
   function inSession(session: number | undefined, seq: number): Readonly<Record<string, string>> {
@@ -187,8 +187,8 @@ describe("a retry", { timeout: PATIENT_MS }, () => {
   });
 });
 
-describe("more than a node takes", { timeout: PATIENT_MS }, () => {
-  it("is refused at once, with when to come back, and fits again later", async () => {
+describe("a write above the limit of pending bytes", { timeout: PATIENT_MS }, () => {
+  it("is refused at once with 503 and Retry-After, and writes succeed again once the backlog is gone", async () => {
     // Without a majority nothing gets done, and writes pile up.
     const leader = await cluster.leader();
     const followers = await cluster.followers();

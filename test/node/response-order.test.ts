@@ -1,4 +1,4 @@
-/** Callers hear of their writes before the state machine gets its work. */
+/** Clients get the responses to their writes before the state machine gets the entries. */
 
 import { expect, it, vi } from "vitest";
 import { NodeDriver } from "../../src/node/driver.ts";
@@ -9,7 +9,7 @@ import type { NodeStore } from "../../src/store/index.ts";
 import { createStateLoad } from "../../src/store/state/state-load.ts";
 import type { Transport } from "../../src/transport/index.ts";
 
-it("answers a write before it hands out the entry in the same turn", async () => {
+it("sends a write's response before it passes the entry to the state machine, if both are ready together", async () => {
   const self = nodeId("n1");
   const own = { id: self, incarnation: "0".repeat(32), peer: "127.0.0.1:1", api: "http://127.0.0.1:2" };
   const configuration = { voters: [self], outgoing: [], learners: [], members: [own], removed: [] };
@@ -74,7 +74,7 @@ it("answers a write before it hands out the entry in the same turn", async () =>
   });
   vi.spyOn(service.telemetry, "attach").mockImplementation(() => undefined);
   service.run({ driver, reducer } as never);
-  // As the door does: see answersOf in src/cli/serve/front-end/front-end.ts.
+  // As the front end does: see answersOf in src/cli/serve/front-end/front-end.ts.
   service.writeBundle(
     encodeBundle({ items: [], commands: 1, bytes: 1 }),
     () => void order.push("the caller has its answer"),

@@ -7,8 +7,8 @@ import { ask, learner, led } from "./membership-kit.ts";
 const elsewhere = { id: nodeId("n2"), incarnation: "0".repeat(32), peer: "elsewhere:1", api: "http://b" };
 const move: MembershipRequest = { kind: "move", member: elsewhere };
 
-describe("a member that moves", () => {
-  it("says so itself while it runs: somebody else's word is refused", () => {
+describe("a change of a member's address", () => {
+  it("is accepted only from the member itself while the member is running", () => {
     const [cluster, leader] = led(3);
     cluster.tick(RAFT.electionTicks + 1);
     expect(ask(cluster, leader, move)).toMatchObject({
@@ -21,7 +21,7 @@ describe("a member that moves", () => {
     expect(memberOf(leader.reducer.committedConfiguration, elsewhere.id)).toEqual(elsewhere);
   });
 
-  it("is moved by somebody else when it cannot be reached", () => {
+  it("is accepted from an operator while the member is unreachable", () => {
     const [cluster, leader] = led(3);
     cluster.cut.add(elsewhere.id);
     cluster.tick(RAFT.electionTicks + 1);
@@ -29,7 +29,7 @@ describe("a member that moves", () => {
     expect(memberOf(leader.reducer.committedConfiguration, elsewhere.id)).toEqual(elsewhere);
   });
 
-  it("is given the time to be heard of by a new leader", () => {
+  it("waits at a new leader until it knows whether the member is running", () => {
     const [cluster, leader] = led(3);
     cluster.cut.add(leader.id);
     const next = cluster.at(3);
@@ -49,25 +49,29 @@ describe("a member that moves", () => {
   });
 });
 
-describe("a learner that was killed just now", () => {
-  it.each(["promote", "replace"] as const)("gets no vote that all would wait for: %s", (kind) => {
-    const [cluster, leader] = led(2);
-    learner(cluster, leader, "n4");
-    const by = nodeId("n4");
-    const request: MembershipRequest = kind === "promote" ? { kind, id: by } : { kind, id: nodeId("n2"), by };
-    cluster.cut.add(by);
-    cluster.tick(2 * RAFT.heartbeatTicks + 2);
-    const asked = cluster.change(leader, request);
-    cluster.settle();
-    // It may only be slow.
-    expect(leader.outcome(asked)).toBeUndefined();
-    cluster.tick(RAFT.electionTicks);
-    expect(leader.outcome(asked)).toMatchObject({ kind: "failed" });
-    const write = cluster.write(leader, add("hits"));
-    cluster.tick(5);
-    expect(leader.answer(write)).toMatchObject({ kind: "applied" });
-    expect(leader.reducer.configuration).toMatchObject({ outgoing: [], learners: [by] });
-  });
+describe("a learner that has just stopped responding", () => {
+  it.each(["promote", "replace"] as const)(
+    "does not become a voter by a %s request, so that writes continue",
+    (kind) => {
+      const [cluster, leader] = led(2);
+      learner(cluster, leader, "n4");
+      const by = nodeId("n4");
+      const request: MembershipRequest =
+        kind === "promote" ? { kind, id: by } : { kind, id: nodeId("n2"), by };
+      cluster.cut.add(by);
+      cluster.tick(2 * RAFT.heartbeatTicks + 2);
+      const asked = cluster.change(leader, request);
+      cluster.settle();
+      // It may only be slow.
+      expect(leader.outcome(asked)).toBeUndefined();
+      cluster.tick(RAFT.electionTicks);
+      expect(leader.outcome(asked)).toMatchObject({ kind: "failed" });
+      const write = cluster.write(leader, add("hits"));
+      cluster.tick(5);
+      expect(leader.answer(write)).toMatchObject({ kind: "applied" });
+      expect(leader.reducer.configuration).toMatchObject({ outgoing: [], learners: [by] });
+    },
+  );
 
   it("is promoted when it was only slow to answer", () => {
     const [cluster, leader] = led(2);
@@ -84,7 +88,7 @@ describe("a learner that was killed just now", () => {
     });
   });
 
-  it("is not given the vote that it asked for with its last breath", () => {
+  it("is not promoted on its own earlier request until it responds again", () => {
     const [cluster, leader] = led(2);
     learner(cluster, leader, "n4");
     const own = memberOf(leader.reducer.configuration, nodeId("n4"));

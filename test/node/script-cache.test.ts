@@ -5,7 +5,7 @@ import { TextCache } from "../../src/node/service/index.ts";
 const CLUSTER = { publish: () => undefined };
 const never = (): Promise<never> => new Promise(() => undefined);
 
-it("evicts the least recently used texts, by count and by size", () => {
+it("evicts the least recently used scripts, by count and by size", () => {
   const cache = new TextCache(3, 20);
   const present = (): string[] => ["a", "b", "c", "d", "e"].filter((key) => cache.get(key) !== undefined);
   for (const key of ["a", "b", "c"]) cache.add(key, "1");

@@ -51,7 +51,7 @@ function interfere(key: string, rounds: number = Number.POSITIVE_INFINITY): void
   };
 }
 
-describe("the seed of a script", () => {
+describe("the random seed of a script that is rerun", () => {
   it.each(["leader", "follower"] as const)("outlasts restarts and failed guards at the %s", (at) => {
     interfere("a", 2);
     const sent = run(order, { keys: ["a", "id"], at });
@@ -60,7 +60,7 @@ describe("the seed of a script", () => {
     expect(run(order, { keys: ["id"], at }).seeds[0]).not.toBe(sent.seeds[0]);
   });
 
-  it("is drawn by the leader at cluster version 4, whose jobs keep their form", () => {
+  it("is drawn by the leader at cluster version 4, whose forwarded scripts carry no seed", () => {
     rig.clusterVersion = 4;
     const [one, other] = times(2, () => run(order, { keys: ["id"], at: "follower" }));
     expect(Buffer.from(rig.forwarded[0]?.data ?? []).toString()).toMatch(/^\[0,"id"\]\n\{"sources"/);
@@ -85,7 +85,7 @@ describe("scripts that derive a key from a counter", () => {
     expect(sent.length / rig.writes.length).toBeGreaterThan(Math.min(clients / 3, 200));
   });
 
-  it("are not refused for keys that they used only on guessed values", () => {
+  it("are not refused for too many keys if they used those keys only in a speculative run", () => {
     rig.apply({ kind: "set", key: "small", value: 1n });
     const wide = (call: RedisCall) =>
       times(call("GET", "small") === undefined ? 2_001 : 1, (at) => call("GET", `${at}`));
@@ -108,7 +108,7 @@ describe("scripts that derive a key from a counter", () => {
     expect(rig.locked).toBeUndefined();
   });
 
-  it("release their lock after four rounds", () => {
+  it("release their lock after four rounds if they keep needing new keys", () => {
     const locked: boolean[] = [];
     const unlocks = new Set<number>();
     rig.duringRound = () => void locked.push(rig.locked !== undefined);
@@ -134,7 +134,7 @@ describe("a script that writes", () => {
     expect(value("a")).toBe(1n);
   });
 
-  it("counts even if its guard fails under a lock", () => {
+  it("takes effect once even if its optimistic check fails while it holds the lock", () => {
     rig.duringRound = () => {
       if (rig.writes.length <= 4) rig.apply({ kind: "add", key: "a", by: 1n });
     };
@@ -142,7 +142,7 @@ describe("a script that writes", () => {
     expect(value("b")).toBe(1n);
   });
 
-  it("locks its keys after three failed guards", () => {
+  it("locks its keys after three conflicts with concurrent writes", () => {
     interfere("a");
     expect(run(incr("a"), { keys: ["a"] }).result).toBe("4");
     expect(rig.writes.map(({ locks }) => locks?.size)).toEqual([
@@ -155,13 +155,13 @@ describe("a script that writes", () => {
     expect(rig.locked).toBeUndefined();
   });
 
-  it("waits for the outcome of earlier effects on its keys", () => {
+  it("waits for the pending write of an earlier script on the same key, and so runs only once", () => {
     rig.send(incr("a"), { keys: ["a"] });
     rig.pass(2);
     expect(run(incr("a"), { keys: ["a"] })).toMatchObject({ result: "2", seeds: { length: 1 } });
   });
 
-  it("is not overtaken on its other keys while it waits for one", () => {
+  it("is not starved by single-key scripts while it waits for two keys", () => {
     for (const key of ["a", "b"]) {
       loop(incr(key), { keys: [key] }, 500);
       rig.pass(3);
@@ -190,7 +190,7 @@ describe("a script that writes", () => {
     },
   );
 
-  it("is refused if the term ends before its round", () => {
+  it("fails with NO_LEADER and writes nothing if the term changes before it runs", () => {
     const sent = rig.send(incr("a"), { keys: ["a"] });
     rig.term = term(2);
     rig.pass();
@@ -217,13 +217,13 @@ describe("a forwarded script", () => {
     expect(value("a")).toBe(BigInt(1 + conflicts));
   });
 
-  it("runs only in its own term", () => {
+  it("fails with NO_LEADER if it was sent in an earlier term than the leader's", () => {
     run(incr("a"), { keys: ["a"], at: "follower" });
     rig.term = term(3);
     expect(resend({ term: 2, seq: 1 })).toMatchObject([{ code: "NO_LEADER" }]);
   });
 
-  it("has its response in the log, unless the responses of its group are too long", () => {
+  it("has its response stored in the log entry, unless the entry's responses are too long", () => {
     times(3, () => rig.send(() => "x".repeat(90_000), { keys: ["a"], at: "follower" }));
     rig.pass();
     const tags = rig.writes.flatMap(({ tags = [] }) => tags);
@@ -236,7 +236,7 @@ describe("a forwarded script", () => {
 });
 
 describe("a read-only script", () => {
-  it("takes a counter for changed if it has expired, or if the history is too short", () => {
+  it("treats a counter as changed if it has expired, or if the change history is too short to tell", () => {
     for (const at of times(LIMITS.expiredRemoved, String))
       rig.apply({ kind: "set", key: at, value: 1n, expiry: { afterMs: 1 } });
     rig.apply({ kind: "set", key: "hidden", value: 1n, expiry: { afterMs: 2 } });
@@ -256,7 +256,7 @@ describe("a read-only script", () => {
     expect(rig).toMatchObject({ reads: ["linearizable", "stale"], writes: [], forwarded: [] });
   });
 
-  it("does not see the uncommitted effects of a script in its round", () => {
+  it("does not see the uncommitted writes of a script in the same batch", () => {
     const slow = rig.send(() => 0, { isSlow: true });
     rig.pass(1);
     const sent = [
@@ -267,7 +267,7 @@ describe("a read-only script", () => {
     expect([slow, ...sent].map(({ result }) => result)).toEqual(["0", "1", "undefined"]);
   });
 
-  it("derives a key from a counter that changes in every round", () => {
+  it("finishes in two runs if it derives a key from a counter that keeps changing", () => {
     let id = 0;
     rig.duringRound = () => {
       rig.increment("id");
@@ -284,26 +284,29 @@ describe("a read-only script", () => {
   it.each([
     { mayAddEntry: true, result: /^\d+$/, hasWrites: true },
     { mayAddEntry: false, result: /^OVERLOADED$/, hasWrites: false },
-  ])("ends if its derived key is written after each run: %o", ({ mayAddEntry, result, hasWrites }) => {
-    rig.duringRound = () => {
-      if (rig.locked !== undefined) return;
-      rig.increment(`item:${value("id")}`);
+  ])(
+    "terminates even if its derived key is written after each run: %o",
+    ({ mayAddEntry, result, hasWrites }) => {
+      rig.duringRound = () => {
+        if (rig.locked !== undefined) return;
+        rig.increment(`item:${value("id")}`);
+        rig.increment("id");
+      };
       rig.increment("id");
-    };
-    rig.increment("id");
-    const latest = (call: RedisCall) => call("GET", `item:${call("GET", "id")}`) ?? 0n;
-    expect(run(latest, { keys: ["id"], isReadOnly: true, mayAddEntry }).result).toMatch(result);
-    expect(rig.writes.length > 0).toBe(hasWrites);
-  });
+      const latest = (call: RedisCall) => call("GET", `item:${call("GET", "id")}`) ?? 0n;
+      expect(run(latest, { keys: ["id"], isReadOnly: true, mayAddEntry }).result).toMatch(result);
+      expect(rig.writes.length > 0).toBe(hasWrites);
+    },
+  );
 
-  it("runs at a time before the expiry of the counters that it sees", () => {
+  it("runs with a timestamp before the expiry of the counters that it reads", () => {
     rig.apply({ kind: "add", key: "a", by: 1n, expiry: { afterMs: 10 } });
     rig.queue.after(50, () => rig.send(get("a"), { keys: ["a"], isReadOnly: true }));
     rig.pass();
     expect(rig.rounds[0]?.groups[0]).toMatchObject({ time: (rig.table.read("a")?.expiresAt ?? 0) - 1 });
   });
 
-  it("carries its access version in its linearizable read", () => {
+  it("passes the version of the access rules that authorized it to its linearizable read", () => {
     run(get("a"), { keys: ["a"], isReadOnly: true, accessVersion: 7 });
     expect([rig.reads, rig.accessVersions]).toEqual([["linearizable"], [7]]);
   });
@@ -332,7 +335,7 @@ describe("a read-only script", () => {
   );
 });
 
-describe("callers", () => {
+describe("clients that run scripts", () => {
   it.each([
     { at: "leader", isReadOnly: true, connections: 40 },
     { at: "leader", isReadOnly: true, connections: 1 },
@@ -349,35 +352,35 @@ describe("callers", () => {
     expect(slow.flat().filter(({ result }) => result === "0").length).toBeGreaterThanOrEqual(19);
   });
 
-  it("share rounds again once their scripts are fast", () => {
+  it("are batched together again once a slow client's scripts have become fast", () => {
     for (const isSlow of [true, false]) run(() => 0, { caller: "one", isSlow });
     for (const caller of ["one", "other"]) rig.send(incr("a"), { keys: ["a"], caller });
     rig.pass();
     expect(rig.writes).toHaveLength(3);
   });
 
-  it("take turns if a round cannot hold all their jobs", () => {
+  it("take turns if one batch cannot hold all their scripts", () => {
     times(20, (job) =>
       rig.send(incr("0"), { keys: ["0", ...times(1_999, (at) => `${job}.${at}`)], caller: "busy" }),
     );
     expect(run(incr("0"), { keys: ["0"], caller: "other" }).result).toBe("2");
   });
 
-  it("are not refused while the engine starts", () => {
+  it("are not refused while the script engine takes 4 s to start", () => {
     rig.engineStartMs = 4_000;
     const first = rig.send(incr("a"), { keys: ["a"] });
     rig.pass(10);
     expect([run(incr("a"), { keys: ["a"] }).result, first.result]).toEqual(["2", "1"]);
   });
 
-  it("are refused after waiting for 3 s", () => {
+  it("get OVERLOADED for scripts that have waited for 3 s", () => {
     run(() => 0);
     const sent = times(20, () => rig.send(() => 0, { isSlow: true }));
     rig.pass();
     expect(sent.map(({ result }) => result)).toEqual(times(20, (at) => (at < 12 ? "0" : "OVERLOADED")));
   });
 
-  it("cannot fill the queue for another caller", () => {
+  it("can still queue a script when another client has filled its share of the queue", () => {
     const request = "x".repeat(4_000_000);
     const sent = times(18, () => rig.send(() => 0, { request, caller: "large" }));
     expect(sent.map(({ result }) => result).lastIndexOf(undefined)).toBe(16);

@@ -79,7 +79,7 @@ describe("scripts", { timeout: PATIENT_MS }, () => {
     }
   });
 
-  it("run again with the keys that they did not declare", async () => {
+  it("are rerun with the values of keys that they used but did not declare", async () => {
     const [follower] = await cluster.followers();
     await (await cluster.leader()).increment("other");
     expect(await run(defined(follower, "test: a follower"), "a other", ["a"])).toBe("1 2");
@@ -102,7 +102,7 @@ describe("scripts", { timeout: PATIENT_MS }, () => {
     expect(await (await cluster.leader()).value("1")).toBeUndefined();
   });
 
-  it("make increments of their keys wait after three conflicts, but no other writes", async () => {
+  it("block increments of their keys after three conflicts, but do not block writes of other keys", async () => {
     const leader = await cluster.leader();
     let held: Promise<unknown> | undefined;
     duringRound = async () => {

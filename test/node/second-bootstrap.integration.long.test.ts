@@ -39,8 +39,8 @@ async function knownTo(clusterId: string, incarnation: string, self = "n2"): Pro
   return { refused };
 }
 
-describe("a node that was wiped and founds its cluster a second time", { timeout: PATIENT_MS }, () => {
-  it("stops when a member of its cluster knows it with another incarnation", async () => {
+describe("a node that bootstraps its cluster again after its disk was wiped", { timeout: PATIENT_MS }, () => {
+  it("stops when a member that knew its previous data directory connects", async () => {
     const machine = await cluster.start("n1");
     await machine.started;
     await knownTo("counters", "a".repeat(32));
@@ -50,7 +50,7 @@ describe("a node that was wiped and founds its cluster a second time", { timeout
     expect(await machine.increment("hits")).toMatchObject({ kind: "failed", code: "SHUTTING_DOWN" });
   });
 
-  it("stops although a learner has found its way to it, for it still decides alone", async () => {
+  it("stops when an old member connects, even if a learner has joined since", async () => {
     const machine = await cluster.start("n1");
     await machine.started;
     await (await cluster.join("n3", "learner")).started;
@@ -59,7 +59,7 @@ describe("a node that was wiped and founds its cluster a second time", { timeout
     expect(machine.fatal[0]?.message).toEqual(lost());
   });
 
-  it("ends its formation, in which it would wait for ever for members that were replaced", async () => {
+  it("aborts the bootstrap when an old member connects, instead of waiting forever for replaced members", async () => {
     const { member: gone } = cluster.site("n2");
     const machine = await cluster.start("n1", { members: [cluster.site("n1").member, gone] });
     await machine.noticed("forming", /n2/);
@@ -70,7 +70,7 @@ describe("a node that was wiped and founds its cluster a second time", { timeout
     });
   });
 
-  it("goes on when it is a node of another cluster, or one that knows it rightly, that dials", async () => {
+  it("keeps running if the connecting peer is from another cluster, or knows its current data directory", async () => {
     const machine = await cluster.start("n1");
     const { incarnation } = await machine.started;
     const { refused } = await knownTo("another", "a".repeat(32));
@@ -83,8 +83,8 @@ describe("a node that was wiped and founds its cluster a second time", { timeout
   });
 });
 
-describe("a node that decides with others", { timeout: PATIENT_MS }, () => {
-  it("goes on when someone knows it with another incarnation, for the others know it rightly", async () => {
+describe("a node that is not the only voter", { timeout: PATIENT_MS }, () => {
+  it("keeps running if an unknown peer claims that the node had another data directory", async () => {
     const machine = await cluster.start("n1");
     await machine.started;
     await (await cluster.join("n2", "voter")).started;
@@ -96,14 +96,14 @@ describe("a node that decides with others", { timeout: PATIENT_MS }, () => {
   });
 });
 
-describe("founders that were all wiped", { timeout: PATIENT_MS }, () => {
+describe("initial members whose disks were all wiped", { timeout: PATIENT_MS }, () => {
   let cluster: Cluster;
   beforeEach(async () => {
     cluster = await Cluster.plan({ initial: 2, spare: 1 });
   });
   afterEach(() => cluster.end());
 
-  it("do not begin their cluster again beside a member that joined later", async () => {
+  it("fail to bootstrap the cluster again when a member that joined later connects", async () => {
     await cluster.startAll();
     await (await cluster.join("n3", "voter")).started;
     await cluster.voters("n1", "n2", "n3");

@@ -88,7 +88,9 @@ async function expectEqualStates(): Promise<void> {
   }
 }
 
-describe("a follower that lacks entries which the others have unloaded", { timeout: PATIENT_MS }, () => {
+describe("a follower that lacks entries which its peers have evicted from memory", {
+  timeout: PATIENT_MS,
+}, () => {
   async function lagBehind(): Promise<Machine> {
     cluster = await Cluster.formed({ raft: { cachedBytesMax: 2_000 } });
     const [lagging] = await cluster.followers();
@@ -97,7 +99,7 @@ describe("a follower that lacks entries which the others have unloaded", { timeo
     return lagging;
   }
 
-  it("gets them from the disk of a leader that has restarted since", async () => {
+  it("gets the entries from the log on disk of a restarted leader, without a snapshot", async () => {
     const lagging = await lagBehind();
     const others = cluster.machines.map(({ id }) => id);
     for (const id of others) await cluster.crash(id);
@@ -122,7 +124,7 @@ describe("a follower that lacks entries which the others have unloaded", { timeo
   });
 });
 
-describe("a node whose start leaves segments unread", { timeout: PATIENT_MS }, () => {
+describe("a node that skipped old log segments at startup", { timeout: PATIENT_MS }, () => {
   const parts: typeof REAL_PARTS = {
     ...REAL_PARTS,
     openStore: (directory, onFailure, limits) =>
@@ -166,8 +168,8 @@ describe("a node whose start leaves segments unread", { timeout: PATIENT_MS }, (
   });
 });
 
-describe("a follower that lags behind the log", { timeout: PATIENT_MS }, () => {
-  it("catches up by snapshot and then by log, and remembers what was answered to whom", async () => {
+describe("a lagging follower", { timeout: PATIENT_MS }, () => {
+  it("catches up from a snapshot and the log, and still deduplicates earlier writes when it becomes the leader", async () => {
     cluster = await Cluster.formed({ node: EAGER, raft: SHORT_LOG });
     const [lagging, other] = await cluster.followers();
     const at = lagging.service.status().last;
@@ -239,7 +241,7 @@ describe("a follower that lags behind the log", { timeout: PATIENT_MS }, () => {
     await until(() => retainedSegments(leader) === 0, "the leader deletes what it retained");
   });
 
-  it("is not ready while it lacks what the leader has committed, although it has applied all that it holds", async () => {
+  it("is not ready while it lacks committed entries, even if it has applied its whole log", async () => {
     cluster = await Cluster.formed({ node: { readMs: 500 } });
     const [{ id }] = await cluster.followers();
     let dropsAppends = false;
@@ -264,7 +266,7 @@ describe("a follower that lags behind the log", { timeout: PATIENT_MS }, () => {
     await until(async () => (await probe(url, "readyz")).status === 200, "it is ready again");
   });
 
-  it("goes on with a transfer that broke, also after its own crash, and while newer snapshots appear", async () => {
+  it("resumes an interrupted snapshot transfer, even after its own crash and while newer snapshots appear", async () => {
     cluster = await Cluster.lay({ node: EAGER, raft: SHORT_LOG });
     await brakeAll();
     await cluster.startAll();
@@ -310,7 +312,7 @@ describe("a follower that lags behind the log", { timeout: PATIENT_MS }, () => {
     await expectEqualStates();
   });
 
-  it("takes the snapshot of a new leader when the old one has fallen silent in the middle of its own", async () => {
+  it("switches to the new leader's snapshot at once if the old leader dies during a transfer", async () => {
     cluster = await Cluster.lay({ node: EAGER, raft: SHORT_LOG });
     await brakeAll();
     await cluster.startAll();

@@ -104,7 +104,7 @@ afterEach(() => {
 });
 
 describe("the sender of a snapshot", () => {
-  it("says its offer again when the link to the peer stands again, and never after its end", () => {
+  it("resends its offer when the peer reconnects, but not after the transfer has ended", () => {
     world.transfers.send(PEER, metaAt(5));
     const [offer] = world.take();
     expect(offer).toMatchObject({
@@ -122,7 +122,7 @@ describe("the sender of a snapshot", () => {
     expect(world.take()).toEqual([]);
   });
 
-  it("ends the transfer when the link breaks, and takes no word on another snapshot for its end", () => {
+  it("fails the transfer when the link breaks, and ignores results for another snapshot or peer", () => {
     world.transfers.send(PEER, metaAt(5));
     world.transfers.result(PEER, metaAt(6), false);
     world.transfers.result(OTHER, metaAt(7), false);
@@ -132,7 +132,7 @@ describe("the sender of a snapshot", () => {
     expect([world.ended, world.withdrawn, world.released]).toEqual([[[PEER, false]], ["token1"], [7]]);
   });
 
-  it("knows how much of it was sent, until it ends", () => {
+  it("reports the share that was sent until the transfer ends", () => {
     expect(world.transfers.sendingTo(PEER)).toBeUndefined();
     world.transfers.send(PEER, metaAt(5));
     world.sentBytes = 4;
@@ -141,13 +141,13 @@ describe("the sender of a snapshot", () => {
     expect(world.transfers.sendingTo(PEER)).toBeUndefined();
   });
 
-  it("has nothing to offer when its snapshot is older than what the peer needs", () => {
+  it("fails the transfer without an offer if its snapshot is older than the peer needs", () => {
     world.transfers.send(PEER, metaAt(8));
     expect([world.ended, world.sent]).toEqual([[[PEER, false]], []]);
   });
 });
 
-describe("transfers that fail", () => {
+describe("failed snapshot transfers", () => {
   /** Sends, and hears that the peer could do nothing with it. */
   function fail(sentBytes = 10): void {
     world.sentBytes = sentBytes;
@@ -155,7 +155,7 @@ describe("transfers that fail", () => {
     world.transfers.result(PEER, metaAt(7), false);
   }
 
-  it("do not end a transfer that has begun during their pause", async () => {
+  it("do not end a new transfer that began during their backoff", async () => {
     vi.useFakeTimers();
     fail();
     world.transfers.send(PEER, metaAt(5));
@@ -163,7 +163,7 @@ describe("transfers that fail", () => {
     expect(world.ended).toEqual([]);
   });
 
-  it("are tried again after a pause that doubles with each, up to ten seconds", async () => {
+  it("are retried with an exponential backoff of up to 10 s", async () => {
     vi.useFakeTimers();
     for (const pauseMs of [100, 200, 400, 800, 1_600, 3_200, 6_400, 10_000, 10_000]) {
       fail();
@@ -183,7 +183,7 @@ describe("transfers that fail", () => {
     ]);
   });
 
-  it("make the sender doubt its own file from the third on", async () => {
+  it("make the sender suspect that its file is corrupt after the third failure", async () => {
     vi.useFakeTimers();
     for (let failure = 1; failure <= 3; failure++) {
       fail();
@@ -193,7 +193,7 @@ describe("transfers that fail", () => {
     expect(world.ended).toHaveLength(3);
   });
 
-  it("raise no doubt about the file while they end anywhere, and do where they always end at the same place", async () => {
+  it("make the sender suspect its file only if they keep failing at the same offset", async () => {
     vi.useFakeTimers();
     for (const sentBytes of [4, 4, 6, 6, 8, 8, 2, 9, 9, 9]) {
       fail(sentBytes);
@@ -205,13 +205,13 @@ describe("transfers that fail", () => {
     expect(world.doubted).toEqual([[PEER, 7]]);
   });
 
-  it("end once, however often the peer says so", () => {
+  it("ignore a duplicate result from the peer", () => {
     world.transfers.send(PEER, metaAt(5));
     const said = [1, 2].map(() => world.transfers.result(PEER, metaAt(7), true));
     expect(said).toEqual([true, false]);
   });
 
-  it("leave nothing behind when leadership ends: no token, no held file", () => {
+  it("release their tokens and files when the sender loses leadership", () => {
     world.transfers.send(PEER, metaAt(5));
     world.transfers.send(OTHER, metaAt(5));
     world.transfers.endSending();
@@ -219,8 +219,8 @@ describe("transfers that fail", () => {
   });
 });
 
-describe("progress", () => {
-  it("is passed on by the sender while it sends, and not after", () => {
+describe("the progress of a snapshot transfer", () => {
+  it("is accepted by the sender only from a peer with a running transfer", () => {
     world.transfers.progress(PEER);
     world.transfers.send(PEER, metaAt(5));
     world.transfers.progress(PEER);
@@ -228,7 +228,7 @@ describe("progress", () => {
     expect(world.alive).toEqual([PEER]);
   });
 
-  it("is reported by the receiver each second in which a chunk came, and in no other", async () => {
+  it("is reported by the receiver only for seconds in which a chunk arrived", async () => {
     vi.useFakeTimers();
     world.transfers.offered(PEER, offerAt(7, "a"));
     await vi.advanceTimersByTimeAsync(0);
@@ -256,7 +256,7 @@ describe("the receiver of a snapshot", () => {
     return until(() => world.fetches[before], "it fetches");
   }
 
-  it("says again that it has the file when the link to the sender stands again", async () => {
+  it("resends its success result when the sender reconnects", async () => {
     const fetch = await offered(PEER, offerAt(7, "a"));
     world.transfers.reachable(PEER);
     expect(world.sent).toEqual([]);
@@ -271,7 +271,7 @@ describe("the receiver of a snapshot", () => {
     expect(world.take()).toEqual([word]);
   });
 
-  it("says that it has the file only once that is durable and found whole", async () => {
+  it("reports success only once the file is durable and verified", async () => {
     for (const isWhole of [true, false]) {
       let verify: (isWhole: boolean) => void = () => undefined;
       world.verified = new Promise((resolve) => {
@@ -288,7 +288,7 @@ describe("the receiver of a snapshot", () => {
     }
   });
 
-  it("goes on when the same offer is said again, and refuses an older one of the same peer", async () => {
+  it("keeps downloading if the same offer is repeated, and refuses an older offer from the same peer", async () => {
     const fetch = await offered(PEER, offerAt(7, "a"));
     world.transfers.offered(PEER, offerAt(7, "a"));
     // The link had broken, and this is the same snapshot again.
@@ -301,7 +301,7 @@ describe("the receiver of a snapshot", () => {
     expect([fetch.signal.aborted, world.fetches.length]).toEqual([false, 1]);
   });
 
-  it("gives up a fetch for a newer offer, and for any offer of another leader", async () => {
+  it("aborts a download for a newer offer, or for any offer from another leader", async () => {
     const first = await offered(PEER, offerAt(7, "a"));
     const second = await offered(PEER, offerAt(8, "b"));
     expect(first.signal.aborted).toBe(true);
@@ -313,7 +313,7 @@ describe("the receiver of a snapshot", () => {
   });
 });
 
-it("a snapshot that is due waits for room on the disk, and a backup does not", async () => {
+it("on a full disk, a scheduled snapshot waits for free space, but a backup fails at once", async () => {
   vi.useFakeTimers();
   const room = { neededBytes: 2 ** 30, freeBytes: 2 ** 29 };
   let isFull = true;

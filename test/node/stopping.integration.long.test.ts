@@ -17,7 +17,7 @@ function nameOf(result: WriteResult): string {
 const NO_DEADLINE_MS = 3_600_000;
 
 describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
-  it("hands leadership over, answers what is in flight, redirects what it holds, and then rests", async () => {
+  it("transfers leadership, completes the requests in flight, and redirects new writes", async () => {
     cluster = await Cluster.formed();
     const leader = await cluster.leader();
     const { term } = leader.service.status();
@@ -64,7 +64,7 @@ describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
     expect(nameOf(await leader.increment("hits"))).toBe("SHUTTING_DOWN");
   });
 
-  it("ends what is in flight as unknown when it stops without a majority, and the log keeps it or not", async () => {
+  it("fails an uncommitted write with OUTCOME_UNKNOWN if it has no quorum", async () => {
     cluster = await Cluster.formed();
     const leader = await cluster.leader();
     // The last entry that a new cluster writes by itself.
@@ -89,7 +89,7 @@ describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
     expect(read).toMatchObject({ kind: "failed", code: "SHUTTING_DOWN" });
   });
 
-  it("ends every request also when it is closed without a word", async () => {
+  it("fails pending requests with SHUTTING_DOWN if it is closed without draining", async () => {
     cluster = await Cluster.formed();
     const leader = await cluster.leader();
     const write = leader.increment("hits");
@@ -101,7 +101,7 @@ describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
     await node.drain(NO_DEADLINE_MS);
   });
 
-  it("stops at once when it is the only one", async () => {
+  it("stops at once in a single-node cluster, and keeps exactly the acknowledged writes", async () => {
     cluster = await Cluster.formed(undefined, 1);
     const alone = await cluster.leader();
     const writes = Array.from({ length: 50 }, () => alone.increment("hits"));

@@ -23,7 +23,7 @@ function told(
 
 const SEVEN = { term: term(7), why: "timeout" };
 
-describe("what happens to a node is told in a sentence", () => {
+describe("the event stream has a readable message for", () => {
   const configuration = {
     voters: [nodeId("n1"), nodeId("n2")],
     outgoing: [],
@@ -73,14 +73,14 @@ describe("what happens to a node is told in a sentence", () => {
     expect(told(trace)).toEqual([kind, expect.toBeMessage(`event: ${name}`, ...values)]);
   });
 
-  it("when a node becomes something else, and when it only enters another term", () => {
+  it("a change of role, and a different message for a new term in the same role", () => {
     const trace = { kind: "role", role: "follower", ...SEVEN } as const;
     expect(told(trace, { role: "leader" })?.[1]).toBeMessage("event: new role", "follower", 7, "timeout");
     expect(told(trace)?.[1]).toBeMessage("event: new term", 7, "timeout");
   });
 });
 
-describe("what is only the other side of an event is not told again", () => {
+describe("the event stream omits the redundant or routine trace event", () => {
   const silent: readonly NodeTrace[] = [
     { kind: "role", role: "follower", term: term(6), why: "heard of a leader" },
     { kind: "leader", leader: nodeId("n1"), term: term(7) },
@@ -107,14 +107,14 @@ const rests: NodeTrace = { kind: "role", role: "follower", term: term(6), why: "
 const leads: NodeTrace = { kind: "leader", leader: nodeId("n1"), term: term(6) };
 const lost: NodeTrace = { kind: "leader", leader: undefined, term: term(6) };
 
-describe("a node that asks for votes again and again", () => {
-  it("says so once, and once more for each minute that it lasts", () => {
+describe("a node that keeps repeating its pre-vote", () => {
+  it("reports the first attempt, and then one attempt per minute", () => {
     const filter = new TraceFilter();
     const times = Array.from({ length: 400 }, (_, at) => at * 300);
     expect(times.filter((ms) => filter.accepts(asks(6), ms))).toEqual([0, 60_000]);
   });
 
-  it("says so at once in another term, and after there was a leader", () => {
+  it("reports an attempt at once in a new term, or after it has had a leader", () => {
     const filter = new TraceFilter();
     expect(filter.accepts(asks(6), 0)).toBe(true);
     expect(filter.accepts(asks(7), 300)).toBe(true);

@@ -1,4 +1,4 @@
-/** What a real cluster tells of itself is true: its pictures, its events, its metrics. */
+/** The status snapshots, events and metrics of a real cluster are accurate. */
 
 import { afterEach, describe, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
@@ -52,7 +52,7 @@ function metricBecomes(
 }
 
 describe("the state machine", { timeout: PATIENT_MS }, () => {
-  it("has its waits measured on every node, and a task that does not end is logged", async () => {
+  it("exports its apply wait as a metric on every node, and a stalled task is logged", async () => {
     cluster = await Cluster.formed();
     await increment(3);
     const leader = await cluster.leader();
@@ -67,8 +67,8 @@ describe("the state machine", { timeout: PATIENT_MS }, () => {
   });
 });
 
-describe("pictures", { timeout: PATIENT_MS }, () => {
-  it("count what a command changes several times once, as the revision does, and metrics each change", async () => {
+describe("status snapshots", { timeout: PATIENT_MS }, () => {
+  it("count several changes of one key in a batch once, while the metrics count each change", async () => {
     cluster = await Cluster.formed();
     const leader = await cluster.leader();
     const hits = { kind: "add", key: "hits", by: 1n } as const;
@@ -81,7 +81,7 @@ describe("pictures", { timeout: PATIENT_MS }, () => {
     expect(await metric(leader, "changes_acknowledged_total")).toBe(7);
   });
 
-  it("show the log, the tally and what was measured, on the leader and on a follower", async () => {
+  it("show the log tail, request counts and latencies on the leader and on a follower", async () => {
     cluster = await Cluster.formed();
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();
@@ -130,7 +130,7 @@ describe("pictures", { timeout: PATIENT_MS }, () => {
     for (const { viewer } of views) viewer.close();
   });
 
-  it("show who won an election and with how many votes, links and stops", async () => {
+  it("come with events for the election's winner and votes, a lost link and a stopping node", async () => {
     cluster = await Cluster.formed();
     const old = await cluster.leader();
     await cluster.stop(old.id);
@@ -158,7 +158,7 @@ describe("pictures", { timeout: PATIENT_MS }, () => {
 });
 
 describe("metrics", { timeout: PATIENT_MS }, () => {
-  it("tell of a leader that dies: its changes are counted, and there is no leader while there is no majority", async () => {
+  it("count a leader change after a crash, and show no leader while there is no quorum", async () => {
     cluster = await Cluster.formed();
     await increment(3);
     const first = await cluster.leader();
@@ -187,7 +187,7 @@ describe("metrics", { timeout: PATIENT_MS }, () => {
     await metricBecomes(survivor, "ready", (value) => value === 1);
   });
 
-  it("tell how far a follower is behind, and that it has caught up", async () => {
+  it("show the lag of a crashed follower, and no lag once it has caught up", async () => {
     cluster = await Cluster.formed();
     await increment(2);
     const leader = await cluster.leader();

@@ -18,12 +18,12 @@ function write(parts: Partial<LogWrite>): LogWrite {
   return { seq: 1, append: [], ...parts };
 }
 
-describe("the end of the log", () => {
+describe("the log tail in the status", () => {
   function indexes(tail: LogTail): readonly number[] {
     return tail.entries.map(({ index: at }) => at);
   }
 
-  it("begins with what was on disk and follows what is appended, at most 40 entries", () => {
+  it("holds the last 40 entries, from the disk at startup and from later appends", () => {
     const tail = new LogTail(entries(1, 100));
     expect(indexes(tail)).toEqual(Array.from({ length: 40 }, (_, at) => 61 + at));
     for (let at = 101; at <= 400; at++) tail.write(write({ append: [entry(at)] }));
@@ -31,7 +31,7 @@ describe("the end of the log", () => {
     expect(tail.entries[0]).toEqual({ index: 361, term: 1, kind: "command" });
   });
 
-  it("loses what is truncated, and everything when a snapshot takes its place", () => {
+  it("drops truncated entries, and all entries when a snapshot is installed", () => {
     const tail = new LogTail(entries(1, 10));
     tail.write(write({ truncateFrom: index(8), append: [entry(8, "noop")] }));
     expect(indexes(tail)).toEqual([1, 2, 3, 4, 5, 6, 7, 8]);
@@ -41,8 +41,8 @@ describe("the end of the log", () => {
   });
 });
 
-describe("the time to commit", () => {
-  it("is that of each command, from its proposal until a commit covers it", () => {
+describe("the commit latency", () => {
+  it("is measured for each command entry from its proposal to its commit", () => {
     const clock = new CommitClock();
     clock.proposed([entry(1, "noop"), entry(2)], 100);
     clock.proposed([entry(3), entry(4)], 110);
@@ -54,7 +54,7 @@ describe("the time to commit", () => {
     expect(clock.committed(9, 150)).toEqual([]);
   });
 
-  it("is not told by a node that leads no more", () => {
+  it("is not recorded for entries that commit after the node has lost leadership", () => {
     const clock = new CommitClock();
     clock.proposed([entry(2)], 100);
     clock.forget();
@@ -62,10 +62,10 @@ describe("the time to commit", () => {
   });
 });
 
-describe("a viewer", () => {
+describe("a telemetry subscriber", () => {
   const N2 = nodeId("n2");
 
-  it("is told what was measured since it looked last", () => {
+  it("gets the latency percentiles of the samples since its last read", () => {
     const viewer = new Viewer(new Map(), () => undefined);
     expect(viewer.take("fsync")).toBeUndefined();
     for (let ms = 1; ms <= 100; ms++) viewer.record("fsync", ms);
@@ -79,14 +79,14 @@ describe("a viewer", () => {
     expect(viewer.take("commit")).toBeUndefined();
   });
 
-  it("takes any duration, be it 0 or an hour", () => {
+  it("records durations from 0 to an hour", () => {
     const viewer = new Viewer(new Map(), () => undefined);
     viewer.record("apply", 0);
     viewer.record("apply", 3_600_000);
     expect(viewer.take("apply")?.count).toBe(2);
   });
 
-  it("is told of messages sent since, not of earlier ones, and of no kind twice", () => {
+  it("gets the number of Raft messages of each kind that were sent since its last read", () => {
     const sent = new Map([[N2, new Map([["append", 5]])]]);
     const viewer = new Viewer(sent, () => undefined);
     expect(viewer.takeMessages(sent)).toEqual([]);
@@ -106,7 +106,7 @@ function startingService(): LocalService {
   return new LocalService({ id: "n1", clusterId: "c", members: [MEMBER], version: "1" });
 }
 
-describe("a disk that hangs", () => {
+describe("the telemetry of a node", () => {
   let live: Telemetry;
 
   beforeEach(() => {
@@ -138,7 +138,7 @@ describe("a disk that hangs", () => {
     return live.events(0).events.flatMap(({ kind, text }) => (kind === "disk" ? [text] : []));
   }
 
-  it("is told of while it does, once, and again when the write is through", async () => {
+  it("emits one event while a log write hangs, and another when the write completes", async () => {
     const finish = live.writing(write({ append: [entry(2)] }));
     const passMs = (ms: number): void => {
       for (let passed = 0; passed < ms; passed += 50) {
@@ -159,7 +159,7 @@ describe("a disk that hangs", () => {
     expect(live.writeAgeMs).toBe(0);
   });
 
-  it("is not told of while writes are quick", async () => {
+  it("emits no disk event for log writes of 300 ms", async () => {
     for (let time = 0; time < 5; time++) {
       const finish = live.writing(write({}));
       vi.advanceTimersByTime(300);
@@ -169,7 +169,7 @@ describe("a disk that hangs", () => {
     expect((await live.measures()).counts.slowWrites).toBe(0);
   });
 
-  it("leaves word of what was remembered: at most 200 events, numbered without a gap", () => {
+  it("keeps the last 200 events, with consecutive sequence numbers", () => {
     for (let time = 0; time < 500; time++) live.report({ kind: "linked", peer: nodeId("n2") });
     const { events, first } = live.events(0);
     expect(events).toHaveLength(200);
@@ -181,7 +181,7 @@ describe("a disk that hangs", () => {
 });
 
 describe("a node that is still starting", () => {
-  it("already has a picture, and tells the same watchers of what follows", () => {
+  it("already has a status snapshot, and emits link events to its listeners", () => {
     const service = startingService();
     const viewer = service.telemetry.viewer();
     const before = service.telemetry.statusSnapshot(viewer);

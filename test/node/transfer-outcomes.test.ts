@@ -27,7 +27,7 @@ function delayed(setup: Setup = {}): Delayed {
   return { cluster, leader, request, timeoutNow: defined(timeoutNow, "test: timeoutNow was sent") };
 }
 
-describe("a transfer whose timeoutNow has been sent", () => {
+describe("a leadership transfer whose TimeoutNow message has been sent", () => {
   it("succeeds if the successor takes over after more than an election timeout", () => {
     const { cluster, leader, request, timeoutNow } = delayed();
     cluster.tick(2 * RAFT.electionTicks);
@@ -62,7 +62,7 @@ describe("a transfer whose timeoutNow has been sent", () => {
   });
 });
 
-describe("a transfer whose successor is still catching up", () => {
+describe("a leadership transfer whose successor is still catching up", () => {
   function lagging(setup: Setup = {}): { cluster: Cluster; leader: Member; request: number } {
     const [cluster, leader] = led(3, setup);
     cluster.at(3).holdDisk = true;
@@ -90,7 +90,7 @@ describe("a transfer whose successor is still catching up", () => {
   });
 });
 
-describe("a transfer that names no successor", () => {
+describe("a leadership transfer that names no successor", () => {
   it("goes to another voter when it is retried", () => {
     const [cluster, leader] = led(3);
     cluster.step(cluster.at(2), { kind: "stop" });
@@ -104,7 +104,7 @@ describe("a transfer that names no successor", () => {
 });
 
 describe("a membership change that is committed and undone before it is answered", () => {
-  it("is not reported as refused", () => {
+  it("gets OUTCOME_UNKNOWN instead of a refusal", () => {
     const [cluster, leader] = led(3);
     const [, successor, moving] = cluster.members as [Member, Member, Member];
     const original = defined(leader.reducer.configuration.members[2], "test: n3 is a member");

@@ -24,8 +24,8 @@ function versionsIn({ members }: Cluster): readonly number[] {
   return members.map(({ reducer }) => versionOf(reducer.committedConfiguration));
 }
 
-describe("the version of a cluster", () => {
-  it("is raised once, when the leader is linked to every member and all speak the next one", () => {
+describe("an upgrade of the cluster version", () => {
+  it("happens once, when the leader is connected to every member and all support the new version", () => {
     const { cluster, leader } = upgraded();
     link(cluster, cluster.members.slice(0, 2));
     cluster.tick(5);
@@ -44,7 +44,7 @@ describe("the version of a cluster", () => {
     expect(leader.reducer.status().last).toBe(last);
   });
 
-  it("waits for a learner as for a voter", () => {
+  it("waits until learners support the new version too", () => {
     const { cluster, leader } = upgraded();
     const joined = cluster.newcomer("n4");
     const member = { id: joined.id, incarnation: "4".repeat(32), peer: "n4:1", api: "http://n4" };
@@ -58,7 +58,7 @@ describe("the version of a cluster", () => {
     expect(versionsIn(cluster)).toEqual(cluster.members.map(() => NEWEST_VERSION));
   });
 
-  it("is kept by every change of the membership, and none is refused because it is just being raised", () => {
+  it("delays a concurrent membership change instead of refusing it, and that change keeps the new version", () => {
     const { cluster, leader } = upgraded();
     leader.holdDisk = true;
     for (const other of cluster.members.slice(1)) other.holdDisk = true;
@@ -72,7 +72,7 @@ describe("the version of a cluster", () => {
     expect(leader.outcome(id)).toMatchObject({ kind: "changed", configuration: { version: NEWEST_VERSION } });
   });
 
-  it("reaches no member whose link does not speak it, and does not hold up the others", () => {
+  it("is not replicated to a member that came back with an older release, while the others commit it", () => {
     const { cluster, leader } = upgraded();
     const third = cluster.at(3);
     link(cluster, cluster.members);
@@ -91,7 +91,7 @@ describe("the version of a cluster", () => {
     expect(third.reducer.status().last).toBe(held);
   });
 
-  it("is taken back if only older members are left to commit it, and they go on without it", () => {
+  it("is rolled back if it is uncommitted and the other members come back with an older release", () => {
     const { cluster, leader } = upgraded();
     const others = cluster.members.slice(1);
     link(cluster, cluster.members);

@@ -1,4 +1,4 @@
-/** What becomes of a write whose proposal comes to nothing, or to nothing that is known. */
+/** The result of a write whose proposal is overwritten, times out, or has an unknown outcome. */
 
 import { describe, expect, it } from "vitest";
 import { WriteQueue } from "../../src/node/decide/write-queue.ts";
@@ -20,13 +20,13 @@ function proposed(): { readonly queue: WriteQueue; readonly id: number } {
 }
 
 describe("a write in the log", () => {
-  it("is proposed again if its entry is known to have come to nothing", () => {
+  it("is proposed again if another entry has replaced its entry", () => {
     const { queue, id } = proposed();
     queue.settle({ id, kind: "rejected", reason: "superseded" });
     expect([queue.hasWaiting, queue.takeResponses()]).toEqual([true, []]);
   });
 
-  it("is not proposed again once it has ended as unknown: its caller may have tried anew", () => {
+  it("is not proposed again after OUTCOME_UNKNOWN, because the client may have retried it", () => {
     const { queue, id } = proposed();
     queue.expire(5_000, LIMITS);
     expect(queue.takeResponses()).toMatchObject([{ id: 1, result: { code: "OUTCOME_UNKNOWN" } }]);
@@ -34,14 +34,14 @@ describe("a write in the log", () => {
     expect([queue.hasWaiting, queue.isEmpty, queue.bytes]).toEqual([false, true, 0]);
   });
 
-  it("is never proposed again while its entry may stand behind a snapshot: it ends as unknown", () => {
+  it("fails with OUTCOME_UNKNOWN and is not proposed again if a snapshot may contain its entry", () => {
     const { queue, id } = proposed();
     queue.settle({ id, kind: "unknown" });
     expect(queue.hasWaiting).toBe(false);
     expect(queue.takeResponses()).toMatchObject([{ id: 1, result: { code: "OUTCOME_UNKNOWN" } }]);
   });
 
-  it("ends as unknown, not as refused, at its deadline and when the node stops, committed or not", () => {
+  it("fails with OUTCOME_UNKNOWN at its deadline or at shutdown, whether or not it is committed", () => {
     for (const end of [
       (queue: WriteQueue) => queue.expire(5_000, LIMITS),
       (queue: WriteQueue) => queue.abandon(),
@@ -59,15 +59,15 @@ describe("a write in the log", () => {
     }
   });
 
-  it("is not late one millisecond before its deadline", () => {
+  it("does not time out one millisecond before its deadline", () => {
     const { queue } = proposed();
     queue.expire(4_999, LIMITS);
     expect(queue.takeResponses()).toEqual([]);
   });
 });
 
-describe("a write that is in no log", () => {
-  it("is refused after the time to hold it, and nothing of it is left", () => {
+describe("a write that was never proposed", () => {
+  it("is refused as not applied at its timeout, and leaves the queue empty", () => {
     const queue = new WriteQueue(periodAt, 1);
     queue.add({ id: 1, bundle: ADD, nowMs: 0 });
     queue.expire(999, LIMITS);

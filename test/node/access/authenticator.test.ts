@@ -17,7 +17,7 @@ async function setting(service: MemoryService, name: string, value: object | und
   await service.write({ operation: { kind: "setting", name, value: text } });
 }
 
-function deskFor(service: MemoryService): Authenticator {
+function authenticatorFor(service: MemoryService): Authenticator {
   return new Authenticator(service, [OPERATOR]);
 }
 
@@ -25,18 +25,18 @@ function rightsOf(caller: Identified): unknown {
   return caller === "unknown" || "kind" in caller ? caller : caller.permissions;
 }
 
-describe("while access is not required", () => {
-  it("everybody may do everything, with any token and without one", async () => {
-    const authenticator = deskFor(new MemoryService());
+describe("while authentication is not required", () => {
+  it("a client with an unknown token or without a token has all permissions", async () => {
+    const authenticator = authenticatorFor(new MemoryService());
     expect(rightsOf(await authenticator.identify(undefined))).toBe(EVERYTHING);
     expect(rightsOf(await authenticator.identify("proxy-token"))).toBe(EVERYTHING);
   });
 
-  it("only those with a token for it are operators", async () => {
+  it("only the operator token and tokens with the operate permission count as operators", async () => {
     const service = new MemoryService();
     await setting(service, "token:ops", { hash: hashOfToken("ops"), may: { operate: [""] } });
     await setting(service, "token:shop", { hash: hashOfToken("shop"), may: { count: [""] } });
-    const authenticator = deskFor(service);
+    const authenticator = authenticatorFor(service);
     const isOperator = async (token: string | undefined): Promise<unknown> =>
       ((await authenticator.identify(token)) as { isOperator?: boolean }).isOperator;
     expect([await isOperator(undefined), await isOperator("shop")]).toEqual([false, false]);
@@ -44,25 +44,25 @@ describe("while access is not required", () => {
   });
 });
 
-it("finds a token that was made a moment ago, also while access is open", async () => {
+it("finds a newly created token at once, even while authentication is not required", async () => {
   const service = new MemoryService();
-  const authenticator = deskFor(service);
+  const authenticator = authenticatorFor(service);
   await authenticator.identify(undefined);
   await setting(service, "token:new", { hash: hashOfToken("new"), may: {} });
   expect(await authenticator.find("new")).toMatchObject({ token: "new" });
   expect(await authenticator.find("proxy-token")).toMatchObject({ token: undefined });
 });
 
-it("lets members pass counters on, and nothing that operators do", async () => {
+it("gives the token of cluster members access to all counters, but no operator permission", async () => {
   const service = new MemoryService();
   await setting(service, "access", { may: {} });
-  const member = await deskFor(service).identify(memberToken(OPERATOR));
+  const member = await authenticatorFor(service).identify(memberToken(OPERATOR));
   expect(member).toMatchObject({ isOperator: false });
   expect(rightsOf(member)).toEqual({ read: [""], count: [""], write: [""] });
 });
 
-it("forgets the token of a secret that is not used any more", async () => {
-  const authenticator = deskFor(new MemoryService());
+it("stops accepting the old operator token after the cluster secret is rotated", async () => {
+  const authenticator = authenticatorFor(new MemoryService());
   expect(await authenticator.identify(OPERATOR)).toMatchObject({ isOperator: true });
   const next = operatorToken("the next secret of the cluster");
   authenticator.trust([next]);
@@ -70,40 +70,40 @@ it("forgets the token of a secret that is not used any more", async () => {
   expect(await authenticator.identify(next)).toMatchObject({ isOperator: true });
 });
 
-describe("once access is required", () => {
+describe("once authentication is required", () => {
   async function closed(may: object = {}): Promise<MemoryService> {
     const service = new MemoryService();
     await setting(service, "access", { may });
     return service;
   }
 
-  it("an unknown token is no token, and none has the rights of anybody", async () => {
-    const authenticator = deskFor(await closed({ count: ["views:"] }));
+  it("an unknown token is rejected, and a client without a token gets the anonymous permissions", async () => {
+    const authenticator = authenticatorFor(await closed({ count: ["views:"] }));
     expect(await authenticator.identify("wrong")).toBe("unknown");
     expect(rightsOf(await authenticator.identify(undefined))).toMatchObject({ count: ["views:"], read: [] });
   });
 
-  it("a token has its rights and those of anybody", async () => {
+  it("a token has its own permissions plus those of anonymous clients", async () => {
     const service = await closed({ count: ["views:"] });
     await setting(service, "token:shop", { hash: hashOfToken("shop"), may: { count: ["stock:"] } });
-    expect(await deskFor(service).identify("shop")).toMatchObject({
+    expect(await authenticatorFor(service).identify("shop")).toMatchObject({
       token: "shop",
       permissions: { count: ["stock:", "views:"] },
     });
   });
 
-  it("no keys are named twice, so that a sum over all of them counts each once", async () => {
+  it("overlapping key prefixes of a token are merged, so that a sum counts each key once", async () => {
     const service = await closed({ read: ["shop:public:", "shop:", "news:"], count: ["a"] });
     await setting(service, "token:shop", { hash: hashOfToken("shop"), may: { read: ["shop:", "shop:x"] } });
-    expect(rightsOf(await deskFor(service).identify("shop"))).toMatchObject({
+    expect(rightsOf(await authenticatorFor(service).identify("shop"))).toMatchObject({
       read: ["shop:", "news:"],
       count: ["a"],
     });
   });
 
-  it("a token that was made a moment ago is known at once", async () => {
+  it("a newly created token is accepted at once", async () => {
     const service = await closed();
-    const authenticator = deskFor(service);
+    const authenticator = authenticatorFor(service);
     await authenticator.identify(undefined);
     await setting(service, "token:new", { hash: hashOfToken("new"), may: { read: [""] } });
     expect(await authenticator.identify("new")).toMatchObject({ token: "new" });
@@ -112,7 +112,7 @@ describe("once access is required", () => {
   it("a revoked token is refused within a second", async () => {
     const service = await closed();
     await setting(service, "token:old", { hash: hashOfToken("old"), may: {} });
-    const authenticator = deskFor(service);
+    const authenticator = authenticatorFor(service);
     expect(await authenticator.identify("old")).toMatchObject({ token: "old" });
     await setting(service, "token:old", undefined);
     advanceClock(1_000);
@@ -122,7 +122,7 @@ describe("once access is required", () => {
   it("a revoked token is refused as soon as the cluster view shows the change", async () => {
     const service = await closed();
     await setting(service, "token:old", { hash: hashOfToken("old"), may: {} });
-    const authenticator = deskFor(service);
+    const authenticator = authenticatorFor(service);
     expect(await authenticator.identify("old")).toMatchObject({ token: "old" });
     await setting(service, "token:old", undefined);
     expect(await authenticator.identify("old")).toBe("unknown");
@@ -132,15 +132,15 @@ describe("once access is required", () => {
     const service = await closed();
     await setting(service, "token:past", { hash: hashOfToken("past"), may: {}, ends: Date.now() - 1 });
     await setting(service, "token:later", { hash: hashOfToken("later"), may: {}, ends: Date.now() + 60_000 });
-    const authenticator = deskFor(service);
+    const authenticator = authenticatorFor(service);
     expect(await authenticator.identify("past")).toBe("unknown");
     expect(await authenticator.identify("later")).toMatchObject({ token: "later" });
   });
 
-  it("a node that cannot read its state goes on with what it knew last", async () => {
+  it("a node that cannot read its state keeps accepting its cached tokens", async () => {
     const service = await closed();
     await setting(service, "token:shop", { hash: hashOfToken("shop"), may: {} });
-    const authenticator = deskFor(service);
+    const authenticator = authenticatorFor(service);
     await authenticator.identify("shop");
     service.refuseReads = { kind: "failed", code: "NO_LEADER", detail: "", retryAfterMs: 1 };
     await setting(service, "token:new", { hash: hashOfToken("new"), may: {} });
@@ -148,11 +148,11 @@ describe("once access is required", () => {
     expect(await authenticator.identify("new")).toMatchObject({ code: "NO_LEADER" });
   });
 
-  it("a node that has no state yet knows nobody, and from its first moment with one everybody", async () => {
+  it("a node without a state refuses clients with NO_LEADER, and identifies them once it has a state", async () => {
     const service = await closed();
     const refusal = { kind: "failed", code: "NO_LEADER", detail: "", retryAfterMs: 1 } as const;
     service.refuseReads = refusal;
-    const authenticator = deskFor(service);
+    const authenticator = authenticatorFor(service);
     expect([
       await authenticator.identify(undefined),
       await authenticator.identify(undefined, "latest"),
@@ -161,11 +161,11 @@ describe("once access is required", () => {
     expect(rightsOf(await authenticator.identify(undefined, "latest"))).toMatchObject({ read: [] });
   });
 
-  it("a node that was cut off asks the cluster before it goes by what it knew, but for stale reads", async () => {
+  it("a node with an old state refreshes its tokens with one linearizable read, except for stale reads", async () => {
     const service = await closed();
     await setting(service, "token:shop", { hash: hashOfToken("shop"), may: {} });
     service.about = { ageMs: 60_000 };
-    const authenticator = deskFor(service);
+    const authenticator = authenticatorFor(service);
     const asked = (): number =>
       service.reads.filter(({ consistency }) => consistency === "linearizable").length;
     expect([await authenticator.identify("shop", "latest"), asked()]).toMatchObject([{ token: "shop" }, 0]);
@@ -174,19 +174,19 @@ describe("once access is required", () => {
     expect([await authenticator.identify("shop"), asked()]).toMatchObject([{ token: "shop" }, 1]);
   });
 
-  it("strangers do not make the node ask the cluster for each of their tokens", async () => {
+  it("1,000 concurrent unknown tokens cause at most 3 linearizable reads", async () => {
     const service = await closed();
-    const authenticator = deskFor(service);
+    const authenticator = authenticatorFor(service);
     await Promise.all(Array.from({ length: 1_000 }, (_, at) => authenticator.identify(`guess ${at}`)));
     const asked = service.reads.filter(({ consistency }) => consistency === "linearizable");
     expect(asked.length).toBeLessThanOrEqual(3);
   });
 });
 
-it("remembers when a token was used, and not of strangers", async () => {
+it("records the last use of a known token, and nothing for an unknown token", async () => {
   const service = new MemoryService();
   await setting(service, "token:shop", { hash: hashOfToken("shop"), may: {} });
-  const authenticator = deskFor(service);
+  const authenticator = authenticatorFor(service);
   const began = Date.now();
   await authenticator.identify("shop");
   await authenticator.identify("unheard of");
@@ -194,7 +194,7 @@ it("remembers when a token was used, and not of strangers", async () => {
   expect(authenticator.used.get("shop")).toBeGreaterThanOrEqual(began);
 });
 
-it("knows the latest use of a token that any thread of the node has seen", async () => {
+it("reports the latest use of each token across all threads of the node", async () => {
   const service = new MemoryService();
   await setting(service, "token:shop", { hash: hashOfToken("shop"), may: {} });
   const others = [new Map([["shop", 5]]), new Map([["till", 7]]), new Map([["till", 6]])];

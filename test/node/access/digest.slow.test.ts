@@ -63,13 +63,16 @@ async function routesWithDigest(bench: Bench, own: Headers): Promise<readonly st
 }
 
 describe("the state digest", () => {
-  it.each(["tenant", "writer"])("is hidden from the token %s", async (token) => {
-    const bench = await start("required");
-    expect(await routesWithDigest(bench, bearer(token))).toEqual([]);
-    const reader = await follow(bench, bearer(token));
-    const { status, digests } = await reader.until(latestPicture);
-    expect([status.id, status.digest, digests, reader.violations]).toEqual(["n1", undefined, [], []]);
-  });
+  it.each(["tenant", "writer"])(
+    'is hidden from the token "%s", which may not read all keys',
+    async (token) => {
+      const bench = await start("required");
+      expect(await routesWithDigest(bench, bearer(token))).toEqual([]);
+      const reader = await follow(bench, bearer(token));
+      const { status, digests } = await reader.until(latestPicture);
+      expect([status.id, status.digest, digests, reader.violations]).toEqual(["n1", undefined, [], []]);
+    },
+  );
 
   it.each([
     ["a reader of all keys", "required", bearer("reader")],

@@ -4,7 +4,7 @@ import { add, command, keyed } from "../../state-machine/generators/commands.ts"
 
 afterEach(() => vi.useRealTimers());
 
-it("keeps a count for ten minutes, and then forgets the token", () => {
+it("counts the idempotency keys of each API token for ten minutes, and then drops the count", () => {
   vi.useFakeTimers({ toFake: ["performance"] });
   const counts = new IdempotencyKeyCounts();
   const count = (token: string): void =>

@@ -31,8 +31,8 @@ function send(bench: Bench, path: string, body: object, headers: Headers = {}): 
   return post(bench, path, { body: JSON.stringify(body), headers });
 }
 
-describe("over HTTP", () => {
-  it("allows adding 1 to 100, also to the counter of a period and through a badge", async () => {
+describe("the increment permission over HTTP", () => {
+  it("allows adding 1 to 100, even to a per-day counter or through a badge image", async () => {
     const bench = await publicBench();
     for (const body of [{}, { by: 100 }, { per: "day", zone: "Europe/Berlin" }])
       expect((await send(bench, PAGE, body)).status).toBe(200);
@@ -103,19 +103,19 @@ it.each<[object, boolean]>([
   [{ resolved: [] }, false],
   [{ futureOption: true }, false],
   [{ kind: "resizeHold" }, false],
-])("an add with %j is allowed: %s", (fields, isAllowed) => {
+])("the increment permission allows an add with the extra fields %j: %s", (fields, isAllowed) => {
   const operation = { kind: "add", key: "views:a", by: 1n, ...fields } as Operation;
   expect(unmet(VIEWS, needsOfOperation(operation)) === undefined).toBe(isAllowed);
 });
 
-it("does not count changes that another permission allows towards the total", () => {
+it("the increment permission's limit on a batch's total ignores adds that another permission allows", () => {
   const changes = ["stock:a", "views:a"].map((key) => ({ kind: "add", key, by: 100n }) as const);
   expect(
     unmet({ ...VIEWS, count: ["stock:"] }, needsOfOperation({ kind: "batch", changes })),
   ).toBeUndefined();
 });
 
-describe("on the Redis port", () => {
+describe("the increment permission on the Redis port", () => {
   async function run(
     ...commands: readonly string[]
   ): Promise<{ replies: string; value: bigint | undefined }> {
@@ -143,7 +143,7 @@ describe("on the Redis port", () => {
   });
 });
 
-it("cannot be granted before every member knows it", async () => {
+it("granting the increment permission fails with UPGRADE_PENDING before cluster version 4", async () => {
   const bench = makeBench();
   const headers = { Authorization: `Bearer ${OPERATOR}`, "Content-Type": "application/json" };
   const open = async (): Promise<Response> =>

@@ -102,7 +102,7 @@ const TOKEN_REQUESTS: typeof REQUESTS = [
   ["DELETE /v1/tokens/kept"],
 ];
 
-describe("over HTTP", () => {
+describe("over HTTP, at a node that has missed a change of the access rules", () => {
   it.for([...REQUESTS, ...TOKEN_REQUESTS])(
     "a revoked token is refused: %s %o %o",
     async ([request, body, headers]) => {
@@ -137,7 +137,7 @@ describe("over HTTP", () => {
     expect(await response.text()).not.toContain("data:");
   });
 
-  it("the writes of another token count once each, in their order", async () => {
+  it("concurrent writes with a token that is still valid count once each, in order", async () => {
     const node = await startNode({});
     const send = serveHttp(node);
     await node.changeUnnoticed("token:revoked", undefined);
@@ -151,8 +151,8 @@ describe("over HTTP", () => {
   it.each([
     ["the operator token", OPERATOR, [OPERATOR], "OVERLOADED"],
     ["a token at a node without a secret", "kept", [], "OVERLOADED"],
-    ["no other token", "kept", [OPERATOR], "NO_LEADER"],
-  ])("a backup without a majority is for %s", async (_, token, operators, code) => {
+    ["no ordinary token at a node with a secret", "kept", [OPERATOR], "NO_LEADER"],
+  ])("a backup without a quorum is open to %s", async (_, token, operators, code) => {
     const node = await startNode({});
     const send = serveHttp(node, operators);
     await send(token, "GET /v1/counters/a");
@@ -217,7 +217,7 @@ describe("a restarted node with an unapplied revocation", () => {
   });
 });
 
-describe("on the Redis port", () => {
+describe("on the Redis port, at a node that has missed a change of the access rules", () => {
   /** Returns a function that sends commands in one packet. Errors are reduced to their code. */
   async function connect(node: OutdatedNode) {
     const server = await serveMemory({ service: node });
@@ -253,7 +253,7 @@ describe("on the Redis port", () => {
     expect(node.index).toBe(index);
   });
 
-  it("a restarted node with an unapplied revocation verifies no token", async () => {
+  it("AUTH fails with CLUSTERDOWN after a restart with an unapplied revocation", async () => {
     const node = await startNode({});
     Object.assign(node, { isCutOff: true, isBehindOwnLog: true });
     expect(await (await connect(node))("AUTH revoked")).toEqual(["-CLUSTERDOWN"]);

@@ -17,8 +17,8 @@ function may(permissions: Permissions, operation: Operation): boolean {
   return unmet(permissions, needsOfOperation(operation)) === undefined;
 }
 
-describe("a right", () => {
-  it("is for the keys that begin with one of its prefixes", () => {
+describe("a permission", () => {
+  it("covers only the keys that begin with one of its prefixes", () => {
     const permissions = { count: ["stock:", "views:"] };
     expect(may(permissions, add("stock:apples"))).toBe(true);
     expect(may(permissions, add("views:"))).toBe(true);
@@ -26,13 +26,13 @@ describe("a right", () => {
     expect(may(permissions, add("Stock:apples"))).toBe(false);
   });
 
-  it("to write includes the right to count, and not the other way round", () => {
+  it("to write includes the permission to count, but not the reverse", () => {
     expect(may({ write: ["a"] }, add("a"))).toBe(true);
     expect(may({ count: ["a"] }, set("a"))).toBe(false);
     expect(may({ count: ["a"] }, { kind: "expire", key: "a", expiry: undefined })).toBe(false);
   });
 
-  it("is needed for each part of a batch and a list", () => {
+  it("is needed for every key of a batch or a transaction, including watched keys", () => {
     const changes = [add("a:1"), add("b:1")] as never;
     expect(may({ count: ["a:"] }, { kind: "batch", changes })).toBe(false);
     expect(may({ count: ["a:", "b:"] }, { kind: "batch", changes })).toBe(true);
@@ -43,7 +43,7 @@ describe("a right", () => {
     expect(may({ count: ["a:"], read: ["b:"] }, watching as never)).toBe(false);
   });
 
-  it("for any key opens a session", () => {
+  it("to count on at least one prefix is needed to open a session", () => {
     expect(may({ count: ["a"] }, { kind: "openSession" })).toBe(true);
     expect(may({ count: [] }, { kind: "openSession" })).toBe(false);
     expect(may({ read: [""] }, { kind: "openSession" })).toBe(false);
@@ -60,7 +60,7 @@ describe("a right", () => {
     expect(may({ read: [""], count: ["b"] }, operation)).toBe(true);
   });
 
-  it("tells what is allowed when more was asked for", () => {
+  it("error lists the prefixes that the token may use, or names the missing permission", () => {
     const shop = { permissions: { count: ["stock:", "views:"] }, token: "shop" };
     expect(refusalText(shop, { permission: "count", start: "x" })).toBeMessage(
       "token with other prefixes",
@@ -74,11 +74,11 @@ describe("a right", () => {
   });
 });
 
-describe("a question", () => {
+describe("a query", () => {
   const reads = (prefix: string, query: Parameters<typeof needsOfQuery>[0]): boolean =>
     unmet({ read: [prefix] }, needsOfQuery(query)) === undefined;
 
-  it("needs the right to everything that it could show", () => {
+  it("needs the read permission for every key that it could return", () => {
     expect(reads("a:", { kind: "get", key: "a:1" })).toBe(true);
     expect(reads("a:", { kind: "getMany", keys: ["a:1", "b:1"] })).toBe(false);
     expect(reads("a:", { kind: "sum", prefix: "a", depth: 0, limit: 1 })).toBe(false);
@@ -93,7 +93,7 @@ describe("a question", () => {
     expect(reads("a:", query)).toBe(true);
   });
 
-  it("with a glob needs the right to what both it and the prefix allow", () => {
+  it("with a glob is allowed if either its glob or its prefix keeps it within the readable keys", () => {
     const scan = { kind: "scan", order: "key", after: undefined, limit: 1 } as const;
     expect(reads("a:", { ...scan, prefix: "", match: "a:*" })).toBe(true);
     expect(reads("a:", { ...scan, prefix: "a:", match: "*1" })).toBe(true);
@@ -101,13 +101,13 @@ describe("a question", () => {
   });
 });
 
-describe("whatever the rights", () => {
+describe("for random keys and permissions", () => {
   const key = fc.string({ unit: fc.constantFrom("a", "b", ":"), minLength: 1, maxLength: 4 });
   const prefixes = fc.array(fc.string({ unit: fc.constantFrom("a", "b", ":"), maxLength: 3 }), {
     maxLength: 3,
   });
 
-  it("a change is allowed exactly if one of the prefixes is the beginning of its key", () => {
+  it("a write is allowed if and only if its key begins with a permitted prefix", () => {
     fc.assert(
       fc.property(key, prefixes, prefixes, (name, count, write) => {
         const begins = (list: readonly string[]): boolean =>
@@ -118,7 +118,7 @@ describe("whatever the rights", () => {
     );
   });
 
-  it("everything allows everything", () => {
+  it("the full set of permissions allows adding to and setting any key", () => {
     fc.assert(fc.property(key, (name) => may(EVERYTHING, add(name)) && may(EVERYTHING, set(name))));
   });
 });

@@ -71,7 +71,7 @@ describe("the rate limit", () => {
   });
 
   it.each(["AUTH a", "auth user a", "HELLO 2 AUTH user a", "HELLO 2 SETNAME auth AUTH user a"])(
-    "lets %s in from an address that has reached it",
+    "accepts %s from an address that has exhausted its limit",
     async (signIn) => {
       const { connect } = await start({ count: [""] }, 2);
       expect(await connect()("INCR k", "INCR k", "INCR k")).toEqual([":1", ":2", REFUSED]);
@@ -81,7 +81,7 @@ describe("the rate limit", () => {
     },
   );
 
-  it("charges invented tokens to the address", async () => {
+  it("counts AUTH attempts with unknown tokens against the client's address", async () => {
     const { connect } = await start({}, 2);
     expect(await connect()("AUTH x", "AUTH y", "AUTH z")).toEqual(["-WRONGPASS", "-WRONGPASS", REFUSED]);
   });

@@ -67,7 +67,7 @@ describe("a token with a rate limit", () => {
     expect((await get(bench, "/metrics", bearer("a"))).status).toBe(200);
   });
 
-  it("is told in the fast lane what is left and how long to wait", async () => {
+  it("gets RateLimit headers, and Retry-After when it is refused, on the HTTP fast path", async () => {
     const bench = makeBench();
     await addTokens(bench.service, { a: { rateLimit: { requests: 1, seconds: 3_600 } } });
     const server = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
@@ -112,8 +112,8 @@ describe("a token with a rate limit", () => {
   });
 });
 
-describe("the streams of a node", () => {
-  it("go to a tenant only while it holds fewer than remain free, whichever token it uses", async () => {
+describe("the limit on a node's watch streams", () => {
+  it("refuses a tenant that already holds as many streams as remain free, across all its tokens", async () => {
     const bench = makeBench({ watch: { watchersMax: 4 } });
     await addTokens(bench.service, {
       a1: { tenant: "a" },

@@ -63,8 +63,8 @@ function leaders(...urls: readonly (string | WriteResult)[]): void {
   };
 }
 
-describe("a write at a node that forwards", () => {
-  it("is done by the leader, whose whole answer comes back", async () => {
+describe("a write that a follower forwards over HTTP", () => {
+  it("is applied by the leader, whose status, headers and body reach the client", async () => {
     const leader = await startLeader();
     leaders(leader.url);
     const headers = { "Idempotency-Key": '"k 1"', "X-Request-Id": "r-17" };
@@ -88,7 +88,7 @@ describe("a write at a node that forwards", () => {
     expect([leader.service.index, follower.service.index]).toEqual([4, 0]);
   });
 
-  it("says who passed it on, keeps its path as it was sent, and uses connections again", async () => {
+  it("carries Raftally-Forwarded-By, keeps its encoded path, and reuses connections", async () => {
     const leader = await fake(counted);
     leaders(leader.url);
     const body = '{"operations":[{"key":"ä"}]}';
@@ -110,7 +110,7 @@ describe("a write at a node that forwards", () => {
     expect(paths).toEqual(["/base/v1/counters/a%2Fb%20c/increment"]);
   });
 
-  it("is passed on as it was read: a leader of an older version knows neither the mark nor the type", async () => {
+  it("is sent as application/json without a byte order mark or an Origin header, for older leaders", async () => {
     const leader = await fake(counted);
     leaders(leader.url);
     const page = { Origin: "http://127.0.0.1:4000", "Content-Type": "text/plain;charset=UTF-8" };
@@ -122,7 +122,7 @@ describe("a write at a node that forwards", () => {
     expect(leader.asked[1]?.headers).not.toHaveProperty("content-type");
   });
 
-  it("is done once each, however many come at the same time", async () => {
+  it("is applied exactly once among many concurrent writes", async () => {
     const leader = await startLeader();
     leaders(leader.url);
     const answers = await Promise.all(Array.from({ length: cases(600) }, () => post(follower, INCREMENT)));
@@ -131,7 +131,7 @@ describe("a write at a node that forwards", () => {
   });
 
   it.each<ErrorCode>(["LIMIT_REACHED", "OVERLOADED", "STATE_DIVERGED"])(
-    "is refused with the leader's own words for %s",
+    "returns the leader's %s error unchanged, without a retry",
     async (code) => {
       const leader = await fake(problem(code, { retryAfterMs: 70 }, { "Retry-After": "1" }));
       leaders(leader.url);
@@ -142,7 +142,7 @@ describe("a write at a node that forwards", () => {
     },
   );
 
-  it("that another node passed on already is redirected, and never goes round in circles", async () => {
+  it("is redirected instead if another node has already forwarded it", async () => {
     const leader = await fake(counted);
     leaders(leader.url);
     const response = await post(follower, INCREMENT, { headers: { "Raftally-Forwarded-By": "n3" } });
@@ -151,12 +151,12 @@ describe("a write at a node that forwards", () => {
     expect(leader.asked.length).toBe(0);
   });
 
-  it("is answered by the node itself if that leads", async () => {
+  it("is served locally if the node is the leader", async () => {
     const response = await post(follower, INCREMENT);
     expect([response.status, response.headers.get("raftally-forwarded-by")]).toEqual([200, null]);
   });
 
-  it("that is wrong is refused without bothering the leader", async () => {
+  it("is refused without a request to the leader if its body is invalid", async () => {
     const leader = await fake(counted);
     leaders(leader.url);
     await expectRefusal(await post(follower, INCREMENT, { body: '{"by":0.5}' }), "INVALID_BODY");
@@ -165,14 +165,14 @@ describe("a write at a node that forwards", () => {
 });
 
 describe("when the leader cannot be reached", () => {
-  it("a write goes to the next one, without a key, for nothing was sent", async () => {
+  it("a write is forwarded to the next leader even without an idempotency key, because nothing was sent", async () => {
     const leader = await startLeader();
     leaders(await deadUrl(), leader.url);
     expect((await post(follower, INCREMENT)).status).toBe(200);
     expect(leader.service.counter("hits")?.value).toBe(1n);
   });
 
-  it("a write is done by the node itself if it leads by then", async () => {
+  it("a write is applied locally if the forwarding node has become the leader", async () => {
     const dead = await deadUrl();
     follower.service.instead = async () => {
       follower.service.instead = undefined;
@@ -182,7 +182,7 @@ describe("when the leader cannot be reached", () => {
     expect(follower.service.counter("hits")?.value).toBe(1n);
   });
 
-  it("a write ends as surely not done once it was held long enough", async () => {
+  it("a write fails with NO_LEADER once its time to wait for a leader is over", async () => {
     forwardWithin(100, 60_000);
     const url = await deadUrl();
     leaders(url);
@@ -190,15 +190,15 @@ describe("when the leader cannot be reached", () => {
     expect(detail).toBeMessage("leader is down", url, /n\d+/);
   });
 
-  it("a write ends in the node's own words if it finds no leader any more", async () => {
+  it("a write fails with the forwarding node's own NO_LEADER error if it no longer knows a leader", async () => {
     const none = { kind: "failed", code: "NO_LEADER", detail: "None.", retryAfterMs: 9 } as const;
     leaders(await deadUrl(), none);
     await expectRefusal(await post(follower, INCREMENT), "NO_LEADER", "None.");
   });
 });
 
-describe("when the leader leads no more", () => {
-  it("a write follows it to the one that does", async () => {
+describe("when the target of a forwarded write is no longer the leader", () => {
+  it("the write follows the redirect to the new leader", async () => {
     const next = await startLeader();
     const extra = { leader: { id: "n3", url: next.url } };
     const former = await fake((incoming, outgoing) =>
@@ -209,7 +209,7 @@ describe("when the leader leads no more", () => {
     expect([former.asked.length, next.service.counter("hits")?.value]).toEqual([1, 1n]);
   });
 
-  it("a write is not sent to and fro between two who point at each other", async () => {
+  it("the write fails with NO_LEADER instead of looping between two nodes that redirect to each other", async () => {
     forwardWithin(100, 60_000);
     const urls: string[] = [];
     const pointTo =
@@ -231,7 +231,7 @@ describe("when the leader leads no more", () => {
   });
 
   it.each<ErrorCode>(["SHUTTING_DOWN", "NO_LEADER"])(
-    "and says %s, a write goes to the next one",
+    "and responds with %s, the write goes to the next leader",
     async (code) => {
       const next = await startLeader();
       const former = await fake(problem(code));
@@ -241,7 +241,7 @@ describe("when the leader leads no more", () => {
     },
   );
 
-  it("and nobody takes over, the caller gets its refusal", async () => {
+  it("and no new leader appears, the client gets the former leader's SHUTTING_DOWN error", async () => {
     forwardWithin(100, 60_000);
     const former = await fake(problem("SHUTTING_DOWN"));
     leaders(former.url);
@@ -250,7 +250,7 @@ describe("when the leader leads no more", () => {
   });
 });
 
-describe("when the answer is lost after the request was sent", () => {
+describe("when the leader's response to a forwarded write is lost", () => {
   const short: Answer = (_, outgoing) => {
     outgoing.writeHead(200, { "Content-Length": "100" });
     outgoing.write('{"value":', () => outgoing.destroy());
@@ -260,21 +260,24 @@ describe("when the answer is lost after the request was sent", () => {
     ["the connection breaks", hangUp],
     ["the answer breaks off", short],
     ["no answer comes", silence],
-  ])("because %s, a write without a key is sent once, and its outcome is unknown", async (_, answer) => {
-    forwardWithin(100, brief(1_000));
-    const leader = await fake(answer, counted);
-    leaders(leader.url);
-    const response = await post(follower, INCREMENT);
-    const { detail } = await expectRefusal(response, "OUTCOME_UNKNOWN");
-    expect(detail).toBeMessage("response lost", "n2", leader.url, /[^:]+$/);
-    expect(leader.asked.length).toBe(1);
-  });
+  ])(
+    "because %s, a write without an idempotency key is not resent, and its outcome is unknown",
+    async (_, answer) => {
+      forwardWithin(100, brief(1_000));
+      const leader = await fake(answer, counted);
+      leaders(leader.url);
+      const response = await post(follower, INCREMENT);
+      const { detail } = await expectRefusal(response, "OUTCOME_UNKNOWN");
+      expect(detail).toBeMessage("response lost", "n2", leader.url, /[^:]+$/);
+      expect(leader.asked.length).toBe(1);
+    },
+  );
 
   it.each([
     ["the connection breaks", hangUp],
     ["the answer breaks off", short],
-    ["the leader cannot say what came of it", problem("OUTCOME_UNKNOWN")],
-  ])("because %s, a write with a key is sent again, at whoever leads then", async (_, answer) => {
+    ["the leader reports OUTCOME_UNKNOWN", problem("OUTCOME_UNKNOWN")],
+  ])("because %s, a write with an idempotency key is resent to the current leader", async (_, answer) => {
     const first = await fake(answer);
     const next = await startLeader();
     leaders(first.url, next.url);
@@ -282,7 +285,7 @@ describe("when the answer is lost after the request was sent", () => {
     expect([first.asked.length, next.service.counter("hits")?.value]).toEqual([1, 1n]);
   });
 
-  it("a place in a session is as good as a key", async () => {
+  it("a write with a session sequence number is resent, like a write with an idempotency key", async () => {
     const first = await fake(hangUp, counted);
     leaders(first.url);
     const headers = { "Raftally-Session": "id=1, seq=1, first=1" };
@@ -290,7 +293,7 @@ describe("when the answer is lost after the request was sent", () => {
     expect(first.asked.length).toBe(2);
   });
 
-  it("a write with a key leaves a leader that is silent as soon as another one leads", async () => {
+  it("a write with an idempotency key is resent as soon as a new leader replaces the silent one", async () => {
     const paused = await fake(silence);
     const next = await startLeader();
     follower.service.instead = async () => {
@@ -304,7 +307,7 @@ describe("when the answer is lost after the request was sent", () => {
     expect(next.service.counter("hits")?.value).toBe(1n);
   });
 
-  it("a refusal that does not hold for the lost attempt is not passed off as the outcome", async () => {
+  it("the client gets OUTCOME_UNKNOWN if the retry is refused with INVALID_BODY", async () => {
     // Long enough for a second attempt on a busy machine.
     forwardWithin(brief(1_000), 60_000);
     const leader = await fake(hangUp, problem("INVALID_BODY"));
@@ -313,14 +316,14 @@ describe("when the answer is lost after the request was sent", () => {
     expect(detail).toBeMessage("retry refused");
   });
 
-  it("a refusal of the counters themselves holds for every attempt", async () => {
+  it("the client gets LIMIT_REACHED from the retry, because that result covers all attempts", async () => {
     const leader = await fake(hangUp, problem("LIMIT_REACHED"));
     leaders(leader.url);
     const response = await post(follower, INCREMENT, KEYED);
     expect(await response.json()).toMatchObject({ code: "LIMIT_REACHED" });
   });
 
-  it("not even this node's own refusal is passed off as the outcome", async () => {
+  it("the client gets OUTCOME_UNKNOWN instead of NO_LEADER if the retry finds no leader", async () => {
     forwardWithin(100, 60_000);
     const first = await fake(hangUp);
     leaders(first.url, { kind: "failed", code: "NO_LEADER", detail: "None.", retryAfterMs: 9 });
@@ -328,11 +331,11 @@ describe("when the answer is lost after the request was sent", () => {
   });
 });
 
-describe("a change of the cluster at a node that forwards", () => {
+describe("a cluster administration request at a follower that forwards over HTTP", () => {
   const asked = (leader: FakePeer): readonly (string | undefined)[] =>
     leader.asked.map(({ method }) => method);
 
-  it("is passed on, whatever its method, and so is the question how the leader sees the members", async () => {
+  it("is forwarded to the leader for DELETE, PATCH, POST, and GET with from=leader", async () => {
     const leader = await fake(counted);
     const redirect = { kind: "redirect", leader: N2, url: leader.url } as const;
     leadsAt(leader.url);
@@ -361,7 +364,7 @@ describe("a change of the cluster at a node that forwards", () => {
     expect(asked(leader)).toEqual(["DELETE"]);
   });
 
-  it("leaves reads and probes to the node that was asked", async () => {
+  it("is served locally if it is a plain read or a health probe", async () => {
     leaders(await deadUrl());
     for (const path of ["/v1/counters", "/v1/cluster", "/v1/cluster/members", "/livez", "/readyz"]) {
       expect((await follower.api.request(path)).status).toBe(200);
@@ -369,8 +372,8 @@ describe("a change of the cluster at a node that forwards", () => {
   });
 });
 
-describe("a form of another service, at a node that does not forward", () => {
-  it("waits for the next leader once one was reached: the way is there, and only the leader is gone", async () => {
+describe("a write to the compatibility route /increment, at a follower that normally redirects", () => {
+  it("is forwarded to the next leader after a failover, if forwarding has worked before", async () => {
     follower = makeBench({ forwardHoldMs: 10_000, forwardAnswerMs: 60_000 });
     const [gone, next] = [await startLeader(), await startLeader()];
     const body = '{"key":"a","value":1}';
@@ -382,7 +385,7 @@ describe("a form of another service, at a node that does not forward", () => {
     expect(next.service.counter("a")?.value).toBe(1n);
   });
 
-  it("is redirected where another node's URL leads back here, though once this node led meanwhile", async () => {
+  it("is redirected if the leader's URL points back at this node, even after the node briefly led", async () => {
     follower = makeBench({ forwardHoldMs: 10_000, forwardAnswerMs: 60_000 });
     const server = await serveApi(follower.api, { host: "127.0.0.1", port: 0 });
     cleanups.push(() => server.close(0));
@@ -397,7 +400,7 @@ describe("a form of another service, at a node that does not forward", () => {
     expect([response.status, response.headers.get("location")]).toEqual([307, `${own}/increment`]);
   });
 
-  it("is not sent on to anybody once it may have been carried out", async () => {
+  it("fails with OUTCOME_UNKNOWN and is not resent if the leader's response is lost", async () => {
     follower = makeBench({ forwardHoldMs: 10_000, forwardAnswerMs: 60_000 });
     const lost = await fake(hangUp);
     leaders(lost.url, await deadUrl());

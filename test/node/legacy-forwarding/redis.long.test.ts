@@ -5,7 +5,7 @@ import { MemoryService } from "../../api/kits/memory-service.ts";
 import { COMMON_CASES, expectSameReplies, LARGE_TRANSACTION } from "../../redis/same-replies.ts";
 import { serveMemory } from "../../redis/service.ts";
 
-it("gives Redis clients the leader's replies, except for the largest transactions", async () => {
+it("a follower that forwards over HTTP gives Redis clients the leader's replies, but refuses huge transactions", async () => {
   const bench = makeBench();
   const api = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
   onTestFinished(() => api.close(0));

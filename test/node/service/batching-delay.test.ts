@@ -12,30 +12,33 @@ function bundleOf(writes: number): BatchingDelay {
   return gathering;
 }
 
-describe("gathering", () => {
-  it.each([0, 1, 15])("is over at once after a bundle of %i, with that one on its way or not", (writes) => {
-    const gathering = writes === 0 ? new BatchingDelay() : bundleOf(writes);
-    expect(gathering.isOver({ waiting: 1, inFlight: true }, 100)).toBe(true);
-    expect(gathering.isOver({ waiting: 1, inFlight: false }, 100)).toBe(true);
-  });
+describe("the delay that batches writes", () => {
+  it.each([0, 1, 15])(
+    "is skipped after a small batch of %i writes, even if that batch is still in flight",
+    (writes) => {
+      const gathering = writes === 0 ? new BatchingDelay() : bundleOf(writes);
+      expect(gathering.isOver({ waiting: 1, inFlight: true }, 100)).toBe(true);
+      expect(gathering.isOver({ waiting: 1, inFlight: false }, 100)).toBe(true);
+    },
+  );
 
-  it("waits for the answers to a bundle of many, although as many wait already", () => {
+  it("lasts while a large batch is in flight, even if as many new writes are waiting", () => {
     const gathering = bundleOf(64);
     expect(gathering.isOver({ waiting: 64, inFlight: true }, 109.9)).toBe(false);
     expect(gathering.isOver({ waiting: 64, inFlight: false }, 109.9)).toBe(true);
   });
 
-  it("does not wait for a bundle that is on its way for 10 ms", () => {
+  it("stops waiting for a batch that has been in flight for 10 ms", () => {
     expect(bundleOf(64).isOver({ waiting: 60, inFlight: true }, 110)).toBe(true);
   });
 
-  it("is over once fifteen of sixteen are here again", () => {
+  it("ends once the waiting writes reach 15/16 of the previous batch's size", () => {
     const gathering = bundleOf(64);
     expect(gathering.isOver({ waiting: 59, inFlight: false }, 101)).toBe(false);
     expect(gathering.isOver({ waiting: 60, inFlight: false }, 101)).toBe(true);
   });
 
-  it("waits for 5 ms for those that do not come back, from when nothing else kept the bundle", () => {
+  it("waits at most 5 ms for more writes after the previous batch has completed", () => {
     const gathering = bundleOf(64);
     expect(gathering.isOver({ waiting: 10, inFlight: true }, 104)).toBe(false);
     expect(gathering.isOver({ waiting: 10, inFlight: false }, 105)).toBe(false);
@@ -43,7 +46,7 @@ describe("gathering", () => {
     expect(gathering.isOver({ waiting: 11, inFlight: false }, 110)).toBe(true);
   });
 
-  it("keeps what waits for 15 ms at most, whatever else happens", () => {
+  it("never holds a write for more than 15 ms", () => {
     const looks = fc.array(fc.record({ inFlight: fc.boolean(), waiting: fc.nat(63) }), { maxLength: 20 });
     fc.assert(
       fc.property(looks, fc.integer({ min: FROM, max: 1_000 }), (seen, writes) => {
@@ -55,7 +58,7 @@ describe("gathering", () => {
     );
   });
 
-  it("ends within 15 ms and a look where only a timer looks, at any phase of it", () => {
+  it("ends within 15 ms plus one interval if only a 5 ms timer polls it", () => {
     for (let phase = 0; phase < 5; phase++) {
       const gathering = bundleOf(64);
       let nowMs = 100 + phase;
@@ -64,11 +67,11 @@ describe("gathering", () => {
     }
   });
 
-  it("does not keep a lone write long after a burst", () => {
+  it("does not hold a single write that arrives long after a burst", () => {
     expect(bundleOf(64).isOver({ waiting: 1, inFlight: false }, 60_000)).toBe(true);
   });
 
-  it("ends by itself where fewer and fewer come: each bundle is waited for by less than the one before", () => {
+  it("requires fewer writes for each successive batch, so that it turns off as the load falls", () => {
     const gathering = new BatchingDelay();
     let writes = 1_000;
     let bundles = 0;

@@ -37,8 +37,8 @@ async function valuesOf(results: readonly ReturnType<Bundler["write"]>[]): Promi
   });
 }
 
-describe("the writes of one turn", () => {
-  it("are applied without one that must not enter the log", async () => {
+describe("the writes of one event loop turn", () => {
+  it("are applied even if one of them is invalid, and only that write fails", async () => {
     const bundler = new Bundler(new Machine().take);
     const writes = [add("a"), add("a", 2n ** 63n), add("a")].map((one) => bundler.write(one));
     expect(await valuesOf(writes)).toMatchObject([
@@ -48,7 +48,7 @@ describe("the writes of one turn", () => {
     ]);
   });
 
-  it("share a bundle, and each gets its own result", async () => {
+  it("share one batch, and each gets its own result", async () => {
     const machine = new Machine();
     const bundler = new Bundler(machine.take);
     const writes = [add("a"), add("b", 5n), add("a"), add("a", 7n), add("a")].map((one) =>
@@ -65,7 +65,7 @@ describe("the writes of one turn", () => {
     expect(await valuesOf([bundler.write(add("a"))])).toEqual([[11n, 2]]);
   });
 
-  it("share as many bundles as they need, at most 2,048 to each", async () => {
+  it("are split into batches of at most 2,048 commands", async () => {
     const machine = new Machine();
     const bundler = new Bundler(machine.take);
     const results = await valuesOf(Array.from({ length: 5_000 }, () => bundler.write(add("a"))));
@@ -75,7 +75,7 @@ describe("the writes of one turn", () => {
     expect(machine.bundles.map(({ commands }) => commands)).toEqual([2_048, 2_048, 904]);
   });
 
-  it("share a bundle only up to a quarter of a mebibyte", async () => {
+  it("are split into batches of at most 256 KiB", async () => {
     const machine = new Machine();
     const bundler = new Bundler(machine.take);
     const changes = Array.from({ length: 1_000 }, (_, at) => ({
@@ -90,7 +90,7 @@ describe("the writes of one turn", () => {
   });
 });
 
-it("admits the commands of one call all or none, and locates each of them among other callers' writes", async () => {
+it("accepts or refuses the commands of one call together, and returns their own results from a shared batch", async () => {
   const bundler = new Bundler(new Machine().take);
   const [, invalid, second] = await Promise.all([
     bundler.writeAll([add("a"), add("a"), add("a")]),
@@ -103,13 +103,13 @@ it("admits the commands of one call all or none, and locates each of them among 
   ).toMatchObject([{ results: [{ key: "b", value: 1n }] }, { results: [{ key: "a", value: 4n }] }]);
 });
 
-it("gives all callers of a bundle its refusal", async () => {
+it("returns the error of a refused batch to every write in it", async () => {
   const refusal = { kind: "failed", code: "NO_LEADER", detail: "nobody leads", retryAfterMs: 500 } as const;
   const bundler = new Bundler((_, answer) => answer(refusal));
   expect(await valuesOf([bundler.write(add("a")), bundler.write(add("b"))])).toEqual([refusal, refusal]);
 });
 
-it("waits after a full bundle until it was taken, and gathers meanwhile", async () => {
+it("collects new writes into one batch until the previous full batch has been accepted", async () => {
   const machine = new Machine();
   let taken: () => void = () => undefined;
   const bundler = new Bundler((bundle, answer, isFull) => {
@@ -130,7 +130,7 @@ it("waits after a full bundle until it was taken, and gathers meanwhile", async 
   expect(await valuesOf(writes)).toEqual([2_049n, 2_050n, 2_051n, 2_052n, 2_053n].map((value) => [value, 2]));
 });
 
-it("waits after a bundle of many for their answers, and then for as many again, but not for long", async () => {
+it("sends the next batch once a large batch has its responses, and a small batch after a short delay", async () => {
   const sent: number[] = [];
   const answers: (() => void)[] = [];
   const bundler = new Bundler(({ commands }, answer) => {

@@ -29,7 +29,7 @@ describe("a calendar period", () => {
     // The clocks go back by two hours, and from 03:45 to 02:45.
     ["hour antarctica/troll", "2026-10-25T02:30Z", "2026-10-25T02b 2026-10-25T02:00:00 2026-10-25T03:00:00"],
     ["hour pacific/chatham", "2026-04-04T15:05Z", "2026-04-05T03b 2026-04-04T14:15:00 2026-04-04T15:15:00"],
-  ])("is found for %s at %s", (per, timestamp, expected) => {
+  ])("has the expected name, start and end for %s at %s", (per, timestamp, expected) => {
     expect(describePeriod(per, timestamp)).toBe(expected);
   });
 });
@@ -52,11 +52,11 @@ describe("a billing month", () => {
       "2026-10-25T01:15Z",
       "2026-10@25T023000 2026-10-25T00:30:00 2026-11-25T01:30:00",
     ],
-  ])("is found for %s at %s", (anchor, timestamp, expected) => {
+  ])("has the expected name, start and end for the anchor %s at %s", (anchor, timestamp, expected) => {
     expect(describePeriod(`month ${anchor}`, timestamp)).toBe(expected);
   });
 
-  it("is offered with the months that a clock within a day can be in, and the month before them", () => {
+  it("has as candidates all months within a day of the given time, and the month before them", () => {
     const names = (timestamp: string) =>
       periodsAround("month utc 15T120000", Date.parse(timestamp)).map(({ name }) => name.slice(0, 7));
     expect(names("2026-03-14T11:59:59Z")).toEqual(["2026-01", "2026-02"]);
@@ -160,7 +160,7 @@ function nextClockChange(zone: string, time: number): number {
   return noon + high * HOUR;
 }
 
-describe("every period", () => {
+describe("a random period in a random time zone", () => {
   const situations = fc
     .record({
       unit: fc.constantFrom(...PERIOD_UNITS, "billing" as const, "billing" as const),
@@ -190,7 +190,7 @@ describe("every period", () => {
       return { unit: "month" as const, zone, time, anchor: day + reading.slice(10, 19).replaceAll(":", "") };
     });
 
-  it("has the name, start and end that reading the zone's clocks gives", () => {
+  it("has the same name, start and end as in a model that reads the zone's local time", () => {
     fc.assert(
       fc.property(situations, ({ unit, zone, anchor, time }) => {
         const per = perOf(unit, zone, anchor);

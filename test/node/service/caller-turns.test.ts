@@ -22,14 +22,14 @@ function setUp(load = createStateLoad()) {
   return { load, turns, started, send, names: () => started.map(({ name }) => name).join(" ") };
 }
 
-it("starts all work of a caller that is alone", () => {
+it("starts all requests of a client at once if no other client is active", () => {
   const { send, started, load } = setUp();
   recordActivity(load.tenants, "a", Date.now());
   send("a", 100, 128);
   expect(started).toHaveLength(100);
 });
 
-it("starts a caller's work by weight and in order, and lets other callers pass", async () => {
+it("limits a client's running requests by weight and keeps their order, without delaying other clients", async () => {
   const { send, started, names } = setUp();
   send("b", 1, 1);
   send("a", 5, 128);
@@ -41,7 +41,7 @@ it("starts a caller's work by weight and in order, and lets other callers pass",
   expect(names()).toBe("b0 a0 a1 c0 a2 a3");
 });
 
-it("sees a caller of another thread, and a tenant of another node, for 3 s", async () => {
+it("counts a client of another thread, or a tenant of another node, as active for 3 s", async () => {
   for (const where of ["thread", "node"]) {
     const { turns, load } = setUp();
     if (where === "thread") setUp(load).send("b", 1, 1);
@@ -54,7 +54,7 @@ it("sees a caller of another thread, and a tenant of another node, for 3 s", asy
   }
 });
 
-it("starts one more turn whenever the running work stalls, and all work once the caller is alone", async () => {
+it("starts another queued request whenever the running ones stall, and all once no other client is active", async () => {
   const { send, started } = setUp();
   send("b", 1, 1);
   send("a", 100, 256);
@@ -67,7 +67,7 @@ it("starts one more turn whenever the running work stalls, and all work once the
   expect([started.length, vi.getTimerCount()]).toEqual([1 + 100, 0]);
 });
 
-it("rejects a long queue of work that throws at once", async () => {
+it("rejects each of 10,000 queued requests that throw synchronously with its own error", async () => {
   const { send, started, turns } = setUp();
   send("b", 1, 1);
   send("a", 1, 256);

@@ -9,7 +9,7 @@ function takeAll(budget: DescriptorBudget, port: ClientPort): number {
   return taken;
 }
 
-it("keeps a port's own pool from a leak on the other port, however many connections it already has", () => {
+it("keeps a port's reserved file descriptors available when the other port uses up the shared pool", () => {
   const budget = new DescriptorBudget(createPools({ common: 10, own: 3, excess: 1 }));
   for (let count = 0; count < 8; count++) budget.take("http");
   expect(takeAll(budget, "redis")).toBe(5);
@@ -17,7 +17,7 @@ it("keeps a port's own pool from a leak on the other port, however many connecti
   expect(takeAll(budget, "http")).toBe(3);
 });
 
-it("refills a port's own pool before the pool that a leak can take", () => {
+it("returns a released file descriptor to the port's reserve before the shared pool", () => {
   const budget = new DescriptorBudget(createPools({ common: 10, own: 3, excess: 1 }));
   expect([takeAll(budget, "http"), takeAll(budget, "redis")]).toEqual([13, 3]);
   for (let count = 0; count < 4; count++) budget.release("http");

@@ -90,7 +90,7 @@ class Node {
   }
 }
 
-describe("a node whose callers time out", () => {
+describe("an overloaded node whose clients time out", () => {
   it.each([
     { load: 2, timeoutMs: 1_000 },
     { load: 4, timeoutMs: 1_000 },
@@ -112,7 +112,7 @@ describe("a node whose callers time out", () => {
     expect(node.overload.isShedding).toBe(false);
   });
 
-  it("refuses other requests before limit checks", () => {
+  it("sheds other requests, and keeps serving rate-limit checks", () => {
     const node = new Node();
     node.run(10, { load: 2 });
     const [, checks] = node.run(20, { load: 2 }, { load: 0.3, kind: "check" });
@@ -128,7 +128,7 @@ describe("a node whose callers time out", () => {
     expect(quiet?.refused).toBe(0);
   });
 
-  it("never refuses a pipeline", () => {
+  it("never sheds pipelined requests", () => {
     const [, pipelines] = new Node().run(20, { load: 4 }, { load: 0.1, kind: "required", timeoutMs: 1e9 });
     expect(pipelines?.refused).toBe(0);
   });
@@ -141,7 +141,7 @@ describe("a node whose callers time out", () => {
     expect(node.overload.isShedding).toBe(false);
   });
 
-  it("admits everyone again once only patient callers are left", () => {
+  it("stops shedding once only clients without a timeout are left", () => {
     const node = new Node();
     node.run(10, { load: 2 });
     node.run(180, { load: 1.02, timeoutMs: 1e9 });
@@ -160,7 +160,7 @@ it("a node that still sheds serves a half-closed request once its queue is gone"
   ]);
 });
 
-describe("a node refuses nothing", () => {
+describe("load shedding refuses no request", () => {
   it("in a cold start that is too slow for its first callers", () => {
     const node = new Node();
     node.diskMs = 300;
@@ -201,7 +201,7 @@ describe("a node refuses nothing", () => {
     expect(node.overload.refused).toBe(0);
   });
 
-  it("once it has found that its disks are slow, and not its queue", () => {
+  it("once the node has found that slow disks, and not its queue, cause the timeouts", () => {
     const node = new Node();
     node.diskMs = 600;
     const callers = [{ load: 0.2, timeoutMs: 250 }, { load: 0.2 }];
@@ -210,7 +210,7 @@ describe("a node refuses nothing", () => {
   });
 });
 
-describe("the new connections of a node that sheds", () => {
+describe("the new connections of a node that sheds load", () => {
   it("get a short accept queue, which grows again before shedding ends", () => {
     const node = new Node();
     node.run(10, { load: 4 });
@@ -234,7 +234,7 @@ describe("the new connections of a node that sheds", () => {
   });
 });
 
-it("closes connections only if refusals outnumber responses", () => {
+it("closes connections under overload only if refusals outnumber responses", () => {
   const overload = new Overload(() => 0);
   const countCloses = (refusalsPerResponse: number): number => {
     let closes = 0;

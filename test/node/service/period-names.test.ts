@@ -24,24 +24,27 @@ const ANCHORS = ["2024-02-29T00:00Z", "2025-12-31T23:59:59Z", "2026-01-01T00:00Z
   Date.parse,
 );
 
-it.each(PERIOD_UNITS)("finds each %s by its name", (unit) => {
-  const prng = new Prng(1);
-  for (const [zone, around] of ZONES)
-    for (let left = 2 + cases(40); left > 0; left--) {
-      const reachMs = takesAnchor(unit)
-        ? prng.pick([DAY_MS, 800 * DAY_MS])
-        : prng.pick([2 * HOUR_MS, DAY_MS]);
-      const time = Date.parse(around) + Math.floor((2 * prng.real() - 1) * reachMs);
-      const hasAnchor = takesAnchor(unit) && prng.chance(0.7);
-      const per = perOf(
-        unit,
-        zone,
-        hasAnchor ? formatAnchor(prng.pick([...ANCHORS, time]), unit) : undefined,
-      );
-      const period = periodAt(per, time);
-      expect(periodNamed(per, period.name), `${per} at ${new Date(time).toISOString()}`).toEqual(period);
-    }
-});
+it.each(PERIOD_UNITS)(
+  "parses the name of a random %s period back to the same period, even around clock changes",
+  (unit) => {
+    const prng = new Prng(1);
+    for (const [zone, around] of ZONES)
+      for (let left = 2 + cases(40); left > 0; left--) {
+        const reachMs = takesAnchor(unit)
+          ? prng.pick([DAY_MS, 800 * DAY_MS])
+          : prng.pick([2 * HOUR_MS, DAY_MS]);
+        const time = Date.parse(around) + Math.floor((2 * prng.real() - 1) * reachMs);
+        const hasAnchor = takesAnchor(unit) && prng.chance(0.7);
+        const per = perOf(
+          unit,
+          zone,
+          hasAnchor ? formatAnchor(prng.pick([...ANCHORS, time]), unit) : undefined,
+        );
+        const period = periodAt(per, time);
+        expect(periodNamed(per, period.name), `${per} at ${new Date(time).toISOString()}`).toEqual(period);
+      }
+  },
+);
 
 it.each([
   ["month utc", "2026-12@31T000000"],

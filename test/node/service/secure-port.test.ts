@@ -20,7 +20,7 @@ const PORTS = [
   ["the Redis port", () => serveMemory({ tls }), "PING\r\n"],
 ] as const;
 
-describe.each(PORTS)("%s", (_, serve, request) => {
+describe.each(PORTS)("TLS on %s", (_, serve, request) => {
   /** Returns a connection that has had one response, and the TCP socket under it. */
   async function open(maxVersion: SecureVersion): Promise<{ tcp: Socket; secure: TLSSocket }> {
     const server = await serve();

@@ -21,7 +21,7 @@ const PARTS = [
 const subjects = fc.array(fc.constantFrom(...PARTS), { maxLength: 8 }).map((parts) => parts.join(""));
 const RUNS = { seed: ownSeed(1), numRuns: 2_000 };
 
-it("turns any subject into one segment of a key, which is reversible unless it is shortened", () => {
+it("escapes any string as one valid key segment, which unescapes to the original unless it was shortened", () => {
   fc.assert(
     fc.property(subjects, (subject) => {
       const segment = escapeSubject(subject);

@@ -15,7 +15,7 @@ function at(unit: PeriodUnit, zone: string, moment: string): [name: string, unti
   return [name, new Date(until).toISOString()];
 }
 
-describe("a period", () => {
+describe("a calendar period", () => {
   it.each([
     ["hour", "UTC", "2026-12-24T14:59:59.999Z", "2026-12-24T14", "2026-12-24T15:00:00.000Z"],
     ["day", "UTC", "2026-12-24T23:59:59.999Z", "2026-12-24", "2026-12-25T00:00:00.000Z"],
@@ -24,11 +24,11 @@ describe("a period", () => {
     ["day", "Europe/Berlin", "2026-12-24T23:00:00.000Z", "2026-12-25", "2026-12-25T23:00:00.000Z"],
     ["month", "Pacific/Auckland", "2026-12-31T12:00:00.000Z", "2027-01", "2027-01-31T11:00:00.000Z"],
     ["hour", "Asia/Kathmandu", "2026-12-24T14:14:00.000Z", "2026-12-24T19", "2026-12-24T14:15:00.000Z"],
-  ] as const)("is the %s of %s at %s", (unit, zone, moment, name, until) => {
+  ] as const)("has the expected name and end for the %s in %s at %s", (unit, zone, moment, name, until) => {
     expect(at(unit, zone, moment)).toEqual([name, until]);
   });
 
-  it("is as long as the clocks of its time zone make it", () => {
+  it("follows daylight saving time, with days of 23 and 25 hours", () => {
     // 23 hours on the last Sunday in March, and 25 on that in October.
     expect(at("day", "Europe/Berlin", "2026-03-28T23:00:00Z")[1]).toBe("2026-03-29T22:00:00.000Z");
     expect(at("day", "Europe/Berlin", "2026-10-24T22:00:00Z")[1]).toBe("2026-10-25T23:00:00.000Z");
@@ -36,7 +36,7 @@ describe("a period", () => {
     expect(at("hour", "Europe/Berlin", "2026-03-29T01:30:00Z")[0]).toBe("2026-03-29T03");
   });
 
-  it("has its own name when an hour comes for the second time", () => {
+  it("gets a distinct name for the hour that repeats when the clocks go back", () => {
     const hours = ["2026-10-25T00:30Z", "2026-10-25T01:30Z", "2026-10-25T02:30Z"];
     expect(hours.map((moment) => at("hour", "Europe/Berlin", moment))).toEqual([
       ["2026-10-25T02", "2026-10-25T01:00:00.000Z"],
@@ -73,7 +73,7 @@ describe("a period", () => {
     );
   });
 
-  it("suggests valid zones for each ambiguous abbreviation, and none for the others", () => {
+  it("has suggested time zones for an ambiguous abbreviation such as CST, and none for a clear one", () => {
     // ICU accepts the three-letter IDs of Java and of the time zone database.
     const ambiguous = "ACT ART AST BET BST CST ECT EST IST MIT MST NST PNT PRT PST SST VST".split(" ");
     const clear = "AET AGT CAT CET CNT CTT EAT EET GMT HST IET JST MET NET PLT PRC ROC ROK UCT UTC WET".split(
@@ -87,7 +87,7 @@ describe("a period", () => {
     }
   });
 
-  it("is of a time zone that has a name", () => {
+  it("accepts IANA time zone names, and rejects offsets and unknown names", () => {
     for (const zone of ["UTC", "Europe/Berlin", "europe/berlin", "Asia/Kolkata", "Etc/GMT+5"])
       expect(isTimeZone(zone)).toBe(true);
     for (const zone of ["", "+02:00", "Berlin", "Europe/Berlin ", "Mars/Phobos", "x".repeat(10_000)])

@@ -40,14 +40,14 @@ async function writeBoth(refuses: (bundle: Bundle) => boolean) {
   return { bundles, kinds: results.map(({ kind }) => kind) };
 }
 
-it("resubmits a delete that was refused together with an increment, under the same access rules", async () => {
+it("resubmits a delete that got DISK_FULL in a batch with an increment, under the same access rules", async () => {
   const { bundles, kinds } = await writeBoth((bundle) => countGrowingItems(bundle) > 0);
   expect(kinds).toEqual(["failed", "failed", "failed", "applied", "applied", "applied"]);
   expect(bundles.map(({ commands }) => commands)).toEqual([2, 2, 2, 1, 1, 1]);
   expect(new Set(bundles.map(({ accessVersion }) => accessVersion))).toEqual(new Set([ACCESS_VERSION]));
 });
 
-it("resubmits a delete only once", async () => {
+it("resubmits a delete only once after DISK_FULL", async () => {
   const { bundles, kinds } = await writeBoth(() => true);
   expect(new Set(kinds)).toEqual(new Set(["failed"]));
   expect(bundles).toHaveLength(6);
