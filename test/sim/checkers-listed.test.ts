@@ -8,7 +8,7 @@ const SHARED = ["committed-log.ts", "configurations.ts", "reference.ts"];
 const CHECKERS = readdirSync(FOLDER).filter((name) => name.endsWith(".ts") && !SHARED.includes(name));
 
 describe("the checkers of the simulator", () => {
-  it.each(CHECKERS)("%s has a test in which it fires", (file) => {
+  it.each(CHECKERS)("%s has a test in which it detects a violation", (file) => {
     const tests = readdirSync(import.meta.dirname).filter((name) => name.endsWith(".test.ts"));
     const using = tests.filter((name) => {
       const text = readFileSync(join(import.meta.dirname, name), "utf8");

@@ -14,7 +14,7 @@ function withVersion(asked: Command | "read", accessVersion: number): Attempt {
   return { ...rest, event: { ...event, accessVersion } as Attempt["event"] };
 }
 
-describe("the checker of revocations", () => {
+describe("the checker of token revocations", () => {
   const node = fake(1);
 
   /** A checker that has seen the acknowledgement of a revocation in entry 1. Entry 2 has a guarded write. */
@@ -28,24 +28,27 @@ describe("the checker of revocations", () => {
   it.each([
     [GUARDED, applied(7n, 2)],
     ["read", readAnswer(7n, 2)],
-  ] as const)("sees a request that succeeds under the old rules", (asked, answer) => {
-    const serve = (version: number): void => {
-      const [see, request] = [afterRevocation(), withVersion(asked, version)];
-      see.asked(node, request);
-      see.answered(node, request, answer);
-    };
-    serve(1);
-    expect(() => serve(0)).toThrow("a revocation holds");
-  });
+  ] as const)(
+    "detects a request that succeeds under the access rules from before a revocation",
+    (asked, answer) => {
+      const serve = (version: number): void => {
+        const [see, request] = [afterRevocation(), withVersion(asked, version)];
+        see.asked(node, request);
+        see.answered(node, request, answer);
+      };
+      serve(1);
+      expect(() => serve(0)).toThrow("a revocation holds");
+    },
+  );
 
-  it("sees an outdated write in the log, even if its outcome was unknown", () => {
+  it("detects a committed write that was authorized before a revocation, even if its outcome was unknown", () => {
     const [see, request] = [afterRevocation(), withVersion(GUARDED, 0)];
     see.asked(node, request);
     see.answered(node, request, failed("OUTCOME_UNKNOWN"));
     expect(() => see.ended([])).toThrow("entry 2");
   });
 
-  it("sees a restarted node that serves a state without the revocation in its log", () => {
+  it("detects a restarted node that serves a read before it has applied the revocation in its log", () => {
     const see = afterRevocation();
     const restarted = { id: "n2", reducer: { entry: () => ({ term: 1 }) } } as unknown as SimNode;
     see.started(restarted);

@@ -46,8 +46,8 @@ function sumAnswer(sum: bigint, counters: number, index: number): Answer {
   return { kind: "read", id: 1, reads: 1, result: { kind: "answer", answer, index, term: 1, ageMs: 0 } };
 }
 
-describe("the checkers of what clients are told", () => {
-  it("I13 sees a read of the past, and a write that took effect before it was asked for", () => {
+describe("the checkers of client responses", () => {
+  it("detect a stale read, and a write at a log index that was acknowledged before it began (I13)", () => {
     for (const late of [attempt("read"), attempt(PLAIN)]) {
       const checker = linearizable();
       const first = attempt(PLAIN);
@@ -59,7 +59,7 @@ describe("the checkers of what clients are told", () => {
     }
   });
 
-  it("sees an outcome that is not in the log, one that two were told, and a value that never was", () => {
+  it("detect a result that is not in the log, one result given to two writes, and a wrong read value", () => {
     const { reference } = history(payload([command(PLAIN)]));
     const answered = hook(answersAreTrue(reference), "answered");
     expect(() => answered(fake(1), attempt(PLAIN), applied(2n, 1))).toThrow("answers are true");
@@ -69,7 +69,7 @@ describe("the checkers of what clients are told", () => {
     expect(() => answered(fake(1), attempt("read"), readAnswer(undefined, 1))).toThrow("answers are true");
   });
 
-  it("sees a first attempt that counts although its retry was refused", () => {
+  it("detect a first attempt that was applied although its retry was refused", () => {
     const first = { ...PLAIN, idempotency: keyed("k") };
     const checker = refusalsAreFinal(history(payload([command(first)])).reference, LIMITS);
     const outcome = {
@@ -86,7 +86,7 @@ describe("the checkers of what clients are told", () => {
     expect(() => hook(checker, "ended")([])).toThrow("a refusal is final");
   });
 
-  it("sees settings that never were", () => {
+  it("detect a read of settings that differ from the log", () => {
     const set = command({ operation: { kind: "setting", name: "a", value: "1" } });
     const { reference } = history(payload([set]));
     const answered = hook(answersAreTrue(reference), "answered");
@@ -100,7 +100,7 @@ describe("the checkers of what clients are told", () => {
     expect(() => answered(fake(1), asked, told("2"))).toThrow("answers are true");
   });
 
-  it("sees a sum that misses a change or a counter", () => {
+  it("detect a sum that misses a change or a counter", () => {
     const { reference } = history(payload([command(PLAIN)]), payload([command(PLAIN)]));
     const answered = hook(answersAreTrue(reference), "answered");
     answered(fake(1), sumAttempt(), sumAnswer(2n, 1, 2));
@@ -108,7 +108,7 @@ describe("the checkers of what clients are told", () => {
     expect(() => answered(fake(1), sumAttempt(), sumAnswer(2n, 0, 2))).toThrow("answers are true");
   });
 
-  it("lets later reads overtake a sum, but sees a sum that is older than a read before its request", () => {
+  it("allow later reads to overtake a sum, but detect a sum that is older than a read before its request", () => {
     const checker = staleReadsGoForward();
     const [asked, answered] = [hook(checker, "asked"), hook(checker, "answered")];
     const [node, early, late] = [fake(1), sumAttempt(), sumAttempt()];
@@ -120,7 +120,7 @@ describe("the checkers of what clients are told", () => {
     expect(() => answered(node, attempt("read"), readAnswer(1n, 1))).toThrow("I13");
   });
 
-  it("sees a refused write that happened, and an acknowledged one that is lost", () => {
+  it("detect a refused write that was applied, and an acknowledged write that was lost", () => {
     const { reference } = history(payload([command(PLAIN)]));
     const honest = refusalsAreHonest(reference);
     hook(honest, "asked")(fake(1), attempt(PLAIN));
@@ -132,7 +132,7 @@ describe("the checkers of what clients are told", () => {
     expect(() => hook(lost, "ended")([])).toThrow("I14");
   });
 
-  it("lets a write of unknown outcome have happened, or not", () => {
+  it("accept a write with an unknown outcome whether or not it was applied", () => {
     for (const body of [payload([command(PLAIN)]), { kind: "noop" } as const]) {
       const honest = refusalsAreHonest(history(body).reference);
       hook(honest, "asked")(fake(1), attempt(PLAIN));
@@ -141,7 +141,7 @@ describe("the checkers of what clients are told", () => {
     }
   });
 
-  it("I19 sees a second answer, a late one, and none at all", () => {
+  it("detect a duplicate response, a late response and a missing response (I19)", () => {
     let now = 0;
     const node = fake(1);
     const checker = requestsEndOnce({ node: NODE_SETTINGS, tickMs: 10 }, () => now);
@@ -157,11 +157,11 @@ describe("the checkers of what clients are told", () => {
 });
 
 describe("the checkers of availability", () => {
-  it("I20 sees a cluster that has not become one", () => {
+  it("detect a cluster that has not converged at the end of a run (I20)", () => {
     expect(() => converged([fake(1)], new CommittedLog(), { clients: false, operator: true })).toThrow("I20");
   });
 
-  it("sees a leader that keeps office with a silent disk", () => {
+  it("detect a leader that does not step down although its disk hangs", () => {
     let now = 0;
     const checker = stalledLeaderYields(PROFILE, () => now);
     const drained = hook(checker, "drained");
@@ -172,7 +172,7 @@ describe("the checkers of availability", () => {
     expect(() => hook(checker, "idled")(node)).toThrow("a stalled leader yields");
   });
 
-  it("sees a transfer that does not end", () => {
+  it("detect a leadership transfer that never ends", () => {
     let now = 0;
     const checker = transfersEnd(PROFILE, () => now);
     const drained = hook(checker, "drained");
@@ -183,7 +183,7 @@ describe("the checkers of availability", () => {
     expect(() => hook(checker, "idled")(node)).toThrow("transfers end");
   });
 
-  it("I20 sees a snapshot for a peer that has said that it holds as much", () => {
+  it("detect a snapshot sent to a peer that has already acknowledged its index (I20)", () => {
     const checker = snapshotsAreWorthIt();
     const node = fake(1);
     const sends = effects({
@@ -210,7 +210,7 @@ describe("the checkers of availability", () => {
     expect(() => hook(checker, "drained")(node, after)).toThrow("I20");
   });
 
-  it("I16 and I20 see a deposed leader, and one that goes on alone", () => {
+  it("detect a term raised by a partitioned node, a missing election, and an isolated leader that stays (I16, I20)", () => {
     const trial = (nodes: readonly SimNode[], pass: () => void): Trial => ({
       nodes,
       electionMs: 100,
@@ -230,8 +230,8 @@ describe("the checkers of availability", () => {
   });
 });
 
-describe("a violation in a world", () => {
-  it("is found in a run whose disk forgets what it has flushed", () => {
+describe("a whole simulation run", () => {
+  it("fails if a disk loses entries that it has synced", () => {
     const forgetful: Partial<Observer> = {
       synced: ({ disk }) => {
         if (disk.synced.last.index > 20) disk.synced.apply({ seq: 1, append: [], truncateFrom: index(20) });

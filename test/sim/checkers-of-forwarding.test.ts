@@ -34,24 +34,24 @@ describe("the checker of forwarded writes in the log", () => {
     see.answered(node, attempt(pipelined(1)), answer);
   }
 
-  it("sees a write that counts twice", () => {
+  it("detects a write that is in the log twice", () => {
     run([1, 2], applied(1n, 1));
     expect(() => run([1, 2, 1], failed("OUTCOME_UNKNOWN"))).toThrow("counts once");
   });
 
-  it("sees a refused write in the log", () => {
+  it("detects a refused write that is in the log", () => {
     run([2], failed("OVERLOADED"));
     expect(() => run([1], failed("NO_LEADER"))).toThrow("a refused write has not happened");
   });
 
-  it("sees an acknowledged write that was overtaken", () => {
+  it("detects an acknowledged write that was committed after a later write from the same node", () => {
     run([2, 1], failed("OUTCOME_UNKNOWN"));
     expect(() => run([2, 1], applied(3n, 2))).toThrow("keep their order");
   });
 });
 
 describe("the checker of forwarded bytes", () => {
-  it("I17 sees too many bytes in flight", () => {
+  it("detects more bytes in flight than the limit allows (I17)", () => {
     const see = forwardingIsBounded({ forwardedBytesMax: 50 }) as Observer;
     const node = fake(2);
     const send = (seq: number): void => {
@@ -83,7 +83,7 @@ describe("the checker of forwarded writes that fail", () => {
     );
   }
 
-  it("I20 sees a node that gives up before the deadline", () => {
+  it("detects a node that fails a write before its deadline (I20)", () => {
     end("OUTCOME_UNKNOWN", 200);
     end("OUTCOME_UNKNOWN", 1, INITIAL);
     end("NO_LEADER", 100);
@@ -91,7 +91,7 @@ describe("the checker of forwarded writes that fail", () => {
     expect(() => end("NO_LEADER", 99)).toThrow("I20 forwarded writes survive");
   });
 
-  it("I20 sees a write that stays pending on a healthy cluster", () => {
+  it("detects a write that stays pending on a healthy cluster (I20)", () => {
     const trial: ForwardingTrial = {
       nodes: [1, 2, 3].map((at) => ({ id: `n${at}`, reducer: { isLeader: at === 1 } }) as SimNode),
       prng: new Prng(1),

@@ -44,23 +44,23 @@ describe("the checker of invoices", () => {
     };
   }
 
-  it("sees a period that is missing, early or listed twice", () => {
+  it("detects a billing period that is not invoiced, invoiced before it closes, or invoiced twice", () => {
     run(111, INVOICE)();
     expect(run(111)).toThrow("was not invoiced");
     expect(run(109, INVOICE)).toThrow("before it closed");
     expect(run(111, INVOICE, INVOICE)).toThrow("twice");
   });
 
-  it("sees an amount that differs from the statement or from the log", () => {
+  it("detects an invoice amount that differs from its line items or from the log", () => {
     expect(run(111, { ...INVOICE, lines: [1n] })).toThrow("and the events");
     expect(run(111, { ...INVOICE, used: 1n, lines: [1n] })).toThrow("the log has counted");
   });
 
-  it("sees a closed period that changes", () => {
+  it("detects usage that is added to a closed period", () => {
     expect(() => count(closedAt110(), 111, "f").ended(NO_PERIODS)).toThrow("after it closed");
   });
 
-  it("sees an event that is billed again", () => {
+  it("detects a usage event that is billed twice", () => {
     expect(() => count(closedAt110(), 111)).toThrow("each event is billed once");
   });
 
@@ -68,7 +68,7 @@ describe("the checker of invoices", () => {
     [{ until: DAY_MS + 1 }, "overlaps"],
     [{ until: DAY_MS - 1 }, "has the bounds"],
     [{ max: 8n }, "has the limit"],
-  ])("sees an invoice of a stored period with %o", (mistake, text) => {
+  ])("detects an invoice whose period or limit is wrong: %o", (mistake, text) => {
     const [model, checker] = [new NaiveModel(LIMITS), new InvoicesHold(() => undefined)];
     const days = [1, DAY_MS].map((at) => proposePeriod({ ...fixedSchedule("day utc"), serial: 1 }, at));
     const calls = days.map((proposal) =>
@@ -92,7 +92,7 @@ describe("the checker of invoices", () => {
     expect(() => checker.ended(model.limiter)).toThrow(text);
   });
 
-  it("gets invoices, settlements and late events from a cluster whose nodes crash and are upgraded", () => {
+  it("is exercised with invoices, settlements and late events in a run with crashes and an upgrade", () => {
     const sizes = { nodes: 3, clients: 1, thinkMs: 100, faultyMs: 8_000, operators: 0 };
     const profile = {
       ...calm(new World(1, { length: "short" }).profile),

@@ -11,7 +11,7 @@ const POLICY: Command = { operation: putPolicy("p", { max: 1n, algorithm: "bucke
 const CALL: LimitCommand = { operation: check({ policy: "p", subject: "x", cost: 1n }) };
 const KEYED: LimitCommand = { ...CALL, idempotency: { kind: "key", key: "k" } };
 
-describe("the checker of limits", () => {
+describe("the checker of rate limits", () => {
   /** Entry 1 creates the policy, entry 2 counts a call, and entry 3 refuses one. */
   const commands = [POLICY, KEYED, CALL];
   const { reference } = history(...commands.map((one) => payload([command(one)], 0, START_MS)));
@@ -42,36 +42,36 @@ describe("the checker of limits", () => {
     };
   }
 
-  it("sees a call that the log allows and the model refuses", () => {
+  it("detects a call that the log allows but the reference model refuses", () => {
     afterLog().ended();
     const checker = afterLog(0, (one) => (one.index === 3 ? { ...one, outcome: ALLOWED } : one));
     expect(() => checker.ended()).toThrow("limits match the model");
   });
 
-  it("sees a refusal by a read of a state that had room", () => {
+  it("detects a call that was refused from a state which still had capacity", () => {
     answer(afterLog(), CALL, REFUSED, 2)();
     expect(answer(afterLog(), CALL, REFUSED, 1)).toThrow("limits match the model");
   });
 
-  it("sees a read that refuses the retry of a counted call", () => {
+  it("detects a refused retry of a call that was already counted", () => {
     expect(answer(afterLog(), KEYED, REFUSED, 2)).toThrow("a counted call is never refused");
   });
 
-  it("sees a call that a read allows", () => {
+  it("detects a call that was allowed by a read, without a log entry that counts it", () => {
     expect(answer(afterLog(), CALL, ALLOWED, 1)).toThrow("an allowed call counts once");
   });
 
-  it("sees a read with the time of an idle log", () => {
+  it("detects a refusal that used the last entry's time instead of the current time", () => {
     expect(answer(afterLog(100), CALL, REFUSED, 3)).toThrow("a read of a limit uses the running time");
   });
 
-  it("sees a check that misses an acknowledged change", () => {
+  it("detects a limit check that read a state older than an acknowledged change", () => {
     const checker = afterLog();
     checker.acknowledge(3);
     expect(answer(checker, CALL, REFUSED, 2)).toThrow("a change applies to later checks");
   });
 
-  it("sees a dry run that writes", () => {
+  it("detects a dry run that writes to the log", () => {
     const checker = afterLog();
     const result = { kind: "applied", outcome: REFUSED, index: 3, term: 1 } as const;
     expect(() => checker.answered(checker.begin(CALL, true), result, "write")).toThrow(
@@ -79,7 +79,7 @@ describe("the checker of limits", () => {
     );
   });
 
-  it("gets checks, dry runs, retries and changes from a cluster whose nodes crash", () => {
+  it("is exercised with limit checks, dry runs, retries and policy changes in a run with crashes", () => {
     const sizes = { nodes: 3, clients: 3, thinkMs: 30, faultyMs: 3_000, operators: 0 };
     const profile = {
       ...calm(new World(1, { length: "short" }).profile),

@@ -21,7 +21,7 @@ const OLD: Configuration = {
 const [FIRST, SECOND] = OLD.members as [(typeof OLD.members)[number], (typeof OLD.members)[number]];
 
 describe("the checker of failed disks", () => {
-  it("I18 sees a process that goes on, sends, flushes or answers after its disk has failed", () => {
+  it("detects a process that keeps running, sends, syncs or responds after its disk has failed (I18)", () => {
     const see = nothingAfterAFailure() as Observer;
     const node = fake(1);
     const message = { kind: "timeoutNow", from: node.id, to: nodeId("n2"), term: LEADS.term } as const;
@@ -41,7 +41,7 @@ describe("the checker of failed disks", () => {
   });
 });
 
-describe("the checker of recovery", () => {
+describe("the checker of crash recovery", () => {
   const [first, second, third] = [1, 2, 3].reduce<Entry[]>((log) => [...log, entry(log.at(-1), 1)], []) as [
     Entry,
     Entry,
@@ -54,7 +54,7 @@ describe("the checker of recovery", () => {
     return log;
   }
 
-  it("I22 takes what was synced, with or without the batch on its way, and nothing else", () => {
+  it("accepts only the synced log, with or without the whole batch that was in flight (I22)", () => {
     const onItsWay = [
       { seq: 2, append: [second] },
       { seq: 3, append: [third] },
@@ -67,13 +67,13 @@ describe("the checker of recovery", () => {
     expect(() => checkFound(image([entry(undefined, 2)]), synced, [])).toThrow("I22");
   });
 
-  it("I22 sees a second recovery that finds something else", () => {
+  it("detects a second recovery that finds another log than the first (I22)", () => {
     expect(() => checkFoundAgain(image([first]), image([first]))).not.toThrow();
     expect(() => checkFoundAgain(image([first]), image([first, second]))).toThrow("a second recovery");
   });
 });
 
-describe("the checkers of those who leave", () => {
+describe("the checkers of member removal", () => {
   /** n1 leads, has opened its term, and goes by a configuration without itself. */
   function leaver(committed: boolean): { node: SimNode; checker: Partial<Observer> } {
     const without: Configuration = { ...OLD, voters: [SECOND.id], members: [SECOND], removed: [FIRST] };
@@ -83,7 +83,7 @@ describe("the checkers of those who leave", () => {
     return { node, checker: leaversStepDown({ of: () => view } as unknown as Views) };
   }
 
-  it("I12 sees a leader that goes on once its leaving is committed, and not before", () => {
+  it("detect a leader that keeps leading after its own removal is committed (I12)", () => {
     const before = leaver(false);
     expect(() => hook(before.checker, "drained")(before.node, effects({ trace: [LEADS] }))).not.toThrow();
     const after = leaver(true);
@@ -102,7 +102,7 @@ describe("the checkers of those who leave", () => {
     return () => hook(removedStayRemoved(), "drained")(node, effects({ write }));
   }
 
-  it("I12 sees a member that leaves without a trace, one that comes back, and one with another disk", () => {
+  it("detect a member dropped without a removal record, and a removed ID that is used again (I12)", () => {
     const { id, incarnation } = FIRST;
     const others = OLD.members.filter((member) => member !== FIRST);
     const gone = { id, incarnation };
@@ -114,7 +114,7 @@ describe("the checkers of those who leave", () => {
     expect(appending({ ...OLD, members: [another, ...others], removed: [gone] })).toThrow("R9");
   });
 
-  it("I12 sees that a removal is forgotten", () => {
+  it("detect a configuration that drops the record of an earlier removal (I12)", () => {
     const node = fake(1);
     const gone = { id: nodeId("n9"), incarnation: "9".repeat(32) };
     node.disk.latest.base = { ...INITIAL, index: index(0), configuration: { ...OLD, removed: [gone] } };

@@ -33,14 +33,14 @@ import {
   store,
 } from "./fakes.ts";
 
-describe("the checkers of the algorithm", () => {
-  it("I1 sees two leaders in one term", () => {
+describe("the checkers of Raft's safety properties", () => {
+  it("detect two leaders in one term (I1)", () => {
     const drained = hook(oneLeaderPerTerm(), "drained");
     drained(fake(1), effects({ trace: [LEADS] }));
     expect(() => drained(fake(2), effects({ trace: [LEADS] }))).toThrow("I1");
   });
 
-  it("I11 sees a follower that accepts what is not in the leader's log", () => {
+  it("detect a follower that acknowledges entries which are not in the leader's log (I11)", () => {
     const [first, other, own] = [
       entry(undefined, 1),
       entry(entry(undefined, 1), 1),
@@ -62,7 +62,7 @@ describe("the checkers of the algorithm", () => {
     expect(accept(3)).toThrow("I11 only what was compared");
   });
 
-  it("I2 sees a second vote in a term, and one that is forgotten", () => {
+  it("detect a stored vote that changes or disappears within a term (I2)", () => {
     for (const second of [3, undefined]) {
       const synced = hook(votesAreKept(), "synced");
       const node = fake(1);
@@ -73,7 +73,7 @@ describe("the checkers of the algorithm", () => {
     }
   });
 
-  it("I2 sees a second vote in a term that a later term of the same batch has replaced", () => {
+  it("detect a second vote in a term, even if a later term overwrites it in the same disk batch (I2)", () => {
     const synced = hook(votesAreKept(), "synced");
     const node = fake(1);
     store(node, hard(1, 2));
@@ -84,7 +84,7 @@ describe("the checkers of the algorithm", () => {
     expect(() => synced(node)).toThrow("I2 a vote is written once: n1 voted for n2 and n3");
   });
 
-  it("I2 sees a node that says two votes in a term, also if one is its own", () => {
+  it("detect a node that sends two votes in one term, counting its own candidacy as a vote (I2)", () => {
     const sent = hook(votesAreKept(), "sent");
     const to = (at: number, inTerm: number): Message => ({
       kind: "voteResponse",
@@ -102,7 +102,7 @@ describe("the checkers of the algorithm", () => {
     expect(() => sent(fake(1), { ...to(3, 5), kind: "requestVote", last, transfer: false })).toThrow("I2");
   });
 
-  it("I3 sees a process that applies an entry again, and lets a new one begin where its state is", () => {
+  it("detect an entry that is applied twice, unless the process has restarted in between (I3)", () => {
     const checker = votesAreKept();
     const [first, second] = history({ kind: "noop" }, { kind: "noop" }).entries as [Entry, Entry];
     hook(checker, "applied")(fake(1), first, 0);
@@ -113,7 +113,7 @@ describe("the checkers of the algorithm", () => {
     expect(() => hook(checker, "applied")(node, first, 0)).not.toThrow();
   });
 
-  it("I3 sees a term and a commit index that go back", () => {
+  it("detect a stored term or commit index that decreases (I3)", () => {
     for (const back of [hard(1, undefined, 5), hard(2, undefined, 4)]) {
       const synced = hook(votesAreKept(), "synced");
       const node = fake(1);
@@ -124,14 +124,14 @@ describe("the checkers of the algorithm", () => {
     }
   });
 
-  it("I4 sees a leader that drops an entry", () => {
+  it("detect a leader that truncates its own log (I4)", () => {
     const write = { seq: 1, append: [], truncateFrom: index(2) };
     expect(() =>
       hook(leaderAppendsOnly(), "drained")(fake(1, { role: "leader" }), effects({ write })),
     ).toThrow("I4");
   });
 
-  it("I5 sees two logs behind the same index and term", () => {
+  it("detect two logs that share an index and a term but differ before that entry (I5)", () => {
     const drained = hook(logMatching(), "drained");
     const one = entry(entry(undefined, 1), 2);
     const other = entry(entry(undefined, 1, payload([])), 2);
@@ -139,7 +139,7 @@ describe("the checkers of the algorithm", () => {
     expect(() => drained(fake(2), effects({ write: { seq: 1, append: [other] } }))).toThrow("I5");
   });
 
-  it("I5 sees another content behind the same chain of hashes, also when it is read from a disk", () => {
+  it("detect two different entries with the same chain hash (I5)", () => {
     const checker = logMatching();
     const one = entry(undefined, 1, payload([command(PLAIN)]));
     hook(checker, "drained")(fake(1), effects({ write: { seq: 1, append: [one] } }));
@@ -153,14 +153,14 @@ describe("the checkers of the algorithm", () => {
     );
   });
 
-  it("I6 sees a new leader without an entry that an earlier term has committed", () => {
+  it("detect a new leader that lacks an entry committed in an earlier term (I6)", () => {
     const { log } = history({ kind: "noop" });
     expect(() => hook(leaderCompleteness(log), "drained")(fake(1), effects({ trace: [LEADS] }))).toThrow(
       "I6",
     );
   });
 
-  it("I7 sees another entry committed in the same place, and a commit of what is not there", () => {
+  it("detect a different entry committed at the same index, and a commit of a missing entry (I7)", () => {
     const { log } = history({ kind: "noop" });
     const drained = hook(committedStays(log), "drained");
     const node = fake(1);
@@ -169,7 +169,7 @@ describe("the checkers of the algorithm", () => {
     expect(() => drained(fake(2), effects(commits(2, 2)))).toThrow("I7");
   });
 
-  it("I7 sees a disk that drops what is committed, and one that starts with something else", () => {
+  it("detect a node that truncates a committed entry, or restarts with a different one (I7)", () => {
     const { log, entries } = history({ kind: "noop" });
     const node = fake(1);
     store(node, { append: entries });
@@ -182,7 +182,7 @@ describe("the checkers of the algorithm", () => {
     expect(() => hook(committedStays(log), "started")(other)).toThrow("I7");
   });
 
-  it("I8 sees a commit without a majority of disks, and one of an earlier term's entry", () => {
+  it("detect a commit without a majority of disks, and a direct commit of an earlier term's entry (I8)", () => {
     const nodes = [fake(1), fake(2), fake(3)] as const;
     const drained = hook(
       commitOnMajority(new CommittedLog(), () => nodes),
@@ -196,7 +196,7 @@ describe("the checkers of the algorithm", () => {
     expect(() => drained(nodes[0], effects(commits(1, 2)))).toThrow("I8 commit by own term");
   });
 
-  it("I10 sees a log that is cut beyond its snapshot, and an apply of what is not durable", () => {
+  it("detect a log compacted beyond its snapshot, and an applied entry that is not durable (I10)", () => {
     const { log, entries } = history({ kind: "noop" });
     const checker = logBounds(log);
     const node = fake(1);
@@ -214,7 +214,7 @@ describe("the checkers of the algorithm", () => {
     expect(() => hook(checker, "synced")(ahead)).toThrow("I10");
   });
 
-  it("I11 sees each message that says more than is durable", () => {
+  it("detect a message whose term, vote or log position is not yet durable (I11)", () => {
     const drained = hook(messagesAreDurable(), "drained");
     const node = fake(1, { role: "candidate" });
     store(node, hard(2, 3));
@@ -240,8 +240,8 @@ describe("the checkers of the algorithm", () => {
   });
 });
 
-describe("the checkers of the state", () => {
-  it("I9 sees a replica that differs, one that starts with another state, and an alarm", () => {
+describe("the checkers of the state machine", () => {
+  it("detect a replica that diverges after an apply or at startup, and a divergence alarm (I9)", () => {
     const { reference, entries } = history(payload([command(PLAIN)]));
     const checker = statesAgree(reference);
     expect(() => hook(checker, "applied")(fake(1), entries[0] as Entry, 1)).toThrow("I9");
@@ -252,7 +252,7 @@ describe("the checkers of the state", () => {
     expect(() => hook(checker, "drained")(node, effects({ trace }))).toThrow("I9");
   });
 
-  it("sees a key that is carried out twice, or told two outcomes", () => {
+  it("detect an idempotency key that is executed twice, or replayed with a different result", () => {
     const watch = exactlyOnce(LIMITS);
     const outcome = (revision: number, replayed: boolean) =>
       ({ kind: "done", results: [{ key: "a", value: 1n, revision, changed: true }], replayed }) as const;
@@ -279,7 +279,7 @@ describe("the checkers of the state", () => {
     expect(() => seen(3, 2, true)).toThrow("and then");
   });
 
-  it("sees counters that do not count like the model", () => {
+  it("detect a result that differs from the reference model", () => {
     const { log, reference } = history(payload([command(PLAIN)]));
     const [execution] = reference.executionsAt(1);
     expect(() => hook(countsLikeTheModel(log, reference, LIMITS), "ended")([])).not.toThrow();
@@ -289,7 +289,7 @@ describe("the checkers of the state", () => {
     );
   });
 
-  it("sees log time that runs ahead, falls behind, or does not begin at 0", () => {
+  it("detect elapsed time in log entries that runs ahead, falls behind, or does not begin at 0", () => {
     const run = (...steps: readonly (readonly [ms: number, elapsed: number])[]): void => {
       let now = 0;
       const drained = hook(

@@ -65,8 +65,8 @@ function holding(at: number, entries: readonly Entry[], goesBy?: Configuration):
   return node;
 }
 
-describe("counting by a configuration", () => {
-  it("needs a majority of both halves while it is joint", () => {
+describe("the checkers' quorum calculation", () => {
+  it("needs majorities of both the old and the new voters in a joint configuration", () => {
     const by = (...ids: readonly string[]): boolean => hasQuorum(JOINT, ({ id }) => ids.includes(id));
     expect(by("n1", "n4")).toBe(false);
     expect(by("n1", "n3")).toBe(false);
@@ -75,7 +75,7 @@ describe("counting by a configuration", () => {
     expect(hasQuorum(NO_CONFIGURATION, () => true)).toBe(false);
   });
 
-  it("sees that a step through a joint configuration shares every quorum, and a leap does not", () => {
+  it("finds that quorums overlap across a joint configuration, but not across a direct switch of voters", () => {
     expect(shareQuorums(WITH_LEARNER, JOINT)).toBe(true);
     expect(shareQuorums(JOINT, NEW)).toBe(true);
     const alone = { ...OLD, voters: [nodeId("n3")] };
@@ -83,8 +83,8 @@ describe("counting by a configuration", () => {
   });
 });
 
-describe("the checkers of the membership", () => {
-  it("I8 sees a commit that only one half of a joint configuration holds, and one on a wiped disk", () => {
+describe("the checkers of membership changes", () => {
+  it("detect a commit by only one half of a joint configuration, or one that counts a wiped disk (I8)", () => {
     const entries = chain(WITH_LEARNER, JOINT);
     const nodes = [holding(1, entries), fake(2), holding(3, entries), fourth()] as const;
     const drained = hook(
@@ -98,7 +98,7 @@ describe("the checkers of the membership", () => {
     expect(() => drained(nodes[0], effects(commits(2, 1)))).toThrow("I8");
   });
 
-  it("I1 sees a leader with the votes of one half only, and one that is no voter", () => {
+  it("detect a leader elected by only one half of a joint configuration, and a leader that is no voter (I1)", () => {
     const entries = chain(WITH_LEARNER, JOINT);
     const elect = (voters: readonly SimNode[], leader: SimNode): void => {
       const checker = leadersAreElected();
@@ -117,7 +117,7 @@ describe("the checkers of the membership", () => {
     expect(() => elect([fake(1), fake(2)], gone)).toThrow("is no voter");
   });
 
-  it("I12 sees a second change before the first is committed, and two that can decide apart", () => {
+  it("detect a second change before the first is committed, and configurations with disjoint quorums (I12)", () => {
     const entries = chain(WITH_LEARNER, JOINT);
     const append = (log: CommittedLog, all: readonly Entry[]): void => {
       const node = holding(1, all);
@@ -131,7 +131,7 @@ describe("the checkers of the membership", () => {
     expect(() => append(new CommittedLog(OLD), leap)).toThrow("decide apart");
   });
 
-  it("I12 sees a node that goes by another configuration than its disk, and a log that begins with another", () => {
+  it("detect a node or an installed snapshot whose configuration differs from the log (I12)", () => {
     const entries = chain(WITH_LEARNER);
     const forgets = holding(1, entries, OLD);
     const trace = [{ kind: "truncate", from: index(1) }] as const;
@@ -143,7 +143,7 @@ describe("the checkers of the membership", () => {
     expect(() => drained(fake(2), effects({ write }))).toThrow("with another configuration");
   });
 
-  it("R7 sees a voter that has to catch up first", () => {
+  it("detect the promotion of a learner that has not caught up (R7)", () => {
     let now = 0;
     const entries = chain(WITH_LEARNER, JOINT);
     const leader = holding(1, entries);
@@ -160,7 +160,7 @@ describe("the checkers of the membership", () => {
     expect(promote).not.toThrow();
   });
 
-  it("I16 sees a candidate that nobody wants, and one that only half of a joint configuration wants", () => {
+  it("detect a candidate without pre-votes from a quorum, including both halves of a joint configuration (I16)", () => {
     const viewing = (effective: Configuration): Views =>
       ({ of: () => ({ effective, committed: OLD }) }) as unknown as Views;
     const role = (name: "preCandidate" | "candidate") => effects({ trace: [{ ...LEADS, role: name }] });
@@ -182,7 +182,7 @@ describe("the checkers of the membership", () => {
     expect(campaign(JOINT, "n3", "n4")).not.toThrow();
   });
 
-  it("I16 counts a yes or a handover that waited in a paused process as somebody's word, and a no as nobody's", () => {
+  it("allow a campaign only after a granted pre-vote or a TimeoutNow for the right term (I16)", () => {
     const views = { of: () => ({ effective: OLD, committed: OLD }) } as unknown as Views;
     const checker = isolatedKeepsItsTerm(views);
     const node = fake(1);
@@ -209,7 +209,7 @@ describe("the checkers of the membership", () => {
     expect(heard({ ...answer, granted: false })).toThrow("I16");
   });
 
-  it("I16 sees members that a removed node disturbs", () => {
+  it("detect a removed node that raises the term of a member (I16)", () => {
     const status = { role: "follower", term: 1 };
     const moved = { ...fake(2), reducer: { status: () => status } } as unknown as SimNode;
     const trial = (pass: () => void): Trial => ({
@@ -223,7 +223,7 @@ describe("the checkers of the membership", () => {
     expect(() => tryRemovedNodes(trial(() => Object.assign(status, { term: 2 })))).toThrow("I16");
   });
 
-  it("I20 sees a change that never ends, and a cluster that stays joint", () => {
+  it("detect a change that never finishes, and a cluster that stays in a joint configuration (I20)", () => {
     const idle = { clients: true, operator: true };
     expect(() => converged([], new CommittedLog(OLD), { ...idle, operator: false })).toThrow(
       "neither made nor refused",
@@ -253,14 +253,14 @@ describe("the links of the simulated cluster", () => {
     return arrived;
   }
 
-  it("carry what members say to each other, and nothing of a wiped disk in either direction", () => {
+  it("deliver messages between members, but none to or from a node whose disk was wiped", () => {
     const wiped = { ...fake(3), incarnation: "9".repeat(32) } as unknown as SimNode;
     expect(reaches(fake(1), fake(2), [])).toBe(true);
     expect(reaches(wiped, fake(2), [])).toBe(false);
     expect(reaches(fake(2), { ...wiped } as unknown as SimNode, [])).toBe(false);
   });
 
-  it("carry nothing of a node whose removal the receiver knows to be committed", () => {
+  it("drop the messages of a node once the receiver knows that its removal is committed", () => {
     expect(reaches(fake(3), fake(2), chain(WITH_LEARNER, JOINT))).toBe(true);
     expect(reaches(fake(3), fake(2), chain(WITH_LEARNER, JOINT, NEW))).toBe(false);
   });

@@ -50,8 +50,8 @@ function watched(): { see: Observer; leader: SimNode; follower: SimNode } {
   return { see: readsAreFresh() as Observer, leader: fake(1), follower: fake(2) };
 }
 
-describe("the checker of fresh reads", () => {
-  it("I13 sees a read that is confirmed by an answer which had left before it was asked", () => {
+describe("the checkers of read freshness", () => {
+  it("detect a read confirmed by a heartbeat response that was sent before the read arrived (I13)", () => {
     const { see, leader, follower } = watched();
     const read = attempt("read");
     const early = answer(N2);
@@ -65,7 +65,7 @@ describe("the checker of fresh reads", () => {
     expect(() => see.answered(leader, read, readAnswer(1n, 1))).not.toThrow();
   });
 
-  it("I13 sees a read that is answered before a quorum has said anything, and by another process than it was", () => {
+  it("detect a read served without a quorum's confirmation, or with a confirmation from before a restart (I13)", () => {
     const { see, leader, follower } = watched();
     const read = attempt("read");
     see.asked(leader, read);
@@ -77,7 +77,7 @@ describe("the checker of fresh reads", () => {
     expect(() => see.answered(later, read, readAnswer(1n, 1))).toThrow("no quorum");
   });
 
-  it("remembers the answers to the latest reign, however many of earlier ones arrive after them", () => {
+  it("accept a read confirmed in the latest term, even if responses from earlier terms arrive afterwards", () => {
     const { see, leader, follower } = watched();
     const read = attempt("read");
     see.asked(leader, read);
@@ -87,7 +87,7 @@ describe("the checker of fresh reads", () => {
     expect(() => see.answered(leader, read, readAnswer(1n, 1))).not.toThrow();
   });
 
-  it("I13 sees a follower's read that its leader confirms with what it had heard before", () => {
+  it("detect a leader that confirms a follower's ReadIndex request with older heartbeat responses (I13)", () => {
     const { see, leader, follower } = watched();
     const [early, late] = [answer(N2), answer(N2)];
     see.sent(follower, early);
@@ -101,7 +101,7 @@ describe("the checker of fresh reads", () => {
     expect(() => see.sent(leader, confirmation(8))).toThrow("which did not ask");
   });
 
-  it("I13 sees a follower that answers by a confirmation of what it had asked before", () => {
+  it("detect a follower that serves a read with the response to an earlier ReadIndex request (I13)", () => {
     const { see, follower } = watched();
     see.sent(follower, request(7));
     const read = attempt("read");
@@ -113,14 +113,14 @@ describe("the checker of fresh reads", () => {
     expect(() => see.answered(follower, read, readAnswer(1n, 1))).not.toThrow();
   });
 
-  it("I13 sees a number that is asked with twice, by one process or by two", () => {
+  it("detect a ReadIndex request ID that is reused, even after a restart (I13)", () => {
     const { see, follower } = watched();
     see.sent(follower, request(7));
     expect(() => see.sent(follower, request(7))).toThrow("asks for two read indexes");
     expect(() => see.sent(Object.assign(follower, { boot: 2 }), request(7))).toThrow("an earlier process");
   });
 
-  it("asks nothing of a stale read", () => {
+  it("require no quorum confirmation for a stale read", () => {
     const { see, leader } = watched();
     const read = attempt("read");
     const stale = { ...read, event: { ...read.event, consistency: "stale" } as typeof read.event };
@@ -128,7 +128,7 @@ describe("the checker of fresh reads", () => {
     expect(() => see.answered(leader, stale, readAnswer(1n, 1))).not.toThrow();
   });
 
-  it("sees one process go back from read to read, and lets another be behind", () => {
+  it("detect reads that go backwards within one process, but allow another process to lag", () => {
     const see = staleReadsGoForward() as Observer;
     const node = fake(1);
     see.answered(node, attempt("read"), readAnswer(1n, 5));
@@ -138,7 +138,7 @@ describe("the checker of fresh reads", () => {
     expect(() => see.answered(node, attempt("read"), readAnswer(1n, 4))).not.toThrow();
   });
 
-  it("sees a linearizable read that says it is old", () => {
+  it("detect a linearizable read that reports a nonzero age", () => {
     const see = staleReadsGoForward() as Observer;
     const old = readAnswer(1n, 5);
     const result = { ...old.result, ageMs: 3 } as typeof old.result;
@@ -148,7 +148,7 @@ describe("the checker of fresh reads", () => {
   });
 });
 
-describe("the checker of bounds", () => {
+describe("the checker of queue limits", () => {
   function often(node: SimNode, checker: Partial<Observer> = bounds()): () => void {
     return () => {
       for (let times = 0; times < 100; times++) hook(checker, "idled")(node);
@@ -159,14 +159,14 @@ describe("the checker of bounds", () => {
     return queuesAreBounded(PROFILE, { log: new CommittedLog(), now: () => 10 });
   }
 
-  it("I17 sees a queue that holds more than it may", () => {
+  it("detects more pending write bytes than the limit allows (I17)", () => {
     const node = fake(1);
     expect(often(node)).not.toThrow();
     Object.assign(node.reducer as object, { pendingBytes: PROFILE.node.pendingBytesMax + 100_000 });
     expect(often(node)).toThrow("I17");
   });
 
-  it("I17 sees too many appends and too many bytes on their way to a peer", () => {
+  it("detects too many appends or bytes in flight to a peer (I17)", () => {
     const { inflightMessagesMax, inflightBytesMax } = PROFILE.raft;
     const many = Array.from({ length: inflightMessagesMax + 1 }, () => ({ last: index(1), bytes: 0 }));
     const heavy = [
@@ -181,7 +181,7 @@ describe("the checker of bounds", () => {
     }
   });
 
-  it("I17 sees a leader that takes in more than it may before anything is committed", () => {
+  it("detects a leader with more uncommitted bytes than the limit allows (I17)", () => {
     const node = fake(1, { role: "leader" });
     const long = { ...PLAIN, operation: { kind: "add", key: "k".repeat(500), by: 1n } } as const;
     let previous = entry(undefined, 1, payload([command(long)]));
@@ -193,7 +193,7 @@ describe("the checker of bounds", () => {
     expect(often(node)).toThrow("not committed");
   });
 
-  it("I17 sees messages that call forth ever more messages", () => {
+  it("detects a message storm (I17)", () => {
     const checker = bounds();
     const node = fake(1);
     hook(checker, "started")(node);
@@ -202,7 +202,7 @@ describe("the checker of bounds", () => {
   });
 });
 
-describe("the checker of the whole history", () => {
+describe("the linearizability checker of the client history", () => {
   const ADD = { operation: { kind: "add", key: "plain-count", by: 1n } } as const;
   const KEYED_ADD = { ...ADD, idempotency: { kind: "key", key: "once" } } as const;
 
@@ -230,19 +230,19 @@ describe("the checker of the whole history", () => {
     };
   }
 
-  it("I13 sees a read of the past", () => {
+  it("detects a read that misses an acknowledged write (I13)", () => {
     expect(inTurn([attempt(ADD), told(1n, 1)], read(1n, 1))).not.toThrow();
     expect(inTurn([attempt(ADD), told(1n, 1)], read(undefined, 0))).toThrow("I13 the history");
   });
 
-  it("I14 sees a count that is lost, and one that counts twice", () => {
+  it("detects a lost increment, and a retry that counts twice (I14)", () => {
     expect(inTurn([attempt(ADD), told(1n, 1)], [attempt(ADD), told(1n, 2)])).toThrow("I13 the history");
     expect(inTurn([attempt(KEYED_ADD), told(1n, 1)], [attempt(KEYED_ADD), told(1n, 2, true)])).toThrow();
     const twice = told(2n, 2);
     expect(inTurn([attempt(KEYED_ADD), told(1n, 1)], [attempt(KEYED_ADD), twice])).toThrow("once");
   });
 
-  it("I14 sees a refused write that counted, and lets one of unknown outcome count or not", () => {
+  it("detects a refused write that counted, but accepts either result for an unknown outcome (I14)", () => {
     expect(inTurn([attempt(ADD), undefined], [attempt(ADD), told(2n, 2)])).not.toThrow();
     expect(inTurn([attempt(ADD), undefined], [attempt(ADD), told(1n, 2)])).not.toThrow();
     expect(inTurn([attempt(ADD), failed("OVERLOADED")], [attempt(ADD), told(2n, 2)])).toThrow(

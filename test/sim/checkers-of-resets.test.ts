@@ -39,12 +39,12 @@ describe("the checker of clock resets", () => {
   const corrected = { time: AHEAD, clocks: [AHEAD, START_MS, START_MS] };
   const reset = { ...corrected, resetTo: START_MS };
 
-  it("sees an entry with the time from before a reset, unless a majority is ahead again", () => {
+  it("detects an entry with the time from before a reset, unless most clocks are ahead again", () => {
     check(wrong, reset, wrong);
     expect(() => check(wrong, reset, corrected)).toThrow("undoes a reset");
   });
 
-  it("sees a reset to the clock of a minority", () => {
+  it("detects a reset to a time that only a minority of the clocks shows", () => {
     expect(() => check({ ...wrong, resetTo: START_MS })).toThrow("further than a majority");
   });
 });

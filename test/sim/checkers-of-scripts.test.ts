@@ -33,7 +33,7 @@ function commit(
 }
 
 describe("the checker of scripts", () => {
-  it("accepts a script that runs once, and fires at a wrong reply or a second run", () => {
+  it("accepts a script that runs once, and detects a wrong reply or a second run", () => {
     const checker = asked("add");
     commit(checker, 1, A, 1n);
     checker.answered(1, "1");
@@ -42,18 +42,18 @@ describe("the checker of scripts", () => {
     expect(() => commit(checker, 2, A, 2n)).toThrow("a script counts once");
   });
 
-  it("fires at wrong effects, and at an acknowledged write that is not in the log", () => {
+  it("detects a script's wrong writes, and an acknowledged script that is not in the log", () => {
     expect(() => commit(asked("add"), 1, A, 2n)).toThrow("scripts are serializable");
     expect(() => asked("add").answered(1, "1")).toThrow("scripts are serializable");
   });
 
-  it("fires if a refused script is committed later", () => {
+  it("detects a refused script that is committed later", () => {
     const checker = asked("add");
     checker.answered(1, undefined);
     expect(() => commit(checker, 1, A, 1n)).toThrow("a refused script has not happened");
   });
 
-  it("fires at a read of an outdated state", () => {
+  it("detects a read-only script that misses a committed write", () => {
     const checker = asked("sum", { isReadOnly: true, committed: 1 });
     const outcome = { kind: "done", results: [], replayed: false } as const;
     checker.applied([{ index: 1, command: { operation: { kind: "add", key: A, by: 1n } }, outcome }]);
@@ -61,19 +61,19 @@ describe("the checker of scripts", () => {
     expect(() => checker.answered(1, ",")).toThrow("scripts are serializable");
   });
 
-  it("fires at an entry of a read-only script", () => {
+  it("detects a read-only script that adds a log entry", () => {
     expect(() => commit(asked("sum", { isReadOnly: true }), 1, A, 1n)).toThrow(
       "read-only scripts add no entry",
     );
   });
 
-  it("fires at a second seed", () => {
+  it("detects a script whose random seed changes between runs", () => {
     const checker = asked("sample");
     for (const seed of [7, 7]) checker.seeded(1, seed);
     expect(() => checker.seeded(1, 8)).toThrow("a script keeps its seed");
   });
 
-  it("fires at a change without a new revision", () => {
+  it("detects a script's write that does not create a new revision", () => {
     expect(() => commit(asked("changeBack"), 1, B, 0n, false)).toThrow(
       "a script's change gives a new revision",
     );

@@ -54,14 +54,14 @@ function beat(): Partial<Effects> {
 }
 
 describe("the checker of timers", () => {
-  it("I20 sees a voter that hears no leader and does not campaign, whoever else speaks", () => {
+  it("detects a voter that never campaigns although it gets only heartbeats of an old term (I20)", () => {
     const follower = watched();
     follower.act({ trace: [{ ...LEADS, role: "follower" }] });
     follower.pass(LONG, () => follower.hear(HEARTBEAT));
     expect(() => follower.pass(LONG, () => follower.hear(HEARTBEAT, "n2", 1))).toThrow("does not campaign");
   });
 
-  it("I20 sees a leader that stays without a majority, and one that is silent", () => {
+  it("detects a leader that keeps leading without a quorum, or sends no heartbeats (I20)", () => {
     const leader = watched();
     leader.act({ trace: [LEADS] });
     leader.pass(LONG, () => {
@@ -74,7 +74,7 @@ describe("the checker of timers", () => {
     expect(() => silent.pass(2 * heartbeatTicks + 4)).toThrow("has not said so");
   });
 
-  it("I20 sees a snapshot that is on its way for ever", () => {
+  it("detects a snapshot transfer that never times out (I20)", () => {
     const leader = watched();
     leader.act({ trace: [LEADS, { kind: "progress", peer: nodeId("n2"), state: "snapshot" }] });
     const serve = (): void => {
@@ -124,7 +124,7 @@ describe("the checker of expiries", () => {
     return { checker, reference, pass, write, useVoters, now: () => nowMs };
   }
 
-  it("sees a time that a single clock shows, and not one that two show", () => {
+  it("rejects an entry's timestamp that only one of three clocks has reached, and accepts it with two", () => {
     const one = clocks(DAY, 0, 0);
     one.write(one.now());
     expect(() => one.write(DAY)).toThrow("later than a majority shows");
@@ -135,16 +135,19 @@ describe("the checker of expiries", () => {
   it.each([
     [1_000, false],
     [21_000, true],
-  ])("judges a time that the voters of %i ms ago showed", (agoMs, fires) => {
-    const { pass, write, useVoters } = clocks(DAY, DAY, 0);
-    pass(200);
-    useVoters("n1", "n3");
-    pass(agoMs);
-    if (fires) expect(() => write(DAY)).toThrow("later than a majority shows");
-    else expect(() => write(DAY)).not.toThrow();
-  });
+  ])(
+    "accepts a timestamp backed by a former majority of voters only if it is recent (%i ms ago)",
+    (agoMs, fires) => {
+      const { pass, write, useVoters } = clocks(DAY, DAY, 0);
+      pass(200);
+      useVoters("n1", "n3");
+      pass(agoMs);
+      if (fires) expect(() => write(DAY)).toThrow("later than a majority shows");
+      else expect(() => write(DAY)).not.toThrow();
+    },
+  );
 
-  it("sees a counter that is still there long after its expiry", () => {
+  it("detects a counter that still exists long after its expiry", () => {
     for (const [expiresMs, isOverdue] of [
       [100, true],
       [9_000, false],

@@ -7,13 +7,13 @@ import { tryCase } from "./tool/trial.ts";
 const MINUTES = 300_000;
 const CORPUS = readCorpus(join(import.meta.dirname, "corpus"));
 
-describe("the cases that have shown something", () => {
-  it("are there, and say what they showed", () => {
+describe("the saved simulator cases that once found a bug", () => {
+  it("number at least five, and each describes its bug", () => {
     expect(CORPUS.length).toBeGreaterThan(4);
     for (const { name, case: one } of CORPUS) expect(one.showed, name).toBeDefined();
   });
 
-  it.each(CORPUS)("keep every promise: $name", { timeout: MINUTES }, ({ case: one }) => {
+  it.each(CORPUS)("no longer violate any invariant: $name", { timeout: MINUTES }, ({ case: one }) => {
     const { broken, result } = tryCase(one);
     if (broken !== undefined) throw new Error(storyOf(one));
     expect(result).toBeDefined();

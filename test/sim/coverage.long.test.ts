@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { range, runBatch } from "./batch.ts";
 
-it("keeps every promise with seeds 1 to 250, and everything that is counted happens", {
+it("seeds 1 to 250 violate no invariant, and together reach every coverage event", {
   timeout: 1_800_000,
 }, async () => {
   const { coverage, results } = await runBatch(range(1, 250));

@@ -16,13 +16,13 @@ function shortSeeds({ from, count }: { readonly from: number; readonly count: nu
   return seeds.filter((seed) => new World(seed).profile.length === "short").slice(0, count);
 }
 
-describe("a seed", () => {
+describe("the determinism of the simulator (I21)", () => {
   it.each([
-    { kind: "as it is drawn", from: 1, count: 4, profile: {} },
+    { kind: "with its default profile", from: 1, count: 4, profile: {} },
     { kind: "with the real codec", from: 50, count: 2, profile: { codec: true } },
     { kind: "with SQLite", from: 100, count: 1, profile: { sqlite: true } },
-    { kind: "with both", from: 150, count: 1, profile: { codec: true, sqlite: true } },
-  ])("I21 does the same again, down to every message: $kind", { timeout: MINUTES }, (part) => {
+    { kind: "with the real codec and SQLite", from: 150, count: 1, profile: { codec: true, sqlite: true } },
+  ])("two runs of a seed give identical traces $kind", { timeout: MINUTES }, (part) => {
     const { profile } = part;
     const seeds = shortSeeds(part);
     const traces = seeds.map((seed) => {
@@ -34,7 +34,7 @@ describe("a seed", () => {
     expect(new Set(traces).size).toBe(seeds.length);
   });
 
-  it("I21 is seen to do something else when it does", () => {
+  it("the comparison of two runs reports a different trace hash, or a violation in only one run", () => {
     const one = tryCase({ seed: 5 }, { untilMs: 100 });
     const result = { seed: 5, events: 1, virtualMs: 1, committed: 1, traceHash: 1, coverage: {} };
     const first = { ...one, result: result as NonNullable<typeof one.result> };

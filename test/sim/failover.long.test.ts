@@ -13,7 +13,7 @@ function outages(death: Omit<Death, "seed">, seeds: number = SEEDS): readonly Ou
 describe("after the death of a leader", () => {
   const all: Outage[] = [];
 
-  it.each(SYNCS_MS)("writes are served within a few syncs of %s ms", (syncMs) => {
+  it.each(SYNCS_MS)("writes resume within a few fsync times if an fsync takes %s ms", (syncMs) => {
     const some = outages({ syncMs });
     all.push(...some);
     const { p50, p99 } = summary(some);
@@ -21,12 +21,12 @@ describe("after the death of a leader", () => {
     expect(p99).toBeLessThanOrEqual(2_000 + 8 * syncMs);
   });
 
-  it("two survivors need one term, on all these disks", () => {
+  it("at least 98% of the elections need only one term, across all disk speeds", () => {
     expect(summary(all).atOnce).toBeGreaterThanOrEqual(0.98);
   });
 
   it.each([1, 300, 1_000])(
-    "of which no link tells, writes are served as soon, with syncs of %s ms",
+    "that closes no connection, writes still resume within a few fsync times of %s ms",
     (syncMs) => {
       const { p50, p99 } = summary(outages({ syncMs, silent: true }));
       expect(p50).toBeLessThanOrEqual(500 + 4 * syncMs);
@@ -35,8 +35,8 @@ describe("after the death of a leader", () => {
   );
 });
 
-describe("a survivor of the release", () => {
-  it("and one of today are no slower than two of the release", async (context) => {
+describe("a failover in a mixed-version cluster", () => {
+  it("is no slower with one old and one current survivor than with two old survivors", async (context) => {
     requires(context, "history");
     const released = await releasedReducer();
     const death = { syncMs: 200, victim: "n3" };

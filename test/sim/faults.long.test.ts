@@ -7,8 +7,8 @@ function faults(only?: readonly FaultId[]): Faults {
   return new Faults({ seed: 7, only: set, now: () => 5, note: () => undefined });
 }
 
-describe("the list of faults", () => {
-  it("numbers each kind by itself, and gives each fault the same stream whatever else is due", () => {
+describe("the simulator's list of faults", () => {
+  it("numbers faults per kind, and gives a fault the same random numbers even if other faults are left out", () => {
     const one = faults();
     one.due("crash");
     one.due("pause");
@@ -22,7 +22,7 @@ describe("the list of faults", () => {
     expect(one.due("crash")?.prng.next()).not.toBe(one.due("pause")?.prng.next());
   });
 
-  it("lists a fault once it has done something, with the first thing that it did", () => {
+  it("records a fault only once it has had an effect, with the description of its first effect", () => {
     const list = faults();
     const crash = list.due("crash");
     list.due("pause");
@@ -32,8 +32,8 @@ describe("the list of faults", () => {
   });
 });
 
-describe("a run with some of its faults", () => {
-  it("has those at their moments, and no others", () => {
+describe("a replay of a seed with a subset of its faults", () => {
+  it("injects only the selected faults, at their original times", () => {
     const profile = {
       crashEveryMs: 300,
       pauseEveryMs: 300,
@@ -57,7 +57,7 @@ describe("a run with some of its faults", () => {
     for (const { id, atMs } of part.faults) expect(moments).toContainEqual({ id, atMs });
   });
 
-  it("repeats the whole run when every fault is kept", () => {
+  it("gives the original trace if every fault is selected", () => {
     const whole = new World(11);
     const { traceHash } = whole.run();
     const all = new Set(whole.faults.map(({ id }) => id));

@@ -5,7 +5,7 @@ import { command, effects, entry, fake, hook, PLAIN, payload } from "./fakes.ts"
 import { simulateFillingDisks } from "./filling-disks.ts";
 
 describe("the simulated cluster on disks that fill up", () => {
-  it("keeps every promise and every reserve", { timeout: 900_000 }, () => {
+  it("violates no invariant, and no node writes into its disk reserve", { timeout: 900_000 }, () => {
     const coverage = { refusals: 0, appliedWhenLow: 0, handovers: 0, appendsWhenFull: 0 };
     for (const seed of range(1, 30))
       expect(() => simulateFillingDisks(seed, coverage), `seed ${seed}`).not.toThrow();
@@ -13,17 +13,17 @@ describe("the simulated cluster on disks that fill up", () => {
   });
 });
 
-describe("the checker of reserves", () => {
+describe("the checker of disk reserves", () => {
   const DELETE = { operation: { kind: "delete", key: "a" } } as const;
 
   it.each([
-    ["a leader that adds data above the reserve", true, PLAIN, 5, false],
-    ["a leader that adds data below the reserve", true, PLAIN, 3, true],
-    ["a leader that deletes below the reserve", true, DELETE, 3, false],
-    ["a leader that deletes below the floor", true, DELETE, 0.9, true],
-    ["a follower just below the floor", false, PLAIN, 0.9, false],
-    ["a follower far below the floor", false, PLAIN, 0.4, true],
-  ])("judges %s", (_title, leads, written, floors, fires) => {
+    ["allows a leader that adds data above the reserve", true, PLAIN, 5, false],
+    ["rejects a leader that adds data below the reserve", true, PLAIN, 3, true],
+    ["allows a leader that deletes below the reserve", true, DELETE, 3, false],
+    ["rejects a leader that deletes below the minimum of free space", true, DELETE, 0.9, true],
+    ["allows a follower that appends just below the minimum of free space", false, PLAIN, 0.9, false],
+    ["rejects a follower that appends far below the minimum of free space", false, PLAIN, 0.4, true],
+  ])("%s", (_title, leads, written, floors, fires) => {
     const checker = disksKeepTheirReserve({
       reserveBytes: 4 * FLOOR_BYTES,
       freeBytes: () => floors * FLOOR_BYTES,

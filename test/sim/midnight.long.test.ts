@@ -22,24 +22,36 @@ function drawNight(seed: number): Night {
   };
 }
 
-it.each([...range(1, 12)])("serves and drains in the night of seed %i", { timeout: 300_000 }, (seed) => {
-  const { waitsMs, holdsMs, drainMs, lagMs } = simulateMidnight(drawNight(seed));
-  expect(waitsMs.at(-1) ?? 0).toBeLessThan(WAIT_MS_MAX);
-  expect(holdsMs).toBeLessThan(1_000);
-  expect(lagMs).toBeLessThan(1_000);
-  expect(drainMs).toBeLessThan(5_000);
-});
+it.each([...range(1, 12)])(
+  "keeps latency low and clears the backlog during a random mass expiry (seed %i)",
+  { timeout: 300_000 },
+  (seed) => {
+    const { waitsMs, holdsMs, drainMs, lagMs } = simulateMidnight(drawNight(seed));
+    expect(waitsMs.at(-1) ?? 0).toBeLessThan(WAIT_MS_MAX);
+    expect(holdsMs).toBeLessThan(1_000);
+    expect(lagMs).toBeLessThan(1_000);
+    expect(drainMs).toBeLessThan(5_000);
+  },
+);
 
-it.each([...range(1, 6)])("serves and drains at a distance with seed %i", { timeout: 300_000 }, (seed) => {
-  const roundTripMs = new Prng(hash52([seed, "distance"])).between(10, 100);
-  const { waitsMs, holdsMs, drainMs } = simulateMidnight({ ...drawNight(seed), roundTripMs });
-  // A new leader first commits an entry of its own term.
-  expect(waitsMs.at(-1) ?? 0).toBeLessThan(3 * roundTripMs + WAIT_MS_MAX);
-  expect(holdsMs).toBeLessThan(2_000);
-  expect(drainMs).toBeLessThan(5_000);
-});
+it.each([...range(1, 6)])(
+  "keeps latency low and clears a mass expiry with round trips of 10 to 100 ms (seed %i)",
+  { timeout: 300_000 },
+  (seed) => {
+    const roundTripMs = new Prng(hash52([seed, "distance"])).between(10, 100);
+    const { waitsMs, holdsMs, drainMs } = simulateMidnight({ ...drawNight(seed), roundTripMs });
+    // A new leader first commits an entry of its own term.
+    expect(waitsMs.at(-1) ?? 0).toBeLessThan(3 * roundTripMs + WAIT_MS_MAX);
+    expect(holdsMs).toBeLessThan(2_000);
+    expect(drainMs).toBeLessThan(5_000);
+  },
+);
 
-it.each([...range(1, 12)])("keeps every promise with backlogs and seed %i", { timeout: 300_000 }, (seed) => {
-  const world = new World(seed, { length: "short", profile: { massRows: 240, rowMs: 0.1 } });
-  expect(() => world.run()).not.toThrow();
-});
+it.each([...range(1, 12)])(
+  "violates no invariant under random faults with an expiry backlog (seed %i)",
+  { timeout: 300_000 },
+  (seed) => {
+    const world = new World(seed, { length: "short", profile: { massRows: 240, rowMs: 0.1 } });
+    expect(() => world.run()).not.toThrow();
+  },
+);

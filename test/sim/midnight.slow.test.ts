@@ -10,8 +10,8 @@ function simulate(night: Pick<Night, "due"> & Partial<Night>): Morning {
   return simulateMidnight({ seed: 1, rowMs: 0.03, probeMs: 4, ...night });
 }
 
-describe("a simulated cluster whose rows fall due together", { timeout: 300_000 }, () => {
-  it("answers every request promptly, and releases the holds first", () => {
+describe("a simulated cluster in which thousands of rows expire at once", { timeout: 300_000 }, () => {
+  it("answers every request promptly, and releases expired reservations before it removes counters", () => {
     const { waitsMs, holdsMs, drainMs } = simulate({ due: { counters: 4_000, holds: 500 } });
     expect(waitsMs.length).toBeGreaterThan(50);
     expect(waitsMs.at(-1)).toBeLessThan(WAIT_MS_MAX);
@@ -38,24 +38,24 @@ describe("a simulated cluster whose rows fall due together", { timeout: 300_000 
     },
   );
 
-  it("shrinks the slices on a slow machine", () => {
+  it("expires rows in smaller batches on a slow machine, so that latency stays low", () => {
     const { waitsMs } = simulate({ due: { counters: 4_000 }, rowMs: 0.1, size: 1 });
     expect(waitsMs[Math.floor(0.8 * waitsMs.length)]).toBeLessThan(30);
   });
 
-  it("puts the writes that wait behind a slice into one entry", () => {
+  it("combines the writes that wait behind an expiry batch into one entry", () => {
     const { waitsMs, entries } = simulate({ due: { holds: 3_000 }, probeMs: 1, size: 1 });
     expect(entries).toBeLessThan(waitsMs.length / 5);
   });
 
-  it("slows down for a follower that is eight times slower", () => {
+  it("slows the expiry down for a follower that is eight times slower, so that its lag stays small", () => {
     const { waitsMs, lagMs, drainMs } = simulate({ due: { counters: 4_000 }, slowFactor: 8 });
     expect(waitsMs.at(-1)).toBeLessThan(WAIT_MS_MAX);
     expect(lagMs).toBeLessThan(500);
     expect(drainMs).toBeLessThan(4_000);
   });
 
-  it("takes no node for sick while a follower applies many slices at once", () => {
+  it("marks no node as unhealthy while a follower applies many expiry batches at once", () => {
     const { sick, drainMs } = simulate({ due: { counters: 8_000 }, rowMs: 0.1, slowFactor: 3 });
     expect([sick, drainMs > 4_000]).toEqual([[], true]);
   });
@@ -67,26 +67,26 @@ describe("a simulated cluster whose rows fall due together", { timeout: 300_000 
     expect(waitsMs.at(-1)).toBeLessThan(WAIT_MS_MAX);
   });
 
-  it("queues no slices while the network stalls", () => {
+  it("queues no expiry batches while the network stalls", () => {
     const { waitsMs, holdsMs } = simulate({ due: { holds: 7_000 }, fault: "stall" });
     expect(holdsMs).toBeGreaterThan(500 + 2 * STALL_MS);
     expect(waitsMs.at(-1)).toBeLessThan(STALL_MS + 40);
   });
 
-  it.each(["failover", "restart"] as const)("continues after a %s", (fault) => {
+  it.each(["failover", "restart"] as const)("finishes the expiry with low latency after a %s", (fault) => {
     const { waitsMs, drainMs } = simulate({ due: { counters: 3_000, holds: 300 }, fault });
     expect(waitsMs.at(-1)).toBeLessThan(WAIT_MS_MAX);
     expect(drainMs).toBeLessThan(2_000);
   });
 
-  it("queues few entries before the cluster has budgets", () => {
+  it("keeps latency under 250 ms at a cluster version without a work budget per entry", () => {
     const { waitsMs, drainMs } = simulate({ due: { counters: 7_000 }, clusterVersion: BUDGET_VERSION - 1 });
     expect(waitsMs.at(-1)).toBeLessThan(250);
     expect(drainMs).toBeLessThan(1_500);
   });
 });
 
-describe("a simulated cluster with a round trip of 100 ms", { timeout: 300_000 }, () => {
+describe("a mass expiry in a simulated cluster with a round trip of 100 ms", { timeout: 300_000 }, () => {
   const roundTripMs = 100;
 
   it.each([
@@ -104,7 +104,7 @@ describe("a simulated cluster with a round trip of 100 ms", { timeout: 300_000 }
     expect(simulate({ due: { counters: 6_000 }, roundTripMs }).drainMs).toBeLessThan(1_200);
   });
 
-  it("keeps slowing down for a follower whose batches grow while it catches up", () => {
+  it("keeps the lag of an eight times slower follower under 1.5 s", () => {
     expect(simulate({ due: { counters: 8_000 }, roundTripMs, slowFactor: 8 }).lagMs).toBeLessThan(1_500);
   });
 });

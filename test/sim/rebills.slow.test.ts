@@ -2,7 +2,9 @@ import { expect, it } from "vitest";
 import { range } from "./batch.ts";
 import { World } from "./world.ts";
 
-it("bills like the model when voids take draws back", { timeout: 300_000 }, () => {
+it("billing matches the reference model when voided usage events return the credits that they spent", {
+  timeout: 300_000,
+}, () => {
   for (const seed of range(251, 253)) {
     const profile = { limiters: 4, billers: 3, rebills: true, resetEveryMs: 0, syncMs: 0 };
     expect(() => new World(seed, { length: "short", profile }).run(), `seed ${seed}`).not.toThrow();

@@ -35,7 +35,7 @@ function diskWith(count: number): SimDisk {
 }
 
 describe("the log of a simulated disk", () => {
-  it("is what the real reader finds, over as many segments as it takes", () => {
+  it("is read back completely by the real log reader, across several segments", () => {
     const bytes = log(700);
     for (const write of writes(40)) {
       bytes.begin([write]);
@@ -47,7 +47,7 @@ describe("the log of a simulated disk", () => {
     expect(found.tailBytes).toBe(0);
   });
 
-  it("holds, after the power failed while a batch was on its way, the batch, or nothing of it, or cuts what is torn", () => {
+  it("has all or none of an in-flight batch after a power loss, and a torn tail is dropped", () => {
     const remains = new Set<string>();
     for (const seed of SEEDS) {
       const bytes = log();
@@ -65,7 +65,7 @@ describe("the log of a simulated disk", () => {
     expect([...remains].sort()).toEqual(["all", "none", "torn"]);
   });
 
-  it("loses at a second failure what it had only in the cache of the system", () => {
+  it("can lose a batch at a power loss that survived an earlier process crash only in the page cache", () => {
     const lengths = new Set<number>();
     for (const seed of SEEDS) {
       const bytes = log();
@@ -79,7 +79,7 @@ describe("the log of a simulated disk", () => {
     expect([...lengths].sort((a, b) => a - b)).toEqual([0, 12]);
   });
 
-  it("is refused by the real reader whichever bit changes", () => {
+  it("is rejected as corrupt by the real log reader after a random bit flip", () => {
     for (const seed of SEEDS) {
       const bytes = log(700);
       for (const write of writes(9)) {
@@ -93,7 +93,7 @@ describe("the log of a simulated disk", () => {
 });
 
 describe("a simulated disk", () => {
-  it("recovers what was synced, and says how far", () => {
+  it("recovers all synced entries after a crash", () => {
     const disk = diskWith(5);
     disk.crash(new Prng(1));
     expect(disk.recover()).toMatchObject({ applied: 0, entries: { length: 5 }, did: [] });
@@ -110,7 +110,7 @@ describe("a simulated disk", () => {
     }
   });
 
-  it("can die before each step of a recovery, and recovers the same after it", () => {
+  it("recovers the same entries after a second crash during the recovery", () => {
     for (const before of [0, 1]) {
       const disk = diskWith(5);
       disk.crash(new Prng(3));
@@ -120,7 +120,7 @@ describe("a simulated disk", () => {
     }
   });
 
-  it("complains when the reader finds anything but what was synced", () => {
+  it("reports a violation if the recovered log differs from the synced log", () => {
     const disk = diskWith(5);
     disk.synced.apply({ seq: 9, append: [], truncateFrom: index(3) });
     expect(() => disk.crash(new Prng(1))).toThrow("I22 recovery gives what was synced");

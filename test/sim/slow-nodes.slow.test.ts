@@ -19,7 +19,7 @@ function simulate(faults: readonly Slowdown[], run: Partial<SlowRun> = {}) {
   return SEEDS.map((seed) => simulateSlowNodes({ seed, faults, ...run }));
 }
 
-describe("a simulated cluster with one sick node", { timeout: 120_000 }, () => {
+describe("a simulated cluster with one slow node", { timeout: 120_000 }, () => {
   it.each(FAULTS)(
     "replaces a leader within 4 s and one election if its $part takes $ms ms longer",
     (fault) => {
@@ -36,7 +36,7 @@ describe("a simulated cluster with one sick node", { timeout: 120_000 }, () => {
   );
 
   it.each(FAULTS)(
-    "keeps its leader and fails no check if a follower's $part takes $ms ms longer",
+    "keeps its leader and fails no request if a follower's $part takes $ms ms longer",
     (fault) => {
       for (const result of simulate([{ ...fault, of: "follower" }]))
         expect(result).toMatchObject({ recoveryMs: 0, elections: 0, stillSick: ["follower"] });
@@ -55,7 +55,7 @@ describe("a simulated cluster with one sick node", { timeout: 120_000 }, () => {
     }
   });
 
-  it("passes over a follower that is slow in another part", () => {
+  it("does not replace a leader that has a slow log with a follower that has a slow front end", () => {
     const faults = [
       { part: "log", ms: 250, of: "leader" },
       { part: "frontEnd", ms: 600, of: "follower" },
@@ -73,12 +73,12 @@ describe("a simulated cluster with one sick node", { timeout: 120_000 }, () => {
       expect([elections, recoveryMs < 5_000 + 4_000]).toEqual([1, true]);
   });
 
-  it("does not make the sick node the leader on request", () => {
+  it("does not transfer leadership to the slow node, even on request", () => {
     for (const result of simulate([{ part: "log", ms: 150, of: "follower" }], { transferAtMs: 5_000 }))
       expect(result.elections).toBe(0);
   });
 
-  it("takes the node for healthy again when its fault has ended", () => {
+  it("marks the node as healthy again when its fault has ended", () => {
     for (const result of simulate([{ part: "log", ms: 250, of: "leader", untilMs: RUN_MS - 6_000 }]))
       expect(result).toMatchObject({ elections: 1, everSick: ["leader"], stillSick: [], slowParts: [] });
   });
@@ -95,7 +95,7 @@ describe("a simulated cluster without a healthier node", { timeout: 120_000 }, (
     },
   );
 
-  it("takes no follower for sick if both have slow disks", () => {
+  it("marks no follower as unhealthy if both followers have slow disks", () => {
     for (const result of simulate([{ part: "log", ms: 120, of: "followers" }]))
       expect(result).toMatchObject(CALM);
   });
@@ -126,12 +126,12 @@ describe("a simulated cluster without a healthier node", { timeout: 120_000 }, (
       expect(result).toMatchObject({ ...CALM, slowParts: ["log"] });
   });
 
-  it("names the slow part of a single node, which is not sick", () => {
+  it("reports the slow component of a single node, without marking the node as unhealthy", () => {
     for (const result of simulate([{ part: "apply", ms: 500, of: "leader" }], { size: 1 }))
       expect(result).toMatchObject({ ...CALM, slowParts: ["apply"] });
   });
 
-  it("stops handing over once each node was slow as the leader", () => {
+  it("stops transferring leadership once every node has been slow as the leader", () => {
     for (const result of simulate([{ part: "log", ms: 200, of: "whoever leads" }]))
       expect(result).toMatchObject({ elections: 2, stillSick: [] });
   });

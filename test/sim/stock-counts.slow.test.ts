@@ -2,7 +2,9 @@ import { expect, it } from "vitest";
 import { range } from "./batch.ts";
 import { World } from "./world.ts";
 
-it("counts like the model when clients set the stock without its holds", { timeout: 300_000 }, () => {
+it("counters match the reference model when clients set a stock level that has open reservations", {
+  timeout: 300_000,
+}, () => {
   for (const seed of range(1, 4)) {
     const profile = { billing: 0.6, stockCounts: true, sqlite: seed === 4 };
     expect(() => new World(seed, { length: "short", profile }).run(), `seed ${seed}`).not.toThrow();

@@ -4,7 +4,7 @@ import type { Observer } from "./observer.ts";
 import type { SimDisk } from "./sim-disk.ts";
 import { World } from "./world.ts";
 
-it("keeps every promise while nodes hold only a few applied entries in memory (P15)", {
+it("simulated runs violate no invariant while nodes cache only a few applied entries (P15)", {
   timeout: 900_000,
 }, () => {
   for (const seed of range(1, 40)) {
@@ -13,7 +13,9 @@ it("keeps every promise while nodes hold only a few applied entries in memory (P
   }
 });
 
-it("keeps every promise while starts read only the latest segments", { timeout: 900_000 }, () => {
+it("simulated runs violate no invariant while restarts read only the latest log segments", {
+  timeout: 900_000,
+}, () => {
   const disks = new Set<SimDisk>();
   const observers: Partial<Observer>[] = [{ started: ({ disk }) => disks.add(disk) }];
   for (const seed of range(41, 56)) {

@@ -52,7 +52,7 @@ async function sim(
 }
 
 describe("npm run sim, on a product whose quorums are too small", { timeout: TIMEOUT }, () => {
-  it("finds it, says how to see it again, makes it small and draws it", async () => {
+  it("finds the violation, prints how to reproduce it, shrinks the case, and draws a sequence diagram", async () => {
     const file = join(broken, "case.json");
     const { code, stdout } = await sim(broken, "--seeds", "20", "--shrink-seconds", "20", "--save", file);
     expect(code).toBe(1);
@@ -76,7 +76,7 @@ describe("npm run sim, on a product whose quorums are too small", { timeout: TIM
 });
 
 describe("npm run sim", { timeout: TIMEOUT }, () => {
-  it("runs seeds on two threads, each of them twice, and sums up what happened", async () => {
+  it("runs each seed twice on two threads with --check, and prints a short summary", async () => {
     const { code, stdout } = await sim(ROOT, "--seeds", "4", "--jobs", "2", "--check");
     const lines = stdout.trimEnd().split("\n");
     expect(stdout).toMatch(/simulated +4 seeds.*[1-9][0-9,]* writes.*[1-9][0-9,]* events/s);
@@ -93,7 +93,7 @@ describe("npm run sim", { timeout: TIMEOUT }, () => {
     expect(code).toBe(0);
   });
 
-  it("says what is wrong with its arguments", async () => {
+  it("exits with 2 and an explanation for an invalid argument", async () => {
     const { code, stderr } = await sim(ROOT, "--seeds", "many");
     expect(code).toBe(2);
     expect(stderr).toContain("--seeds takes a whole number");

@@ -10,16 +10,16 @@ describe("delta debugging", () => {
     expect(ddmin(TEN, fails)).toEqual([2, 9]);
   });
 
-  it("finds nothing when nothing is needed", () => {
+  it("returns an empty list if the failure needs no element", () => {
     expect(ddmin(TEN, () => true)).toEqual([]);
     expect(ddmin([], () => true)).toEqual([]);
   });
 
-  it("keeps everything when everything is needed", () => {
+  it("keeps the whole list if the failure needs every element", () => {
     expect(ddmin(TEN, (part) => part.length === TEN.length)).toEqual(TEN);
   });
 
-  it("ends with a part of which no element can be left out, whatever fails", () => {
+  it("returns a failing list from which no single element can be removed, for random failures", () => {
     const anyRule = fc.array(
       fc.uniqueArray(fc.integer({ min: 0, max: 19 }), { minLength: 1, maxLength: 4 }),
       {
@@ -39,7 +39,7 @@ describe("delta debugging", () => {
     );
   });
 
-  it("gives the smallest part so far when the time is over", () => {
+  it("returns the smallest failing list so far when the time is up", () => {
     let left = 3;
     const smallest = ddmin(
       TEN,

@@ -18,8 +18,8 @@ function heartbeat(to: (typeof IDS)[number]): Parameters<Observer["sent"]>[1] {
   return { kind: "timeoutNow", from: N1, to, term: term(2) };
 }
 
-describe("the ladder", () => {
-  it("has a column for each node, a number for what leaves and an arrow for what arrives", () => {
+describe("the simulator's sequence diagram", () => {
+  it("has a column for each node, a number for each sent message, and an arrow for each delivery", () => {
     const { recorder, see } = recording(10);
     see.drained(fake(1), effects({ trace: [{ ...LEADS, why: "won" }] }));
     const far = heartbeat(N3);
@@ -39,7 +39,7 @@ describe("the ladder", () => {
     ]);
   });
 
-  it("points leftwards to a sender's left, and says what comes twice", () => {
+  it("draws an arrow to the left for a receiver left of the sender, and marks a duplicate delivery", () => {
     const { recorder, see } = recording(10);
     const message = { ...heartbeat(N1), from: N3 };
     see.sent(fake(3), message);
@@ -64,7 +64,7 @@ describe("the ladder", () => {
     ]);
   });
 
-  it("cuts what is too long for its column, and never makes columns too narrow to read", () => {
+  it("truncates text that is too long for its column, and keeps a minimum column width", () => {
     const { recorder, see } = recording(2);
     see.drained(
       fake(1),
@@ -75,7 +75,7 @@ describe("the ladder", () => {
     expect(lines[1]).toBe("      1.00 │ LEADER of term 2: it…│");
   });
 
-  it("draws nothing of a world in which nothing has happened", () => {
+  it("is empty for a run without events", () => {
     expect(drawLadder(recording(2).recorder, { width: 97, lines: 5 })).toEqual([]);
   });
 });

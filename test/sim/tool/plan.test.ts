@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { parsePlan } from "./plan.ts";
 
 describe("the command line of the simulator", () => {
-  it("takes one seed, some seeds or some minutes", () => {
+  it("parses a single seed, a number of seeds, or a duration in minutes", () => {
     expect(parsePlan(["--seed", "7"], 99)).toMatchObject({ from: 7, seeds: 1, jobs: 1 });
     expect(parsePlan(["--seeds", "50", "--jobs", "2"], 99)).toMatchObject({ from: 1, seeds: 50, jobs: 2 });
     expect(parsePlan(["--seeds", "50", "--from", "10"], 99)).toMatchObject({ from: 10, seeds: 50 });

@@ -27,8 +27,8 @@ function run({ faults = HAPPENED, profile }: Case): Trial {
   return { broken, faults: listed, result: undefined };
 }
 
-describe("making a case smaller", () => {
-  it("leaves the faults that are needed, and nothing that is not", () => {
+describe("shrinking a failing simulator case", () => {
+  it("keeps only the faults and features that the violation needs", () => {
     const told: string[] = [];
     const shrunk = shrink({ seed: 5 }, BROKEN, { run, mayGoOn: () => true, told: (text) => told.push(text) });
     expect(shrunk?.case.faults).toEqual(["crash 2", "partition 1"]);
@@ -40,20 +40,20 @@ describe("making a case smaller", () => {
     expect(profile).toMatchObject({ nodes: 3, clients: 1, keys: 1 });
   });
 
-  it("gives what it has when the time is over", () => {
+  it("returns the unfinished case, marked as not minimal, when the time is up", () => {
     const shrunk = shrink({ seed: 5 }, BROKEN, { run, mayGoOn: () => false, told: () => undefined });
     expect(shrunk?.case.faults).toEqual(HAPPENED);
     expect(shrunk?.minimal).toBe(false);
   });
 
-  it("refuses a case that does not break the same again", () => {
+  it("returns nothing if the case does not reproduce the same violation", () => {
     const other = { ...BROKEN, invariant: "I2 never seen" };
     expect(shrink({ seed: 5 }, other, { run, mayGoOn: () => true, told: () => undefined })).toBeUndefined();
   });
 });
 
-describe("a case", () => {
-  it("is read as it was written, without the features that are off", () => {
+describe("a saved simulator case", () => {
+  it("reads back with the same profile, and omits disabled features from the file", () => {
     const { profile } = new World(4);
     const quiet = { ...calm(profile), crashEveryMs: 70 };
     const text = formatCase({ seed: 4, invariant: "I0", profile: quiet, faults: ["crash 3"] });
@@ -70,7 +70,7 @@ describe("a case", () => {
     ['{"seed":1,"fault":[]}', "has no fault"],
     ['{"seed":1,"profile":{"crashes":3}}', "has no crashes"],
     ['{"seed":1,"faults":["crash"]}', "faults are a list of names"],
-  ])("is refused: %s", (text, why) => {
+  ])("is rejected if it is malformed: %s", (text, why) => {
     expect(() => parseCase(text)).toThrow(why);
   });
 });
