@@ -6,7 +6,9 @@ import { operator, SECRET, untilVersion } from "./mixed-cluster.ts";
 const VIEWS = { increment: ["views"] };
 const WRITES = 10;
 
-it("counts each write once while an operator changes access", { timeout: 300_000 }, async () => {
+it("counts each retried write once while an operator changes the anonymous permissions", {
+  timeout: 300_000,
+}, async () => {
   const cluster = await Cluster.start({ size: 1, flags: ["--new-cluster", "--secret", SECRET] });
   onTestFinished(() => cluster.stop());
   const admin = operator(cluster);

@@ -108,7 +108,7 @@ async function expectPrivateKeys(cluster: Cluster, requests: readonly Parameters
   }
 }
 
-it("loses no count in an upgrade, and then applies the new operations to old holds", {
+it("a rolling upgrade from 0.2.0 under load loses no count, and the new operations then work on old holds", {
   timeout: 300_000,
 }, async (context) => {
   requires(context, "history");

@@ -96,8 +96,8 @@ async function breakUnderLoad(
   return { load, text: running.text(), exitCode };
 }
 
-describe("a node that breaks", { timeout: PATIENT_MS }, () => {
-  it("on its disk: says that it does not know, exits with an error, and has kept what it acknowledged", async () => {
+describe("a node that fails under load", { timeout: PATIENT_MS }, () => {
+  it("on a full disk responds with OUTCOME_UNKNOWN, exits with 1, and keeps every acknowledged write", async () => {
     // The system refuses to let any file grow beyond 512 KiB: a disk that is full, for this process alone.
     const under = ["sh", "-c", 'ulimit -f 1024; exec "$0" "$@"'];
     const running = await ready(start(argv(), { under }));
@@ -113,15 +113,18 @@ describe("a node that breaks", { timeout: PATIENT_MS }, () => {
     await expectRecovered(load);
   });
 
-  it.each(["state", "http"])("in its thread raftally-%s: the same", async (thread) => {
-    const { load, text, exitCode } = await breakUnderLoad(`raftally-${thread}`);
-    expect(exitCode).toBe(1);
-    const fatal = /^\{"level":"fatal".*/m.exec(text)?.[0] ?? "{}";
-    expect(JSON.parse(fatal).msg).toBeMessage(`thread exits: ${thread}`, "exit code 7");
-    await expectRecovered(load);
-  });
+  it.each(["state", "http"])(
+    "because its thread raftally-%s dies exits with 1, and keeps every acknowledged write",
+    async (thread) => {
+      const { load, text, exitCode } = await breakUnderLoad(`raftally-${thread}`);
+      expect(exitCode).toBe(1);
+      const fatal = /^\{"level":"fatal".*/m.exec(text)?.[0] ?? "{}";
+      expect(JSON.parse(fatal).msg).toBeMessage(`thread exits: ${thread}`, "exit code 7");
+      await expectRecovered(load);
+    },
+  );
 
-  it("in a rule of its own: the same", async () => {
+  it("on an invariant violation exits with 1, and keeps every acknowledged write", async () => {
     const { load, text, exitCode } = await breakUnderLoad("invariant");
     expect(exitCode).toBe(1);
     expect(text).toContain("a rule of the test");

@@ -60,60 +60,64 @@ async function untilAhead(cluster: Cluster, id: string, seconds: number): Promis
   }, `the cluster time at ${id} is ${seconds} s ahead`);
 }
 
-it("reports and resets a cluster time that is a year ahead, also in a backup", LONG, async (context) => {
-  requires(context, "faketime");
-  const { cluster, setClocks } = await startAhead({ n1: YEAR_S, n2: YEAR_S, n3: YEAR_S });
-  const client = operator(cluster);
-  await client.increment("late", { expires: "1d" });
-  await cluster.kill(...NODES);
-  setClocks({});
-  await cluster.startAll();
-  const { url } = cluster.node("n1");
-  await expect.poll(() => countEvent(url), LONG).toBe("EVENT_TOO_LATE");
-  await expect.poll(() => findings(cluster), LONG).toEqual(["cluster-time-ahead"]);
-  await until(() => readFileSync(cluster.log("n2"), "utf8").includes("raftally clock reset"), "n2 logs it");
-  const backup = join(cluster.directory, "ahead.backup");
-  await cli(cluster, "backup", backup);
+it(
+  "reports a cluster time that is a year ahead, and resets it on a running cluster and in a restore",
+  LONG,
+  async (context) => {
+    requires(context, "faketime");
+    const { cluster, setClocks } = await startAhead({ n1: YEAR_S, n2: YEAR_S, n3: YEAR_S });
+    const client = operator(cluster);
+    await client.increment("late", { expires: "1d" });
+    await cluster.kill(...NODES);
+    setClocks({});
+    await cluster.startAll();
+    const { url } = cluster.node("n1");
+    await expect.poll(() => countEvent(url), LONG).toBe("EVENT_TOO_LATE");
+    await expect.poll(() => findings(cluster), LONG).toEqual(["cluster-time-ahead"]);
+    await until(() => readFileSync(cluster.log("n2"), "utf8").includes("raftally clock reset"), "n2 logs it");
+    const backup = join(cluster.directory, "ahead.backup");
+    await cli(cluster, "backup", backup);
 
-  expect((await fetch(url + PATH, { method: "POST" })).status).toBe(401);
-  const { token } = await client.createToken("deputy", { write: [""] });
-  const asDeputy = { method: "POST", headers: { Authorization: `Bearer ${token}` } };
-  expect((await fetch(url + PATH, asDeputy)).status).toBe(403);
+    expect((await fetch(url + PATH, { method: "POST" })).status).toBe(401);
+    const { token } = await client.createToken("deputy", { write: [""] });
+    const asDeputy = { method: "POST", headers: { Authorization: `Bearer ${token}` } };
+    expect((await fetch(url + PATH, asDeputy)).status).toBe(403);
 
-  await makeLeader(cluster, "n2");
-  await cluster.kill("n3");
-  const redis = new RedisConnection(cluster.node("n1").redisPort);
-  onTestFinished(() => void redis.socket.destroy());
-  const ttl = async (): Promise<number> => Number((await redis.ask("TTL", "late")).slice(1));
-  expect(await ttl()).toBeLessThanOrEqual(24 * HOUR_S);
-  const reset = await cluster.clientOf("n1", { token: OPERATOR, timeoutMs: 60_000 }).resetClock();
-  expect(await ttl()).toBeGreaterThan(YEAR_S);
-  expect(reset).toMatchObject({ expiries: 1, next: [{ key: "late", hold: false }] });
-  expect(reset.setBackMs / 1_000 / YEAR_S).toBeCloseTo(1, 3);
-  expect(await countEvent(url)).toBe("counted");
+    await makeLeader(cluster, "n2");
+    await cluster.kill("n3");
+    const redis = new RedisConnection(cluster.node("n1").redisPort);
+    onTestFinished(() => void redis.socket.destroy());
+    const ttl = async (): Promise<number> => Number((await redis.ask("TTL", "late")).slice(1));
+    expect(await ttl()).toBeLessThanOrEqual(24 * HOUR_S);
+    const reset = await cluster.clientOf("n1", { token: OPERATOR, timeoutMs: 60_000 }).resetClock();
+    expect(await ttl()).toBeGreaterThan(YEAR_S);
+    expect(reset).toMatchObject({ expiries: 1, next: [{ key: "late", hold: false }] });
+    expect(reset.setBackMs / 1_000 / YEAR_S).toBeCloseTo(1, 3);
+    expect(await countEvent(url)).toBe("counted");
 
-  await cluster.startNode("n3");
-  await makeLeader(cluster, "n3");
-  await expect.poll(() => countEvent(url), LONG).toBe("counted");
-  await cluster.kill(...NODES);
-  await cluster.startAll();
-  await expect.poll(() => countEvent(url), LONG).toBe("counted");
-  await cluster.addNode("n4", "learner");
-  for (const id of [...NODES, "n4"]) await untilAhead(cluster, id, 0);
-  expect(await findings(cluster)).toEqual([]);
-  await cluster.kill(...NODES, "n4");
+    await cluster.startNode("n3");
+    await makeLeader(cluster, "n3");
+    await expect.poll(() => countEvent(url), LONG).toBe("counted");
+    await cluster.kill(...NODES);
+    await cluster.startAll();
+    await expect.poll(() => countEvent(url), LONG).toBe("counted");
+    await cluster.addNode("n4", "learner");
+    for (const id of [...NODES, "n4"]) await untilAhead(cluster, id, 0);
+    expect(await findings(cluster)).toEqual([]);
+    await cluster.kill(...NODES, "n4");
 
-  const data = join(cluster.directory, "restored");
-  const flags = ["--data", data, "--id", "r1", "--cluster-id", "again", "--reset-clock"];
-  expect(await cluster.run("restore", backup, ...flags)).toMatchObject({
-    clockReset: { next: [{ key: "late" }] },
-  });
-  const restored = await cluster.startStranger("r1", "again", data);
-  expect(await countEvent(restored.url)).toBe("counted");
-});
+    const data = join(cluster.directory, "restored");
+    const flags = ["--data", data, "--id", "r1", "--cluster-id", "again", "--reset-clock"];
+    expect(await cluster.run("restore", backup, ...flags)).toMatchObject({
+      clockReset: { next: [{ key: "late" }] },
+    });
+    const restored = await cluster.startStranger("r1", "again", data);
+    expect(await countEvent(restored.url)).toBe("counted");
+  },
+);
 
 it(
-  "reports two of three clocks that are 8 hours ahead, and revives no expired counter",
+  "reports two of three clocks that are 8 hours ahead, and a clock reset revives no expired counter",
   LONG,
   async (context) => {
     requires(context, "faketime");
@@ -150,7 +154,7 @@ it(
   },
 );
 
-it("refuses a reset while a member runs 0.3.0", LONG, async (context) => {
+it("refuses a clock reset with UPGRADE_PENDING while a member runs 0.3.0", LONG, async (context) => {
   requires(context, "history");
   const cluster = await startMixed(new Map([["n3", programOf(THIRD_RELEASE)]]));
   const request = { method: "POST", headers: { Authorization: `Bearer ${OPERATOR}` } };

@@ -1,4 +1,4 @@
-/** A cluster of real processes, hurt under load, and asked from the command line. One cluster for all tests. */
+/** A cluster of real processes, with faults under load and requests from the CLI. All tests share one cluster. */
 
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -29,8 +29,8 @@ function follows(id: string): Promise<boolean> {
   }, `${id} follows`);
 }
 
-describe("the command line, asking a running cluster", { timeout: PATIENT_MS }, () => {
-  it("counts, reads, lists and shows, for people and for programs", async () => {
+describe("the command line, against a running cluster", { timeout: PATIENT_MS }, () => {
+  it("runs incr, get, list and status, with text and JSON output", async () => {
     const url = ["--url", cluster.urls.join(",")];
     expect(await run(["incr", "cli:a", "--by", "41", ...url])).toMatchObject({
       exitCode: 0,
@@ -64,7 +64,7 @@ describe("the command line, asking a running cluster", { timeout: PATIENT_MS }, 
     expect(() => JSON.parse(view.out)).not.toThrow();
   });
 
-  it("sets, deletes, takes numbers, sums up, watches and shows the greatest", async () => {
+  it("runs set, allocate, sum, top and delete, and watch prints their changes", async () => {
     const url = ["--url", cluster.urls.join(",")];
     const watching = start(["watch", "--prefix", "line:", "--limit", "4", "--json", ...url]);
     await watching.until(/"kind":"open"/);
@@ -116,7 +116,7 @@ describe("the command line, asking a running cluster", { timeout: PATIENT_MS }, 
 });
 
 describe("a cluster under load", { timeout: PATIENT_MS }, () => {
-  it("does not let a client feel that its leader is stopped with SIGTERM", async () => {
+  it("fails no request when its leader is stopped with SIGTERM", async () => {
     const load = new Load(cluster, { prefix: "term" });
     load.start(8);
     await served(load, 200);
@@ -132,7 +132,7 @@ describe("a cluster under load", { timeout: PATIENT_MS }, () => {
     expect(log).toContain('"msg":"stopped"');
   });
 
-  it("replaces a paused leader, which reads nothing stale and follows when it goes on", async () => {
+  it("replaces a paused leader, which serves no stale read and becomes a follower when it resumes", async () => {
     const load = new Load(cluster, { prefix: "pause" });
     load.start(8);
     await served(load, 200);
@@ -168,8 +168,8 @@ describe("a cluster under load", { timeout: PATIENT_MS }, () => {
   });
 });
 
-describe("what is left of a cluster", { timeout: PATIENT_MS }, () => {
-  it("goes on without a node whose disk was lost, and which is refused in one sentence", async () => {
+describe("a cluster that has lost nodes", { timeout: PATIENT_MS }, () => {
+  it("keeps serving without a node whose disk was wiped, and refuses that node's restart", async () => {
     await cluster.kill("n3");
     rmSync(join(cluster.directory, "n3"), { recursive: true });
     const refused = await run(cluster.args("n3"));
@@ -180,7 +180,7 @@ describe("what is left of a cluster", { timeout: PATIENT_MS }, () => {
     expect(status.out).toContain(`down: nothing listens there  ${cluster.node("n3").url}`);
   });
 
-  it("lives without being ready when there is no majority, and ends on two Ctrl-C", async () => {
+  it("is live but not ready without a majority, serves only stale reads, and exits on a second Ctrl-C", async () => {
     // Stopped in order, it has the last increment in its state. After a kill it learns from others what to apply.
     await cluster.terminate("n1");
     await cluster.kill("n2");

@@ -5,7 +5,7 @@ import { Cluster } from "../../chaos/index.ts";
 
 const CALL = { policy: "tokens", subject: "acme" };
 
-it("unblocks the next call at every node, and keeps grants and notices through a crash", {
+it("a credit grant unblocks the next limit check at every node, and grants and notices survive a full crash", {
   timeout: 300_000,
 }, async () => {
   const cluster = await Cluster.start();

@@ -14,7 +14,7 @@ import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 const SECRET = "the secret of an upgraded cluster";
 const REFUSED = "-ERR DB index is out of range\r\n";
 
-it("keeps one database until the operator enables the others and moves the counters", {
+it("an upgraded cluster refuses Redis SELECT 1 until the operator enables databases, and keys can then be moved", {
   timeout: 180_000,
 }, async (context) => {
   requires(context, "history");

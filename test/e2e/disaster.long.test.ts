@@ -10,7 +10,7 @@ import { PATIENT_MS } from "../node/machines.ts";
 
 const NAME = /^raftally-(.+T..)-(..)-(..)Z\.backup$/;
 
-it("all that was counted before the latest scheduled backup is there again, and counts on", {
+it("after all nodes are lost, the latest scheduled backup restores every earlier increment and accepts writes", {
   timeout: PATIENT_MS,
 }, async () => {
   const elsewhere = mkdtempSync(join(tmpdir(), "raftally-elsewhere-"));

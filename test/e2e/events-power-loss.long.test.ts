@@ -4,7 +4,7 @@ import { Random } from "../../chaos/random.ts";
 import type { UsageEvent } from "../../src/client/index.ts";
 import { requires } from "../support/capability.ts";
 
-it("bills each event once through power failures, while runs are written and events are removed", async (context) => {
+it("counts each usage event once through power failures, while events are flushed to disk and deleted", async (context) => {
   requires(context, "compiler");
   const machines = await Machines.start();
   onTestFinished(() => machines.staged.stop());

@@ -145,7 +145,7 @@ async function expectOldHolds(cluster: Cluster): Promise<void> {
   expect(await client.events(SEATS)).toMatchObject({ recorded: 4n, held: 2n, unexplained: 7n });
 }
 
-it("counts each write and script once, under old and new leaders, and then locks the release out", {
+it("an upgrade from 0.3.0 counts each forwarded write and script once, and 0.3.0 then refuses to start", {
   timeout: 600_000,
 }, async (context) => {
   requires(context, "history");

@@ -106,27 +106,31 @@ async function normalize(response: Response, key: string): Promise<object> {
   return { status: response.status, headers, body: mask(await response.text()) };
 }
 
-it("responds at a follower with the leader's statuses, headers and bodies", LONG, async () => {
-  const { leader, follower } = await findRoles();
-  const statuses = new Set<number>();
-  for (const template of REQUESTS) {
-    const responses = [];
-    for (const id of [leader, follower]) {
-      const key = `key-of-${id}`;
-      const [request, body, headers]: typeof template = JSON.parse(
-        JSON.stringify(template).replaceAll("KEY", key),
-      );
-      const response = await send(id, request, body, { ...headers, "X-Request-Id": "same" });
-      expect(response.headers.get("raftally-forwarded-by"), request).toBe(id === follower ? id : null);
-      statuses.add(response.status);
-      responses.push(await normalize(response, key));
+it(
+  "a follower that forwards a request returns the same status, headers and body as the leader",
+  LONG,
+  async () => {
+    const { leader, follower } = await findRoles();
+    const statuses = new Set<number>();
+    for (const template of REQUESTS) {
+      const responses = [];
+      for (const id of [leader, follower]) {
+        const key = `key-of-${id}`;
+        const [request, body, headers]: typeof template = JSON.parse(
+          JSON.stringify(template).replaceAll("KEY", key),
+        );
+        const response = await send(id, request, body, { ...headers, "X-Request-Id": "same" });
+        expect(response.headers.get("raftally-forwarded-by"), request).toBe(id === follower ? id : null);
+        statuses.add(response.status);
+        responses.push(await normalize(response, key));
+      }
+      expect(responses[1], template[0]).toEqual(responses[0]);
     }
-    expect(responses[1], template[0]).toEqual(responses[0]);
-  }
-  expect([...statuses]).toEqual(expect.arrayContaining([200, 201, 404, 409, 412, 422]));
-});
+    expect([...statuses]).toEqual(expect.arrayContaining([200, 201, 404, 409, 412, 422]));
+  },
+);
 
-it("applies a token change at the follower before it responds, and logs the change there", LONG, async () => {
+it("a follower that forwards a token change enforces it before responding, and logs it", LONG, async () => {
   const { leader, follower } = await findRoles();
   expect((await send(follower, "PUT /v1/access", { anyone: {} })).status).toBe(200);
   const increment = async (headers: object): Promise<number> =>
@@ -162,27 +166,31 @@ it("adds and removes a member, and transfers leadership, through a follower", LO
   });
 });
 
-it("counts each write once through the death of the leader, without idempotency keys", LONG, async () => {
-  const { leader, follower } = await findRoles();
-  const values: number[] = [];
-  let target = Number.POSITIVE_INFINITY;
-  const write = async (): Promise<void> => {
-    while (values.length < target) {
-      const response = await send(follower, "POST /v1/counters/once/increment");
-      const body = (await response.json()) as { value: number; code?: string };
-      // A slow election may outlast the wait for a leader. NO_LEADER promises that nothing has changed.
-      if (body.code === "NO_LEADER") continue;
-      expect(body).toMatchObject({ key: "once" });
-      values.push(body.value);
-    }
-  };
-  const kill = async (): Promise<void> => {
-    await until(() => values.length >= 100, "writes are flowing");
-    await cluster.kill(leader);
-    target = values.length + 100;
-  };
-  await Promise.all([kill(), ...Array.from({ length: 16 }, write)]);
-  expect(values.toSorted((a, b) => a - b)).toEqual(values.map((_, at) => at + 1));
-  expect(await json(send(follower, "GET /v1/counters/once"))).toMatchObject({ value: values.length });
-  expect(cluster.crashes).toEqual([]);
-});
+it(
+  "a follower forwards each write exactly once through a leader kill, without idempotency keys",
+  LONG,
+  async () => {
+    const { leader, follower } = await findRoles();
+    const values: number[] = [];
+    let target = Number.POSITIVE_INFINITY;
+    const write = async (): Promise<void> => {
+      while (values.length < target) {
+        const response = await send(follower, "POST /v1/counters/once/increment");
+        const body = (await response.json()) as { value: number; code?: string };
+        // A slow election may outlast the wait for a leader. NO_LEADER promises that nothing has changed.
+        if (body.code === "NO_LEADER") continue;
+        expect(body).toMatchObject({ key: "once" });
+        values.push(body.value);
+      }
+    };
+    const kill = async (): Promise<void> => {
+      await until(() => values.length >= 100, "writes are flowing");
+      await cluster.kill(leader);
+      target = values.length + 100;
+    };
+    await Promise.all([kill(), ...Array.from({ length: 16 }, write)]);
+    expect(values.toSorted((a, b) => a - b)).toEqual(values.map((_, at) => at + 1));
+    expect(await json(send(follower, "GET /v1/counters/once"))).toMatchObject({ value: values.length });
+    expect(cluster.crashes).toEqual([]);
+  },
+);

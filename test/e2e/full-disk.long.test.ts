@@ -101,64 +101,70 @@ async function pipeline(cluster: Cluster, id: string, ...commands: (readonly str
   }
 }
 
-it("refuses only the writes that add data while all disks are below the reserve", LONG, async (context) => {
-  const { cluster, client, fill } = await startSmall(context, 96);
-  const keys = Array.from({ length: 40 }, (_, at) => `k${at}`);
-  await client.batch([...keys, ...NODES, ...NODES.map((id) => `${id}:lua`)].map((key) => ({ key })));
-  await client.increment("stock", { by: 5, once: "order", hold: "1h", per: "year" });
-  await client.createToken("old", { read: [""] });
-  // A script that is deferred must not have to wait for the start of the Lua engine.
-  expect(await pipeline(cluster, await cluster.leader(), ["EVAL", "return 1", "0"])).toEqual([":1"]);
-  for (const id of NODES) fill(id, 10 * MIB);
-  await untilLevel(cluster, "low");
+it(
+  "refuses only the writes that add data while all disks have less free space than the reserve",
+  LONG,
+  async (context) => {
+    const { cluster, client, fill } = await startSmall(context, 96);
+    const keys = Array.from({ length: 40 }, (_, at) => `k${at}`);
+    await client.batch([...keys, ...NODES, ...NODES.map((id) => `${id}:lua`)].map((key) => ({ key })));
+    await client.increment("stock", { by: 5, once: "order", hold: "1h", per: "year" });
+    await client.createToken("old", { read: [""] });
+    // A script that is deferred must not have to wait for the start of the Lua engine.
+    expect(await pipeline(cluster, await cluster.leader(), ["EVAL", "return 1", "0"])).toEqual([":1"]);
+    for (const id of NODES) fill(id, 10 * MIB);
+    await untilLevel(cluster, "low");
 
-  await expect(client.increment("new")).rejects.toMatchObject(DISK_FULL);
-  for (const id of NODES) {
-    expect(await readiness(cluster, id)).toBe(200);
-    const commands = [
-      ["INCR", "new"],
-      ["DEL", id],
-      ["SET", "new", "1"],
-      ["EXISTS", id],
-    ];
-    expect(await pipeline(cluster, id, ...commands)).toEqual(["-DISKFULL", ":1", "-DISKFULL", ":0"]);
-    const script = (text: string): Promise<string[]> =>
-      pipeline(cluster, id, ["EVAL", text, "1", `${id}:lua`]);
-    const scripts = ["INCR", "EXISTS", "INCR"].map((name) => script(`return redis.call('${name}', KEYS[1])`));
-    expect((await Promise.all(scripts)).flat()).toEqual(["-DISKFULL", ":1", "-DISKFULL"]);
-    expect(await script("return redis.call('DEL', KEYS[1])")).toEqual([":1"]);
-  }
-  // Concurrent requests share bundles, at the leader and at the followers that forward them.
-  const mixed = keys.map((key, at) => {
-    const one = cluster.clientOf(NODES[at % NODES.length] ?? "", { token: OPERATOR });
-    return isAccepted(at % 2 === 0 ? one.delete(key) : one.increment(key));
-  });
-  expect(await Promise.all(mixed)).toEqual(keys.map((_, at) => at % 2 === 0));
-  expect(await client.sum({ prefix: "k" })).toMatchObject({ sum: 20n });
+    await expect(client.increment("new")).rejects.toMatchObject(DISK_FULL);
+    for (const id of NODES) {
+      expect(await readiness(cluster, id)).toBe(200);
+      const commands = [
+        ["INCR", "new"],
+        ["DEL", id],
+        ["SET", "new", "1"],
+        ["EXISTS", id],
+      ];
+      expect(await pipeline(cluster, id, ...commands)).toEqual(["-DISKFULL", ":1", "-DISKFULL", ":0"]);
+      const script = (text: string): Promise<string[]> =>
+        pipeline(cluster, id, ["EVAL", text, "1", `${id}:lua`]);
+      const scripts = ["INCR", "EXISTS", "INCR"].map((name) =>
+        script(`return redis.call('${name}', KEYS[1])`),
+      );
+      expect((await Promise.all(scripts)).flat()).toEqual(["-DISKFULL", ":1", "-DISKFULL"]);
+      expect(await script("return redis.call('DEL', KEYS[1])")).toEqual([":1"]);
+    }
+    // Concurrent requests share bundles, at the leader and at the followers that forward them.
+    const mixed = keys.map((key, at) => {
+      const one = cluster.clientOf(NODES[at % NODES.length] ?? "", { token: OPERATOR });
+      return isAccepted(at % 2 === 0 ? one.delete(key) : one.increment(key));
+    });
+    expect(await Promise.all(mixed)).toEqual(keys.map((_, at) => at % 2 === 0));
+    expect(await client.sum({ prefix: "k" })).toMatchObject({ sum: 20n });
 
-  expect(await client.release("stock", "order", { per: "year" })).toMatchObject({ value: 0n });
-  await client.expire("k1", "50ms");
-  await until(async () => (await client.get("k1")) === undefined, "the counter has expired");
-  await client.revokeToken("old");
-  const backup = await client.backup();
-  expect((await new Response(backup.stream).arrayBuffer()).byteLength).toBe(backup.bytes);
-  await cluster.addNode("n4", "learner");
-  await client.removeMember("n4");
-  await cluster.gone("n4");
+    expect(await client.release("stock", "order", { per: "year" })).toMatchObject({ value: 0n });
+    await client.expire("k1", "50ms");
+    await until(async () => (await client.get("k1")) === undefined, "the counter has expired");
+    await client.revokeToken("old");
+    const backup = await client.backup();
+    expect((await new Response(backup.stream).arrayBuffer()).byteLength).toBe(backup.bytes);
+    await cluster.addNode("n4", "learner");
+    await client.removeMember("n4");
+    await cluster.gone("n4");
 
-  const release = pathToFileURL(join(programOf(THIRD_RELEASE), "../../src/client/index.ts"));
-  const released = (await import(release.href)) as { RaftallyClient: typeof RaftallyClient };
-  const old = new released.RaftallyClient({ urls: cluster.urls, token: OPERATOR, timeoutMs: 1_000 });
-  await expect(old.increment("new")).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
-  expect(await client.get("new")).toBeUndefined();
+    const release = pathToFileURL(join(programOf(THIRD_RELEASE), "../../src/client/index.ts"));
+    const released = (await import(release.href)) as { RaftallyClient: typeof RaftallyClient };
+    const old = new released.RaftallyClient({ urls: cluster.urls, token: OPERATOR, timeoutMs: 1_000 });
+    await expect(old.increment("new")).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+    expect(await client.get("new")).toBeUndefined();
 
-  for (const id of NODES) fill(id);
-  await until(() => isAccepted(client.increment("new")), "writes resume");
-  expect(cluster.crashes).toEqual([]);
-});
+    for (const id of NODES) fill(id);
+    await until(() => isAccepted(client.increment("new")), "writes resume");
+    expect(cluster.crashes).toEqual([]);
+  },
+);
 
 it(
-  "stays up when its own data fills the disks, and accepts writes again after deletes",
+  "a cluster stays up when its own data fills the disks, and accepts writes again after deletes",
   LONG,
   async (context) => {
     const { cluster, client } = await startSmall(context, 64);
@@ -213,42 +219,52 @@ it("moves leadership away from a full disk, and lets the full node catch up late
   expect(cluster.crashes).toEqual([]);
 });
 
-it("starts on disks that are nearly full, and serves reads", LONG, async (context) => {
-  const { cluster, client, fill } = await startSmall(context, 96);
-  await client.increment("a");
-  await Promise.all(NODES.map((id) => cluster.terminate(id)));
-  for (const id of NODES) fill(id, 200_000);
-  await cluster.startAll();
-  expect(await client.get("a")).toMatchObject({ value: 1n });
-  await expect(client.increment("a")).rejects.toMatchObject(DISK_FULL);
-  expect(await pipeline(cluster, "n1", ["DEL", "a"], ["EXISTS", "a"])).toEqual(["-DISKFULL", ":1"]);
-  for (const id of NODES) fill(id);
-  await until(() => isAccepted(client.increment("a")), "writes resume");
-  expect(cluster.crashes).toEqual([]);
-});
+it(
+  "a cluster starts on nearly full disks, serves reads, and refuses writes until space is freed",
+  LONG,
+  async (context) => {
+    const { cluster, client, fill } = await startSmall(context, 96);
+    await client.increment("a");
+    await Promise.all(NODES.map((id) => cluster.terminate(id)));
+    for (const id of NODES) fill(id, 200_000);
+    await cluster.startAll();
+    expect(await client.get("a")).toMatchObject({ value: 1n });
+    await expect(client.increment("a")).rejects.toMatchObject(DISK_FULL);
+    expect(await pipeline(cluster, "n1", ["DEL", "a"], ["EXISTS", "a"])).toEqual(["-DISKFULL", ":1"]);
+    for (const id of NODES) fill(id);
+    await until(() => isAccepted(client.increment("a")), "writes resume");
+    expect(cluster.crashes).toEqual([]);
+  },
+);
 
-it("waits with the replay of its log until the result fits on the disk", LONG, async (context) => {
-  const { cluster, client, fill } = await startSmall(context, 96);
-  for (let batch = 0; batch < 10; batch++)
-    await client.batch(Array.from({ length: 500 }, (_, at) => ({ key: `${batch}:${at}:`.padEnd(200, "x") })));
-  await cluster.kill(...NODES);
-  for (const id of NODES) {
-    // Without state.db, the whole log is replayed, however much of it had been committed to SQLite.
-    for (const suffix of ["", "-wal", "-shm"])
-      rmSync(join(cluster.data(id), `state.db${suffix}`), { force: true });
-    fill(id, 400_000);
-    cluster.spawn(id);
-  }
-  await until(() => cluster.leader().catch(() => undefined), "a leader is elected");
-  await expect(cluster.client(0, { token: OPERATOR, timeoutMs: 4_000 }).sum()).rejects.toMatchObject({
-    name: "Unavailable",
-  });
-  expect(cluster.crashes).toEqual([]);
-  for (const id of NODES) fill(id);
-  expect(await client.sum()).toMatchObject({ sum: 5_000n });
-});
+it(
+  "a restarted node delays its log replay until the disk has room, instead of crashing",
+  LONG,
+  async (context) => {
+    const { cluster, client, fill } = await startSmall(context, 96);
+    for (let batch = 0; batch < 10; batch++)
+      await client.batch(
+        Array.from({ length: 500 }, (_, at) => ({ key: `${batch}:${at}:`.padEnd(200, "x") })),
+      );
+    await cluster.kill(...NODES);
+    for (const id of NODES) {
+      // Without state.db, the whole log is replayed, however much of it had been committed to SQLite.
+      for (const suffix of ["", "-wal", "-shm"])
+        rmSync(join(cluster.data(id), `state.db${suffix}`), { force: true });
+      fill(id, 400_000);
+      cluster.spawn(id);
+    }
+    await until(() => cluster.leader().catch(() => undefined), "a leader is elected");
+    await expect(cluster.client(0, { token: OPERATOR, timeoutMs: 4_000 }).sum()).rejects.toMatchObject({
+      name: "Unavailable",
+    });
+    expect(cluster.crashes).toEqual([]);
+    for (const id of NODES) fill(id);
+    expect(await client.sum()).toMatchObject({ sum: 5_000n });
+  },
+);
 
-it("uses the reserve that --disk-reserve-mb sets", LONG, async (context) => {
+it("accepts writes with 10 MiB free if --disk-reserve-mb is 8", LONG, async (context) => {
   const { cluster, client, fill } = await startSmall(context, 96, { flags: ["--disk-reserve-mb", "8"] });
   for (const id of NODES) fill(id, 10 * MIB);
   await until(async () => (await metric(cluster, "n1", "disk_free_bytes")) < 11 * MIB, "n1 has polled");
@@ -256,18 +272,22 @@ it("uses the reserve that --disk-reserve-mb sets", LONG, async (context) => {
   expect(await client.increment("a")).toMatchObject({ value: 1n });
 });
 
-it("gives a follower of release 0.3.0 a refusal that it knows", LONG, async (context) => {
-  requires(context, "history");
-  const { cluster, client, fill } = await startSmall(context, 96, {
-    programs: { n3: programOf(THIRD_RELEASE) },
-  });
-  await makeLeader(cluster, "n1");
-  await client.increment("a");
-  fill("n1", 10 * MIB);
-  await untilLevel(cluster, "low", ["n1"]);
-  expect(await pipeline(cluster, "n3", ["INCR", "a"])).toEqual(["-OVERLOADED"]);
-  const script = ["EVAL", "return redis.call('INCR', KEYS[1])", "1", "a"];
-  expect(await pipeline(cluster, "n3", script)).toEqual(["-OVERLOADED"]);
-  expect(await pipeline(cluster, "n3", ["DEL", "a"])).toEqual([":1"]);
-  expect(cluster.crashes).toEqual([]);
-});
+it(
+  "a leader with a full disk refuses writes from a 0.3.0 follower with OVERLOADED, which that release knows",
+  LONG,
+  async (context) => {
+    requires(context, "history");
+    const { cluster, client, fill } = await startSmall(context, 96, {
+      programs: { n3: programOf(THIRD_RELEASE) },
+    });
+    await makeLeader(cluster, "n1");
+    await client.increment("a");
+    fill("n1", 10 * MIB);
+    await untilLevel(cluster, "low", ["n1"]);
+    expect(await pipeline(cluster, "n3", ["INCR", "a"])).toEqual(["-OVERLOADED"]);
+    const script = ["EVAL", "return redis.call('INCR', KEYS[1])", "1", "a"];
+    expect(await pipeline(cluster, "n3", script)).toEqual(["-OVERLOADED"]);
+    expect(await pipeline(cluster, "n3", ["DEL", "a"])).toEqual([":1"]);
+    expect(cluster.crashes).toEqual([]);
+  },
+);

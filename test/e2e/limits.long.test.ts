@@ -137,7 +137,7 @@ function expectModel({ policy, allowed, refused }: Load): void {
   expect(unexplained, policy).toEqual([]);
 }
 
-it("admits the calls that the model admits, with each algorithm, through a leader kill", {
+it("each rate-limit algorithm allows the same calls as the reference model, through a leader kill", {
   timeout: 600_000,
 }, async () => {
   const cluster = await Cluster.start();

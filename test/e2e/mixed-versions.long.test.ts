@@ -138,66 +138,74 @@ it("forwards Redis writes to an older leader once and in order", LONG, async (co
   expect(cluster.crashes).toEqual([]);
 });
 
-it("rises to the version of its oldest member, one release at a time", LONG, async (context) => {
-  requires(context, "history");
-  const third = programOf(THIRD_RELEASE);
-  const programs = new Map([
-    ["n2", third],
-    ["n3", programOf(SECOND_RELEASE)],
-  ]);
-  const cluster = await startMixed(programs);
-  await makeLeader(cluster, "n1");
-  await untilVersion(cluster, SECOND_RELEASE.clusterVersion);
-  await cluster.terminate("n3");
-  programs.set("n3", third);
-  await cluster.startNode("n3");
-  await untilVersion(cluster, THIRD_RELEASE.clusterVersion);
-  await useEverything(cluster, "version-4");
-  for (const id of NODES) expect(await redis(cluster, id, ["EVAL", "return 1", "0"])).toEqual([":1\r\n"]);
-  await untilVersion(cluster, THIRD_RELEASE.clusterVersion);
-  expect(cluster.crashes).toEqual([]);
-});
-
-it("holds back version 3 while a node of version 2 is a member, and no longer", LONG, async (context) => {
-  requires(context, "history");
-  const second = programOf(SECOND_RELEASE);
-  const programs = new Map([
-    ["n2", second],
-    ["n3", programOf(FIRST_RELEASE)],
-  ]);
-  const cluster = await startMixed(programs);
-  await makeLeader(cluster, "n1");
-  const send = async (path: string, body: unknown): Promise<unknown> => {
-    const headers = { Authorization: `Bearer ${OPERATOR}`, "Content-Type": "application/json" };
-    const init = { method: "POST", headers, body: JSON.stringify(body) };
-    return await (await fetch(cluster.node("n1").url + path, init)).json();
-  };
-  const pending = { code: "UPGRADE_PENDING" };
-  expect(await send("/v1/counters/a/increment", { expires: "1h" })).toMatchObject(pending);
-  expect(await send("/v1/counters/a/increment", { per: "day" })).toMatchObject(pending);
-  expect(await send("/v1/tokens", { name: "shop", may: { read: [""] } })).toMatchObject(pending);
-  expect(await redis(cluster, "n1", ["INCR", "a"], ["EXPIRE", "a", "60"])).toEqual([
-    ":1\r\n",
-    expect.stringMatching(/^-UPGRADEPENDING/),
-  ]);
-  await expectEqualStates(cluster);
-
-  await cluster.terminate("n3");
-  programs.set("n3", second);
-  await cluster.startNode("n3");
-  await untilVersion(cluster, 3);
-  await makeLeader(cluster, "n1");
-  await useEverything(cluster, "version-3");
-  const builtIn = ["EVALSHA", "628bd136a573a06b346879695681af12ccef300f", "1", "limit", "60", "1"];
-  expect(await redis(cluster, "n1", builtIn, ["EVAL", "return 1", "0"])).toEqual([
-    ":1\r\n",
-    expect.toBeMessage("EVAL before the upgrade", "-UPGRADEPENDING", "version 4"),
-  ]);
-  expect(cluster.crashes).toEqual([]);
-});
+it(
+  "the cluster version rises only to the version of the oldest member, one release at a time",
+  LONG,
+  async (context) => {
+    requires(context, "history");
+    const third = programOf(THIRD_RELEASE);
+    const programs = new Map([
+      ["n2", third],
+      ["n3", programOf(SECOND_RELEASE)],
+    ]);
+    const cluster = await startMixed(programs);
+    await makeLeader(cluster, "n1");
+    await untilVersion(cluster, SECOND_RELEASE.clusterVersion);
+    await cluster.terminate("n3");
+    programs.set("n3", third);
+    await cluster.startNode("n3");
+    await untilVersion(cluster, THIRD_RELEASE.clusterVersion);
+    await useEverything(cluster, "version-4");
+    for (const id of NODES) expect(await redis(cluster, id, ["EVAL", "return 1", "0"])).toEqual([":1\r\n"]);
+    await untilVersion(cluster, THIRD_RELEASE.clusterVersion);
+    expect(cluster.crashes).toEqual([]);
+  },
+);
 
 it(
-  "starts a cluster that is stuck at an out-of-range command, with all its counts",
+  "refuses TTLs, periods and tokens until the last node of cluster version 2 is upgraded",
+  LONG,
+  async (context) => {
+    requires(context, "history");
+    const second = programOf(SECOND_RELEASE);
+    const programs = new Map([
+      ["n2", second],
+      ["n3", programOf(FIRST_RELEASE)],
+    ]);
+    const cluster = await startMixed(programs);
+    await makeLeader(cluster, "n1");
+    const send = async (path: string, body: unknown): Promise<unknown> => {
+      const headers = { Authorization: `Bearer ${OPERATOR}`, "Content-Type": "application/json" };
+      const init = { method: "POST", headers, body: JSON.stringify(body) };
+      return await (await fetch(cluster.node("n1").url + path, init)).json();
+    };
+    const pending = { code: "UPGRADE_PENDING" };
+    expect(await send("/v1/counters/a/increment", { expires: "1h" })).toMatchObject(pending);
+    expect(await send("/v1/counters/a/increment", { per: "day" })).toMatchObject(pending);
+    expect(await send("/v1/tokens", { name: "shop", may: { read: [""] } })).toMatchObject(pending);
+    expect(await redis(cluster, "n1", ["INCR", "a"], ["EXPIRE", "a", "60"])).toEqual([
+      ":1\r\n",
+      expect.stringMatching(/^-UPGRADEPENDING/),
+    ]);
+    await expectEqualStates(cluster);
+
+    await cluster.terminate("n3");
+    programs.set("n3", second);
+    await cluster.startNode("n3");
+    await untilVersion(cluster, 3);
+    await makeLeader(cluster, "n1");
+    await useEverything(cluster, "version-3");
+    const builtIn = ["EVALSHA", "628bd136a573a06b346879695681af12ccef300f", "1", "limit", "60", "1"];
+    expect(await redis(cluster, "n1", builtIn, ["EVAL", "return 1", "0"])).toEqual([
+      ":1\r\n",
+      expect.toBeMessage("EVAL before the upgrade", "-UPGRADEPENDING", "version 4"),
+    ]);
+    expect(cluster.crashes).toEqual([]);
+  },
+);
+
+it(
+  "an upgrade revives a cluster that 0.2.0 crashed with an out-of-range TTL, with all its counts",
   LONG,
   async (context) => {
     requires(context, "history");

@@ -31,13 +31,13 @@ function oldest(...args: readonly string[]): string {
   return execFileSync(OLDEST_NODE, args, { cwd: ROOT, encoding: "utf8", stdio: "pipe" }).trim();
 }
 
-it("is the version that package.json requires", (context) => {
+it("the oldest tested Node.js is the minimum version in package.json", (context) => {
   requires(context, "oldest-node");
   const { engines } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
   expect(oldest("--version")).toBe(`v${engines.node.replace(">=", "")}.0`);
 });
 
-it("serves HTTP, Redis, TLS, scripts, scans, backups and the command line", async (context) => {
+it("a cluster on the oldest supported Node.js serves HTTP, Redis, TLS, scripts, scans, backups and the CLI", async (context) => {
   requires(context, "oldest-node");
   const cluster = await Cluster.start({ launch, flags: LONG_TIMEOUTS });
   onTestFinished(() => cluster.stop());

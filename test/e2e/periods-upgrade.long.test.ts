@@ -156,7 +156,7 @@ async function expectBilledOnce(cluster: Cluster, { events }: Load): Promise<voi
   expect(billed.sort()).toEqual(counted.sort());
 }
 
-it("bills each event once, fails no check, and offers the new options after the last node", {
+it("an upgrade from 0.4.0 bills each event once, fails no limit check, and enables new options only at the end", {
   timeout: 300_000,
 }, async (context) => {
   requires(context, "history");

@@ -75,84 +75,91 @@ function expectIntactIndex(data: string): void {
   }
 }
 
-describe.each(releasesSince(SIXTH_RELEASE))("release $version", (release) => {
-  let folder: string;
-  let released: StartOptions;
+describe.each(releasesSince(SIXTH_RELEASE))(
+  "the CLI of release $version, against a current node",
+  (release) => {
+    let folder: string;
+    let released: StartOptions;
 
-  beforeEach((context) => {
-    requires(context, "history");
-    released = { executable: programOf(release), env };
-    folder = mkdtempSync(join(tmpdir(), "raftally-released-"));
-    return () => rmSync(folder, { recursive: true, force: true });
-  });
-
-  it.for([
-    [`incr visits:${release.version} --by 41`, "41"],
-    ["get large", "9223372036854775807"],
-    ["status", "n1"],
-    ["member list", "n1"],
-    ["policy list", "tokens"],
-    ["plan list", "pro"],
-    ["usage tokens", "acme"],
-  ] as const)("runs `%s`", LONG, async ([command, value]) => {
-    expect(await expectSuccess(atNode(...command.split(" ")), released)).toContain(value);
-  });
-
-  it("exports the same counters as this version", LONG, async () => {
-    const argv = atNode("export", "--format", "csv");
-    const exported = await expectSuccess(argv, released);
-    expect(exported).toMatch(/^stock,7\b/m);
-    expect(exported).toBe(await expectSuccess(argv, { env }));
-  });
-
-  it("makes scheduled backups, and tests each by restoring it", LONG, async () => {
-    const [backups, copy] = [join(folder, "scheduled"), join(folder, "copy.backup")];
-    const then = `cp "$1" '${copy}.part' && mv '${copy}.part' '${copy}'`;
-    const job = start(atNode("backup", backups, "--every", "1h", "--then", then), released);
-    await until(() => readdirSync(folder).includes("copy.backup"), "a backup has passed its test");
-    job.child.kill("SIGTERM");
-    await job.ended;
-    expect(await expectSuccess(["export", "--from-backup", copy, "--format", "csv"], released)).toMatch(
-      /^stock,7\b/m,
-    );
-  });
-
-  it("restores its backup into a directory that needs the newest cluster version", LONG, async () => {
-    const [file, data] = [join(folder, "manual.backup"), join(folder, "restored")];
-    const [api = "", peer = ""] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
-    const node = [
-      "--data",
-      data,
-      "--id",
-      "r1",
-      "--cluster-id",
-      "restored",
-      "--listen",
-      api,
-      "--listen-peer",
-      peer,
-    ];
-    await expectSuccess(atNode("backup", file), released);
-    await expectSuccess(["restore", file, ...node], released);
-
-    if (release.clusterVersion < NEWEST_VERSION) {
-      const stopped = await run(["serve", ...node], released);
-      expect(stopped.exitCode).toBe(1);
-      expect(stopped.out).toContain("cluster version");
-    }
-    expectIntactIndex(data);
-
-    const running = start(["serve", ...node], { env });
-    await running.until(/"ready"/);
-    const client = new RaftallyClient({ urls: [`http://${api}`], token: OPERATOR, timeoutMs: 60_000 });
-    expect(await readEverything(client)).toEqual(await readEverything(operator(cluster)));
-    expect(await client.increment("stock", { by: 9, once: "delivery" })).toMatchObject({ value: 7n });
-    expect(await client.increment("stock", { by: -1, once: "brief", hold: "1s" })).toMatchObject({
-      value: 6n,
+    beforeEach((context) => {
+      requires(context, "history");
+      released = { executable: programOf(release), env };
+      folder = mkdtempSync(join(tmpdir(), "raftally-released-"));
+      return () => rmSync(folder, { recursive: true, force: true });
     });
-    await until(async () => (await client.get("stock"))?.value === 7n, "the new hold has expired");
-    running.child.kill("SIGTERM");
-    expect(await running.ended).toMatchObject({ exitCode: 0 });
-    expectIntactIndex(data);
-  });
-});
+
+    it.for([
+      [`incr visits:${release.version} --by 41`, "41"],
+      ["get large", "9223372036854775807"],
+      ["status", "n1"],
+      ["member list", "n1"],
+      ["policy list", "tokens"],
+      ["plan list", "pro"],
+      ["usage tokens", "acme"],
+    ] as const)("runs `%s` successfully", LONG, async ([command, value]) => {
+      expect(await expectSuccess(atNode(...command.split(" ")), released)).toContain(value);
+    });
+
+    it("exports the same counters as this version", LONG, async () => {
+      const argv = atNode("export", "--format", "csv");
+      const exported = await expectSuccess(argv, released);
+      expect(exported).toMatch(/^stock,7\b/m);
+      expect(exported).toBe(await expectSuccess(argv, { env }));
+    });
+
+    it("makes scheduled backups, and tests each by restoring it", LONG, async () => {
+      const [backups, copy] = [join(folder, "scheduled"), join(folder, "copy.backup")];
+      const then = `cp "$1" '${copy}.part' && mv '${copy}.part' '${copy}'`;
+      const job = start(atNode("backup", backups, "--every", "1h", "--then", then), released);
+      await until(() => readdirSync(folder).includes("copy.backup"), "a backup has passed its test");
+      job.child.kill("SIGTERM");
+      await job.ended;
+      expect(await expectSuccess(["export", "--from-backup", copy, "--format", "csv"], released)).toMatch(
+        /^stock,7\b/m,
+      );
+    });
+
+    it(
+      "restores a backup with all its data into a directory that only the newest cluster version serves",
+      LONG,
+      async () => {
+        const [file, data] = [join(folder, "manual.backup"), join(folder, "restored")];
+        const [api = "", peer = ""] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+        const node = [
+          "--data",
+          data,
+          "--id",
+          "r1",
+          "--cluster-id",
+          "restored",
+          "--listen",
+          api,
+          "--listen-peer",
+          peer,
+        ];
+        await expectSuccess(atNode("backup", file), released);
+        await expectSuccess(["restore", file, ...node], released);
+
+        if (release.clusterVersion < NEWEST_VERSION) {
+          const stopped = await run(["serve", ...node], released);
+          expect(stopped.exitCode).toBe(1);
+          expect(stopped.out).toContain("cluster version");
+        }
+        expectIntactIndex(data);
+
+        const running = start(["serve", ...node], { env });
+        await running.until(/"ready"/);
+        const client = new RaftallyClient({ urls: [`http://${api}`], token: OPERATOR, timeoutMs: 60_000 });
+        expect(await readEverything(client)).toEqual(await readEverything(operator(cluster)));
+        expect(await client.increment("stock", { by: 9, once: "delivery" })).toMatchObject({ value: 7n });
+        expect(await client.increment("stock", { by: -1, once: "brief", hold: "1s" })).toMatchObject({
+          value: 6n,
+        });
+        await until(async () => (await client.get("stock"))?.value === 7n, "the new hold has expired");
+        running.child.kill("SIGTERM");
+        expect(await running.ended).toMatchObject({ exitCode: 0 });
+        expectIntactIndex(data);
+      },
+    );
+  },
+);

@@ -50,57 +50,66 @@ async function expectOutdated(url: string, lost: number, fresh: number): Promise
   expect(await resume(url, fresh)).toBe(`change ${fresh + 1}`);
 }
 
-it.for(["restore", "recover"])("outdates lost ETags and watches: %s", LONG, async (how, context) => {
-  requires(context, "history");
-  const folder = mkdtempSync(join(tmpdir(), "raftally-revisions-"));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const [oldData, data, backup] = [join(folder, "old"), join(folder, "new"), join(folder, "old.backup")];
-  const ports = await freePorts(3);
-  const old = await serve(ports, "--id", "n1", "--data", oldData, "--cluster-id", "old", "--new-cluster");
-  const kept = await old.client.increment("kept");
-  if (how === "restore") await run(["backup", backup, "--url", old.url, "--timeout", "1m"]);
-  else {
-    old.child.kill("SIGSTOP");
-    cpSync(oldData, data, { recursive: true });
-    old.child.kill("SIGCONT");
-  }
-  const lost = await old.client.set("stock", 5);
-  old.child.kill("SIGKILL");
-  await old.ended;
+it.for(["restore", "recover"])(
+  "after raftally %s, ETags and watch positions of lost writes never match a new revision",
+  LONG,
+  async (how, context) => {
+    requires(context, "history");
+    const folder = mkdtempSync(join(tmpdir(), "raftally-revisions-"));
+    onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+    const [oldData, data, backup] = [join(folder, "old"), join(folder, "new"), join(folder, "old.backup")];
+    const ports = await freePorts(3);
+    const old = await serve(ports, "--id", "n1", "--data", oldData, "--cluster-id", "old", "--new-cluster");
+    const kept = await old.client.increment("kept");
+    if (how === "restore") await run(["backup", backup, "--url", old.url, "--timeout", "1m"]);
+    else {
+      old.child.kill("SIGSTOP");
+      cpSync(oldData, data, { recursive: true });
+      old.child.kill("SIGCONT");
+    }
+    const lost = await old.client.set("stock", 5);
+    old.child.kill("SIGKILL");
+    await old.ended;
 
-  const startedUs = Date.now() * 1_000;
-  const addresses = ["--listen", `127.0.0.1:${ports[0]}`, "--listen-peer", `127.0.0.1:${ports[1]}`];
-  const flags = how === "restore" ? [backup, "--id", "n1", ...addresses] : ["--yes-lose-data"];
-  const made = JSON.parse((await run([how, ...flags, "--data", data, "--cluster-id", "new", "--json"])).out);
-  const { url, client } = await serve(ports, "--data", data);
-  const fresh = await client.set("stock", 9);
-  await expectOutdated(url, lost.revision, fresh.revision);
-  expect(made).toMatchObject({ revision: kept.revision, newRevision: fresh.revision - 1 });
-  expect(fresh.revision).toBeGreaterThan(startedUs);
-  expect(await client.get("kept")).toMatchObject({ revision: kept.revision });
+    const startedUs = Date.now() * 1_000;
+    const addresses = ["--listen", `127.0.0.1:${ports[0]}`, "--listen-peer", `127.0.0.1:${ports[1]}`];
+    const flags = how === "restore" ? [backup, "--id", "n1", ...addresses] : ["--yes-lose-data"];
+    const made = JSON.parse(
+      (await run([how, ...flags, "--data", data, "--cluster-id", "new", "--json"])).out,
+    );
+    const { url, client } = await serve(ports, "--data", data);
+    const fresh = await client.set("stock", 9);
+    await expectOutdated(url, lost.revision, fresh.revision);
+    expect(made).toMatchObject({ revision: kept.revision, newRevision: fresh.revision - 1 });
+    expect(fresh.revision).toBeGreaterThan(startedUs);
+    expect(await client.get("kept")).toMatchObject({ revision: kept.revision });
 
-  const redis = new RedisConnection(ports[2] ?? 0);
-  onTestFinished(() => void redis.socket.destroy());
-  for (const command of ["WATCH stock", "MULTI", "INCR stock"]) await redis.ask(...command.split(" "));
-  expect(await redis.ask("EXEC")).toBe("*1\r\n:2\r\n");
-  expect(await redis.ask("EVAL", "return redis.call('INCRBY', KEYS[1], 2)", "1", "stock")).toBe(":4\r\n");
+    const redis = new RedisConnection(ports[2] ?? 0);
+    onTestFinished(() => void redis.socket.destroy());
+    for (const command of ["WATCH stock", "MULTI", "INCR stock"]) await redis.ask(...command.split(" "));
+    expect(await redis.ask("EXEC")).toBe("*1\r\n:2\r\n");
+    expect(await redis.ask("EVAL", "return redis.call('INCRBY', KEYS[1], 2)", "1", "stock")).toBe(":4\r\n");
 
-  const joining = ["--join", `127.0.0.1:${ports[1]}`, "--join-as", "voter"];
-  const joined = await Promise.all(
-    ["j1", "j2"].map(async (id) =>
-      serve(await freePorts(3), "--id", id, "--data", join(folder, id), ...joining),
-    ),
-  );
-  const urls = joined.map((node) => node.url);
-  for (const { commit } of RELEASES) await useClient(await releasedClient(commit), urls);
-  await useClient(RaftallyClient, urls);
-  const state = async (one: string): Promise<unknown> => {
-    const { revision, digest } = (await (await fetch(`${one}/v1/cluster`)).json()) as Record<string, number>;
-    return { revision, digest };
-  };
-  await client.get("used");
-  for (const one of urls) await expect.poll(() => state(one), LONG).toEqual(await state(url));
-});
+    const joining = ["--join", `127.0.0.1:${ports[1]}`, "--join-as", "voter"];
+    const joined = await Promise.all(
+      ["j1", "j2"].map(async (id) =>
+        serve(await freePorts(3), "--id", id, "--data", join(folder, id), ...joining),
+      ),
+    );
+    const urls = joined.map((node) => node.url);
+    for (const { commit } of RELEASES) await useClient(await releasedClient(commit), urls);
+    await useClient(RaftallyClient, urls);
+    const state = async (one: string): Promise<unknown> => {
+      const { revision, digest } = (await (await fetch(`${one}/v1/cluster`)).json()) as Record<
+        string,
+        number
+      >;
+      return { revision, digest };
+    };
+    await client.get("used");
+    for (const one of urls) await expect.poll(() => state(one), LONG).toEqual(await state(url));
+  },
+);
 
 async function releasedClient(commit: string): Promise<typeof RaftallyClient> {
   const release = checkOutRelease(commit);

@@ -7,7 +7,9 @@ import { raftally } from "../cli/terminal.ts";
 import { oldBackup } from "../store/backup-source.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 
-it("counts every increment of a client that used an earlier restore", { timeout: 180_000 }, async () => {
+it("after a backup is restored twice, a client with a session from the first restore loses no increment", {
+  timeout: 180_000,
+}, async () => {
   const directory = temporaryDirectory();
   onTestFinished(() => directory.remove());
   const { file } = await oldBackup(directory.path, 4);

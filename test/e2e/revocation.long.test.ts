@@ -84,38 +84,42 @@ it("a follower that was paused refuses a token that was revoked meanwhile", LONG
   await expectNothingStolen(cluster);
 });
 
-it("nodes that were all killed refuse a token that they had refused before", LONG, async () => {
-  const { cluster, token } = await start();
-  // A backup flushes the state, which then has the token but not its revocation.
-  expect(await statusOf(send(cluster, "n1", token, "GET /v1/backup"))).toBe(200);
-  await operator(cluster).revokeToken("leaked");
-  for (const id of NODES)
-    await until(
-      async () => (await statusOf(send(cluster, id, token, "GET /v1/counters"))) === 401,
-      `${id} refuses`,
+it(
+  "a revoked token stays refused after all nodes are killed and restart from a state that still has it",
+  LONG,
+  async () => {
+    const { cluster, token } = await start();
+    // A backup flushes the state, which then has the token but not its revocation.
+    expect(await statusOf(send(cluster, "n1", token, "GET /v1/backup"))).toBe(200);
+    await operator(cluster).revokeToken("leaked");
+    for (const id of NODES)
+      await until(
+        async () => (await statusOf(send(cluster, id, token, "GET /v1/counters"))) === 401,
+        `${id} refuses`,
+      );
+    await cluster.kill(...NODES);
+
+    cluster.spawn("n1");
+    const staleRead = "GET /v1/counters?consistency=stale";
+    const hasState = async (): Promise<boolean> =>
+      (await statusOf(send(cluster, "n1", OPERATOR, "GET /v1/backup")).catch(() => 0)) === 200;
+    await until(hasState, "the operator can download a backup despite the lost majority");
+    const alone = [staleRead, "GET /v1/backup", "GET /v1/cluster", "GET /v1/permissions"].map((request) =>
+      statusOf(send(cluster, "n1", token, request)),
     );
-  await cluster.kill(...NODES);
+    for (const code of await Promise.all(alone)) expect([401, 503]).toContain(code);
 
-  cluster.spawn("n1");
-  const staleRead = "GET /v1/counters?consistency=stale";
-  const hasState = async (): Promise<boolean> =>
-    (await statusOf(send(cluster, "n1", OPERATOR, "GET /v1/backup")).catch(() => 0)) === 200;
-  await until(hasState, "the operator can download a backup despite the lost majority");
-  const alone = [staleRead, "GET /v1/backup", "GET /v1/cluster", "GET /v1/permissions"].map((request) =>
-    statusOf(send(cluster, "n1", token, request)),
-  );
-  for (const code of await Promise.all(alone)) expect([401, 503]).toContain(code);
-
-  const statuses = REQUESTS.map((request) => statusOf(send(cluster, "n1", token, request)));
-  const readUntilDecided = async (): Promise<number> => {
-    for (;;) {
-      const status = await statusOf(send(cluster, "n1", token, staleRead));
-      if (status !== 503) return status;
-    }
-  };
-  const decided = Promise.all([readUntilDecided(), readUntilDecided()]);
-  await Promise.all([cluster.startNode("n2"), cluster.startNode("n3")]);
-  expect(await decided).toEqual([401, 401]);
-  for (const code of await Promise.all(statuses)) expect([401, 503]).toContain(code);
-  await expectNothingStolen(cluster);
-});
+    const statuses = REQUESTS.map((request) => statusOf(send(cluster, "n1", token, request)));
+    const readUntilDecided = async (): Promise<number> => {
+      for (;;) {
+        const status = await statusOf(send(cluster, "n1", token, staleRead));
+        if (status !== 503) return status;
+      }
+    };
+    const decided = Promise.all([readUntilDecided(), readUntilDecided()]);
+    await Promise.all([cluster.startNode("n2"), cluster.startNode("n3")]);
+    expect(await decided).toEqual([401, 401]);
+    for (const code of await Promise.all(statuses)) expect([401, 503]).toContain(code);
+    await expectNothingStolen(cluster);
+  },
+);

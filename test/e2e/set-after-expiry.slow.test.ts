@@ -35,18 +35,21 @@ const WRITES: [string, (key: string) => Promise<unknown>, bigint][] = [
   ["a script that decrements", (key) => evaluate("redis.call('DECR', KEYS[1])", key), 9_999n],
 ];
 
-describe.each([900, 3_000])("while %i holds on a stock expire together", (holds) => {
-  it.each(WRITES)("%s leaves the right value", async (name, write, value) => {
-    const key = `${name}:${holds}`;
-    await client.set(key, 10_000);
-    for (let done = 0; done < holds; done += 300) {
-      const ids = Array.from({ length: 300 }, (_, at) => `${done + at}`);
-      await client.batch(ids.map((once) => ({ op: "increment", key, by: -1, once, hold: "1h" })));
-    }
-    const released = node.advance("2h");
-    while ((await client.get(key))?.value === BigInt(10_000 - holds));
-    await write(key);
-    await released;
-    expect((await client.get(key))?.value).toBe(value);
-  });
+describe.each([900, 3_000])("while %i holds on one counter expire together", (holds) => {
+  it.each(WRITES)(
+    "a write through %s is not corrupted by the release of the remaining holds",
+    async (name, write, value) => {
+      const key = `${name}:${holds}`;
+      await client.set(key, 10_000);
+      for (let done = 0; done < holds; done += 300) {
+        const ids = Array.from({ length: 300 }, (_, at) => `${done + at}`);
+        await client.batch(ids.map((once) => ({ op: "increment", key, by: -1, once, hold: "1h" })));
+      }
+      const released = node.advance("2h");
+      while ((await client.get(key))?.value === BigInt(10_000 - holds));
+      await write(key);
+      await released;
+      expect((await client.get(key))?.value).toBe(value);
+    },
+  );
 });

@@ -76,7 +76,7 @@ async function hitsAt(cluster: Cluster, id: string): Promise<bigint | undefined>
   return (await cluster.clientOf(id).get("hits"))?.value;
 }
 
-describe("an entry that crashes every node", { timeout: PATIENT_MS }, () => {
+describe("a log entry that crashes every node", { timeout: PATIENT_MS }, () => {
   it("is skipped with the doctor's command, and a node that joins later never applies it", async () => {
     const cluster = await startCluster(() => bugIn("apply"));
     const key = { "Idempotency-Key": "the-trigger" };
@@ -120,7 +120,7 @@ describe("an entry that crashes every node", { timeout: PATIENT_MS }, () => {
     expect(await hitsAt(cluster, "r1")).toBe(667n);
   });
 
-  it("never reaches a node that was down, which gets the snapshot", async () => {
+  it("is never applied by a node that was down, which gets a snapshot after the others skip the entry", async () => {
     const cluster = await startCluster(() => bugIn("apply"));
     await cluster.kill("n3");
     await cluster.client().increment("other");
@@ -167,7 +167,7 @@ describe("an entry that crashes every node", { timeout: PATIENT_MS }, () => {
     expect(await hitsAt(cluster, first)).toBe(600n);
   });
 
-  it("is found even if it fails only when SQLite commits it", async () => {
+  it("is found by the doctor and skipped even if it fails only in the SQLite commit", async () => {
     const cluster = await startCluster(() => bugIn("commit"), 1);
     await trigger(cluster);
     await cluster.ended("n1");
@@ -180,14 +180,19 @@ describe("an entry that crashes every node", { timeout: PATIENT_MS }, () => {
 });
 
 describe("an exception in the main thread", { timeout: PATIENT_MS }, () => {
-  it.each(["response telemetry", "apply telemetry"])("names the entry: %s", async (part) => {
-    const cluster = await startCluster(() => bugIn(part), 1);
-    const { commit } = await cluster.client().status();
-    const key = part === "apply telemetry" ? "other" : "hits";
-    await ask(`${cluster.urls[0]}/v1/counters/${key}/increment`, { body: { by: 66 } }).catch(() => undefined);
-    expect((await cluster.ended("n1")).exitCode).toBe(1);
-    expect(exitMessage(cluster, "n1")).toMatch(
-      new RegExp(`^log entry ${commit + 1} \\(chain hash \\d+\\).* cannot be applied: an injected bug`),
-    );
-  });
+  it.each(["response telemetry", "apply telemetry"])(
+    "makes the node exit and name the log entry, if thrown in the %s",
+    async (part) => {
+      const cluster = await startCluster(() => bugIn(part), 1);
+      const { commit } = await cluster.client().status();
+      const key = part === "apply telemetry" ? "other" : "hits";
+      await ask(`${cluster.urls[0]}/v1/counters/${key}/increment`, { body: { by: 66 } }).catch(
+        () => undefined,
+      );
+      expect((await cluster.ended("n1")).exitCode).toBe(1);
+      expect(exitMessage(cluster, "n1")).toMatch(
+        new RegExp(`^log entry ${commit + 1} \\(chain hash \\d+\\).* cannot be applied: an injected bug`),
+      );
+    },
+  );
 });

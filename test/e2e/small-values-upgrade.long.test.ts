@@ -17,7 +17,7 @@ import {
   untilVersion,
 } from "./mixed-cluster.ts";
 
-it("refuses small values in a mixed cluster, and keeps them after the upgrade", async (context) => {
+it("refuses Redis strings and hashes while a node runs 0.3.0, and stores them durably after the upgrade", async (context) => {
   requires(context, "history");
   const programs = new Map([["n3", programOf(THIRD_RELEASE)]]);
   const cluster = await startMixed(programs);

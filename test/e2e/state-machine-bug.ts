@@ -33,11 +33,11 @@ if (part === "apply") {
   };
 } else if (part === "response telemetry") {
   let changes = 0;
-  const { recordResponse: answered } = Telemetry.prototype;
+  const { recordResponse } = Telemetry.prototype;
   Telemetry.prototype.recordResponse = function withBug(response) {
     const isApplied = response.kind === "write" && response.result.kind === "applied";
     // The main thread does not see values, so the bug depends on the number of changes.
     if (isApplied && countOutcomes(response.result.outcomes).changes === 1 && ++changes === 2) check(666n);
-    answered.call(this, response);
+    recordResponse.call(this, response);
   };
 }

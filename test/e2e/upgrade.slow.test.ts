@@ -1,6 +1,6 @@
 /**
- * A cluster of the first release is upgraded node by node, under load, and goes back with one on the way. Then it gets encrypted
- * links, requires tokens, and changes its secret, while the same clients go on.
+ * A cluster of release 0.1.0 is upgraded node by node under load, with one node rolled back on the way. It then encrypts
+ * its links, requires tokens and rotates its secret, while the same clients keep writing.
  */
 
 import { execFile } from "node:child_process";
@@ -33,7 +33,7 @@ async function statuses(cluster: Cluster): Promise<readonly Status[]> {
   );
 }
 
-it("loses, doubles and refuses nothing, and uses what is new only when nobody old is left", {
+it("an upgrade from 0.1.0 and a secret rotation count each increment once, and new rules wait for the last node", {
   timeout: MINUTES,
 }, async (context) => {
   requires(context, "history");
