@@ -1,4 +1,4 @@
-/** `raftally token` and `raftally access`, and with which token commands ask. */
+/** `raftally token` and `raftally access`, and the credentials that commands send. */
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -44,7 +44,7 @@ const listing = (tokens: readonly unknown[], anyone: unknown = "everything"): An
   json(200, JSON.stringify({ tokens, anyone }));
 
 describe("raftally token create", () => {
-  it("prints the token alone, and the rest beside it", async () => {
+  it("prints only the token on stdout, and its name and permissions on stderr", async () => {
     const may = { count: ["stock:"] };
     const node = await fakeNode(routes({ "POST /v1/tokens": made({ may }), "GET /v1/tokens": listing([]) }));
     const line = "token create shop --may count --prefix stock: --expires 90d --url";
@@ -63,7 +63,7 @@ describe("raftally token create", () => {
     ["--may count=a:,count=b:,count=a:", { count: ["a:", "b:"] }],
     ["--may operate,count=a:", { operate: [""], count: ["a:"] }],
     ["read count=stock:", { read: [""], count: ["stock:"] }],
-  ])("reads %s", async (words, may) => {
+  ])("parses %s into permissions with key prefixes", async (words, may) => {
     const node = await fakeNode(made({ may }));
     await raftally(["token", "create", "shop", ...words.split(" "), "--json", "--url", node.url]);
     expect(JSON.parse(node.asked[0]?.body ?? "")).toEqual({ name: "shop", may });
@@ -80,7 +80,7 @@ describe("raftally token create", () => {
       ["--may", "counts"],
       [],
     ].map((words) => [words]),
-  )("refuses %j, which could allow more than was meant", async (words) => {
+  )("refuses the permission flags %j with exit code 2, without a request", async (words) => {
     const node = await fakeNode(made({ may: {} }));
     const ran = await raftally(["token", "create", "shop", ...words, "--url", node.url]);
     expect([ran.exitCode, ran.error, node.asked]).toEqual([
@@ -90,7 +90,7 @@ describe("raftally token create", () => {
     ]);
   });
 
-  it("says what to do when the answer, and the token in it, were lost", async () => {
+  it("exits with 3 and advises revoking the token if the response with the new token is lost", async () => {
     const node = await fakeNode(hangUp, problem("TOKEN_EXISTS"));
     const ran = await raftally(["token", "create", "shop", "--may", "read", "--url", node.url]);
     expect([ran.exitCode, ran.out]).toEqual([3, ""]);
@@ -106,7 +106,7 @@ describe("raftally token list", () => {
   };
   const lastUsed = ["2026-12-24T08:00:00.000Z", "2026-12-24T09:00:00.000Z"];
 
-  it("shows the latest use that any member knows", async () => {
+  it("shows each token's latest use across all nodes, and names a node that does not respond", async () => {
     const other = await fakeNode(listing([{ ...shop, lastUsed: lastUsed[1] }]));
     const members = [
       member("n1"),
@@ -141,7 +141,7 @@ describe("raftally token list", () => {
 });
 
 describe("raftally token revoke, access require and access open", () => {
-  it("say what is so from now on", async () => {
+  it("send the change, and print the access rule that now applies", async () => {
     const node = await fakeNode(json(200, '{"revoked":"shop"}'));
     expect((await raftally(["token", "revoke", "shop", "--url", node.url])).out).toBe("shop was revoked.");
     const set: Answer = (asked, response) => json(200, asked.body)(asked, response);
@@ -175,7 +175,7 @@ it("raftally token create sends a rate limit and the increment permission", asyn
   expect(ran.error).toContain("shop may increment views:* at 600/60s");
 });
 
-describe("a command asks", () => {
+describe("the credentials of a command", () => {
   const counted = json(200, COUNTED);
   const file = (text: string): string => {
     const path = join(folder(), "secret");
@@ -183,7 +183,7 @@ describe("a command asks", () => {
     return path;
   };
 
-  it("with the token that it was given, or the operator's where it knows the secret", async () => {
+  it("are the given token, or the operator token derived from the cluster secret, never the secret itself", async () => {
     const node = await fakeNode(counted);
     const line = ["incr", "k", "--url", node.url];
     await raftally(line);
@@ -203,7 +203,7 @@ describe("a command asks", () => {
     expect(JSON.stringify(node.asked)).not.toContain(SECRET);
   });
 
-  it("a local cluster, named by its directory, as its operator", async () => {
+  it("are the operator token if --data names a local cluster, or RAFTALLY_SECRET is set", async () => {
     const node = await fakeNode(json(200, '{"revoked":"shop"}'));
     const data = localCluster(node);
     expect((await raftally(["token", "revoke", "shop", "--data", data])).exitCode).toBe(0);
@@ -219,7 +219,7 @@ describe("a command asks", () => {
     expect([none.exitCode, none.error]).toEqual([2, expect.toBeMessage("no local cluster in --data")]);
   });
 
-  it("without a secret that is of no use, and says so when a token is required", async () => {
+  it("are named in the advice after TOKEN_REQUIRED: missing, a short or wrong secret, or a wrong token", async () => {
     const node = await fakeNode(problem("TOKEN_REQUIRED"));
     const line = ["incr", "k", "--url", node.url];
     const tried = async (environment: Record<string, string>, ...more: readonly string[]): Promise<string> =>
@@ -236,7 +236,7 @@ describe("a command asks", () => {
     expect([typed.exitCode, typed.error]).toEqual([2, expect.stringContaining("raftally incr --help")]);
   });
 
-  it("with its token in every request, also those beside the client", async () => {
+  it("are sent with every API request of status, doctor, member list, backup and top", async () => {
     const view = {
       id: "n1",
       clusterId: "c",
@@ -279,8 +279,8 @@ describe("a command asks", () => {
   });
 });
 
-describe("operate with a prefix", () => {
-  it("is refused for anonymous clients too", async () => {
+describe("the operate permission with a key prefix", () => {
+  it("is refused by access require --anyone-may, without a request", async () => {
     const node = await fakeNode(json(200, '{"anyone":{}}'));
     const ran = await raftally([
       ..."access require --anyone-may operate --prefix a: --url".split(" "),

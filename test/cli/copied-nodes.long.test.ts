@@ -35,7 +35,7 @@ async function doctor(...line: readonly string[]): Promise<readonly { code: stri
 }
 
 describe("a copy of a data directory", { timeout: PATIENT_MS }, () => {
-  it("that is older than the node's acknowledgements is refused at every start, until it is recovered", async () => {
+  it("that is older than the node's acknowledged writes is refused at every start, until raftally recover runs", async () => {
     const data = cluster.data(follower);
     for (let count = 0; count < 3; count++) await cluster.client().increment("hits");
     await cluster.clientOf(follower).get("hits");

@@ -20,14 +20,14 @@ import { raftally } from "./terminal.ts";
 const ROW = '{"key":"k","value":9223372036854775807,"revision":3,"changed":true,"index":7,"term":2}';
 
 describe("raftally set", () => {
-  it("takes a negative value as it stands, and prints the value that the counter has", async () => {
+  it("sends a negative value unchanged, and prints the value from the response", async () => {
     const node = await fakeNode(json(200, ROW));
     const ran = await raftally(["set", "k", "-5", "--url", node.url]);
     expect(ran).toEqual({ exitCode: 0, out: "9223372036854775807", error: "" });
     expect(node.asked[0]).toMatchObject({ method: "PUT", path: "/v1/counters/k", body: '{"value":-5}' });
   });
 
-  it("sends --without-holds", async () => {
+  it("sends --without-holds as withoutHolds in the body", async () => {
     const node = await fakeNode(json(200, ROW));
     await raftally(["set", "k", "10", "--without-holds", "--url", node.url]);
     expect(node.asked[0]?.body).toBe('{"value":10,"withoutHolds":true}');
@@ -37,13 +37,13 @@ describe("raftally set", () => {
     ["--if-revision 12", "if-match", '"12"'],
     ["--if-exists", "if-match", "*"],
     ["--if-absent", "if-none-match", "*"],
-  ])("sends the condition %s", async (flags, header, value) => {
+  ])("sends the condition %s as an HTTP precondition header", async (flags, header, value) => {
     const node = await fakeNode(json(200, ROW));
     await raftally(["set", "k", "1", ...flags.split(" "), "--url", node.url]);
     expect(node.asked[0]?.headers[header]).toBe(value);
   });
 
-  it("says what to do when the counter has changed meanwhile", async () => {
+  it("exits with 1 and explains REVISION_MISMATCH if --if-revision is outdated", async () => {
     const node = await fakeNode(problem("REVISION_MISMATCH", { detail: "it is at revision 14" }));
     const ran = await raftally(["set", "k", "1", "--if-revision", "12", "--url", node.url]);
     expect(ran.exitCode).toBe(1);
@@ -55,7 +55,7 @@ describe("raftally set", () => {
     );
   });
 
-  it("refuses what is no value, and two conditions, before anything is sent", async () => {
+  it("refuses a non-numeric value, or two conditions at once, without a request", async () => {
     const node = await fakeNode(json(200, ROW));
     const wrong = await raftally(["set", "k", "many", "--url", node.url]);
     expect(wrong.exitCode).toBe(2);
@@ -67,7 +67,7 @@ describe("raftally set", () => {
 });
 
 describe("raftally delete", () => {
-  it("prints what is left, and says if there was nothing", async () => {
+  it("prints 0, and notes that nothing changed if the counter did not exist", async () => {
     const text = '{"key":"k","value":0,"revision":0,"changed":false,"index":7,"term":2}';
     const node = await fakeNode(json(200, text));
     const ran = await raftally(["delete", "k", "--if-revision", "3", "--url", node.url]);
@@ -76,7 +76,7 @@ describe("raftally delete", () => {
     expect(node.asked[0]?.headers["if-match"]).toBe('"3"');
   });
 
-  it("can be asked to find a counter, and takes no condition that makes no sense", async () => {
+  it("sends --if-exists as If-Match: *, and refuses two conditions or revision 0", async () => {
     const node = await fakeNode(json(200, ROW));
     await raftally(["delete", "k", "--if-exists", "--url", node.url]);
     expect(node.asked[0]?.headers["if-match"]).toBe("*");
@@ -90,7 +90,7 @@ describe("raftally delete", () => {
     expect(node.asked.length).toBe(1);
   });
 
-  it("names the key to try again with when the outcome is unknown", async () => {
+  it("exits with 3 and prints the idempotency key for a retry if the outcome is unknown", async () => {
     const node = await fakeNode(hangUp);
     const ran = await raftally(["delete", "k", "--url", node.url, "--timeout", "200ms"]);
     expect(ran.exitCode).toBe(3);
@@ -101,7 +101,7 @@ describe("raftally delete", () => {
 describe("raftally allocate", () => {
   const text = '{"key":"orders","from":101,"to":200,"count":100,"value":200,"revision":3,"index":7,"term":2}';
 
-  it("prints the first number and the last", async () => {
+  it("prints the first and last number of the allocated range", async () => {
     const node = await fakeNode(json(200, text));
     const ran = await raftally(["allocate", "orders", "100", "--max", "1000", "--url", node.url]);
     expect(ran).toEqual({ exitCode: 0, out: "101 200", error: "" });
@@ -111,18 +111,18 @@ describe("raftally allocate", () => {
     });
   });
 
-  it("prints JSON", async () => {
+  it("prints the allocated range as JSON with --json", async () => {
     const node = await fakeNode(json(200, text));
     const ran = await raftally(["allocate", "orders", "100", "--json", "--url", node.url]);
     expect(JSON.parse(ran.out)).toMatchObject({ from: 101, to: 200, count: 100, replayed: false });
   });
 });
 
-describe("the period options", () => {
+describe("the period options --per, --zone, --anchor and --at", () => {
   const FLAGS = "--per month --zone Asia/Tokyo --anchor 2026-01-31 --at 2026-03-01T00:00:00+01:00".split(" ");
   const SENT = { per: "month", zone: "Asia/Tokyo", anchor: "2026-01-31", at: "2026-03-01T00:00:00+01:00" };
 
-  it.each(["incr k", "allocate k 1", "get k"])("are sent by %s", async (line) => {
+  it.each(["incr k", "allocate k 1", "get k"])("are sent to the node by `%s`", async (line) => {
     const node = await fakeNode(json(200, ROW.replace("{", '{"from":1,"to":1,"count":1,')));
     expect((await raftally([...line.split(" "), ...FLAGS, "--url", node.url])).exitCode).toBe(0);
     const { path = "", body = "" } = node.asked[0] ?? {};
@@ -130,7 +130,7 @@ describe("the period options", () => {
     expect(sent).toMatchObject(SENT);
   });
 
-  it("are mentioned if the counter does not exist", async () => {
+  it("make get name the period in its error if the counter does not exist", async () => {
     const node = await fakeNode(problem("COUNTER_NOT_FOUND"));
     const ran = await raftally(["get", "k", "--per", "week", "--url", node.url]);
     expect(ran.error).toBeMessage("get: no counter in the period", '"k"', "week");
@@ -140,7 +140,7 @@ describe("the period options", () => {
     ["incr k --at 2026-03-01T00:00:00Z", "--at needs --per"],
     ["allocate k 1 --zone UTC", "--zone needs --per"],
     ["get k --per day --anchor 2026-01-31", "--anchor needs --per month"],
-  ])("are refused in %s", async (line, message) => {
+  ])("are refused in `%s`, which lacks the matching --per", async (line, message) => {
     expect(await raftally(line.split(" "))).toMatchObject({
       exitCode: 2,
       error: expect.stringContaining(message),
@@ -149,7 +149,7 @@ describe("the period options", () => {
 });
 
 describe("raftally incr --on-limit saturate", () => {
-  it("says how much could be added", async () => {
+  it("reports how much of the amount was added before the counter reached --max", async () => {
     const row = ROW.replace('"index"', '"applied":2,"index"');
     const node = await fakeNode(json(200, row));
     const line = "incr k --by 5 --max 10 --on-limit saturate";
@@ -160,7 +160,7 @@ describe("raftally incr --on-limit saturate", () => {
 });
 
 describe("raftally list", () => {
-  it("carries the glob and the order", async () => {
+  it("sends --match and --order in the query, and reports that no key matches", async () => {
     const node = await fakeNode(json(200, '{"counters":[],"index":3,"term":1}'));
     const ran = await raftally(["list", "--match", "v:*", "--order", "-value", "--url", node.url]);
     expect(node.asked[0]?.path).toBe(
@@ -175,7 +175,7 @@ describe("--min-index", () => {
     ["get k", "/v1/counters/k", ROW],
     ["list", "/v1/counters", '{"counters":[],"index":7,"term":2}'],
     ["sum", "/v1/sum", '{"prefix":"","sum":0,"counters":0,"groups":[],"more":false,"index":7,"term":2}'],
-  ])("of %s asks for a state that has the write, stale or not", async (line, path, text) => {
+  ])("is sent as minIndex by `%s`, even with --consistency stale", async (line, path, text) => {
     const node = await fakeNode(json(200, text));
     const flags = ["--consistency", "stale", "--min-index", "7", "--url", node.url];
     expect((await raftally([...line.split(" "), ...flags])).exitCode).toBe(0);
@@ -194,14 +194,14 @@ describe("raftally sum", () => {
     `{"prefix":"v:","sum":${huge},"counters":1200,"groups":[{"prefix":"v:a:","sum":${huge},"counters":1199},` +
     '{"prefix":"v:b","sum":0,"counters":1}],"more":true,"index":3,"term":1}';
 
-  it("prints the bare sum, of any size", async () => {
+  it("prints only the sum, exactly, even beyond 64 bits", async () => {
     const node = await fakeNode(json(200, text));
     const ran = await raftally(["sum", "v:", "--url", node.url]);
     expect(node.asked[0]?.path).toBe("/v1/sum?prefix=v%3A&consistency=linearizable");
     expect(ran.out).toBe(huge);
   });
 
-  it("prints groups as a table, and says if there are more", async () => {
+  it("prints the groups of --depth as a table, and notes that more groups exist", async () => {
     const node = await fakeNode(json(200, text));
     const ran = await raftally(["sum", "v:", "--depth", "1", "--url", node.url]);
     expect(ran.out.split("\n").map((line) => line.split(/ {2,}/))).toEqual([
@@ -235,14 +235,14 @@ function stream(text: string, then: (response: ServerResponse) => void = () => {
 }
 
 describe("raftally watch", () => {
-  it("prints the value of one counter, and each that it gets", async () => {
+  it("prints a counter's current value, and then each new value or its deletion", async () => {
     const node = await fakeNode(stream(OPEN + change(5) + change(6, true)));
     const ran = await raftally(["watch", "k", "--limit", "2", "--url", node.url]);
     expect(ran).toEqual({ exitCode: 0, out: "12\n5\ndeleted", error: "" });
     expect(node.asked[0]?.path).toBe("/v1/watch?key=k&consistency=linearizable");
   });
 
-  it("prints value and key of several, and says when it goes on at another node", async () => {
+  it("prints value and key for a prefix, and resumes from the last event ID after a disconnect", async () => {
     const resync = 'event: resync\nid: 8\ndata: {"revision":8,"index":1,"term":1,"reason":"too old"}\n\n';
     const node = await fakeNode(
       inTurn(
@@ -265,7 +265,7 @@ describe("raftally watch", () => {
     ]);
   });
 
-  it("ends well with Ctrl-C", async () => {
+  it("exits with 0 on Ctrl-C", async () => {
     const node = await fakeNode(stream(OPEN));
     const running = start(["watch", "k", "--url", node.url]);
     await running.until(/12/);
@@ -273,7 +273,7 @@ describe("raftally watch", () => {
     expect(await running.ended).toMatchObject({ exitCode: 0, out: "12\n" });
   });
 
-  it("does not say with Ctrl-C that all wanted changes have come", async () => {
+  it("exits with 1 on Ctrl-C before --limit changes have arrived", async () => {
     const node = await fakeNode(stream(OPEN));
     const running = start(["watch", "k", "--limit", "1", "--url", node.url]);
     await running.until(/12/);
@@ -281,7 +281,7 @@ describe("raftally watch", () => {
     expect((await running.ended).exitCode).toBe(1);
   });
 
-  it("ends after the --timeout of the command line, and says if changes are missing", async () => {
+  it("stops after --timeout, with exit code 1 if fewer than --limit changes have arrived", async () => {
     const node = await fakeNode(stream(OPEN + change(5)));
     const line = ["watch", "k", "--url", node.url, "--timeout", "1s"];
     expect(await raftally(line)).toEqual({ exitCode: 0, out: "12\n5", error: "" });
@@ -295,7 +295,7 @@ describe("raftally watch", () => {
     expect(nobody).toMatchObject({ exitCode: 1, error: expect.stringContaining("Could not watch") });
   });
 
-  it("goes on beyond RAFTALLY_TIMEOUT, which is for each question", async () => {
+  it("keeps watching beyond RAFTALLY_TIMEOUT, which limits only single requests", async () => {
     const late = stream(OPEN, (response) => void setTimeout(() => response.write(change(5)), 400));
     const node = await fakeNode(late);
     const ran = await raftally(["watch", "k", "--limit", "1", "--url", node.url], {
@@ -304,7 +304,7 @@ describe("raftally watch", () => {
     expect(ran).toEqual({ exitCode: 0, out: "12\n5", error: "" });
   });
 
-  it("explains a failure", async () => {
+  it("exits with 1 if the node is overloaded, and with 2 if given both a key and --prefix", async () => {
     const node = await fakeNode(problem("OVERLOADED", { detail: "too many watchers", retryAfterMs: 60_000 }));
     const ran = await raftally(["watch", "--url", node.url, "--timeout", "200ms"]);
     expect(ran.exitCode).toBe(1);
@@ -327,14 +327,14 @@ function growing(): Answer {
   });
 }
 
-describe("a key with a character that cannot be seen", () => {
+describe("a key with an invisible character", () => {
   const key = "visits\\u00a0";
   const page = `{"counters":[{"key":"${key}","value":5,"revision":1}],"index":3,"term":1}`;
   const sum = `{"prefix":"","sum":5,"counters":1,"groups":[{"prefix":"${key}","sum":5,"counters":1}],"more":false,"index":3,"term":1}`;
   const answers = routes({ "GET /v1/counters": json(200, page), "GET /v1/sum": json(200, sum) });
 
   it.each([["list"], ["sum", "--depth", "1"], ["top", "--once", "--interval", "100ms"]])(
-    "shows on a terminal, and reaches a pipe as it is: %s %s",
+    "is escaped on a terminal, and printed unchanged to a pipe: %s %s",
     async (...line) => {
       const node = await fakeNode(answers);
       const argv = [...line, "--url", node.url];
@@ -348,7 +348,7 @@ describe("a key with a character that cannot be seen", () => {
 });
 
 describe("raftally top", () => {
-  it("prints once where there is no terminal, with what each gained a second", async () => {
+  it("prints one table with each counter's growth per second if the output is not a terminal", async () => {
     const node = await fakeNode(growing());
     const ran = await raftally(["top", "--interval", "200ms", "--limit", "5", "--url", node.url]);
     const [head = "", , titles, first = "", second] = ran.out.split("\n");
@@ -362,7 +362,7 @@ describe("raftally top", () => {
     expect(node.asked[0]?.path).toBe("/v1/counters?order=-value&limit=5&consistency=linearizable");
   });
 
-  it("prints JSON", async () => {
+  it("prints one JSON line for each counter with --json", async () => {
     const node = await fakeNode(growing());
     const line = ["top", "--once", "--json", "--interval", "100ms", "--match", "v*", "--url", node.url];
     const rows = (await raftally(line)).out.split("\n").map((text) => JSON.parse(text));
@@ -371,7 +371,7 @@ describe("raftally top", () => {
     expect(node.asked[0]?.path).toContain("match=v*");
   });
 
-  it("shows itself again and again on a terminal, also while the cluster does not answer", async () => {
+  it("keeps refreshing on a terminal after a failed request, and shows the error", async () => {
     const node = await fakeNode(inTurn(growing(), growing(), problem("INVALID_QUERY"), growing()));
     const shown: string[] = [];
     const screen = {
@@ -389,7 +389,7 @@ describe("raftally top", () => {
     expect(shown.some((text) => text.includes("refused to read the highest counters"))).toBe(true);
   });
 
-  it("ends after the --timeout of the command line", async () => {
+  it("exits with 0 after --timeout on a terminal", async () => {
     const node = await fakeNode(growing());
     const shown: string[] = [];
     const show = (lines: readonly string[]): void => void shown.push(lines.join("\n"));

@@ -19,7 +19,7 @@ beforeEach(async () => {
 const run = (line: string, answer?: string) =>
   raftally(line.split(" "), { RAFTALLY_URL: "http://localhost", RAFTALLY_TIMEOUT: "60s" }, answer);
 
-it("grants once, and says what a prepaid subject has left", async () => {
+it("adds a repeated grant only once, and prints the credit that a prepaid subject has left", async () => {
   expect((await run("grant add tokens ada payment 10000")).out).toMatch(
     /^~ .*had 0 left, and now has 10000$/,
   );
@@ -31,7 +31,7 @@ it("grants once, and says what a prepaid subject has left", async () => {
   expect((await run("grant add tokens ada unpaid")).exitCode).toBe(2);
 });
 
-it("reports the permitted overage of a subject, unless it is blocked", async () => {
+it("reports a subject's maxOverage from its policy, plan or override, unless its limit is overridden to 0", async () => {
   const { policies, plans, subjects } = cluster.client;
   const read = async () => (await subjects.get("ada")).limits[0]?.maxOverage;
   expect(await read()).toBeUndefined();
@@ -46,7 +46,7 @@ it("reports the permitted overage of a subject, unless it is blocked", async () 
   expect(await read()).toBeUndefined();
 });
 
-it("says that a prepaid subject has nothing left", async () => {
+it("prints 0 left for a subject that has spent all its prepaid credit", async () => {
   await run("grant add tokens acme payment 9000");
   await run("limit tokens acme --cost 9000");
   expect((await run("policy show tokens acme")).out).toMatch(/^9000 used, 0 left, resets/);
@@ -54,7 +54,7 @@ it("says that a prepaid subject has nothing left", async () => {
   expect((await run("limit tokens acme")).out).toMatch(/not enforced: 9001 used$/);
 });
 
-it("shows what stays spent before it voids a grant", async () => {
+it("grant void shows the amount already spent, and voids only after a confirmation", async () => {
   await run("grant add tokens ada typo 5000000");
   await run("limit tokens ada --cost 70");
   for (const answer of [undefined, "no"])
@@ -68,7 +68,7 @@ it("shows what stays spent before it voids a grant", async () => {
   expect((await run("grant void tokens ada none --yes")).exitCode).toBe(1);
 });
 
-it("shows the overage that --rebill brings back before it changes anything", async () => {
+it("grant void --rebill previews the resulting overage, and applies it once after a confirmation", async () => {
   const { usage } = cluster.client;
   const line = "grant void tokens ada typo --rebill";
   await usage.record({ policy: "tokens", subject: "ada", event: "calls", by: 150 });
@@ -85,7 +85,7 @@ it("shows the overage that --rebill brings back before it changes anything", asy
   expect((await usage.page({ policy: "tokens" })).usage).toMatchObject([{ granted: 50n, overage: 100n }]);
 });
 
-it("lists each notice once across runs", async () => {
+it("raftally notices continues from the printed cursor without repeating a notice", async () => {
   await run("grant add tokens ada payment 1000");
   await run("limit tokens ada --cost 600");
   await run("limit tokens ada --cost 400");
@@ -95,7 +95,7 @@ it("lists each notice once across runs", async () => {
   expect(second.out).toMatch(/^\S+ tokens "ada": credit is used up$/);
 });
 
-it("asks a user, but not a script, before lateEvents closes periods", async () => {
+it("asks for confirmation at a terminal, but not in a script, before --late-events closes billing periods", async () => {
   const change = async (line: string, answer?: string) => {
     await run(line, answer);
     return (await cluster.client.policies.get("tokens"))?.lateEvents;
@@ -126,7 +126,7 @@ it("bills usage that a voided grant has paid for, after a refund and a new event
   expect(await read()).toMatchObject([{ used: 109_800n, granted: 1_000n, overage: 8_800n }]);
 });
 
-it("shows the carried usage of a subject's period", async () => {
+it("raftally subject shows the usage carried into a new billing period after a backdated plan change", async () => {
   const { client, service } = cluster;
   await client.plans.put("pro", { limits: { tokens: { max: 1_000 } } });
   const paidAt = new Date(service.time);
@@ -140,7 +140,7 @@ it("shows the carried usage of a subject's period", async () => {
   expect(out).toMatch(/ used +carried +limit .*\n\S+ +\S+ +20 +300 +1000 /);
 });
 
-it("asks before a file of policies closes periods", async () => {
+it("policy apply asks for confirmation before lateEvents in the file closes billing periods", async () => {
   const directory = temporaryDirectory();
   onTestFinished(() => directory.remove());
   const file = join(directory.path, "policies.json");

@@ -42,7 +42,7 @@ class DelayingNetwork implements Network {
   }
 }
 
-it("the doctor compares the measured round trip with the configured timeout", {
+it("raftally doctor recommends a longer election timeout than 600 ms if a round trip takes 250 ms", {
   timeout: 180_000,
 }, async () => {
   const network = new DelayingNetwork();

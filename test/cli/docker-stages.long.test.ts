@@ -98,7 +98,7 @@ afterAll(() => {
   if (place !== "") rmSync(place, { recursive: true });
 });
 
-describe("the image", () => {
+describe("the Docker image", () => {
   let image = "";
   const app = (): string => join(image, onlyText(STAGES.at(-1) ?? [], "WORKDIR"));
 

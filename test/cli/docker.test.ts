@@ -1,4 +1,4 @@
-/** No container engine is needed: the files are read and held against the program's own tables. */
+/** Checks the Dockerfile and docker-compose.yml against the program's options, without a container engine. */
 
 import { existsSync, globSync, readFileSync } from "node:fs";
 import { builtinModules } from "node:module";
@@ -69,13 +69,13 @@ function configOf(service: Service): ServeConfig {
 }
 
 describe("the Dockerfile", () => {
-  it("runs on the Node.js line that the project is developed with", () => {
+  it("uses the project's major version of Node.js in every stage", () => {
     const major = /\d+/.exec(manifest.devDependencies["node"] ?? "")?.[0];
     for (const stage of stages)
       expect(onlyText(stage, "FROM")).toMatch(new RegExp(`^node:${major}-slim(?: AS \\w+)?$`));
   });
 
-  it("can install: the lock file holds every package that another one names, also those of other platforms", () => {
+  it("can run npm ci, because the lock file has the optional dependencies of all platforms", () => {
     // Where a registry lacks one, npm leaves it out of the lock file, and later `npm ci` refuses that file.
     const lock = JSON.parse(read("package-lock.json")) as {
       readonly packages: Readonly<
@@ -107,7 +107,7 @@ describe("the Dockerfile", () => {
     for (const name of imported) expect(Object.keys(manifest.dependencies)).toContain(name);
   });
 
-  it("sets only variables that the program knows, to values that it takes", () => {
+  it("sets only known RAFTALLY_ variables, with valid values", () => {
     const ours = Object.entries(imageEnvironment).filter(([name]) => name.startsWith("RAFTALLY_"));
     expect(ours.length).toBeGreaterThan(0);
     for (const [name, value] of ours) {
@@ -122,7 +122,7 @@ describe("the Dockerfile", () => {
     expect(addresses).toEqual(exposed.map((port) => `0.0.0.0:${port}`));
   });
 
-  it("asks the program itself for its health, where it listens, and gives it the time to answer", () => {
+  it("runs raftally health against the node's port, with a timeout below that of HEALTHCHECK", () => {
     const text = onlyText(final, "HEALTHCHECK");
     const [options = "", command = ""] = text.split(/\s*CMD\s*/);
     const parsed = understand(healthCommand, words(command), imageEnvironment);
@@ -134,7 +134,7 @@ describe("the Dockerfile", () => {
 });
 
 describe("docker-compose.yml", () => {
-  it("runs three nodes, each of which the program would start", () => {
+  it("defines three nodes, each with a valid configuration", () => {
     expect(services.map(([name]) => name)).toEqual(["n1", "n2", "n3"]);
     for (const [name, service] of services) {
       expect(configOf(service).id).toBe(name);
@@ -143,7 +143,7 @@ describe("docker-compose.yml", () => {
     }
   });
 
-  it("tells all nodes the same cluster id, members and secret", () => {
+  it("gives all nodes the same cluster ID, members and secret", () => {
     const shared = services.map(([, service]) => {
       const { clusterId, members, secret } = configOf(service);
       return { clusterId, members, secret };
@@ -188,14 +188,14 @@ describe("docker-compose.yml", () => {
     for (const [, service] of all) expect(service.networks?.default.aliases).toContain(redis.hostname);
   });
 
-  it("gives each node a named volume of its own where it keeps its data", () => {
+  it("mounts a separate named volume at each node's data directory", () => {
     for (const [name, service] of all) {
       expect(service.volumes).toEqual([`${name}:${configOf(service).data}`]);
       expect(Object.keys(compose.volumes)).toContain(name);
     }
   });
 
-  it("has a fourth node to be added, which joins the others by their peer ports and with their secret", async () => {
+  it("defines an optional fourth node that joins through the first three's peer ports, with the same secret", async () => {
     expect(more.map(([name]) => name)).toEqual(["n4"]);
     const [first] = services.map(([, service]) => configOf(service));
     for (const [at, [name, service]] of more.entries()) {
@@ -214,7 +214,7 @@ describe("docker-compose.yml", () => {
     }
   });
 
-  it("shows commands beside it that the program understands", () => {
+  it("quotes only raftally commands that parse", () => {
     const found = [...read("docker-compose.yml").matchAll(/npx raftally ([a-z0-9 ]+)/g)];
     const requests = found.map(([, line = ""]) => parseCommandLine(line.split(" "), {}));
     expect(requests.map((request) => request.kind === "run" && request.parsed.command.name)).toEqual([
@@ -224,7 +224,7 @@ describe("docker-compose.yml", () => {
     expect(read("docker-compose.yml")).toContain(`--profile ${more[0]?.[1].profiles?.[0]} up`);
   });
 
-  it("starts nodes again, and lets them stop in their own time", () => {
+  it("restarts nodes automatically, with a stop grace period longer than their stop timeout", () => {
     for (const [, service] of all) {
       expect(service.restart).toBe("unless-stopped");
       const graceMs = Number(/^(\d+)s$/.exec(service.stop_grace_period ?? "")?.[1]) * 1_000;

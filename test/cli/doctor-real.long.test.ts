@@ -1,4 +1,4 @@
-/** The doctor at real nodes and real directories, with faults that are made for it. */
+/** `raftally doctor` against real nodes and data directories, with injected faults. */
 
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -67,7 +67,7 @@ function segmentOf(data: string): string {
 }
 
 describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
-  it("finds nothing wrong with a cluster that is well, nor with the directory of a running node", async () => {
+  it("reports no finding for a healthy cluster and the data directory of a running node", async () => {
     const data = cluster.data("n1");
     const said = await doctor("--url", cluster.urls.join(","), "--data", data);
     expect(said).toMatchObject({ exitCode: 0, codes: [] });
@@ -78,7 +78,7 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
     expect(/state\.db [^;.]*/.exec(said.text)?.[0]).toBeMessage("doctor: state of a running node");
   });
 
-  it("names the node that is down, and later the majority that is missing", async () => {
+  it("reports one killed node as unreachable, and a lost quorum after a second is killed", async () => {
     const leader = await cluster.leader();
     const [first = "", second = ""] = cluster.nodes.map(({ id }) => id).filter((id) => id !== leader);
     await cluster.kill(first);
@@ -98,7 +98,7 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
     await cluster.startAll();
   });
 
-  it("tells a directory of another cluster from that of a member", async () => {
+  it("reports a data directory that belongs to another cluster", async () => {
     const other = join(directory, "other");
     const { exitCode } = await raftally([
       ...["restore", await backupOf(cluster), "--data", other, "--id", "r1", "--cluster-id", "another"],
@@ -110,7 +110,7 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
     expect(said.text).toContain('belongs to node r1 of cluster "another"');
   });
 
-  it("reads the directory of a stopped node whole, and changes nothing in it", async () => {
+  it("verifies the data directory of a stopped node without modifying it", async () => {
     const data = copyOfStopped();
     const before = imageOf(data);
     const said = await doctor("--data", data);
@@ -122,7 +122,7 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
     expect((await doctor("--data", data, "--url", cluster.urls.join(","))).codes).toEqual([]);
   });
 
-  it("finds damage in the log, in state.db and between them", async () => {
+  it("reports corruption in the log, in state.db, and a log that is older than state.db", async () => {
     const log = copyOfStopped();
     const segment = segmentOf(log);
     const bytes = readFileSync(segment);
@@ -147,7 +147,7 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
     expect(contradiction).toMatchObject({ exitCode: 1, codes: ["corruption"] });
   });
 
-  it("looks at every node of a local cluster's directory, as npm start makes it", async () => {
+  it("checks every node's directory if --data names a local cluster", async () => {
     const local = mkdtempSync(join(directory, "local-"));
     const parsed = parseAs(clusterCommand, ["cluster", "--data", local]);
     savePlan(local, planCluster(parsed));
@@ -166,7 +166,7 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
     expect(damaged.text).toContain(`FAULT (${join(local, "n3")}): log/`);
   });
 
-  it("says when there is no directory, or no node in it", async () => {
+  it("exits with 2 if the --data directory is missing, and with 1 if it is empty", async () => {
     const none = await raftally(["doctor", "--data", join(directory, "none")]);
     expect(none.exitCode).toBe(2);
     expect(none.error).toBeMessage("doctor: no directory", join(directory, "none"));
@@ -190,7 +190,7 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
     }
   });
 
-  it("measures that a disk is slow to sync (needs strace)", async (context) => {
+  it("reports a slow disk if each fsync is delayed by 60 ms (needs strace)", async (context) => {
     requires(context, "strace");
     const calls = "fsync,fdatasync";
     const slow = ["-e", `trace=${calls}`, "-e", `inject=${calls}:delay_exit=60000`];

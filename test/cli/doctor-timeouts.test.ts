@@ -7,7 +7,7 @@ it.each([
   [901, "sync advice: longer timeout", "400ms"],
   [3_000, "sync advice: longer timeout", "1000ms"],
 ])(
-  "where one in a hundred syncs takes %s ms, the doctor says which timeout to set",
+  "the doctor recommends an election timeout that suits a p99 fsync latency of %s ms",
   (syncMs, name, timeout) => {
     expect(timeoutAdvice(syncMs)).toBeMessage(name, timeout);
   },

@@ -1,4 +1,4 @@
-/** What the doctor says of each fault, of nodes that answer as nodes in that state do. */
+/** The findings of `raftally doctor` for each fault, against fake nodes that report that fault. */
 
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
@@ -145,8 +145,8 @@ const ENTRIES: readonly string[] = [...OPERATIONS.matchAll(/\[(.*?)\]\(/g)].map(
 /** A fault, the cluster that has it, what is special about its configuration, and the name and values of the message. */
 type Row = readonly [string, readonly Planned[], Extra, string, ...string[]];
 
-describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
-  it("says that it has not compared the states if the token may not see their digests", async () => {
+describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
+  it("notes that it has not compared the nodes' states if the token may not read their digests", async () => {
     const report = await doctor(
       await cluster(WELL.map((node) => ({ ...node, status: { digest: undefined } }))),
     );
@@ -154,13 +154,13 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     expect(report.text).toBeMessage("doctor: digests hidden");
   });
 
-  it("says that nothing is wrong where nothing is, on loopback too", async () => {
+  it("reports no finding for a healthy cluster on loopback", async () => {
     const report = await doctor((await cluster(WELL)).slice(0, 1));
     expect(report).toMatchObject({ exitCode: 0, codes: [] });
     expect(report.text).toBeMessage("doctor: healthy", "n1, n2 and n3", "term 4");
   });
 
-  it("exits with 2 when nobody answers", async () => {
+  it("exits with 2 if no node responds", async () => {
     const ran = await raftally(["doctor", "--url", await deadUrl(), "--timeout", "5s"]);
     expect(ran.exitCode).toBe(2);
     expect(ran.error).toBeMessage("doctor: no answer");
@@ -321,7 +321,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     ],
   ];
 
-  it(`says in a sentence what is wrong, of each of ${rows.length} faults`, async () => {
+  it(`exits with 1 and prints the finding and its remedy for each of ${rows.length} faults`, async () => {
     // All at once, for each takes its time to look twice.
     const judged = rows.map(async ([code, plan, configuration, name, ...values]) => {
       const report = await doctor(await cluster(plan, configuration));
@@ -349,7 +349,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     );
   });
 
-  it("says that a cluster on a network is open, and that is no fault", async () => {
+  it("notes a cluster that is on a network without authentication, but exits with 0", async () => {
     const status = { accessRequired: false, apiUrl: "http://10.0.0.1:4000" };
     const report = await doctor(await cluster(with_("n1", { status })));
     expect(report).toMatchObject({ exitCode: 0, codes: ["open-access"] });
@@ -361,7 +361,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
   it.each([
     [{ count: ["views:"] }, ["anonymous-count"]],
     [{ increment: ["views:"] }, []],
-  ])("reports for the anonymous permissions %j: %j", async (anyone, codes) => {
+  ])("with the anonymous permissions %j, reports the findings %j", async (anyone, codes) => {
     const urls = await cluster(WELL.map((node) => ({ ...node, anyone, status: { accessRequired: true } })));
     expect(await doctor(urls, "--token", "operator")).toMatchObject({ exitCode: 0, codes });
   });
@@ -370,40 +370,49 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     [8, 8, ["state-mostly-free"]],
     [9, 8, []],
     [1, 7, []],
-  ])("reports for a state.db with %i MiB of data and %i MiB of free pages: %j", async (used, free, codes) => {
-    const metrics = `raftally_state_used_bytes ${used * 2 ** 20}\nraftally_state_free_bytes ${free * 2 ** 20}\n`;
-    const report = await doctor(await cluster(with_("n2", { metrics })));
-    expect(report).toMatchObject({ exitCode: 0, codes });
-    for (const section of report.sections) expect(ENTRIES).toContain(section);
-  });
+  ])(
+    "with %i MiB of data and %i MiB of free pages in state.db, reports the findings %j",
+    async (used, free, codes) => {
+      const metrics = `raftally_state_used_bytes ${used * 2 ** 20}\nraftally_state_free_bytes ${free * 2 ** 20}\n`;
+      const report = await doctor(await cluster(with_("n2", { metrics })));
+      expect(report).toMatchObject({ exitCode: 0, codes });
+      for (const section of report.sections) expect(ENTRIES).toContain(section);
+    },
+  );
 
   it.each([
     [600.5, []],
     [960.5, ["backlog-grows"]],
-  ])("reports for a backlog of %d s on all nodes: %j", async (seconds, codes) => {
-    const name = "raftally_backlog_kind_age_seconds";
-    const metrics = `${name}{kind="holds"} 2\n${name}{kind="limiter"} ${seconds}\n`;
-    const report = await doctor(await cluster(WELL.map((node) => ({ ...node, metrics }))));
-    expect(report.codes).toEqual(codes);
-    for (const code of codes)
-      expect(report.what(code).match(/holds|limiter|\d+/g)).toEqual(["limiter", "16"]);
-    for (const section of report.sections) expect(ENTRIES).toContain(section);
-  });
+  ])(
+    "with background work that is %d s overdue on all nodes, reports the findings %j",
+    async (seconds, codes) => {
+      const name = "raftally_backlog_kind_age_seconds";
+      const metrics = `${name}{kind="holds"} 2\n${name}{kind="limiter"} ${seconds}\n`;
+      const report = await doctor(await cluster(WELL.map((node) => ({ ...node, metrics }))));
+      expect(report.codes).toEqual(codes);
+      for (const code of codes)
+        expect(report.what(code).match(/holds|limiter|\d+/g)).toEqual(["limiter", "16"]);
+      for (const section of report.sections) expect(ENTRIES).toContain(section);
+    },
+  );
 
   it.each([
     [[1, 1, 1], []],
     [[1, 1, -5], []],
     [[-2, -2, -5], ["backup-overdue"]],
-  ])("reports for a backup that the nodes expect in %j hours: %j", async (hours, codes) => {
-    const nodes = WELL.map((node, at) => ({
-      ...node,
-      metrics: `raftally_backup_due_timestamp_seconds ${Date.now() / 1_000 + (hours[at] ?? 0) * 3_600}\n`,
-    }));
-    const report = await doctor(await cluster(nodes));
-    expect(report).toMatchObject({ codes, exitCode: codes.length });
-    for (const code of codes) expect(report.what(code)).toMatch(/ 2(?:\.0)? ?h/);
-    for (const section of report.sections) expect(ENTRIES).toContain(section);
-  });
+  ])(
+    "with the next backup due in %j hours on the three nodes, reports the findings %j",
+    async (hours, codes) => {
+      const nodes = WELL.map((node, at) => ({
+        ...node,
+        metrics: `raftally_backup_due_timestamp_seconds ${Date.now() / 1_000 + (hours[at] ?? 0) * 3_600}\n`,
+      }));
+      const report = await doctor(await cluster(nodes));
+      expect(report).toMatchObject({ codes, exitCode: codes.length });
+      for (const code of codes) expect(report.what(code)).toMatch(/ 2(?:\.0)? ?h/);
+      for (const section of report.sections) expect(ENTRIES).toContain(section);
+    },
+  );
 
   it.each([
     [1, 0],
@@ -419,13 +428,13 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     },
   );
 
-  it("ignores the backlog of a node without a leader", async () => {
+  it("ignores overdue background work on a node that has no leader", async () => {
     const metrics = 'raftally_backlog_kind_age_seconds{kind="holds"} 5000\n';
     const report = await doctor(await cluster(with_("n3", { metrics, status: { leader: undefined } })));
     expect(report.codes).not.toContain("backlog-grows");
   });
 
-  it("tells a node that catches up from one that does not move", async () => {
+  it("reports a lagging node as catching up if its applied index advances", async () => {
     const urls = await cluster(with_("n3", { status: { applied: 20 }, later: { applied: 30 } }));
     const ran = await raftally(["doctor", "--url", urls.join(","), "--timeout", "5s"]);
     expect(ran.exitCode).toBe(1);
@@ -437,14 +446,14 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     );
   });
 
-  it("takes a clock that differs from all nodes alike for the one that is off", async () => {
+  it("blames the local clock if it differs from all nodes by the same amount", async () => {
     const headers = clockAhead(-90_000);
     const report = await doctor(await cluster(WELL.map((node) => ({ ...node, headers }))));
     expect(report.codes).toEqual(["clock-off"]);
     expect(report.what("clock-off")).toBeMessage("clock-off: this machine", /(?:89|90|91) s/);
   });
 
-  it("tells a node of another cluster among the URLs", async () => {
+  it("reports a URL whose node belongs to another cluster", async () => {
     const other = await cluster([{ id: "x1", status: { clusterId: "other" } }]);
     const report = await doctor([...(await cluster(WELL)), ...other]);
     expect(report.codes).toContain("wrong-cluster");
@@ -454,21 +463,21 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     );
   });
 
-  it("takes the cluster of most nodes for the one that is meant, whichever was named first", async () => {
+  it("diagnoses the cluster that most nodes belong to, even if the first URL is of another cluster", async () => {
     const other = await cluster([{ id: "x1", status: { clusterId: "other" } }]);
     const report = await doctor([...other, ...(await cluster(WELL))]);
     expect(report.codes).toContain("wrong-cluster");
     expect(report.what("wrong-cluster")).toBeMessage("wrong-cluster", `${other[0]} (x1)`, '"other"', '"c"');
   });
 
-  it("does not pass over a URL that was named, where nobody is", async () => {
+  it("reports a URL in --url at which nothing listens", async () => {
     const nowhere = await deadUrl();
     const report = await doctor([nowhere, ...(await cluster(WELL))]);
     expect(report).toMatchObject({ exitCode: 1, codes: ["silent-url"] });
     expect(report.what("silent-url")).toBeMessage("silent-url", nowhere);
   });
 
-  it("says who is missing when there is no majority, and what not to do", async () => {
+  it("reports a lost quorum and both unreachable nodes, and links to the runbook", async () => {
     const plan = WELL.map((node, at) =>
       at === 0
         ? { ...node, status: { role: "preCandidate", leader: undefined } }
@@ -480,13 +489,13 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     expect(report.text).toContain('see: docs/operations.md, "Lost majority"');
   });
 
-  it("says when nobody leads although enough answer", async () => {
+  it("reports no-leader if a majority responds but no node is the leader", async () => {
     const status = { role: "candidate", leader: undefined };
     const report = await doctor(await cluster(WELL.map((node) => ({ ...node, status }))));
     expect(report.codes).toEqual(["no-leader"]);
   });
 
-  it("tells a node that is down from one that only cannot be reached from here", async () => {
+  it("distinguishes a node that is down from a node that its peers reach but the doctor cannot", async () => {
     const down = await doctor(await cluster(with_("n3", { isDown: true })));
     expect(down.codes).toEqual(["unreachable-peer"]);
     expect(down.what("unreachable-peer")).toBeMessage("unreachable-peer", "n3");
@@ -500,7 +509,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     expect(report.what("unreachable-from-here")).toBeMessage("unreachable-from-here", "n3", "n2");
   });
 
-  it("notes a learner and an even number of voters, which are nothing wrong", async () => {
+  it("notes a learner, an even number of voters or a single voter, but exits with 0", async () => {
     const report = await doctor(await cluster(WELL, { voters: ["n1", "n2"], learners: ["n3"] }));
     expect(report).toMatchObject({ exitCode: 0, codes: ["even-voters", "learner"] });
     expect(report.text).toContain("raftally member promote n3");
@@ -508,7 +517,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     expect(one).toMatchObject({ exitCode: 0, codes: ["one-voter"] });
   });
 
-  it("warns of a majority on one machine, unless that is this one for trying things out", async () => {
+  it("warns if a majority of the voters share one non-loopback host", async () => {
     const members = WELL.map(({ id }, at) => ({
       ...{ id, incarnation: id.padEnd(32, "0"), api: "" },
       peer: at < 2 ? "10.0.0.1:4100" : "10.0.0.2:4100",
@@ -534,7 +543,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
   it.each([
     [101, "--election-timeout 400ms --heartbeat-interval 50ms"],
     [253, "--election-timeout 1000ms --heartbeat-interval 100ms"],
-  ])("recommends timeouts for a round trip of %s ms", async (roundTripMs, options) => {
+  ])("recommends longer Raft timeouts for a round trip of %s ms", async (roundTripMs, options) => {
     const report = await doctor(await cluster(distant(300, roundTripMs)));
     expect(report.codes).toEqual(["short-timeout"]);
     expect(report.what("short-timeout")).toBeMessage("short-timeout", "n1 and n3", `${roundTripMs} ms`);
@@ -545,11 +554,11 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     ["the nodes have the recommended ones", distant(1_000, 253), {}],
     ["only some pings were slow", distant(300, 253, 2), {}],
     ["the distant node has no vote", distant(300, 253), { voters: ["n1", "n2"], learners: ["n3"] }],
-  ])("recommends no timeouts if %s", async (_why, plan, configuration) => {
+  ])("recommends no longer timeouts for a distant node if %s", async (_why, plan, configuration) => {
     expect((await doctor(await cluster(plan, configuration))).codes).not.toContain("short-timeout");
   });
 
-  it("blames a clone, and not the network, for the broken links of its original", async () => {
+  it("reports a duplicate node, not a network fault, if one node ID appears at two addresses", async () => {
     const peers = [
       { id: "n2", reachable: false, duplicateAt: ["10.0.0.2:4100", "10.0.0.9:4100"] },
       { id: "n3", reachable: true },
@@ -564,7 +573,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     );
   });
 
-  it("says nothing that the runbook does not list, and the runbook nothing that it never says", () => {
+  it("has exactly the finding codes that the runbook lists", () => {
     const sources = ["client/doctor", "cli/doctor"].flatMap((path) => {
       const folder = new URL(`../../src/${path}/`, import.meta.url);
       return readdirSync(folder).map((name) => readFileSync(new URL(name, folder), "utf8"));
@@ -580,7 +589,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     expect(listed.toSorted()).toEqual([...new Set(codes)].toSorted());
   });
 
-  it("names only sections that the runbook has", async () => {
+  it("refers only to sections that exist in the runbook", async () => {
     const plan = [
       { id: "n1", status: { alarm: "x", version: "2", clusterId: "c" }, readyz: "[-]a failed" },
       { id: "n2", isDown: true as const },
@@ -597,7 +606,7 @@ describe("raftally doctor and status, with a slow node", { timeout: 60_000 }, ()
   const slow = (part: string): Extra => ({ slowParts: [{ part, delayMs: 250 }] });
   const severities = ({ text }: Report): readonly string[] => text.match(/FAULT|WARNING/g) ?? [];
 
-  it("reports a sick node as one fault, without its lag, its syncs and its readiness", async () => {
+  it("reports a node with a slow log as one fault, without extra findings for lag, fsync and readiness", async () => {
     const urls = await cluster(
       with_("n2", {
         status: { ...slow("log"), sick: true, applied: 40 },
@@ -619,12 +628,12 @@ describe("raftally doctor and status, with a slow node", { timeout: 60_000 }, ()
   it.each([
     ["is ready", "[+]all ok\n", "WARNING"],
     ["hangs", "[-]health failed: x\n", "FAULT"],
-  ])("reports a slow single node that %s", async (_state, readyz, severity) => {
+  ])("reports a slow single node that %s, with the matching severity", async (_state, readyz, severity) => {
     const report = await doctor(await cluster([{ id: "n1", status: slow("apply"), readyz }]));
     expect([report.codes, severities(report)]).toEqual([["slow-node", "one-voter"], [severity]]);
   });
 
-  it("blames the front end and not the URL if the peers report it", async () => {
+  it("blames a node's stuck HTTP thread, not its advertised URL, if its peers report that thread as slow", async () => {
     const peers = [{ id: "n2", reachable: true, ...slow("frontEnd") }];
     const urls = await cluster([
       { id: "n1", status: { peers } },
@@ -635,7 +644,7 @@ describe("raftally doctor and status, with a slow node", { timeout: 60_000 }, ()
     expect(report.text).not.toContain("--advertise");
   });
 
-  it("distinguishes a single node that accepts connections from a closed port", async () => {
+  it("reports a stuck HTTP thread if a node accepts connections without responding, but not for a closed port", async () => {
     const [url = ""] = await cluster([{ id: "n1", isStuck: true }]);
     const lines = async (at: string): Promise<readonly string[]> =>
       (await raftally(["doctor", "--url", at, "--timeout", "500ms"])).error.trim().split("\n").slice(1);
@@ -643,7 +652,7 @@ describe("raftally doctor and status, with a slow node", { timeout: 60_000 }, ()
     expect(await lines(await deadUrl())).toEqual([]);
   });
 
-  it("names the sick part below the table of raftally status", async () => {
+  it("prints a warning below the status table that names the slow part of a node", async () => {
     const status = { ...slow("flush"), sick: true, peers: [], revision: 1, counters: 1, uptimeMs: 1 };
     const [url = ""] = await cluster([{ id: "n1", status }]);
     expect((await raftally(["status", "--url", url])).error).toBeMessage("status: sick node", "n1", "250 ms");

@@ -29,7 +29,7 @@ function makeFolder(): string {
 }
 
 describe("--event", () => {
-  it("reserves, settles and repeats an increment, and lists it in the statement", async () => {
+  it("reserves and settles an increment, ignores a duplicate, and lists the event in raftally events", async () => {
     expect((await run("incr k 40 --event a --hold 5m")).error).toBeMessage("event: reserved", NOW);
     expect(await run(`incr k 12 --event a --at ${NOW}`)).toEqual({ exitCode: 0, out: "12", error: "" });
     expect(await run("incr k 12 --event a")).toMatchObject({
@@ -51,11 +51,11 @@ describe("--event", () => {
     expect(JSON.parse(await out("events k --event b --json"))).toMatchObject({ state: "held", events: [] });
   });
 
-  it("does not explain a value of a counter that does not exist", async () => {
+  it("makes raftally events report a missing counter instead of printing a statement", async () => {
     expect(await out("events k --per month")).toBeMessage("events: no counter", "k:2030-03");
   });
 
-  it("names a hold, and repeats an allocation", async () => {
+  it("identifies the hold for resize, confirm and release, and makes allocate idempotent", async () => {
     for (const event of "ab") await run(`incr k 10 --event ${event} --hold 5m`);
     expect(await out("resize k --event a 4")).toBe("14");
     expect(await out(`confirm k --event a --by 3 --at ${NOW}`)).toBe("13");
@@ -65,7 +65,7 @@ describe("--event", () => {
     expect([await allocate("a"), await allocate("b"), await allocate("a")]).toEqual(["1 1", "2 2", "1 1"]);
   });
 
-  it("reserves and settles a limit", async () => {
+  it("reserves quota with limit --hold, and then settles the actual cost", async () => {
     await run("policy set tokens --max 100 --per week --anchor 2030-01-02");
     expect((await run("limit tokens acme --cost 60 --event a --hold 5m")).error).toBeMessage(
       "event: reserved",
@@ -86,18 +86,18 @@ describe("--event", () => {
     "resize k --event a",
     `events k --event a --at ${NOW}`,
     "usage tokens usage.xlsx",
-  ])("is checked in `%s` before any request", async (line) => {
+  ])("makes the invalid command `%s` exit with 2, without a request", async (line) => {
     expect(await run(line)).toMatchObject({ exitCode: 2, out: "" });
     expect(cluster.sent).toEqual([]);
   });
 });
 
-it("says which amount was counted when --once makes a hold permanent", async () => {
+it("incr --once on an existing hold reports that the held amount was counted, not the new amount", async () => {
   await run("incr k 40 --once a --hold 5m");
   expect((await run("incr k 12 --once a")).error).toBeMessage("incr: hold counted", 40, 12);
 });
 
-it("prints a statement of several pages, up to the limit", async () => {
+it("raftally events fetches several pages, up to --limit", async () => {
   await cluster.client.batch(Array.from({ length: 1_000 }, (_, at) => ({ key: "k", event: `e${at}` })));
   for (const event of ["e1000", "e1001"]) await cluster.client.increment("k", { event });
   const ids = (await out("events k --order newest --limit 1001"))
@@ -107,7 +107,7 @@ it("prints a statement of several pages, up to the limit", async () => {
   expect(ids).toEqual(Array.from({ length: 1_001 }, (_, at) => `e${1_001 - at}`));
 });
 
-describe("the held part", () => {
+describe("the amount that holds have reserved in a counter", () => {
   const TABLES = [
     "list",
     "sum --depth 1",
@@ -117,7 +117,7 @@ describe("the held part", () => {
   ];
 
   it.each(["get k --per month", "sum", ...TABLES])(
-    "leaves the standard output of `%s` as it is",
+    "is reported on stderr by `%s`, whose stdout stays the same",
     async (line) => {
       await run("incr k 1000 --per month");
       await run("incr k 57 --per month --event a --hold 5m");
@@ -128,7 +128,7 @@ describe("the held part", () => {
     },
   );
 
-  it("gets a column on a terminal", async () => {
+  it("is shown by raftally list in a held column on a terminal", async () => {
     await run("incr a 7");
     await run("incr b 5 --event a --hold 5m");
     const lines: string[] = [];
@@ -142,12 +142,12 @@ describe("the held part", () => {
   });
 });
 
-it("says how many counters top has left out", async () => {
+it("top --per month reports how many counters it omits because their periods have another anchor", async () => {
   await run("incr k --per month --anchor 2030-01-05");
   expect((await run("top --per month --last 1")).error).toBeMessage("top: left out", "1 counter");
 });
 
-describe("usage", () => {
+describe("raftally usage", () => {
   const HEAD = "subject,key,start,end,used,held,limit,closed,closesAt,shortened";
 
   async function record(subjects: readonly string[]): Promise<void> {
@@ -157,7 +157,7 @@ describe("usage", () => {
     );
   }
 
-  it("keeps every subject as text, and needs only the read permission", async () => {
+  it("escapes subjects that look like spreadsheet formulas in CSV, and needs only the read permission", async () => {
     await record(["\t=1", "=1+1", 'a,"b"', "x\n=y"]);
     const { token } = await cluster.client.createToken("invoices", { read: ["tokens:"] });
     await cluster.client.setAccess({});
@@ -175,7 +175,7 @@ describe("usage", () => {
     expect(await run(`usage other --token ${token}`)).toMatchObject({ exitCode: 1, out: "" });
   });
 
-  it("writes a row for each label as text, and the overage only on request", async () => {
+  it("writes a CSV row for each label or day with --group-by, and overage columns only with --overage", async () => {
     await record(["acme", "other"]);
     await cluster.client.usage.record({
       policy: "tokens",
@@ -202,7 +202,7 @@ describe("usage", () => {
     expect((await run("history tokens:acme --per day")).error).toContain("--group-by");
   });
 
-  it("reports the closing time for the next run, and the counters that it left out", async () => {
+  it("exports closed periods, and prints the closing time to resume from and the number of omitted counters", async () => {
     await record(["acme"]);
     await run("incr tokens:acme --per day");
     const closedTo = "2030-04-05T00:00:00.000Z";
@@ -234,14 +234,14 @@ describe("usage", () => {
   });
 });
 
-it("applies lateEvents from a file", async () => {
+it("policy apply updates a policy's lateEvents from the file", async () => {
   await run("policy set tokens --max 100 --per month --late-events 3d");
   const file = join(makeFolder(), "policies.json");
   writeFileSync(file, JSON.stringify({ policies: { tokens: { max: 100, per: "month", lateEvents: "5d" } } }));
   expect(await out(`policy apply ${file}`)).toBe("~ policy tokens: lateEvents 3d -> 5d");
 });
 
-it("matches the addresses in a file with the networks of the overrides", async () => {
+it("policy apply matches IPv6 addresses to overrides by /64 network, and refuses duplicates and CIDR ranges", async () => {
   await run("policy set p --max 9 --window 1m --subjects ip");
   expect(await out("policy update p ::1 --max 0")).toBe('+ override p "0:0:0:0::/64": max 0');
   const file = join(makeFolder(), "policies.json");

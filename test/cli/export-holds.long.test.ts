@@ -2,7 +2,9 @@ import { expect, it, onTestFinished } from "vitest";
 import { Cluster } from "../../chaos/index.ts";
 import { raftally } from "./terminal.ts";
 
-it("warns about the holds and once IDs of exactly the exported counters", { timeout: 60_000 }, async () => {
+it("raftally export warns that it omits holds and deduplication IDs, only for the exported counters", {
+  timeout: 60_000,
+}, async () => {
   const cluster = await Cluster.start();
   onTestFinished(() => cluster.stop());
   const client = cluster.client();

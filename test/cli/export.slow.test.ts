@@ -28,8 +28,8 @@ const ROWS: readonly ExportedCounter[] = [
   { key: 'a "b", c', value: 0n, expiresAt: Date.UTC(2030, 0, 31) },
 ];
 
-describe("a file", () => {
-  it("has exact values, no formula, and quotes where they are needed", async () => {
+describe("an export file", () => {
+  it("has exact 64-bit values, escapes spreadsheet formulas, and quotes keys with separators", async () => {
     expect(await textOf(ROWS, "csv")).toBe(
       [
         "key,value,expires",
@@ -43,7 +43,7 @@ describe("a file", () => {
     expect(await textOf(ROWS, "jsonl")).toContain('{"key":"\'@home","value":9223372036854775807}');
   });
 
-  it("is whole JSON, also without a counter", async () => {
+  it("is valid JSON, even with no counters", async () => {
     expect(JSON.parse(await textOf([], "json"))).toEqual([]);
     expect(JSON.parse(await textOf(ROWS.slice(-1), "json"))).toEqual([
       { key: 'a "b", c', value: 0, expires: "2030-01-31T00:00:00.000Z" },
@@ -51,7 +51,7 @@ describe("a file", () => {
     expect(JSON.parse(await textOf(ROWS, "json"))).toHaveLength(4);
   });
 
-  it("has another cell for each key", async () => {
+  it("never writes two different keys as the same CSV cell, or a key as a formula", async () => {
     const key = fc.string({
       unit: fc.constantFrom("'", "=", "a", '"', ",", " "),
       minLength: 1,
@@ -69,7 +69,7 @@ describe("a file", () => {
     );
   });
 
-  it("has the format that its name says", () => {
+  it("gets its format from the file extension", () => {
     expect(FORMATS.map((format) => formatFromExtension(`counts.${format}`))).toEqual(FORMATS);
     expect([
       formatFromExtension("a.NDJSON"),
@@ -88,7 +88,7 @@ describe("raftally export", () => {
   });
   afterAll(() => directory.remove());
 
-  it("takes single counters out of a backup", async () => {
+  it("exports all counters of a backup file, or only those of --match", async () => {
     const all = await raftally(["export", "--from-backup", file]);
     expect(all).toMatchObject({ exitCode: 0, out: "key,value,expires\nhits,39,\nvisitors,1," });
     expect(await raftally(["export", "-", "--from-backup", file])).toEqual(all);
@@ -96,7 +96,7 @@ describe("raftally export", () => {
     expect(some).toMatchObject({ exitCode: 0, out: '{"key":"visitors","value":1}' });
   });
 
-  it("writes a whole file or none, and never over another", async () => {
+  it("never overwrites a file, and leaves no partial file after a failure", async () => {
     const target = join(directory.path, "counts.tsv");
     expect(await raftally(["export", target, "--from-backup", file])).toMatchObject({ exitCode: 0, out: "" });
     expect(readFileSync(target, "utf8")).toBe("key\tvalue\texpires\nhits\t39\t\nvisitors\t1\t\n");
@@ -136,12 +136,12 @@ describe("raftally export", () => {
     expect(String(gunzipSync(readFileSync(target)))).toBe('{"key":"hits","value":39}\n');
   });
 
-  it("warns about the once IDs in a backup that has no expiry table", async () => {
+  it("warns that it omits the deduplication IDs of an old backup without an expiry table", async () => {
     const { error } = await raftally(["export", "--from-backup", file]);
     expect(error).toContain("omits the events and once IDs of 1 counter (visitors)");
   });
 
-  it("prints nothing of what is no backup, and says what to name in place of a directory", async () => {
+  it("exits with 1 and exports nothing if --from-backup is a directory or not a backup", async () => {
     const refused = { exitCode: 1, out: "" };
     const none = join(directory.path, "none.txt");
     writeFileSync(none, "hits,39");
@@ -152,7 +152,7 @@ describe("raftally export", () => {
     });
   });
 
-  it("leaves no unpacked copy behind when nobody takes more than the first line", async () => {
+  it("removes the unpacked backup if stdout is closed after the first line", async () => {
     const before = readdirSync(directory.path);
     const out = (line: string): void => {
       if (line.startsWith("hits")) throw new Error("closed");

@@ -40,12 +40,12 @@ async function expectCounters(prefix: string): Promise<void> {
   ]);
 }
 
-it("are read over HTTP with a timestamp that a request accepts", async () => {
+it("an expiry after the year 9999 is returned over HTTP as the end of 9999, which a write accepts", async () => {
   await expectCounters("");
   expect(await cluster.client().set("copy", 1, { expires: LAST })).toMatchObject({ expiresAt: LAST });
 });
 
-it.each(FORMATS)("are exported and imported as %s", async (format) => {
+it.each(FORMATS)("expiries after the year 9999 survive an export and import as %s", async (format) => {
   const file = join(cluster.directory, `new.${format}`);
   await run("export", file, "--prefix", "c:");
   expect(readFileSync(file, "utf8").split(LAST)).toHaveLength(3);
@@ -53,14 +53,17 @@ it.each(FORMATS)("are exported and imported as %s", async (format) => {
   await expectCounters(`${format}:`);
 });
 
-it.each(FORMATS)("are imported from %s with the six-digit years of releases up to 0.3.0", async (format) => {
-  const file = join(cluster.directory, `old.${format}`);
-  await run("export", file, "--prefix", "c:");
-  const text = readFileSync(file, "utf8");
-  writeFileSync(
-    file,
-    text.replace(LAST, "+128781-10-30T18:51:40.000Z").replace(LAST, "+010000-01-01T04:59:59.000Z"),
-  );
-  await run("import", file, "--yes", "--key-prefix", `old-${format}:`);
-  await expectCounters(`old-${format}:`);
-});
+it.each(FORMATS)(
+  "imports %s exports of releases up to 0.3.0 whose expiries have six-digit years",
+  async (format) => {
+    const file = join(cluster.directory, `old.${format}`);
+    await run("export", file, "--prefix", "c:");
+    const text = readFileSync(file, "utf8");
+    writeFileSync(
+      file,
+      text.replace(LAST, "+128781-10-30T18:51:40.000Z").replace(LAST, "+010000-01-01T04:59:59.000Z"),
+    );
+    await run("import", file, "--yes", "--key-prefix", `old-${format}:`);
+    await expectCounters(`old-${format}:`);
+  },
+);

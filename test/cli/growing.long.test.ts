@@ -63,7 +63,7 @@ async function roles(at: number): Promise<string> {
 
 describe("a growing cluster", () => {
   it(
-    "lets a waiting node in, gives it a vote and leadership, and lets the founder go",
+    "adds a waiting node, promotes it, transfers leadership to it, and permanently removes the first node",
     async () => {
       const n1 = await founded();
       await raftally(["incr", "k", "--by", "5", "--url", url(1)]);
@@ -102,7 +102,7 @@ describe("a growing cluster", () => {
   );
 
   it(
-    "replaces a node that is lost by one that joins meanwhile",
+    "replaces a killed voter with a node that joins while member replace is waiting",
     async () => {
       await founded();
       const others = ["n2", "n3"].map((id, at) => serve(id, at + 2, "--join", peer(1), "--join-as", "voter"));
@@ -123,7 +123,7 @@ describe("a growing cluster", () => {
   );
 
   it(
-    "follows a node to a new address, and goes on where a joined node was",
+    "learns a joined node's new address after a restart, and promotes it with --join-as voter",
     async () => {
       await founded();
       const before = serve("n2", 2, "--join", peer(1));
@@ -154,7 +154,7 @@ describe("a growing cluster", () => {
   );
 
   it(
-    "is found by name, and passes writes on where it is told to",
+    "accepts a node that discovers it through DNS and forwards writes with --writes forward",
     async () => {
       await founded();
       const found = `dns:localhost:${port + 100}`;
@@ -173,7 +173,7 @@ describe("a growing cluster", () => {
 
 describe("a node that cannot join", () => {
   it(
-    "says so in one sentence when its id is taken, and ends with 2",
+    "exits with 2 and a one-line error if its ID is already in use",
     async () => {
       const n1 = await founded();
       const other = start([
@@ -189,7 +189,7 @@ describe("a node that cannot join", () => {
   );
 
   it(
-    "keeps trying while nobody answers, lives but is not ready, and can be stopped",
+    "keeps retrying while no peer responds, is live but not ready, and stops on SIGTERM",
     async () => {
       const node = serve("n2", 2, "--join", peer(1));
       await node.until(/"event":"joining"/);

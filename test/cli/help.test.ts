@@ -3,7 +3,7 @@ import { COMMANDS, GROUPS, parseCommandLine } from "../../src/cli/index.ts";
 import { raftally } from "./terminal.ts";
 
 describe("help", () => {
-  it("lists every command, those of a group by their first word", async () => {
+  it("lists every top-level command and command group with its summary", async () => {
     const { out, exitCode } = await raftally(["--help"]);
     const single = COMMANDS.filter(({ name }) => !name.includes(" "));
     for (const { name, summary } of [...single, ...GROUPS]) {
@@ -13,7 +13,7 @@ describe("help", () => {
   });
 
   it.each(GROUPS.map(({ name }) => name))(
-    "of the group %s lists its commands, however it is asked for",
+    "lists the commands of the group %s, with --help, with help, or without a subcommand",
     async (group) => {
       const { out, exitCode } = await raftally([group, "--help"]);
       for (const { name, summary } of COMMANDS.filter((command) => command.name.startsWith(`${group} `))) {
@@ -26,7 +26,7 @@ describe("help", () => {
   );
 
   it.each(COMMANDS.map((command) => [command.name, command] as const))(
-    "of %s shows each of its options with default and variable, and fits a terminal",
+    "shows each option of %s with its default and environment variable, within 92 columns",
     async (name, command) => {
       const { out } = await raftally([...name.split(" "), "--help"]);
       const flat = out.replaceAll(/\s+/g, " ");
@@ -64,11 +64,11 @@ describe("help", () => {
     },
   );
 
-  it("follows `help COMMAND` too", async () => {
+  it("prints a command's usage for `help COMMAND`", async () => {
     expect((await raftally(["help", "incr"])).out).toContain("Usage: raftally incr KEY [N] [options]");
   });
 
-  it("is pointed to by every refusal", async () => {
+  it("is suggested in the error for an unknown option", async () => {
     const { error, exitCode } = await raftally(["incr", "--bye", "3"]);
     expect(error).toBeMessage(
       "unknown option, without a correction",

@@ -44,7 +44,7 @@ const CERTIFICATE = (): readonly string[] => [
   ...["--tls-ca", join(directory, "ca.pem")],
 ];
 
-it("goes on counting for clients with http until they are refused, and with https", {
+it("a rolling switch from HTTP to HTTPS loses no increment, and --tls-only then redirects HTTP clients", {
   timeout: 180_000,
 }, async () => {
   const nodes = new Map<Id, Running>();
@@ -124,7 +124,7 @@ it("responds with 401 after a redirect to https, unless the client keeps its tok
   expect((await run([...command, "--tls-ca", env.RAFTALLY_TLS_CA])).out).toBe("2\n");
 });
 
-it("refuses to start with a certificate that does not fit its key", async () => {
+it("refuses to start with a TLS certificate that does not match its key", async () => {
   writeFileSync(join(directory, "other.pem"), AUTHORITY.issue().key);
   const flags = ["--tls-cert", join(directory, "cert.pem"), "--tls-key", join(directory, "other.pem")];
   const ended = await run([

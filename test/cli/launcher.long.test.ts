@@ -1,4 +1,4 @@
-/** What bin/raftally.js sees to before the command line is read: flags of Node.js, signals, a missing build. */
+/** The work of bin/raftally.js before it parses the command line: Node.js flags, signals, a missing build. */
 
 import { spawn, spawnSync } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -15,7 +15,7 @@ function temporary(): string {
   return directory;
 }
 
-it("is started by its first line also where BusyBox has the only env", (context) => {
+it("the shebang line of bin/raftally.js works with the env of BusyBox", (context) => {
   requires(context, "busybox");
   // Linux hands over what follows the interpreter as one argument (execve(2)).
   const [, rest = ""] = /^#!\/usr\/bin\/env (.*)\n/.exec(readFileSync(EXECUTABLE, "utf8")) ?? [];
@@ -27,7 +27,7 @@ it("is started by its first line also where BusyBox has the only env", (context)
   expect({ status, stdout }).toEqual({ status: 0, stdout: expect.stringMatching(/^raftally \d/) });
 });
 
-it("says in one sentence that npm did not build it", () => {
+it("bin/raftally.js exits with 1 and a one-line error if the package was installed without a build", () => {
   const place = join(temporary(), "node_modules", "raftally");
   cpSync(dirname(EXECUTABLE), join(place, "bin"), { recursive: true });
   writeFileSync(join(place, "package.json"), '{"type":"module"}');
@@ -39,7 +39,7 @@ it("says in one sentence that npm did not build it", () => {
   });
 });
 
-describe("a node that is started by its name", () => {
+describe("a node started through bin/raftally.js", () => {
   const founding = ["--id", "n1", "--cluster-id", "hup", "--new-cluster", "--founding-wait", "0s"];
 
   /** Starts `raftally serve` by a line of the shell, in which $@ is that command, and waits until it is ready. */
@@ -63,20 +63,17 @@ describe("a node that is started by its name", () => {
   it.each([
     ["nohup", "bash", 'nohup "$@"; exit $?'],
     ["a shell that ignores SIGHUP", "sh", `trap "" HUP; "$@"; exit $?`],
-  ])(
-    "goes on when its terminal closes, under %s, and still stops when it is asked to",
-    async (_how, shell, line) => {
-      const { pid, ended, log } = await start(shell, line);
-      process.kill(pid, "SIGHUP");
-      // If it had heard the first signal, it would take this one for the second, and exit at once.
-      process.kill(pid, "SIGTERM");
-      expect(await ended).toBe(0);
-      expect(log()).toContain("SIGTERM");
-      expect(log()).not.toContain("SIGHUP");
-    },
-  );
+  ])("survives SIGHUP under %s, and still stops cleanly on SIGTERM", async (_how, shell, line) => {
+    const { pid, ended, log } = await start(shell, line);
+    process.kill(pid, "SIGHUP");
+    // If it had heard the first signal, it would take this one for the second, and exit at once.
+    process.kill(pid, "SIGTERM");
+    expect(await ended).toBe(0);
+    expect(log()).toContain("SIGTERM");
+    expect(log()).not.toContain("SIGHUP");
+  });
 
-  it("stops at SIGHUP otherwise, and runs with the flags of a node", async () => {
+  it("runs with the server's Node.js flags, and stops cleanly on a SIGHUP that is not ignored", async () => {
     const { pid, ended, log } = await start("bash", '"$@"; exit $?');
     expect(
       readFileSync(`/proc/${pid}/cmdline`, "latin1")

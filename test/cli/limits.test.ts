@@ -31,15 +31,15 @@ async function json(line: string): Promise<readonly unknown[]> {
   return out === "" ? [] : out.split("\n").map((each) => JSON.parse(each));
 }
 
-describe("limit", () => {
-  it("names the end of a block, also on the subject's page", async () => {
+describe("raftally limit", () => {
+  it("prints when a --block-for block ends, as do policy get and subject", async () => {
     await run("policy set login --max 1 --window 1m --block-for 15m");
     await run("limit login ada");
     for (const line of ["limit login ada", "policy get login ada", "subject ada"])
       expect((await run(line)).out).toContain("2030-03-10T12:30:00.000Z");
   });
 
-  it("dates a plan, caps its overage, and reports both", async () => {
+  it("enforces --max-overage after a backdated plan change, and usage reports the plan and the overage", async () => {
     await json("policy set tokens --max 10 --per month --max-overage 5 --notify-below 3");
     await cluster.client.plans.put("pro", { limits: { tokens: { max: 100 } } });
     await json("limit tokens acme --cost 10 --event first");
@@ -53,7 +53,7 @@ describe("limit", () => {
     expect(await json("policy get tokens")).toMatchObject([{ maxOverage: 5, notifyBelow: 3 }]);
   });
 
-  it("takes, lists and releases a seat", async () => {
+  it("refuses a second seat of a concurrency limit of 1 until the first is released", async () => {
     await run("policy set seats --max 1 --algorithm concurrent");
     const add = async (user: string) =>
       (await run(`limit seats acme --event ${user} --hold forever`)).exitCode;
@@ -85,12 +85,12 @@ describe("limit", () => {
     expect(await run(`limit -- api ${subject}`)).toMatchObject({ exitCode: 4 });
   });
 
-  it("escapes the key in an error", async () => {
+  it("escapes terminal control characters in the key in an error", async () => {
     const { exitCode, error } = await run("limit \u001b[2J --max 1 --window 1m");
     expect([exitCode, error.includes("\u001b")]).toEqual([1, false]);
   });
 
-  it("checks a rule for a key", async () => {
+  it("checks a key against a limit given in flags, without a stored policy", async () => {
     const bucket = "limit k --max 6 --window 1m --algorithm bucket --burst 2";
     expect(await json(bucket)).toMatchObject([{ limit: 2, remaining: 1 }]);
     const daily = "limit k --max 6 --per day --zone Asia/Tokyo --at 2030-03-08T20:00:00Z";
@@ -111,17 +111,17 @@ it.each([
   "policy update api acme --unset late-events",
   "delete --prefix k --per day --yes",
   "set k 1 --zone UTC",
-])("refuses `%s` without a request", async (line) => {
+])("exits with 2 for the invalid command `%s`, without a request", async (line) => {
   expect(await run(line)).toMatchObject({ exitCode: 2, error: expect.toBeMessage(`usage: ${line}`) });
   expect(cluster.sent).toEqual([]);
 });
 
-it("sets, expires and deletes the counter of a period", async () => {
+it("set, expire and delete with --per day act on the counter of the current day", async () => {
   for (const line of ["set k 5", "expire k 1d", "delete k"])
     expect(await json(`${line} --per day`)).toMatchObject([{ key: "k:2030-03-10", changed: true }]);
 });
 
-it("updates some settings of a policy or an override", async () => {
+it("policy update changes or unsets only the given fields of a policy or an override", async () => {
   const update = async (rest: string): Promise<string> => (await run(`policy update tokens ${rest}`)).out;
   await run("policy set tokens --max 10 --per month --late-events 3d --expires 400d");
   for (const flag of [" --dry-run", ""])
@@ -135,17 +135,20 @@ it("updates some settings of a policy or an override", async () => {
   );
 });
 
-it.each(["update", "override"])("starts a new period once with policy %s", async (command) => {
-  const line = `policy ${command} tokens acme --anchor 2030-03-05`;
-  await run("policy set tokens --max 1 --per month");
-  await run("limit tokens acme");
-  await run(line);
-  for (const changed of [true, false]) {
-    expect(await json(`${line} --new-period`)).toMatchObject([{ changed }]);
-    cluster.service.time += 1_000;
-    expect(await run("limit tokens acme")).toMatchObject({ exitCode: changed ? 0 : 4 });
-  }
-});
+it.each(["update", "override"])(
+  "policy %s --new-period resets the subject's quota once, even if repeated",
+  async (command) => {
+    const line = `policy ${command} tokens acme --anchor 2030-03-05`;
+    await run("policy set tokens --max 1 --per month");
+    await run("limit tokens acme");
+    await run(line);
+    for (const changed of [true, false]) {
+      expect(await json(`${line} --new-period`)).toMatchObject([{ changed }]);
+      cluster.service.time += 1_000;
+      expect(await run("limit tokens acme")).toMatchObject({ exitCode: changed ? 0 : 4 });
+    }
+  },
+);
 
 it.each([
   ["policy set tokens --max 1 --per day --expires 2d --dry-run", "FIELD_DROPPED"],
@@ -153,7 +156,7 @@ it.each([
   ["policy override tokens acme --max 5 --dry-run", "FIELD_DROPPED"],
   ["policy update tokens --expires 2h", "EXPIRES_TOO_SOON"],
   ["usage tokens --closed-from 2030-01-01T00:00:00Z", "PERIODS_EXPIRED"],
-])("prints the warning of `%s`", async (template, code) => {
+])("`%s` prints the server's warning, as text and as JSON", async (template, code) => {
   const folder = mkdtempSync(join(tmpdir(), "raftally-warnings-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = join(folder, "policies.json");
@@ -170,7 +173,7 @@ it.each([
   expect(await run(line)).toMatchObject({ exitCode: 0, error: expect.stringContaining(warnings[0].detail) });
 });
 
-describe("policy", () => {
+describe("raftally policy", () => {
   it("sets, lists and deletes a policy, and prints the differences", async () => {
     const out = async (line: string): Promise<string> => (await run(line)).out;
     const rule = "max 5, window 1m, algorithm fixed, enforce true";
@@ -198,13 +201,13 @@ describe("policy", () => {
     expect(await json("policy list")).toEqual([]);
   });
 
-  it("does not advise an option that it lacks after a lost response", async () => {
+  it("exits with 3 after a lost response, without suggesting --idempotency-key, which it lacks", async () => {
     loseResponse("PUT /v1/policies/api");
     const { exitCode, error } = await run("policy set api --max 5 --window 1m");
     expect([exitCode, error.includes("--idempotency-key")]).toEqual([3, false]);
   });
 
-  it("overrides, shows and resets a subject", async () => {
+  it("overrides a subject's limit, shows and resets its usage, and deletes the override", async () => {
     await run("policy set api --max 5 --window 1m");
     await run("policy override api acme --max 100");
     await run("policy override api \u001b[2J --enforce false");
@@ -228,7 +231,7 @@ describe("policy", () => {
   });
 });
 
-describe("policy apply", () => {
+describe("raftally policy apply", () => {
   const API = { max: 100, window: "60s" };
 
   function file(content: object | string | Buffer): string {
@@ -278,7 +281,7 @@ describe("policy apply", () => {
     [{ badly: { ...API, window: "1h" } }, "POLICY_CONFLICT"],
     [{ badly: { ...API, overrides: { a: { zone: "UTC" } } } }, "POLICY_CONFLICT"],
     [{ badge: API }, "POLICY_CONFLICT"],
-  ])("changes nothing if the file ends with %j", async (bad, code) => {
+  ])("changes nothing if the last policy in the file is the invalid or conflicting %j", async (bad, code) => {
     await cluster.client.policies.put("badly", API);
     await cluster.client.increment("badge:1");
     const { index } = cluster.service;
@@ -408,15 +411,18 @@ describe("policy apply", () => {
       [{ api: API }, { pro: null }, "INVALID_BODY"],
       [{ api: API }, { pro: {} }, "INVALID_BODY"],
       [{ api: API }, { pro: { limits: { new: { burst: 5 } } } }, "INVALID_BODY"],
-    ])("changes nothing for the policies %j and the plans %j", async ([policies, plans, code]) => {
-      await json(apply({ api: API }, { pro: PRO }));
-      await json("plan assign acme pro");
-      const { index } = cluster.service;
-      const { error } = await run(`${apply({ new: API, ...policies }, plans)} --json`);
-      expect([JSON.parse(error).code, cluster.service.index]).toEqual([code, index]);
-    });
+    ])(
+      "changes nothing if the file has the conflicting or invalid policies %j and plans %j",
+      async ([policies, plans, code]) => {
+        await json(apply({ api: API }, { pro: PRO }));
+        await json("plan assign acme pro");
+        const { index } = cluster.service;
+        const { error } = await run(`${apply({ new: API, ...policies }, plans)} --json`);
+        expect([JSON.parse(error).code, cluster.service.index]).toEqual([code, index]);
+      },
+    );
 
-    it("lists and assigns them", async () => {
+    it("creates plans that plan list shows and plan assign gives to a subject", async () => {
       const from = "2040-01-01T00:00:00.000Z";
       await json(apply({ api: API }, { pro: PRO, team: PRO }));
       expect(await json(`plan assign acme pro --until ${from} --next team`)).toEqual([
@@ -445,7 +451,7 @@ describe("policy apply", () => {
     expect(await json(`policy apply ${path}`)).toEqual([]);
   });
 
-  it("escapes a subject once in an error", async () => {
+  it("escapes a control character in a subject exactly once in an error", async () => {
     const { error } = await run(
       `policy apply ${file({ api: { ...API, overrides: { "\u001b": { burst: 1 } } } })}`,
     );

@@ -60,7 +60,7 @@ function play(calls: ChangeCalls, timeoutMs = 5_000): Played {
 }
 
 describe("a change of the membership", () => {
-  it("waits while another one is under way, and says once whose", async () => {
+  it("retries while another change is in progress, and reports that change once", async () => {
     const busy = new Unavailable("ALREADY_CHANGING", "a change is under way", []);
     const joint = [...VOTERS, member("n5", { role: "joining" }), member("n4", { role: "learner" })];
     const done = [...VOTERS, member("n4")];
@@ -71,7 +71,7 @@ describe("a change of the membership", () => {
     expect(said).toEqual([expect.toBeMessage("change in progress", "n5")]);
   });
 
-  it("tells how far the newcomer is that has to catch up first", async () => {
+  it("reports the progress of a learner that must catch up before its promotion", async () => {
     const behind = new Unavailable("NOT_CAUGHT_UP", "n4 is behind", []);
     const pictures = [20, 62].map((percent) => learner({ catchUp: { percent, msLeft: 4_000 } }));
     const { change, said } = play(
@@ -84,7 +84,7 @@ describe("a change of the membership", () => {
     ]);
   });
 
-  it("is not asked for again when its answer was lost but it was made", async () => {
+  it("is not resent if its response was lost but the change was applied", async () => {
     const lost = new OutcomeUnknown(undefined, "no answer", []);
     const script = new Script([[...VOTERS, member("n4")]], [lost]);
     await play(script).change.apply(PROMOTE, votes);
@@ -95,7 +95,7 @@ describe("a change of the membership", () => {
     new Unavailable("UNREACHABLE", "nothing listens there", []),
     new Unavailable("ALREADY_CHANGING", "a change is under way", []),
     new Refused("WOULD_LOSE_QUORUM", "only 1 of 2 voters can be reached", []),
-  ])("has an unknown outcome if an attempt without an answer is followed by $code", async (later) => {
+  ])("has an unknown outcome if a lost response is followed by $code", async (later) => {
     const lost = new OutcomeUnknown(undefined, "no answer", []);
     const script = new Script([learner(), new Unavailable("UNREACHABLE", "gone", [])], [lost, later]);
     await expect(play(script).change.apply(PROMOTE, votes)).rejects.toMatchObject({
@@ -104,7 +104,7 @@ describe("a change of the membership", () => {
     });
   });
 
-  it("is reported as made if a later request of the command fails", async () => {
+  it("is reported as applied if a later request of the command fails", async () => {
     const down = new Unavailable("UNREACHABLE", "nothing listens there", []);
     const script = new Script([[...VOTERS, member("n4")], down]);
     const { change } = play(script);
@@ -114,26 +114,26 @@ describe("a change of the membership", () => {
     );
   });
 
-  it("ends at a refusal for good", async () => {
+  it("is not retried after a permanent refusal", async () => {
     const no = new Refused("WOULD_LOSE_QUORUM", "only 1 of 2 voters can be reached", []);
     const script = new Script([learner()], [no]);
     await expect(play(script).change.apply(PROMOTE, votes)).rejects.toBe(no);
     expect(script.changes).toBe(1);
   });
 
-  it("ends at once where nobody answers", async () => {
+  it("fails at once if no node is reachable", async () => {
     const down = new Unavailable("UNREACHABLE", "nothing listens there", []);
     await expect(play(new Script([down], [down])).change.apply(PROMOTE, votes)).rejects.toBe(down);
   });
 
-  it("ends with the last reason when the time is over", async () => {
+  it("fails with the last error when it times out", async () => {
     const busy = new Unavailable("ALREADY_CHANGING", "a change is under way", []);
     await expect(play(new Script([learner()], [busy]), 20).change.apply(PROMOTE, votes)).rejects.toBe(busy);
   });
 });
 
-describe("waiting for a newcomer", () => {
-  it("ends when it is removed meanwhile, but not while no leader or a lagging one tells", async () => {
+describe("waiting for a joining node", () => {
+  it("fails if the node is removed, but not if a stale or leaderless member list omits it", async () => {
     const behind = learner({ catchUp: { percent: 20, msLeft: 4_000 } });
     const leaderless = VOTERS.map((each) => ({ ...each, leads: false }));
     const lagging = [behind, VOTERS, VOTERS, ...Array.from({ length: 20 }, () => leaderless)];
@@ -143,13 +143,13 @@ describe("waiting for a newcomer", () => {
     );
   });
 
-  it("lasts until it is a member, and says how to start it", async () => {
+  it("lasts until the node is a member, and prints how to start it", async () => {
     const { change, said } = play(new Script([VOTERS, VOTERS, learner()]));
     expect((await change.waitForJoin("n4")).role).toBe("learner");
     expect(said).toEqual([expect.toBeMessage("waiting to join", "n4", "n4")]);
   });
 
-  it("lasts until it has caught up, in the eyes of a leader", async () => {
+  it("lasts through an election, until a leader reports that the node has caught up", async () => {
     const electing = [...VOTERS, member("n4", { role: "learner", match: undefined })];
     const catching = learner({ catchUp: { percent: 50, msLeft: undefined } });
     const script = new Script([catching, new Unavailable("NO_LEADER", "no leader", []), electing, learner()]);
@@ -161,7 +161,7 @@ describe("waiting for a newcomer", () => {
     ]);
   });
 
-  it("ends when the time is over, and says that the newcomer goes on by itself", async () => {
+  it("fails at the timeout, and reports that the node continues to catch up", async () => {
     const catching = learner({ catchUp: { percent: 50, msLeft: 60_000 } });
     await expect(play(new Script([catching]), 20).change.waitForCatchUp("n4")).rejects.toMatchObject({
       name: "CommandFailure",

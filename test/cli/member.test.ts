@@ -1,4 +1,4 @@
-/** `raftally member` against nodes that answer as a test tells them to. */
+/** `raftally member` against fake nodes with scripted responses. */
 
 import { describe, expect, it } from "vitest";
 import { type Answer, deadUrl, fakeNode, json, problem } from "../client/fake-node.ts";
@@ -43,7 +43,7 @@ function cluster(
 const changed = json(200, '{"index":9,"configuration":{"voters":["n1"],"learners":[]}}');
 
 describe.concurrent("raftally member list", () => {
-  it("gives what the leader sees as a table, or as JSON", async () => {
+  it("prints the leader's member list with its fault tolerance, as a table or as JSON", async () => {
     const { url } = await fakeNode(cluster([THREE]));
     const ran = await raftally(["member", "list", "--url", url]);
     expect(ran.out.split("\n").at(-1)).toBe("3 voters, 1 may fail.");
@@ -56,7 +56,7 @@ describe.concurrent("raftally member list", () => {
     });
   });
 
-  it("says how to find a cluster where none is", async () => {
+  it("exits with 1 and prints advice if no node is reachable", async () => {
     const ran = await raftally(["member", "list", "--url", await deadUrl(), "--timeout", "200ms"]);
     expect(ran.exitCode).toBe(1);
     expect(ran.error).toBeMessage("member list: unreachable", "UNREACHABLE", /(?<=why: ).*/);
@@ -66,7 +66,7 @@ describe.concurrent("raftally member list", () => {
 describe.concurrent("raftally member add", () => {
   const learner = { ...member("n4", { role: "learner" }), ...NEWCOMER };
 
-  it("asks the new node who it is, adds it, and tells how it catches up", async () => {
+  it("reads the new node's identity, adds the node, and prints its catch-up progress", async () => {
     const fresh = await fakeNode(nodeView({}));
     const behind = { ...learner, match: 40, catchUp: { percent: 62, msLeft: 3_600 } };
     const answer = cluster([THREE, [...THREE, behind], [...THREE, behind], [...THREE, learner]], {
@@ -86,7 +86,7 @@ describe.concurrent("raftally member add", () => {
     [{ state: "forming" }, "forming"],
     [{ state: "running", clusterId: "other" }, "other cluster"],
     [{ incarnation: "" }, "no identity"],
-  ])("adds no node that says %o of itself", async (extra, why) => {
+  ])("refuses to add a node whose status has %o", async (extra, why) => {
     const fresh = await fakeNode(nodeView(extra));
     const { url, asked } = await fakeNode(cluster([THREE]));
     const ran = await raftally(["member", "add", fresh.url, "--url", url]);
@@ -95,12 +95,12 @@ describe.concurrent("raftally member add", () => {
     expect(asked.filter(({ method }) => method === "POST")).toEqual([]);
   });
 
-  it("says so when the argument is no URL", async () => {
+  it("prints an error if the argument is not a URL", async () => {
     const ran = await raftally(["member", "add", "n4", "--url", await deadUrl()]);
     expect(ran.error).toBeMessage("member add: no URL", "n4");
   });
 
-  it("with --dry-run only says what it would mean", async () => {
+  it("with --dry-run prints the fault tolerance before and after, and changes nothing", async () => {
     const fresh = await fakeNode(nodeView({}));
     const tolerance = { voters: 3, mayFail: 1, reachable: 3 };
     const plan = { dryRun: true, before: tolerance, after: tolerance };
@@ -114,7 +114,7 @@ describe.concurrent("raftally member add", () => {
 });
 
 describe.concurrent("raftally member remove", () => {
-  it("says that what was removed never comes back, and what the cluster bears now", async () => {
+  it("reports that the removal is permanent, and the remaining fault tolerance", async () => {
     const routes = { "DELETE /v1/cluster/members/n3": changed };
     const { url } = await fakeNode(cluster([THREE, THREE.slice(0, 2)], routes));
     const ran = await raftally(["member", "remove", "n3", "--url", url]);
@@ -122,7 +122,7 @@ describe.concurrent("raftally member remove", () => {
     expect(ran.out).toBeMessage("member remove: done", "n3", "2 voters");
   });
 
-  it("is refused with the reason and what to do, also as a plan", async () => {
+  it("exits with 1 and explains a removal that would lose the quorum, even with --dry-run", async () => {
     const detail = "After this change 2 of 2 voters would have to answer, and 1 can be reached now (not n2).";
     const before = { voters: 3, mayFail: 1, reachable: 2 };
     const after = { voters: 2, mayFail: 0, reachable: 1 };
@@ -143,7 +143,7 @@ describe.concurrent("raftally member remove", () => {
     expect(JSON.parse(forPrograms.out)).toEqual(plan);
   });
 
-  it("is done at once where it was done before", async () => {
+  it("succeeds if the node was already removed", async () => {
     const routes = { "DELETE /v1/cluster/members/n3": changed };
     const { url, asked } = await fakeNode(cluster([THREE.slice(0, 2)], routes));
     const ran = await raftally(["member", "remove", "n3", "--url", url]);
@@ -151,7 +151,7 @@ describe.concurrent("raftally member remove", () => {
     expect(asked.filter(({ method }) => method === "DELETE")).toHaveLength(1);
   });
 
-  it("does not take for done what never was a member", async () => {
+  it("fails with MEMBER_NOT_FOUND for a node that was never a member", async () => {
     const routes = { "DELETE /v1/cluster/members/n9": problem("MEMBER_NOT_FOUND") };
     const { url } = await fakeNode(cluster([THREE], routes));
     const ran = await raftally(["member", "remove", "n9", "--url", url]);
@@ -164,7 +164,7 @@ describe.concurrent("raftally member replace", () => {
   const learner = member("n4", { role: "learner" });
   const after = [...THREE.slice(0, 2), member("n4")];
 
-  it("waits for the new one to join, then makes one change", async () => {
+  it("waits for the new node to join, and then sends one replace request", async () => {
     const routes = { "POST /v1/cluster/members/n3/replace": changed };
     const before = [...THREE, learner];
     const { url, asked } = await fakeNode(cluster([THREE, before, before, before, after], routes));
@@ -175,7 +175,7 @@ describe.concurrent("raftally member replace", () => {
     expect(ran.exitCode).toBe(0);
   });
 
-  it("makes the same change where the new one has got its vote by itself", async () => {
+  it("sends the same replace request if the new node is already a voter", async () => {
     const routes = { "POST /v1/cluster/members/n3/replace": changed };
     const both = [...THREE, member("n4")];
     const { url, asked } = await fakeNode(cluster([both, both, after], routes));
@@ -187,7 +187,7 @@ describe.concurrent("raftally member replace", () => {
     expect(ran.error).toBe("");
   });
 
-  it("removes nothing where the two were mixed up", async () => {
+  it("removes no node if the old and new IDs are swapped", async () => {
     const detail = "n4 has no vote that n3 could take over.";
     const routes = { "POST /v1/cluster/members/n4/replace": problem("INVALID_CHANGE", { detail }) };
     const { url, asked } = await fakeNode(cluster([[...THREE, learner]], routes));
@@ -199,14 +199,14 @@ describe.concurrent("raftally member replace", () => {
 });
 
 describe.concurrent("raftally member promote and transfer", () => {
-  it("leave a voter as it is", async () => {
+  it("send no change when promoting a node that is already a voter", async () => {
     const { url, asked } = await fakeNode(cluster([THREE]));
     const ran = await raftally(["member", "promote", "n3", "--url", url]);
     expect(ran.out).toBeMessage("member promote: already a voter", "n3");
     expect(asked.every(({ method }) => method === "GET")).toBe(true);
   });
 
-  it("say who leads now", async () => {
+  it("print the new leader after a transfer", async () => {
     const leader = json(200, '{"leader":{"id":"n2","url":"http://10.0.0.2:4000"}}');
     const { url, asked } = await fakeNode(cluster([THREE], { "POST /v1/cluster/transfer": leader }));
     expect((await raftally(["member", "transfer", "n2", "--url", url])).out).toBeMessage(

@@ -40,7 +40,7 @@ async function newerNode() {
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, bytes, folder, requests };
 }
 
-describe("a state of a newer format", { timeout: 120_000 }, () => {
+describe("a backup from a node with a newer storage format", { timeout: 120_000 }, () => {
   it("is saved with a warning, unless its checksum is wrong", async () => {
     const { url, bytes, folder } = await newerNode();
     const saved = await raftally(["backup", join(folder, "intact"), "--url", url, "--json"]);
@@ -53,7 +53,7 @@ describe("a state of a newer format", { timeout: 120_000 }, () => {
     expect(readdirSync(folder)).toEqual(["intact"]);
   });
 
-  it("is saved by a schedule, which announces the next backup", async () => {
+  it("is saved by backup --every, which still announces the next backup to the node", async () => {
     const { url, bytes, folder, requests } = await newerNode();
     const job = start(["backup", folder, "--every", "6h", "--url", url]);
     await until(() => requests.includes("PUT /v1/backup"), "the announcement");
@@ -62,7 +62,7 @@ describe("a state of a newer format", { timeout: 120_000 }, () => {
     expect(readdirSync(folder).map((name) => readFileSync(join(folder, name)).equals(bytes))).toEqual([true]);
   });
 
-  it("makes an export name the version that it needs", async () => {
+  it("makes raftally export fail and name the version that it needs", async () => {
     const { url } = await newerNode();
     const exported = await raftally(["export", "--url", url]);
     expect(exported).toMatchObject({ exitCode: 1, out: "", error: expect.stringContaining(VERSION) });

@@ -30,8 +30,8 @@ async function status(url: string): Promise<readonly string[]> {
     .map((line) => line.split(/ +/, 2).join(" "));
 }
 
-describe("through one address", { timeout: 240_000 }, () => {
-  it("a cluster that forwards writes is complete and healthy, until a node dies", async () => {
+describe("a cluster that is reachable through only one address", { timeout: 240_000 }, () => {
+  it("is shown in full by status and doctor if it forwards writes, and a killed node is reported", async () => {
     const nodes = await startHiddenNodes({ size: 3, advertised: "closed", writes: "forward" });
     const { url, route } = await startBalancer(nodes.map((node) => node.url));
     const rows = await status(url);
@@ -60,7 +60,7 @@ describe("through one address", { timeout: 240_000 }, () => {
     expect(findings).toMatchObject([{ code: "unreachable-peer", about: dead?.id }]);
   });
 
-  it("the doctor warns that redirects lead nowhere", async () => {
+  it("gets a doctor warning if it redirects writes to unreachable URLs", async () => {
     const [node] = await startHiddenNodes({ size: 3, advertised: "closed", writes: "redirect" });
     const { findings } = await doctor(node?.url ?? "");
     expect(findings.map(({ code, about }) => `${code} ${about}`).toSorted()).toEqual(
@@ -69,7 +69,7 @@ describe("through one address", { timeout: 240_000 }, () => {
     expect(findings[0]?.what).toContain("curl -L cannot write from here");
   });
 
-  it("URLs that lead to the wrong node are reported, and no node is mistaken for another", async () => {
+  it("gets a doctor finding for each advertised URL that reaches the wrong node", async () => {
     const nodes = await startHiddenNodes({ size: 3, advertised: "rotated", writes: "redirect" });
     const url = nodes[0]?.url ?? "";
     const { findings } = await doctor(url);

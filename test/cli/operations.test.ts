@@ -48,12 +48,12 @@ const COUNTING: ReadonlySet<string> = new Set(
   ),
 );
 
-describe("the documents for operators", () => {
-  it.each(commandLines())("show `%s`, which parses", (line) => {
+describe("the manual", () => {
+  it.each(commandLines())("shows `%s`, which parses", (line) => {
     expect(parseCommandLine(wordsOf(line), {}).kind).toMatch(/^(?:run|help)$/);
   });
 
-  it("have every command for whoever runs a cluster", () => {
+  it("shows every operator command at least once", () => {
     const shown = commandLines().map((line) => wordsOf(line).join(" "));
     const operating = COMMANDS.map(({ name }) => name).filter(
       (name) => !COUNTING.has(name) && !name.startsWith("local "),

@@ -117,7 +117,7 @@ describe.each([
   ["npm pack", () => ({ place: directory, ran: installed })],
   ["a git URL", () => ({ place: cloned, ran: fromGit })],
 ])("the package from %s", (_name, got) => {
-  it("runs three nodes, and counts from both kinds of module while the leader is killed", async (context) => {
+  it("runs three nodes, and increments from ESM and CommonJS clients across a leader kill", async (context) => {
     needInstall(context, () => got().ran);
     const { place } = got();
     const port = await freePortRange(3);
@@ -165,7 +165,7 @@ describe.each([
   });
 });
 
-describe("a clone", () => {
+describe("a git clone", () => {
   it("runs npx raftally without building the package", async () => {
     const clone = join(cloned, "clone");
     await run("git", ["clone", "--quiet", join(cloned, "origin.git"), clone], cloned);
@@ -180,18 +180,18 @@ describe("a clone", () => {
   });
 });
 
-describe("the packed file", () => {
+describe("the npm tarball", () => {
   it("is made from sources that compile", () => {
     expect(packed).toMatchObject({ exitCode: 0 });
   });
 
-  it("is the same as npm makes from a git URL", (context) => {
+  it("installs the same files as an install from a git URL", (context) => {
     needInstall(context);
     needInstall(context, () => fromGit);
     expect(filesIn(cloned)).toEqual(filesIn(directory));
   });
 
-  it("runs its command line, from JavaScript", async (context) => {
+  it("runs raftally --version, and loads all modules of raftally serve", async (context) => {
     needInstall(context);
     const program = join(directory, "node_modules", "raftally", "bin", "raftally.js");
     const version = await run(process.execPath, [program, "--version"], directory);
@@ -202,7 +202,7 @@ describe("the packed file", () => {
     expect(serve.text).toContain("--cluster-id (or RAFTALLY_CLUSTER_ID) is required");
   });
 
-  it("holds no sources, and none of their tests", async (context) => {
+  it("contains no TypeScript sources and no tests", async (context) => {
     needInstall(context);
     const names = readdirSync(join(directory, "node_modules", "raftally"), {
       recursive: true,
@@ -214,7 +214,7 @@ describe("the packed file", () => {
     expect(own.filter((name) => /\btest\b/.test(name))).toEqual([]);
   });
 
-  it("holds every page and picture that the README links to", (context) => {
+  it("contains every page and image that the README links to", (context) => {
     needInstall(context);
     const root = join(directory, "node_modules", "raftally");
     const text = readFileSync(join(root, "README.md"), "utf8");
@@ -224,7 +224,7 @@ describe("the packed file", () => {
     expect(files.filter((file) => !existsSync(join(root, file)))).toEqual([]);
   });
 
-  it("gives the client to JavaScript", async (context) => {
+  it("exports the client and its error classes to JavaScript", async (context) => {
     needInstall(context);
     const file = join(directory, "use.mjs");
     writeFileSync(
@@ -240,7 +240,7 @@ describe("the packed file", () => {
     });
   });
 
-  it("runs a whole node, which serves every call of the client and the dashboard, from JavaScript", async (context) => {
+  it("runs a node that serves the client's calls and the dashboard", async (context) => {
     needInstall(context);
     const port = await freePortRange(1);
     const program = join(directory, "node_modules", "raftally", "bin", "raftally.js");

@@ -2,7 +2,7 @@ import { type OutputChunk, rolldown } from "rolldown";
 import { expect, it } from "vitest";
 import config from "../../rolldown.config.ts";
 
-it("the packed client says nothing of its place, which a bundle for browsers does not know", async () => {
+it("the bundled client does not use import.meta, which browser bundles lack", async () => {
   const build = await rolldown(config);
   const { output } = await build.generate(config.output);
   await build.close();

@@ -29,14 +29,14 @@ function refusal(line: string, environment: Record<string, string> = {}): string
   return "it was accepted";
 }
 
-describe("precedence", () => {
+describe("option precedence", () => {
   it("takes a flag over the environment, and the environment over the default", () => {
     expect(run("cluster").values["nodes"]).toBe(3);
     expect(run("cluster", { RAFTALLY_NODES: "5" }).values["nodes"]).toBe(5);
     expect(run("cluster --nodes 1", { RAFTALLY_NODES: "5" }).values["nodes"]).toBe(1);
   });
 
-  it("knows where a value came from", () => {
+  it("records whether a value came from a flag, the environment or the default", () => {
     const environment = { RAFTALLY_PORT: "7000" };
     const parsed = run("cluster --nodes 3", environment);
     expect([parsed.source("nodes"), parsed.source("port"), parsed.source("data")]).toEqual([
@@ -46,7 +46,7 @@ describe("precedence", () => {
     ]);
   });
 
-  it("takes an empty variable for one that is not set", () => {
+  it("treats an empty environment variable as unset", () => {
     expect(run("cluster", { RAFTALLY_NODES: "" }).values["nodes"]).toBe(3);
   });
 
@@ -55,13 +55,13 @@ describe("precedence", () => {
   });
 });
 
-describe("what a command line may look like", () => {
-  it("takes a value after a blank or after =", () => {
+describe("the command-line parser", () => {
+  it("accepts an option's value after a space or after =", () => {
     expect(run("incr k --by 7").values["by"]).toBe(7n);
     expect(run("incr --by=7 k").values["by"]).toBe(7n);
   });
 
-  it("takes a negative number for a value", () => {
+  it("accepts a negative number as an option's value", () => {
     expect(run("incr k --by -9223372036854775808").values["by"]).toBe(-(2n ** 63n));
   });
 
@@ -69,7 +69,7 @@ describe("what a command line may look like", () => {
     expect(run("get -- --json").positionals).toEqual(["--json"]);
   });
 
-  it("reads members in full", () => {
+  it("parses --members into IDs, peer addresses and API URLs", () => {
     const line =
       "serve --members n1=10.0.0.1:4100@http://10.0.0.1:4000/,n2=[::1]:4100@https://two.example/api";
     expect(run(line).values["members"]).toEqual([
@@ -85,23 +85,23 @@ describe("what a command line may look like", () => {
     expect(run("get k --timeout 1h").values["timeout"]).toBe(3_600_000);
   });
 
-  it("names some commands by two words", () => {
+  it("parses two-word commands such as member replace", () => {
     const { command, positionals } = run("member replace n1 n4 --json");
     expect([command.name, ...positionals]).toEqual(["member replace", "n1", "n4"]);
   });
 
-  it("leaves out arguments that may be left out", () => {
+  it("accepts a command with or without its optional argument", () => {
     expect(run("member transfer").positionals).toEqual([]);
     expect(run("member transfer n2").positionals).toEqual(["n2"]);
   });
 
-  it("has defaults that differ from command to command", () => {
+  it("applies a different default --timeout for each command", () => {
     expect(run("member list").values["timeout"]).toBe(5_000);
     expect(run("member add http://h:1").values["timeout"]).toBe(600_000);
     expect(run("member add http://h:1", { RAFTALLY_TIMEOUT: "7s" }).values["timeout"]).toBe(7_000);
   });
 
-  it("reads where to join", () => {
+  it("parses the addresses of --join and the DNS name of --discover", () => {
     expect(run("serve --join 10.0.0.1:4100,[::1]:4101").values["join"]).toEqual([
       { host: "10.0.0.1", port: 4100 },
       { host: "::1", port: 4101 },
@@ -112,7 +112,7 @@ describe("what a command line may look like", () => {
     });
   });
 
-  it("asks for help or the version wherever those flags stand", () => {
+  it("recognizes --help and --version in any position", () => {
     expect(parseCommandLine(["incr", "--help"], {}).kind).toBe("help");
     expect(parseCommandLine(["incr", "k", "-h"], {}).kind).toBe("help");
     expect(parseCommandLine(["serve", "--version"], {}).kind).toBe("version");
@@ -122,7 +122,7 @@ describe("what a command line may look like", () => {
   });
 });
 
-describe("what is refused", () => {
+describe("an invalid command line", () => {
   const cases: readonly string[] = [
     "clutser",
     "xyzzy",
@@ -163,11 +163,11 @@ describe("what is refused", () => {
     "serve --cluster-id a/b",
   ];
 
-  it.each(cases)("says what is wrong with `%s`", (line) => {
+  it.each(cases)("`%s` is refused with a specific error", (line) => {
     expect(refusal(line)).toBeMessage(`usage: ${line}`);
   });
 
-  it("names the variable when the environment is wrong", () => {
+  it("names the environment variable that has the invalid value", () => {
     expect(refusal("cluster", { RAFTALLY_NODES: "x" })).toBeMessage(
       "invalid number",
       "RAFTALLY_NODES",
@@ -184,7 +184,7 @@ describe("what is refused", () => {
     "n1=h:1@http://h:2,n1=h:3@http://h:4",
     "n1=h:1@http://h:2,n2=h:1@http://h:4",
     "n1=h:1@http://h:2,n2=h:3@http://h:2",
-  ])("says what is wrong with the members %s", (list) => {
+  ])("with --members %s is refused with a specific error", (list) => {
     expect(refusal(`serve --members ${list}`)).toBeMessage(`usage: serve --members ${list}`);
   });
 });
@@ -198,7 +198,7 @@ function told(argv: readonly string[], environment: Record<string, string> = {})
   return [command.name, ...positionals, Object.fromEntries(given)];
 }
 
-describe("what users of other programs type", () => {
+describe("a command line in the style of another tool, or with a typo", () => {
   it.each([
     ["increment visits", ["incr", "visits", {}]],
     ["INCRBY visits 5", ["incr", "visits", { by: 5n }]],
@@ -224,7 +224,7 @@ describe("what users of other programs type", () => {
     ["-V", "version"],
     ["-help", "help"],
     ["member help", "help"],
-  ])("is understood where it is certain: %s", (line, expected) => {
+  ])("is accepted if it is unambiguous: %s", (line, expected) => {
     expect(told(line.split(" "))).toEqual(expected);
   });
 
@@ -260,12 +260,12 @@ describe("what users of other programs type", () => {
     ["snapshot save counts", "backup counts"],
     ["member ad http://h:1", "member add http://h:1"],
     ["incrment visits --count 5 --timeout 5", "incr visits --by 5 --timeout 5s"],
-  ])("is answered with the line to type: %s", (line, expected) => {
+  ])("is refused with a corrected command: %s", (line, expected) => {
     expect(correction(line)).toBe(expected);
   });
 
   it.each(["incr --bye 3", "incr a b", "cluster now", "stop", "get k --timeout 0", "status --yes-lose-data"])(
-    "is answered with no line that could not be run: %s",
+    "gets no suggestion if no valid correction exists: %s",
     (line) => {
       expect(correction(line)).toBeUndefined();
     },
@@ -276,7 +276,7 @@ describe("what users of other programs type", () => {
     "set visits 5 --max 9",
     "allocate id 5 --if-absent",
     "delete visits --min 0",
-  ])("is answered with no other write than the one that was typed: %s", (line) => {
+  ])("gets no suggestion that would change the meaning of the write: %s", (line) => {
     expect(correction(line)).toBeUndefined();
   });
 
@@ -291,18 +291,18 @@ describe("what users of other programs type", () => {
   }
 });
 
-describe("values as files and editors leave them", () => {
+describe("option values with stray characters from files and editors", () => {
   it.each([
     ["a Windows line end", "5900\r"],
     ["white space that cannot be seen", "\ufeff\u00a05900\u200b "],
     ["quotes", '"5900"'],
     ["typographic quotes", "“5900”"],
-  ])("are read without %s", (_, text) => {
+  ])("are stripped of %s", (_, text) => {
     expect(told(["cluster"], { RAFTALLY_PORT: text })).toEqual(["cluster", { port: 5900 }]);
     expect(told(["cluster", "--port", text])).toEqual(["cluster", { port: 5900 }]);
   });
 
-  it("are shown with what cannot be seen, if it stands in the middle", () => {
+  it("are refused with the code point shown if an invisible character is in the middle", () => {
     expect(refusal("cluster", { RAFTALLY_PORT: "59\u200b00" })).toBeMessage(
       "invalid number",
       "RAFTALLY_PORT",
@@ -311,14 +311,14 @@ describe("values as files and editors leave them", () => {
     );
   });
 
-  it("are lists also if they are folded over several lines", () => {
+  it("are parsed as a list even if folded over several lines", () => {
     const members = "n1=h:1@http://h:2,\r\n  n2=h:3@http://h:4\n";
     expect(
       parseAs(serveCommand, ["serve"], { RAFTALLY_MEMBERS: members }).values.members?.map(({ id }) => id),
     ).toEqual(["n1", "n2"]);
   });
 
-  it("are paths without a Windows line end, unless there is a file of that very name", () => {
+  it("lose a trailing carriage return in a path, unless a file has exactly that name", () => {
     const folder = mkdtempSync(join(tmpdir(), "raftally-parse-"));
     try {
       const path = join(folder, "data");
@@ -330,22 +330,22 @@ describe("values as files and editors leave them", () => {
     }
   });
 
-  it("are words of a script with Windows line ends", () => {
+  it("lose the carriage return that a CRLF script adds to the last argument", () => {
     expect(told(["list\r"])).toEqual(["list", {}]);
     expect(told(["get", "visits", "--json\r"])).toEqual(["get", "visits", { json: true }]);
     expect(told(["incr", "visits\r"])).toEqual(["incr", "visits", {}]);
   });
 
-  it("are free text to the last character where it may belong to it", () => {
+  it("keep their surrounding spaces in free text such as --once", () => {
     expect(told(["incr", "k", "--once", " a "])).toEqual(["incr", "k", { once: " a " }]);
   });
 });
 
-describe("empty variables", () => {
+describe("empty environment variables", () => {
   const said = (line: string, environment: Record<string, string>): string | undefined =>
     emptyVariables(run(line, environment), environment);
 
-  it("count as not set, and are told with what holds instead", () => {
+  it("count as unset, and cause a warning that names the value used instead", () => {
     expect(run("get k", { RAFTALLY_URL: '""\r' }).values["url"]).toEqual(["http://127.0.0.1:4000"]);
     expect(said("get k", { RAFTALLY_URL: "", RAFTALLY_TOKEN: " ", RAFTALLY_TIMEOUT: "1s" })).toBeMessage(
       "empty variables",
@@ -353,13 +353,13 @@ describe("empty variables", () => {
     );
   });
 
-  it("are not told where they mean nothing", () => {
+  it("cause no warning if a flag overrides them or the command does not use them", () => {
     expect(said("get k --url h:1", { RAFTALLY_URL: "", RAFTALLY_NODES: "" })).toBeUndefined();
   });
 });
 
-describe("stray variables", () => {
-  it("are reported with what was probably meant", () => {
+describe("unknown RAFTALLY_ variables", () => {
+  it("are reported with the closest known name", () => {
     expect(strayVariables({ RAFTALLY_ADVERTIZE: "x", PATH: "y", RAFTALLY_ID: "n1" })).toEqual([
       expect.toBeMessage("unknown variable", "RAFTALLY_ADVERTIZE", "RAFTALLY_ADVERTISE"),
     ]);
@@ -376,7 +376,7 @@ describe("stray variables", () => {
   });
 });
 
-describe("the tables", () => {
+describe("the option and command tables", () => {
   it("name each variable once, and each flag once for every command", () => {
     const variables = OPTIONS.flatMap((row) => row.env ?? []);
     for (const { name, options } of COMMANDS) {
@@ -400,7 +400,7 @@ describe("the tables", () => {
     }
   });
 
-  it("hold no default of a command that its option would refuse", () => {
+  it("have only command defaults that their options accept", () => {
     for (const { name, options, defaults = {} } of COMMANDS) {
       for (const [option, shown] of Object.entries(defaults)) {
         expect(options[option]?.read(shown ?? "").ok, name).toBe(true);
@@ -408,7 +408,7 @@ describe("the tables", () => {
     }
   });
 
-  it("read every default that they show", () => {
+  it("show each default as text that parses to the actual default", () => {
     for (const { fallback, fallbackText, read } of OPTIONS) {
       if (fallbackText === undefined || fallback === "") continue;
       expect(read(fallbackText)).toEqual({ ok: true, value: fallback });
@@ -416,21 +416,21 @@ describe("the tables", () => {
   });
 });
 
-describe("suggest", () => {
-  it("finds the word with the fewest typing errors", () => {
+describe("typo suggestions", () => {
+  it("pick the candidate with the smallest edit distance, or with the typed prefix", () => {
     expect(suggest("idempotncy-key", ["id", "idempotency-key", "prefix"])).toBe("idempotency-key");
     expect(suggest("idem", ["id", "idempotency-key"])).toBe("idempotency-key");
   });
 
-  it("suggests nothing that is too far away", () => {
+  it("are omitted if no candidate is close", () => {
     expect(suggest("zebra", ["nodes", "data", "port"])).toBeUndefined();
   });
 
-  it("counts a swap of neighbours as one error", () => {
+  it("count a swap of adjacent letters as one edit", () => {
     expect(editDistance("noeds", "nodes")).toBe(1);
   });
 
-  it("is a distance: symmetric, and 0 exactly for equal words", () => {
+  it("use an edit distance that is symmetric, and 0 only for equal words", () => {
     const word = fc.string({ maxLength: 8 });
     fc.assert(
       fc.property(word, word, (a, b) => {

@@ -42,13 +42,13 @@ describe("the executable", () => {
     },
   );
 
-  it.each(["22.18.0", "23.0.0", "100.1.0"])("goes on with Node.js %s", async (version) => {
+  it.each(["22.18.0", "23.0.0", "100.1.0"])("runs on Node.js %s", async (version) => {
     expect(
       (await run(["--version"], { executable: SOURCE_EXECUTABLE, node: pretend(version) })).out,
     ).toContain(`(Node.js ${version})`);
   });
 
-  it("needs the version that package.json names", () => {
+  it("requires the same minimum Node.js version as package.json", () => {
     expect(manifest.engines.node).toBe(">=22.18");
     expect(readFileSync(SOURCE_EXECUTABLE, "utf8")).toContain("const NEEDED = [22, 18];");
   });
@@ -59,7 +59,7 @@ describe("the executable", () => {
       `process.dlopen = () => { throw new Error("libc.so.6: version 'GLIBC_2.34' not found") }`,
     ],
     ["Windows", `Object.defineProperty(process, "platform", { value: "win32" })`],
-  ])("says in one sentence that no node runs with %s", async (_name, code) => {
+  ])("refuses to serve on a system with %s, with exit code 2", async (_name, code) => {
     const node = ["--import", `data:text/javascript,${encodeURIComponent(code)}`];
     const port = await freePortRange(1);
     const listen = ["--listen", `127.0.0.1:${port}`, "--listen-peer", `127.0.0.1:${port + 100}`];
@@ -88,7 +88,7 @@ describe("the executable", () => {
     });
   });
 
-  it("warns of variables that mean nothing", async () => {
+  it("warns about an unknown RAFTALLY_ variable, and suggests the closest name", async () => {
     const ended = await run(["get", "k", "--timeout", "10ms", "--url", await deadUrl()], {
       env: { RAFTALLY_ULR: "http://127.0.0.1:4001" },
     });
@@ -99,7 +99,7 @@ describe("the executable", () => {
 });
 
 /** Each in a process of its own: one sentence, exit code 2, and no stack trace. */
-describe("a refusal to start", () => {
+describe("the program refuses to start, with exit code 2 and no stack trace,", () => {
   async function refused(
     argv: readonly string[],
     env: Readonly<Record<string, string>> = {},
@@ -111,16 +111,16 @@ describe("a refusal to start", () => {
     return error;
   }
 
-  it("comes from a node without a name", async () => {
+  it("if serve has no node ID", async () => {
     expect(await refused(["serve"])).toBeMessage("serve: no ID", "--id");
   });
 
-  it("comes from a node on an open network without a secret", async () => {
+  it("if serve listens for peers beyond loopback without a secret", async () => {
     const line = "serve --id n1 --cluster-id c --listen-peer 0.0.0.0:4100 --members n1=h:1@http://h:2";
     expect(await refused(line.split(" "))).toBeMessage("serve: no secret", "0.0.0.0:4100");
   });
 
-  it("comes from a cluster whose data directory cannot be made", async () => {
+  it("if the data directory of a local cluster cannot be created", async () => {
     const file = join(directory, "file");
     writeFileSync(file, "");
     const port = await freePortRange(3);
@@ -130,7 +130,7 @@ describe("a refusal to start", () => {
     );
   });
 
-  it("comes from a cluster one of whose ports is in use", async () => {
+  it("if a port of a local cluster is in use", async () => {
     const port = await freePortRange(3);
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(port + 101, "127.0.0.1", resolve));
@@ -145,7 +145,7 @@ describe("a refusal to start", () => {
     }
   });
 
-  it("comes from a cluster that was made by a newer version", async () => {
+  it("if a newer version created the local cluster", async () => {
     writeFileSync(join(directory, "cluster.json"), '{"format":99}');
     expect(await refused(["cluster", "--data", directory])).toBeMessage("cluster: newer format", 99);
   });

@@ -8,7 +8,7 @@ describe("--rate-limit", () => {
     ["1/1s", { requests: 1, seconds: 1 }],
     ["5000/m", { requests: 5_000, seconds: 60 }],
     ["1000000/24h", { requests: 1_000_000, seconds: 86_400 }],
-  ])("takes %s, and shows it so that it is read the same", (text, value) => {
+  ])("parses %s, and formats it as text that parses to the same rate", (text, value) => {
     expect(rate(text)).toEqual({ ok: true, value });
     expect(rate(formatRate(value))).toEqual({ ok: true, value });
   });
@@ -36,7 +36,7 @@ describe("--rate-limit", () => {
 
 describe("the options of serve and cluster", () => {
   it.each(["serve", "cluster"])(
-    "of %s have the limit, the badges and the origins, as flags and as variables",
+    "%s accepts --rate-limit, --badges and --allow-origin as flags and as environment variables",
     (command) => {
       const origin = "https://shop.example";
       const flags = parseCommandLine(

@@ -21,7 +21,7 @@ function page(once: string, more: object = {}): string {
   });
 }
 
-it("lists the holds of all pages, up to the limit", async () => {
+it("raftally holds lists the holds of several pages, up to --limit", async () => {
   const node = await fakeNode(
     inTurn(json(200, page("a", { next: "x" })), json(200, page("b", { next: "y" }))),
   );
@@ -36,7 +36,7 @@ it("lists the holds of all pages, up to the limit", async () => {
   expect(node.asked[1]?.path).toContain("/v1/counters/k/holds?per=day&limit=1&cursor=x");
 });
 
-it("prints totals beyond 64 bits exactly", async () => {
+it("raftally top --per prints totals beyond 64 bits exactly", async () => {
   const keys = `"total":${2n ** 70n},"count":1,"keys":[{"key":"k","total":${2n ** 70n}}]`;
   const node = await fakeNode(
     json(200, `{"prefix":"","from":"${AT}","to":"${AT}",${keys},"index":7,"term":2}`),
@@ -62,7 +62,7 @@ it.each([
   "history k --per day --from 2026 --last 1",
   "top --last 7",
   "top --per day --last 7 --match a*",
-])("refuses %s", async (line) => {
+])("exits with 2 for the invalid options in `%s`", async (line) => {
   expect(await raftally(line.split(" "))).toMatchObject({
     exitCode: 2,
     error: expect.toBeMessage(`usage: ${line}`),

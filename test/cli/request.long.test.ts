@@ -17,7 +17,7 @@ function view(id: string, extra: Readonly<Record<string, unknown>>): string {
 }
 
 describe("raftally incr", () => {
-  it("prints the bare value with every digit", async () => {
+  it("prints only the new value, exact to 64 bits", async () => {
     const node = await fakeNode(json(200, ROW));
     expect(await raftally(["incr", "visits", "--url", node.url])).toEqual({
       exitCode: 0,
@@ -27,7 +27,7 @@ describe("raftally incr", () => {
     expect(node.asked[0]?.body).toBe('{"by":1}');
   });
 
-  it("sends what it was given and prints JSON", async () => {
+  it("sends the amount, limits, deduplication ID and idempotency key, and prints JSON with --json", async () => {
     const node = await fakeNode(json(200, ROW));
     const line = "incr visits --by -3 --min 0 --max 9 --once m --idempotency-key k1 --json";
     const ran = await raftally(line.split(" "), { RAFTALLY_URL: node.url });
@@ -38,7 +38,7 @@ describe("raftally incr", () => {
     );
   });
 
-  it("asks with a token, from its flag or its variable", async () => {
+  it("sends the token of --token or RAFTALLY_TOKEN, and refuses a malformed token", async () => {
     const node = await fakeNode(json(200, ROW));
     await raftally(["incr", "k", "--token", "t-1", "--url", node.url]);
     await raftally(["incr", "k", "--url", node.url], { RAFTALLY_TOKEN: "t-2" });
@@ -47,7 +47,7 @@ describe("raftally incr", () => {
     expect([ran.exitCode, ran.error]).toEqual([2, expect.stringContaining("RAFTALLY_TOKEN must be")]);
   });
 
-  it("says what, why and what to try when it is refused, and exits with 1", async () => {
+  it("exits with 1 and prints the action, the reason and advice if the increment is refused", async () => {
     const node = await fakeNode(problem("LIMIT_REACHED", { detail: "12 is above 10" }));
     expect(await raftally(["incr", "visits", "--max", "10", "--url", node.url])).toEqual({
       exitCode: 1,
@@ -61,7 +61,7 @@ describe("raftally incr", () => {
     });
   });
 
-  it("exits with 3 and names the key to try again with when the outcome is unknown", async () => {
+  it("exits with 3 and prints the idempotency key for a retry if the outcome is unknown", async () => {
     const node = await fakeNode(silence);
     const ran = await raftally(["incr", "visits", "--url", node.url, "--timeout", "400ms"]);
     expect(ran.exitCode).toBe(3);
@@ -69,7 +69,7 @@ describe("raftally incr", () => {
     expect(ran.error).toBeMessage("incr: outcome unknown", /(?<=why: ).*/, `--idempotency-key ${key}`);
   });
 
-  it("names a key that a shell would take apart so that it can be pasted", async () => {
+  it("shell-quotes the idempotency key in its retry advice", async () => {
     const node = await fakeNode(silence);
     const ran = await raftally([
       "incr",
@@ -87,7 +87,7 @@ describe("raftally incr", () => {
     ]);
   });
 
-  it("gives failures as JSON too", async () => {
+  it("prints an error as JSON with --json", async () => {
     const node = await fakeNode(problem("LIMIT_REACHED", { detail: "12 is above 10" }));
     const ran = await raftally(["incr", "visits", "--json", "--url", node.url]);
     expect(ran.exitCode).toBe(1);
@@ -106,7 +106,7 @@ describe("raftally incr", () => {
 });
 
 describe("raftally get", () => {
-  it("prints the value, from the consistency that was asked for", async () => {
+  it("sends --consistency in the query, and prints the value", async () => {
     const node = await fakeNode(json(200, ROW));
     const ran = await raftally(["get", "visits", "--consistency", "stale", "--url", node.url]);
     expect(ran.out).toBe("9223372036854775807");
@@ -122,7 +122,7 @@ describe("raftally get", () => {
 });
 
 describe("raftally list", () => {
-  it("prints an aligned table, with control characters made harmless", async () => {
+  it("prints an aligned table, with control characters escaped", async () => {
     const page =
       '{"counters":[{"key":"a","value":5,"revision":1},{"key":"tab\\there","value":-1234,"revision":2}],' +
       '"index":3,"term":1}';
@@ -131,7 +131,7 @@ describe("raftally list", () => {
     expect(ran.out).toBe("key           value\na                 5\ntab\\u{9}here  -1234");
   });
 
-  it("prints a long key whole, and does not let it push the values of the others aside", async () => {
+  it("prints a very long key in full without widening the key column", async () => {
     const long = "k".repeat(61);
     const keys = [`a${"b".repeat(59)}`, "c", long];
     const counters = keys.map((key) => ({ key, value: 5, revision: 1 }));
@@ -145,7 +145,7 @@ describe("raftally list", () => {
     ]);
   });
 
-  it("stops at --limit without asking for more than it needs", async () => {
+  it("stops at --limit without requesting another page", async () => {
     const page = '{"counters":[{"key":"a","value":5,"revision":1}],"next":"c","index":3,"term":1}';
     const node = await fakeNode(json(200, page));
     const ran = await raftally(["list", "--limit", "1", "--prefix", "a", "--json", "--url", node.url]);
@@ -155,7 +155,7 @@ describe("raftally list", () => {
     ]);
   });
 
-  it("says so when there is nothing", async () => {
+  it("notes on stderr that there are no counters", async () => {
     const node = await fakeNode(json(200, '{"counters":[],"index":3,"term":1}'));
     expect(await raftally(["list", "--url", node.url])).toEqual({
       exitCode: 0,
@@ -166,7 +166,7 @@ describe("raftally list", () => {
 });
 
 describe("raftally status", () => {
-  it("shows nodes that it was not told of, and those that are down", async () => {
+  it("discovers the other nodes from one URL, and shows unreachable nodes as down", async () => {
     const down = await deadUrl();
     const urls: string[] = [];
     const peers = (): unknown[] => [
@@ -199,7 +199,7 @@ describe("raftally status", () => {
     ]);
   });
 
-  it("shows who learns, who joins and what is under way in the membership", async () => {
+  it("shows learners, joining nodes and a membership change in progress", async () => {
     const learner = member("n2", { role: "learner", catchUp: { percent: 62, msLeft: 4_000 } });
     const members = [member("n1", { leads: true }), learner, member("n3", { role: "joining" })];
     const urls: string[] = [];
@@ -226,7 +226,7 @@ describe("raftally status", () => {
     ]);
   });
 
-  it("names the way out of a change of the voters that nobody leads", async () => {
+  it("exits with 1 and explains a membership change that is stuck without a leader", async () => {
     const members = [member("n1"), member("n2", { role: "joining", reachable: false })];
     const n1 = await fakeNode((asked, response) => {
       const isList = asked.path.startsWith("/v1/cluster/members");
@@ -243,25 +243,25 @@ describe("raftally status", () => {
     ]);
   });
 
-  it("exits with 1 and says why when nobody leads", async () => {
+  it("exits with 1 and an explanation if there is no leader", async () => {
     const node = await fakeNode(json(200, view("n1", {})));
     const ran = await raftally(["status", "--url", node.url]);
     expect(ran.exitCode).toBe(1);
     expect(ran.error).toBeMessage("status: no leader");
   });
 
-  it("shows an alarm", async () => {
+  it("prints a node's divergence alarm", async () => {
     const node = await fakeNode(json(200, view("n1", { alarm: "n2 differs at index 1024" })));
     expect((await raftally(["status", "--url", node.url])).error).toContain("ALARM from n1: n2 differs");
   });
 
-  it("says so when no node answers", async () => {
+  it("exits with 1 if no node responds", async () => {
     const ran = await raftally(["status", "--url", await deadUrl(), "--timeout", "200ms"]);
     expect(ran.exitCode).toBe(1);
     expect(ran.error).toBeMessage("status: no answer");
   });
 
-  it("waits for busy nodes as long as --timeout says, and asks the others meanwhile", async () => {
+  it("waits up to --timeout for slow nodes, and queries the nodes concurrently", async () => {
     const busy = await fakeNode((asked, response) => {
       setTimeout(
         () => json(200, view("n3", { leader: { id: "n1", url: "http://n1" } }))(asked, response),
@@ -281,7 +281,7 @@ describe("raftally status", () => {
     ]);
   });
 
-  it("tells of a node that is there and silent how long it waited, and not to begin a new cluster", async () => {
+  it("and other reads advise a longer --timeout, not a new cluster, if a node accepts but never responds", async () => {
     const { url } = await fakeNode(silence);
     const commands = [["status"], ["get", "k"], ["list"], ["member", "list"], ["sum"], ["top", "--once"]];
     const all = commands.map((words) => raftally([...words, "--url", url, "--timeout", "1900ms"]));
@@ -294,7 +294,7 @@ describe("raftally status", () => {
     }
   });
 
-  it("knows the other nodes of a local cluster that runs here", async () => {
+  it("and other reads fall back to the other nodes of a local cluster running in the working directory", async () => {
     const folder = mkdtempSync(join(tmpdir(), "raftally-here-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const data = join(folder, "data");
@@ -317,14 +317,14 @@ describe("raftally status", () => {
 });
 
 describe("raftally health", () => {
-  it("asks whether the node can serve, or with --live only whether it runs", async () => {
+  it("requests /readyz, or /livez with --live", async () => {
     const node = await fakeNode(json(200, "ok"));
     expect((await raftally(["health", "--url", node.url])).exitCode).toBe(0);
     expect((await raftally(["health", "--live", "--url", node.url])).exitCode).toBe(0);
     expect(node.asked.map(({ path }) => path)).toEqual(["/readyz", "/livez"]);
   });
 
-  it("exits with 1 and the node's own words when it is not ready", async () => {
+  it("exits with 1 and prints the node's reason if the node is not ready", async () => {
     const node = await fakeNode(json(503, "[-]leader failed: the node's reason"));
     const ran = await raftally(["health", "--url", node.url]);
     expect(ran).toEqual({ exitCode: 1, out: "", error: "[-]leader failed: the node's reason" });

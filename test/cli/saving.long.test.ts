@@ -61,7 +61,7 @@ async function stop(node: Running): Promise<void> {
 
 describe("raftally backup and restore", () => {
   it(
-    "bring every count into a new cluster, and overwrite nothing",
+    "copy every counter into a new cluster, and never overwrite a backup or a data directory",
     async () => {
       const n1 = await serve("n1", "old");
       await raftally(["incr", "k", "--by", "9223372036854775807", "--url", url()]);
@@ -95,7 +95,7 @@ describe("raftally backup and restore", () => {
   );
 
   it(
-    "refuse a damaged file, and make nothing of it",
+    "refuse a corrupt backup file, and create no node from it",
     async () => {
       const n1 = await serve("n1", "old");
       await raftally(["backup", path("b"), "--url", url()]);
@@ -118,7 +118,7 @@ describe("raftally backup and restore", () => {
   );
 
   it(
-    "say that revoked tokens are valid again, or leave all out",
+    "warn that restored API tokens are valid again, and omit them with --without-tokens",
     async () => {
       const { file } = await oldBackup(directory, 4, { settings: ["access", "token:a", "token:b"] });
       const restore = (id: string, ...more: string[]): ReturnType<typeof raftally> =>
@@ -133,7 +133,7 @@ describe("raftally backup and restore", () => {
   );
 
   it(
-    "leave no file behind when what arrives is no backup, or none is given",
+    "leave no file behind if the download is not a backup or the node refuses it",
     async () => {
       const wrong = await fakeNode(json(200, '{"hello":1}'));
       const first = await raftally(["backup", path("b"), "--url", wrong.url]);
@@ -159,7 +159,7 @@ describe("raftally backup and restore", () => {
     "recover",
     "recover --data /nowhere",
   ])(
-    "say what is wrong with `%s`",
+    "exit with 2 and a specific error for `%s`",
     async (line) => {
       const { exitCode, error } = await raftally(line.split(" "));
       expect(error).toBeMessage(`usage: ${line}`);
@@ -170,7 +170,7 @@ describe("raftally backup and restore", () => {
 });
 
 it(
-  "leaves all files to the owner of the directory, and takes the cluster in a service's variables for the lost one",
+  "restore and recover as root keep the directory's owner, and do not reuse RAFTALLY_CLUSTER_ID as the new ID",
   async (context) => {
     requires(context, "root");
     const USER = 12_345;
@@ -195,7 +195,7 @@ it(
 
 describe("raftally recover", () => {
   it(
-    "makes a cluster of one survivor, only when told twice, and the old ones stay out",
+    "turns a stopped survivor into a one-node cluster after a confirmation, and bars the old members",
     async () => {
       const n1 = await serve("n1", "old");
       const n2 = start(["serve", ...flags("n2", 2), "--join", peer(1), "--join-as", "voter"]);
@@ -243,7 +243,7 @@ describe("raftally recover", () => {
   );
 
   it(
-    "finishes what was interrupted under the name that it was begun with",
+    "completes an interrupted recovery with the cluster ID of the first attempt",
     async () => {
       const n1 = await serve("n1", "old");
       await raftally(["incr", "k", "--by", "7", "--url", url()]);
@@ -272,14 +272,14 @@ describe("raftally recover", () => {
   );
 });
 
-describe("the line that starts what was made", () => {
+describe("the serve command that restore and recover print", () => {
   const line = (peer: string, api: string): string =>
     startLines(
       { data: "d", clusterId: "c", self: { id: "n1", peer, api } },
       flagsFromAddresses({ id: "n1", peer, api }),
     ).join("\n");
 
-  it("listens where the node was reached, if that is an IP address", () => {
+  it("has --listen and --listen-peer if the node's addresses are IP addresses", () => {
     expect(line("10.0.0.1:4100", "http://10.0.0.1:4000")).toBe(
       "Start it:  raftally serve --data d --id n1 --cluster-id c --listen 10.0.0.1:4000 --listen-peer 10.0.0.1:4100",
     );
@@ -287,7 +287,7 @@ describe("the line that starts what was made", () => {
     expect(line("127.0.0.1:4100", "http://127.0.0.1:4000")).toMatch(/--cluster-id c$/);
   });
 
-  it("leaves it to the operator where a node listens that was reached by a name", () => {
+  it("has --advertise, and asks the operator to add --listen, if an address is a host name", () => {
     const named = line("n1.example:4100", "https://count.example/n1");
     expect(named).toContain(
       "--cluster-id c --advertise https://count.example/n1 --advertise-peer n1.example:4100\nAdd --listen and",

@@ -41,7 +41,9 @@ async function startCluster(): Promise<string> {
   }, "a follower is ready");
 }
 
-it("writes, reads and manages the cluster through a follower", { timeout: 180_000 }, async () => {
+it("commands write, read and manage the cluster through a follower if the advertised URLs are unreachable", {
+  timeout: 180_000,
+}, async () => {
   const env = { RAFTALLY_URL: await startCluster(), RAFTALLY_TIMEOUT: "30s" };
   const run = async (line: string): Promise<string> => {
     const { exitCode, out, error } = await startProgram(line.split(" "), { env }).ended;

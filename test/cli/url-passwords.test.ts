@@ -46,7 +46,7 @@ describe("the command line", () => {
       `serve --members n1=${HOST}@ftp://${USER}:PASSWORD@${HOST}`,
       `status --tls-ca https://${USER}:PASSWORD@${HOST}/ca.pem`,
     ].map((line) => [line.replaceAll(HOST, "HOST"), line]),
-  )("hides it in raftally %s", async (_, line = "") => {
+  )("hides the URL's password in the errors of raftally %s", async (_, line = "") => {
     for (const password of PASSWORDS) {
       const ran = await raftally(line.split(" ").map((word) => word.replaceAll("PASSWORD", () => password)));
       expect(ran.exitCode, password).not.toBe(0);
@@ -54,13 +54,13 @@ describe("the command line", () => {
     }
   });
 
-  it("hides it in a variable, and shows the rest of the URL", async () => {
+  it("hides the password in RAFTALLY_URL, and shows the rest of the URL", async () => {
     const ran = await raftally(["get", "a"], { RAFTALLY_URL: `http://${USER}:${DIGITS}#hunter@${HOST}` });
     expect(ran.error).toContain(`it is "http://***@${HOST}"`);
     expect(ran.error).not.toMatch(SECRET);
   });
 
-  it("does not take a member list or a key with @ for credentials", async () => {
+  it("does not mistake a member list or a key with @ for credentials", async () => {
     const members = "n1=127.0.0.1:1@http://127.0.0.1:2,n2=127.0.0.1:3@127.0.0.1:4";
     expect((await raftally(["serve", "--membrs", members])).error).toContain(members);
     expect((await raftally(["gett", "user:ann@example.com"])).error).toContain("user:ann@example.com");
@@ -81,7 +81,7 @@ describe("the command line", () => {
       expect(await raftally(["import", url, "--dry-run", ...noCluster])).toMatchObject({ exitCode: 0 });
   });
 
-  it("hides it where a server repeats it in an error", async (context) => {
+  it("hides a Redis password that the server echoes in an error", async (context) => {
     requires(context, "redis-server");
     const directory = temporaryDirectory();
     const withoutAuth = ["AUTH", "HELLO"].flatMap((name) => ["--rename-command", name, ""]);
@@ -96,7 +96,7 @@ describe("the command line", () => {
   });
 });
 
-it("the client hides it when it refuses a URL", () => {
+it("the client hides the password when it refuses an invalid URL", () => {
   // With a slash or backslash after the digits, the URL is valid: they are its port, and the rest is its path.
   for (const password of PASSWORDS.filter((one) => !/^\d+[/\\]/.test(one)))
     for (const url of [

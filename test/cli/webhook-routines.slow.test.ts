@@ -7,7 +7,7 @@ import { raftally } from "./terminal.ts";
 const SECRET = "the secret of a cluster that sends webhooks";
 const POLLING = { timeout: 60_000, interval: 100 };
 
-it("loses no message through an update, a retry, a rotation and a removal", {
+it("a webhook loses no message through a URL update, a retry, a secret rotation, and being removed and re-added", {
   timeout: 300_000,
 }, async () => {
   const launch = () => ({ env: { RAFTALLY_SECRET: SECRET } });

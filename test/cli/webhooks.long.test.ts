@@ -9,7 +9,9 @@ const SECRET = "the secret of a cluster that sends webhooks";
 const CUSTOMERS = 300;
 const POLLING = { timeout: 300_000, interval: 200 };
 
-it("delivers every invoice through leader kills and a receiver's outage", { timeout: 900_000 }, async () => {
+it("a webhook delivers every closed billing period through leader kills and an outage of the receiver", {
+  timeout: 900_000,
+}, async () => {
   const cluster = await Cluster.start({
     flags: ["--election-timeout", "3s"],
     launch: () => ({ env: { RAFTALLY_SECRET: SECRET } }),

@@ -56,7 +56,7 @@ const CLOUD_EVENT = {
   data: { id: "x", tokens: 6 },
 };
 
-describe("--usage", () => {
+describe("raftally import --usage", () => {
   it.each([
     ["offsets", `${HEAD}a,ada,2030-02-01 00:30:00+01,5\nb,ada,2030-01-01 00:00:00 +0000 UTC,7`, ""],
     ["Unix times", `${HEAD}a,ada,1894000000,5\nb,ada,1894000000000,4\nc,ada,1894000000000000,3`, ""],
@@ -84,7 +84,7 @@ describe("--usage", () => {
       `${HEAD}a,ada,2030-01-05,12\nb,bob,2030-01-05,1\nc,ada,2030-01-05,1`,
       "--where id=a,b --where tenant=ada",
     ],
-  ])("counts a file with %s once", async (_, content, flags) => {
+  ])("counts the usage in a file with %s exactly once, even if imported twice", async (_, content, flags) => {
     for (const _run of [1, 2]) {
       expect(await usage(content, flags)).toMatchObject({ exitCode: 0 });
       expect(await counters()).toEqual({ [JANUARY]: 12 });
@@ -117,17 +117,20 @@ describe("--usage", () => {
       "b,ada,2030-01-05,1.5",
       "b,ada,2030-01-05,1,200",
     ].map((row) => [row, `${HEAD}a,ada,2030-01-05,2\n${row}`, "--skip-bad-rows"]),
-  ])("stops at %s, and names the option that resolves it", async (_, content, flags) => {
-    expect(await usage(content)).toMatchObject({
-      exitCode: 1,
-      error: expect.stringContaining(flags.split(" ")[0] ?? ""),
-    });
-    expect(await counters()).toEqual({});
-    expect(await usage(content, flags)).toMatchObject({ exitCode: 0 });
-    expect(await counters()).toEqual({ [JANUARY]: 2 });
-  });
+  ])(
+    "imports nothing from a file with %s, and names the option that resolves it",
+    async (_, content, flags) => {
+      expect(await usage(content)).toMatchObject({
+        exitCode: 1,
+        error: expect.stringContaining(flags.split(" ")[0] ?? ""),
+      });
+      expect(await counters()).toEqual({});
+      expect(await usage(content, flags)).toMatchObject({ exitCode: 0 });
+      expect(await counters()).toEqual({ [JANUARY]: 2 });
+    },
+  );
 
-  it("previews how IDs are made and the policy's zone, and writes nothing in a dry run", async () => {
+  it("previews how event IDs are derived and the policy's time zone, and writes nothing with --dry-run", async () => {
     await client.policies.update("llm", { zone: "Asia/Tokyo" });
     const { error } = await usage("tenant,date,units,note\nada,2030-01-05,2,x", "--dry-run");
     expect(error).toBeMessage("usage: preview", "Asia/Tokyo", "2030-01-04T15:00:00.000Z");
@@ -143,7 +146,7 @@ describe("--usage", () => {
   });
 
   it.each([`${PLAIN}ada,2030-02-01,5`, `${HEAD}a,ada,2030-02-01 00:30,5`])(
-    "stops a rerun that reads %j in another zone",
+    "fails instead of counting twice if %j is imported again with another --zone",
     async (content) => {
       await usage(content);
       expect((await usage(content, "--zone Europe/Rome")).exitCode).toBe(1);
@@ -160,12 +163,12 @@ describe("--usage", () => {
     expect(await counters()).toEqual({ [key]: 5 });
   });
 
-  it("guesses no date if the file has both orders", async () => {
+  it("imports no row if the file mixes day-first and month-first dates", async () => {
     await usage(`${PLAIN}ada,13/01/2030,1\nada,01/14/2030,1\nada,01/02/2030,1`, "--skip-bad-rows");
     expect(await counters()).toEqual({});
   });
 
-  it("does not take a scaled 1.250 for 1250", async () => {
+  it("asks for --decimal-mark if 1.250 is ambiguous with --scale", async () => {
     const content = `${PLAIN}ada,2030-01-05,1.250\nada,2030-01-06,1`;
     expect((await usage(content, "--scale 100")).error).toContain("--decimal-mark");
     await usage(content, "--scale 100 --decimal-mark point");
@@ -179,7 +182,7 @@ describe("--usage", () => {
     expect(await counters()).toEqual({ [JANUARY]: 15 });
   });
 
-  it("gives a value with floating-point noise the ID that 0.7.0 gave the exact value", async () => {
+  it("derives the same event ID for 6.6000000000000005 as release 0.7.0 did for 6.6", async () => {
     const at = new Date("2030-01-05");
     const event = `import-${hash("sha256", `ada\n${at.getTime()} 6.6 `).slice(0, 24)}-1`;
     await client.usage.record([{ policy: "llm", subject: "ada", event, by: 660, at }]);
@@ -188,7 +191,7 @@ describe("--usage", () => {
   });
 
   it.each(["Ada Inc", "ada\u00a0inc", "ada inc\u200b"])(
-    "warns about the second spelling %j",
+    "warns that the subject %j differs from another only in case or invisible characters",
     async (name) => {
       const { error } = await usage(`${PLAIN}ada inc,2030-01-05,1\nbob,2030-01-05,1\n${name},2030-01-05,1`);
       expect(error.split("\n").filter((line) => line.includes('"ada inc"'))).toHaveLength(1);
@@ -196,14 +199,14 @@ describe("--usage", () => {
     },
   );
 
-  it("does not take two types of one request for duplicates", async () => {
+  it("refuses rows of different types that share an ID, and counts both with --id-column id+type", async () => {
     const content = `type,${HEAD}in,a,ada,2030-01-05,1\nout,a,ada,2030-01-05,1`;
     expect((await usage(content, "--where type=*")).exitCode).toBe(1);
     await usage(content, "--id-column id+type");
     expect(await counters()).toEqual({ [JANUARY]: 2 });
   });
 
-  it("tells rows without IDs apart by their labels, even in separate runs", async () => {
+  it("distinguishes rows without IDs by their labels, even in separate runs", async () => {
     const content = "tenant,date,units,model\nada,2030-01-05,2,mini\nada,2030-01-05,2,large";
     await usage(content, "--where model=large");
     for (const flags of ["--where model=mini", "", "--label-column none"]) {
@@ -212,7 +215,7 @@ describe("--usage", () => {
     }
   });
 
-  it("stores the label, and a derived ID that later releases must keep", async () => {
+  it("stores a row's label, and derives an event ID that is stable across releases", async () => {
     await usage("tenant,date,units,model\nada,2030-01-05,2,mini");
     expect((await client.events(JANUARY)).events).toMatchObject([
       { event: "import-3fb26b081dd8ac4418b41b90-1", label: "mini" },
@@ -232,23 +235,26 @@ describe("--usage", () => {
       ["line_id", "a"],
       ["receiptNumber", "17"],
       ["txn", "0b9c7a52-6f1e-4c1d-9a55-3f1f0d6e2b7a"],
-    ])("warns about %s, and stops only before it would skip a row", async (column, id) => {
-      const first = await usage(part(column, id, id));
-      expect(first).toMatchObject({ exitCode: 0, error: expect.stringContaining(`--id-column ${column}`) });
-      expect((await usage(`${part(column)}${id}1,ada,2030-01-06,1`)).exitCode).toBe(0);
-      const equal = part(column, `${id}2`, `${id}2`);
-      expect((await usage(equal)).exitCode).toBe(1);
-      expect(await counters()).toEqual({ [JANUARY]: 13 });
-      await usage(equal, `--id-column ${column}`);
-      expect(await counters()).toEqual({ [JANUARY]: 19 });
-    });
+    ])(
+      "warns that %s may be an ID, and fails only if ignoring it would drop a row as a duplicate",
+      async (column, id) => {
+        const first = await usage(part(column, id, id));
+        expect(first).toMatchObject({ exitCode: 0, error: expect.stringContaining(`--id-column ${column}`) });
+        expect((await usage(`${part(column)}${id}1,ada,2030-01-06,1`)).exitCode).toBe(0);
+        const equal = part(column, `${id}2`, `${id}2`);
+        expect((await usage(equal)).exitCode).toBe(1);
+        expect(await counters()).toEqual({ [JANUARY]: 13 });
+        await usage(equal, `--id-column ${column}`);
+        expect(await counters()).toEqual({ [JANUARY]: 19 });
+      },
+    );
 
     it.each([
       ["2030-01-06", "0"],
       ["2030-01-06", "-2"],
       ["2030-01-06", "9223372036854775807"],
       ["2099-01-06", "1"],
-    ])("imports a row of %s with %s as it does without that column", async (date, by) => {
+    ])("imports a row dated %s with the amount %s as it does without that column", async (date, by) => {
       const rows = (name: string): string =>
         `${part("invoice_id")}a,${name},2030-01-05T00:00:00Z,6\nb,${name},${date}T00:00:00Z,${by}`;
       for (const name of ["ada", "bob"]) await usage(`${PLAIN}${name},2030-01-04,1`);
@@ -257,7 +263,7 @@ describe("--usage", () => {
       expect(await usage(rows("ada"), "--skip-bad-rows")).toMatchObject({ exitCode, out });
     });
 
-    it("counts nothing again if a rerun lacks the --id-column of the first import", async () => {
+    it("fails instead of counting twice if a rerun omits the --id-column of the first import", async () => {
       const [head, old] = [`line_id,invoice_id,${PLAIN}`, "x,a,ada,2030-01-05,6"];
       await usage(head + old, "--id-column invoice_id");
       const longer = `${head}${"y".repeat(2_000)},b,ada,2030-01-06,1\n${old}`;
@@ -274,32 +280,39 @@ describe("--usage", () => {
       expect(await counters()).toEqual({ [JANUARY]: 3 });
     });
 
-    it.each(["usage_id", "line_id"])("counts no event again whose %s 0.5.0 has ignored", async (column) => {
-      // 0.5.0 made its IDs as `none` does. The old row comes after the first batch.
-      await usage(part(column, "a"), "--id-column none");
-      const newer = Array.from({ length: 500 }, (_, id) => `${id},ada,2030-01-06,1\n`).join("");
-      const longer = `${column},${PLAIN}${newer}a,ada,2030-01-05,6`;
-      expect((await usage(longer)).error).toBeMessage(`usage: ignored ${column}`, "ada", "--id-column none");
-      expect(await counters()).toEqual({ [JANUARY]: 6 });
-      await usage(longer, "--id-column none");
-      expect(await counters()).toEqual({ [JANUARY]: 506 });
-    });
+    it.each(["usage_id", "line_id"])(
+      "does not count an event twice that release 0.5.0 imported while ignoring its %s",
+      async (column) => {
+        // 0.5.0 made its IDs as `none` does. The old row comes after the first batch.
+        await usage(part(column, "a"), "--id-column none");
+        const newer = Array.from({ length: 500 }, (_, id) => `${id},ada,2030-01-06,1\n`).join("");
+        const longer = `${column},${PLAIN}${newer}a,ada,2030-01-05,6`;
+        expect((await usage(longer)).error).toBeMessage(
+          `usage: ignored ${column}`,
+          "ada",
+          "--id-column none",
+        );
+        expect(await counters()).toEqual({ [JANUARY]: 6 });
+        await usage(longer, "--id-column none");
+        expect(await counters()).toEqual({ [JANUARY]: 506 });
+      },
+    );
 
-    it("counts an event that 0.5.0 has dropped once the column is named", async () => {
+    it("counts an event that release 0.5.0 dropped as a duplicate, once --id-column is given", async () => {
       await usage(part("usage_id", "a"), "--id-column none");
       for (const flags of ["--id-column usage_id", ""])
         expect((await usage(part("usage_id", "b"), flags)).exitCode).toBe(0);
       expect(await counters()).toEqual({ [JANUARY]: 12 });
     });
 
-    it("prefers the nested fields that 0.5.0 chose", async () => {
+    it("prefers nested ID and subject fields to top-level fields, as release 0.5.0 did", async () => {
       const data = { id: "x", customer: "ada", units: 1 };
       await usage(lines({ usage_id: "u", username: "bob", date: "2030-01-05", data }));
       expect((await client.events(JANUARY)).events).toMatchObject([{ event: "x" }]);
     });
   });
 
-  it("resumes after a failure, and retries a request that the node has shed", async () => {
+  it("retries an OVERLOADED request, and resumes a failed import without counting twice", async () => {
     const content = PLAIN + "ada,2030-01-05,1\n".repeat(600);
     const failures = [{ status: 503, code: "OVERLOADED" }, undefined, { status: 403, code: "FORBIDDEN" }];
     cluster.intercept = async (line, send) => {
@@ -313,7 +326,7 @@ describe("--usage", () => {
   });
 
   it.each([{ lateEvents: "3d" }, { expires: "3d" }])(
-    "writes nothing if %o has ended a period",
+    "imports nothing if a row belongs to a billing period that %o has closed",
     async (patch) => {
       await client.subjects.update("bob", { plan: "team", anchor: "2030-01-20" });
       await client.policies.update("llm", patch);
@@ -326,7 +339,7 @@ describe("--usage", () => {
     },
   );
 
-  it("accepts the events that a closed period already has, but no others", async () => {
+  it("accepts rows that a closed billing period already has, but refuses new rows for it", async () => {
     const content = `${PLAIN}ada,2030-01-05,1\n`;
     await usage(content);
     await client.policies.update("llm", { lateEvents: "3d" });
@@ -335,7 +348,7 @@ describe("--usage", () => {
     expect(await counters()).toEqual({ [JANUARY]: 1, "llm:ada:2030-03": 2 });
   });
 
-  it("fails if the cluster has an ID with another amount", async () => {
+  it("exits with 1 if an event ID was already recorded with another amount", async () => {
     await usage(`${HEAD}a,ada,2030-01-05,1`);
     const { exitCode, out } = await usage(`${HEAD}a,ada,2030-01-05,2\nb,ada,2030-01-05,4`, "--json");
     expect([exitCode, JSON.parse(out)]).toMatchObject([1, { imported: 1, skipped: { bad: 1 } }]);
@@ -347,11 +360,11 @@ describe("--usage", () => {
   });
 });
 
-describe("--subjects", () => {
+describe("raftally import --subjects", () => {
   const CUSTOMERS =
     "account,tier,started_at,tz\nada,Team,31.01.2030,\n17,solo,2030-01-05 09:00,Asia/Tokyo\nbob,,,";
 
-  it("assigns plans, anchors and zones", async () => {
+  it("assigns each subject its plan, billing anchor and time zone", async () => {
     expect(await subjects(CUSTOMERS)).toEqual({
       exitCode: 0,
       out: expect.toBeMessage("subjects: result", 2, 3),
@@ -370,15 +383,18 @@ describe("--subjects", () => {
     ["2030-04-05,", true],
     ["2030-01-01,Asia/Tokyo", false],
     [",", false],
-  ])("warns if the calendar %j splits the running month: %s", async (calendar, splits) => {
-    const { error } = await subjects(`subject,plan,anchor,zone\nada,team,${calendar}`);
-    await usage(`${PLAIN}ada,2030-03-05,50`);
-    expect((await client.limit({ policy: "llm", subject: "ada" })).used).toBe(splits ? 1n : 51n);
-    expect(error.includes('"ada"')).toBe(splits);
-  });
+  ])(
+    "warns only if the anchor and zone %j split the current billing month (splits: %s)",
+    async (calendar, splits) => {
+      const { error } = await subjects(`subject,plan,anchor,zone\nada,team,${calendar}`);
+      await usage(`${PLAIN}ada,2030-03-05,50`);
+      expect((await client.limit({ policy: "llm", subject: "ada" })).used).toBe(splits ? 1n : 51n);
+      expect(error.includes('"ada"')).toBe(splits);
+    },
+  );
 
   it.each(["customer,email\nada,a@example.com", "customer\nada"])(
-    "gives one plan to all of %j",
+    "assigns the plan of --plan to every subject in %j",
     async (content) => {
       expect((await subjects(content, "--plan team")).exitCode).toBe(0);
       expect((await client.subjects.get("ada")).plan).toBe("team");
@@ -390,7 +406,7 @@ describe("--subjects", () => {
     ["--duplicates latest --where plan=solo", "solo", "2029-12-01"],
     ["--duplicates first", "solo", "2029-10-01"],
     ["--duplicates last", "solo", "2029-12-01"],
-  ])("chooses from a history with %s", async (flags, plan, anchor) => {
+  ])("picks one of several rows for the same subject with %s", async (flags, plan, anchor) => {
     const content = "account,plan,start\nada,solo,01/10/2029\nada,team,20/01/2030\nada,solo,01/12/2029";
     expect((await subjects(content)).error).toContain("--duplicates latest");
     await subjects(content, flags);
@@ -398,7 +414,7 @@ describe("--subjects", () => {
   });
 
   it.each(["ada,solo,2030-01-05", "ada,solo,", "ada,,2030-02-01"])(
-    "does not take a plan for later than %s",
+    "assigns no plan with --duplicates latest if the competing row %s leaves the latest plan unclear",
     async (row) => {
       await subjects(`account,plan,start\nada,team,2030-01-05\n${row}`, "--duplicates latest");
       expect((await client.subjects.get("ada")).plan).toBeUndefined();
@@ -413,7 +429,7 @@ describe("--subjects", () => {
     expect(await client.subjects.get("ada")).toMatchObject({ next: { plan: "solo" } });
   });
 
-  describe("for a subscriber since October", () => {
+  describe("for a subject whose plan started in the past", () => {
     const OCTOBER = "subject,plan,start\nada,team,2029-10-09";
     const backfill = () => usage(`${PLAIN}ada,2029-09-20,60\nada,2029-11-20,60`);
     const overage = async (): Promise<number[]> => {
@@ -431,25 +447,28 @@ describe("--subjects", () => {
       ["subject,plan,anchor,start\nada,team,2029-10-09,2029-10-09 09:00:00", "", [50, 0]],
       [OCTOBER, "--anchor-column none", [50, 0]],
       [OCTOBER, "--start-column none", [50, 50]],
-    ])("dates the plan of %j with %j", async (content, flags, expected) => {
-      expect((await subjects(content, flags)).exitCode).toBe(0);
-      await backfill();
-      expect(await overage()).toEqual(expected);
-    });
+    ])(
+      "bills past usage by the plan's start date in %j, with the flags %j",
+      async (content, flags, expected) => {
+        expect((await subjects(content, flags)).exitCode).toBe(0);
+        await backfill();
+        expect(await overage()).toEqual(expected);
+      },
+    );
 
-    it("warns of a start that it ignores, and stops if the user has chosen that column", async () => {
+    it("warns about an invalid start date, and fails if --start-column names that column", async () => {
       const content = "subject,plan,anchor,start\nada,team,2029-10-09,soon";
       expect((await subjects(content, "--start-column start")).exitCode).toBe(1);
       const { exitCode, out, error } = await subjects(content);
       expect([exitCode, out + error]).toEqual([0, expect.stringMatching(/line 2 are ignored/)]);
     });
 
-    it("names the item of a JSON array whose start it ignores", async () => {
+    it("names the JSON array item whose invalid start date it ignores", async () => {
       const item = { subject: "ada", plan: "team", anchor: "2029-10-09", start: "soon" };
       expect((await subjects(JSON.stringify([item]))).error).toContain("item 1 are ignored");
     });
 
-    it("dates the plan that the subject already has, and keeps its scheduled change", async () => {
+    it("backdates the plan that the subject already has, and keeps its scheduled change", async () => {
       const next = { plan: "solo", from: "2031-01-01T00:00:00.000Z" };
       await client.subjects.update("ada", { plan: "team", anchor: "2029-10-09", next });
       await backfill();
@@ -457,7 +476,7 @@ describe("--subjects", () => {
       expect([await overage(), (await client.subjects.get("ada")).next]).toEqual([[50, 0], next]);
     });
 
-    it("keeps a scheduled cancellation that is as old as the plan", async () => {
+    it("keeps a scheduled cancellation that was recorded as of the plan's start date", async () => {
       const next = { from: "2031-01-01T00:00:00.000Z" };
       const asOf = "2029-10-09T00:00:00Z";
       await client.subjects.update("ada", { plan: "team", next: { ...next, plan: null }, asOf });
@@ -468,14 +487,17 @@ describe("--subjects", () => {
     it.each([
       ["", "team"],
       ["--start-column start", "solo"],
-    ])("leaves a subject that has got another plan since, with %j, on %s", async (flags, plan) => {
-      await client.subjects.update("ada", { plan: "solo" });
-      await backfill();
-      expect((await subjects(OCTOBER, flags)).error).toContain('"ada"');
-      expect([await overage(), (await client.subjects.get("ada")).plan]).toEqual([[50, 0], plan]);
-    });
+    ])(
+      "warns if the subject has changed plan since, and with the flags %j ends on the plan %s",
+      async (flags, plan) => {
+        await client.subjects.update("ada", { plan: "solo" });
+        await backfill();
+        expect((await subjects(OCTOBER, flags)).error).toContain('"ada"');
+        expect([await overage(), (await client.subjects.get("ada")).plan]).toEqual([[50, 0], plan]);
+      },
+    );
 
-    it("does not undo a cancellation in a rerun, and says so", async () => {
+    it("does not undo a later cancellation in a rerun, and warns about the subject", async () => {
       await subjects(OCTOBER);
       await backfill();
       await client.subjects.update("ada", { plan: null, asOf: "2030-01-09T00:00:00Z" });
@@ -497,7 +519,7 @@ describe("--subjects", () => {
     ["bob,solo,2030-01-05 09:00,,active", "--zone UTC"],
     ["bob,solo,,,canceled", "--where status=active"],
     ["ada,solo,,,active", "--where plan=team"],
-  ])("stops at %s until %s is given", async (row, flags) => {
+  ])("imports nothing from a file with the row %s until %s is given", async (row, flags) => {
     const content = `subject,plan,anchor,zone,status\nada,team,,,active\n${row}`;
     expect((await subjects(content)).error).toContain(flags.split(" ")[0]);
     expect((await client.subjects.get("ada")).plan).toBeUndefined();
@@ -506,7 +528,7 @@ describe("--subjects", () => {
   });
 });
 
-it("needs only the documented permissions", async () => {
+it("import --subjects needs only the customers permission, and --usage only count and read", async () => {
   const staff = await client.createToken("staff", { customers: [""] });
   const meter = await client.createToken("meter", { count: ["llm:"], read: ["llm:"] });
   await client.setAccess({});
@@ -529,12 +551,12 @@ describe("an import of counters", () => {
     expect(await counters()).toEqual({ cup });
   });
 
-  it("does not advise the scale that was too small", async () => {
+  it("does not suggest --scale 100 again if that scale leaves a fraction", async () => {
     const { exitCode, error } = await run("sku,stock\ncup,0.125", "--scale 100");
     expect([exitCode, /--scale \D*100/.test(error)]).toEqual([1, false]);
   });
 
-  it("skips a scaled total without a key", async () => {
+  it("skips a total row without a key with --totals skip and --scale", async () => {
     await run("sku;stock\ncup;1,5\njug;2\n;3,5", "--scale 10 --totals skip");
     expect(await counters()).toEqual({ cup: 15, jug: 20 });
   });
@@ -542,23 +564,26 @@ describe("an import of counters", () => {
   it.each([
     ["sku,stock\ncup,1.250\njug,40", "--decimal-mark"],
     ["sku,kg,shelf\ncup,1.5,7\njug,2.5,9", "--value-column kg"],
-  ])("stops if a scale makes %j ambiguous", async (content, option) => {
-    expect((await run(content, "--scale 100")).error).toContain(option);
-    expect(await counters()).toEqual({});
-  });
+  ])(
+    "imports nothing if --scale makes %j ambiguous, and names the option that resolves it",
+    async (content, option) => {
+      expect((await run(content, "--scale 100")).error).toContain(option);
+      expect(await counters()).toEqual({});
+    },
+  );
 
   it.each([
     ["25/11/2031", "dmy", "2031-11-25T00:00:00Z"],
     ["02/03/2031", "dmy", "2031-03-02T00:00:00Z"],
     ["2/3/31 3:00 PM", "mdy", "2031-02-03T15:00:00Z"],
-  ])("stops at the expiry %s, and reads it in the order %s", async (cell, order, at) => {
+  ])("asks for --date-order for the expiry %s, and then reads it as %s", async (cell, order, at) => {
     const content = `sku,stock,expires\ncup,1,${cell}`;
     expect((await run(content, "--zone UTC")).error).toContain(`--date-order ${order}`);
     await run(content, `--zone UTC --date-order ${order}`);
     expect((await client.get("cup"))?.expiresAt).toBe(new Date(at).toISOString());
   });
 
-  it("resumes an import of 0.7.0, which skipped noise and dates with slashes", async () => {
+  it("resumes an import begun by release 0.7.0, and skips the same rows as that release did", async () => {
     const content = "key,value,expires\ncup,1,\njug,3.0000000000000004,\nmug,1,25/11/2031";
     const badRows = ["badRows", hash("sha256", "3,4,")];
     const identity = JSON.stringify([hash("sha256", content), "add", null, "key", "value", badRows]);
@@ -572,28 +597,34 @@ describe("an import of counters", () => {
     ["--scale 10 --date-order dmy", 15],
     ["--scale 100 --date-order dmy", 165],
     ["--scale 10 --date-order mdy", 30],
-  ])("resumes only with the same scale and date order: %s gives %i", async (flags, cup) => {
-    const content = "key,value,expires\ncup,1.5,02/03/2031";
-    // Failing to delete the markers leaves the state of an import that was interrupted after its last batch.
-    vi.stubGlobal("fetch", ((url, init) =>
-      String(init?.body).includes('"delete"')
-        ? Promise.resolve(new Response("", { status: 400 }))
-        : cluster.fetch(url, init)) satisfies typeof fetch);
-    await run(content, "--add --zone UTC --scale 10 --date-order dmy");
-    vi.stubGlobal("fetch", cluster.fetch);
-    await run(content, `--add --zone UTC ${flags}`);
-    expect(await counters()).toMatchObject({ cup });
-  });
+  ])(
+    "resumes an interrupted --add only with the same scale and date order: %s gives %i",
+    async (flags, cup) => {
+      const content = "key,value,expires\ncup,1.5,02/03/2031";
+      // Failing to delete the markers leaves the state of an import that was interrupted after its last batch.
+      vi.stubGlobal("fetch", ((url, init) =>
+        String(init?.body).includes('"delete"')
+          ? Promise.resolve(new Response("", { status: 400 }))
+          : cluster.fetch(url, init)) satisfies typeof fetch);
+      await run(content, "--add --zone UTC --scale 10 --date-order dmy");
+      vi.stubGlobal("fetch", cluster.fetch);
+      await run(content, `--add --zone UTC ${flags}`);
+      expect(await counters()).toMatchObject({ cup });
+    },
+  );
 
-  it.each(["red\u00a0cup", "red cup\u200b"])("warns about the second spelling %j of a key", async (key) => {
-    const { error } = await run(`sku,qty\nred cup,1\njug,5\nJug,9\n${key},2`, "--key-prefix S:");
-    const warnings = error.split("\n").filter((line) => /"S:(?:red cup|jug)"/.test(line));
-    expect(warnings).toEqual([expect.stringContaining("<U+")]);
-    expect(await counters()).toEqual({ "S:red cup": 1, "S:jug": 5, "S:Jug": 9, [`S:${key}`]: 2 });
-  });
+  it.each(["red\u00a0cup", "red cup\u200b"])(
+    "warns that the key %j differs from another only in invisible characters",
+    async (key) => {
+      const { error } = await run(`sku,qty\nred cup,1\njug,5\nJug,9\n${key},2`, "--key-prefix S:");
+      const warnings = error.split("\n").filter((line) => /"S:(?:red cup|jug)"/.test(line));
+      expect(warnings).toEqual([expect.stringContaining("<U+")]);
+      expect(await counters()).toEqual({ "S:red cup": 1, "S:jug": 5, "S:Jug": 9, [`S:${key}`]: 2 });
+    },
+  );
 
   it.each([lines(CLOUD_EVENT), "specversion,id,source\n1.0,a,/b"])(
-    "stops at CloudEvents",
+    "refuses a file of CloudEvents, which are usage events and not counters",
     async (content) => {
       expect((await run(content)).error).toBeMessage("CloudEvents", file);
       expect(await counters()).toEqual({});
@@ -606,30 +637,39 @@ describe("an import of counters", () => {
     ["customer,value\nbob,1", true],
     ["key,value\nbob,1", false],
     ["key,value\nllm:bob:2030-01,1", false],
-  ])("warns that %j has subjects: %s", async (content, warns) => {
-    await client.limit({ policy: "llm", subject: "ada" });
-    expect((await run(content)).error.includes("--usage llm")).toBe(warns);
-  });
+  ])(
+    "suggests --usage only if the keys of %j look like a policy's subjects (suggests: %s)",
+    async (content, warns) => {
+      await client.limit({ policy: "llm", subject: "ada" });
+      expect((await run(content)).error.includes("--usage llm")).toBe(warns);
+    },
+  );
 
   it.each([
     "site,sku,qty\neast,cup,8\nwest,cup,3",
     lines({ site: "east", sku: "cup", qty: 8 }, { site: "west", sku: "cup", qty: 3 }),
-  ])("suggests and joins a key of two columns", async (content) => {
-    expect((await run(content)).error).toContain("sku+site");
-    await run(content, "--key-column sku+site");
-    expect(await counters()).toEqual({ "cup:east": 8, "cup:west": 3 });
-  });
+  ])(
+    "suggests --key-column sku+site if only both columns together are unique, and joins them",
+    async (content) => {
+      expect((await run(content)).error).toContain("sku+site");
+      await run(content, "--key-column sku+site");
+      expect(await counters()).toEqual({ "cup:east": 8, "cup:west": 3 });
+    },
+  );
 
   it.each([
     ["user_id,0\nada,1", {}],
     ["route,0\n/a,1", {}],
     ["cup,0\njug,1", { cup: 0, jug: 1 }],
-  ])("stops only if %j may start with the header of a pandas series", async (content, expected) => {
-    expect((await run(content)).error.includes("--header-line 1")).toBe(!("cup" in expected));
-    expect(await counters()).toEqual(expected);
-  });
+  ])(
+    "asks for --header-line only if the first row of %j may be the header of a pandas series",
+    async (content, expected) => {
+      expect((await run(content)).error.includes("--header-line 1")).toBe(!("cup" in expected));
+      expect(await counters()).toEqual(expected);
+    },
+  );
 
-  it("warns about holds, and sets the count on the shelf", async () => {
+  it("warns about open holds, and subtracts them from the imported value with --without-holds", async () => {
     await client.set("cup", 20);
     await client.increment("cup", { by: -3, event: "order", hold: "5m" });
     const content = "sku,qty\ncup,8\njug,2";
@@ -648,6 +688,6 @@ it.each([
   "--usage llm --subject a --subject-column b",
   "--subjects --where a",
   "--add --without-holds",
-])("refuses %s", async (flags) => {
+])("raftally import exits with 2 for the invalid options %s", async (flags) => {
   expect((await run("a,1", flags)).exitCode).toBe(2);
 });

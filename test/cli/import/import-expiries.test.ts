@@ -17,8 +17,8 @@ function read(text: string, options: ExpiryOptions = {}, column = "expires"): un
   return parsed.kind === "duration" ? parsed.text : parsed.kind === "invalid" ? parsed.why : "never";
 }
 
-describe("a timestamp", () => {
-  it("is the same instant with any offset and in any spelling", () => {
+describe("an imported expiry timestamp", () => {
+  it("parses to the same instant with any UTC offset, separator or Unix time unit", () => {
     const quarters = fc.integer({ min: -48, max: 56 });
     const marks = fc.tuple(fc.constantFrom("T", " "), fc.constantFrom("", " "), fc.constantFrom("", ":"));
     fc.assert(
@@ -33,7 +33,7 @@ describe("a timestamp", () => {
     );
   });
 
-  it("in local time is the instant at which the zone's clocks show it", () => {
+  it("without an offset is read as local time in the given zone", () => {
     const zones = ["Europe/Berlin", "America/Santiago", "Australia/Lord_Howe", "Asia/Kathmandu"].map(
       (zone) => ({
         zone,
@@ -68,7 +68,7 @@ describe("a timestamp", () => {
   it.each([
     ["2031-03-30 02:30", "2031-03-30T01:00:00Z"],
     ["2031-10-26 02:30", "2031-10-26T00:30:00Z"],
-  ])("%s is marked, because the clocks in Berlin change then", (text, wanted) => {
+  ])("%s is flagged as falling into a daylight saving change in Berlin", (text, wanted) => {
     const parsed = parseExpiry(text, "expires", { zone: "Europe/Berlin" });
     expect(parsed).toEqual({ kind: "timestamp", at: Date.parse(wanted), isClockChange: true });
   });
@@ -87,17 +87,17 @@ describe("a timestamp", () => {
     ["+012345-02-30T00:00:00.000Z", NO_DATE],
     ["999999-01-01T00:00:00Z", NO_DATE],
     ["infinity", "never"],
-  ])("%s is read or refused", (text, wanted) => {
+  ])("%s gives the expected instant or the expected error", (text, wanted) => {
     expect(read(text, { zone: "UTC" })).toEqual(wanted);
   });
 
-  it("in Unix ms is refused if the format says seconds", () => {
+  it("in Unix ms is refused as out of range if the format is Unix seconds", () => {
     expect(read("1935000000000", { expiresFormat: "unix" })).toBeMessage("expiry: out of range");
   });
 });
 
-describe("a TTL", () => {
-  it("reaches the API unchanged", () => {
+describe("an imported TTL", () => {
+  it("in ms is converted to a duration that the API parses to the same value", () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 3_155_760_000_000 }), (afterMs) => {
         expect(parseInApi(String(read(String(afterMs), { expiresFormat: "ttl-ms" })))).toEqual({ afterMs });
@@ -116,7 +116,10 @@ describe("a TTL", () => {
     ["ttl", "1935000000", TTL_OR_TIME],
     ["ttl_months", "2", TTL_OR_TIME],
     ["expires", "90", TTL_OR_TIME],
-  ])("in the column %s, %s is read or refused", (column, text, wanted) => {
-    expect(read(text, {}, column)).toEqual(wanted);
-  });
+  ])(
+    "in a column named %s, %s gets its unit from that name, or is refused if ambiguous",
+    (column, text, wanted) => {
+      expect(read(text, {}, column)).toEqual(wanted);
+    },
+  );
 });

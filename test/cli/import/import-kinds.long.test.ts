@@ -254,13 +254,16 @@ const CLEAR: readonly (readonly [string, Content, string, Counters])[] = [
   ["a total that is not the sum", "nuts,8\nbolts,3\nTotal,10\n", "--totals skip", BOTH],
 ];
 
-it.each(CLEAR)("imports and reports %s (%#)", async (kind, content, flags, wanted) => {
-  expect(await run(content, flags)).toMatchObject({
-    exitCode: 0,
-    error: expect.toBeMessage(`report: ${kind} ${flags}`.trim()),
-  });
-  expectCounters(wanted);
-});
+it.each(CLEAR)(
+  "imports a file with %s, and reports how it was read (%#)",
+  async (kind, content, flags, wanted) => {
+    expect(await run(content, flags)).toMatchObject({
+      exitCode: 0,
+      error: expect.toBeMessage(`report: ${kind} ${flags}`.trim()),
+    });
+    expectCounters(wanted);
+  },
+);
 
 it.for<readonly [string, string, Counters?]>([
   ["the count first", "sold,part\n8,nuts\n3,bolts\n"],
@@ -300,13 +303,13 @@ it.for<readonly [string, string, Counters?]>([
   ],
   ["Markdown", "| part | n |\n|:---|---:|\n| nuts | 8 |\n| bolts | 3 |\n"],
   ["a comment", "key,value\nnuts,8\n# recounted\nbolts,3\n"],
-])("needs no options for %s", async ([, content, wanted = BOTH]) => {
+])("imports a file with %s without any option", async ([, content, wanted = BOTH]) => {
   expect(await run(content)).toMatchObject({ exitCode: 0 });
   expectCounters(wanted);
 });
 
 describe("--skip-bad-rows", () => {
-  it("reports every bad row by its first line, and counts them", async () => {
+  it("reports the line number of every bad row, counts them, and imports the good rows", async () => {
     const ran = await run(
       `key,value\n\n"a\nb",1\nnuts,8\n${"x,many\n".repeat(30)}`,
       "--skip-bad-rows --json",
@@ -324,7 +327,7 @@ describe("--skip-bad-rows", () => {
     ["a second header", "key,value\nof,9\nname,count\nnuts,8\n", "--header-line"],
     ["a total that includes a bad row", 'nuts,8\n"a\nb",1\nbolts,3\nTotal,12\n', "--totals"],
     ["a file of bad rows", "key,value\nnuts,many\n", "try:"],
-  ])("still stops at %s", async (_, content, advice) => {
+  ])("still imports nothing from a file with %s", async (_, content, advice) => {
     expect(await run(content, "--skip-bad-rows")).toMatchObject({
       exitCode: 1,
       error: expect.stringContaining(advice),
@@ -332,7 +335,7 @@ describe("--skip-bad-rows", () => {
     expect(service.index).toBe(0);
   });
 
-  it("resumes an import only if the same rows are bad", async () => {
+  it("resumes an interrupted import only if the rerun skips the same rows", async () => {
     const rows = Array.from({ length: 1_500 }, (_, at) => `k${at},1,\n`).join("");
     const content = `key,value,expires\na,1,soon\nb,,\n${rows}`;
     const write = service.write.bind(service);
@@ -400,7 +403,7 @@ it.each<readonly [string, Content, string]>([
   ["prices beside numeric keys", "501,$8\n502,$3\n", ""],
   ["several bad lines", "key,value\na,many\nb,1\nc,\nd,2.5\n", ""],
   ["too many bad lines", `key,value\n${"a,many\n".repeat(25)}`, ""],
-])("refuses %s", async (kind, content, flags) => {
+])("exits with 1 and imports nothing for %s", async (kind, content, flags) => {
   expect(await run(content, flags)).toMatchObject({
     exitCode: 1,
     error: expect.toBeMessage(`refused: ${kind}`),
@@ -414,14 +417,14 @@ it.each([
   "--encoding klingon",
   "--no-header --header-line 1",
   "--no-expiry --expires-column ttl",
-])("refuses the options %s", async (flags) => {
+])("exits with 2 for the invalid options %s", async (flags) => {
   expect(await run("a,1\n", flags)).toMatchObject({
     exitCode: 2,
     error: expect.toBeMessage(`options: ${flags}`),
   });
 });
 
-describe("the expiry", () => {
+describe("the expiry of an imported row", () => {
   it.each([
     ["ttl", "45", "", NOW + 45_000],
     ["expiration", "2031-05-06T00:00:00Z", "", MAY],
@@ -433,7 +436,7 @@ describe("the expiry", () => {
     ["expires", "NULL", "", undefined],
     ["expires", "\\N", "", undefined],
     ["bis", "2031-05-06T00:00:00Z", "--expires-column bis", MAY],
-  ])("in the column %s is read from %s", async (column, cell, flags, wanted) => {
+  ])("is read from a column named %s with the value %s", async (column, cell, flags, wanted) => {
     expect(await run(`key\tvalue\t${column}\nnuts\t8\t${cell}\n`, flags)).toMatchObject({ exitCode: 0 });
     expect(await expiry("nuts")).toBe(wanted);
   });
@@ -442,7 +445,7 @@ describe("the expiry", () => {
     ["2031-05-06", "--zone", "America/New_York", MAY + 4 * 3_600_000],
     ["2031-05-06 02:00:00", "--zone", "Europe/Berlin", MAY],
     ["45", "--expires-format", "ttl", NOW + 45_000],
-  ])("%s needs %s", async (cell, option, argument, wanted) => {
+  ])("%s is refused as ambiguous until %s is given", async (cell, option, argument, wanted) => {
     const content = `key,value,expires_at\nnuts,8,${cell}\nbolts,3,\n`;
     expect(await run(content)).toMatchObject({
       exitCode: 1,
@@ -458,7 +461,7 @@ describe("the expiry", () => {
   });
 
   it.each(["", "--add", "--if-absent"])(
-    "skips a row if it has passed, and keeps the counter %s",
+    "makes the import skip the row if it is in the past, and keeps the existing counter %s",
     async (flag) => {
       await run("nuts,8\n");
       const ran = await run("key,value,expires\nnuts,1,2021-05-06T00:00:00Z\nbolts,3,\n", `${flag} --json`);
@@ -474,7 +477,7 @@ describe("the expiry", () => {
 
   const SOON = "key,value,expires\nnuts,1,2030-01-01T00:00:30Z\nbolts,3,\n";
 
-  it("skips a row if it passes after the check", async () => {
+  it("makes the import skip the row if it passes between validation and the write", async () => {
     await run("nuts,8\n");
     const read = service.read.bind(service);
     service.read = (...request) => {
@@ -488,7 +491,7 @@ describe("the expiry", () => {
     expectCounters(BOTH);
   });
 
-  it("skips a row that the cluster refuses as expired, and adds the rest of its batch once", async () => {
+  it("skips only that row of a batch if the cluster refuses it as already past", async () => {
     service.time = NOW + 60_000;
     expect(await run(SOON, "--add")).toMatchObject({
       exitCode: 0,
@@ -497,7 +500,7 @@ describe("the expiry", () => {
     expectCounters({ bolts: 3 });
   });
 
-  it("does not shift the batches of a resumed import if it passes in between", async () => {
+  it("does not make a resumed import count rows twice if it passes between the two runs", async () => {
     const rows = Array.from({ length: 2_500 }, (_, at) => `k${at},1,\n`).join("");
     const content = `key,value,expires\na,1,2030-01-01T00:00:30Z\n${rows}`;
     const write = service.write.bind(service);
@@ -533,7 +536,7 @@ it.each(FORMATS)(
   },
 );
 
-it.each(FORMATS)("reads an export with held amounts as %s", async (format) => {
+it.each(FORMATS)("imports the values of a %s export that has a held column", async (format) => {
   const rows = [
     { key: "=1+1", value: 12n, held: 5n },
     { key: "total", value: 12n },

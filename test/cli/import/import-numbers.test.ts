@@ -7,7 +7,7 @@ const RUNS = { seed: ownSeed(39_117), numRuns: cases(2_000) };
 
 const read = (text: string, mark?: "." | ","): unknown => valueIn(readNumber(text), { mark });
 
-describe("a scaled number", () => {
+describe("a number imported with --scale", () => {
   const scaled = (text: string, scale?: number): unknown =>
     valueIn(readNumber(text, scale), { mark: undefined });
 
@@ -24,7 +24,7 @@ describe("a scaled number", () => {
     ["6.605", 100, undefined],
     ["0.605", 100, FRACTION],
     ["9223372036854775807.0", 1, 2n ** 63n - 1n],
-  ])("%s with the scale %s is %s", (text, scale, wanted) => {
+  ])("%s with the scale %s parses to %s", (text, scale, wanted) => {
     expect(scaled(text, scale)).toBe(wanted);
   });
 
@@ -40,7 +40,7 @@ describe("a scaled number", () => {
     );
   });
 
-  it("is rounded exactly if its relative error is at most 1e-15", () => {
+  it("is rounded to an integer only if its relative error is at most 1e-15", () => {
     const error = fc.bigInt({ min: -20n, max: 20n }).filter((tenths) => tenths !== -10n);
     fc.assert(
       fc.property(fc.bigInt({ min: 1n, max: 10n ** 14n }), error, (cents, tenths) => {
@@ -53,7 +53,7 @@ describe("a scaled number", () => {
   });
 });
 
-describe("a whole number", () => {
+describe("an imported integer", () => {
   it.each([
     ["42", 42n],
     [" -7 ", -7n],
@@ -76,7 +76,7 @@ describe("a whole number", () => {
     ["1.0E+3", 1_000n],
     ["-2,5e4", -25_000n],
     ["1.2345678E7", 12_345_678n],
-  ])("%j can be read in one way only", (text, value) => {
+  ])("%j parses without a known decimal mark", (text, value) => {
     expect(read(text)).toBe(value);
   });
 
@@ -84,7 +84,7 @@ describe("a whole number", () => {
     ["1.234", FRACTION, 1_234n],
     ["1,234", 1_234n, FRACTION],
     ["1.000", 1n, 1_000n],
-  ])("%j is undecided until the column tells", (text, withPoint, withComma) => {
+  ])("%j is ambiguous until the decimal mark is known", (text, withPoint, withComma) => {
     expect(read(text)).toBeUndefined();
     expect([read(text, "."), read(text, ",")]).toEqual([withPoint, withComma]);
   });
@@ -103,11 +103,11 @@ describe("a whole number", () => {
     ["12 34", NO_NUMBER],
     ["--1", NO_NUMBER],
     ["0x10", NO_NUMBER],
-  ])("%j is refused, as it %s", (text, why) => {
+  ])("%j is refused because it %s", (text, why) => {
     expect(read(text)).toBe(why);
   });
 
-  it("written with any separators is what it was", () => {
+  it("parses to its original value with any thousands separator and decimal mark", () => {
     const value = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
     const mark = fc.constantFrom(
       [".", ","] as const,
@@ -128,7 +128,7 @@ describe("a whole number", () => {
     );
   });
 
-  it("in scientific notation is exact with all its digits, and refused if a long number lacks some", () => {
+  it("in scientific notation parses exactly with all its digits, and is refused if digits were rounded off", () => {
     fc.assert(
       fc.property(fc.integer({ min: 1_000, max: 10 ** 15 - 1 }), fc.nat(), (number, cut) => {
         const decimals = String(number).length - 1;
@@ -139,7 +139,7 @@ describe("a whole number", () => {
     );
   });
 
-  it("is never made from digits other than those of the text", () => {
+  it("has exactly the digits and the sign of the text, for any text that parses", () => {
     const text = fc.string({ unit: fc.constantFrom(..."0019.,' -+()"), maxLength: 10 });
     fc.assert(
       fc.property(text, fc.constantFrom(".", ","), (given, mark) => {

@@ -29,7 +29,7 @@ async function node(aheadMs = 0): Promise<{ readonly service: MemoryService; rea
   return { service, url };
 }
 
-it("copies the integers of a Redis with their TTLs, and then only what differs", async (context) => {
+it("copies the integer keys of a Redis server with their TTLs, and only the changed keys in a rerun", async (context) => {
   requires(context, "redis-server");
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
@@ -65,7 +65,7 @@ it("copies the integers of a Redis with their TTLs, and then only what differs",
   expect(service.counter("k:7")?.value).toBe(-992n);
 });
 
-it("says what is wrong with a Redis that cannot be read, and not its password", async () => {
+it("exits with 1 if Redis cannot be read, without printing its password", async () => {
   const { url } = await node();
   const host = `127.0.0.1:${await closingPort()}`;
   const ran = await raftally(["import", `redis://ada:secret-word@${host}`, "--yes", "--url", url]);
@@ -168,7 +168,7 @@ async function migration(context: TestContext): Promise<Migration> {
 const REDIS = "redis://HOST";
 const READER = "redis://reader:word@HOST";
 
-describe("databases", () => {
+describe("an import from a Redis database", () => {
   it("imports nothing if the database cannot be selected", async (context) => {
     const { redis, run, counters } = await migration(context);
     await redis.set("zero", 1);
@@ -214,7 +214,7 @@ describe("databases", () => {
   });
 });
 
-it("reports every key that it cannot import", async (context) => {
+it("reports every Redis key that it skips, with the reason", async (context) => {
   const { redis, run, counters } = await migration(context);
   await redis.set(Buffer.from([0x61, 0xff]), 1);
   await redis.mset("tab\t", 2, "k".repeat(511), 3, "huge", "9".repeat(4_097), "\ufffd", 4);
@@ -238,7 +238,7 @@ it("imports a key that expires after the year 9999, and finds no difference afte
   expect(JSON.parse((await run(REDIS, "--yes --json")).out)).toMatchObject({ found: 1, written: 0 });
 });
 
-it("says that counters have changed if the cluster refuses a later batch", async (context) => {
+it("reports that some counters were already written if the cluster refuses a later batch", async (context) => {
   const { redis, run, counters } = await migration(context);
   await redis.mset(Object.fromEntries(Array.from({ length: 1_001 }, (_, at) => [`k:${at}`, at])));
   const { batch } = RaftallyClient.prototype;
@@ -285,8 +285,8 @@ it("copies strings and hashes, follows changes of their type, and deletes those 
   expect((await client.smallValueKeys("")).keys).toMatchObject([{ key: "n" }]);
 });
 
-describe("hashes", () => {
-  it("imports integer fields only on request, with the TTL of the hash", async (context) => {
+describe("an import of Redis hashes", () => {
+  it("imports integer fields as counters only with --hash-fields, with the TTL of the hash", async (context) => {
     const { redis, client, run, counters } = await migration(context);
     await redis.hset("user:1", "visits", 5, "name", "ada".repeat(2_000), Buffer.from([0xff]), 6);
     await redis.expire("user:1", 1_000);
@@ -307,7 +307,7 @@ describe("hashes", () => {
     expect(Math.abs(expiresAt - Number(await redis.pexpiretime("user:1")))).toBeLessThan(20_000);
   });
 
-  it("skips the fields whose name is also that of a string key or of another field", async (context) => {
+  it("skips a field whose counter name collides with a string key or another field", async (context) => {
     const { redis, run, counters } = await migration(context);
     await redis.multi().hset("a", "s", 1, "b:c", 2, "b", 3).set("a:s", 4).hset("a:b", "c", 5).exec();
     const { skipped } = JSON.parse((await run(REDIS, "--yes --hash-fields --json")).out);
@@ -337,7 +337,7 @@ describe("hashes", () => {
   });
 });
 
-describe("keys that were deleted in Redis", () => {
+describe("counters whose keys were deleted in Redis", () => {
   it("are reported, and deleted only with --delete-missing and within --match", async (context) => {
     const { redis, run, counters } = await migration(context);
     await redis.mset("v:kept", 1, "v:gone", 2, "v:text", 3, "w:gone", 4);
@@ -376,7 +376,7 @@ describe("keys that were deleted in Redis", () => {
     expect(await counters()).toEqual({ "h:kept": 1 });
   });
 
-  it("do not include a counter that is about to expire too", async (context) => {
+  it("are not reported if they are about to expire anyway", async (context) => {
     const { client, run } = await migration(context);
     await client.set("soon", 1, { expires: "1900ms" });
     await client.set("later", 1, { expires: "1h" });
@@ -404,7 +404,7 @@ describe("keys that were deleted in Redis", () => {
   });
 });
 
-describe("a dry run", () => {
+describe("a Redis import with --dry-run", () => {
   it("shows what would change within --match, and changes nothing", async (context) => {
     const { redis, run, counters } = await migration(context);
     await redis.mset("v:same", 1, "v:more", 2, "v:gone", 3, "v:ttl", 4);

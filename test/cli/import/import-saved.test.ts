@@ -1,4 +1,4 @@
-/** Tables as programs really save them: each is read right. */
+/** Imports files that LibreOffice, psql and sqlite3 have saved. */
 
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -56,6 +56,9 @@ async function read(name: string): Promise<unknown> {
   }
 }
 
-it.each(readdirSync(FOLDER))("%s", async (name) => {
-  expect(await read(name)).toEqual(WANTED[name]);
-});
+it.each(readdirSync(FOLDER))(
+  "reads the expected keys and values from the file %s, as saved by that program",
+  async (name) => {
+    expect(await read(name)).toEqual(WANTED[name]);
+  },
+);

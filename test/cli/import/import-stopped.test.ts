@@ -8,7 +8,7 @@ import { createApi, serveApi } from "../../../src/api/index.ts";
 import { MemoryService } from "../../api/kits/memory-service.ts";
 import { temporaryDirectory } from "../../store/real-log.ts";
 
-it("says how to resume, and ends by the signal", async () => {
+it("Ctrl-C during an import prints how to resume, and the process dies of SIGINT", async () => {
   const directory = temporaryDirectory();
   const service = new MemoryService();
   const server = await serveApi(createApi(service, { onFatal: (error) => expect.fail(String(error)) }), {

@@ -1,4 +1,4 @@
-/** A table without quotes is read in another way than one with quotes, and with the same result. */
+/** The CSV and TSV parser, including its fast path for files without quotes. */
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -28,7 +28,7 @@ async function rowsOf(text: string): Promise<readonly Row[]> {
   return rows;
 }
 
-it("the lines and cells of both are equal", async () => {
+it("the fast path for CSV without quotes gives the same rows as the parser for quoted CSV", async () => {
   const cell = fc.constantFrom("", " ", "a", "ä'b", "1.5", "-3", "=x");
   const line = fc.oneof(
     fc.constant(""),
@@ -47,7 +47,7 @@ it("the lines and cells of both are equal", async () => {
   );
 });
 
-it("the keys of an export come back, also with spaces around them", async () => {
+it("keys survive a CSV or TSV export and import, even with quotes and surrounding spaces", async () => {
   const key = fc.string({
     unit: fc.constantFrom("'", "=", "a", '"', ",", ";", " ", "\u00a0", "\ufeff"),
     minLength: 1,
@@ -64,7 +64,7 @@ it("the keys of an export come back, also with spaces around them", async () => 
   );
 });
 
-it("a line may be as long as the file", async () => {
+it("reads a CSV line of 600,000 characters", async () => {
   const long = "x".repeat(600_000);
   const rows = await rowsOf(`key,value\n${long},1\nb,2`);
   expect(rows).toMatchObject([

@@ -36,7 +36,7 @@ function values(...keys: readonly string[]): unknown[] {
 
 const UTF16 = Buffer.from("\ufeffkey\tvalue\r\ncafé\t7\r\n", "utf16le");
 
-describe("a file is read right", () => {
+describe("raftally import reads a file", () => {
   it.each<readonly [string, string | Uint8Array, Readonly<Record<string, bigint>>]>([
     ["as psql --csv writes it", "key,value\na,1\nb,-2\n", { a: 1n, b: -2n }],
     [
@@ -95,7 +95,7 @@ describe("a file is read right", () => {
     expect(values(...Object.keys(wanted))).toEqual(Object.values(wanted));
   });
 
-  it("with the expiry of each counter", async () => {
+  it("with an expires column, and sets each counter's expiry", async () => {
     await imported("key,value,expires\na,1,2030-01-31T00:00:00.000Z\nb,2,\n");
     const { answer } = (await service.read({ kind: "getMany", keys: ["a", "b"] }, "stale")) as {
       answer: object;
@@ -104,7 +104,7 @@ describe("a file is read right", () => {
   });
 });
 
-describe("a file is refused as a whole, with the line and the reason", () => {
+describe("raftally import refuses a whole invalid file, and names the line and the reason", () => {
   it.each([
     "key,value\na,1\nb,1.5\n",
     "key,value\na,1.234\n",
@@ -139,7 +139,7 @@ describe("a file is refused as a whole, with the line and the reason", () => {
 describe("an import", () => {
   const many = `key,value\n${Array.from({ length: 2_500 }, (_, at) => `k${at},1`).join("\n")}\n`;
 
-  it("sets, adds, or sets what is absent", async () => {
+  it("sets values by default, adds with --add, and skips existing counters with --if-absent", async () => {
     expect((await imported("a,5\n")).out).toBe("1 row imported");
     await imported("a,2\n", "--add");
     expect(values("a")).toEqual([7n]);
@@ -150,20 +150,20 @@ describe("an import", () => {
     expect(values("a")).toEqual([1n]);
   });
 
-  it("asks for absent counters with long names in as many questions as nodes take", async () => {
+  it("with --if-absent splits its lookup of 300 long keys into requests that the node accepts", async () => {
     const rows = Array.from({ length: 300 }, (_, at) => `${"ключ".repeat(25)}${at},${at}`).join("\n");
     await imported(`${rows}\n`);
     const { out } = await imported(`${rows}\nnew,1\n`, "--if-absent");
     expect(out).toBe("1 of 301 rows imported: the other counters existed");
   });
 
-  it("leaves the last value of a key that comes again and again", async () => {
+  it("keeps the last value of a key that repeats across batches with --duplicates last", async () => {
     const rows = Array.from({ length: 4_500 }, (_, at) => `k${(at * 7) % 3},${at}`);
     await imported(`key,value\n${rows.join("\n")}\n`, "--duplicates", "last");
     expect(values("k0", "k1", "k2")).toEqual([4_497n, 4_498n, 4_499n]);
   });
 
-  it("goes on where it was interrupted, and counts nothing twice", async () => {
+  it("resumes after a lost response, and counts nothing twice", async () => {
     const write = service.write.bind(service);
     let batches = 0;
     service.write = async (command) => {
@@ -183,7 +183,7 @@ describe("an import", () => {
     expect(service.status().counters).toBe(2_500);
   });
 
-  it("shows what it has understood, and writes nothing unless told", async () => {
+  it("previews the detected format, and writes nothing without --yes", async () => {
     const file = join(directory.path, "shown");
     writeFileSync(file, "page;views\nhome;1.234.567\n");
     const ran = await raftally(["import", file, "--url", `http://127.0.0.1:${server.port}`]);
@@ -193,7 +193,7 @@ describe("an import", () => {
     expect(service.index).toBe(0);
   });
 
-  it("says soon that nobody answers, though it waits long for a cluster that goes away", async () => {
+  it("fails with UNREACHABLE without a long wait if no node responds at the start", async () => {
     const file = join(directory.path, "one");
     writeFileSync(file, "a,1\n");
     const nobody = await raftally(["import", file, "--yes", "--url", "http://127.0.0.1:1"]);
@@ -201,7 +201,7 @@ describe("an import", () => {
   }, 15_000);
 });
 
-it("refuses to choose keys of a file, of which it would import all", async () => {
+it("raftally import refuses --match for a file instead of importing every key", async () => {
   const args = ["import", "any.csv", "--match", "a*", "--yes", "--url", `http://127.0.0.1:${server.port}`];
   expect(await raftally(args)).toMatchObject({
     exitCode: 2,
@@ -209,10 +209,10 @@ it("refuses to choose keys of a file, of which it would import all", async () =>
   });
 });
 
-describe("many counters are deleted", () => {
+describe("a bulk raftally delete", () => {
   const url = (): string => `http://127.0.0.1:${server.port}`;
 
-  it("by prefix or glob, after a look at how many they are", async () => {
+  it("previews the counters of --prefix or --match, and deletes them only with --yes", async () => {
     await imported(
       `key,value\n${Array.from({ length: 1_200 }, (_, at) => `test:${at},1`).join("\n")}\nkept,1\n`,
     );
@@ -234,7 +234,7 @@ describe("many counters are deleted", () => {
     expect([service.status().counters, ...values("kept")]).toEqual([1, 1n]);
   });
 
-  it("some of them where the cluster goes away meanwhile, and says how many", async () => {
+  it("reports how many counters it deleted if the cluster loses its leader midway", async () => {
     await imported(`${Array.from({ length: 1_200 }, (_, at) => `test:${at},1`).join("\n")}\n`);
     const write = service.write.bind(service);
     let batches = 0;
@@ -251,7 +251,7 @@ describe("many counters are deleted", () => {
     expect([ran.exitCode, left]).toEqual([1, 200]);
   });
 
-  it("never all of them for want of a key", async () => {
+  it("deletes nothing if no key, prefix or glob is given", async () => {
     await imported("key,value\nkept,1\n");
     const ran = await raftally(["delete", "--yes", "--url", url()]);
     expect([ran.exitCode, ...values("kept")]).toEqual([2, 1n]);

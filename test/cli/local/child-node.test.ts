@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { restartPause } from "../../../src/cli/local/child-node.ts";
 
-describe("the pause before a node is started again", () => {
-  it("doubles while the node fails by itself, up to a second", () => {
+describe("the delay before a local cluster restarts a node", () => {
+  it("doubles with each consecutive crash, up to one second", () => {
     const pauses = [1, 2, 3, 4, 50].map((failures) => restartPause({ code: 1 }, failures));
     expect(pauses).toEqual([250, 500, 1_000, 1_000, 1_000]);
     expect(restartPause({ signal: "SIGSEGV" }, 3)).toBe(1_000);
@@ -10,7 +10,7 @@ describe("the pause before a node is started again", () => {
   });
 
   it.each([{ signal: "SIGKILL" }, { signal: "SIGTERM" }, { signal: "SIGHUP" }, { code: 0 }])(
-    "is the shortest after %o, however often that happens",
+    "stays at 250 ms after an exit with %o, however often that happens",
     (death) => {
       expect(restartPause(death, 50)).toBe(250);
     },

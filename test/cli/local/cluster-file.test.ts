@@ -30,7 +30,7 @@ function refusal(action: () => unknown): string {
 }
 
 describe("cluster.json", () => {
-  it("is planned from the flags: peers 100 above the ports for clients", () => {
+  it("gives each node an HTTP port from --port, and a peer port 100 above it", () => {
     expect(plan("--nodes", "2", "--port", "7000").members).toEqual([
       { id: "n1", peer: "127.0.0.1:7100", api: "http://127.0.0.1:7000" },
       { id: "n2", peer: "127.0.0.1:7101", api: "http://127.0.0.1:7001" },
@@ -42,14 +42,14 @@ describe("cluster.json", () => {
     expect(plan().secret).toMatch(/^[0-9a-f]{48}$/);
   });
 
-  it("comes back as it was saved, whatever the defaults are", () => {
+  it("is loaded as it was saved, even if the flags that created it are omitted", () => {
     const made = plan("--nodes", "5", "--port", "7000");
     savePlan(data, made);
     expect(plan()).toEqual({ ...made, existed: true });
     expect(plan("--nodes", "5", "--port", "7000")).toEqual({ ...made, existed: true });
   });
 
-  it("says whether its nodes have ever answered", () => {
+  it("marks a new cluster as bootstrapping until the mark is cleared", () => {
     savePlan(data, plan());
     const stored = plan();
     expect(stored).toMatchObject({ existed: true, founding: true });
@@ -58,7 +58,7 @@ describe("cluster.json", () => {
     expect(readFileSync(join(data, "cluster.json"), "utf8")).not.toContain("founding");
   });
 
-  it("remembers who took whose place, and whether that is done", () => {
+  it("stores node replacements and whether they are complete, and refuses invalid entries", () => {
     const made = plan();
     expect(made.newcomers).toEqual([]);
     savePlan(data, made);
@@ -76,18 +76,18 @@ describe("cluster.json", () => {
     }
   });
 
-  it("can be read by its owner only, for it holds the secret", () => {
+  it("is readable only by its owner, because it holds the secret", () => {
     savePlan(data, plan());
     expect(statSync(join(data, "cluster.json")).mode & 0o777).toBe(0o600);
   });
 
-  it("refuses another number of nodes or another port than it was made with", () => {
+  it("refuses a --nodes or --port that differs from the stored value", () => {
     savePlan(data, plan());
     expect(refusal(() => plan("--nodes", "5"))).toBeMessage("cluster.json: other size", 3, 5);
     expect(refusal(() => plan("--port", "4001"))).toBeMessage("cluster.json: other port", 4000, 4001);
   });
 
-  it("refuses a newer format, and says which program can read it", () => {
+  it("is refused if its format is newer, with both format numbers in the error", () => {
     writeFileSync(join(data, "cluster.json"), '{"format":2}');
     expect(refusal(() => plan())).toBeMessage("cluster.json: newer format", 2, 1);
   });
@@ -104,7 +104,7 @@ describe("cluster.json", () => {
     ["a byte-order mark", (text: string) => Buffer.from(`\ufeff${text}`)],
     ["UTF-16", (text: string) => Buffer.from(`\ufeff${text}`, "utf16le")],
     ["Windows line ends", (text: string) => Buffer.from(text.replaceAll("\n", "\r\n"))],
-  ])("is read as somebody has saved it: with %s", (_, saved) => {
+  ])("is still read after an editor has saved it with %s", (_, saved) => {
     const made = plan();
     savePlan(data, made);
     const path = join(data, "cluster.json");
@@ -112,7 +112,7 @@ describe("cluster.json", () => {
     expect(plan()).toEqual({ ...made, existed: true });
   });
 
-  it("is refused with the place and never the content of what is wrong, for it holds the secret", () => {
+  it("is refused with the line and column of a syntax error, without quoting the file's secret", () => {
     const made = plan();
     savePlan(data, made);
     const path = join(data, "cluster.json");
@@ -120,12 +120,12 @@ describe("cluster.json", () => {
     expect(refusal(plan)).toBeMessage("cluster.json: not JSON", "line 5, column 3");
   });
 
-  it("refuses a directory with nodes in it and no file", () => {
+  it("is reported as missing if the directory already has node data", () => {
     mkdirSync(join(data, "n1"));
     expect(refusal(() => plan())).toBeMessage("cluster.json: missing", "n1");
   });
 
-  it("says why a directory cannot be written", () => {
+  it("is not saved below a regular file, and the error names the path", () => {
     const file = join(data, "file");
     writeFileSync(file, "");
     expect(refusal(() => savePlan(join(file, "below"), plan()))).toBeMessage(
@@ -135,13 +135,13 @@ describe("cluster.json", () => {
     expect(readFileSync(file, "utf8")).toBe("");
   });
 
-  it("makes every missing directory above it", () => {
+  it("is saved with all its missing parent directories", () => {
     const deep = join(data, "a", "b");
     savePlan(deep, plan());
     expect(existsSync(join(deep, "cluster.json"))).toBe(true);
   });
 
-  it("gives up where nothing can be made although the parent exists", (context) => {
+  it("fails to save under /proc, where the parent exists but mkdir fails", (context) => {
     context.skip(!existsSync("/proc/self"), "needs /proc, a directory in which nobody can make one");
     expect(refusal(() => savePlan("/proc/raftally", plan()))).toBeMessage(
       "data directory in /proc",

@@ -51,7 +51,7 @@ function nodesOf({ child }: Running): readonly { readonly id: string; readonly p
 }
 
 describe("a local cluster", () => {
-  it("counts on, through a killed leader, Ctrl-C and a second start, and leaves no process behind", async () => {
+  it("keeps its counts through a leader kill, Ctrl-C and a restart, and leaves no process behind", async () => {
     const first = await launch();
     expect(first.rows.map(({ id, url }) => [id, url])).toEqual([
       ["n1", `http://127.0.0.1:${cluster.port}`],
@@ -89,7 +89,7 @@ describe("a local cluster", () => {
     // A dozen processes are started one after the other: on a busy machine each can take a second.
   }, 180_000);
 
-  it("is not started a second time, and says that it runs already", async () => {
+  it("refuses a second start on the same directory while it is running", async () => {
     await launch("--nodes", "1");
     const second = await run(["cluster", "--data", cluster.data]);
     expect(second).toMatchObject({ exitCode: 2, out: "" });
@@ -107,7 +107,7 @@ describe("a local cluster", () => {
     );
   });
 
-  it("ends when its last node refuses to start again", async () => {
+  it("exits with 2 if its only node refuses to restart", async () => {
     const { running, rows } = await launch("--nodes", "1");
     const path = join(cluster.data, "n1", "identity.json");
     writeFileSync(path, readFileSync(path, "utf8").replace(/"format": *[0-9]+/, '"format":99'));
@@ -119,7 +119,7 @@ describe("a local cluster", () => {
     expect(refusal).toBeMessage("restart refused", "n1", /(?<=: ).*format 99.*/);
   });
 
-  it("goes on without a node whose disk is lost, and says so", async () => {
+  it("starts without a node whose data directory was deleted, and reports that node", async () => {
     const first = await launch();
     expect(await increment(first.rows[0]?.url ?? "", "visits")).toBe(1);
     first.running.child.kill("SIGTERM");
@@ -137,7 +137,7 @@ describe("a local cluster", () => {
     expect((await second.running.ended).exitCode).toBe(0);
   }, 180_000);
 
-  it("waits for sound nodes that are slow, and its advice on a damaged one works word by word", async () => {
+  it("waits for slow healthy nodes, and prints a command that replaces a node with a corrupt log", async () => {
     const first = await launch("--chaos");
     expect(await increment(first.rows[0]?.url ?? "", "visits")).toBe(1);
     first.running.child.kill("SIGTERM");
@@ -165,7 +165,7 @@ describe("a local cluster", () => {
     expect((await running.ended).exitCode).toBe(0);
   }, 180_000);
 
-  it("of one begins once only, also if that was interrupted, and never anew in an empty directory", async () => {
+  it("of one node completes an interrupted bootstrap, but never bootstraps again after its data is lost", async () => {
     const made = await launch("--nodes", "1");
     made.running.child.kill("SIGTERM");
     await made.running.ended;
@@ -191,7 +191,7 @@ describe("a local cluster", () => {
     );
   }, 180_000);
 
-  it("kills a node that does not stop when it is asked to", async () => {
+  it("kills a frozen node that does not stop after Ctrl-C", async () => {
     const { running, rows } = await launch("--nodes", "1");
     process.kill(rows[0]?.pid ?? 0, "SIGSTOP");
     running.child.kill("SIGINT");
@@ -199,7 +199,7 @@ describe("a local cluster", () => {
     expect(cluster.pids().filter(isAlive)).toEqual([]);
   });
 
-  describe("refuses a data directory", () => {
+  describe("refuses to start from a data directory", () => {
     /** One sentence about the node, exit code 2, no stack trace, and no process left. */
     async function refused(): Promise<string> {
       const ended = await run(["cluster", "--data", cluster.data]);
@@ -225,7 +225,7 @@ describe("a local cluster", () => {
       writeFileSync(path, JSON.stringify({ ...identity, [field]: value }));
     }
 
-    it("of another cluster, and of a newer format", async () => {
+    it("that belongs to another cluster, or has a newer format", async () => {
       await made(1);
       const plan = readFileSync(join(cluster.data, "cluster.json"), "utf8");
       const { clusterId } = JSON.parse(plan) as { clusterId: string };
@@ -236,7 +236,7 @@ describe("a local cluster", () => {
       expect(await refused()).toMatch(/^raftally: n1: .*newer version/);
     });
 
-    it("in which no node is left", async () => {
+    it("in which the data of all nodes is missing", async () => {
       const members = [0, 1, 2].map((at) => ({
         id: `n${at + 1}`,
         peer: `127.0.0.1:${cluster.port + 100 + at}`,
@@ -252,7 +252,7 @@ describe("a local cluster", () => {
       );
     });
 
-    it("of another incarnation: that of a node whose disk was lost", async () => {
+    it("in which one of two nodes has lost its data, and prints a recover command that works", async () => {
       await made(2);
       rmSync(join(cluster.data, "n1"), { recursive: true });
       const sentence = await refused();

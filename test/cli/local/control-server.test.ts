@@ -17,7 +17,7 @@ import {
 } from "../../../src/cli/shared/control-file.ts";
 import { until } from "../../support/until.ts";
 
-describe("the control server", () => {
+describe("the control server of a local cluster", () => {
   const open: ControlServer[] = [];
   afterEach(async () => {
     for (const server of open.splice(0)) await server.close();
@@ -58,7 +58,7 @@ describe("the control server", () => {
     });
   }
 
-  it("refuses whoever has no token, or a wrong one, with a sentence", async () => {
+  it("responds with 401 to a missing or wrong token, or a token in the URL", async () => {
     const { url, token } = await opened();
     expect(token).toMatch(/^[0-9a-f]{32}$/);
     for (const authorization of [
@@ -81,7 +81,7 @@ describe("the control server", () => {
     expect((await ask(url, { Authorization: `Bearer ${token}` })).status).toBe(409);
   });
 
-  it("refuses a Host that is not this machine, whatever else is right", async () => {
+  it("responds with 403 to a non-loopback Host header, even with a valid token", async () => {
     const { url, token } = await opened();
     const { port } = new URL(url);
     const asking = (host: string): Promise<Answer> =>
@@ -99,7 +99,7 @@ describe("the control server", () => {
     }
   });
 
-  it("lets in pages of the nodes only, and says so to their browsers", async () => {
+  it("allows CORS requests only from the origins of the cluster's nodes", async () => {
     const { url, token } = await opened();
     const asking = (origin: string, method = "GET"): Promise<Answer> =>
       ask(url, { Authorization: `Bearer ${token}`, Origin: origin }, { method });
@@ -117,7 +117,7 @@ describe("the control server", () => {
     }
   });
 
-  it("takes the next port where its own is taken", async () => {
+  it("listens on a higher port if its port is in use", async () => {
     const [port = 0] = await freePorts(1);
     const taken = createServer();
     taken.listen(port, "127.0.0.1");
@@ -130,8 +130,8 @@ describe("the control server", () => {
   });
 });
 
-describe("what is asked of a launcher", () => {
-  it("names a node, or the leader, and an action", () => {
+describe("a request to the control server", () => {
+  it("is parsed into a node or the leader and an action, unless its path is invalid", () => {
     expect(readTarget("/v1/local/nodes/n1/kill")).toEqual({ node: "n1", action: "kill" });
     expect(readTarget("/v1/local/leader/kill")).toEqual({ node: "leader", action: "kill" });
     for (const path of [
@@ -144,7 +144,7 @@ describe("what is asked of a launcher", () => {
     }
   });
 
-  it("holds groups of links, and nothing else", () => {
+  it("to cut links is parsed into groups of nodes, unless its body is invalid", () => {
     expect(readLinks('{"groups":[["n1"],["n2"]]}')).toEqual({ groups: [["n1"], ["n2"]], oneWay: false });
     expect(readLinks('{"groups":[],"oneWay":true}')).toEqual({ groups: [], oneWay: true });
     for (const body of [
@@ -162,7 +162,7 @@ describe("what is asked of a launcher", () => {
   });
 });
 
-describe("a rolling restart", () => {
+describe("a rolling restart through the control server", () => {
   let data = "";
   let server: ControlServer;
   beforeEach(async () => {
@@ -179,7 +179,7 @@ describe("a rolling restart", () => {
     writeControlFile(data, server, false);
   }
 
-  it("reports each line as it is said, and the sentence at the end", async () => {
+  it("streams each progress line to the caller, and then the final error", async () => {
     publish((print) => {
       print("one");
       print("two");
@@ -194,7 +194,7 @@ describe("a rolling restart", () => {
     );
   });
 
-  it("is for the owner of control.json only, by POST", async () => {
+  it("requires POST and the token in control.json, which only its owner can read", async () => {
     let asked = 0;
     publish(() => {
       asked++;
@@ -212,7 +212,7 @@ describe("a rolling restart", () => {
     expect(asked).toBe(1);
   });
 
-  it("runs once at a time, and ends when the client hangs up", async () => {
+  it("is refused while another is running, and is aborted when the client disconnects", async () => {
     const heard: AbortSignal[] = [];
     publish((_say, signal) => {
       heard.push(signal);
@@ -228,7 +228,7 @@ describe("a rolling restart", () => {
     await until(() => heard[0]?.aborted === true, "the launcher notices");
   });
 
-  it("is not asked for where control.json is damaged, or another program has the launcher's port", async () => {
+  it("fails if control.json is damaged or has the token of an earlier launcher", async () => {
     publish(() => Promise.resolve(undefined));
     writeControlFile(data, { url: server.url, token: "of an earlier launcher" }, false);
     await expect(requestRestart(data, () => {})).rejects.toThrow(

@@ -1,4 +1,4 @@
-/** What breaks a local cluster, part by part: groups, links, and the id of a new node. */
+/** The parts of `raftally local`: partitions, link proxies, and the ID of a replacement node. */
 
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ import { LinkProxies } from "../../../src/cli/local/link-proxies.ts";
 import { freshId } from "../../../src/cli/local/replace.ts";
 import { until } from "../../support/until.ts";
 
-describe("the links between groups", () => {
+describe("the links that a partition cuts", () => {
   const ids = ["n1", "n2", "n3"];
   const shown = (groups: readonly (readonly string[])[], oneWay = false): string => {
     const ways = waysBetween(groups, { ids, oneWay });
@@ -27,22 +27,22 @@ describe("the links between groups", () => {
     expect(shown([["n1"], ["n2"], ["n3"]])).toBe("n1>n2 n1>n3 n2>n1 n2>n3 n3>n1 n3>n2");
   });
 
-  it("leave a node alone that is in no group, unless there is one group only", () => {
+  it("spare a node that is in no group, unless a single group is given, which is cut off from the rest", () => {
     expect(shown([["n1"], ["n2"]])).toBe("n1>n2 n2>n1");
     expect(shown([["n2"]])).toBe("n2>n1 n2>n3 n1>n2 n3>n2");
     expect(shown([["n2"]], true)).toBe("n2>n1 n2>n3");
     expect(shown([])).toBe("");
   });
 
-  it("are refused for groups that make no sense", () => {
+  it("are refused for an unknown node, a node in two groups, or an empty group", () => {
     expect(shown([["n1"], ["n9"]])).toBeMessage("cut: unknown node", "n9", "n1, n2, n3");
     expect(shown([["n1"], ["n2", "n1"]])).toBeMessage("cut: node twice", "n1");
     expect(shown([["n1"], []])).toBeMessage("cut: empty group");
   });
 });
 
-describe("the id of a newcomer", () => {
-  it("is none that the cluster ever knew, nor one whose files lie about", async () => {
+describe("the ID of a replacement node", () => {
+  it("is higher than that of any current or removed member, and of any leftover file", async () => {
     const member = (id: string) => ({ id, peer: "127.0.0.1:1", api: "http://127.0.0.1:1" });
     const members = ["n1", "n7"].map((id) => ({ ...member(id), incarnation: "a" }));
     const removed = [{ id: "n9", incarnation: "a" }];
@@ -69,7 +69,7 @@ describe("the id of a newcomer", () => {
   });
 });
 
-describe("a link", () => {
+describe("a proxied link between two nodes", () => {
   const servers: Server[] = [];
   const sockets: Socket[] = [];
   let links: LinkProxies | undefined;
@@ -115,7 +115,7 @@ describe("a link", () => {
     return { socket, heard: () => state.heard, ended: () => state.ended };
   }
 
-  it("passes bytes both ways, and counts what was said", async () => {
+  it("passes bytes both ways, and counts the bytes sent", async () => {
     const { port, target } = await pair();
     await echo("b", target);
     const { socket, heard } = await dial(port);
@@ -128,7 +128,7 @@ describe("a link", () => {
     expect(links?.passed({ from: 0, to: 1 })).toBe(5);
   });
 
-  it("once cut breaks what stands and lets nothing through, until it is healed", async () => {
+  it("closes open connections and refuses new ones while it is cut, and works again once healed", async () => {
     const { port, target } = await pair();
     await echo("b", target);
     const standing = await dial(port);
@@ -148,7 +148,7 @@ describe("a link", () => {
     await until(() => healed.heard() === "b:z", "the echo after healing");
   });
 
-  it("ends at once where nobody listens", async () => {
+  it("closes a connection at once if nothing listens at the target", async () => {
     const { port } = await pair();
     const { ended, heard } = await dial(port);
     await until(ended, "the connection ends");

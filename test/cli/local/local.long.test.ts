@@ -56,7 +56,7 @@ function clientAt(place: number): RaftallyClient {
 
 describe("a local cluster with --chaos", () => {
   it(
-    "kills its leader when asked, misses no count, and starts it again when asked",
+    "loses no increment when local kill stops the leader, and restarts the node on local start",
     async () => {
       const launcher = await launch("--chaos");
       expect(await stateOf("n1")).toBe("running");
@@ -153,7 +153,7 @@ describe("a local cluster with --chaos", () => {
   );
 
   it(
-    "wipes a node and puts a new one in its place, also in the next start",
+    "replaces a wiped node with a new node, which is still a member after a cluster restart",
     async () => {
       const launcher = await launch("--chaos");
       await clientAt(0).increment("k", { by: 7n });
@@ -195,7 +195,7 @@ describe("a local cluster with --chaos", () => {
   );
 
   it(
-    "is asked over HTTP with a token that only the owner of the directory and the nodes' page can read",
+    "serves its HTTP control API with a token from control.json or /v1/control, and streams node states",
     async () => {
       const launcher = await launch("--chaos", "--nodes", "2");
       const { url, token } = cluster.door();
@@ -274,7 +274,7 @@ describe("a local cluster with --chaos", () => {
   );
 
   it(
-    "pauses and resumes, restarts, and refuses what makes no sense now",
+    "pauses, resumes and restarts nodes, and refuses actions that do not fit a node's state",
     async () => {
       const launcher = await launch("--chaos");
       const lead = await cluster.leader();
@@ -326,7 +326,7 @@ describe("a local cluster with --chaos", () => {
   );
 
   it(
-    "stops with a node paused, another killed, and with a wipe under way, which the next start ends",
+    "stops cleanly with paused, killed or half-replaced nodes, and completes the replacement at the next start",
     async () => {
       const first = await launch("--chaos");
       await clientAt(0).increment("k");
@@ -378,7 +378,7 @@ describe("a local cluster with --chaos", () => {
 
 describe("a local cluster without --chaos", () => {
   it(
-    "has no proxies, no control server, and no page that knows of one",
+    "refuses raftally local, and gives its nodes no link proxies or control URL",
     async () => {
       const launcher = await launch("--nodes", "2");
       expect(JSON.parse(readFileSync(join(cluster.data, "control.json"), "utf8"))).not.toHaveProperty(
@@ -404,7 +404,7 @@ describe("a local cluster without --chaos", () => {
     PROCESS_MS,
   );
 
-  it("is needed at all", async () => {
+  it("makes raftally local exit with 2 if it has never been started", async () => {
     expect(await local("heal")).toMatchObject({
       exitCode: 2,
       error: expect.toBeMessage("local: no cluster", cluster.data),

@@ -1,4 +1,4 @@
-/** `raftally rolling-restart`: a real local cluster under load, and what keeps it from being restarted. */
+/** `raftally rolling-restart` on a real local cluster: under load, and when it must refuse or abort. */
 
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -75,7 +75,7 @@ describe("a rolling restart", () => {
     await stop(launcher);
   }, 120_000);
 
-  it("is refused while a node is down, and stops none", async () => {
+  it("is refused while a node does not respond, and stops no node", async () => {
     const launcher = await cluster.launch();
     const [n1 = 0, n2 = 0, n3 = 0] = cluster.pids();
     process.kill(n2, "SIGSTOP");
@@ -90,7 +90,7 @@ describe("a rolling restart", () => {
     // The launcher waits ten times as long as the slowest node took to start.
   }, 400_000);
 
-  it("waits for a node that is slow to answer, and says so", async () => {
+  it("waits for a node that responds late, and reports the wait", async () => {
     const launcher = await cluster.launch();
     const [, n2 = 0] = cluster.pids();
     process.kill(n2, "SIGSTOP");
@@ -102,7 +102,7 @@ describe("a rolling restart", () => {
     await stop(launcher);
   }, 120_000);
 
-  it("ends at the first node that does not come back, and leaves the others alone", async () => {
+  it("aborts at the first node that fails to restart, and leaves the other nodes running", async () => {
     const launcher = await cluster.launch();
     const [, follower = ""] = await launcher.until(/(n\d) +follower/);
     const path = join(cluster.data, follower, "identity.json");
@@ -126,7 +126,7 @@ describe("a rolling restart", () => {
     await stop(launcher);
   }, 120_000);
 
-  it("ends after the node under way when whoever asked goes away, and with the cluster when that is stopped", async () => {
+  it("stops after the current node if the command is interrupted, and fails if the cluster is stopped", async () => {
     const launcher = await cluster.launch();
     const first = start(["rolling-restart", ...where()]);
     await first.until(/^n\d \(follower\)/m);
@@ -140,7 +140,7 @@ describe("a rolling restart", () => {
     expect((await second.ended).exitCode).toBe(1);
   }, 120_000);
 
-  it("leaves out a node that was removed from the cluster, which does not hold up the next start either", async () => {
+  it("skips a removed member and a node that another process runs, and the cluster still starts afterwards", async () => {
     const launcher = await cluster.launch();
     const [, follower = ""] = await launcher.until(/(n\d) +follower/);
     const removed = await run(["member", "remove", follower, "--url", cluster.urls.join(",")]);
@@ -192,7 +192,7 @@ describe("a rolling restart", () => {
     await stop(again);
   }, 120_000);
 
-  it("is refused where no launcher runs: none ever did, it was stopped, or it was killed", async () => {
+  it("is refused if the local cluster was never started, was stopped, or was killed", async () => {
     const none = await run(["rolling-restart", ...where()]);
     expect(none).toMatchObject({ exitCode: 2, out: "" });
     expect(none.error).toBeMessage("rolling restart: no cluster", cluster.data);
@@ -211,7 +211,7 @@ describe("a rolling restart", () => {
   }, 120_000);
 });
 
-describe("waiting for a node", () => {
+describe("a rolling restart with an unresponsive node", () => {
   /** n1 leads, and n2 is silent for its first questions. */
   async function pair(silentFor: number, state: ChildState): Promise<readonly Restartable[]> {
     const made: Restartable[] = [];
@@ -248,7 +248,7 @@ describe("waiting for a node", () => {
     return made;
   }
 
-  it("lasts as long as it may be busy, and ends at once where it is known not to come back", async () => {
+  it("retries while the node's process runs, and gives up at once if the process is gone", async () => {
     const said: string[] = [];
     const signal = new AbortController().signal;
     const restarted = await restartAll({

@@ -1,4 +1,4 @@
-/** The files of `--tls-cert`, `--tls-key` and `--tls-ca`: what is refused, and how a change is taken over. */
+/** Validation and reloading of the files of `--tls-cert`, `--tls-key` and `--tls-ca`. */
 
 import { generateKeyPairSync } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -38,15 +38,15 @@ async function refusal(pair: Pair): Promise<string> {
   );
 }
 
-describe("a certificate", () => {
-  it("is read with the moment of its end", async () => {
+describe("a TLS certificate", () => {
+  it("is loaded with its expiry time", async () => {
     const ends = new Date(Math.ceil(Date.now() / 1_000) * 1_000 + 90_000);
     const pair = AUTHORITY.issue({ ends });
     write(pair);
     expect(await readCertificate(files(), Date.now())).toEqual({ ...pair, expiresMs: ends.getTime() });
   });
 
-  it("is refused with a sentence that says what to do", async () => {
+  it("is refused with a specific error if it is unreadable, expired, not yet valid or has an unusable key", async () => {
     const [good, other] = [AUTHORITY.issue(), AUTHORITY.issue()];
     const locked = generateKeyPairSync("ec", {
       namedCurve: "P-256",
@@ -78,7 +78,7 @@ describe("a certificate", () => {
   });
 });
 
-it("takes changed files over, and keeps the old certificate while they do not fit", async () => {
+it("reloads changed certificate files, and keeps the old certificate while the key does not match", async () => {
   const [first, second, third] = [AUTHORITY.issue(), AUTHORITY.issue(), AUTHORITY.issue()];
   write(first);
   const used: Certificate[] = [];
@@ -101,7 +101,7 @@ it("takes changed files over, and keeps the old certificate while they do not fi
   expect(new Set(problems).size).toBe(problems.length);
 });
 
-describe("the names of a certificate", () => {
+describe("the host names n1.example, *.nodes.example and 10.0.0.1 in a certificate", () => {
   const certificate = AUTHORITY.issue({ names: ["n1.example", "*.nodes.example", "10.0.0.1"] });
 
   it.each([

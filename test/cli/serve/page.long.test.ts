@@ -35,8 +35,8 @@ function clone(): void {
   }
 }
 
-describe("the page that a launcher builds", () => {
-  it("is built where it is missing, whole, and nothing is left beside it", async () => {
+describe("the dashboard build at startup", () => {
+  it("is created if it is missing, and two concurrent builds leave no temporary files", async () => {
     clone();
     expect(hasPage(root)).toBe(false);
     await Promise.all([build(), build()]);
@@ -71,13 +71,13 @@ describe("the page that a launcher builds", () => {
     expect(readdirSync(join(root, "dist"))).toEqual(["dashboard"]);
   }, 180_000);
 
-  it("is done without where Vite is not installed, in one sentence", async () => {
+  it("is skipped with a warning if Vite is not installed", async () => {
     writeFileSync(join(root, "vite.config.ts"), "");
     await build();
     expect(said).toEqual([expect.toBeMessage("dashboard: no vite")]);
   });
 
-  it("is done without where building fails, and says why", async () => {
+  it("warns with the cause if it fails, and leaves no partial output", async () => {
     clone();
     rmSync(join(root, "vite.config.ts"));
     writeFileSync(join(root, "vite.config.ts"), "throw new Error('no such luck');");
@@ -87,27 +87,27 @@ describe("the page that a launcher builds", () => {
     expect(existsSync(join(root, "dist/dashboard"))).toBe(false);
   }, 180_000);
 
-  it("is not asked for in an installed package, which brings its own", async () => {
+  it("is not attempted in an installed package, which ships the dashboard", async () => {
     await build();
     expect(said).toEqual([]);
     expect(readdirSync(root)).toEqual([]);
   });
 });
 
-describe("what a node is told of its page", () => {
-  it("is where the build puts it", () => {
+describe("the dashboard options of a node", () => {
+  it("point to the build directory dist/dashboard", () => {
     expect(pageOptions({}, "127.0.0.1")).toEqual({
       directory: join(REPOSITORY, "dist/dashboard"),
       beyondLoopback: false,
     });
   });
 
-  it("says whether other machines may reach the node", () => {
+  it("record whether the node listens beyond loopback", () => {
     expect(pageOptions({}, "0.0.0.0").beyondLoopback).toBe(true);
     expect(pageOptions({}, "localhost").beyondLoopback).toBe(false);
   });
 
-  it("names the control server that a launcher has put into the environment", () => {
+  it("include the control server's URL and token from the environment", () => {
     const environment = { RAFTALLY_CONTROL_URL: "http://127.0.0.1:4200", RAFTALLY_CONTROL_TOKEN: "secret" };
     expect(pageOptions(environment, "127.0.0.1").control).toEqual({
       url: "http://127.0.0.1:4200",
@@ -119,7 +119,7 @@ describe("what a node is told of its page", () => {
     [{ RAFTALLY_CONTROL_URL: "http://127.0.0.1:4200" }],
     [{ RAFTALLY_CONTROL_TOKEN: "secret" }],
     [{ RAFTALLY_CONTROL_URL: "nonsense", RAFTALLY_CONTROL_TOKEN: "secret" }],
-  ])("names none where it is not whole: %j", (environment) => {
+  ])("omit the control server if its variables are incomplete or invalid: %j", (environment) => {
     expect(pageOptions(environment, "127.0.0.1").control).toBeUndefined();
   });
 });

@@ -54,7 +54,7 @@ async function serve(bytes: Buffer): Promise<Served> {
   return Object.assign(served, { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
 }
 
-it("makes, tries and hands on a backup each time, keeps the latest, and says when the next is due", async () => {
+it("backup --every verifies each backup, runs --then, keeps the newest, and continues after a corrupt download", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
   const { file } = await oldBackup(directory.path, 40);
@@ -96,7 +96,7 @@ it("makes, tries and hands on a backup each time, keeps the latest, and says whe
   expect(await readBackup(join(folder, kept[0] ?? ""))).toMatchObject({ counters: 2 });
 });
 
-it("keeps no more of them where none can be handed on", async () => {
+it("backup --every keeps only --keep backups even if the --then command always fails", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
   const { file } = await oldBackup(directory.path, 40);
@@ -117,7 +117,7 @@ it("keeps no more of them where none can be handed on", async () => {
   expect(kept).toHaveLength(2);
 });
 
-it("uses a rotated secret, and keeps it while its file is unreadable", async () => {
+it("backup --every picks up a rotated secret, and keeps using it while its file is unreadable", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
   const { file } = await oldBackup(directory.path, 1);
@@ -141,7 +141,7 @@ it("uses a rotated secret, and keeps it while its file is unreadable", async () 
   expect(await laterCredentials()).toBe(`Bearer ${operatorToken(second)}`);
 });
 
-it("reads a secret from a named pipe only once", async () => {
+it("backup --every reads a secret from a named pipe only once", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
   const { file } = await oldBackup(directory.path, 1);
@@ -158,7 +158,7 @@ it("reads a secret from a named pipe only once", async () => {
   expect(credentials.slice(0, 2)).toEqual(Array(2).fill(`Bearer ${operatorToken(secret)}`));
 });
 
-it("passes over what a wrong clock has dated, clears away what a killed one left, and ends while a command hangs", async () => {
+it("backup --every ignores future-dated backups, removes stale partial files, and stops while --then hangs", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
   const { file } = await oldBackup(directory.path, 40);
@@ -185,7 +185,7 @@ it("passes over what a wrong clock has dated, clears away what a killed one left
   expect(await ended).toBe(0);
 });
 
-it("says of a copy of a node that is not ready that it may lack counts, and leaves nothing beside it", async () => {
+it("backup warns that a node that is not ready may lack writes, and leaves no temporary files", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
   const { file } = await oldBackup(directory.path, 40);
@@ -203,7 +203,7 @@ it("says of a copy of a node that is not ready that it may lack counts, and leav
   expect(readdirSync(folder).toSorted()).toEqual(["a.backup", "b.backup"]);
 });
 
-it("says that a file cannot hold backups", async () => {
+it("backup --every exits with 1 if its target is a file instead of a directory", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
   const { file } = await oldBackup(directory.path, 1);
@@ -219,7 +219,7 @@ it("says that a file cannot hold backups", async () => {
 it.each([
   ["--keep", "2"],
   ["--then", "true"],
-])("wants --every with %s", async (...option) => {
+])("backup refuses %s without --every", async (...option) => {
   const { exitCode, error } = await raftally(["backup", "shop.backup", ...option]);
   expect([exitCode, error]).toEqual([2, expect.stringContaining("--keep and --then need --every")]);
 });

@@ -14,15 +14,15 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-describe("the secrets that count", () => {
-  it("are all that have counted, while there is a next one", () => {
+describe("the accepted cluster secrets", () => {
+  it("include the old and the new secret until the next secret is removed", () => {
     const both = acceptedSecrets([OLD], OLD, NEW);
     expect(both).toEqual([OLD, NEW]);
     expect(acceptedSecrets(both, NEW, NEW)).toEqual([NEW, OLD]);
     expect(acceptedSecrets([NEW, OLD], NEW, undefined)).toEqual([NEW]);
   });
 
-  it("follow their files, and stay as they are while a file cannot be used", async () => {
+  it("are reloaded from their files during a rotation, and stay unchanged while a file is invalid", async () => {
     const file = (name: string): string => join(directory, name);
     writeFileSync(file("secret"), `${OLD}\n`);
     const problems: string[] = [];

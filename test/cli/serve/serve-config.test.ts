@@ -39,7 +39,7 @@ const REMOTE = `${BASE} --members n1=10.0.0.1:4100@http://10.0.0.1:4000,n2=10.0.
 describe("the configuration of a node that joins", () => {
   const JOIN = "--join 127.0.0.1:4100 --listen 127.0.0.1:4003 --listen-peer 127.0.0.1:4103";
 
-  it("names only the node itself, and neither needs a cluster id nor members", async () => {
+  it("lists only the node itself as a member, and needs neither --cluster-id nor --members", async () => {
     const { id, clusterId, members, join } = config(`--id n4 ${JOIN}`);
     expect([id, clusterId]).toEqual(["n4", undefined]);
     expect(members).toEqual([{ id: "n4", peer: "127.0.0.1:4103", api: "http://127.0.0.1:4003" }]);
@@ -50,7 +50,7 @@ describe("the configuration of a node that joins", () => {
     ]);
   });
 
-  it("takes its name from the first part of the host name", () => {
+  it("takes its default ID from the first label of the host name", () => {
     expect(config(JOIN, {}, "Raftally-3.raftally.default.svc").id).toBe("raftally-3");
     expect(config("--discover dns:peers:4100", {}, "pod-7").id).toBe("pod-7");
   });
@@ -63,14 +63,14 @@ describe("the configuration of a node that joins", () => {
     ]);
   });
 
-  it("makes the cluster where the list of members names it, and joins where it does not", () => {
+  it("bootstraps if --members lists the node, and joins otherwise", () => {
     expect(config(`${LOCAL} --join 127.0.0.1:4100`).join).toBeUndefined();
     expect(config(`${LOCAL.replace("--id n1", "--id n9")} ${JOIN}`).join).toBeDefined();
   });
 });
 
 describe("the configuration of a node", () => {
-  it("says in its own row of the members where it is reached now", () => {
+  it("overrides the node's own entry in --members with --advertise and --advertise-peer", () => {
     const moved = config(`${LOCAL} --advertise http://127.0.0.1:9 --advertise-peer 127.0.0.1:8`);
     expect(moved.members).toEqual([
       { id: "n1", peer: "127.0.0.1:8", api: "http://127.0.0.1:9" },
@@ -78,19 +78,19 @@ describe("the configuration of a node", () => {
     ]);
   });
 
-  it("removes nobody by itself unless it is told to", () => {
+  it("removes no member automatically unless --autoremove-after is set", () => {
     expect(config(BASE).autoremoveMs).toBeUndefined();
     const told = config(`${BASE} --autoremove-after 24h --wanted-voters 5`);
     expect([told.autoremoveMs, told.wantedVoters]).toEqual([86_400_000, 5]);
   });
 
-  it("is a cluster of its own without members", () => {
+  it("describes a one-node cluster if --members is omitted", () => {
     expect(config(`${BASE} --listen 127.0.0.1:7000 --listen-peer 127.0.0.1:7100`).members).toEqual([
       { id: "n1", peer: "127.0.0.1:7100", api: "http://127.0.0.1:7000" },
     ]);
   });
 
-  it("takes what clients are sent to from --advertise", () => {
+  it("takes the URL for client redirects from --advertise", () => {
     expect(config(`${BASE} --advertise https://count.example/`).members[0]?.api).toBe(
       "https://count.example",
     );
@@ -121,7 +121,7 @@ describe("the configuration of a node", () => {
     expect(() => config(`${LOCAL} --next-secret-file ${file}`)).toThrow(UsageError);
   });
 
-  it("keeps a secret to its last character, as nodes that run have it, and shows what may be a slip", () => {
+  it("keeps a secret with stray quotes, white space or UTF-16 unchanged, but warns about it", () => {
     const secret = "a-long-enough-secret";
     const told = (text: string): ServeConfig => config(REMOTE, { RAFTALLY_SECRET: text });
     expect(told(secret).warnings).toEqual([]);
@@ -156,13 +156,13 @@ describe("the configuration of a node", () => {
     `${REMOTE} --secret 0123456789abcdef --secret-file /nowhere`,
     `${REMOTE} --secret-file /nowhere/at/all`,
     `${LOCAL} --election-timeout 100ms`,
-  ])("refuses `%s`", (line) => {
+  ])("refuses the incomplete or contradictory flags `%s`", (line) => {
     expect(refusal(line)).toBeMessage(`serve ${line}`.trim());
   });
 });
 
-describe("the ways on which peers are reached", () => {
-  it("are pairs of addresses, by flag or variable", () => {
+describe("the peer address overrides of --dial", () => {
+  it("are parsed as pairs of addresses from the flag or RAFTALLY_DIAL", () => {
     const ways = "10.0.0.2:4100=192.0.2.1:9100,[::1]:4100=localhost:1";
     const expected = [
       ["10.0.0.2:4100", "192.0.2.1:9100"],
@@ -180,11 +180,11 @@ describe("the ways on which peers are reached", () => {
     "n2=127.0.0.1:1",
     "127.0.0.1:1=127.0.0.1:2=127.0.0.1:3",
     "127.0.0.1:1=127.0.0.1:2=",
-  ])("are not %s", (ways) => {
+  ])("are refused if malformed: %s", (ways) => {
     expect(refusal(`${LOCAL} --dial ${ways}`)).toBeMessage("invalid --dial", `"${ways}"`);
   });
 
-  it("are one for each address, and need a secret like any address that others reach", () => {
+  it("are refused with two targets for one address, or with a non-loopback target and no secret", () => {
     expect(refusal(`${LOCAL} --dial 127.0.0.1:1=127.0.0.1:2,127.0.0.1:1=127.0.0.1:3`)).toBeMessage(
       "--dial with two targets",
       "127.0.0.1:1",

@@ -38,8 +38,8 @@ function lineOf(node: Running, message: string): Line | undefined {
   return linesOf(node).find(({ msg }) => msg === message);
 }
 
-describe("every line of a node's log", () => {
-  it("says which node, and what it is in which term as soon as it takes part", async () => {
+describe("a node's log", () => {
+  it("has the node ID, role and term on its lines, without duplicate fields", async () => {
     const node = serve();
     await node.until(/"event":"leader"/);
     await node.until(/"msg":"ready"/);
@@ -51,7 +51,7 @@ describe("every line of a node's log", () => {
     for (const line of linesOf(node)) expect(Object.keys(line)).toEqual([...new Set(Object.keys(line))]);
   });
 
-  it("about a request bears its id", async () => {
+  it("records each request with its X-Request-Id at the debug level", async () => {
     const node = serve("--log-level", "debug");
     await node.until(/"msg":"ready"/);
     await node.until(/"event":"leader"/);
@@ -79,7 +79,7 @@ describe("every line of a node's log", () => {
     expect((await node.ended).exitCode).toBe(0);
   });
 
-  it("does not name requests unless asked to", async () => {
+  it("omits requests at the default level", async () => {
     const node = serve();
     await node.until(/"msg":"ready"/);
     await fetch(`${url()}/livez`);
@@ -89,7 +89,7 @@ describe("every line of a node's log", () => {
   });
 });
 
-describe("a log that nobody reads", () => {
+describe("a node whose log output is not read", () => {
   /** More log than a pipe and the node's own memory take. */
   async function flood(): Promise<void> {
     const target = `${url()}/livez?verbose=`.padEnd(540, "x");
@@ -110,7 +110,7 @@ describe("a log that nobody reads", () => {
     return Number(/^raftally_log_lines_dropped_total (\d+)$/m.exec(text)?.[1]);
   }
 
-  it("holds no request up, and says what is missing once it is read again", async () => {
+  it("keeps serving requests, and reports the number of dropped lines once reading resumes", async () => {
     const node = serve("--log-level", "debug");
     await node.until(/"event":"leader"/);
     expect([await count(), await dropped()]).toEqual([1, 0]);
@@ -134,7 +134,7 @@ describe("a log that nobody reads", () => {
     ).toBe("stopped");
   });
 
-  it("does not keep a node from stopping, nor does a reader that has gone", async () => {
+  it("keeps serving and stops cleanly after the reader closes the pipe", async () => {
     const node = serve("--log-level", "debug");
     await node.until(/"event":"leader"/);
     node.child.stdout?.destroy();
@@ -147,7 +147,7 @@ describe("a log that nobody reads", () => {
   });
 });
 
-it("a line on a terminal is the message, then the rest", () => {
+it("formats a log line for a terminal as time, level and message, followed by the other fields", () => {
   const line = {
     level: "info",
     time: "2026-11-21T07:51:33.263Z",

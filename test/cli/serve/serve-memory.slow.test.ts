@@ -44,8 +44,8 @@ function youngSpaces(flags: readonly string[]): { readonly main: number; readonl
   };
 }
 
-describe("memory of a process that serves", () => {
-  it("is kept by flags that this V8 knows", () => {
+describe("the V8 heap of a node", () => {
+  it("is configured only with flags that this V8 version knows", () => {
     const known = execFileSync(process.execPath, ["--v8-options"], { encoding: "utf8" });
     for (const flag of [
       ...NODE_FLAGS,
@@ -57,7 +57,7 @@ describe("memory of a process that serves", () => {
     }
   });
 
-  it("has room for young objects in the front end, and little of it in the other threads", () => {
+  it("has a large young generation in the HTTP thread, and a small one in the other threads", () => {
     const frontEnd = youngSpaces(AMPLE.frontEndFlags);
     expect(frontEnd.thread).toBeGreaterThan(16);
     expect(frontEnd.thread).toBeLessThanOrEqual(64);
@@ -72,7 +72,7 @@ describe("a memory limit", () => {
     [512, 52, 26],
     [1_024, 128, 64],
     [8_192, 128, 64],
-  ])("of %i MiB gives the sizes of the manual", (limit, cache, log) => {
+  ])("of %i MiB gives the documented sizes of the counter cache and the log cache", (limit, cache, log) => {
     const { cacheBytes, raft, warning } = planMemory(DEFAULTS, limit * MIB);
     expect([cacheBytes, raft.cachedBytesMax].map((bytes) => Math.round(bytes / MIB))).toEqual([cache, log]);
     expect(warning).toBeUndefined();
@@ -89,7 +89,7 @@ describe("a memory limit", () => {
     },
   );
 
-  it("gives way to --memory-mb and --cache-mb", () => {
+  it("is overridden by --memory-mb and --cache-mb", () => {
     expect(planMemory({ ...DEFAULTS, memoryMb: 512 }, 256 * MIB)).toEqual(planMemory(DEFAULTS, 512 * MIB));
     expect(planMemory({ ...DEFAULTS, cacheMb: 24 }, 384 * MIB)).toMatchObject({
       cacheBytes: 24 * MIB,
@@ -97,7 +97,7 @@ describe("a memory limit", () => {
     });
   });
 
-  it("is shared by the front-end threads", () => {
+  it("is divided among the HTTP threads", () => {
     expect(planMemory({ ...DEFAULTS, httpThreads: 2 }, 1_024 * MIB).frontEndFlags).toEqual([
       "--max-semi-space-size=16",
     ]);

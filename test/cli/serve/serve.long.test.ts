@@ -42,7 +42,7 @@ async function stop(node: Running): Promise<void> {
 }
 
 describe("raftally serve", () => {
-  it("logs JSON lines, stops with 0 on SIGTERM, and goes on with every count", async () => {
+  it("logs JSON lines, exits with 0 on SIGTERM, and keeps its counters after a restart", async () => {
     const first = await ready();
     const incremented = await run(["incr", "k", "--by", "9223372036854775807", "--url", url()]);
     expect(incremented.out).toBe("9223372036854775807\n");
@@ -57,7 +57,7 @@ describe("raftally serve", () => {
     await stop(second);
   });
 
-  it("gives the state machine the memory that follows from the limit, unless --cache-mb sets it", async () => {
+  it("sizes the counter cache from the memory limit, unless --cache-mb sets it", async () => {
     const probe = `
       import { writeSync } from "node:fs";
       import { workerData } from "node:worker_threads";
@@ -76,7 +76,7 @@ describe("raftally serve", () => {
     }
   });
 
-  it("lives but is not ready while it waits for the other members, and can be stopped then", async () => {
+  it("is live but not ready while it waits for the other members, and stops cleanly in that state", async () => {
     const members = [
       `n1=127.0.0.1:${port + 100}@${url()}`,
       `n2=127.0.0.1:${port + 101}@http://127.0.0.1:${port + 1}`,
@@ -162,7 +162,7 @@ describe("raftally serve", () => {
     await stop(node);
   });
 
-  it("refuses to begin a cluster of one again where its founder was wiped, until told to make a new one", async () => {
+  it("refuses to bootstrap a one-node cluster in an empty or wiped directory without --new-cluster", async () => {
     const own = ["--members", `n1=127.0.0.1:${port + 100}@${url()}`];
     const unheardOf = await run(flags());
     expect([unheardOf.exitCode, unheardOf.error]).toEqual([
@@ -184,7 +184,7 @@ describe("raftally serve", () => {
     }
   });
 
-  it("goes on with --new-cluster left on its command line, and warns of it", async () => {
+  it("ignores --new-cluster with a warning if the directory already has data", async () => {
     await stop(await ready());
     const again = start(founding());
     await again.until(/--new-cluster was ignored/);
@@ -192,7 +192,7 @@ describe("raftally serve", () => {
     await stop(again);
   });
 
-  it("exits with 1 and says why in the log when something breaks inside", async () => {
+  it("exits with 1 and logs a fatal line after an uncaught exception", async () => {
     const code = 'process.on("SIGUSR2", () => { throw new Error("something broke") })';
     const node = await ready({ node: ["--import", `data:text/javascript,${encodeURIComponent(code)}`] });
     node.child.kill("SIGUSR2");

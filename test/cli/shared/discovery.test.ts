@@ -10,24 +10,24 @@ function finder(options: Partial<DiscoveryOptions>): () => Promise<readonly stri
   return discovery({ ...nothing, ...options });
 }
 
-describe("the addresses that a joining node asks", () => {
-  it("are those that it was told, once each, in their order", async () => {
+describe("the seed addresses of a joining node", () => {
+  it("are the --join addresses in their order, without duplicates", async () => {
     expect(await finder({ join: [B, A, B] })()).toEqual(["10.0.0.2:4100", "10.0.0.1:4100"]);
   });
 
-  it("are all addresses of a name, with the port that was told, IPv6 ones in brackets", async () => {
+  it("are all DNS results of --discover with its port, with IPv6 addresses in brackets", async () => {
     const lookup = async () => ["10.0.0.1", "fd00::2"];
     expect(await finder({ discover: PEERS, lookup })()).toEqual(["10.0.0.1:4100", "[fd00::2]:4100"]);
   });
 
-  it("are looked up anew each time", async () => {
+  it("are looked up in DNS again for each attempt", async () => {
     const answers = [["10.0.0.1"], ["10.0.0.1", "10.0.0.2"]];
     const find = finder({ discover: PEERS, lookup: async () => answers.shift() ?? [] });
     expect(await find()).toEqual(["10.0.0.1:4100"]);
     expect(await find()).toEqual(["10.0.0.1:4100", "10.0.0.2:4100"]);
   });
 
-  it("do not include the node's own, by whichever address of this machine it is known", async () => {
+  it("exclude the node's own address on any local interface", async () => {
     const lookup = async () => ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
     const everywhere = { host: "0.0.0.0", port: 4100 };
     const interfaces = () => ["127.0.0.1", "10.0.0.2"];
@@ -46,12 +46,12 @@ describe("the addresses that a joining node asks", () => {
     expect(await finder({ join, own, interfaces })()).toEqual(["127.0.0.1:4100", "127.0.0.2:4103"]);
   });
 
-  it("are found by the system's own way of resolving names", async () => {
+  it("are resolved by the system resolver by default", async () => {
     const find = finder({ discover: { name: "localhost", port: 4100 } });
     expect(await find()).toContain("127.0.0.1:4100");
   });
 
-  it("are only the known ones while the name cannot be looked up, and a failure if there are none", async () => {
+  it("fall back to --join if the DNS lookup fails, and cause an error without --join", async () => {
     const lookup = () => Promise.reject(Object.assign(new Error("getaddrinfo"), { code: "ENOTFOUND" }));
     expect(await finder({ join: [A], discover: PEERS, lookup })()).toEqual(["10.0.0.1:4100"]);
     await expect(finder({ discover: PEERS, lookup })()).rejects.toThrow(

@@ -13,7 +13,7 @@ import { start } from "../processes.ts";
 
 let directory = "";
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), "raftally-outlet-"));
+  directory = mkdtempSync(join(tmpdir(), "raftally-log-writer-"));
 });
 afterEach(() => rmSync(directory, { recursive: true, maxRetries: 5 }));
 
@@ -21,9 +21,9 @@ afterEach(() => rmSync(directory, { recursive: true, maxRetries: 5 }));
 const WRITER = `
   import { existsSync, writeFileSync } from "node:fs";
   import { LogWriter } from ${JSON.stringify(new URL("../../../src/cli/shared/log-writer.ts", import.meta.url).href)};
-  const outlet = new LogWriter(1, (lines) => "missing " + lines + "\\n");
-  for (let line = 0; line < 10_000; line++) outlet.write(String(line).padStart(99, ".") + "\\n");
-  writeFileSync(process.env.REPORT, String(outlet.dropped));
+  const writer = new LogWriter(1, (lines) => "missing " + lines + "\\n");
+  for (let line = 0; line < 10_000; line++) writer.write(String(line).padStart(99, ".") + "\\n");
+  writeFileSync(process.env.REPORT, String(writer.dropped));
   if (process.env.LEAVE !== undefined) {
     const waiting = setInterval(() => existsSync(process.env.LEAVE) && clearInterval(waiting), 10);
   }
@@ -66,14 +66,14 @@ async function write(
 }
 
 describe("the output of a long-running command", () => {
-  it("arrives to its last line where it is read, but for what was said to be missing", async () => {
+  it("reaches a reader up to the last line, except for lines that are counted as dropped", async () => {
     const { dropped, out } = await write('"$@" | cat', "beginning");
     const lines = out.trimEnd().split("\n");
     expect(lines.filter((line) => !line.startsWith("missing")).length + dropped).toBe(10_000);
     expect(lines.at(-1)).toMatch(/\.9999$/);
   });
 
-  it("is dropped in the middle where nobody reads, and that is said in its place", async () => {
+  it("drops the middle lines if it is not read, and puts their count in the gap", async () => {
     const { dropped, out } = await write('"$@"', "report");
     const lines = out.trimEnd().split("\n");
     const at = lines.indexOf(`missing ${dropped}`);
@@ -83,12 +83,12 @@ describe("the output of a long-running command", () => {
     expect(numbers).toEqual([...first, ...last]);
   });
 
-  it("does not wait for room on a full disk", async () => {
+  it("drops lines instead of blocking on a full disk", async () => {
     const { dropped } = await write('"$@" > /dev/full', "beginning");
     expect(dropped).toBeGreaterThan(5_000);
   });
 
-  it("does not wait for a terminal that was stopped with Ctrl-S", async (context) => {
+  it("drops lines instead of blocking on a terminal that was stopped with Ctrl-S", async (context) => {
     requires(context, "terminal");
     const onTerminal = `script -qec '"$NODE" --input-type=module --eval "$WRITER"' /dev/null`;
     const { dropped } = await write(onTerminal, "report");
@@ -96,7 +96,7 @@ describe("the output of a long-running command", () => {
   });
 });
 
-it("a local cluster runs and stops while nobody reads what it says", async () => {
+it("a local cluster starts and stops while its stdout and stderr pipes are full", async () => {
   const port = await freePortRange(1);
   const full = 'timeout 0.2 cat /dev/zero; timeout 0.2 cat /dev/zero >&2; exec "$@"';
   const options = ["--nodes", "1", "--port", String(port), "--data", directory];

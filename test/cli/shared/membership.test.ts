@@ -11,26 +11,26 @@ import { member } from "../member-samples.ts";
 
 const THREE = [member("n1", { leads: true }), member("n2"), member("n3")];
 
-describe("what a cluster bears", () => {
+describe("the fault tolerance of a cluster", () => {
   it.each([
     [1, "1 voter, none may fail"],
     [2, "2 voters, none may fail"],
     [3, "3 voters, 1 may fail"],
     [4, "4 voters, 1 may fail"],
     [5, "5 voters, 2 may fail"],
-  ])("is the minority of its %i voters", (count, text) => {
+  ])("is the largest minority of its %i voters, ignoring learners", (count, text) => {
     const members = Array.from({ length: count }, (_, at) => member(`n${at + 1}`));
     expect(formatTolerance(faultTolerance([...members, member("n9", { role: "learner" })]))).toBe(text);
   });
 
-  it("is, while the voters change, that of the ones to come", () => {
+  it("is computed from the new voters during a membership change", () => {
     const changing = [...THREE, member("n4", { role: "joining" }), member("n5", { role: "joining" })];
     expect(faultTolerance(changing)).toEqual({ voters: 5, mayFail: 2, reachable: 5 });
   });
 });
 
 describe("the list of members", () => {
-  it("shows who leads, who is not reached, and what follows from that", () => {
+  it("shows the leader, an unreachable voter, and the remaining fault tolerance", () => {
     const members = [...THREE.slice(0, 2), member("n3", { reachable: false, match: 90 })];
     expect(formatMembership(members)).toEqual([
       "member  role          reached  holds  url                   peer address",
@@ -42,7 +42,7 @@ describe("the list of members", () => {
     ]);
   });
 
-  it("shows how far a newcomer is, and a change of the voters that is under way", () => {
+  it("shows a learner's catch-up progress, and a membership change in progress", () => {
     const newcomer = member("n4", { role: "learner", catchUp: { percent: 62.4, msLeft: 3_600 } });
     const lines = formatMembership([...THREE, newcomer, member("n5", { role: "joining" })]);
     expect(lines[4]).toContain("n4      learner       yes, 62 %");
@@ -54,8 +54,8 @@ describe("the list of members", () => {
   });
 });
 
-describe("a change of the voters that nobody leads", () => {
-  it("names the way out, and only then", () => {
+describe("the member list during a membership change", () => {
+  it("suggests raftally recover only if there is no leader", () => {
     const joint = (leads: boolean): string =>
       formatMembership([member("n1", { leads }), member("n2", { role: "joining", reachable: false })]).join(
         "\n",
@@ -69,8 +69,8 @@ describe("a change of the voters that nobody leads", () => {
   });
 });
 
-describe("the progress of a newcomer", () => {
-  it("is a percentage, and a time where one can be told", () => {
+describe("the catch-up progress of a joining node", () => {
+  it("is shown as a percentage, with the remaining time if it is known", () => {
     const at = (percent: number, msLeft?: number): string | undefined =>
       formatCatchUp(member("n4", { catchUp: { percent, msLeft } }));
     expect(at(0)).toBeMessage("catching up, without a time", "n4", "0 %");
@@ -79,33 +79,33 @@ describe("the progress of a newcomer", () => {
     expect(formatCatchUp(member("n4", { reachable: false }))).toBeMessage("unreachable", "n4");
   });
 
-  it("counts in seconds, then minutes, then hours", () => {
+  it("shows the remaining time in seconds, minutes or hours, depending on its length", () => {
     expect([1, 119_000, 121_000, 7_300_000].map(formatRoughTime)).toEqual(["1 s", "119 s", "2 min", "2 h"]);
   });
 });
 
-describe("what a change would mean", () => {
-  it("is told as before and after", () => {
+describe("the preview of a membership change", () => {
+  it("shows the fault tolerance before and after", () => {
     expect(formatPlan({ voters: 4, mayFail: 1 }, { voters: 5, mayFail: 2 })).toEqual([
       "4 voters, 1 may fail → 5 voters, 2 may fail",
     ]);
   });
 
-  it("says that one more voter may be of no use", () => {
+  it("notes that a fourth voter adds no fault tolerance", () => {
     expect(formatPlan({ voters: 3, mayFail: 1 }, { voters: 4, mayFail: 1 })).toEqual([
       "3 voters, 1 may fail → 4 voters, 1 may fail",
       expect.toBeMessage("plan: even number of voters"),
     ]);
   });
 
-  it("says of a second voter that both are needed from then on", () => {
+  it("warns that with two voters both must be up", () => {
     expect(formatPlan({ voters: 1, mayFail: 0 }, { voters: 2, mayFail: 0 })[1]).toBeMessage(
       "plan: second voter",
     );
     expect(formatPlan({ voters: 2, mayFail: 0 }, { voters: 3, mayFail: 1 })).toHaveLength(1);
   });
 
-  it("says how much is left where some are down already", () => {
+  it("warns if unreachable voters would leave no majority, or a bare majority", () => {
     const before = { voters: 3, mayFail: 1 };
     expect(formatPlan(before, { voters: 2, mayFail: 0, reachable: 1 })).toEqual([
       "3 voters, 1 may fail → 2 voters, none may fail",

@@ -59,7 +59,7 @@ async function textOf(port: number, path: string, init: RequestInit = {}): Promi
 }
 
 describe("the thread that serves HTTP", () => {
-  it("shows the node as it is, and passes requests on to it", async () => {
+  it("serves the probes, status and metrics of a starting node, and passes reads and writes to it", async () => {
     const { port } = await opened();
     expect(await textOf(port, "/livez")).toBe("200 ok\n");
     expect(await textOf(port, "/readyz")).toBeMessage("readyz while starting", 503, "[-]started");
@@ -74,7 +74,7 @@ describe("the thread that serves HTTP", () => {
     expect(await textOf(port, "/metrics")).toMatch(/^raftally_log_lines_dropped_total 7$/m);
   });
 
-  it("tells how much waits with a batch, and not only how few bytes cross", async () => {
+  it("reports a batch's size in memory for backpressure, not its smaller encoded size", async () => {
     const service = openService();
     const bytes: number[] = [];
     service.writeBundle = (bundle, answer) => {
@@ -90,7 +90,7 @@ describe("the thread that serves HTTP", () => {
     expect(bytes[0]).toBeGreaterThan(50_000);
   });
 
-  it("tells of events as they happen, and no more once nobody listens", async () => {
+  it("streams cluster events, and unsubscribes when the client disconnects", async () => {
     const service = startingService();
     const { port } = await opened(service);
     const gone = new AbortController();
@@ -104,7 +104,7 @@ describe("the thread that serves HTTP", () => {
     await until(() => service.telemetry.watchers === 0, "nobody is told any more");
   });
 
-  it("says why it cannot listen", async () => {
+  it("fails to start with EADDRINUSE if its port is in use", async () => {
     const other = createServer().listen(0, "127.0.0.1");
     await new Promise((resolve) => other.once("listening", resolve));
     const { port } = other.address() as { readonly port: number };
@@ -116,7 +116,7 @@ describe("the thread that serves HTTP", () => {
     other.close();
   });
 
-  it("ends the process with a sentence if it ends by itself", async () => {
+  it("reports a fatal error with the cause if it crashes", async () => {
     const fatal: Error[] = [];
     const worker = new Worker("throw new RangeError('out of ideas')", { eval: true, stderr: true });
     await expect(connectThread(worker, startingService(), optionsFor(0, fatal))).rejects.toThrow(
@@ -127,7 +127,7 @@ describe("the thread that serves HTTP", () => {
     ]);
   });
 
-  it("ends the process when a request meets a broken invariant of the node", async () => {
+  it("responds with 500 and reports a fatal error if a request hits an invariant violation", async () => {
     const fatal: Error[] = [];
     const service = startingService();
     service.telemetry.measures = () => Promise.reject(new InvariantViolation("counts never fall"));
@@ -136,7 +136,7 @@ describe("the thread that serves HTTP", () => {
     expect(fatal).toEqual([new InvariantViolation("counts never fall")]);
   });
 
-  it("can be closed after it has ended by itself, and again", async () => {
+  it("can be closed twice after it has exited on its own", async () => {
     const fatal: Error[] = [];
     // Listens, as far as the main thread knows, and ends.
     const program = `const { parentPort } = require("node:worker_threads");
@@ -148,7 +148,7 @@ describe("the thread that serves HTTP", () => {
     await frontEnd.close(0);
   });
 
-  it("does not wait for the leader's answer to a request whose client was cut off", async () => {
+  it("closes without waiting for the leader's response to a forwarded write", async () => {
     const sockets: Socket[] = [];
     const leader = createServer((socket) => sockets.push(socket)).listen(0, "127.0.0.1");
     await once(leader, "listening");
@@ -170,7 +170,7 @@ describe("the thread that serves HTTP", () => {
   });
 });
 
-describe("probes at an address of their own", () => {
+describe("the health probes on a separate port", () => {
   async function probes(silentMs: () => number): Promise<number> {
     const server = await listenForProbes(startingService(), {
       host: "127.0.0.1",
@@ -181,7 +181,7 @@ describe("probes at an address of their own", () => {
     return server.port;
   }
 
-  it("say whether the process lives and the node is ready", async () => {
+  it("serve /livez and /readyz, and respond with 404 to other paths", async () => {
     const frontEnd = await opened();
     const port = await probes(frontEnd.silentMs);
     expect(await textOf(port, "/livez")).toBe("200 ok\n");
@@ -191,7 +191,7 @@ describe("probes at an address of their own", () => {
     expect(await textOf(port, "/v1/counters")).toBeMessage("not a probe", 404);
   });
 
-  it("say that the thread that serves HTTP hangs", async () => {
+  it("fail /livez once the HTTP thread has been unresponsive for 30 s", async () => {
     expect(await textOf(await probes(() => 29_999), "/livez")).toBe("200 ok\n");
     expect(await textOf(await probes(() => 31_000), "/livez")).toBeMessage(
       "thread hangs",
@@ -201,7 +201,7 @@ describe("probes at an address of their own", () => {
     );
   });
 
-  it("go on after errors of single connections", async () => {
+  it("keep serving after accept errors", async () => {
     const listen = vi.spyOn(Server.prototype, "listen");
     onTestFinished(() => listen.mockRestore());
     const port = await probes(() => 0);

@@ -6,7 +6,7 @@ import { item } from "../../../state-machine/generators/commands.ts";
 import { check, DAY_MS, putPolicy } from "../../../state-machine/generators/limiter-commands.ts";
 import { LogMaker, replay } from "../../../store/state-log.ts";
 
-it("asks once for all counters that are read within a turn, and tells each reader of its own", async () => {
+it("batches the reads of one event-loop turn into one query, and gives each caller its own counter", async () => {
   const asked: (readonly string[])[] = [];
   const gets = new ReadBatcher(
     combineGets,
@@ -37,7 +37,7 @@ it("asks once for all counters that are read within a turn, and tells each reade
   expect(asked.slice(1).map((keys) => keys.length)).toEqual([256, 256, 88]);
 });
 
-it("tells all readers of a refusal, and of an error", async () => {
+it("passes a refusal or an exception to every caller in the batch", async () => {
   const refusal: ReadResult = { kind: "failed", code: "READ_TIMEOUT", detail: "late", retryAfterMs: 500 };
   const refused = new ReadBatcher(combineGets, async () => refusal, setImmediate);
   expect(await Promise.all([refused.read("a"), refused.read("b")])).toEqual([refusal, refusal]);
@@ -46,7 +46,7 @@ it("tells all readers of a refusal, and of an error", async () => {
 });
 
 it.for([true, false])(
-  "gives each limit check of a batch the answer that it would get alone (time known: %s)",
+  "gives each batched limit check the result that it would get alone (time known: %s)",
   async (hasTime) => {
     const call = (policy: string, subject: string) => check({ policy, subject, cost: 2n });
     const operations = [

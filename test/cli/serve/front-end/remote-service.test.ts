@@ -10,7 +10,7 @@ import { MemoryService } from "../../../api/kits/memory-service.ts";
 const VIEW = new MemoryService().cluster.view;
 
 /** A watch compares the answers of two reads, which must come from one state. */
-it("sends the reads of one turn as one message, so that one state answers them", async () => {
+it("sends the reads of one event-loop turn to the main thread as one message, so they see the same state", async () => {
   const { port1, port2 } = new MessageChannel();
   onTestFinished(() => port1.close());
   const node = new Link<NodeCalls>(port1, setImmediate);
@@ -24,7 +24,7 @@ it("sends the reads of one turn as one message, so that one state answers them",
   ]);
 });
 
-it("refuses only the command that needs a later version, until a pushed view has that version", async () => {
+it("refuses only the write that needs a newer cluster version, until the node reports that version", async () => {
   const { port1, port2 } = new MessageChannel();
   onTestFinished(() => port1.close());
   const view = { ...VIEW, clusterVersion: 1, upgradeAwaits: [nodeId("n3")] };

@@ -1,4 +1,4 @@
-/** Several threads that serve HTTP: what holds for the node holds whichever of them a connection meets. */
+/** With several HTTP threads, a node's limits, metrics and certificate are the same on every connection. */
 
 import { once } from "node:events";
 import { Agent, get } from "node:http";
@@ -83,7 +83,7 @@ describe("several threads that serve HTTP", () => {
     expect(new Set(sent.mock.contexts).size).toBe(2);
   });
 
-  it("do not share it with another node", async () => {
+  it("do not share their port with a second node, which gets EADDRINUSE", async () => {
     const { port } = await opened();
     await expect(opened({ port })).rejects.toMatchObject({ name: "ListenError", code: "EADDRINUSE" });
     expect((await ask(port, "/livez")).status).toBe(200);
@@ -104,14 +104,14 @@ describe("several threads that serve HTTP", () => {
     expect(after).not.toEqual(before);
   });
 
-  it("admit together what one client may ask", async () => {
+  it("enforce one shared rate limit for a client", async () => {
     const { port } = await opened({ api: { rateLimit: { requests: 20, seconds: 3_600 } } });
     const answers = await askOften(port, "/v1/cluster");
     expect(answers.filter(({ status }) => status === 200)).toHaveLength(20);
     expect(answers.filter(({ status }) => status === 429)).toHaveLength(CONNECTIONS - 20);
   });
 
-  it("count together in the metrics, which one of them writes", async () => {
+  it("report their combined request counts in /metrics, which a single thread renders", async () => {
     const { port } = await opened();
     await askOften(port, "/livez");
     const sent = vi.spyOn(Worker.prototype, "postMessage");
@@ -127,7 +127,7 @@ describe("several threads that serve HTTP", () => {
     expect(new Set(writers).size).toBe(1);
   });
 
-  it("have as many streams together as one would have", async () => {
+  it("share one limit of 256 event streams", async () => {
     const { port } = await opened();
     const gone = new AbortController();
     onTestFinished(() => gone.abort());
