@@ -26,7 +26,7 @@ async function startDev(env: Readonly<Record<string, string>>, ...flags: readonl
 }
 
 describe("raftally dev", () => {
-  it("serves HTTP and Redis on the free ports that it prints, and deletes its data", async () => {
+  it("serves HTTP and Redis on the free ports that it prints, and deletes its data on exit", async () => {
     const TMPDIR = temporaryDirectory();
     const { node, url, redisUrl, token = "" } = await startDev({ TMPDIR });
     expect((await fetch(`${url}/readyz`)).status).toBe(200);
@@ -42,7 +42,7 @@ describe("raftally dev", () => {
     expect(readdirSync(TMPDIR)).toEqual([]);
   });
 
-  it("is selected by RAFTALLY_DEV, and leaves the data directory empty", async () => {
+  it("replaces serve if RAFTALLY_DEV is set, and leaves the data directory empty", async () => {
     const [data, TMPDIR, port] = [temporaryDirectory(), temporaryDirectory(), await reservePort()];
     const env = { TMPDIR, RAFTALLY_DEV: "1", RAFTALLY_DATA: data, RAFTALLY_LISTEN_REDIS: "off" };
     const node = start(["serve", "--listen", `127.0.0.1:${port}`], { env });
@@ -54,7 +54,7 @@ describe("raftally dev", () => {
     await node.ended;
   });
 
-  it("does not replace a real node that has RAFTALLY_DEV by mistake", async () => {
+  it("exits with 2 if RAFTALLY_DEV is set for a node that has --join or existing data", async () => {
     const [data, port, peer] = [temporaryDirectory(), await reservePort(), await reservePort()];
     const serve = ["serve", "--data", data, "--listen", `127.0.0.1:${port}`, "--listen-redis", "off"];
     const env = { RAFTALLY_DEV: "1" };
@@ -141,26 +141,29 @@ describe("raftally dev --control-port", () => {
     expect(readdirSync(TMPDIR)).toEqual([]);
   });
 
-  it.each(["serve", "cluster"])("has no counterpart in raftally %s", async (command) => {
-    const [data, port, peer] = [temporaryDirectory(), await freePortRange(1), await reservePort()];
-    const flags =
-      command === "serve"
-        ? `--id n1 --cluster-id c --new-cluster --listen 127.0.0.1:${port} --listen-peer 127.0.0.1:${peer}`
-        : `--nodes 1 --port ${port}`;
-    const line = [command, "--data", data, ...flags.split(" ")];
-    const refused = await run([...line, "--control-port", "0"]);
-    expect(refused).toMatchObject({ exitCode: 2, error: expect.stringContaining("--control-port") });
-    const node = start(line, { env: { RAFTALLY_SECRET: COMPOSE_SECRET, RAFTALLY_LISTEN_REDIS: "off" } });
-    const [url] = await node.until(/http:\/\/127\.0\.0\.1:\d+/);
-    for (const path of ["/advance", "/reset"])
-      expect((await post(url + path, operatorToken(COMPOSE_SECRET))).code).toBe("ROUTE_NOT_FOUND");
-    node.child.kill("SIGTERM");
-    await node.ended;
-  });
+  it.each(["serve", "cluster"])(
+    "is refused by raftally %s, which has no /advance or /reset route",
+    async (command) => {
+      const [data, port, peer] = [temporaryDirectory(), await freePortRange(1), await reservePort()];
+      const flags =
+        command === "serve"
+          ? `--id n1 --cluster-id c --new-cluster --listen 127.0.0.1:${port} --listen-peer 127.0.0.1:${peer}`
+          : `--nodes 1 --port ${port}`;
+      const line = [command, "--data", data, ...flags.split(" ")];
+      const refused = await run([...line, "--control-port", "0"]);
+      expect(refused).toMatchObject({ exitCode: 2, error: expect.stringContaining("--control-port") });
+      const node = start(line, { env: { RAFTALLY_SECRET: COMPOSE_SECRET, RAFTALLY_LISTEN_REDIS: "off" } });
+      const [url] = await node.until(/http:\/\/127\.0\.0\.1:\d+/);
+      for (const path of ["/advance", "/reset"])
+        expect((await post(url + path, operatorToken(COMPOSE_SECRET))).code).toBe("ROUTE_NOT_FOUND");
+      node.child.kill("SIGTERM");
+      await node.ended;
+    },
+  );
 });
 
-describe("the default secret of Compose", () => {
-  it("causes a warning at the start, which doctor repeats for callers who may read everything", async () => {
+describe("the default secret of docker-compose.yml", () => {
+  it("causes a warning at startup and in raftally doctor, but is hidden from a restricted token", async () => {
     const secret = readCompose().services["n1"]?.environment["RAFTALLY_SECRET"] ?? "";
     expect(secret).toBe(COMPOSE_SECRET);
     const { node, url, token } = await startDev({ TMPDIR: temporaryDirectory(), RAFTALLY_SECRET: secret });

@@ -30,8 +30,8 @@ function post(path: string, headers: Record<string, string> = {}, url: string = 
   return fetch(`${url}${path}`, { method: "POST", headers });
 }
 
-describe("advance", () => {
-  it("resolves after more expiries than one log entry applies", async () => {
+describe("advancing the clock of a test node", () => {
+  it("resolves only after all due counters and holds have expired, even if that takes several log entries", async () => {
     await client.set("stock", 10);
     await client.increment("stock", { by: -4, once: "cart", hold: "2h" });
     for (let batch = 0; batch < 4; batch++) {
@@ -45,7 +45,7 @@ describe("advance", () => {
     expect((await client.get("stock", { consistency: "stale" }))?.value).toBe(10n);
   });
 
-  it("resolves after all scheduled changes of plan, and the removal of expired idempotency keys", async () => {
+  it("resolves only after all due plan changes are applied and expired idempotency keys are removed", async () => {
     await client.policies.put("seats", { max: 1, per: "month" });
     await client.plans.put("trial", { limits: { seats: { max: 5 } } });
     await client.plans.put("paid", { limits: { seats: { max: 9 } } });
@@ -66,7 +66,7 @@ describe("advance", () => {
     { max: 2, per: "month", anchor: "2019-12-15T00:00:00Z" },
     { max: 2, window: "20d", algorithm: "sliding" },
     { max: 2, window: "20d", algorithm: "bucket" },
-  ] as const)("renews the limit %j", async (settings) => {
+  ] as const)("renews the exhausted limit %j", async (settings) => {
     const policy = `p${Object.values(settings).join("").replace(/\W/g, "").toLowerCase()}`;
     await client.policies.put(policy, settings);
     const check = async (): Promise<boolean> =>
@@ -131,7 +131,7 @@ describe("advance", () => {
   });
 });
 
-describe("reset", () => {
+describe("resetting a test node", () => {
   it("deletes counters, policies and tokens, and restores the initial time", async () => {
     const operator = connect({ token: node.token });
     await operator.increment("old", 1, { idempotencyKey: "old" });
@@ -146,7 +146,7 @@ describe("reset", () => {
     expect((await operator.tokens()).tokens).toEqual([]);
   });
 
-  it("gives no new client the ID of a session that an old client still uses", async () => {
+  it("never reuses the ID of a session from before the reset", async () => {
     const open = async (): Promise<number> =>
       ((await (await post("/v1/sessions")).json()) as { session: number }).session;
     const old = connect({ exactlyOnce: "sessions" });
@@ -159,7 +159,7 @@ describe("reset", () => {
 });
 
 describe("a test node", () => {
-  it("reports why it cannot start", async () => {
+  it("fails to start with the reason for a port in use, an unknown flag or an invalid time", async () => {
     const { port } = new URL(node.url);
     await expect(startTestNode({ port: Number(port) })).rejects.toThrow(`127.0.0.1:${port}`);
     await expect(startTestNode({ args: ["--bogus"] })).rejects.toThrow("--bogus");
