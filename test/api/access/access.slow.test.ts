@@ -65,7 +65,7 @@ describe("GET /v1/permissions", () => {
   });
 });
 
-describe("the table of what routes need is what nodes do", () => {
+describe("the permission that a route declares", () => {
   // The views exist only with a built dashboard. page.test.ts loads them without a token.
   // The route for gateways has no 401 or 403. forward-auth.test.ts checks its permissions.
   const served = OPERATIONS.filter(
@@ -73,7 +73,7 @@ describe("the table of what routes need is what nodes do", () => {
       !["/counters", "/limits", "/subjects", "/operations"].includes(path) && !forwardAuth,
   );
   it.each(served.map((one) => [`${one.method} ${one.path}`, one] as const))(
-    "%s",
+    "%s refuses exactly the callers who lack it, and then changes nothing",
     async (_name, operation) => {
       // The example of a batch has a decrement, which `increment` does not allow.
       const users = usersOf(operation.path === "/v1/batch" ? "count" : operation.permission);
@@ -108,7 +108,7 @@ describe("the table of what routes need is what nodes do", () => {
 it.each<[string, Operation]>([
   ["is empty", { kind: "list", operations: [] }],
   ["only reads", { kind: "list", operations: [{ kind: "read", key: "a" }] }],
-])("a list that %s is logged only for a caller who may write", async (_, operation) => {
+])("a forwarded Redis command list that %s is refused without the write permission", async (_, operation) => {
   const bench = await closedBench({ read: [""] });
   const body = JSON.stringify({ operation: Buffer.from(packOperation(operation)).toString("base64") });
   const pass = (headers: Record<string, string>): Promise<Response> =>
@@ -121,7 +121,7 @@ it.each<[string, Operation]>([
   expect((await pass(bearer("write"))).status).toBe(200);
 });
 
-describe("a token for some keys", () => {
+describe("an API token that is limited to key prefixes", () => {
   async function shopBench(): Promise<Made> {
     const bench = await closedBench();
     const may = { count: ["stock:"], read: ["stock:", "views:"] };
@@ -129,7 +129,7 @@ describe("a token for some keys", () => {
     return bench;
   }
 
-  it("counts there and nowhere else", async () => {
+  it("increments keys under its prefix, and gets NOT_ALLOWED for other keys", async () => {
     const bench = await shopBench();
     const headers = bearer("shop");
     expect((await post(bench, "/v1/counters/stock:apples/increment", { headers })).status).toBe(200);
@@ -142,7 +142,7 @@ describe("a token for some keys", () => {
     expect(bench.service.counter("hits")).toBeUndefined();
   });
 
-  it("is refused a batch that counts elsewhere, as a whole", async () => {
+  it("has its whole batch refused if one key is outside its prefixes", async () => {
     const bench = await shopBench();
     const body = '{"operations":[{"key":"stock:apples"},{"key":"price"}]}';
     const answer = await post(bench, "/v1/batch", { headers: bearer("shop"), body });
@@ -150,7 +150,7 @@ describe("a token for some keys", () => {
     expect(bench.service.counter("stock:apples")).toBeUndefined();
   });
 
-  it("gets no sum that lacks what it may not see", async () => {
+  it("is refused a sum that covers keys it may not read", async () => {
     const bench = await shopBench();
     const headers = bearer("shop");
     expect((await get(bench, "/v1/sum?prefix=stock:", headers)).status).toBe(200);
@@ -158,7 +158,7 @@ describe("a token for some keys", () => {
     expect(document["prefixes"]).toEqual(["stock:", "views:"]);
   });
 
-  it("does not learn whether a counter exists", async () => {
+  it("gets the same response for a forbidden counter whether or not the counter exists", async () => {
     const bench = await shopBench();
     await bench.service.write({ operation: { kind: "add", key: "secret", by: 1n } });
     const answers = ["secret", "absent"].map(async (key) => {
@@ -169,7 +169,7 @@ describe("a token for some keys", () => {
     expect(existing).toEqual(absent);
   });
 
-  it("watches there and nowhere else", async () => {
+  it("watches keys under its prefixes, and gets 403 for other keys", async () => {
     const bench = await shopBench();
     const watch = async (query: string): Promise<number> => {
       const response = await get(bench, `/v1/watch?${query}`, bearer("shop"));
@@ -186,7 +186,7 @@ describe("a token for some keys", () => {
   });
 });
 
-it("metrics show counters only to those who may read all of them", async () => {
+it("/metrics exports counter values only to callers who may read every counter", async () => {
   const bench = makeBench({ exportCounters: true });
   await setting(bench, "token:read", { hash: hashOfToken("read"), may: { read: [""] } });
   await setting(bench, "token:shop", { hash: hashOfToken("shop"), may: { read: ["stock:"] } });
@@ -199,7 +199,7 @@ it("metrics show counters only to those who may read all of them", async () => {
   expect([await shows(bearer("read")), await shows(bearer("shop"))]).toEqual([true, false]);
 });
 
-it("a node without a state tells of itself, and refuses the rest without saying that a token is missing", async () => {
+it("a node that cannot read its tokens yet serves its status, and answers reads and writes with NO_LEADER, not 401", async () => {
   const bench = await closedBench();
   bench.service.refuseReads = { kind: "failed", code: "NO_LEADER", detail: "starting", retryAfterMs: 1 };
   expect((await get(bench, "/v1/cluster")).status).toBe(200);
@@ -215,8 +215,8 @@ it("a node without a state tells of itself, and refuses the rest without saying 
   await expect.poll(async () => (await post(bench, INCREMENT)).status).toBe(503);
 });
 
-describe("without a token", () => {
-  it("visitors may count where anybody may, and look nowhere", async () => {
+describe("when authentication is required", () => {
+  it("an anonymous client may count under a public prefix, but gets 401 for reads", async () => {
     const bench = await closedBench({ count: ["views:"] });
     expect((await get(bench, "/hit/views:home.svg")).status).toBe(200);
     const refusal = await get(bench, "/v1/counters/views:home");
@@ -225,7 +225,7 @@ describe("without a token", () => {
     await expectRefusal(await get(bench, "/v1/cluster"), "TOKEN_REQUIRED");
   });
 
-  it("nobody gets into a session, which could be that of another client", async () => {
+  it("an anonymous client can neither open nor use a session", async () => {
     const bench = await closedBench({ count: [""] });
     const headers = { "Raftally-Session": "id=1, seq=9, first=9" };
     expect((await post(bench, "/v1/sessions", { headers: bearer("count") })).status).toBe(201);
@@ -235,13 +235,13 @@ describe("without a token", () => {
     expect((await post(bench, INCREMENT, { headers: { "Idempotency-Key": "a" } })).status).toBe(200);
   });
 
-  it("a known one is known however many spaces stand before it", async () => {
+  it("a valid token is accepted with extra spaces in the Authorization header", async () => {
     const bench = await closedBench();
     for (const header of ["Bearer  read", "bearer   read ", "Bearer read"])
       expect((await get(bench, "/v1/counters", { Authorization: header })).status).toBe(200);
   });
 
-  it("an unknown one is told so, and changes nothing", async () => {
+  it("an unknown token gets TOKEN_REQUIRED, even for a write that anonymous clients may make", async () => {
     const bench = await closedBench({ count: [""] });
     await expectRefusal(
       await post(bench, INCREMENT, { headers: bearer("wrong") }),
@@ -252,7 +252,7 @@ describe("without a token", () => {
   });
 });
 
-it("tells who has changed the cluster, and how many were refused", async () => {
+it("reports each change of tokens or access with the operator's name, and counts refused requests", async () => {
   const service = new MemoryService();
   const told: unknown[] = [];
   const refused = vi.fn();
@@ -281,16 +281,16 @@ it("tells who has changed the cluster, and how many were refused", async () => {
   expect(refused.mock.calls).toEqual([[{ withoutToken: 1, notAllowed: 0 }]]);
 });
 
-describe("tokens are made by operators", () => {
+describe("API tokens", () => {
   const SHOP = '{"name":"shop","may":{"count":["stock:"]},"expires":"1h"}';
 
-  it("also while everybody may do everything else", async () => {
+  it("can be created and listed only by an operator, even while authentication is off", async () => {
     const bench = makeBench();
     await expectRefusal(await post(bench, "/v1/tokens", { body: SHOP }), "TOKEN_REQUIRED", /operator/);
     await expectRefusal(await get(bench, "/v1/tokens"), "TOKEN_REQUIRED");
   });
 
-  it("are shown once, and kept as a hash", async () => {
+  it("are returned only on creation, and never stored or listed in plain text", async () => {
     const bench = makeBench();
     const headers = bearer(OPERATOR);
     const made = await post(bench, "/v1/tokens", { headers, body: SHOP });
@@ -316,7 +316,7 @@ describe("tokens are made by operators", () => {
   });
 
   it.each([[["a:"]], [["", "a:"]]])(
-    "cannot limit operate to %j, nor can anonymous permissions",
+    "cannot limit the operate permission to the prefixes %j, nor can anonymous permissions",
     async (operate) => {
       const bench = makeBench();
       const headers = { ...bearer(OPERATOR), "Content-Type": "application/json" };
@@ -343,7 +343,7 @@ describe("tokens are made by operators", () => {
     expect((await get(bench, "/v1/tokens", bearer("old"))).status).toBe(200);
   });
 
-  it("are revoked by their name, if there is one", async () => {
+  it("are revoked by name, and a second revocation gets TOKEN_NOT_FOUND", async () => {
     const bench = makeBench();
     const headers = bearer(OPERATOR);
     await post(bench, "/v1/tokens", { headers, body: SHOP });
@@ -354,7 +354,7 @@ describe("tokens are made by operators", () => {
   });
 });
 
-it("a follower passes on what carries a token, unless the client follows redirects itself", async () => {
+it("a follower redirects a write with 307 if it has no token, or has a token and Prefer: redirect", async () => {
   const bench = makeBench();
   // Nobody listens there.
   bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url: "http://127.0.0.1:1" };

@@ -29,9 +29,9 @@ function ask(method: string, path: string, headers: Readonly<Record<string, stri
   return Promise.resolve(bench.api.request(path, { method, headers }));
 }
 
-describe("a page of a member", () => {
+describe("a request from the origin of a cluster member", () => {
   it.each([OTHER, "http://127.0.0.1:4000", "http://localhost:4000", "http://[::1]:4000"])(
-    "may read and write, and see what it needs: %s",
+    "may read and write, and gets the CORS headers: %s",
     async (origin) => {
       const written = await post(bench, INCREMENT, { headers: { Origin: origin } });
       const read = await get(bench, "/v1/counters/hits", { Origin: origin });
@@ -45,7 +45,7 @@ describe("a page of a member", () => {
     },
   );
 
-  it("sees refusals of every kind", async () => {
+  it("gets Access-Control-Allow-Origin on error responses too", async () => {
     const headers = { Origin: OTHER };
     const refusals = [
       await get(bench, "/v1/counters/nope", headers),
@@ -58,7 +58,7 @@ describe("a page of a member", () => {
     for (const response of refusals) expect(response.headers.get("access-control-allow-origin")).toBe(OTHER);
   });
 
-  it("is told before it asks what it may send", async () => {
+  it("gets the allowed methods and headers in response to a preflight", async () => {
     const response = await ask("OPTIONS", "/v1/counters/hits", {
       Origin: OTHER,
       "Access-Control-Request-Method": "PUT",
@@ -88,7 +88,7 @@ describe("a page of a member", () => {
     await expectRefusal(nowhere, "ROUTE_NOT_FOUND");
   });
 
-  it("is known as soon as the node is a member, and until it is none", async () => {
+  it("is allowed only while that origin is the URL of a member", async () => {
     const headers = { Origin: "http://10.0.0.9:4000" };
     expect((await post(bench, INCREMENT, { headers })).status).toBe(403);
     bench.service.about = { apiUrl: "http://10.0.0.9:4000/base/" };
@@ -98,7 +98,7 @@ describe("a page of a member", () => {
   });
 });
 
-describe("a page at the address that it was asked at itself", () => {
+describe("a same-origin write is allowed only for localhost or an IP address, against DNS rebinding", () => {
   it.each([
     ["http://localhost:14000", "localhost:14000", 200],
     ["http://[::1]:14000", "[::1]:14000", 200],
@@ -108,13 +108,13 @@ describe("a page at the address that it was asked at itself", () => {
     ["http://localhost:14000", "localhost:14001", 403],
     ["https://localhost:4000", "localhost:4001", 403],
     ["http://localhost:14000/", "localhost:14000", 403],
-  ])("%s, asking %s", async (origin, host, status) => {
+  ])("Origin %s with Host %s", async (origin, host, status) => {
     const response = await post(bench, INCREMENT, { headers: { Origin: origin, Host: host } });
     expect(response.status).toBe(status);
   });
 });
 
-describe("a page at a node that does not lead", () => {
+describe("a browser's write to a follower", () => {
   const body = '{"by":5}';
   // As `fetch` and `navigator.sendBeacon` send text.
   const text = { Origin: OTHER, "Content-Type": "text/plain;charset=UTF-8" };
@@ -128,14 +128,14 @@ describe("a page at a node that does not lead", () => {
     return leader;
   }
 
-  it("has its request passed on, for it could not follow a redirect", async () => {
+  it("is forwarded to the leader instead of redirected", async () => {
     const leader = await follow();
     const response = await post(bench, INCREMENT, { body, headers: text });
     expect([response.status, response.headers.get("access-control-allow-origin")]).toEqual([200, OTHER]);
     expect(leader.service.counter("hits")?.value).toBe(5n);
   });
 
-  it("is refused if it is of anybody else, and others are redirected", async () => {
+  it("is refused from a foreign origin, while a write without Origin is redirected", async () => {
     const leader = await follow();
     for (const origin of [FOREIGN, "null"]) {
       const response = await post(bench, INCREMENT, { body, headers: { ...text, Origin: origin } });
@@ -146,7 +146,7 @@ describe("a page at a node that does not lead", () => {
   });
 });
 
-it("takes text for JSON from pages only, which a beacon can send without asking first", async () => {
+it("accepts JSON sent as text/plain only with an Origin header, as sendBeacon sends it", async () => {
   const type = { "Content-Type": "text/plain;charset=UTF-8" };
   const page = { ...type, Origin: OTHER };
   expect((await post(bench, INCREMENT, { body: '{"by":5}', headers: page })).status).toBe(200);
@@ -157,12 +157,12 @@ it("takes text for JSON from pages only, which a beacon can send without asking 
   expect(asked.headers.get("access-control-allow-credentials")).toBeNull();
 });
 
-it("says of a page without an origin why it has none", async () => {
+it("refuses a write with Origin: null, and explains why a page has that origin", async () => {
   const response = await post(bench, INCREMENT, { headers: { Origin: "null" } });
   await expectRefusal(response, "FOREIGN_ORIGIN", message("origin null"));
 });
 
-it("lets pages ask that whoever runs the node has named", async () => {
+it("allows writes from the configured origins, but not from another scheme or subdomain", async () => {
   const named = makeBench({ origins: ["https://shop.example/cart", "http://localhost:5173"] });
   for (const [origin, status] of [
     ["https://shop.example", 200],
@@ -177,7 +177,7 @@ it("lets pages ask that whoever runs the node has named", async () => {
   }
 });
 
-describe("a page of anybody else", () => {
+describe("a request from a foreign origin", () => {
   it.each([
     FOREIGN,
     "null",
@@ -185,7 +185,7 @@ describe("a page of anybody else", () => {
     "https://10.0.0.2:4000",
     `${OTHER}.evil.example`,
     "x".repeat(400),
-  ])("changes nothing and may see nothing: %s", async (origin) => {
+  ])("cannot write, and gets no Access-Control-Allow-Origin on reads: %s", async (origin) => {
     const headers = { Origin: origin };
     for (const response of [
       await post(bench, INCREMENT, { headers }),
@@ -212,7 +212,7 @@ describe("a page of anybody else", () => {
     expect(bench.service.transfers).toEqual([]);
   });
 
-  it("is told so before it asks", async () => {
+  it("has its preflight refused with FOREIGN_ORIGIN", async () => {
     const response = await ask("OPTIONS", INCREMENT, {
       Origin: FOREIGN,
       "Access-Control-Request-Method": "POST",
@@ -223,22 +223,22 @@ describe("a page of anybody else", () => {
   });
 });
 
-describe("a client that is no browser", () => {
-  it("sends no Origin, and is told nothing of origins", async () => {
+describe("a request without an Origin header", () => {
+  it("is served without CORS headers", async () => {
     const response = await post(bench, INCREMENT);
     expect(response.status).toBe(200);
     expect(response.headers.get("vary")).toBeNull();
     expect(response.headers.get("access-control-allow-origin")).toBeNull();
   });
 
-  it("that asks for OPTIONS hears what the path takes", async () => {
+  it("gets 405 and an Allow header for OPTIONS", async () => {
     const response = await ask("OPTIONS", INCREMENT, {});
     await expectRefusal(response, "METHOD_NOT_ALLOWED");
     expect(response.headers.get("allow")).toBe("POST");
   });
 });
 
-it("holds over a socket as well, where a form of a foreign page changes nothing", async () => {
+it("over a real socket, refuses a form post from a foreign origin and accepts a same-origin write", async () => {
   const server: ApiServer = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
   onTestFinished(() => server.close(0));
   const url = `http://127.0.0.1:${server.port}`;
@@ -251,7 +251,7 @@ it("holds over a socket as well, where a form of a foreign page changes nothing"
   expect(bench.service.counter("hits")?.value).toBe(1n);
 });
 
-it("holds for streams as well", async () => {
+it("event streams send Access-Control-Allow-Origin to a member's origin, but not to a foreign one", async () => {
   const server: ApiServer = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
   onTestFinished(() => server.close(0));
   for (const path of ["/v1/watch", "/v1/cluster/events"]) {

@@ -72,7 +72,7 @@ it.each([
   expect(replayed).toEqual([false, false, false, true, true]);
 });
 
-it("keeps a session for the next token of its tenant, and from all other tokens", async () => {
+it("lets another token of the same tenant continue a session, and gives other callers SESSION_EXPIRED", async () => {
   const first = await createToken("acme-1", "acme");
   const { session } = await bodyOf(await post(bench, "/v1/sessions", { headers: first }));
   const send = (as: Headers): Promise<Response> =>
@@ -92,7 +92,7 @@ it("lists the tenant of a token, and refuses an invalid tenant", async () => {
   expect(listed).toMatchObject({ tokens: [{ name: "shop", tenant: "acme" }] });
 });
 
-it("refuses only a token with a tenant before cluster version 4", async () => {
+it("below cluster version 4, refuses to create a token with a tenant, but creates one without", async () => {
   bench.service.about = { clusterVersion: 3 };
   await expectRefusal(await postToken("shop", "acme"), "UPGRADE_PENDING", /needs cluster version 4/);
   await createToken("shop");
@@ -119,7 +119,7 @@ it("exports the new idempotency keys of each token, but only to a caller who may
   expect(await recentKeys(shop)).toEqual([]);
 });
 
-it("uses the tenant of a caller who is identified only when the request is forwarded", async () => {
+it("replays a tenant's idempotency key even if its token is identified only when the write is forwarded", async () => {
   const acme = await createToken("shop", "acme");
   await isReplayed(acme, "k");
   const starting = { kind: "failed", code: "NO_LEADER", detail: "starting", retryAfterMs: 1 } as const;

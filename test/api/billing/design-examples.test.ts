@@ -30,7 +30,7 @@ async function start({ onTestFinished }: TestContext) {
   };
 }
 
-it("moves the usage since a payment to the paid period's allowance", async (context) => {
+it("a late payment webhook moves the usage since the payment to the paid period's allowance", async (context) => {
   const { api, use, grant, webhook, check, rows } = await start(context);
   await use(100, "01-12T00:00");
   await grant("welcome", 50);
@@ -52,51 +52,54 @@ it("moves the usage since a payment to the paid period's allowance", async (cont
   expect(await check()).toMatchObject({ used: 280, remaining: 770 });
 });
 
-describe.for(["prompt", "late"] as const)("the known differences, with a %s webhook", (delivery) => {
-  async function pay(context: TestContext, paidAt = "01-28T10:00") {
-    const customer = await start(context);
-    if (delivery === "prompt") await customer.webhook(paidAt, paidAt);
-    return { ...customer, deliver: (time: string) => customer.webhook(paidAt, time) };
-  }
-
-  it("covers overage only back to the previous reset", async (context) => {
-    const { api, use, deliver, overage } = await pay(context);
-    for (const time of ["01-28T10:01", "01-28T10:02"]) {
-      await use(300, time);
-      await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
+describe.for(["prompt", "late"] as const)(
+  "cases in which the bill depends on the webhook's delay, with a %s webhook",
+  (delivery) => {
+    async function pay(context: TestContext, paidAt = "01-28T10:00") {
+      const customer = await start(context);
+      if (delivery === "prompt") await customer.webhook(paidAt, paidAt);
+      return { ...customer, deliver: (time: string) => customer.webhook(paidAt, time) };
     }
-    await deliver("01-28T10:05");
-    expect(await overage()).toBe({ prompt: 0, late: 200 }[delivery]);
-  });
 
-  it("lets a top-up pay only the period that is running when it is made", async (context) => {
-    const { api, use, grant, deliver, overage } = await pay(context, "01-31T23:00");
-    await use(1_200, "01-31T23:30");
-    await api.passTo(at("02-01T00:30"));
-    await grant("order", 500);
-    await deliver("02-01T01:00");
-    expect(await overage()).toBe({ prompt: 0, late: 200 }[delivery]);
-  });
+    it("the paid plan covers overage only back to the previous usage reset", async (context) => {
+      const { api, use, deliver, overage } = await pay(context);
+      for (const time of ["01-28T10:01", "01-28T10:02"]) {
+        await use(300, time);
+        await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
+      }
+      await deliver("01-28T10:05");
+      expect(await overage()).toBe({ prompt: 0, late: 200 }[delivery]);
+    });
 
-  it("refunds only the overage of open periods", async (context) => {
-    const { use, deliver, overage } = await pay(context);
-    await use(1_200, "01-28T10:02");
-    await deliver("01-28T10:05");
-    await use(-200, "02-05T00:00");
-    expect(await overage()).toBe({ prompt: 0, late: 200 }[delivery]);
-  });
+    it("a credit top-up pays only for the period that is running when it is made", async (context) => {
+      const { api, use, grant, deliver, overage } = await pay(context, "01-31T23:00");
+      await use(1_200, "01-31T23:30");
+      await api.passTo(at("02-01T00:30"));
+      await grant("order", 500);
+      await deliver("02-01T01:00");
+      expect(await overage()).toBe({ prompt: 0, late: 200 }[delivery]);
+    });
 
-  it("refunds the latest draw of a stored period, even if its grant has expired", async (context) => {
-    const { api, use, grant, deliver, check } = await pay(context);
-    await grant("promotion", 50, at("01-28T11:00"));
-    await grant("order", 50);
-    await api.passTo(at("01-28T10:02"));
-    await api.reserve("call", 1, { hold: "2h" });
-    await deliver("01-28T10:05");
-    await use(1_050, "01-28T10:30");
-    await api.record("call", 50);
-    await use(-50, "01-28T12:00");
-    // After the late webhook, the old allowance has paid for the reserved 1.
-    expect(await check()).toMatchObject({ remaining: { prompt: 50, late: 1 }[delivery] });
-  });
-});
+    it("a refund reduces only the overage of periods that are still open", async (context) => {
+      const { use, deliver, overage } = await pay(context);
+      await use(1_200, "01-28T10:02");
+      await deliver("01-28T10:05");
+      await use(-200, "02-05T00:00");
+      expect(await overage()).toBe({ prompt: 0, late: 200 }[delivery]);
+    });
+
+    it("a refund goes to the credit grant that was spent last, even if that grant has expired", async (context) => {
+      const { api, use, grant, deliver, check } = await pay(context);
+      await grant("promotion", 50, at("01-28T11:00"));
+      await grant("order", 50);
+      await api.passTo(at("01-28T10:02"));
+      await api.reserve("call", 1, { hold: "2h" });
+      await deliver("01-28T10:05");
+      await use(1_050, "01-28T10:30");
+      await api.record("call", 50);
+      await use(-50, "01-28T12:00");
+      // After the late webhook, the old allowance has paid for the reserved 1.
+      expect(await check()).toMatchObject({ remaining: { prompt: 50, late: 1 }[delivery] });
+    });
+  },
+);

@@ -5,44 +5,50 @@ import { Prng } from "../../../src/base/index.ts";
 import { cases } from "../../support/cases.ts";
 import { type Delivery, LATE_RAISE_STORIES, runStory } from "./late-raise-stories.ts";
 
-describe.for<Delivery>(["prompt", "late", "reversed"])("%s webhooks", (delivery) => {
-  it.each(LATE_RAISE_STORIES)("leave the same credit after %s", async (story, spent, overage, remaining) => {
-    expect(await runStory(story, delivery)).toEqual({ spent, overage, remaining });
-  });
-});
+describe.for<Delivery>(["prompt", "late", "reversed"])(
+  "%s webhooks that raise a plan's limit",
+  (delivery) => {
+    it.each(LATE_RAISE_STORIES)(
+      "leave the same credit after %s",
+      async (story, spent, overage, remaining) => {
+        expect(await runStory(story, delivery)).toEqual({ spent, overage, remaining });
+      },
+    );
+  },
+);
 
-it("returns nothing for a check without an event, whose time is unknown", async () => {
+it("a late plan upgrade returns no credit for a limit check without an event ID, whose time is unknown", async () => {
   expect(await runStory("grant 50, use 100, plan 500, check 10, use 30", "late")).toMatchObject({
     spent: [10],
   });
 });
 
-it("returns no more than the usage since the raise", async () => {
+it("a late plan upgrade returns no more credit than was used since the upgrade", async () => {
   expect(await runStory("use 140, plan 500, grant 90, use 30", "late")).toMatchObject({ spent: [40] });
 });
 
-it("lets a top-up before a subscription's webhook pay the earlier overage", async () => {
+it("a credit top-up that arrives before a late subscription webhook pays the earlier overage", async () => {
   const story = "use 140, subscribe 180, grant 40";
   expect(await runStory(story, "prompt")).toEqual({ spent: [0], overage: 40, remaining: 220 });
   expect(await runStory(story, "late")).toEqual({ spent: [40], overage: 0, remaining: 180 });
 });
 
-it("lets a refund before the webhook free allowance instead of earlier credit", async () => {
+it("a refund that precedes a late upgrade webhook frees allowance instead of credit spent earlier", async () => {
   const story = "grant 900, use 140, plan 180, use 80, use -10";
   expect(await runStory(story, "prompt")).toEqual({ spent: [30], overage: 0, remaining: 870 });
   expect(await runStory(story, "late")).toEqual({ spent: [40], overage: 0, remaining: 870 });
 });
 
-it("returns nothing from a closed period", async () => {
+it("a late plan upgrade returns no credit that was spent in a closed period", async () => {
   expect(await runStory("grant 50, use 100, plan 500, use 30, close", "late")).toMatchObject({ spent: [30] });
 });
 
-it("returns credit to 50 grants, and the rest as one grant", async () => {
+it("a late plan upgrade returns credit to at most 50 grants, and the rest as one new grant", async () => {
   const { spent, remaining } = await runStory(`${"grant 1, ".repeat(53)}use 100, plan 500, use 53`, "late");
   expect([spent.length, spent.filter((used) => used === 1).length, remaining]).toEqual([54, 3, 400]);
 });
 
-it("leaves the same credit after random raises in either order", async () => {
+it("random plan upgrades leave the same credit whether their webhooks are prompt, late or reversed", async () => {
   for (let seed = 1; seed <= cases(60); seed++) {
     const prng = new Prng(seed);
     const steps = ["grant 30", "grant 900", `use ${prng.between(60, 140)}`];
@@ -67,7 +73,7 @@ it.each([
   expect(await runStory(story, "late")).toMatchObject({ spent: [20] });
 });
 
-it("returns credit only until a downgrade that has overtaken the raise", async () => {
+it("with reversed webhooks, an upgrade returns credit only for the usage before the following downgrade", async () => {
   const story = "grant 50, use 100, plan 500, use 10, plan 100, use 15";
   expect(await runStory(story, "reversed")).toEqual({ spent: [15], overage: 0, remaining: 35 });
 });

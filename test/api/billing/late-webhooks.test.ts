@@ -1,4 +1,6 @@
-import { it } from "vitest";
+import { describe, it } from "vitest";
 import { LATE_WEBHOOK_STORIES } from "./late-webhook-stories.ts";
 
-for (const [title, run] of LATE_WEBHOOK_STORIES) it(title, run);
+describe("billing, when usage can precede the webhook that reports a subscription payment,", () => {
+  for (const [title, run] of LATE_WEBHOOK_STORIES) it(title, run);
+});

@@ -32,7 +32,7 @@ async function prepaid(amount: number, policy: object = {}): Promise<CreditBench
   return api;
 }
 
-describe.each(ROUTES)("%s", (_, settle, used) => {
+describe.each(ROUTES)("settling a reservation through %s", (_, settle, used) => {
   it("spends a grant of 50 once in 20 attempts", async () => {
     const api = await prepaid(50);
     let allowed = 0;
@@ -46,7 +46,7 @@ describe.each(ROUTES)("%s", (_, settle, used) => {
     expect(await api.get(ACME)).toMatchObject({ remaining: 50 - used });
   });
 
-  it("stores notices", async () => {
+  it("stores the notices for a crossed threshold and for low credit", async () => {
     const api = await CreditBench.start({ max: 50, notifyAt: [60], notifyBelow: 25 });
     await api.reserve("e", 50);
     await settle(api, "e");
@@ -57,7 +57,7 @@ describe.each(ROUTES)("%s", (_, settle, used) => {
   });
 });
 
-it("spends nothing for a refused batch or a repeat", async () => {
+it("a batch of confirms spends no credit if it is refused, and no further credit if it is repeated", async () => {
   const api = await prepaid(100);
   for (const id of "ab") await api.reserve(id, 50);
   const confirms = [..."ab"].map((once) => ({ op: "confirm", key: KEY, once }));
@@ -69,14 +69,14 @@ it("spends nothing for a refused batch or a repeat", async () => {
   expect((await api.get("/v1/notices"))["notices"]).toMatchObject([{ kind: "exhausted", used: 100 }]);
 });
 
-it("bills the amount beyond the credit as overage", async () => {
+it("bills the part of a settled reservation that exceeds the credit as overage", async () => {
   const api = await prepaid(50);
   await api.reserve("e", 50);
   await api.increment(KEY, { event: "e", by: 70 });
   expect(await api.usage()).toMatchObject([{ included: 0, granted: 50, overage: 20 }]);
 });
 
-it("settles by the limit and the grants of the reservation", async () => {
+it("settles a reservation with the limit and the credit grants that applied when it was made", async () => {
   const api = await CreditBench.start();
   await api.grant("g", 50, "1m");
   await api.reserve("e", 150);
@@ -87,7 +87,7 @@ it("settles by the limit and the grants of the reservation", async () => {
   expect(await api.usage()).toMatchObject([{ included: 100, granted: 50, overage: 0 }]);
 });
 
-it("spends no grant until all members are upgraded", async () => {
+it("confirming a reservation spends no credit grant until all members are upgraded", async () => {
   const api = await prepaid(50);
   api.service.logVersion = 6;
   await api.reserve("e", 50);

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { CreditBench } from "../kits/credit-kit.ts";
 import type { Fields } from "../kits/limit-kit.ts";
 
-it("divides usage by label and by UTC day, and lists labels in the statement", async () => {
+it("groups usage by label or by UTC day, and lists each event with its label", async () => {
   const api = await CreditBench.start({ zone: "Asia/Tokyo" });
   await api.record("a", 1, { label: "small" });
   await api.record("b", 2, { label: "large", at: "2030-01-05T23:00:00Z" });
@@ -27,7 +27,7 @@ it("divides usage by label and by UTC day, and lists labels in the statement", a
   expect((events as Fields[]).map(({ label }) => label)).toEqual(["small", "large", "small", undefined]);
 });
 
-it("limits the labels of a row, and the rows of a page", async () => {
+it("reports at most 100 labels in a usage row, and at most 50 rows in a page grouped by day", async () => {
   const api = await CreditBench.start();
   const events = Array.from({ length: 103 }, (_, at) =>
     ["acme", `s${at}`].map((subject) => ({ policy: "tokens", subject, event: `e${at}`, label: `l${at}` })),
@@ -62,7 +62,7 @@ it("selects the periods of one subject, with a token for only that subject", asy
     expect(await api.statuses(tokens, "GET", path + other)).toEqual([403]);
 });
 
-it("selects an address by its network, for which the token needs the permission too", async () => {
+it("reports an IP address's usage by its network, and only to a token that may read that network", async () => {
   const api = await CreditBench.start({ subjects: "ip" });
   await api.check(3, "::1");
   expect(await api.usage("&subject=::2")).toMatchObject([{ used: 3 }]);
@@ -70,7 +70,7 @@ it("selects an address by its network, for which the token needs the permission 
   expect(await api.statuses(tokens, "GET", "/v1/usage?policy=tokens&subject=::2")).toEqual([403, 200]);
 });
 
-it("warns of an empty history only if the policy has other periods", async () => {
+it("warns of an empty history only if the policy counts in another period unit than the requested one", async () => {
   const api = await CreditBench.start();
   await api.check(1);
   await api.increment("tokens:daily", { per: "day" });

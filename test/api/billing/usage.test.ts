@@ -17,7 +17,7 @@ const periods = (rows: Fields[]) =>
   rows.map(({ subject, start, end, used }) => [subject, day(start), day(end), used]);
 
 describe("recording usage", () => {
-  it("finds an event that an increment counted before the subject got its override", async () => {
+  it("reports a duplicate for an event that a plain increment counted before the policy existed", async () => {
     const bench = new UsageBench();
     bench.goTo(JANUARY);
     const [anchor, at] = ["2029-05-15", "2030-01-17T00:00:00Z"];
@@ -28,7 +28,7 @@ describe("recording usage", () => {
     expect(periods(await bench.usage())).toEqual([["acme", "2030-01-15", "2030-02-15", 7]]);
   });
 
-  it("answers for each event, and never refuses for the limit", async () => {
+  it("returns a status for each event, and counts usage even beyond the limit", async () => {
     const bench = await start();
     await bench.put("tokens/subjects/b", { anchor: "2029-05-15", zone: "Europe/Berlin" });
     const event = (subject: string, id: string, by: number, at?: string) => ({
@@ -83,7 +83,7 @@ describe("recording usage", () => {
     expect(await bench.counters()).toEqual({ "tokens:a:2030-01": 1_000 });
   });
 
-  it("adds a credit to the remaining amount in a gateway's headers", async () => {
+  it("adds negative usage to the remaining amount in the RateLimit header for gateways", async () => {
     const bench = await start();
     await bench.record("credit", -500);
     const headers = { "Raftally-Token": "none", "X-Customer": "acme" };
@@ -96,7 +96,7 @@ describe("recording usage", () => {
     expect(response.headers.get("ratelimit")).toContain(";r=10499;");
   });
 
-  it("needs count, and its list needs read", async () => {
+  it("needs the count permission, and listing usage needs the read permission", async () => {
     const bench = await start();
     const may = {
       limit: { limit: ["tokens:"] },
@@ -122,32 +122,35 @@ describe("recording usage", () => {
 });
 
 describe("a reservation", () => {
-  it.each([1_234, 4_100, 20_000])("is settled with %i", async (by) => {
-    const bench = await start();
-    const held = await bench.reserve("e", 4_000);
-    expect(held).toMatchObject({
-      allowed: true,
-      used: 0,
-      held: 4_000,
-      remaining: 6_000,
-      state: "held",
-      duplicate: false,
-    });
-    expect(await bench.reserve("e", 9_999)).toMatchObject({
-      allowed: true,
-      duplicate: true,
-      by: 4_000,
-      at: held["at"],
-    });
-    expect(await bench.record("e", by)).toMatchObject({ status: "counted", used: by, held: 0 });
-    expect(await bench.reserve("e", 4_000)).toMatchObject({ state: "recorded", duplicate: true, by });
-    expect(await bench.get("/v1/counters/tokens:acme:2030-01/events")).toMatchObject({
-      unexplained: 0,
-      events: [{ by, reserved: 4_000 }],
-    });
-  });
+  it.each([1_234, 4_100, 20_000])(
+    "of 4,000 is replaced by the actual usage of %i when it is settled",
+    async (by) => {
+      const bench = await start();
+      const held = await bench.reserve("e", 4_000);
+      expect(held).toMatchObject({
+        allowed: true,
+        used: 0,
+        held: 4_000,
+        remaining: 6_000,
+        state: "held",
+        duplicate: false,
+      });
+      expect(await bench.reserve("e", 9_999)).toMatchObject({
+        allowed: true,
+        duplicate: true,
+        by: 4_000,
+        at: held["at"],
+      });
+      expect(await bench.record("e", by)).toMatchObject({ status: "counted", used: by, held: 0 });
+      expect(await bench.reserve("e", 4_000)).toMatchObject({ state: "recorded", duplicate: true, by });
+      expect(await bench.get("/v1/counters/tokens:acme:2030-01/events")).toMatchObject({
+        unexplained: 0,
+        events: [{ by, reserved: 4_000 }],
+      });
+    },
+  );
 
-  it("is billed in its period after midnight, even if it has expired", async () => {
+  it("is billed in the month in which it was made when it is settled in the next, even if it has expired", async () => {
     const bench = await start();
     bench.goTo("2030-01-31T23:59:00Z");
     await bench.reserve("running", 100);
@@ -159,7 +162,7 @@ describe("a reservation", () => {
     expect(await bench.counters()).toEqual({ "tokens:acme:2030-01": 11 });
   });
 
-  it("makes a refusal wait only until enough holds have expired", async () => {
+  it("that fills the quota gives a refused call the wait until enough holds have expired", async () => {
     const bench = await start();
     await bench.reserve("a", 3_000, { hold: "10s" });
     await bench.reserve("b", 7_000, { hold: "20s" });
@@ -186,7 +189,7 @@ describe("a reservation", () => {
     expect(reset).toMatchObject({ used: 0, held: 1_000, remaining: 9_000 });
   });
 
-  it("stays in a fixed window beside a quota, where usage only replaces it", async () => {
+  it("in a fixed window is replaced by its usage event, while other usage events are ignored there", async () => {
     const bench = await start();
     await bench.put("api", { max: 100, window: "1h" });
     const limits = [{ policy: "api" }, { policy: "tokens" }];
@@ -200,7 +203,7 @@ describe("a reservation", () => {
     });
   });
 
-  it("in a list is decided by the periods, and counts once in a sliding window", async () => {
+  it("on a quota and a sliding window counts once in each, however often it is repeated", async () => {
     const bench = await start();
     await bench.put("api", { max: 5, window: "1h", algorithm: "sliding" });
     const check = (cost: number, others: object = {}) =>
@@ -219,8 +222,8 @@ describe("a reservation", () => {
   });
 });
 
-describe("a closed period", () => {
-  it("gives another reason once it has expired, and no longer knows its events", async () => {
+describe("a closed billing period", () => {
+  it("refuses events as tooLate, and once it has expired says so even for an event that it had counted", async () => {
     const bench = await start({ ...TOKENS, expires: "30d" });
     await bench.record("a", 5, { at: JANUARY });
     await bench.passTo("2030-02-10T00:00:00Z");
@@ -232,7 +235,7 @@ describe("a closed period", () => {
     expect([closed["expired"], expired["expired"]]).toEqual([undefined, true]);
   });
 
-  it("has no holds, recognizes duplicates, and stays closed", async () => {
+  it("drops its holds, still recognizes duplicates, and is not reopened by a longer lateEvents", async () => {
     const bench = await start();
     await bench.record("a", 5);
     await bench.reserve("b", 100, { hold: "90d" });
@@ -250,7 +253,7 @@ describe("a closed period", () => {
     ]);
   });
 
-  it("closes as if a change of zone had not cut it, and is listed with a warning without lateEvents", async () => {
+  it("keeps its closing time if a zone change cut it short, and is listed with a warning once lateEvents is removed", async () => {
     const bench = await start();
     bench.goTo("2030-01-15T00:00:00Z");
     await bench.put("tokens/subjects/acme", { zone: "Asia/Tokyo" });
@@ -271,7 +274,7 @@ describe("a closed period", () => {
     });
   });
 
-  it("passes an event with ifClosed to the running period, once", async () => {
+  it("passes a late event with ifClosed=current to the running period, where it counts once", async () => {
     const bench = await start();
     const late = { at: JANUARY, ifClosed: "current" };
     await bench.record("a", 5, late);
@@ -288,7 +291,7 @@ describe("a closed period", () => {
     expect(await bench.counters()).toEqual({ "tokens:acme:2030-01": 5, "tokens:acme:2030-02": 7 });
   });
 
-  it("cannot outlast its counters", async () => {
+  it("must close before its counters expire, so a lateEvents that reaches their TTL is refused", async () => {
     const bench = await start({ ...TOKENS, expires: "7d" });
     const put = (fields: object) => bench.refusal("PUT", "/v1/policies/tokens", { ...TOKENS, ...fields });
     const longer = { expires: "400d", lateEvents: "10d" };
@@ -300,8 +303,8 @@ describe("a closed period", () => {
   });
 });
 
-describe("the list of usage", () => {
-  it("has each subject's own period, in pages", async () => {
+describe("GET /v1/usage", () => {
+  it("lists each subject with its own billing period, in pages", async () => {
     const bench = await start();
     await bench.put("tokens/subjects/b%3A1", { max: 7, anchor: "2029-01-31" });
     await bench.put("tokens/subjects/c", { zone: "Pacific/Kiritimati" });
@@ -326,7 +329,7 @@ describe("the list of usage", () => {
     });
   });
 
-  it("gives a job every period exactly once, through changes of anchor, zone and lateEvents", async () => {
+  it("gives a polling invoice job every period exactly once, through changes of anchor, zone and lateEvents", async () => {
     const bench = await start();
     const changes: Record<number, () => Promise<unknown>> = {
       10: () => bench.put("tokens/subjects/acme", { anchor: "2029-01-05" }),
@@ -368,7 +371,7 @@ describe("the list of usage", () => {
   });
 });
 
-it("gives each row of a page that takes several reads its own amounts", async () => {
+it("reports the right amounts for each of 250 subjects in a page that takes several reads", async () => {
   const bench = new UsageBench();
   await bench.put("tokens", { max: 100, per: "month" });
   const amounts = Array.from({ length: 250 }, (_, at) => 1_000 + at);

@@ -28,7 +28,7 @@ it("records nothing for an anonymous client or an invalid body", async () => {
   expect(await readStatus(bench)).toEqual({});
 });
 
-it("ignores the record that a restored cluster inherits", async () => {
+it("reports no last backup if the record was restored from another cluster", async () => {
   const bench = makeBench();
   const value = JSON.stringify({ clusterId: "another", atMs: 1, index: 7, counters: 2 });
   await bench.service.write({ operation: { kind: "setting", name: "last-backup", value } });
@@ -51,7 +51,7 @@ it("notes a one-off backup only while the schedule is overdue, and until the nex
   expect(await readStatus(bench)).toEqual(scheduled);
 });
 
-it("ends the schedule, and keeps the last backup", async () => {
+it("deleting the backup schedule needs a token, and keeps the record of the last backup", async () => {
   const bench = makeBench();
   const last = await (await put(bench, "/v1/backup/last", { index: 7, counters: 2 })).json();
   await put(bench, "/v1/backup", { next: "7h" });

@@ -67,7 +67,7 @@ function write({ manifest, path }: Backup, createdBy: string): BackupStream {
 }
 
 describe("a backup", () => {
-  it("is a file of known length, with its index, digest and checksum, and the snapshot is let go of", async () => {
+  it("is sent with its length, index, digest and checksum in headers, and then releases the snapshot", async () => {
     const response = await get(bench, "/v1/backup");
     expect(response.status).toBe(200);
     expect(Object.fromEntries(response.headers)).toMatchObject({
@@ -86,7 +86,7 @@ describe("a backup", () => {
     expect(asked).toEqual([["/data/42.db", "0.0.0"]]);
   });
 
-  it("is refused in the node's words", async () => {
+  it("is refused with the node's error if the state has diverged, and for an unknown query parameter", async () => {
     bench.service.backupResult = {
       kind: "failed",
       code: "STATE_DIVERGED",
@@ -97,12 +97,12 @@ describe("a backup", () => {
     await expectRefusal(await get(bench, "/v1/backup?x=1"), "INVALID_QUERY", /takes none/);
   });
 
-  it("is not taken for nothing", async () => {
+  it("is not taken for a HEAD request, which gets 405", async () => {
     const response = await bench.api.request("/v1/backup", { method: "HEAD" });
     expect([response.status, asked, released]).toEqual([405, [], 0]);
   });
 
-  it("lets go of the snapshot when its file cannot be opened", async () => {
+  it("releases the snapshot when its file cannot be opened", async () => {
     bench = makeBench({
       writeBackup: () => {
         throw new Error("no such file");
@@ -118,14 +118,14 @@ describe("a backup", () => {
     expect([released, String(bench.errors[0])]).toEqual([1, "Error: no such file"]);
   });
 
-  it("breaks off, and lets go of the snapshot, when the file cannot be read", async () => {
+  it("aborts the response and releases the snapshot when the file cannot be read", async () => {
     script = { chunks: ["one", new Error("damaged")], bytes: 6 };
     const response = await get(bench, "/v1/backup");
     await expect(response.text()).rejects.toThrow("damaged");
     expect([released, closed]).toEqual([1, 1]);
   });
 
-  it("lets go of the snapshot when its reader has had enough", async () => {
+  it("releases the snapshot when the client cancels the download", async () => {
     const response = await get(bench, "/v1/backup");
     const reader = response.body?.getReader();
     expect(Buffer.from((await reader?.read())?.value ?? []).toString()).toBe("one");
@@ -134,7 +134,7 @@ describe("a backup", () => {
   });
 });
 
-describe("a backup over the wire", () => {
+describe("a backup over a real socket", () => {
   let server: ApiServer;
   beforeEach(async () => {
     server = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
@@ -156,7 +156,7 @@ describe("a backup over the wire", () => {
     await until(() => released === 2);
   });
 
-  it("lets go of the snapshot when the caller hangs up in the middle", async () => {
+  it("releases the snapshot when the client disconnects during the download", async () => {
     const more = "x".repeat(65_536);
     script = { chunks: Array.from({ length: 4_096 }, () => more), bytes: 4_096 * more.length };
     const connection = new RawConnection(server.port).send(request);
@@ -166,7 +166,7 @@ describe("a backup over the wire", () => {
     await until(() => released === 1 && closed === 1);
   });
 
-  it("lets go of the snapshot when the caller hung up while it was being taken", async () => {
+  it("releases the snapshot when the client disconnects while the snapshot is being taken", async () => {
     let give: () => void = () => {};
     const begun = new Promise<void>((resolve) => {
       const given = new Promise<void>((go) => {
@@ -190,7 +190,7 @@ describe("a backup over the wire", () => {
     await until(() => released === 1);
   });
 
-  it("is cut off where the file turns out to be damaged, short of the length that was announced", async () => {
+  it("closes the connection short of Content-Length if the file turns out to be damaged", async () => {
     script = { chunks: ["one", new Error("damaged")], bytes: 6 };
     const connection = new RawConnection(server.port).send(request);
     await expect(connection.answer()).rejects.toThrow(/^closed after .*\\n(?:one)?"$/);

@@ -1,4 +1,4 @@
-/** The interface over real nodes: backups that verify, writes passed on while the leader stops, members replaced. */
+/** The HTTP API on real nodes: backups, forwarded writes while the leader stops, and replacing a member. */
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -23,8 +23,8 @@ afterEach(async () => {
   cluster = undefined;
 });
 
-describe("the interface of real nodes", () => {
-  it("gives a backup that verifies, and holds what this node had counted", {
+describe("the HTTP API of a real cluster", () => {
+  it("serves a backup that passes verification and has the node's counters", {
     timeout: PATIENT_MS,
   }, async () => {
     cluster = await Cluster.formed(undefined, 1);
@@ -48,7 +48,7 @@ describe("the interface of real nodes", () => {
     await expect(readBackup(file)).rejects.toThrow();
   });
 
-  it("does every write that is passed on, though the leader stops meanwhile", {
+  it("applies every forwarded write exactly once, even if the leader stops meanwhile", {
     timeout: PATIENT_MS,
   }, async () => {
     cluster = await Cluster.formed();
@@ -76,7 +76,7 @@ describe("the interface of real nodes", () => {
     expect(await follower.value("hits")).toBe(BigInt(statuses.length));
   });
 
-  it("hands out every number once, and lets each caller read its own write from another node", {
+  it("allocates concurrent ranges without gap or overlap, and lets each caller read its write from another node", {
     timeout: PATIENT_MS,
   }, async () => {
     cluster = await Cluster.formed();
@@ -106,7 +106,7 @@ describe("the interface of real nodes", () => {
     expect(await sum.json()).toMatchObject({ sum: inOrder.at(-1)?.to, counters: 1 });
   });
 
-  it("counts items and labels in other services' forms from any node, all or none", {
+  it("applies writes to the compatibility routes /items and /metrics atomically through a follower", {
     timeout: PATIENT_MS,
   }, async () => {
     cluster = await Cluster.formed();
@@ -139,7 +139,7 @@ describe("the interface of real nodes", () => {
     }
   });
 
-  it("replaces a member on request, and says beforehand what that means", {
+  it("reports the fault tolerance in a dry run, and replaces a voter with a learner", {
     timeout: PATIENT_MS,
   }, async () => {
     cluster = await Cluster.plan({ initial: 3, spare: 1 });

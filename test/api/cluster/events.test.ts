@@ -51,8 +51,8 @@ function picturesOf(reader: EventReader): readonly StatusSnapshot[] {
     .map(({ data }) => JSON.parse(data) as StatusSnapshot);
 }
 
-describe("events", () => {
-  it("begin with those that are remembered and go on with what happens", async () => {
+describe("the stream of cluster events", () => {
+  it("sends the buffered events first, and then new events", async () => {
     happen(2);
     const reader = await open();
     await reader.until((seen) => seqsOf(seen).length === 2);
@@ -71,7 +71,7 @@ describe("events", () => {
     expect(last?.id).toBe(`${bench.service.telemetry.run}-3`);
   });
 
-  it("resume after the last one that the caller has", async () => {
+  it("resumes after the event that Last-Event-ID or the after parameter names", async () => {
     happen(5);
     const first = await open();
     await first.until((seen) => seqsOf(seen).length === 5);
@@ -84,7 +84,7 @@ describe("events", () => {
     }
   });
 
-  it("say that numbers of another run mean nothing any more", async () => {
+  it("begins with resync if Last-Event-ID is from before a restart", async () => {
     happen(2);
     const reader = await open("", { "Last-Event-ID": "another-run-1" });
     await reader.until((seen) => seqsOf(seen).length === 2);
@@ -92,7 +92,7 @@ describe("events", () => {
     expect(reader.events[0]?.data).toBeMessage("resync after a restart");
   });
 
-  it("say so when what was missed is not remembered any more", async () => {
+  it("begins with resync if missed events are no longer buffered", async () => {
     happen(300);
     const reader = await open("", { "Last-Event-ID": `${bench.service.telemetry.run}-50` });
     await reader.until((seen) => seqsOf(seen).length === 200);
@@ -103,7 +103,7 @@ describe("events", () => {
     expect(complete.events[0]?.event).toBe("event");
   });
 
-  it("reach many callers, each once", async () => {
+  it("delivers each event once to each of 40 clients", async () => {
     const callers = await Promise.all(Array.from({ length: 40 }, () => open()));
     happen(20);
     for (const reader of callers) {
@@ -113,8 +113,8 @@ describe("events", () => {
   });
 });
 
-describe("pictures", () => {
-  it("come at once and at the interval", async () => {
+describe("status snapshots in the event stream", () => {
+  it("are sent on connecting, and then at the requested interval", async () => {
     const reader = await open("?pictures=50");
     await reader.until((seen) => picturesOf(seen).length >= 3);
     const [picture] = picturesOf(reader);
@@ -130,14 +130,14 @@ describe("pictures", () => {
     expect(reader.events.find(({ event }) => event === "picture")?.id).toBe("");
   });
 
-  it("come before their time when the role changes", async () => {
+  it("are sent early when the node's role changes", async () => {
     const reader = await open("?pictures=5000");
     await reader.until((seen) => picturesOf(seen).length === 1);
     bench.service.telemetry.report({ kind: "role", role: "follower", term: term(9), why: "a test" });
     await reader.until((seen) => picturesOf(seen).length === 2);
   });
 
-  it("spread what happened since the one before out", async () => {
+  it("report percentiles of the apply times since the previous snapshot", async () => {
     const reader = await open("?pictures=60");
     await reader.until((seen) => picturesOf(seen).length === 1);
     for (const ms of [1, 2, 3, 40]) {
@@ -160,18 +160,21 @@ const APPLIED = {
   totals: { revision: 1 } as never,
 };
 
-describe("refusals", () => {
-  it.each(["49", "5001", "", "fast", "1e3", "-250"])("pictures=%s is refused", async (value) => {
-    await expectRefusal(await fetch(url(`?pictures=${value}`)), "INVALID_QUERY", /pictures must be/);
-  });
+describe("a request for the event stream", () => {
+  it.each(["49", "5001", "", "fast", "1e3", "-250"])(
+    "is refused with the invalid snapshot interval pictures=%s",
+    async (value) => {
+      await expectRefusal(await fetch(url(`?pictures=${value}`)), "INVALID_QUERY", /pictures must be/);
+    },
+  );
 
-  it("HEAD is refused, since there is no end to look at", async () => {
+  it("is refused with 405 for HEAD", async () => {
     const response = await fetch(url(), { method: "HEAD" });
     expect(response.status).toBe(405);
     expect(response.headers.get("allow")).toBe("GET");
   });
 
-  it("more callers than there is room for are refused, until one is gone", async () => {
+  it("is refused with OVERLOADED beyond 256 clients, until a client disconnects", async () => {
     const callers = await Promise.all(Array.from({ length: 256 }, () => open()));
     await expectRefusal(await fetch(url()), "OVERLOADED", /256 callers/);
     callers[0]?.close();

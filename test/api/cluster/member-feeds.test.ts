@@ -3,7 +3,7 @@ import { followOtherMembers } from "../../../src/api/streams/member-feeds.ts";
 import { ClusterWatch, type MemberUpdate, nodeId } from "../../../src/node/service/index.ts";
 import { MemoryService } from "../kits/memory-service.ts";
 
-it("follows the other members while it may, resumes a broken feed, and drops a removed member", () => {
+it("subscribes to other members' events once allowed, resumes a broken feed, and drops a removed member", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const { view } = new MemoryService().cluster;

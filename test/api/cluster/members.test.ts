@@ -55,7 +55,7 @@ const CHANGES: readonly (readonly [string, string, string | undefined, unknown])
 ];
 
 describe.each(CHANGES)("%s %s", (method, path, body, request) => {
-  it("asks the node for that change, and answers with the configuration once it is in force", async () => {
+  it("submits the membership change, and responds with the new configuration", async () => {
     const response = await send(method, path, body);
     expect([response.status, await response.json()]).toEqual([
       200,
@@ -65,7 +65,7 @@ describe.each(CHANGES)("%s %s", (method, path, body, request) => {
     expect(bench.service.plans).toEqual([]);
   });
 
-  it("only says what the change would mean when it is a dry run", async () => {
+  it("reports the fault tolerance before and after in a dry run, and changes nothing", async () => {
     const response = await send(method, `${path}?dryRun=true`, body);
     expect([response.status, await response.json()]).toEqual([
       200,
@@ -79,7 +79,7 @@ describe.each(CHANGES)("%s %s", (method, path, body, request) => {
     expect(bench.service.changes).toEqual([]);
   });
 
-  it("redirects to the leader with path and query, also a dry run", async () => {
+  it("redirects to the leader with path and query, even in a dry run", async () => {
     bench.service.changeResult = REDIRECT;
     bench.service.planResult = REDIRECT;
     for (const query of ["", "?dryRun=true"]) {
@@ -98,14 +98,14 @@ describe.each(CHANGES)("%s %s", (method, path, body, request) => {
     ["INVALID_CHANGE", undefined, undefined],
     ["NO_LEADER", 500, 500],
     ["OUTCOME_UNKNOWN", 500, 500],
-  ])("passes on %s with the node's sentence", async (code, retryAfterMs, shown) => {
+  ])("returns the node's error %s with its detail and retry time", async (code, retryAfterMs, shown) => {
     const refusal = { kind: "failed", code, detail: "It is so; do this.", retryAfterMs };
     bench.service.changeResult = refusal as MembershipRefusal | NodeRefusal;
     const problem = await expectRefusal(await send(method, path, body), code, "It is so; do this.");
     expect(problem["retryAfterMs"]).toBe(shown);
   });
 
-  it("takes no idempotency key, for it could not keep its promise", async () => {
+  it("refuses an Idempotency-Key header, and changes nothing", async () => {
     const headers = { "Content-Type": "application/json", "Idempotency-Key": "k" };
     const init = body === undefined ? { method, headers } : { method, headers, body };
     await expectRefusal(
@@ -117,7 +117,7 @@ describe.each(CHANGES)("%s %s", (method, path, body, request) => {
   });
 });
 
-describe("a change of the membership is refused", () => {
+describe("an invalid membership request", () => {
   const ADD = (changes: Readonly<Record<string, unknown>>): string => JSON.stringify({ ...N4, ...changes });
   const cases: readonly (readonly [string, string, string | undefined, ErrorCode, Detail])[] = [
     ["POST", MEMBERS, undefined, "INVALID_BODY", message("new member without a body")],
@@ -234,12 +234,12 @@ describe("a change of the membership is refused", () => {
     ["GET", `${MEMBERS}?from=n2`, undefined, "INVALID_QUERY", message("invalid from", '"n2"')],
   ];
 
-  it.each(cases)("%s %s %s with %s", async (method, path, body, code, detail) => {
+  it.each(cases)("%s %s with the body %s is refused with %s", async (method, path, body, code, detail) => {
     await expectRefusal(await send(method, path, body), code, detail);
     expect([bench.service.changes, bench.service.plans, bench.service.transfers]).toEqual([[], [], []]);
   });
 
-  it("by saying why a dry run would end so, without being an error itself", async () => {
+  it("gets 200 in a dry run, with the reason why it would be refused", async () => {
     const refusal = {
       kind: "failed",
       code: "WOULD_LOSE_QUORUM",
@@ -261,8 +261,8 @@ describe("a change of the membership is refused", () => {
   });
 });
 
-describe("moving a member", () => {
-  it("is left to the leader, even by a node that does not know the member yet", async () => {
+describe("changing a member's address", () => {
+  it("is redirected to the leader, even by a follower that does not know the member yet", async () => {
     bench.service.about = { role: "follower", leader: LEADER };
     for (const id of ["n1", "n9"]) {
       const response = await send("PATCH", `${MEMBERS}/${id}`, '{"peer":"a:1"}');
@@ -280,7 +280,7 @@ describe("moving a member", () => {
 });
 
 describe("the list of members", () => {
-  it("shows each with its progress, who sees it so, and who leads", async () => {
+  it("shows each member's replication progress, the reporting node and the leader", async () => {
     const learner = {
       ...N4,
       id: nodeId("n4"),
@@ -301,7 +301,7 @@ describe("the list of members", () => {
     });
   });
 
-  it("is that of the leader when asked for, and this node's own while none is known", async () => {
+  it("with from=leader is redirected to the leader, or served locally while no leader is known", async () => {
     bench.service.about = { role: "follower", leader: LEADER };
     const response = await get(bench, `${MEMBERS}?from=leader`);
     expect(response.headers.get("location")).toBe(`${LEADER.url}${MEMBERS}?from=leader`);
@@ -313,20 +313,23 @@ describe("the list of members", () => {
   });
 });
 
-describe("handing over leadership", () => {
+describe("a leadership transfer", () => {
   it.each([
     [undefined, undefined, undefined],
     ["{}", undefined, undefined],
     ['{"to":"n2"}', "n2", undefined],
     ['{"from":"n1"}', undefined, "n1"],
-  ])("with the body %s asks for %s from %s, and answers with who leads then", async (body, to, from) => {
-    bench.service.transferResult = { kind: "transferred", leader: LEADER.id, url: LEADER.url };
-    const response = await send("POST", "/v1/cluster/transfer", body);
-    expect([response.status, await response.json()]).toEqual([200, { leader: LEADER }]);
-    expect([bench.service.transfers, bench.service.transfersFrom]).toEqual([[to], [from]]);
-  });
+  ])(
+    "with the body %s is submitted with to=%s and from=%s, and returns the new leader",
+    async (body, to, from) => {
+      bench.service.transferResult = { kind: "transferred", leader: LEADER.id, url: LEADER.url };
+      const response = await send("POST", "/v1/cluster/transfer", body);
+      expect([response.status, await response.json()]).toEqual([200, { leader: LEADER }]);
+      expect([bench.service.transfers, bench.service.transfersFrom]).toEqual([[to], [from]]);
+    },
+  );
 
-  it("is refused in the node's words, or left to the leader", async () => {
+  it("returns the node's error if it fails, and is redirected by a follower", async () => {
     const detail = "n2 did not take over in time; try again";
     bench.service.transferResult = {
       kind: "failed",

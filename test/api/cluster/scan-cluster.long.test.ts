@@ -16,7 +16,7 @@ async function ask(url: string, path: string): Promise<unknown> {
   return await response.json();
 }
 
-it("answers questions about all counters on every node, and never from before a write that was answered", {
+it("sums, lists and glob queries on every node include all acknowledged writes", {
   timeout: PATIENT_MS,
 }, async () => {
   for (let round = 1; round <= 5; round++) {

@@ -12,7 +12,7 @@ function stored(key = "home"): bigint | undefined {
   return bench.service.counter(key)?.value;
 }
 
-describe("a badge", () => {
+describe("an SVG hit-counter badge", () => {
   it("counts the request and shows the number", async () => {
     await get(bench, "/hit/home.svg");
     const response = await get(bench, "/hit/home.svg");
@@ -30,12 +30,12 @@ describe("a badge", () => {
     expect(stored()).toBe(2n);
   });
 
-  it("is of the counter that the other routes know", async () => {
+  it("increments the same counter as the other routes, exactly beyond 2^53", async () => {
     await bench.service.write({ operation: { kind: "set", key: "a/b.svg", value: 9_007_199_254_740_992n } });
     expect(await (await get(bench, "/hit/a%2Fb.svg.svg")).text()).toContain(">9007199254740993</text>");
   });
 
-  it("whose key had its slash decoded on the way is told so", async () => {
+  it("gets a 404 that explains the cause if a proxy has decoded a slash in its key", async () => {
     await expectRefusal(
       await get(bench, "/hit/a/b.svg"),
       "ROUTE_NOT_FOUND",
@@ -43,7 +43,7 @@ describe("a badge", () => {
     );
   });
 
-  it("does not count what only looks: HEAD, and a browser that fetches ahead", async () => {
+  it("does not count a HEAD request or a browser's prefetch", async () => {
     await get(bench, "/hit/home.svg");
     const head = await bench.api.request("/hit/home.svg", { method: "HEAD" });
     expect([head.status, head.headers.get("content-type")]).toEqual([200, "image/svg+xml; charset=utf-8"]);
@@ -64,7 +64,7 @@ describe("a badge", () => {
     expect(stored()).toBe(1n);
   });
 
-  it("has any label and colour, and nothing of them becomes markup", async () => {
+  it("shows the requested label and color, and escapes markup in the label", async () => {
     const label = encodeURIComponent(`<script>"'&é日`);
     const picture = await (await get(bench, `/hit/home.svg?label=${label}&color=1a2B3c`)).text();
     expect(picture).toContain(">&lt;script&gt;&quot;&#39;&amp;é日</text>");
@@ -92,7 +92,7 @@ describe("a badge", () => {
     expect(bench.service.index).toBe(0);
   });
 
-  it("is counted by the leader, to which a picture's reader is sent like everybody else", async () => {
+  it("is redirected by a follower to the leader, which counts it", async () => {
     const leader = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
     onTestFinished(() => leader.close(0));
     const follower = makeBench({ badges: true });
@@ -107,7 +107,7 @@ describe("a badge", () => {
     expect([stored(), follower.service.counter("home")]).toEqual([1n, undefined]);
   });
 
-  it("is passed on to the leader where writes are", async () => {
+  it("is forwarded to the leader by a follower that forwards writes", async () => {
     const leader = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
     onTestFinished(() => leader.close(0));
     const { service } = makeBench();
@@ -121,7 +121,7 @@ describe("a badge", () => {
   });
 });
 
-it("without the flag there is no such route, and no GET changes anything", async () => {
+it("the badge route responds with 404 and counts nothing unless badges are enabled", async () => {
   const plain = makeBench();
   await expectRefusal(await get(plain, "/hit/home.svg"), "ROUTE_NOT_FOUND");
   expect(plain.service.index).toBe(0);

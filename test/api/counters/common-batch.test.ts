@@ -4,14 +4,14 @@ import { parseBatch, parseCommonBatch } from "../../../src/api/routes/counters/b
 import { type Batch, changesOf } from "../../../src/state-machine/index.ts";
 import { cases, least } from "../../support/cases.ts";
 
-/** What the general way makes of it. */
+/** The result of the general parser. */
 function generally(text: string): Batch {
   const other = escaped(text);
   expect(parseCommonBatch(other)).toBeUndefined();
   return parseBatch(other);
 }
 
-/** The same text with a letter of its first name escaped, which JSON reads alike and the common way does not read. */
+/** The same text with a letter of its first name escaped, which means the same in JSON, but which the fast parser declines. */
 function escaped(text: string): string {
   return text.replace('"operations"', '"\\u006fperations"');
 }
@@ -52,8 +52,8 @@ const text = fc
     ([operations, gap, tail]) => `{${gap}"operations"${gap}:[${operations.join(`${gap},`)}]${gap}${tail}}`,
   );
 
-describe("a batch of the common form", () => {
-  it("is read as the general way reads it, and whatever is not of that form is left to it", () => {
+describe("the fast parser for simple batches", () => {
+  it("agrees with the general parser on every random body that it accepts", () => {
     let common = 0;
     fc.assert(
       fc.property(text, (body) => {
@@ -67,7 +67,7 @@ describe("a batch of the common form", () => {
     expect(common).toBeGreaterThan(least(100));
   });
 
-  it("is read alike when it repeats what it has said, in other letters too, and with braces in its keys", () => {
+  it("agrees with the general parser on repeated operations, varied spacing and braces in keys", () => {
     const pieces = fc.constantFrom(
       '{"key":"a"}',
       '{"key":"a" }',
@@ -112,20 +112,20 @@ describe("a batch of the common form", () => {
     ["a control character in a key", '{"operations":[{"key":"a\u007f"}]}'],
     ["a number of sixteen digits", '{"operations":[{"key":"a","by":1234567890123456}]}'],
     ["a fraction", '{"operations":[{"key":"a","by":1.0}]}'],
-    ["a field of another kind", '{"operations":[{"key":"a","once":"m"}]}'],
+    ["a field other than key and by", '{"operations":[{"key":"a","once":"m"}]}'],
     ["a field given twice", '{"operations":[{"key":"a","key":"b"}]}'],
     ["operations given twice", '{"operations":[{"key":"a"}],"operations":[{"key":"b"}]}'],
-    ["a comma too many", '{"operations":[{"key":"a"},]}'],
-    ["something behind its end", '{"operations":[{"key":"a"}]}x'],
+    ["a trailing comma", '{"operations":[{"key":"a"},]}'],
+    ["trailing text", '{"operations":[{"key":"a"}]}x'],
     [
-      "more than a batch holds",
+      "more than 1,000 operations",
       `{"operations":[${Array.from({ length: 1_001 }, () => '{"key":"a"}').join(",")}]}`,
     ],
-  ])("is not what has %s", (_name, body) => {
+  ])("declines a body with %s", (_name, body) => {
     expect(parseCommonBatch(body)).toBeUndefined();
   });
 
-  it("holds as many operations as a batch may", () => {
+  it("parses a batch of 1,000 equal operations, and stores the operation once", () => {
     const operations = Array.from({ length: 1_000 }, () => '{"key":"a"}').join(",");
     const batch = parseCommonBatch(`{"operations":[${operations}]}`);
     expect(batch).toMatchObject({ changes: { length: 1 }, order: { length: 1_000 } });

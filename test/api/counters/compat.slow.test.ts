@@ -38,7 +38,7 @@ const ROUTES = [
   ["/metrics", '{"labels":["a"],"increment":1}'],
 ] as const;
 
-describe("each of the forms of writing", () => {
+describe("a write to a compatibility route", () => {
   it.each(ROUTES)("counts once under an idempotency key: %s", async (path, body) => {
     const headers = { "Idempotency-Key": "k" };
     const first = await post(bench, path, { body, headers });
@@ -50,7 +50,7 @@ describe("each of the forms of writing", () => {
   });
 
   it.each(ROUTES)(
-    "takes JSON as curl -d sends it, and with fields that are not known: %s",
+    "accepts JSON with curl's default Content-Type, and with unknown fields: %s",
     async (path, body) => {
       const headers = { "Content-Type": "application/x-www-form-urlencoded" };
       expect((await post(bench, path, { body, headers })).status).toBe(200);
@@ -61,7 +61,7 @@ describe("each of the forms of writing", () => {
     },
   );
 
-  it.each(ROUTES)("is passed on to the leader by a follower, unasked: %s", async (path, body) => {
+  it.each(ROUTES)("is forwarded to the leader by a follower by default: %s", async (path, body) => {
     const leader = makeBench();
     const server = await serveApi(leader.api, { host: "127.0.0.1", port: 0 });
     onTestFinished(() => server.close(0));
@@ -74,17 +74,14 @@ describe("each of the forms of writing", () => {
     expect([other.status, other.headers.get("location")]).toEqual([307, `${url}/v1/counters/a/increment`]);
   });
 
-  it.each(ROUTES)(
-    "sends whoever asks a follower to the leader that only callers can reach: %s",
-    async (path, body) => {
-      const url = await deadUrl();
-      bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url };
-      const response = await post(bench, path, { body });
-      expect([response.status, response.headers.get("location")]).toEqual([307, url + path]);
-    },
-  );
+  it.each(ROUTES)("is redirected if the follower cannot reach the leader: %s", async (path, body) => {
+    const url = await deadUrl();
+    bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url };
+    const response = await post(bench, path, { body });
+    expect([response.status, response.headers.get("location")]).toEqual([307, url + path]);
+  });
 
-  it("is sent to the leader whose URL leads back here, as within a container, and not round in circles", async () => {
+  it("is redirected instead of forwarded in a loop if the leader's URL points back at the follower", async () => {
     const server = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
     onTestFinished(() => server.close(0));
     const url = `http://127.0.0.1:${server.port}`;
@@ -93,7 +90,7 @@ describe("each of the forms of writing", () => {
     expect([response.status, response.headers.get("location")]).toEqual([307, `${url}/increment`]);
   });
 
-  it.each(ROUTES)("says whether it may be tried again when there is no leader: %s", async (path, body) => {
+  it.each(ROUTES)("gets 503 with Retry-After when there is no leader: %s", async (path, body) => {
     bench.service.instead = {
       kind: "failed",
       code: "NO_LEADER",
@@ -106,18 +103,23 @@ describe("each of the forms of writing", () => {
     expect(await response.json()).toMatchObject({ code: "NO_LEADER", outcome: "not-applied" });
   });
 
-  it.each(ROUTES)("is refused for parameters and conditions it cannot keep: %s", async (path, body) => {
-    expect((await post(bench, `${path}?x=1`, { body })).status).toBe(400);
-    expect((await post(bench, path, { body, headers: { "If-Match": '"1"' } })).status).toBe(400);
-    expect((await post(bench, path, { body, headers: { "Content-Type": "text/csv" } })).status).toBeOneOf([
-      400, 415,
-    ]);
-    expect((await post(bench, path, { body, headers: { Origin: "https://evil.example" } })).status).toBe(403);
-    expect(bench.service.index).toBe(0);
-  });
+  it.each(ROUTES)(
+    "is refused with an unknown parameter, If-Match, a wrong Content-Type or a foreign origin: %s",
+    async (path, body) => {
+      expect((await post(bench, `${path}?x=1`, { body })).status).toBe(400);
+      expect((await post(bench, path, { body, headers: { "If-Match": '"1"' } })).status).toBe(400);
+      expect((await post(bench, path, { body, headers: { "Content-Type": "text/csv" } })).status).toBeOneOf([
+        400, 415,
+      ]);
+      expect((await post(bench, path, { body, headers: { Origin: "https://evil.example" } })).status).toBe(
+        403,
+      );
+      expect(bench.service.index).toBe(0);
+    },
+  );
 });
 
-it("refuses in the same words when the leader refuses what was passed on to it", async () => {
+it("a follower returns the leader's error for a forwarded write in the compatibility route's format", async () => {
   const leader = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
   onTestFinished(() => leader.close(0));
   const { service } = makeBench();
@@ -141,7 +143,7 @@ it("refuses in the same words when the leader refuses what was passed on to it",
 });
 
 describe("POST /increment", () => {
-  it("adds to a counter, exactly, and answers as an increment does", async () => {
+  it("adds exactly beyond 2^53, and responds like the native increment route", async () => {
     await send("/increment", '{"key":"a b","value":9007199254740993}');
     expect(await send("/increment", '{"key":"a b","value":-3}')).toEqual([
       200,
@@ -179,7 +181,7 @@ describe("POST /increment", () => {
 });
 
 describe("/api/v1/increment", () => {
-  it("adds, and reads", async () => {
+  it("adds to a counter and reads it back, and reads a missing counter as 0", async () => {
     expect(await send("/api/v1/increment", '{"key":"a/b","value":5}')).toEqual([200, '{"data":{"value":5}}']);
     expect(await read("/api/v1/increment/a%2Fb")).toEqual([200, '{"data":{"value":5}}']);
     expect(await read("/api/v1/increment/unknown")).toEqual([200, '{"data":{"value":0}}']);
@@ -206,7 +208,7 @@ describe("/api/v1/increment", () => {
     expect(bench.service.index).toBe(0);
   });
 
-  it("has errors for everything else as well", async () => {
+  it("reports invalid JSON in its own error format, and refuses an invalid or missing key in the path", async () => {
     const [status, text] = await send("/api/v1/increment", "{");
     expect(status).toBe(400);
     expect(JSON.parse(text)).toMatchObject({ errors: { detail: expect.any(String) }, code: "INVALID_JSON" });
@@ -215,8 +217,8 @@ describe("/api/v1/increment", () => {
   });
 });
 
-describe("items", () => {
-  it("count once for each tenant, also within one request", async () => {
+describe("the compatibility route /items", () => {
+  it("counts each item ID once per tenant, even if one request repeats it", async () => {
     const body =
       '[{"id":"x","tenant":"acme"},{"id":"y","tenant":"acme"},{"id":"x","tenant":"globex"},{"id":"x","tenant":"acme"}]';
     expect(await send("/items", body)).toEqual([
@@ -235,7 +237,7 @@ describe("items", () => {
     expect(await same.json()).toMatchObject({ changed: false, value: 3 });
   });
 
-  it("may have a number for an id, which is the same as its digits", async () => {
+  it("treats a numeric ID and the string of its digits as the same item", async () => {
     await send(
       "/items",
       '[{"id":17,"tenant":"a"},{"id":"17","tenant":"a"},{"id":9007199254740993,"tenant":"a"}]',
@@ -245,18 +247,18 @@ describe("items", () => {
     expect(JSON.parse(again[1])).toMatchObject({ counted: 0 });
   });
 
-  it("of any tenant whose counter has a key", async () => {
+  it("accepts tenant names with special characters, and __proto__", async () => {
     await send("/items", '[{"id":"x","tenant":"a/b c:ü"},{"id":"x","tenant":"__proto__"}]');
     expect(await read("/items/a%2Fb%20c%3A%C3%BC/count")).toEqual([200, '{"count":1}']);
     expect(await read("/items/__proto__/count")).toEqual([200, '{"count":1}']);
   });
 
-  it("are none: nothing is written, and no leader is needed", async () => {
+  it("accepts an empty list without a write, even while there is no leader", async () => {
     bench.service.instead = { kind: "failed", code: "NO_LEADER", detail: "none", retryAfterMs: 1 };
     expect(await send("/items", "[]")).toEqual([200, '{"received":0,"counted":0,"counts":{}}']);
   });
 
-  it("count all or none", async () => {
+  it("counts no item of a request if one counter would overflow", async () => {
     await bench.service.write({
       operation: { kind: "set", key: "items:full", value: 9_223_372_036_854_775_807n },
     });
@@ -266,7 +268,7 @@ describe("items", () => {
     expect(storedValue("items:a")).toBeUndefined();
   });
 
-  it("may be 1,000 and no more", async () => {
+  it("accepts 1,000 items, and refuses 1,001", async () => {
     const items = (count: number): string =>
       JSON.stringify(Array.from({ length: count }, (_, n) => ({ id: n, tenant: `t${n % 3}` })));
     const [status, text] = await send("/items", items(1_001));
@@ -293,7 +295,7 @@ describe("items", () => {
     ['[{"id":"x","tenant":7}]', message("not a string", "[0].tenant", "7")],
     ['[{"id":"x","tenant":""}]', "[0].tenant must not be empty"],
     [`[{"id":"x","tenant":"${"a".repeat(507)}"}]`, message("long tenant", "[0].tenant", "512")],
-  ])("are refused entirely: %s", async (body, error) => {
+  ])("refuses the whole request for the invalid body %s", async (body, error) => {
     const [status, text] = await send("/items", body);
     expect(status).toBe(400);
     expect(JSON.parse(text)).toMatchObject({
@@ -303,15 +305,15 @@ describe("items", () => {
     expect(bench.service.index).toBe(0);
   });
 
-  it("has no count for a tenant that cannot be one", async () => {
+  it("refuses to read the count of an overlong or empty tenant, and refuses POST there", async () => {
     expect((await read(`/items/${"a".repeat(507)}/count`))[0]).toBe(400);
     expect((await get(bench, "/items//count")).status).toBe(404);
     expect((await post(bench, "/items/a/count")).status).toBe(405);
   });
 });
 
-describe("labels", () => {
-  it("are counted together and answered with their values", async () => {
+describe("labels on the compatibility route /metrics", () => {
+  it("are incremented together, and returned with their new values", async () => {
     expect(await send("/metrics", '{"labels":["a","b"],"increment":5}')).toEqual([200, '{"a":5,"b":5}']);
     expect(await send("/metrics", '{"labels":["b","__proto__","b"],"increment":-2}')).toEqual([
       200,
@@ -334,12 +336,12 @@ describe("labels", () => {
     '{"labels":["a"],"increment":1.5}',
     '{"labels":["a"],"increment":9223372036854775808}',
     JSON.stringify({ labels: Array(1_001).fill("a"), increment: 1 }),
-  ])("are refused as they always were: %s", async (body) => {
+  ])("get 400 Invalid Request for the body %s", async (body) => {
     expect(await send("/metrics", body)).toEqual([400, '{"error":"Invalid Request"}']);
     expect(bench.service.index).toBe(0);
   });
 
-  it("are found by name, those that exist, in the order in which they were named", async () => {
+  it("are queried by name in the requested order, without those that do not exist", async () => {
     await send("/metrics", '{"labels":["a","b","c*"],"increment":1}');
     expect(await read("/metrics/query?expression=c*,nope,a")).toEqual([200, '{"c*":1,"a":1}']);
     // As URLSearchParams and others send it.
@@ -360,7 +362,7 @@ describe("GET /metrics", () => {
     "application/json",
     "application/json, text/plain, */*",
     "text/plain;q=0.5, Application/JSON;q=0.9",
-  ])("gives all labels in JSON to whoever names it: %s", async (accept) => {
+  ])("returns all counters as JSON for Accept: %s", async (accept) => {
     await send("/metrics", '{"labels":["b","a"],"increment":1}');
     const response = await get(bench, "/metrics?minIndex=1", { Accept: accept });
     expect(await response.text()).toBe('{"a":1,"b":1}');
@@ -370,7 +372,7 @@ describe("GET /metrics", () => {
   });
 
   it.each([undefined, "*/*", "text/plain", "text/html, */*;q=0.1", PROMETHEUS, "application/json;q=0"])(
-    "gives Prometheus' text to everybody else: %s",
+    "returns the Prometheus text format for Accept: %s",
     async (accept) => {
       const response = await get(bench, "/metrics", accept === undefined ? {} : { Accept: accept });
       expect(response.status).toBe(200);
@@ -380,7 +382,7 @@ describe("GET /metrics", () => {
     },
   );
 
-  it("gives the first 1,000 and says where the others are", async () => {
+  it("returns the first 1,000 counters as JSON, with a Link header to the next page", async () => {
     const labels = Array.from({ length: 1_001 }, (_, n) => `k${String(n).padStart(4, "0")}`);
     await send("/metrics", JSON.stringify({ labels: labels.slice(0, 1_000), increment: 1 }));
     await send("/metrics", JSON.stringify({ labels: labels.slice(1_000), increment: 1 }));

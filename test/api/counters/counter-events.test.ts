@@ -7,7 +7,7 @@ import { UsageBench } from "../kits/usage-kit.ts";
 const NOON = "2030-01-10T12:00:00.000Z";
 const increment = (key: string): string => `/v1/counters/${key}/increment`;
 
-describe("an increment with an event", () => {
+describe("an increment with an event ID", () => {
   it("returns the original result for a repeat, and refuses another amount", async () => {
     const bench = new UsageBench();
     const first = await bench.increment("a", { by: 5, event: "e" });
@@ -28,7 +28,7 @@ describe("an increment with an event", () => {
     expect(await bench.counters()).toEqual({ a: 7 });
   });
 
-  it("shares its IDs with once", async () => {
+  it("is a duplicate if the ID was used with the once option, and vice versa", async () => {
     const bench = new UsageBench();
     await bench.increment("a", { by: 5, once: "old" });
     await bench.increment("a", { by: 1, event: "new" });
@@ -72,7 +72,7 @@ describe("an increment with an event", () => {
     });
   });
 
-  it("leaves the ID free after a refusal, a release and an expiry", async () => {
+  it("can reuse the ID after a refusal, a release or the expiry of its hold", async () => {
     const bench = new UsageBench();
     const hold = { by: 4, event: "e", hold: "1m" };
     expect(await bench.refusal("POST", increment("a"), { ...hold, max: 3 })).toBe("LIMIT_REACHED");
@@ -110,7 +110,7 @@ describe("an increment with an event", () => {
   });
 });
 
-it("allocates the same numbers for the same event, however much later", async () => {
+it("allocates the same numbers for a repeated event ID, even in the next year", async () => {
   const bench = new UsageBench();
   const number = async (event: string) =>
     (await bench.ok("POST", "/v1/counters/invoices/allocate", { count: 1, event, per: "year" }))["from"];
@@ -119,7 +119,7 @@ it("allocates the same numbers for the same event, however much later", async ()
   expect([a, b, await number("A"), await number("B"), await number("C")]).toEqual([1, 2, 1, 2, 1]);
 });
 
-it("refuses a batch in which an event is new for only some operations", async () => {
+it("refuses a batch whose event ID is a duplicate for some operations and new for others", async () => {
   const bench = new UsageBench();
   const transfer = (to: string, event = "t1") => [
     { key: "ada", by: -100, min: 0, event },
@@ -135,7 +135,7 @@ it("refuses a batch in which an event is new for only some operations", async ()
   expect(await bench.counters()).toEqual({ ada: 0, bob: 100, eve: 100 });
 });
 
-it("reports a change when a plain once makes a hold permanent", async () => {
+it("reports a change when an increment with the same once ID makes a hold permanent", async () => {
   const bench = new UsageBench();
   const held = await bench.increment("a", { by: 4_000, once: "e", hold: "1m" });
   const kept = await bench.increment("a", { by: 1_234, once: "e" });
@@ -143,8 +143,8 @@ it("reports a change when a plain once makes a hold permanent", async () => {
   expect(kept["revision"]).toBeGreaterThan(held["revision"] as number);
 });
 
-describe("a statement", () => {
-  it("adds up, and lists the events in pages in both orders", async () => {
+describe("the list of a counter's events", () => {
+  it("has totals that add up to the value, and is paged oldest or newest first", async () => {
     const bench = new UsageBench();
     const ids = ["z", "b", "y", "a", "x"];
     for (const [at, event] of ids.entries()) await bench.increment("a", { by: at + 1, event });
@@ -168,7 +168,7 @@ describe("a statement", () => {
       expect(await bench.refusal("GET", `/v1/counters/${path}cursor=${next}`)).toBe("INVALID_QUERY");
   });
 
-  it("reads one event by its ID, and has the holds that were confirmed", async () => {
+  it("looks up one event by its ID, and shows a confirmed hold as recorded", async () => {
     const bench = new UsageBench();
     const read = (id: string) => bench.get(`/v1/counters/a/events?per=day&event=${id}`);
     await bench.increment("a", { by: 10, event: "e", hold: "1m", per: "day" });
@@ -199,7 +199,7 @@ describe("a statement", () => {
   });
 });
 
-it("gives the held part wherever a value includes it", async () => {
+it("every route that returns a value with holds also reports the held amount", async () => {
   const bench = new UsageBench();
   await bench.increment("t:a", { by: 1_000, per: "month" });
   await bench.increment("t:a", { by: 50_000, per: "month", once: "job", hold: "1h" });
@@ -219,17 +219,17 @@ it("gives the held part wherever a value includes it", async () => {
   expect(await bench.increment("t:a:2030-01", {})).toMatchObject({ value: 51_001, held: 50_000 });
 });
 
-describe("anchors", () => {
+describe("a period anchor", () => {
   it.each([
     ["week", "2030-01-03T09:30:00Z", "2030-01-10T09:29:59Z", "2030-W01@4T093000"],
     ["week", "2030-01-03T09:30:00Z", "2030-01-10T09:30:00Z", "2030-W02@4T093000"],
     ["year", "2028-02-29", "2030-02-27T23:59:59Z", "2029@0229T000000"],
     ["year", "2028-02-29", "2030-02-28T00:00:00Z", "2030@0229T000000"],
-  ])("start a %s from %s, so that %s is in %s", async (per, anchor, at, name) => {
+  ])("starts each %s from %s, so that %s is in the period %s", async (per, anchor, at, name) => {
     expect(await new UsageBench().increment("a", { per, anchor, at })).toMatchObject({ key: `a:${name}` });
   });
 
-  it("make top say how many counters it has left out", async () => {
+  it("makes /v1/top skip the counter, and report how many counters it has skipped", async () => {
     const bench = new UsageBench();
     await bench.increment("t:plain", { per: "month" });
     for (const day of [3, 6, 9, 12, 15, 18, 21, 24])
@@ -265,7 +265,7 @@ it("logs sets and deletes with the caller's name, and at most 20 lines a second"
   expect(lines.at(-1)).toMatchObject({ counters: [{ set: "b", value: "49" }], omitted: 30 });
 });
 
-it("refuses events and the new anchors below cluster version 5", async () => {
+it("refuses event IDs and weekly anchors below cluster version 5", async () => {
   const bench = new UsageBench();
   bench.service.about = { clusterVersion: 4, upgradeAwaits: [nodeId("n3")] };
   const requests: [string, object][] = [

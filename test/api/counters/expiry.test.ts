@@ -23,7 +23,7 @@ function put(path: string, body: object, headers = {}) {
 const MINUTE_LATER = "2030-01-31T12:01:00.000Z";
 
 describe("a counter with an expiry", () => {
-  it("begins its window with the first count, and begins anew after it", async () => {
+  it("starts its TTL at the first increment, and restarts from 0 once it has expired", async () => {
     expect(await (await increment({ expires: "1m" })).json()).toMatchObject({
       value: 1,
       expiresAt: MINUTE_LATER,
@@ -39,7 +39,7 @@ describe("a counter with an expiry", () => {
     expect(next).toMatchObject({ value: 1, expiresAt: "2030-01-31T12:02:00.000Z" });
   });
 
-  it("lives on as long as it is renewed", async () => {
+  it("does not expire while increments with renew keep extending its TTL", async () => {
     for (let minute = 1; minute <= 5; minute++) {
       const body = await (await increment({ expires: "90s", renew: true })).json();
       expect(body).toMatchObject({ value: minute });
@@ -47,7 +47,7 @@ describe("a counter with an expiry", () => {
     }
   });
 
-  it("loses its expiry when it is set, unless told otherwise", async () => {
+  it("loses its TTL when it is set, unless the request has expires", async () => {
     await increment({ expires: "1m" });
     expect(await (await put(HITS, { value: 5, expires: "keep" })).json()).toMatchObject({
       expiresAt: MINUTE_LATER,
@@ -59,8 +59,8 @@ describe("a counter with an expiry", () => {
   });
 });
 
-describe("a limit within a window", () => {
-  it("is refused with what is left, and says when there is more", async () => {
+describe("an increment beyond max on a counter with a TTL", () => {
+  it("is refused with the remaining amount, and with Retry-After until the expiry", async () => {
     await increment({ by: 8, max: 10, expires: "1m" });
     bench.service.time += 15_500;
     const refused = await increment({ by: 3, max: 10, expires: "1m" });
@@ -69,7 +69,7 @@ describe("a limit within a window", () => {
     expect(problem).toMatchObject({ value: 8, remaining: 2, expiresAt: MINUTE_LATER, retryAfterMs: 44_500 });
   });
 
-  it("has no time to wait for if the counter does not expire", async () => {
+  it("gets no Retry-After if the counter has no TTL after all", async () => {
     await increment({ by: 8 });
     const refused = await increment({ by: 3, max: 10 });
     expect(refused.headers.get("retry-after")).toBeNull();
@@ -78,7 +78,7 @@ describe("a limit within a window", () => {
     expect(problem).not.toHaveProperty("expiresAt");
   });
 
-  it("holds for numbers that are handed out, and within a batch", async () => {
+  it("is refused with Retry-After as an allocation or in a batch too", async () => {
     await increment({ by: 8, expires: "1m" });
     for (const [path, body] of [
       ["/v1/counters/hits/allocate", { count: 3, max: 10 }],
@@ -97,7 +97,7 @@ describe("a limit within a window", () => {
     expect(text).toContain('"value":9007199254740993,"remaining":0');
   });
 
-  it("lets a retry through once the window is over", async () => {
+  it("succeeds when it is retried with the same idempotency key after the expiry", async () => {
     const headers = { "Idempotency-Key": "call-1" };
     await increment({ max: 1, expires: "1m" });
     const first = await increment({ max: 1, expires: "1m" }, headers);
@@ -118,7 +118,7 @@ describe("a limit within a window", () => {
 });
 
 describe("a sum", () => {
-  it("has the expiry of a group that is one counter", async () => {
+  it("reports expiresAt only for a group that consists of one counter", async () => {
     for (const key of ["hits", "hits:a", "hits:b"])
       await post(bench, `/v1/counters/${key}/increment`, { body: '{"expires":"1m"}' });
     const { groups } = (await (await get(bench, "/v1/sum?depth=1")).json()) as { groups: object[] };
@@ -130,7 +130,7 @@ describe("a sum", () => {
 });
 
 describe("the expiry of a counter", () => {
-  it("is given, changed and taken away, each as a change", async () => {
+  it("can be set and removed, each with a new revision, and honors If-Match", async () => {
     await increment({});
     const given = await put(`${HITS}/expiry`, { expires: "1m" });
     expect(given.headers.get("etag")).toBe('"2"');
@@ -144,11 +144,11 @@ describe("the expiry of a counter", () => {
     expect(taken).not.toHaveProperty("expiresAt");
   });
 
-  it("needs a counter", async () => {
+  it("cannot be set on a missing counter", async () => {
     await expectRefusal(await put(`${HITS}/expiry`, { expires: "1m" }), "COUNTER_NOT_FOUND");
   });
 
-  it("is an operation of a batch", async () => {
+  it("can be set by an operation of a batch", async () => {
     const operations = [
       { key: "a", expires: "1m" },
       { op: "set", key: "b", value: 4 },
@@ -162,7 +162,7 @@ describe("the expiry of a counter", () => {
   });
 });
 
-describe("a hold", () => {
+describe("a hold (a temporary increment)", () => {
   const order = { by: -2, min: 0, once: "order-1", hold: "15m" };
   const settle = (how: "confirm" | "release", once: string) =>
     post(bench, `${HITS}/${how}`, { body: JSON.stringify({ once }) });
@@ -172,7 +172,7 @@ describe("a hold", () => {
     expect(await (await increment(order)).json()).toMatchObject({ value: 1, changed: true });
   });
 
-  it("is taken back when its time is over, and may be made again", async () => {
+  it("is undone when it expires, which frees its amount for another hold", async () => {
     bench.service.time += 899_999;
     expect(await (await increment(order)).json()).toMatchObject({ value: 1, changed: false });
     await expectRefusal(await increment({ ...order, once: "order-2" }), "LIMIT_REACHED");
@@ -184,7 +184,7 @@ describe("a hold", () => {
     });
   });
 
-  it("stays once it is confirmed, however often", async () => {
+  it("is permanent once it is confirmed, and a second confirm changes nothing", async () => {
     for (const changed of [true, false])
       expect(await (await settle("confirm", "order-1")).json()).toMatchObject({ value: 1, changed });
     bench.service.time += 900_000;
@@ -192,20 +192,20 @@ describe("a hold", () => {
     await expectRefusal(await settle("release", "order-1"), "HOLD_NOT_FOUND", /was confirmed/);
   });
 
-  it("stays if the same member counts without one", async () => {
+  it("becomes permanent when its ID is counted again without a hold", async () => {
     const { hold: _, ...forGood } = order;
     expect(await (await increment(forGood)).json()).toMatchObject({ value: 1, changed: true, applied: -2 });
     bench.service.time += 900_000;
     expect(await (await increment(forGood)).json()).toMatchObject({ value: 1, changed: false });
   });
 
-  it("can be given back before, however often", async () => {
+  it("is undone by a release, and a second release changes nothing", async () => {
     for (const changed of [true, false])
       expect(await (await settle("release", "order-1")).json()).toMatchObject({ value: 3, changed });
     await expectRefusal(await settle("confirm", "order-1"), "HOLD_NOT_FOUND");
   });
 
-  it("lasts as long as it is renewed, without a change of the counter", async () => {
+  it("lasts while it is renewed, without a new revision of the counter", async () => {
     const online = { once: "ann", hold: "1m", renew: true };
     await post(bench, "/v1/counters/online/increment", { body: JSON.stringify(online) });
     for (let beat = 0; beat < 5; beat++) {
@@ -218,7 +218,7 @@ describe("a hold", () => {
     expect(bench.service.counter("online")).toMatchObject({ value: 0n });
   });
 
-  it("is taken back past the bounds and up to the edge of the range", async () => {
+  it("is undone on expiry even after the counter was set, and saturates at the 64-bit maximum", async () => {
     await put(HITS, { value: 0 });
     await post(bench, HITS.replace("hits", "full/increment"), { body: '{"by":-5,"once":"m","hold":"1m"}' });
     await bench.api.request("/v1/counters/full", {
@@ -232,14 +232,14 @@ describe("a hold", () => {
     expect(bench.service.counter("full")).toMatchObject({ value: 2n ** 63n - 1n });
   });
 
-  it("goes with its counter", async () => {
+  it("is deleted with its counter, so its expiry does not change a new counter of that key", async () => {
     await bench.api.request(HITS, { method: "DELETE" });
     await increment({ by: 7 });
     bench.service.time += 900_000;
     expect(await (await increment({})).json()).toMatchObject({ value: 8 });
   });
 
-  it("is settled in a batch", async () => {
+  it("can be confirmed in a batch", async () => {
     const operations = [
       { op: "confirm", key: "hits", once: "order-1" },
       { key: "sold", by: 2 },
@@ -249,7 +249,7 @@ describe("a hold", () => {
   });
 });
 
-describe("a hold whose time is over before it begins", () => {
+describe("a hold with an expiry in the past", () => {
   it("cannot be confirmed, not even in the same batch", async () => {
     const hold = { key: "hits", once: "m", hold: "2020-01-01T00:00:00Z" };
     const operations = [hold, { op: "confirm", key: "hits", once: "m" }];
@@ -275,7 +275,7 @@ describe("an invalid expiry", () => {
   });
 });
 
-describe("in a cluster with an older member", () => {
+describe("a write with a TTL during a rolling upgrade", () => {
   /** Changes the node's status as soon as a request waits for a change. */
   async function changeWhileWaiting(about: typeof bench.service.about): Promise<void> {
     const subscribe = vi.spyOn(bench.service.cluster, "subscribe");
@@ -283,7 +283,7 @@ describe("in a cluster with an older member", () => {
     bench.service.about = about;
   }
 
-  it("is refused by name until that one is upgraded, and plain increments are not", async () => {
+  it("is refused with the name of the old member until that is upgraded, while plain increments succeed", async () => {
     bench.service.about = { clusterVersion: 2, upgradeAwaits: [nodeId("n3")] };
     const operations = [{ key: "a" }, { op: "expire", key: "a", expires: "never" }];
     for (const refused of [
@@ -312,14 +312,14 @@ describe("in a cluster with an older member", () => {
     expect((await response).status).toBe(200);
   });
 
-  it("is for the leader to say", async () => {
+  it("is redirected to the leader instead of refused by a follower at an old cluster version", async () => {
     const leader = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
     bench.service.about = { role: "follower", leader, clusterVersion: 2 };
     const response = await increment({ expires: "1m" });
     expect([response.status, response.headers.get("location")]).toEqual([307, `${leader.url}${INCREMENT}`]);
   });
 
-  it("waits for a leader, unless the node does not take part yet", async () => {
+  it("waits for a leader to be elected, but gets NO_LEADER while the cluster is still forming", async () => {
     const leader = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
     bench.service.about = { role: "follower", leader: undefined, clusterVersion: 2 };
     const response = increment({ expires: "1m" });

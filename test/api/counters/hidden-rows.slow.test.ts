@@ -20,7 +20,7 @@ afterAll(() => {
   return node.stop();
 });
 
-it("returns full pages of counters from behind thousands of small values", async () => {
+it("lists full pages of counters although thousands of Redis strings lie between them", async () => {
   await Promise.all(Array.from({ length: 2_000 }, (_, at) => redis.set(`a:m${at}`, "text")));
   for (const key of ["a:a", "a:b", "a:c", "a:x", "a:y"]) await redis.set(key, 1, "EX", 86_400);
   const client = new RaftallyClient({ urls: [node.url], discoverMs: 0 });
@@ -34,7 +34,7 @@ it("returns full pages of counters from behind thousands of small values", async
   expect(pages).toEqual([["a:a", "a:b"], ["a:c", "a:x"], ["a:y"]]);
 });
 
-it("answers 64 concurrent lists and scrapes from behind thousands of strings, during writes", async () => {
+it("serves 64 concurrent lists and scrapes that must skip thousands of Redis strings, during writes", async () => {
   const [port, redisPort] = [await reservePort(), await reservePort()];
   const addresses = ["--listen", `127.0.0.1:${port}`, "--listen-redis", `127.0.0.1:${redisPort}`];
   const served = start(["serve", "--dev", "--export-counters", ...addresses]);
@@ -58,7 +58,7 @@ it("answers 64 concurrent lists and scrapes from behind thousands of strings, du
   }
 }, 120_000);
 
-it("finds the Redis keys behind thousands that have just expired", async () => {
+it("KEYS and SCAN find the live keys after thousands that have just expired", async () => {
   await Promise.all(Array.from({ length: 4_000 }, (_, at) => redis.set(`b:m${at}`, 1, "EX", 3_600)));
   await Promise.all([redis.set("b:x", 1), redis.set("b:y", "text")]);
   // A sum flushes the keys to state.db.

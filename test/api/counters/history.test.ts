@@ -69,21 +69,24 @@ describe("a history", () => {
     );
   });
 
-  it.each(["minute", "hour", "day", "week", "month", "year"])("ends with the current %s", async (per) => {
-    bench.service.time = Date.UTC(2026, 2, 1, 23) - 1;
-    // The node's clock is 3 ms ahead of the cluster's, and already in the next minute, hour, day and week.
-    vi.setSystemTime(bench.service.time + 3);
-    const body = JSON.stringify({ by: 4, per, zone: "Europe/Berlin" });
-    await post(bench, "/v1/counters/k/increment", { body });
-    const { periods } = await history(`per=${per}&zone=Europe/Berlin&last=3`);
-    expect(periods.map(({ value }) => value)).toEqual([0, 0, 4]);
-  });
+  it.each(["minute", "hour", "day", "week", "month", "year"])(
+    "ends with the current %s by the cluster's clock, even if the node's clock is ahead",
+    async (per) => {
+      bench.service.time = Date.UTC(2026, 2, 1, 23) - 1;
+      // The node's clock is 3 ms ahead of the cluster's, and already in the next minute, hour, day and week.
+      vi.setSystemTime(bench.service.time + 3);
+      const body = JSON.stringify({ by: 4, per, zone: "Europe/Berlin" });
+      await post(bench, "/v1/counters/k/increment", { body });
+      const { periods } = await history(`per=${per}&zone=Europe/Berlin&last=3`);
+      expect(periods.map(({ value }) => value)).toEqual([0, 0, 4]);
+    },
+  );
 
   it("has 30 periods by default", async () => {
     expect(await names("per=day")).toHaveLength(30);
   });
 
-  it("has up to 1,500 periods", async () => {
+  it("returns up to 1,500 periods, and refuses a longer range", async () => {
     expect(await names("per=minute&from=2026-03-01&to=2026-03-02T01:00:00Z")).toHaveLength(1_500);
     const response = await get(
       bench,
@@ -117,7 +120,7 @@ describe("the top keys", () => {
     await expectRefusal(await get(bench, "/v1/top?per=day"), "QUERY_TOO_LARGE");
   });
 
-  it("are ranked by exact totals of one unit", async () => {
+  it("are ranked by their exact totals over the counters of the requested period unit", async () => {
     await set({ "c:a:2026-03-01": MAX, "c:a:2026-03-31": MAX, "c:b:2026-03-02": 2n, "c:c:2026-03-02": 1n });
     await set({
       "c:c:2026-03-02T10": 9n,

@@ -66,7 +66,7 @@ describe("resizing a hold", () => {
     expect(await (await get(bench, "/v1/counters/seats")).json()).toMatchObject({ value: 2 });
   });
 
-  it("reports the room below `max` when a smaller hold would pass it", async () => {
+  it("reports the room below `max` if shrinking a negative hold would exceed `max`", async () => {
     await succeed("resize", { once: "cart", by: -5 });
     const response = await send("resize", { once: "cart", by: -1, min: -9, max: -1 });
     expect(await expectRefusal(response, "LIMIT_REACHED")).toMatchObject({ value: -3, remaining: 2 });
@@ -114,10 +114,10 @@ describe.each([
   [{ per: "day" }, "2030-01-31", 86_400_000],
   [{ per: "month" }, "2030-01", 28 * 86_400_000],
   [{ per: "minute", zone: "Asia/Kolkata" }, "2030-02-01T0529", 60_000],
-])("a hold with %j", (period, name, nextPeriodMs) => {
+])("a hold on a periodic counter with %j", (period, name, nextPeriodMs) => {
   const hold = (once: string) => succeed("increment", { ...period, by: 5, once, hold: "90d" });
 
-  it("is found in the current and the previous period", async () => {
+  it("can be released, resized and confirmed in its own period and in the next", async () => {
     const { key } = (await hold("a")) as { key: string };
     expect(key.replaceAll(/[^0-9]/g, "")).toBe(name.replaceAll(/[^0-9]/g, ""));
     for (const once of ["b", "c"]) await hold(once);
@@ -137,7 +137,7 @@ describe.each([
       });
   });
 
-  it("needs its timestamp after that", async () => {
+  it("is found two periods later only if the request has its timestamp", async () => {
     const at = new Date(bench.service.time).toISOString();
     await hold("a");
     bench.service.time += 60_000 + nextPeriodMs;
@@ -163,7 +163,7 @@ describe("an increment whose expiry has passed", () => {
     expect(await succeed("increment", {})).toMatchObject({ value: 3 });
   });
 
-  it("replays if it succeeded before", async () => {
+  it("replays its original result for an idempotency key that succeeded before the expiry", async () => {
     const [body, headers] = [{ expires: "2030-02-01T00:00:00Z" }, { "Idempotency-Key": "first" }];
     const { value, revision } = (await succeed("increment", body, headers)) as Record<string, number>;
     bench.service.time += 120_000;

@@ -25,7 +25,7 @@ async function read(query = ""): Promise<ResponseBody<"Holds">> {
   return (await response.json()) as ResponseBody<"Holds">;
 }
 
-it("reports a counter that does not exist as 0", async () => {
+it("lists no holds and the value 0 for a counter that does not exist", async () => {
   expect(await read()).toEqual({
     key: "seats",
     value: 0,
@@ -68,14 +68,14 @@ it.each([
   expect(bench.service.reads.at(-1)?.query.kind).toBe(kind);
 });
 
-it("gives up a scan of holds that takes too long", async () => {
+it("responds with QUERY_TOO_LARGE if the scan of holds takes too long", async () => {
   bench.service.logVersion = 4;
   for (const batch of ["a", "b"]) await hold(Array.from({ length: 700 }, (_, at) => batch + at));
   bench.service.insteadOfAnswers = { kind: "tooMuch", detail: "too many" };
   await expectRefusal(await get(bench, "/v1/counters/seats/holds"), "QUERY_TOO_LARGE");
 });
 
-it("stays in the period of the first page", async () => {
+it("keeps paging through the holds of the first page's period after a new period begins", async () => {
   await hold(["a", "b"], { per: "day utc" });
   const { key, next } = await read("per=day&limit=1");
   expect(key).toBe("seats:1970-01-01");

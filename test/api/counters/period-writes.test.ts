@@ -69,15 +69,18 @@ describe("set, expire and delete with `per`", () => {
     await refuse("CLOCK_SKEW", "DELETE", "counters/a?per=month&anchor=2026-01-15");
   });
 
-  it.each(WRITES)("%s %s is replayed with its key in the next period", async (method, path, body) => {
-    await increment({ per: "day" });
-    const request = [method, path, body, { "Idempotency-Key": "k" }] as const;
-    const { index: _, ...first } = (await succeed(...request)) as { index: number };
-    bench.service.time += 3_600_000;
-    await increment({ per: "day" });
-    expect(await succeed(...request)).toMatchObject({ ...first, key: "a:2030-01-31" });
-    expect(bench.service.counter("a:2030-02-01")?.value).toBe(1n);
-  });
+  it.each(WRITES)(
+    "%s %s replays its result for an idempotency key in the next period, and leaves that period alone",
+    async (method, path, body) => {
+      await increment({ per: "day" });
+      const request = [method, path, body, { "Idempotency-Key": "k" }] as const;
+      const { index: _, ...first } = (await succeed(...request)) as { index: number };
+      bench.service.time += 3_600_000;
+      await increment({ per: "day" });
+      expect(await succeed(...request)).toMatchObject({ ...first, key: "a:2030-01-31" });
+      expect(bench.service.counter("a:2030-02-01")?.value).toBe(1n);
+    },
+  );
 
   it("need the `write` permission", async () => {
     await increment({ per: "day" });
@@ -145,7 +148,7 @@ describe("a hold with `expires`", () => {
     expect(bench.service.counter("a:2030-01-31T2330")).toBeUndefined();
   });
 
-  it("moves both expiries with `renew`, and neither without", async () => {
+  it("extends the TTLs of both the hold and the counter with `renew`, and neither without", async () => {
     const first = { expiresAt: "2030-01-31T23:31:00.000Z", hold: { expiresAt: "2030-01-31T23:30:10.000Z" } };
     await increment(HOLD);
     bench.service.time += 5_000;
@@ -180,7 +183,7 @@ describe("a hold with `expires`", () => {
   });
 });
 
-it("refuses only the new options below cluster version 5", async () => {
+it("below cluster version 5, refuses set, expire and delete with `per`, and a hold with `expires`", async () => {
   bench.service.about = { clusterVersion: 4, upgradeAwaits: [nodeId("n3")] };
   for (const request of WRITES) await refuse("UPGRADE_PENDING", ...request);
   await refuse("UPGRADE_PENDING", "POST", "counters/a/increment", { once: "m", hold: "1m", expires: "1h" });

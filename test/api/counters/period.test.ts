@@ -16,8 +16,8 @@ function increment(body: object, headers = {}) {
   return post(bench, INCREMENT, { body: JSON.stringify(body), headers });
 }
 
-describe("a counter of a period", () => {
-  it("is that of the day where the clocks show it, and says which one it is", async () => {
+describe("a periodic counter", () => {
+  it("gets the date of the requested time zone in its key, and restarts at local midnight", async () => {
     expect(await (await increment(DAILY)).json()).toMatchObject({ key: "hits:2030-01-31", value: 1 });
     expect(await (await get(bench, TODAY)).json()).toMatchObject({ key: "hits:2030-01-31", value: 1 });
     expect(await (await increment({ per: "day" })).json()).toMatchObject({
@@ -33,7 +33,7 @@ describe("a counter of a period", () => {
     expect(page.counters).toHaveLength(3);
   });
 
-  it("is found for each key separately when requests have the same body", async () => {
+  it("resolves the period's key for each counter separately when requests have the same body", async () => {
     const send = (key: string) =>
       post(bench, `/v1/counters/${key}/increment`, { body: JSON.stringify(DAILY) });
     expect(await (await send("a")).json()).toMatchObject({ key: "a:2030-01-31", value: 1 });
@@ -41,7 +41,7 @@ describe("a counter of a period", () => {
     expect(await (await send("b")).json()).toMatchObject({ key: "b:2030-01-31", value: 1 });
   });
 
-  it("expires the given time after its period", async () => {
+  it("expires the given duration after the end of its period", async () => {
     const said = { ...DAILY, expires: "24h" };
     expect(await (await increment(said)).json()).toMatchObject({ expiresAt: "2030-02-01T23:00:00.000Z" });
     const held = await (await increment({ ...DAILY, once: "a", hold: "1m" })).json();
@@ -51,7 +51,7 @@ describe("a counter of a period", () => {
     expect(await (await get(bench, "/v1/counters/hits:2030-01-31")).json()).toMatchObject({ value: 1 });
   });
 
-  it("refuses by a bound until the next period begins, with the same idempotency key too", async () => {
+  it("refuses increments beyond max until the next period, when a retry with the same idempotency key counts", async () => {
     const headers = { "Idempotency-Key": "mail-3" };
     await increment({ ...MONTHLY, by: 2 });
     const refused = await increment(MONTHLY, headers);
@@ -62,7 +62,7 @@ describe("a counter of a period", () => {
     expect(await (await increment(MONTHLY, headers)).json()).toMatchObject({ key: "hits:2030-02", value: 1 });
   });
 
-  it("is the one of the first attempt for a retry on the next day", async () => {
+  it("replays the first attempt's result for a retry on the next day", async () => {
     const headers = { "Idempotency-Key": "visit-1" };
     await increment(DAILY, headers);
     bench.service.time += 60_000;
@@ -72,7 +72,7 @@ describe("a counter of a period", () => {
     await expectRefusal(await increment({ per: "day" }, headers), "IDEMPOTENCY_KEY_REUSED");
   });
 
-  it("is counted in batches with others", async () => {
+  it("can be mixed with other periods and plain keys in one batch", async () => {
     const operations = [
       { key: "hits", ...DAILY },
       { key: "hits", per: "month" },
@@ -103,7 +103,7 @@ describe("a billing month", () => {
     onTestFinished(() => clock.mockRestore());
   });
 
-  it("changes by the cluster's time, for writes and reads", async () => {
+  it("rolls over by the cluster's clock, not the node's, for writes and reads", async () => {
     const current = `/v1/counters/hits?per=month&anchor=${BILLED.anchor}`;
     vi.mocked(Date.now).mockReturnValue(bench.service.time + 3_600_000);
     expect(await send(INCREMENT, { ...BILLED, expires: "1d" })).toMatchObject({
@@ -142,7 +142,7 @@ describe("a billing month", () => {
     // The anchor is in summer, and keeps its local time in winter.
     [{ anchor: "2029-07-14T22:30:00Z", zone: "Europe/Berlin" }, "2030-01@15T003000"],
     [{ anchor: "2029-10-01" }, "2030-01@01T000000"],
-  ])("with %j is %s", async (options, name) => {
+  ])("with %j gets the key suffix %s", async (options, name) => {
     expect(await send(INCREMENT, { per: "month", ...options })).toMatchObject({ key: `hits:${name}` });
   });
 });
@@ -163,7 +163,7 @@ describe("an event's timestamp", () => {
     expect(await read.json()).toMatchObject({ key: "hits:2030-01-30", value: 1 });
   });
 
-  it("is too late from the end of its period plus expires", async () => {
+  it("is refused with EVENT_TOO_LATE once the counter of its period has expired", async () => {
     bench.service.time += 59_999;
     expect(await send(INCREMENT, EVENT)).toMatchObject({ expiresAt: "2030-01-31T23:00:00.000Z" });
     bench.service.time += 1;
@@ -191,17 +191,20 @@ describe("numbers that are allocated per year", () => {
 });
 
 describe("an ambiguous option", () => {
-  it("is refused with the zones that an abbreviation may stand for", async () => {
+  it("such as the zone BST is refused with the zones that it may stand for", async () => {
     const detail = /^zone must be a name such as "Europe\/London" or "Asia\/Dhaka", because .* ambiguous/;
     await expectRefusal(await increment({ per: "day", zone: "BST" }), "INVALID_BODY", detail);
     await expectRefusal(await get(bench, "/v1/counters/hits?per=day&zone=bst"), "INVALID_QUERY", detail);
   });
 
-  it.each(["UTC", "GMT", "CET", "JST", "EST5EDT", "NZ"])("is not the zone %s", async (zone) => {
-    expect(await send(INCREMENT, { per: "year", zone })).toMatchObject({ key: "hits:2030" });
-  });
+  it.each(["UTC", "GMT", "CET", "JST", "EST5EDT", "NZ"])(
+    "is not reported for the unambiguous zone %s",
+    async (zone) => {
+      expect(await send(INCREMENT, { per: "year", zone })).toMatchObject({ key: "hits:2030" });
+    },
+  );
 
-  it("is refused with the spellings of a duration that work", async () => {
+  it("such as the duration 1M is refused with the valid spellings", async () => {
     const detail = /ambiguous: use "1m" or "1min" for minutes, and "30d" or "4w"/;
     await expectRefusal(await increment({ max: 1000, expires: "1M" }), "INVALID_BODY", detail);
     await expectRefusal(await increment({ once: "a", hold: "15M" }), "INVALID_BODY", detail);
@@ -212,7 +215,7 @@ describe("an ambiguous option", () => {
   });
 });
 
-describe("a period that is no period", () => {
+describe("an invalid period", () => {
   it.each([
     [{ per: "fortnight" }, message("invalid per in a body", '"fortnight"')],
     [{ per: "day", zone: "Mars" }, message("invalid zone", /(?<=; got ).*"Mars"$/)],
@@ -241,13 +244,13 @@ describe("a period that is no period", () => {
     [{ per: "minute" }, 495],
     [{ per: "month" }, 497],
     [{ per: "month", anchor: "2030-01-31", at: "2030-01-31T00:00:00Z" }, 494],
-  ])("limits a key with %j to %i bytes", async (body, bytes) => {
+  ])("is reported for %j only if the key is longer than %i bytes", async (body, bytes) => {
     const withKey = (length: number) => send(`/v1/counters/${"k".repeat(length)}/increment`, body);
     expect(await withKey(bytes)).toMatchObject({ value: 1 });
     expect(await withKey(bytes + 1)).toMatchObject({ code: "INVALID_KEY" });
   });
 
-  it("is refused where it makes the key too long", async () => {
+  it("is refused with INVALID_KEY if its suffix makes the key too long", async () => {
     const [long, longest] = ["k".repeat(498), "k".repeat(497)];
     for (const [key, position] of [
       [long, 1],

@@ -40,38 +40,44 @@ const READS = [
 ] as const;
 
 describe("every read", () => {
-  it.each(READS)("passes on how fresh its answer has to be: %s", async (path) => {
-    await set({ a: 1 });
-    const and = path.includes("?") ? "&" : "?";
-    const response = await get(bench, `${path}${and}minIndex=17&consistency=stale`);
-    expect(response.status).toBe(200);
-    expect(response.headers.get("raftally-age-ms")).toBe("42");
-    expect(response.headers.get("cache-control")).toBe("no-cache");
-    expect(await response.text()).toMatch(/"index":1,"term":3,"ageMs":42\}$/);
-    expect(bench.service.reads.at(-1)).toMatchObject({ consistency: "stale", minIndex: 17 });
-    expect((await get(bench, `${path}${and}minIndex=0`)).headers.get("raftally-age-ms")).toBeNull();
-    expect(bench.service.reads.at(-1)).toMatchObject({ consistency: "linearizable", minIndex: 0 });
-  });
+  it.each(READS)(
+    "honors consistency and minIndex, and reports the age of a stale result: %s",
+    async (path) => {
+      await set({ a: 1 });
+      const and = path.includes("?") ? "&" : "?";
+      const response = await get(bench, `${path}${and}minIndex=17&consistency=stale`);
+      expect(response.status).toBe(200);
+      expect(response.headers.get("raftally-age-ms")).toBe("42");
+      expect(response.headers.get("cache-control")).toBe("no-cache");
+      expect(await response.text()).toMatch(/"index":1,"term":3,"ageMs":42\}$/);
+      expect(bench.service.reads.at(-1)).toMatchObject({ consistency: "stale", minIndex: 17 });
+      expect((await get(bench, `${path}${and}minIndex=0`)).headers.get("raftally-age-ms")).toBeNull();
+      expect(bench.service.reads.at(-1)).toMatchObject({ consistency: "linearizable", minIndex: 0 });
+    },
+  );
 
-  it.each(READS)("is refused as the node refuses it, and for an index that is none: %s", async (path) => {
-    const and = path.includes("?") ? "&" : "?";
-    for (const index of ["-1", "1.5", "", "9007199254740992", "x"]) {
-      const wanted = message("not a whole number", "minIndex", 0, Number.MAX_SAFE_INTEGER, `"${index}"`);
-      await expectRefusal(await get(bench, `${path}${and}minIndex=${index}`), "INVALID_QUERY", wanted);
-    }
-    bench.service.refuseReads = {
-      kind: "failed",
-      code: "READ_TIMEOUT",
-      detail: "not yet",
-      retryAfterMs: 2_500,
-    };
-    const late = await get(bench, path);
-    expect(late.headers.get("retry-after")).toBe("3");
-    await expectRefusal(late, "READ_TIMEOUT", "not yet");
-  });
+  it.each(READS)(
+    "refuses an invalid minIndex, and returns the node's READ_TIMEOUT with Retry-After: %s",
+    async (path) => {
+      const and = path.includes("?") ? "&" : "?";
+      for (const index of ["-1", "1.5", "", "9007199254740992", "x"]) {
+        const wanted = message("not a whole number", "minIndex", 0, Number.MAX_SAFE_INTEGER, `"${index}"`);
+        await expectRefusal(await get(bench, `${path}${and}minIndex=${index}`), "INVALID_QUERY", wanted);
+      }
+      bench.service.refuseReads = {
+        kind: "failed",
+        code: "READ_TIMEOUT",
+        detail: "not yet",
+        retryAfterMs: 2_500,
+      };
+      const late = await get(bench, path);
+      expect(late.headers.get("retry-after")).toBe("3");
+      await expectRefusal(late, "READ_TIMEOUT", "not yet");
+    },
+  );
 
   it.each([...READS.slice(2), "/v1/subjects"])(
-    "of many is refused if it takes too much: %s",
+    "that scans many counters gets QUERY_TOO_LARGE if it takes too long: %s",
     async (path) => {
       bench.service.insteadOfAnswers = { kind: "tooMuch", detail: "it took longer than 2,000 ms" };
       const response = await get(bench, path);
@@ -91,7 +97,7 @@ describe("a plus sign in a query", () => {
     "/v1/counters?match=phone:+49*",
     "/v1/sum?prefix=phone:+49",
     "/v1/query?expression=phone:+4930",
-  ])("is a space, and who finds nothing is told so: %s", async (path) => {
+  ])("is decoded as a space, and an empty result has a hint about it: %s", async (path) => {
     await set({ "phone:+4930": 3 });
     expect(await (await get(bench, path)).json()).toMatchObject({ hint });
     const encoded = (await (await get(bench, path.replace("+", "%2B"))).json()) as object;
@@ -103,7 +109,7 @@ describe("a plus sign in a query", () => {
     expect(spaced).not.toHaveProperty("hint");
   });
 
-  it("is not spoken of where there is none", async () => {
+  it("causes no hint if it is percent-encoded", async () => {
     expect(await (await get(bench, "/v1/counters?prefix=phone:%2B49")).json()).not.toHaveProperty("hint");
   });
 });
@@ -119,7 +125,7 @@ describe("listing by pattern and order", () => {
     expect(await keysOf("/v1/counters?match=z*")).toEqual([]);
   });
 
-  it("goes by value upwards and downwards, equal ones by key", async () => {
+  it("sorts by value in either direction, and breaks ties by key", async () => {
     expect(await keysOf("/v1/counters?order=value")).toEqual(["a:2", "c*", "a:1", "a:x:1", "b"]);
     expect(await keysOf("/v1/counters?order=-value&limit=2")).toEqual(["b", "a:1"]);
     expect(await keysOf("/v1/counters?order=key")).toEqual(["a:1", "a:2", "a:x:1", "b", "c*"]);
@@ -134,7 +140,7 @@ describe("listing by pattern and order", () => {
     },
   );
 
-  it("asks the index of keys where that is enough", async () => {
+  it("uses the key index instead of a scan for a prefix in key order", async () => {
     await keysOf("/v1/counters?order=key&prefix=a");
     expect(bench.service.reads.at(-1)?.query.kind).toBe("list");
   });
@@ -189,7 +195,7 @@ describe("a sum", () => {
     expect(await (await get(bench, "/v1/sum?prefix=zzz")).json()).toMatchObject({ sum: 0, counters: 0 });
   });
 
-  it("is grouped by the next segments", async () => {
+  it("is grouped by the key segments after the prefix, up to depth", async () => {
     await set({ "items:acme:1": 2, "items:acme:2": 5, "items:globex": 7, other: 100 });
     expect(await (await get(bench, "/v1/sum?prefix=items:&depth=1")).json()).toEqual({
       prefix: "items:",
@@ -218,7 +224,7 @@ describe("a sum", () => {
   });
 });
 
-describe("an expression", () => {
+describe("a query expression", () => {
   beforeEach(() => set({ a: 1, b: 2, "items:x": 3, "items:y": 4, "q,r": 5, "w*": 6, "s t": 7 }));
 
   it("names keys and globs, and gives each counter that exists once", async () => {
@@ -253,14 +259,14 @@ describe("an expression", () => {
     await expectRefusal(await get(bench, `/v1/query?${"key=a&".repeat(100)}expression=b`), "INVALID_QUERY");
   });
 
-  it("points to key if an expression with encoded commas finds nothing", async () => {
+  it("hints at the key parameter if an expression with encoded commas finds nothing", async () => {
     const read = async (expression: string) =>
       (await get(bench, `/v1/query?expression=${expression}`)).json();
     expect(await read("a%2Cb")).toMatchObject({ counters: [], hint: expect.stringContaining("key=") });
     expect(await read("q%2Cr")).not.toHaveProperty("hint");
   });
 
-  it("says if there are more counters than it gives", async () => {
+  it("sets more if the result is truncated", async () => {
     const row = { key: "a", value: 1n, revision: 1 };
     bench.service.insteadOfAnswers = { kind: "select", rows: [row], more: true };
     expect(await (await get(bench, "/v1/query?expression=*")).json()).toMatchObject({ more: true });

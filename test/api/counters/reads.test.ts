@@ -13,7 +13,7 @@ async function write(key: string, by = 1): Promise<void> {
 }
 
 describe("reading a counter", () => {
-  it("gives its value, revision and the log position that answered", async () => {
+  it("returns its value and revision, and the log index of the read", async () => {
     await write("hits", 5);
     const response = await get(bench, "/v1/counters/hits");
     expect(response.status).toBe(200);
@@ -35,7 +35,7 @@ describe("reading a counter", () => {
     );
   });
 
-  it("says how old a stale answer is", async () => {
+  it("reports the age of a stale read", async () => {
     await write("hits");
     const response = await get(bench, "/v1/counters/hits?consistency=stale");
     expect(response.headers.get("raftally-age-ms")).toBe("42");
@@ -91,7 +91,7 @@ describe("reading a counter", () => {
     else expect(await response.json()).toMatchObject({ value: 7 });
   });
 
-  it("answers 304 to whoever has this revision already", async () => {
+  it("responds with 304 if If-None-Match has the current revision", async () => {
     await write("hits");
     for (const tag of ['"1"', 'W/"1"', '"0", "1"', "*"]) {
       const response = await get(bench, "/v1/counters/hits", { "If-None-Match": tag });
@@ -102,7 +102,7 @@ describe("reading a counter", () => {
     expect((await get(bench, "/v1/counters/hits", { "If-None-Match": '"1"' })).status).toBe(200);
   });
 
-  it("passes on that a read could not be confirmed", async () => {
+  it("returns READ_TIMEOUT with Retry-After if no majority confirms the read", async () => {
     bench.service.refuseReads = {
       kind: "failed",
       code: "READ_TIMEOUT",
@@ -157,7 +157,7 @@ describe("listing counters", () => {
     expect(spaced.counters).toHaveLength(1);
   });
 
-  it("lists nothing, 100 by default, and stale if asked", async () => {
+  it("returns an empty list for a stale read of an empty store, with a default limit of 100", async () => {
     const response = await get(bench, "/v1/counters?consistency=stale");
     expect(await response.text()).toBe('{"counters":[],"index":0,"term":3,"ageMs":42}');
     expect(bench.service.reads.filter(({ query }) => query.kind !== "settings")).toEqual([
@@ -169,8 +169,8 @@ describe("listing counters", () => {
   });
 });
 
-describe("the other routes", () => {
-  it("show the node's state, with what is not known left out", async () => {
+describe("the status and health routes", () => {
+  it("/v1/cluster shows the node's status, and omits fields without a value", async () => {
     const response = await get(bench, "/v1/cluster");
     const status = await response.json();
     expect(status).toMatchObject({
@@ -190,14 +190,14 @@ describe("the other routes", () => {
     expect(response.headers.get("content-type")).toBe("application/json");
   });
 
-  it("say that the process lives whatever the cluster does", async () => {
+  it("/livez responds with 200 even while no leader is known", async () => {
     bench.service.readiness = [{ name: "leader", ok: false, detail: "none known" }];
     const response = await get(bench, "/livez");
     expect([response.status, await response.text()]).toEqual([200, "ok\n"]);
     expect(await (await get(bench, "/livez?verbose")).text()).toBe("[+]process ok\nlivez check passed\n");
   });
 
-  it("say whether the node is ready, check by check", async () => {
+  it("/readyz lists each check, and responds with 503 if one fails", async () => {
     expect(await (await get(bench, "/readyz")).text()).toBe("ok\n");
     expect(await (await get(bench, "/readyz?verbose=1")).text()).toBe(
       "[+]leader ok\n[+]applied ok: 0 entries behind\nreadyz check passed\n",
@@ -211,7 +211,7 @@ describe("the other routes", () => {
     expect(await response.text()).toBe("[-]leader failed: none known\n[+]disk ok\nreadyz check failed\n");
   });
 
-  it("say whether the node leads, to whoever sends writes to the leader only", async () => {
+  it("/readyz?leader responds with 200 only on a ready leader", async () => {
     expect(await (await get(bench, "/readyz?leader")).text()).toBe("ok\n");
     const other = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
     bench.service.about = { role: "follower", leader: other };
@@ -228,7 +228,7 @@ describe("the other routes", () => {
     expect((await get(bench, "/readyz?leader")).status).toBe(503);
   });
 
-  it("answer HEAD by status alone, as load balancers ask", async () => {
+  it("/livez and /readyz respond to HEAD with the status and no body", async () => {
     for (const path of ["/livez", "/readyz", "/readyz?leader"]) {
       const response = await bench.api.request(path, { method: "HEAD" });
       expect([response.status, await response.text()]).toEqual([200, ""]);
@@ -241,7 +241,7 @@ describe("the other routes", () => {
     expect((await bench.api.request("/livez", { method: "HEAD" })).status).toBe(200);
   });
 
-  it("help people, with this node's own address", async () => {
+  it("/ serves a help text whose examples use this node's address", async () => {
     const response = await get(bench, "/", { Host: "127.0.0.1:4000" });
     expect(response.headers.get("content-type")).toBe("text/plain; charset=utf-8");
     expect(await response.text()).toContain(

@@ -42,7 +42,7 @@ function remove(headers: Headers = {}): Promise<Response> {
 
 describe("a change that adds nothing to a counter that does not exist", () => {
   it.each(['{"by":0}', '{"by":-1,"min":0,"onLimit":"saturate"}'])(
-    "has no ETag: If-Match could not name it: %s",
+    "creates no counter and returns no ETag: %s",
     async (body) => {
       const response = await post(bench, INCREMENT, { body });
       expect(await response.json()).toMatchObject({ value: 0, revision: 0, changed: false });
@@ -53,7 +53,7 @@ describe("a change that adds nothing to a counter that does not exist", () => {
 });
 
 describe("setting a counter", () => {
-  it("gives it the value, exactly, and answers as an increment does", async () => {
+  it("stores the exact value, and responds like an increment", async () => {
     const response = await put(9_007_199_254_740_993n);
     expect(response.status).toBe(200);
     expect(response.headers.get("etag")).toBe('"1"');
@@ -86,7 +86,7 @@ describe("setting a counter", () => {
     expect(bench.service.index).toBe(0);
   });
 
-  it("is done once under an idempotency key", async () => {
+  it("is applied once under an idempotency key", async () => {
     const headers = { "Idempotency-Key": "reset-1" };
     await put(5, headers);
     await post(bench, INCREMENT);
@@ -96,7 +96,7 @@ describe("setting a counter", () => {
     await expectRefusal(await put(7, headers), "IDEMPOTENCY_KEY_REUSED");
   });
 
-  it("is done only at the revision that If-Match names, which a read gives as its ETag", async () => {
+  it("succeeds only if If-Match has the current ETag, and otherwise gets 412", async () => {
     await post(bench, INCREMENT);
     const etag = (await get(bench, HITS)).headers.get("etag") ?? "";
     await post(bench, INCREMENT);
@@ -107,7 +107,7 @@ describe("setting a counter", () => {
     expect((await put(9, { "If-Match": '"2"' })).headers.get("etag")).toBe('"3"');
   });
 
-  it("with If-Match: * is done only if there is a counter, with If-None-Match: * only if there is none", async () => {
+  it("requires an existing counter with If-Match: *, and a missing one with If-None-Match: *", async () => {
     const absent = await put(1, { "If-Match": "*" });
     await expectRefusal(absent, "REVISION_MISMATCH", "The counter does not exist, but was expected to.");
     expect((await put(1, { "If-None-Match": "*" })).status).toBe(200);
@@ -118,7 +118,7 @@ describe("setting a counter", () => {
 });
 
 describe("deleting a counter", () => {
-  it("removes it and its members, and answers with the revision of the deletion and no ETag", async () => {
+  it("removes the counter and its once IDs, and returns the revision of the deletion without an ETag", async () => {
     await post(bench, INCREMENT, { body: '{"once":"ann"}' });
     const response = await remove();
     expect(response.headers.get("etag")).toBeNull();
@@ -131,7 +131,7 @@ describe("deleting a counter", () => {
     });
   });
 
-  it("of none changes nothing, unless If-Match says that there must be one", async () => {
+  it("changes nothing if the counter is missing, and gets REVISION_MISMATCH if If-Match does not match", async () => {
     expect(await (await remove()).json()).toMatchObject({ changed: false, revision: 0 });
     await expectRefusal(await remove({ "If-Match": "*" }), "REVISION_MISMATCH");
     await post(bench, INCREMENT);
@@ -139,7 +139,7 @@ describe("deleting a counter", () => {
     expect((await remove({ "If-Match": '"1"' })).status).toBe(200);
   });
 
-  it("takes no body, and no If-None-Match", async () => {
+  it("is refused with a body or with If-None-Match", async () => {
     await post(bench, INCREMENT);
     await expectRefusal(await send("DELETE", "{}"), "INVALID_BODY", message("deleting with a body"));
     const none = await remove({ "If-None-Match": "*" });
@@ -148,9 +148,9 @@ describe("deleting a counter", () => {
   });
 });
 
-describe("a condition", () => {
+describe("a conditional write", () => {
   it.each(['W/"2"', '"1", "2"', "2", '"0"', '"02"', '"abc"', "", '"9007199254740992"', '"1" , *'])(
-    "that cannot be checked exactly is refused: If-Match: %s",
+    "is refused unless If-Match is * or one strong revision ETag: %s",
     async (value) => {
       await post(bench, INCREMENT);
       const wanted = message("invalid If-Match", GOT);
@@ -159,7 +159,7 @@ describe("a condition", () => {
     },
   );
 
-  it("of both kinds, or on a revision that must not be, is refused", async () => {
+  it("is refused with both If-Match and If-None-Match, or with a revision in If-None-Match", async () => {
     const both = await put(5, { "If-Match": '"1"', "If-None-Match": "*" });
     await expectRefusal(both, "INVALID_HEADER", message("both conditions"));
     const tag = await put(5, { "If-None-Match": '"1"' });
@@ -172,7 +172,7 @@ describe("a condition", () => {
   });
 });
 
-it("takes its condition along when it is passed on to the leader", async () => {
+it("a follower forwards If-Match and If-None-Match to the leader with the write", async () => {
   const leader = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
   onTestFinished(() => leader.close(0));
   const { service } = makeBench();
@@ -190,8 +190,8 @@ it("takes its condition along when it is passed on to the leader", async () => {
   expect(await ask("DELETE", { "If-Match": '"1"' })).toBe(200);
 });
 
-describe("handing out numbers", () => {
-  it("gives a range that begins after the counter, at 1 for a fresh one", async () => {
+describe("allocating a range of numbers", () => {
+  it("returns the numbers after the counter's value, starting at 1 for a new counter", async () => {
     const first = await post(bench, ALLOCATE, { body: '{"count":100}' });
     expect(first.headers.get("etag")).toBe('"1"');
     expect(await first.text()).toBe(
@@ -211,7 +211,7 @@ describe("handing out numbers", () => {
     expect(await again.json()).toMatchObject({ from: 1, to: 3, value: 3 });
   });
 
-  it("goes on below zero, and up to the last number there is", async () => {
+  it("works from a negative value, and up to the 64-bit maximum", async () => {
     await put(-5);
     expect(await (await post(bench, ALLOCATE, { body: '{"count":10}' })).json()).toMatchObject({
       from: -4,
@@ -223,7 +223,7 @@ describe("handing out numbers", () => {
     await expectRefusal(await post(bench, ALLOCATE, { body: '{"count":1}' }), "COUNTER_OVERFLOW");
   });
 
-  it("hands out all that were asked for below max, or none", async () => {
+  it("is refused as a whole if the range would exceed max", async () => {
     await post(bench, ALLOCATE, { body: '{"count":8,"max":10}' });
     await expectRefusal(await post(bench, ALLOCATE, { body: '{"count":3,"max":10}' }), "LIMIT_REACHED");
     expect((await post(bench, ALLOCATE, { body: '{"count":2,"max":10}' })).status).toBe(200);
@@ -242,8 +242,8 @@ describe("handing out numbers", () => {
   });
 });
 
-describe("a bound with onLimit", () => {
-  it("saturate adds what fits, and says how much that was", async () => {
+describe("the onLimit option of an increment", () => {
+  it("saturate adds only what fits below max, and reports the applied amount", async () => {
     await put(8);
     const some = await post(bench, INCREMENT, { body: '{"by":5,"max":10,"onLimit":"saturate"}' });
     expect(await some.text()).toBe(
@@ -253,7 +253,7 @@ describe("a bound with onLimit", () => {
     expect(await none.json()).toMatchObject({ value: 10, changed: false, applied: 0 });
   });
 
-  it("reject refuses, as without it, and is the same request under an idempotency key", async () => {
+  it("reject is the default, so omitting it is the same request under an idempotency key", async () => {
     const headers = { "Idempotency-Key": "k" };
     const given = await post(bench, INCREMENT, { body: '{"by":5,"max":1,"onLimit":"reject"}', headers });
     await expectRefusal(given, "LIMIT_REACHED");
@@ -262,7 +262,7 @@ describe("a bound with onLimit", () => {
     expect((await post(bench, INCREMENT, { body: '{"onLimit":"reject"}' })).status).toBe(200);
   });
 
-  it("works in a batch, each operation for itself", async () => {
+  it("applies to each operation of a batch separately", async () => {
     const operations = '[{"key":"a","by":7,"max":5,"onLimit":"saturate"},{"key":"b"}]';
     const response = await post(bench, "/v1/batch", { body: `{"operations":${operations}}` });
     expect(await response.text()).toContain(

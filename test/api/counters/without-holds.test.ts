@@ -37,14 +37,14 @@ it.each(ENDINGS.flatMap((one) => ENDINGS.map((three) => ({ 1: one, 3: three })))
   },
 );
 
-it("applies the holds as the earlier operations of its batch leave them", async () => {
+it("a set with withoutHolds sees the holds as the earlier operations of its batch leave them", async () => {
   const operations = [{ op: "confirm", key: "plums", event: "cart-1" }, SET, SET, { ...SET, key: "new" }];
   expect(await api.ok("POST", "/v1/batch", { operations })).toMatchObject({
     results: [{}, { value: 7, changed: true }, { value: 7, changed: false }, { value: 10 }],
   });
 });
 
-it("tells a refused batch to wait for the holds, if they free enough", async () => {
+it("a refused batch with withoutHolds gets Retry-After only if expiring holds will free enough", async () => {
   const waits = [];
   for (const by of [-10, -11]) {
     const response = await api.send("POST", "/v1/batch", { operations: [SET, { key: "plums", by, min: 0 }] });
@@ -56,7 +56,7 @@ it("tells a refused batch to wait for the holds, if they free enough", async () 
   ]);
 });
 
-it("refuses a value that overflows with the holds", async () => {
+it("refuses a set with withoutHolds whose value overflows once the holds are applied", async () => {
   const body = `{"operations":[{"op":"set","key":"plums","value":${INT64_MIN + 3n},"withoutHolds":true}]}`;
   const headers = { "Idempotency-Key": "k" };
   for (let attempt = 0; attempt < 2; attempt++)
@@ -64,7 +64,7 @@ it("refuses a value that overflows with the holds", async () => {
   expect(await api.counters()).toEqual({ plums: 3 });
 });
 
-it("is another request than a plain set, unless the option is false", async () => {
+it("an idempotency key treats withoutHolds: true as another request than a plain set, and false as the same", async () => {
   const send = (withoutHolds?: boolean) =>
     api.send("PUT", PATH, { value: 10, expires: "keep", withoutHolds }, { "Idempotency-Key": "k" });
   expect(await (await send()).json()).toMatchObject({ value: 10, held: -4 });
@@ -72,7 +72,7 @@ it("is another request than a plain set, unless the option is false", async () =
   await expectRefusal(await send(true), "IDEMPOTENCY_KEY_REUSED");
 });
 
-it("needs cluster version 6, even in a period or a batch", async () => {
+it("a set with withoutHolds needs cluster version 6, even with a period or in a batch", async () => {
   api = new UsageBench();
   api.service.about = { clusterVersion: 5 };
   expect(await api.refusal("PUT", PATH, SHELF)).toBe("UPGRADE_PENDING");

@@ -12,7 +12,7 @@ beforeEach(() => {
 });
 
 describe("an increment", () => {
-  it("adds 1 without a body, and answers with the value, its revision and its place in the log", async () => {
+  it("adds 1 without a body, and returns the value, revision and log index", async () => {
     await post(bench, INCREMENT);
     const response = await post(bench, INCREMENT);
     expect(response.status).toBe(200);
@@ -37,36 +37,36 @@ describe("an increment", () => {
     [`{"by":${MIN}}`, MIN],
     [`{"by":${MAX},"max":${MAX},"min":${MIN}}`, MAX],
     ['{"by":7,"once":"1.5e3"}', "7"],
-  ])("takes %s", async (body, value) => {
+  ])("accepts the body %s", async (body, value) => {
     const response = await post(bench, INCREMENT, { body });
     expect(await response.text()).toContain(`"value":${value},`);
     expect(response.status).toBe(200);
   });
 
-  it("takes an empty body of any type as none", async () => {
+  it("treats an empty body of any Content-Type as no body", async () => {
     const response = await post(bench, INCREMENT, { body: "", headers: { "Content-Type": "text/csv" } });
     expect(response.status).toBe(200);
   });
 
-  it("takes JSON with parameters and in any case as JSON", async () => {
+  it("accepts application/json with parameters and in any letter case", async () => {
     const headers = { "Content-Type": "Application/JSON ; charset=utf-8" };
     expect((await post(bench, INCREMENT, { body: '{"by":2}', headers })).status).toBe(200);
   });
 
-  it("counts a member once and says so", async () => {
+  it("counts a once ID only once, and reports changed: false for the repeat", async () => {
     const first = await (await post(bench, INCREMENT, { body: '{"once":"ann"}' })).text();
     const second = await (await post(bench, INCREMENT, { body: '{"once":"ann"}' })).text();
     expect(first).toContain('"value":1,"revision":1,"changed":true');
     expect(second).toContain('"value":1,"revision":1,"changed":false');
   });
 
-  it("refuses a member with control characters, and counts nothing", async () => {
+  it("refuses a once ID with control characters, and counts nothing", async () => {
     const response = await post(bench, INCREMENT, { body: '{"once":"a\\u0000"}' });
     await expectRefusal(response, "INVALID_BODY", /^once must not contain control characters/);
     expect(bench.service.counter("hits")).toBeUndefined();
   });
 
-  it("refuses to pass a bound and says where the counter is", async () => {
+  it("is refused with the current value if it would exceed max", async () => {
     await post(bench, INCREMENT, { body: '{"by":90}' });
     const response = await post(bench, INCREMENT, { body: '{"by":20,"max":100}' });
     const problem = await expectRefusal(response, "LIMIT_REACHED", /90/);
@@ -80,7 +80,7 @@ describe("an increment", () => {
     expect(bench.service.counter("hits")?.value).toBe(BigInt(MAX));
   });
 
-  it("gives the bare number to whoever prefers plain text", async () => {
+  it("returns the bare number for Accept: text/plain", async () => {
     const response = await post(bench, INCREMENT, {
       body: `{"by":${MIN}}`,
       headers: { Accept: "text/plain" },
@@ -92,7 +92,7 @@ describe("an increment", () => {
 });
 
 describe("an idempotency key", () => {
-  it("gives the first outcome again, says so, and counts once; quoted and bare are the same key", async () => {
+  it("replays the first result and counts once, whether the key is quoted or bare", async () => {
     const first = await post(bench, INCREMENT, { headers: { "Idempotency-Key": '"order-17"' } });
     await post(bench, INCREMENT);
     const again = await post(bench, INCREMENT, { headers: { "Idempotency-Key": "order-17" } });
@@ -104,7 +104,7 @@ describe("an idempotency key", () => {
     expect(bench.service.counter("hits")?.value).toBe(2n);
   });
 
-  it("gives a refusal again even if the reason has gone", async () => {
+  it("replays a refusal even if the write would succeed now", async () => {
     const headers = { "Idempotency-Key": "k" };
     await expectRefusal(await post(bench, INCREMENT, { body: '{"max":0}', headers }), "LIMIT_REACHED");
     await post(bench, INCREMENT, { body: '{"by":-10}' });
@@ -121,7 +121,7 @@ describe("an idempotency key", () => {
     expect(bench.service.counter("hits")?.value).toBe(1n);
   });
 
-  it("that is refused for what is wrong with itself blames no operation of its batch", async () => {
+  it("that is reused, or an expired session, fails a batch without naming an operation's position", async () => {
     const headers = { "Idempotency-Key": "k" };
     await post(bench, "/v1/batch", { body: '{"operations":[{"key":"a"}]}', headers });
     const other = await post(bench, "/v1/batch", { body: '{"operations":[{"key":"b"}]}', headers });
@@ -155,7 +155,7 @@ describe("a session", () => {
     return answer.session ?? 0;
   }
 
-  it("executes each number once", async () => {
+  it("applies each sequence number once, and replays a retry", async () => {
     const id = await open();
     const place = { "Raftally-Session": `id=${id}, seq=1, first=1` };
     await post(bench, INCREMENT, { headers: place });
@@ -164,7 +164,7 @@ describe("a session", () => {
     expect(bench.service.counter("hits")?.value).toBe(1n);
   });
 
-  it("refuses what the client said it has the answer to, and sessions that never were", async () => {
+  it("refuses a sequence number that the client has already acknowledged, and an unknown session ID", async () => {
     const id = await open();
     await post(bench, INCREMENT, { headers: { "Raftally-Session": `id=${id},seq=2,first=2` } });
     const late = await post(bench, INCREMENT, {
@@ -181,7 +181,7 @@ describe("a session", () => {
 });
 
 describe("a batch", () => {
-  it("does all its operations in order, the same key as often as it is named", async () => {
+  it("applies its operations in order, even several on the same key", async () => {
     await post(bench, "/v1/counters/old/increment");
     const operations = [
       { key: "a", by: 2 },
@@ -206,7 +206,7 @@ describe("a batch", () => {
     expect(bench.service.counter("old")).toBeUndefined();
   });
 
-  it("changes what exists, and only that, where it is asked to", async () => {
+  it('with ifRevision "any" changes only existing counters, and refuses an invalid ifRevision', async () => {
     const change = (key: string, revision: string): Promise<Response> =>
       post(bench, "/v1/batch", {
         body: `{"operations":[{"op":"set","key":"${key}","value":5,"ifRevision":${revision}},{"op":"delete","key":"${key}","ifRevision":${revision}}]}`,
@@ -234,7 +234,7 @@ describe("a batch", () => {
     await expectRefusal(await post(bench, "/v1/batch", { body: stale }), "REVISION_MISMATCH");
   });
 
-  it("keeps every digit, in and out", async () => {
+  it("keeps 64-bit values exact in the request and the response", async () => {
     const body = `{"operations":[{"op":"set","key":"a","value":${MIN}},{"key":"b","by":9007199254740993}]}`;
     const text = await (await post(bench, "/v1/batch", { body })).text();
     expect(text).toContain(`"value":${MIN},`);
@@ -249,8 +249,8 @@ describe("a batch", () => {
   });
 });
 
-describe("what the node says of a write", () => {
-  it("sends to the leader with the same path and query, encoded as it came", async () => {
+describe("a write that the node does not apply", () => {
+  it("is redirected to the leader with the path encoded as it was sent", async () => {
     bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url: "http://127.0.0.1:4001" };
     const response = await post(bench, "/v1/counters/a%2Fb%20c/increment");
     const problem = await expectRefusal(response, "NOT_LEADER");
@@ -274,7 +274,7 @@ describe("what the node says of a write", () => {
     expect(response.headers.get("retry-after")).toBe("2");
   });
 
-  it("hands a broken invariant to the fatal handler and admits that the outcome is unknown", async () => {
+  it("reports an unknown outcome and calls the fatal handler if an invariant is violated", async () => {
     bench.service.instead = async () => {
       throw new InvariantViolation("one and one are two");
     };
@@ -284,7 +284,7 @@ describe("what the node says of a write", () => {
     expect(bench.errors).toEqual([]);
   });
 
-  it("reports any other error without showing it to the caller", async () => {
+  it("gets INTERNAL for any other exception, whose text is logged but not sent to the client", async () => {
     bench.service.instead = async () => {
       throw new TypeError("secret");
     };
@@ -296,7 +296,7 @@ describe("what the node says of a write", () => {
 });
 
 describe("a request id", () => {
-  it("is echoed if it is harmless, else made up, and differs for each request", async () => {
+  it("is echoed if it is valid, and otherwise replaced by a unique generated ID", async () => {
     const id = "0af7651916cd43dd-8448eb211c80319c";
     const echoed = await post(bench, INCREMENT, { headers: { "X-Request-Id": id } });
     expect(echoed.headers.get("x-request-id")).toBe(id);

@@ -30,7 +30,7 @@ const expireA: Step = (api) => api.passTo("2030-01-21T00:00:00Z");
 const february: Step = (api) => api.passTo("2030-02-01T00:00:00Z");
 const voidB: Step = (api) => api.ok("DELETE", `${ACME}/grants/B`);
 
-describe("100 a month, a grant A of 50 until January 20, and a grant B of 200", () => {
+describe("with an allowance of 100 a month, a credit grant A of 50 until January 20, and a grant B of 200", () => {
   it.each<[string, Step[], remaining: number, paid: number[], january: number[]]>([
     ["pay in that order", [use(180)], 170, [50, 30], [100, 80, 0]],
     ["keep B in February", [use(180), february], 270, [50, 30], [100, 80, 0]],
@@ -84,7 +84,7 @@ describe("100 a month, a grant A of 50 until January 20, and a grant B of 200", 
   });
 });
 
-it("unblocks the next call of a prepaid subject, unless its override is 0", async () => {
+it("a credit grant unblocks the next call of a prepaid subject, unless its override is 0", async () => {
   const api = await CreditBench.start({ max: 0 });
   const admitted = () => api.admitted({ policy: "tokens", subject: "acme" }, 5);
   expect(await admitted()).toBe(0);
@@ -98,7 +98,7 @@ it("unblocks the next call of a prepaid subject, unless its override is 0", asyn
   expect(await admitted()).toBe(0);
 });
 
-it("ignores a repeated ID in every state, and audits only changes", async () => {
+it("ignores a repeated grant ID whether the grant is live, spent, expired or voided, and logs only changes", async () => {
   const lines: unknown[] = [];
   const api = await CreditBench.start(
     { max: 0 },
@@ -151,7 +151,7 @@ it.each([
   expect(await api.refusal(method, path, body)).toBe(code);
 });
 
-it("grants to the network of an address, and not to a wider one", async () => {
+it("applies a grant for an IP address to its network, and refuses a grant for a wider network", async () => {
   const api = await CreditBench.start({ max: 0, subjects: "ip" });
   const path = (subject: string): string =>
     `/v1/policies/tokens/subjects/${encodeURIComponent(subject)}/grants`;
@@ -161,19 +161,22 @@ it("grants to the network of an address, and not to a wider one", async () => {
   expect(await api.refusal("PUT", `${path("10.0.0.0/8")}/a`, { amount: 5 })).toBe("GRANT_CONFLICT");
 });
 
-it.each(["customers", "policies"])("needs the permission %s for the subject", async (permission) => {
-  const api = await CreditBench.start();
-  const tokens = await api.tokens(
-    { [permission]: ["tokens:acme:"] },
-    { [permission]: ["tokens:b:"] },
-    { read: ["tokens:acme:"], write: [""] },
-  );
-  expect(await api.statuses(tokens, "PUT", `${ACME}/grants/a`, { amount: 1 })).toEqual([200, 403, 403]);
-  expect(await api.statuses(tokens, "DELETE", `${ACME}/grants/a`)).toEqual([200, 403, 403]);
-  expect(await api.statuses(tokens, "GET", `${ACME}/grants`)).toEqual([200, 403, 200]);
-});
+it.each(["customers", "policies"])(
+  "creating or voiding a grant needs the permission %s for the subject",
+  async (permission) => {
+    const api = await CreditBench.start();
+    const tokens = await api.tokens(
+      { [permission]: ["tokens:acme:"] },
+      { [permission]: ["tokens:b:"] },
+      { read: ["tokens:acme:"], write: [""] },
+    );
+    expect(await api.statuses(tokens, "PUT", `${ACME}/grants/a`, { amount: 1 })).toEqual([200, 403, 403]);
+    expect(await api.statuses(tokens, "DELETE", `${ACME}/grants/a`)).toEqual([200, 403, 403]);
+    expect(await api.statuses(tokens, "GET", `${ACME}/grants`)).toEqual([200, 403, 200]);
+  },
+);
 
-it("waits for the upgrade of every member", async () => {
+it("refuses grants, notices and grouped usage with UPGRADE_PENDING until every member is upgraded", async () => {
   const api = new CreditBench();
   api.service.logVersion = 5;
   api.service.about = { clusterVersion: 5, upgradeAwaits: [nodeId("n3")] };

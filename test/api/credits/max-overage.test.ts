@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { nodeId } from "../../../src/raft/index.ts";
 import { ACME, CreditBench } from "../kits/credit-kit.ts";
 
-it("lets checks go beyond the limit and the grants, less the holds", async () => {
+it("allows checks up to maxOverage beyond the limit and the credit grants, counting holds as used", async () => {
   const api = await CreditBench.start({ maxOverage: 30 });
   await api.grant("g", 50);
   expect(await api.check(160)).toMatchObject({ allowed: true, limit: 100, remaining: 20 });
@@ -22,7 +22,7 @@ it("gives a retry time to a cost that fits only with overage", async () => {
   expect(await api.check(131)).toMatchObject({ allowed: false, retryAfterMs: null });
 });
 
-it("comes from the override, then the plan, and ends with the plan", async () => {
+it("takes maxOverage from the override before the plan, and drops it when the subject leaves the plan", async () => {
   const api = await CreditBench.start({ max: 0 });
   const remaining = async () => (await api.get(ACME))["remaining"];
   await api.ok("PUT", "/v1/plans/pro", { limits: { tokens: { max: 100, maxOverage: 30 } } });
@@ -41,14 +41,14 @@ it("comes from the override, then the plan, and ends with the plan", async () =>
   expect(await remaining()).toBe(0);
 });
 
-it("is whole after a downgrade below the usage", async () => {
+it("leaves the full maxOverage available after the limit is lowered below the usage", async () => {
   const api = await CreditBench.start({ maxOverage: 20 });
   await api.check(80);
   await api.patch("tokens", { max: 50 });
   expect(await api.get(ACME)).toMatchObject({ remaining: 20 });
 });
 
-it("is not exceeded by a hold whose credit the next period spends", async () => {
+it("stays within maxOverage when the next period competes for the credit that a hold has reserved", async () => {
   const api = await CreditBench.start({ max: 0, maxOverage: 40 });
   await api.grant("g", 25);
   const { at } = await api.reserve("e", 45, { hold: "30d" });
@@ -58,7 +58,7 @@ it("is not exceeded by a hold whose credit the next period spends", async () => 
   expect(await api.usage("&period=previous")).toMatchObject([{ granted: 5, overage: 40 }]);
 });
 
-it("needs a policy with per", async () => {
+it("refuses maxOverage and notifyBelow on a policy without a calendar period", async () => {
   const api = await CreditBench.start();
   const rate = { max: 1, window: "1m" };
   await api.put("api", rate);

@@ -67,7 +67,7 @@ it("reports low credit once, and again after each new grant or period", async ()
   expect(await readLow(api)).toEqual([90, 70, 65]);
 });
 
-it("adds the limit to the credit, and reports no subject that had nothing", async () => {
+it("counts the allowance towards the low-credit threshold, and reports no subject that had no credit", async () => {
   const api = await CreditBench.start({ notifyBelow: 60 });
   await api.grant("a", 50);
   await api.put("tokens/subjects/other", { max: 0 });
@@ -81,15 +81,18 @@ it("adds the limit to the credit, and reports no subject that had nothing", asyn
 it.each([
   [0, [50]],
   [100, []],
-])("judges a late event by the running period's limit of %i", async (max, expected) => {
-  const api = await CreditBench.start({ max, notifyBelow: 100 });
-  await api.grant("a", 1_000);
-  await api.passTo("2030-02-01T00:00:00Z");
-  await api.record("e", max + 950, { at: "2030-01-31T00:00:00Z" });
-  expect(await readLow(api)).toEqual(expected);
-});
+])(
+  "decides the low-credit notice for a late event by the running period's limit of %i",
+  async (max, expected) => {
+    const api = await CreditBench.start({ max, notifyBelow: 100 });
+    await api.grant("a", 1_000);
+    await api.passTo("2030-02-01T00:00:00Z");
+    await api.record("e", max + 950, { at: "2030-01-31T00:00:00Z" });
+    expect(await readLow(api)).toEqual(expected);
+  },
+);
 
-it("lists low credit only on request, with cursors that fit both lists", async () => {
+it("lists low-credit notices only with include=low, and accepts the same cursors with and without it", async () => {
   const api = await CreditBench.start({ notifyAt: [50], notifyBelow: 30 });
   await notify(api, "ab");
   const { notices } = (await api.get("/v1/notices?include=low")) as { notices: Fields[] };
@@ -101,7 +104,7 @@ it("lists low credit only on request, with cursors that fit both lists", async (
   expect(await api.get(`/v1/notices?include=low&cursor=${cursor}`)).toMatchObject({ notices: [notices[3]] });
 });
 
-it("continues after a page or a notice at another replica", async () => {
+it("resumes on another replica from the cursor of a page or of a notice", async () => {
   const [api, replica] = [await start("a:c"), await start("a:c")];
   const first = await read(api, undefined, 2);
   expect(first).toMatchObject({ subjects: "a:", more: true, gap: false });

@@ -74,7 +74,7 @@ async function readBooks(api: CreditBench) {
   };
 }
 
-describe("with 1,000 a month and a maxOverage of 200, rebill", () => {
+describe("voiding a credit grant with rebill=true, at 1,000 a month and a maxOverage of 200", () => {
   const spill = [use(1_000), typo, use(300), subscribe(2)];
 
   it.each<[string, Step[], overage: number]>([
@@ -127,7 +127,7 @@ describe("with 1,000 a month and a maxOverage of 200, rebill", () => {
     expect(await plainVoid(api)).toMatchObject({ changed: true });
   });
 
-  it("leaves the draws of the previous paid period", async () => {
+  it("does not rebill what the grant paid in the previous billing period", async () => {
     const api = await travel([use(1_150), typo, use(300), subscribe(2)]);
     expect(await api.ok("DELETE", REBILL)).toMatchObject({
       used: 150,
@@ -140,7 +140,7 @@ describe("with 1,000 a month and a maxOverage of 200, rebill", () => {
     expect(await api.get("/v1/notices")).toMatchObject({ notices: [{ kind: "exhausted" }] });
   });
 
-  it("is not taken for the retry of a plain void", async () => {
+  it("gets 422 if it reuses the idempotency key of a void without rebill", async () => {
     const [api, key] = [await travel([use(1_150), typo]), { "Idempotency-Key": "k" }];
     expect(await (await api.send("DELETE", TYPO, undefined, key)).json()).not.toHaveProperty("rebilled");
     expect((await api.send("DELETE", REBILL, undefined, key)).status).toBe(422);
@@ -157,7 +157,7 @@ describe("with 1,000 a month and a maxOverage of 200, rebill", () => {
       expect(await api.statuses(tokens, "DELETE", path)).toEqual([200, 403, 403]);
   });
 
-  it("waits for cluster version 8", async () => {
+  it("is refused below cluster version 8, where a plain void still works", async () => {
     const api = await travel([use(1_150), typo]);
     api.service.about = { clusterVersion: 7, upgradeAwaits: [nodeId("n3")] };
     for (const path of [`${REBILL}&dryRun=true`, REBILL])

@@ -18,7 +18,7 @@ async function live(api: CreditBench): Promise<Record<string, unknown>> {
   return Object.fromEntries(limit?.grants.map(({ id, remaining }) => [id, remaining]) ?? []);
 }
 
-it("revives the latest 50 grants, and returns the rest of a refund as one grant", async () => {
+it("a refund restores the latest 50 spent grants, and returns the rest as one pooled grant", async () => {
   const api = await CreditBench.start({ max: 10 });
   await api.check(10);
   await spend(api, 120);
@@ -40,7 +40,7 @@ it("keeps a subject's list of grants short through many refunds", async () => {
   expect(await api.get(ACME)).toMatchObject({ used: 0, remaining: 800 });
 });
 
-it("returns a large refund, but not the voided rest of an earlier one", async () => {
+it("a large refund does not restore the voided pooled grant of an earlier refund", async () => {
   const api = await CreditBench.start({ max: 0 });
   await spend(api, 60);
   await api.record("first", -120);
@@ -60,7 +60,7 @@ it("lets a late event spend a large refund of its period", async () => {
   expect(await api.usage(`&at=${at}`)).toMatchObject([{ granted: 120, overage: 0 }]);
 });
 
-it("revives every grant until all members are upgraded", async () => {
+it("a refund restores every spent grant, without pooling, until all members are upgraded", async () => {
   const api = await CreditBench.start({ max: 0 });
   api.service.logVersion = 6;
   await spend(api, 60);

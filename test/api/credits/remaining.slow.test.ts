@@ -115,17 +115,20 @@ const ORIGINS: [string, (api: CreditBench, used: number) => Promise<unknown>][] 
   ],
 ];
 
-it.each(ORIGINS)("agree after any requests, for a counter from %s", async (origin, begin) => {
-  for (let seed = 1; seed <= 1 + cases(7); seed++) {
-    const [api, prng] = [await CreditBench.start(), new Prng(1_000 * origin.length + seed)];
-    await begin(api, prng.pick([40, 130, 130]));
-    const customer = new Customer(api, prng);
-    for (let step = 0; step < 30; step++) {
-      await customer.step();
-      await customer.expectAgreement(`seed ${seed}, step ${step}`);
+it.each(ORIGINS)(
+  "limit checks, the subject's page and usage rows agree after random requests, for a counter from %s",
+  async (origin, begin) => {
+    for (let seed = 1; seed <= 1 + cases(7); seed++) {
+      const [api, prng] = [await CreditBench.start(), new Prng(1_000 * origin.length + seed)];
+      await begin(api, prng.pick([40, 130, 130]));
+      const customer = new Customer(api, prng);
+      for (let step = 0; step < 30; step++) {
+        await customer.step();
+        await customer.expectAgreement(`seed ${seed}, step ${step}`);
+      }
     }
-  }
-});
+  },
+);
 
 it.each(ORIGINS)("a grant pays the overage of a counter from %s", async (_, begin) => {
   const api = await CreditBench.start();

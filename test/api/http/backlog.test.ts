@@ -1,4 +1,4 @@
-/** All clients of a leader that died come to the next one at once. */
+/** When a leader dies, all its clients connect to the next leader at once. */
 
 import { existsSync, readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
@@ -6,7 +6,7 @@ import { afterEach, expect, it } from "vitest";
 import { type ApiServer, serveApi } from "../../../src/api/index.ts";
 import { makeBench } from "../kits/kit.ts";
 
-/** More than Node.js lets wait by itself. */
+/** More than the default listen backlog of Node.js. */
 const CLIENTS = 900;
 
 let server: ApiServer | undefined;
@@ -30,7 +30,7 @@ function overflows(): number {
   return Number(values[names.indexOf("ListenOverflows")]);
 }
 
-it(`finds room for ${CLIENTS} connections that come before one is accepted`, async (context) => {
+it(`the listen backlog holds ${CLIENTS} connections that arrive before the first is accepted`, async (context) => {
   context.skip(roomAllowed() < CLIENTS, `needs a Linux that lets ${CLIENTS} connections wait`);
   server = await serveApi(makeBench().api, { host: "127.0.0.1", port: 0 });
   const { port } = server;

@@ -63,7 +63,7 @@ function format(line: string, headers = ""): string {
   return `${line} HTTP/1.1\r\nHost: a\r\n${headers}Content-Length: 0\r\n\r\n`;
 }
 
-describe.each([false, true])("with TLS: %s", (hasTls) => {
+describe.each([false, true])("a node at its connection limit (TLS: %s)", (hasTls) => {
   it("refuses a write beyond the budget, applies nothing, and recovers when a connection closes", async () => {
     const { budget, fill, ask } = await serve(hasTls);
     const [leaked] = await fill("http");
@@ -75,7 +75,7 @@ describe.each([false, true])("with TLS: %s", (hasTls) => {
     expect(JSON.parse((await ask(`POST ${INCREMENT}`)).body)).toMatchObject({ value: 1 });
   });
 
-  it("refuses a Redis client with the text of Redis, and still serves HTTP", async () => {
+  it("refuses a Redis client with Redis's max-clients error, and still serves HTTP", async () => {
     const { open, fill, ask } = await serve(hasTls);
     await fill("redis");
     const [reply] = await once(open("redis").end("INCR hits\r\n"), "data");
@@ -89,7 +89,7 @@ describe.each([false, true])("with TLS: %s", (hasTls) => {
     await until(() => budget.available("http") === 3, "a free descriptor");
   });
 
-  it("keeps few excess connections, and serves an operator while silent ones arrive", async () => {
+  it("keeps only a few excess connections open, and serves a status request while idle ones arrive", async () => {
     const { counts, open, fill, ask } = await serve(hasTls);
     await fill("http");
     const silent = Array.from({ length: 10 }, () => open("http", false).resume());
@@ -103,7 +103,7 @@ describe.each([false, true])("with TLS: %s", (hasTls) => {
     expect(head).toMatch(/^connection: close/im);
   });
 
-  it("displaces silent connections before an operator's stream", async () => {
+  it("evicts idle excess connections before an operator's event stream", async () => {
     const { counts, open, fill } = await serve(hasTls);
     await fill("http");
     const stream = open("http");
@@ -119,7 +119,7 @@ describe.each([false, true])("with TLS: %s", (hasTls) => {
   });
 });
 
-it("sends the refusal to a silent HTTP client that it displaces", async () => {
+it("sends 503 to an idle excess HTTP connection when it evicts it", async () => {
   const { counts, open, fill } = await serve();
   await fill("http");
   const admit = vi.spyOn(counts.http, "admit");
@@ -131,7 +131,7 @@ it("sends the refusal to a silent HTTP client that it displaces", async () => {
   expect((await first.answer()).status).toBe(503);
 });
 
-it("refuses a limit check with a code that middleware does not take for an outage", async () => {
+it("at the connection limit, refuses a limit check with 429, so that middleware sees no outage", async () => {
   const { fill, ask } = await serve();
   await fill("http");
   const { status, head, body } = await ask("POST /v1/limit");
@@ -139,7 +139,7 @@ it("refuses a limit check with a code that middleware does not take for an outag
   expect(head).toMatch(/^retry-after: 1\r$/im);
 });
 
-it("refuses each call of a shared request, so that released clients keep sharing", async () => {
+it("at the connection limit, refuses each call inside /v1/calls with 429 instead of the whole request", async () => {
   const { fill, open } = await serve();
   await fill("http");
   const calls = JSON.stringify({ calls: [{ path: INCREMENT }] });
@@ -157,7 +157,7 @@ it("serves a Redis client during a leak of HTTP connections", async () => {
   client.socket.destroy();
 });
 
-it("refuses a backup whose file does not fit into the budget", async () => {
+it("refuses a backup with 503 if no file descriptor is left for its file", async () => {
   const { fill, ask } = await serve();
   await fill("redis");
   const { status, body } = await ask("GET /v1/backup");

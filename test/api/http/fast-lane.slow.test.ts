@@ -1,4 +1,4 @@
-/** The fast lane answers as Node's server does, and leaves to it what is not for the lane. */
+/** The fast lane (the HTTP fast path) responds like Node's server, and hands it every request that the lane does not support. */
 
 import { EventEmitter, once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -57,8 +57,8 @@ async function conversation(port: number, input: Uint8Array): Promise<readonly s
     );
 }
 
-describe("an answer", () => {
-  it("is the same as from Node's server, whatever the request", { timeout: 120_000 }, async () => {
+describe("a response of the HTTP fast path", () => {
+  it("equals the response of Node's HTTP server for fuzzed requests", { timeout: 120_000 }, async () => {
     const prng = new Prng(20_261_224);
     // All others are for Node's server anyway.
     const requests = REQUESTS.filter((request) => request.includes(" /v1/counters/"));
@@ -105,7 +105,7 @@ const AT_ONCE = (_: unknown, answer: ServerResponse) => {
   answer.end("é");
 };
 
-describe("the lane", () => {
+describe("the HTTP fast path", () => {
   it.each([
     ["a body", `${HEAD}Content-Type: application/json\r\nContent-Length: 8\r\n\r\n{"by":5}`],
     ["a token", `${HEAD}Authorization: Bearer abc\r\n\r\n`],
@@ -113,8 +113,8 @@ describe("the lane", () => {
     ["a gateway's check", "GET /v1/policies/api/gate?header=X-Real-IP&cost=2 HTTP/1.1\r\nHost: x\r\n\r\n"],
     ["shared calls", "POST /v1/calls HTTP/1.1\r\nHost: x\r\n\r\n"],
     ["a client's read of the members", "GET /v1/cluster HTTP/1.1\r\nHost: x\r\n\r\n"],
-    ["a connection that goes on", `${HEAD}connection: Keep-Alive\r\n\r\n`],
-  ])("takes a request with %s", (_, request) => {
+    ["Connection: keep-alive", `${HEAD}connection: Keep-Alive\r\n\r\n`],
+  ])("serves a request itself: %s", (_, request) => {
     const { socket, say } = laneWith(AT_ONCE);
     say(request);
     say(request);
@@ -133,17 +133,17 @@ describe("the lane", () => {
     ["more than a body", `${HEAD}Content-Length: 2\r\n\r\n{}{}`],
     ["two requests", WHOLE + WHOLE],
     ["chunks", `${HEAD}Transfer-Encoding: chunked\r\n\r\n`],
-    ["an expectation", `${HEAD}Expect: 100-continue\r\n\r\n`],
+    ["Expect: 100-continue", `${HEAD}Expect: 100-continue\r\n\r\n`],
     ["an upgrade", `${HEAD}Connection: upgrade\r\nUpgrade: x\r\n\r\n`],
-    ["the end of the connection", `${HEAD}Connection: close\r\n\r\n`],
-    ["two lengths", `${HEAD}Content-Length: 0\r\nContent-Length: 0\r\n\r\n`],
+    ["Connection: close", `${HEAD}Connection: close\r\n\r\n`],
+    ["two Content-Length headers", `${HEAD}Content-Length: 0\r\nContent-Length: 0\r\n\r\n`],
     ["a length with a sign", `${HEAD}Content-Length: +0\r\n\r\n`],
-    ["no host", "GET /v1/counters/a HTTP/1.1\r\n\r\n"],
-    ["two hosts", `${HEAD}host: y\r\n\r\n`],
+    ["a request without Host", "GET /v1/counters/a HTTP/1.1\r\n\r\n"],
+    ["two Host headers", `${HEAD}host: y\r\n\r\n`],
     ["a folded header", `${HEAD}X-A: b\r\n c\r\n\r\n`],
     ["a lone line feed", `${HEAD}X-A: b\nTransfer-Encoding: chunked\r\n\r\n`],
     ["a space before the colon", `${HEAD}Content-Length : 8\r\n\r\n`],
-    ["an older version", `POST ${INCREMENT} HTTP/1.0\r\nHost: x\r\n\r\n`],
+    ["HTTP/1.0", `POST ${INCREMENT} HTTP/1.0\r\nHost: x\r\n\r\n`],
     ["another route", "GET /v1/watch HTTP/1.1\r\nHost: x\r\n\r\n"],
     ["a long header", `${HEAD}X-A: ${"b".repeat(9_000)}\r\n\r\n`],
   ])("leaves %s to Node's server permanently", (_, bytes) => {
@@ -153,7 +153,7 @@ describe("the lane", () => {
     expect(socket.calls).toEqual(["pause", ["unshift", bytes], "to Node", "resume"]);
   });
 
-  it("takes a body that follows its head, and is not idle in between", () => {
+  it("serves a body that arrives after its headers, and does not close the connection as idle in between", () => {
     const bodies: string[] = [];
     const { socket, lane, say } = laneWith((request, answer) => {
       bodies.push(String(Reflect.get(request, "body")));
@@ -169,14 +169,17 @@ describe("the lane", () => {
     expect(socket.calls).toEqual(bodies.map(() => ["write", expect.stringContaining("200 OK")]));
   });
 
-  it.each(['{"by"', '{"by":5}GET'])("leaves a head that is followed by %s to Node's server", (rest) => {
-    const { socket, say } = laneWith(AT_ONCE);
-    say(BEFORE_BODY);
-    say(rest);
-    expect(socket.calls).toEqual(["pause", ["unshift", BEFORE_BODY + rest], "to Node", "resume"]);
-  });
+  it.each(['{"by"', '{"by":5}GET'])(
+    "hands headers that are followed by the partial or overlong body %s to Node's server",
+    (rest) => {
+      const { socket, say } = laneWith(AT_ONCE);
+      say(BEFORE_BODY);
+      say(rest);
+      expect(socket.calls).toEqual(["pause", ["unshift", BEFORE_BODY + rest], "to Node", "resume"]);
+    },
+  );
 
-  it("gives a head to Node's server only if its body is late", () => {
+  it("hands a request to Node's server only if its body is late", () => {
     vi.useFakeTimers();
     const [prompt, late] = [laneWith(AT_ONCE), laneWith(AT_ONCE)];
     for (const { say } of [prompt, late]) say(BEFORE_BODY);
@@ -209,7 +212,7 @@ describe("the lane", () => {
     }
   });
 
-  it("answers what it has taken before Node's server reads on", () => {
+  it("responds to its pending request before it hands the connection to Node's server", () => {
     const answers: ServerResponse[] = [];
     const { socket, say } = laneWith((_, answer) => answers.push(answer));
     say(WHOLE);
@@ -220,7 +223,7 @@ describe("the lane", () => {
     expect(socket.calls.slice(2)).toEqual([answered, "to Node", "resume"]);
   });
 
-  it("answers a client that has sent its last byte", () => {
+  it("responds to a client that has half-closed, and then ends the connection", () => {
     const answers: ServerResponse[] = [];
     const { socket, say } = laneWith((_, answer) => answers.push(answer));
     say(WHOLE);
@@ -230,7 +233,7 @@ describe("the lane", () => {
     expect(socket.calls).toEqual([["write", expect.stringContaining("200 OK")], "end"]);
   });
 
-  it("reads no more requests of a client that reads no answers", () => {
+  it("pauses reading while the client does not read its responses", () => {
     const { socket, say } = laneWith(AT_ONCE);
     socket.writableNeedDrain = true;
     say(WHOLE);
@@ -239,7 +242,7 @@ describe("the lane", () => {
     expect(socket.calls.slice(1)).toEqual(["pause", "resume"]);
   });
 
-  it("ends idle connections, and says why to a client that has asked for nothing", () => {
+  it("closes idle connections, and reports a timeout for a client that has sent no request", () => {
     const answers: ServerResponse[] = [];
     const { socket, lane, say } = laneWith((_, answer) => answers.push(answer));
     // Its first request may be on its way.
@@ -256,7 +259,7 @@ describe("the lane", () => {
     expect(socket.calls.slice(2)).toEqual(["destroy", "destroy"]);
   });
 
-  it("tells who answers that the client has gone", async () => {
+  it("emits close on the pending response when the client disconnects", async () => {
     const gone: string[] = [];
     const { socket, lane, say } = laneWith((_, answer) => {
       answer.on("close", () => gone.push("gone"));
@@ -277,7 +280,7 @@ describe("the lane", () => {
     }
   });
 
-  it("gives no header that would begin another answer", () => {
+  it("throws on a response header that contains CRLF, to prevent response splitting", () => {
     const { say } = laneWith((_, answer) => {
       answer.writeHead(200, { Location: "x\r\nSet-Cookie: y" });
       answer.end();
@@ -286,7 +289,7 @@ describe("the lane", () => {
   });
 });
 
-describe("a connection in the lane", () => {
+describe("a connection on the HTTP fast path", () => {
   /** Holds the writes that come, until each is let go. */
   function holdWrites(): (() => void)[] {
     const held: (() => void)[] = [];
@@ -298,7 +301,7 @@ describe("a connection in the lane", () => {
     return held;
   }
 
-  it("streams the results of shared calls past a slow one, and then takes the next request", async () => {
+  it("streams the results of /v1/calls without waiting for a slow call, and then serves the next request", async () => {
     const held = holdWrites();
     const body = JSON.stringify({ calls: [{ path: INCREMENT }, { path: "/v1/é" }] });
     const socket = connect(server.port, "127.0.0.1");
@@ -336,16 +339,19 @@ describe("a connection in the lane", () => {
   it.each([
     ["json", 400],
     ["xml", 415],
-  ])("refuses like Node's server if the client ends before its %s body", async (type, status) => {
-    for (const prefix of [BY_NODE, ""]) {
-      const client = new RawConnection(server.port);
-      client.socket.end(prefix + BEFORE_BODY.replace("json", type));
-      expect((await client.answer()).status).toBe(status);
-      await client.untilClosed();
-    }
-  });
+  ])(
+    "gets the same error as from Node's server if the client closes before its %s body",
+    async (type, status) => {
+      for (const prefix of [BY_NODE, ""]) {
+        const client = new RawConnection(server.port);
+        client.socket.end(prefix + BEFORE_BODY.replace("json", type));
+        expect((await client.answer()).status).toBe(status);
+        await client.untilClosed();
+      }
+    },
+  );
 
-  it("carries out what a client sends before it ends its side, too", async () => {
+  it("has a request applied that the client sends just before it half-closes", async () => {
     const held = holdWrites();
     const client = new RawConnection(server.port).send(WHOLE);
     await expect.poll(() => held.length).toBe(1);

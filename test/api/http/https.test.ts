@@ -95,7 +95,7 @@ describe("a server with a certificate", () => {
     expect([(await raw.answer()).status, (await raw.answer()).status]).toEqual([200, 200]);
   });
 
-  it("takes a new certificate over while open connections go on", async () => {
+  it("uses a renewed certificate for new connections, and keeps the open ones", async () => {
     const { port, server } = await serve();
     const agent = new Agent({ keepAlive: true, maxSockets: 1, ca: AUTHORITY.cert });
     onTestFinished(() => agent.destroy());
@@ -137,7 +137,7 @@ describe("a server with a certificate", () => {
     await once(socket.resume(), "close");
   });
 
-  it("survives clients that break off at any point", async () => {
+  it("keeps serving after clients disconnect during the handshake or the request", async () => {
     const { port } = await serve();
     for (const bytes of ["", "\x16", "\x16\x03\x01\x00\x05hello", "GET /"]) {
       const socket = connect(port, "127.0.0.1");
@@ -151,7 +151,7 @@ describe("a server with a certificate", () => {
     expect((await ask(port, "/livez")).status).toBe(200);
   });
 
-  it("closes at once although clients have not said anything or are idle", async () => {
+  it("shuts down at once despite silent, handshaking and idle connections", async () => {
     const { port, server } = await serve();
     const silent = connect(port, "127.0.0.1");
     const begun = connect(port, "127.0.0.1");
@@ -179,7 +179,7 @@ describe("a server with a certificate", () => {
     expect(service.index).toBeGreaterThan(0);
   });
 
-  it("redirects http to https with --tls-only, but for health checks", async () => {
+  it("redirects http to https with --tls-only, except for health checks", async () => {
     const { port } = await serve({}, true);
     const options = { method: "POST", redirect: "manual" } as const;
     const plain = await fetch(`http://127.0.0.1:${port}${INCREMENT}?a=b`, options);
@@ -193,7 +193,7 @@ describe("a server with a certificate", () => {
     expect((await ask(port, INCREMENT, "{}")).status).toBe(200);
   });
 
-  it("does not redirect a gateway with --tls-only", async () => {
+  it("responds to a gateway's plain-http check with 500 instead of a redirect under --tls-only", async () => {
     const { port } = await serve({}, true);
     const options = { headers: { "Raftally-Token": "none" }, redirect: "manual" } as const;
     const plain = await fetch(`http://127.0.0.1:${port}/v1/policies/api/gate?header=X-Real-IP`, options);
@@ -222,7 +222,7 @@ describe("a follower with a certificate", () => {
     expect(answer.headers.get("location")).toBe(`http://localhost:1${INCREMENT}`);
   });
 
-  it("passes on what came by https to a leader with an http URL", async () => {
+  it("forwards an https write to a leader with an http URL, instead of redirecting it", async () => {
     const leader = await serve();
     const follower = await following(`http://127.0.0.1:${leader.port}`);
     expect(await ask(follower.port, INCREMENT, "{}")).toMatchObject({ status: 200 });

@@ -1,4 +1,4 @@
-/** Requests that arrive after they were refused for being late: what was refused is not carried out. */
+/** A request that has timed out with 408 is not applied, even if its remaining bytes arrive later. */
 
 import { connect, type Socket } from "node:net";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -50,13 +50,13 @@ async function settle({ bench, socket }: Late): Promise<void> {
 
 const HEAD = `POST ${INCREMENT} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 8\r\n`;
 
-describe("what was refused for being late", () => {
+describe("a request that has timed out with 408", () => {
   it.each([
-    ["nothing of it was there", "", `${HEAD}\r\n{"by":5}`],
-    ["its headers were not all there", HEAD.slice(0, 40), `${HEAD.slice(40)}\r\n{"by":5}`],
-    ["its body was not all there", `${HEAD}\r\n{"by"`, ":5}"],
-    ["a whole one comes after it", `${HEAD}\r\n{"by"`, `:5}${HEAD}\r\n{"by":5}`],
-  ])("is not carried out when it comes after all: %s", async (_, first, rest) => {
+    ["no byte had arrived", "", `${HEAD}\r\n{"by":5}`],
+    ["its headers were incomplete", HEAD.slice(0, 40), `${HEAD.slice(40)}\r\n{"by":5}`],
+    ["its body was incomplete", `${HEAD}\r\n{"by"`, ":5}"],
+    ["a complete request follows it", `${HEAD}\r\n{"by"`, `:5}${HEAD}\r\n{"by":5}`],
+  ])("is not applied when the rest arrives afterwards: %s", async (_, first, rest) => {
     const late = await lateClient();
     if (first !== "") late.socket.write(first);
     await expect.poll(late.received, { interval: 5 }).toMatch(/^HTTP\/1\.1 408 /);
@@ -66,7 +66,7 @@ describe("what was refused for being late", () => {
     expect(late.received().match(/HTTP\/1\.1/g)).toHaveLength(1);
   });
 
-  it("leaves no connection behind, though the client keeps its side open", async () => {
+  it("has its connection closed, even if the client keeps sending", async () => {
     const late = await lateClient();
     const closed = new Promise((resolve) => late.socket.once("close", resolve));
     late.socket.write(`${HEAD}\r\n{"by"`);
@@ -77,7 +77,7 @@ describe("what was refused for being late", () => {
     expect(late.bench.service.index).toBe(0);
   });
 
-  it("is not carried out either where an earlier one was answered on the connection", async () => {
+  it("is not applied on a keep-alive connection that has served an earlier request either", async () => {
     const late = await answeredClient();
     late.socket.write(HEAD.slice(0, 40));
     await expect.poll(late.received, { interval: 5 }).toMatch(/HTTP\/1\.1 408 /);

@@ -24,13 +24,13 @@ const WRITE = "POST /v1/counters/hits/increment HTTP/1.1\r\nHost: x\r\n\r\n";
 /** Requests that are refused with an answer that ends the connection, and have no body. */
 const LAST_WORDS = {
   "without a Host": "GET / HTTP/1.1\r\n\r\n",
-  "with two of them": "GET / HTTP/1.1\r\nHost: x\r\nHost: y\r\n\r\n",
+  "with two Host headers": "GET / HTTP/1.1\r\nHost: x\r\nHost: y\r\n\r\n",
   "with a backslash in its target": "GET /v1/counters/a\\b HTTP/1.1\r\nHost: x\r\n\r\n",
-  "that expects the unknown": "GET / HTTP/1.1\r\nHost: x\r\nExpect: more\r\n\r\n",
+  "with an unknown Expect header": "GET / HTTP/1.1\r\nHost: x\r\nExpect: more\r\n\r\n",
 };
 
 it.each(Object.entries(LAST_WORDS))(
-  "a write behind a request %s is not carried out, for nobody would be told",
+  "a write that is pipelined after a refused request %s is not applied, and the connection closes",
   async (_, refused) => {
     const bench = makeBench();
     server = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
@@ -197,7 +197,7 @@ describe.each(["http", "https"])("over %s", (scheme) => {
         ["small requests", () => get("/").repeat(100_000)],
         ["large bodies", () => put(1, 500_000).repeat(20)],
         ["small requests and a huge body", () => get("/").repeat(20) + put(1, 10_000_000)],
-      ])("do not run, and only a few are read: %s", async (_, flood) => {
+      ])("do not run, and the server reads only a few of them: %s", async (_, flood) => {
         const sockets: (Socket | undefined)[] = [];
         const api = new Hono<ApiEnv>().all("*", (context) => {
           sockets.push(context.env.incoming?.socket);
@@ -317,7 +317,7 @@ describe.each(["http", "https"])("over %s", (scheme) => {
     });
 
     it.each(["/v1/watch", "/v1/cluster/events"])(
-      "gets the beginning of %s, and then its end",
+      "gets the start of the event stream %s, and then the connection closes",
       async (path) => {
         const client = await dial(await listen(slowBench().api));
         let text = "";
@@ -356,7 +356,7 @@ describe.each(["http", "https"])("over %s", (scheme) => {
       await until(isOver, "the stream has ended");
     });
 
-    it("with a request behind it does not delay a shutdown", async () => {
+    it("does not delay a shutdown when a request is pipelined after it", async () => {
       const { target, isOver } = await openStream(get("/other"));
       await target.close(3_600_000);
       expect(isOver()).toBe(true);

@@ -19,7 +19,7 @@ function told(response: Response): readonly (string | null)[] {
 }
 
 describe("a rate limit", () => {
-  it("counts each request of an address, says where it stands, and refuses those beyond", async () => {
+  it("counts requests per address, sends RateLimit headers, and responds with 429 beyond the limit", async () => {
     const bench = makeBench({ rateLimit: LIMIT });
     const url = await serve(bench);
     const increment = (): Promise<Response> => fetch(url + INCREMENT, { method: "POST" });
@@ -40,7 +40,7 @@ describe("a rate limit", () => {
     expect(bench.service.counter("hits")?.value).toBe(3n);
   });
 
-  it("counts reads, refusals and what fits no route as well", async () => {
+  it("also counts reads, failed requests and unknown routes", async () => {
     const url = await serve(makeBench({ rateLimit: LIMIT }));
     const statuses: number[] = [];
     for (const path of ["/v1/counters", "/v1/counters/nope", "/nowhere", "/nowhere", "/v1/counters"]) {
@@ -51,7 +51,7 @@ describe("a rate limit", () => {
     expect(statuses).toEqual([200, 404, 404, 429, 429]);
   });
 
-  it("lets a client go on when the time is over", async () => {
+  it("admits a client again when the window has passed", async () => {
     const bench = makeBench({ rateLimit: { requests: 1, seconds: 1 } });
     const ask = async (): Promise<number> => (await get(bench, "/v1/counters")).status;
     expect(await ask()).toBe(200);
@@ -71,7 +71,7 @@ describe("a rate limit", () => {
     expect((await get(bench, "/v1/counters")).status).toBe(200);
   });
 
-  it("is off unless it is asked for", async () => {
+  it("is off by default", async () => {
     const response = await get(makeBench(), "/v1/counters");
     expect(told(response)).toEqual([null, null]);
   });
@@ -120,15 +120,15 @@ describe.each([
   });
 });
 
-describe("a bearer token", () => {
-  it("of another kind is none", async () => {
+describe("an Authorization header", () => {
+  it("with Basic credentials gets no limit of its own, and shares that of its address", async () => {
     const bench = makeBench({ rateLimit: { requests: 1, seconds: 60 } });
     await get(bench, "/v1/counters", { Authorization: "Basic abc" });
     expect((await get(bench, "/v1/counters", { Authorization: "Basic def" })).status).toBe(429);
   });
 });
 
-describe("what a member passes on", () => {
+describe("a request that is marked as forwarded by a member", () => {
   const passedOn = { "Raftally-Forwarded-By": "n2" };
 
   async function withMemberAt(peer: string, clusterVersion = 3): Promise<string> {
@@ -158,14 +158,14 @@ describe("what a member passes on", () => {
     expect((await fetch(url + INCREMENT, { method: "POST", headers: passedOn })).status).toBe(429);
   });
 
-  it("is counted when anybody else says so", async () => {
+  it("is counted if it does not come from a member's address", async () => {
     const url = await withMemberAt("10.0.0.2:4100");
     await fetch(url + INCREMENT, { method: "POST", headers: passedOn });
     expect((await fetch(url + INCREMENT, { method: "POST", headers: passedOn })).status).toBe(429);
   });
 });
 
-describe("the network of a client", () => {
+describe("the network by which a client is rate-limited", () => {
   it.each([
     [undefined, "unknown"],
     ["10.1.2.3", "10.1.2.3"],
@@ -175,12 +175,12 @@ describe("the network of a client", () => {
     ["2001:db8::1", "2001:db8:0:0::/64"],
     ["fe80::1%eth0", "fe80:0:0:0::/64"],
     ["::1", "0:0:0:0::/64"],
-  ])("takes %s for %s", (address, network) => {
+  ])("for the address %s is %s", (address, network) => {
     expect(networkOf(address)).toBe(network);
   });
 });
 
-it("does not count a browser's question whether it may ask: a token that has a share could not be shown in it", async () => {
+it("does not count a CORS preflight, which cannot carry a token", async () => {
   const bench = await withTokens(1);
   const Authorization = "Bearer a";
   const headers = { Origin: "http://127.0.0.1:4000" };
@@ -195,7 +195,7 @@ it("does not count a browser's question whether it may ask: a token that has a s
   expect((await bench.api.request(INCREMENT, { method: "OPTIONS", headers })).status).toBe(429);
 });
 
-it("refuses a page's request with a word that the page may read", async () => {
+it("sends CORS headers with a 429, so that a web page can read it", async () => {
   const bench = makeBench({ rateLimit: { requests: 1, seconds: 60 } });
   const headers = { Origin: "http://127.0.0.1:4000" };
   await post(bench, INCREMENT, { headers });

@@ -1,4 +1,4 @@
-/** What follows from a route declaration, and the error messages that follow from a schema. */
+/** The validation and documentation that are derived from a route declaration, and the error messages of a schema. */
 
 import { Hono } from "hono";
 import { describe, expect, it } from "vitest";
@@ -91,7 +91,7 @@ describe("invalid permissions", () => {
     ["PUT", "/v1/access", '{"anyone":{"read":"a"}}', message("string as array", "anyone.read", '"a"')],
     ["PUT", "/v1/access", "{}", message("missing field", "anyone")],
     ["PUT", "/v1/access", '{"anyone":"all"}', message("invalid anyone", '"all"')],
-  ])("%s %s explains what is wrong with %s", async (method, path, body, detail) => {
+  ])("%s %s is refused with an explanation for the body %s", async (method, path, body, detail) => {
     const headers = { ...JSON_TYPE, Authorization: `Bearer ${OPERATOR}` };
     const response = await makeBench().api.request(path, { method, headers, body });
     expect(await expectRefusal(response, "INVALID_BODY")).toMatchObject({ detail });

@@ -63,7 +63,7 @@ describe.each(["http", "https"])("an overloaded node, over %s,", (scheme) => {
   });
 });
 
-it("refuses each call of a shared request, and answers a client's probe", async () => {
+it("under overload, refuses each call inside /v1/calls with 429, and still serves an empty list of calls", async () => {
   const { open, service } = await serve(shedCallers([LOOPBACK]));
   const connection = new RawConnection(await open());
   const send = async (calls: object[]) =>
@@ -76,7 +76,7 @@ it("refuses each call of a shared request, and answers a client's probe", async 
   expect(service.counter("hits")).toBeUndefined();
 });
 
-it("lets a web page read its refusal", async () => {
+it("under overload, serves a preflight and sends CORS headers with the 503", async () => {
   const { open, service } = await serve(shedCallers([LOOPBACK]));
   const connection = new RawConnection(await open());
   const send = (line: string, headers = "") => {
@@ -89,7 +89,7 @@ it("lets a web page read its refusal", async () => {
   expect(head).toMatch(/^access-control-allow-origin: http:\/\/localhost/im);
 });
 
-it("sheds a shared request without a check before one with a check", async () => {
+it("sheds a /v1/calls request without a limit check before one that has a limit check", async () => {
   const shedding = shedCallers([]);
   const usual = { caller: LOOPBACK, kind: "usual", weight: 1 } as const;
   while (shedding.overload.hasRoom(usual)) shedding.overload.admit(usual);
@@ -106,7 +106,7 @@ it("sheds a shared request without a check before one with a check", async () =>
   expect(await send({ path: INCREMENT }, { path: "/v1/limit", body: JSON.parse(CHECK) })).toEqual([200, 200]);
 });
 
-it("refuses every token of a tenant that floods the node, and invalid tokens of a flooding address, but serves another tenant", async () => {
+it("sheds all tokens of a flooding tenant and invalid tokens of a flooding address, but serves another tenant", async () => {
   const bench = await serve(shedCallers(["tenant flood", LOOPBACK]));
   const createToken = async (name: string, tenant: string): Promise<string> => {
     const body = JSON.stringify({ name, tenant, may: { count: [""] } });
@@ -129,7 +129,7 @@ it("refuses every token of a tenant that floods the node, and invalid tokens of 
   expect(statuses).toEqual([503, 503, 503, 200]);
 });
 
-it("closes a connection once refusals outnumber the responses", async () => {
+it("closes a connection that keeps being shed, but only after more than 100 refusals", async () => {
   const { open } = await serve(shedCallers([LOOPBACK]));
   const connection = new RawConnection(await open());
   let refusals = 0;
@@ -142,7 +142,7 @@ describe.each([
   ["http", `POST ${INCREMENT}`, ""],
   ["https", `POST ${INCREMENT}`, ""],
   ["http", "POST /v1/batch", '{"operations":[{"key":"hits"}]}'],
-])("while a queue stands, over %s, %s", (scheme, line, body) => {
+])("a queued request on an overloaded node, over %s, %s", (scheme, line, body) => {
   /** Sends a request, and lets the node respond once it has seen the end of the connection. */
   async function sendAndLeave(leave: (socket: Socket) => void) {
     const shedding = new Shedding(() => true);
@@ -199,7 +199,7 @@ describe("the accept queue", () => {
     return { server, listener, accepted, connectAtOnce };
   }
 
-  it("loses one connection in each turn of the event loop, and counts as standing until it is empty", async () => {
+  it("drains by one connection per event loop turn, and reports a queueing delay until it is empty", async () => {
     const { server, listener, accepted, connectAtOnce } = await listen();
     await connectAtOnce(50);
     await once(server, "connection");

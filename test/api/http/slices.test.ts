@@ -20,7 +20,7 @@ function busy(count: number): {
   return { ran, slices, nextTurn: () => new Promise((resolve) => setImmediate(() => resolve(++turn))) };
 }
 
-it("runs what fits into a slice at once, and the rest in later turns, in order", async () => {
+it("runs the handlers that fit into a time slice at once, and the rest in order in later event loop turns", async () => {
   const { ran, nextTurn } = busy(10);
   expect(ran.map(([at]) => at)).toEqual([0, 1, 2]);
   for (let turn = 0; turn < 4; turn++) await nextTurn();
@@ -30,7 +30,7 @@ it("runs what fits into a slice at once, and the rest in later turns, in order",
   expect(Math.max(...counts)).toBe(3);
 });
 
-it("lets nobody overtake those that wait, and runs at once again when all have run", async () => {
+it("queues a new handler after the waiting ones, and runs handlers at once again when the queue is empty", async () => {
   const { ran, slices, nextTurn } = busy(4);
   slices.run(() => ran.push(["late", 0]));
   expect(ran.map(([at]) => at)).toEqual([0, 1, 2]);
@@ -41,7 +41,7 @@ it("lets nobody overtake those that wait, and runs at once again when all have r
   expect(ran.at(-1)?.[0]).toBe("at once");
 });
 
-it("lets waiting connections be accepted for the length of a slice before a handler runs", async () => {
+it("delays a handler for one time slice while connections wait to be accepted", async () => {
   let nowMs = 0;
   let hasRun = false;
   new Slices(

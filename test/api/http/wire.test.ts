@@ -1,4 +1,4 @@
-/** What only the bytes on the wire show: raw targets, bodies without a length, header limits, pipelining. */
+/** Cases that need a raw socket: raw targets, bodies without a length, header limits, pipelining. */
 
 import { createServer } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -52,7 +52,7 @@ describe("a key in the raw target", () => {
     ["/v1/counters/{x}|'\"/increment", "{x}|'\""],
     ["http://elsewhere:99/v1/counters/abs/increment", "abs"],
     ["HTTP://x/v1/counters/abs%2e/increment", "abs."],
-  ])("%s is %j", async (target, key) => {
+  ])("%s is decoded as the key %j", async (target, key) => {
     const answer = await open().send(post(target, "Content-Length: 0")).answer();
     expect(JSON.parse(answer.body)).toMatchObject({ key, value: 1 });
     expect(bench.service.counter(key)?.value).toBe(1n);
@@ -84,7 +84,7 @@ describe("a key in the raw target", () => {
   });
 });
 
-describe("a body on the wire", () => {
+describe("a request body over a raw socket", () => {
   it("may be absent, with or without a type, a length or chunks", async () => {
     const connection = open();
     const requests = [
@@ -109,7 +109,7 @@ describe("a body on the wire", () => {
     });
   });
 
-  it("that is announced too large is refused before it is read, and the connection ends", async () => {
+  it("with a Content-Length over the limit gets 413 before it is read, and the connection closes", async () => {
     const connection = open();
     connection.send(post(INCREMENT, "Content-Type: application/json", "Content-Length: 1048577"));
     const answer = await connection.answer();
@@ -131,7 +131,7 @@ describe("a body on the wire", () => {
     expect(bench.service.index).toBe(0);
   });
 
-  it("that is too large but soon over leaves the connection usable", async () => {
+  it("that is just over the limit and fully sent gets 413, and leaves the connection usable", async () => {
     const connection = open();
     const body = " ".repeat(1_048_577);
     connection.send(
@@ -141,7 +141,7 @@ describe("a body on the wire", () => {
     expect((await connection.send(post(INCREMENT)).answer()).status).toBe(200);
   });
 
-  it("that a client asks about first is only asked for if it fits", async () => {
+  it("with Expect: 100-continue gets 100 if its length fits, and 413 otherwise", async () => {
     const expecting = (length: number): string =>
       post(INCREMENT, "Content-Type: application/json", `Content-Length: ${length}`, "Expect: 100-continue");
     const small = open().send(expecting(8));
@@ -150,7 +150,7 @@ describe("a body on the wire", () => {
     expect((await open().send(expecting(1_048_577)).answer()).status).toBe(413);
   });
 
-  it("that breaks off changes nothing", async () => {
+  it("that is cut short by a disconnect changes nothing", async () => {
     const connection = open();
     connection.send(post(INCREMENT, "Content-Type: application/json", "Content-Length: 20"));
     connection.send('{"by":1');
@@ -161,7 +161,7 @@ describe("a body on the wire", () => {
     expect(bench.errors).toEqual([]);
   });
 
-  it("is refused when its type is given twice, even the same", async () => {
+  it("is refused with two Content-Type headers, even equal ones", async () => {
     const type = "Content-Type: application/json";
     const request = `${post(INCREMENT, type, type.toUpperCase(), "Content-Length: 8")}{"by":5}`;
     const answer = await open().send(request).answer();
@@ -169,7 +169,7 @@ describe("a body on the wire", () => {
     expect(bench.service.index).toBe(0);
   });
 
-  it("is refused in other types without being read, and the connection goes on", async () => {
+  it("with an unsupported Content-Type gets 415, and leaves the connection usable", async () => {
     const connection = open();
     connection.send(`${post(INCREMENT, "Content-Type: text/plain", "Content-Length: 8")}{"by":5}`);
     expect((await connection.answer()).status).toBe(415);
@@ -186,7 +186,7 @@ describe("a connection", () => {
     expect(statuses).toEqual([200, 400, 200]);
   });
 
-  it("gets the true answer to a request that is followed by garbage, and then no other", async () => {
+  it("gets the response to a valid request that is followed by garbage, and is then closed", async () => {
     const connection = open().send(`${post(INCREMENT)}garbage\r\n\r\n`);
     const answer = await connection.answer();
     expect(JSON.parse(answer.body)).toMatchObject({ value: 1 });
@@ -194,7 +194,7 @@ describe("a connection", () => {
     await expect(connection.answer()).rejects.toThrow("closed after");
   });
 
-  it("is told of chunks that are none, and nothing counts", async () => {
+  it("gets 400 for a malformed chunk after the responses to earlier requests, and nothing is counted", async () => {
     const broken = open();
     broken.send(post(INCREMENT, "Content-Type: application/json", "Transfer-Encoding: chunked"));
     expect((await broken.send("zz\r\n").answer()).status).toBe(400);
@@ -227,7 +227,7 @@ describe("a connection", () => {
     expect((await open().send(request).answer()).body).toBe("-9223372036854775808\n");
   });
 
-  it("takes idempotency keys, and two of them as none", async () => {
+  it("replays a repeated Idempotency-Key, and refuses a request with two such headers", async () => {
     const connection = open();
     for (const replayed of [false, true]) {
       const answer = await connection.send(post(INCREMENT, 'Idempotency-Key: "k 1"')).answer();
@@ -239,17 +239,23 @@ describe("a connection", () => {
   });
 
   it.each<[string, string, number, ErrorCode, Detail]>([
-    ["no HTTP", "hello\r\n\r\n", 400, "MALFORMED_REQUEST", /not an HTTP\/1\.1 request: .*method/i],
+    [
+      "text that is not HTTP",
+      "hello\r\n\r\n",
+      400,
+      "MALFORMED_REQUEST",
+      /not an HTTP\/1\.1 request: .*method/i,
+    ],
     ["another protocol", "GET / FTP/1.1\r\n\r\n", 400, "MALFORMED_REQUEST", /request: \w/],
     [
-      "a method that is none",
+      "an unknown method",
       lines("FROBNICATE / HTTP/1.1", "Host: x"),
       400,
       "MALFORMED_REQUEST",
       /request: .*method/i,
     ],
     [
-      "a raw target",
+      "an unencoded non-ASCII path",
       get("/v1/counters/caf\u00e9"),
       400,
       "MALFORMED_REQUEST",
@@ -262,11 +268,17 @@ describe("a connection", () => {
       "INVALID_HEADER",
       /longer than 16384/,
     ],
-    ["a header name that is none", get("/", "a b: c"), 400, "INVALID_HEADER", /cannot be read: .*token/i],
-    ["two lengths", post("/", "Content-Length: 1", "Content-Length: 2"), 400, "INVALID_HEADER", /length/i],
-    ["a length that is none", post("/", "Content-Length: x"), 400, "INVALID_HEADER", /content-length/i],
+    ["an invalid header name", get("/", "a b: c"), 400, "INVALID_HEADER", /cannot be read: .*token/i],
     [
-      "a length and chunks",
+      "two Content-Length headers",
+      post("/", "Content-Length: 1", "Content-Length: 2"),
+      400,
+      "INVALID_HEADER",
+      /length/i,
+    ],
+    ["an invalid Content-Length", post("/", "Content-Length: x"), 400, "INVALID_HEADER", /content-length/i],
+    [
+      "both Content-Length and chunked encoding",
       post("/", "Content-Length: 5", "Transfer-Encoding: chunked"),
       400,
       "INVALID_HEADER",
@@ -282,8 +294,8 @@ describe("a connection", () => {
       "INVALID_HEADER",
       message("repeated Host"),
     ],
-    ["a strange expectation", post(INCREMENT, "Expect: frob"), 417, "INVALID_HEADER", /100-continue/],
-  ])("with %s is answered with a problem and closed", async (_name, bytes, status, code, detail) => {
+    ["an unknown Expect header", post(INCREMENT, "Expect: frob"), 417, "INVALID_HEADER", /100-continue/],
+  ])("that sends %s gets a problem+json error and is closed", async (_name, bytes, status, code, detail) => {
     const connection = open().send(Buffer.from(bytes, "latin1"));
     const answer = await connection.answer();
     expect(answer.status).toBe(status);
@@ -295,7 +307,7 @@ describe("a connection", () => {
     expect(bench.service.index).toBe(0);
   });
 
-  it("with a host that is none is answered with a problem", async () => {
+  it("with an invalid Host header gets INVALID_HEADER", async () => {
     const answer = await open().send(lines("GET / HTTP/1.1", "Host: a b")).answer();
     expectProblem(JSON.parse(answer.body), "INVALID_HEADER", message("invalid Host"));
   });
@@ -306,7 +318,7 @@ describe("a connection", () => {
     await old.untilClosed();
   });
 
-  it("is cut off when its headers do not come", async () => {
+  it("gets 408 and is closed if its headers do not arrive in time", async () => {
     const limits = { headersTimeout: 60, requestTimeout: 60, connectionsCheckingInterval: 10 };
     const strict = await serveApi(bench.api, { host: "127.0.0.1", port: 0, limits });
     const slow = new RawConnection(strict.port).send("GET / HTTP/1.1\r\nHost: x\r\nX-Slow: ");
@@ -319,7 +331,7 @@ describe("a connection", () => {
 });
 
 describe("a server", () => {
-  it("says that its port is in use, by code and by sentence", async () => {
+  it("fails to start with EADDRINUSE and an explanation if its port is in use", async () => {
     await expect(serveApi(bench.api, { host: "127.0.0.1", port: server.port })).rejects.toMatchObject({
       name: "ListenError",
       code: "EADDRINUSE",
@@ -327,7 +339,7 @@ describe("a server", () => {
     });
   });
 
-  it("says that an address is not this machine's", async () => {
+  it("fails to start with EADDRNOTAVAIL on an address of another machine", async () => {
     await expect(serveApi(bench.api, { host: "192.0.2.1", port: 0 })).rejects.toMatchObject({
       code: "EADDRNOTAVAIL",
       message: message("address of another machine", "192.0.2.1:0"),
@@ -367,7 +379,7 @@ describe("a server", () => {
     await closing;
   });
 
-  it("answers a request that was still arriving when it began to close, and says that it is the last", async () => {
+  it("responds with Connection: close to a request that was still arriving when the shutdown began", async () => {
     const request = post(INCREMENT, "Content-Length: 0");
     const arriving = open();
     // The first answer shows that the connection stands; the second request is then half on its way.
@@ -398,7 +410,7 @@ describe("a server", () => {
     await closing;
   });
 
-  it("ends a stream that was asked for when it began to close", async () => {
+  it("ends an event stream that was requested just as the shutdown began", async () => {
     const waiting = open();
     await waiting.send(post(INCREMENT, "Content-Length: 0")).answer();
     waiting.send("GET /v1/watch HTTP/1.1\r\nHost: x\r\n\r\n");
@@ -406,7 +418,7 @@ describe("a server", () => {
     await waiting.untilClosed();
   });
 
-  it("cuts what is still in flight after the time of grace", async () => {
+  it("aborts requests that are still in flight after the shutdown's grace period", async () => {
     const arrived = new Promise<void>((resolve) => {
       bench.service.instead = () => {
         resolve();
@@ -418,7 +430,7 @@ describe("a server", () => {
     await Promise.all([server.close(30), stuck.untilClosed()]);
   });
 
-  it("frees its port", async () => {
+  it("frees its port when it closes", async () => {
     await server.close(0);
     const next = createServer();
     await new Promise<void>((resolve) => next.listen(server.port, "127.0.0.1", resolve));

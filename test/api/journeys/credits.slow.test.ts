@@ -3,10 +3,14 @@ import { runCreditJourneys } from "./credit-journey.ts";
 
 const SEEDS = Array.from({ length: 20 }, (_, at) => at + 1);
 
-it("spends grants as customers expect, with refunds, resets and voids", { timeout: 120_000 }, async () => {
+it("random histories with refunds, resets and voids spend credit grants as an independent model predicts", {
+  timeout: 120_000,
+}, async () => {
   expect(await runCreditJourneys(SEEDS, "prompt")).toEqual([]);
 });
 
-it("takes no credit for a late webhook", { timeout: 120_000 }, async () => {
+it("random histories with late webhooks spend no more credit than an independent model predicts", {
+  timeout: 120_000,
+}, async () => {
   expect(await runCreditJourneys(SEEDS, "late")).toEqual([]);
 });

@@ -7,17 +7,21 @@ import { loadRelease } from "./node.ts";
 
 const seeds = (count: number): number[] => Array.from({ length: count }, (_, at) => ownSeed(at + 1));
 
-it("bills random subscriptions as their customers expect", { timeout: 900_000 }, async () => {
+it("the invoices of random subscription histories pass an independent audit", {
+  timeout: 900_000,
+}, async () => {
   expect(await runJourneys(seeds(120))).toEqual([]);
 });
 
-it("bills random subscriptions that begin on 0.5.0", { timeout: 900_000 }, async (context) => {
+it("the invoices of random subscription histories that begin on release 0.5.0 pass an independent audit", {
+  timeout: 900_000,
+}, async (context) => {
   requires(context, "history");
   expect(await runJourneys(seeds(40), await loadRelease())).toEqual([]);
 });
 
 it.for(["prompt", "late"] as const)(
-  "spends grants as customers expect, with %s webhooks",
+  "random histories with %s webhooks spend credit grants as an independent model predicts",
   { timeout: 900_000 },
   async (delivery) => {
     // The seeds are fixed, because another history may combine late webhooks into a rare case that the journey does not avoid.

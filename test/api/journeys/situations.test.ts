@@ -26,20 +26,23 @@ async function start() {
   return { bench, putPlan, subscribe, overage, passing };
 }
 
-it.for(["event", "settlement"])("covers a late %s by the plan that was cancelled since", async (kind) => {
-  const { bench, subscribe, overage } = await start();
-  await subscribe("01-10T12:00", "pro", "01-10T12:00");
-  await bench.record("earlier", 300);
-  await bench.passTo(at("01-10T16:00"));
-  if (kind === "settlement") await bench.reserve("late", 200, { hold: "2h" });
-  await bench.passTo(at("01-10T17:00"));
-  await subscribe("01-10T17:00", null, "01-10T12:00");
-  await bench.passTo(at("01-10T17:01"));
-  await bench.record("late", 200, { at: at("01-10T16:00") });
-  expect(await overage()).toEqual([0]);
-});
+it.for(["event", "settlement"])(
+  "bills a late %s under the plan of its time, although that plan has been cancelled since",
+  async (kind) => {
+    const { bench, subscribe, overage } = await start();
+    await subscribe("01-10T12:00", "pro", "01-10T12:00");
+    await bench.record("earlier", 300);
+    await bench.passTo(at("01-10T16:00"));
+    if (kind === "settlement") await bench.reserve("late", 200, { hold: "2h" });
+    await bench.passTo(at("01-10T17:00"));
+    await subscribe("01-10T17:00", null, "01-10T12:00");
+    await bench.passTo(at("01-10T17:01"));
+    await bench.record("late", 200, { at: at("01-10T16:00") });
+    expect(await overage()).toEqual([0]);
+  },
+);
 
-it("covers usage between a payment and its webhook", async () => {
+it("bills usage between a payment and its webhook under the paid plan, without overage", async () => {
   const { bench, subscribe, overage } = await start();
   await bench.record("free", 95);
   await bench.passTo(at("01-11T10:05"));
@@ -65,7 +68,7 @@ it("allows the first paid call after a trial that was larger than the plan", asy
   expect(await passing()).toBe(0);
 });
 
-it("upgrades with the anchor of the subscription", async () => {
+it("keeps the period's usage when an upgrade repeats the subscription's billing anchor", async () => {
   const { bench, subscribe } = await start();
   await subscribe("01-10T12:00", "small", "01-10T12:00");
   await bench.record("small", 60);
@@ -94,7 +97,7 @@ it.for([
   },
 );
 
-it("counts a quota that a plan gains in the subscriber's months", async () => {
+it("resets a quota that is added to a plan on the subscriber's billing day, not on the 1st", async () => {
   const { bench, putPlan, subscribe, passing } = await start();
   await bench.put("images", { max: 0, per: "month" });
   await subscribe("01-09T00:00", "pro", "01-09T00:00");
@@ -107,7 +110,7 @@ it("counts a quota that a plan gains in the subscriber's months", async () => {
   expect(passed).toEqual([50, 0, 50]);
 });
 
-it("covers the history of an imported subscriber by its plan", async () => {
+it("bills the past usage of an imported subscriber under its backdated plan", async () => {
   const { bench } = await start();
   const since = "2029-10-05T00:00:00Z";
   await bench.ok("PATCH", "/v1/subjects/acme", { asOf: since, plan: "pro", anchor: since });
@@ -144,7 +147,7 @@ it("remembers an earlier plan after many webhooks that keep the plan", async () 
   ]);
 });
 
-it("forgives no earlier overage if credit has paid for the usage before a webhook", async () => {
+it("keeps earlier overage due if a grant has paid for the usage between a payment and its webhook", async () => {
   const { bench, subscribe, overage } = await start();
   await bench.record("free", 180);
   await bench.passTo(at("01-12T10:01"));

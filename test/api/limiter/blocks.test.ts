@@ -10,7 +10,7 @@ async function withLogins(): Promise<LimitBench> {
   return api;
 }
 
-it("shows a block in checks, in a gateway's headers and on the subject's page, until a reset", async () => {
+it("shows a blockFor lockout in checks, in gateway headers and on the subject's page, until a reset", async () => {
   const api = await withLogins();
   expect(await api.admitted(ADA, 3)).toBe(2);
   api.service.time = START + 300_000;
@@ -30,7 +30,7 @@ it("shows a block in checks, in a gateway's headers and on the subject's page, u
   expect(await api.admitted(ADA, 2)).toBe(2);
 });
 
-it("advises no retry while the block outlasts a hold, and lets the hold settle", async () => {
+it("sets the retry time to the end of a lockout that outlasts a hold, and still lets the hold settle", async () => {
   const api = await withLogins();
   await api.limit({ ...ADA, cost: 2, event: "a", hold: "5s" });
   expect(await api.limit(ADA)).toMatchObject({ retryAfterMs: 900_000 });
@@ -42,7 +42,7 @@ it.each([{ per: "day" }, { algorithm: "concurrent" }])("refuses blockFor with %j
   expect(response.status).toBe(400);
 });
 
-it("needs cluster version 7", async () => {
+it("refuses a policy with blockFor below cluster version 7", async () => {
   const api = new LimitBench();
   await api.put("login", { max: 2, window: "1m" });
   api.service.about = { clusterVersion: 6 };

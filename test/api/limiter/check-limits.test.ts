@@ -81,12 +81,15 @@ describe("checkLimits", () => {
     [5n, 60_000],
     [7n, 120_000],
     [11n, undefined],
-  ])("waits for the holds that a cost of %s needs, even after a reset", async (cost, retryAfterMs) => {
-    const { bench, node } = await start();
-    await bench.record("before the reset", 9);
-    await bench.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
-    await bench.reserve("a", 4, { hold: "1m" });
-    await bench.reserve("b", 4, { hold: "2m" });
-    expect(await checkLimits(CALLER, check(cost), node)).toMatchObject({ verdicts: [{ retryAfterMs }] });
-  });
+  ])(
+    "gives a refused cost of %s the wait until enough holds expire, even after a usage reset",
+    async (cost, retryAfterMs) => {
+      const { bench, node } = await start();
+      await bench.record("before the reset", 9);
+      await bench.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
+      await bench.reserve("a", 4, { hold: "1m" });
+      await bench.reserve("b", 4, { hold: "2m" });
+      expect(await checkLimits(CALLER, check(cost), node)).toMatchObject({ verdicts: [{ retryAfterMs }] });
+    },
+  );
 });

@@ -40,7 +40,7 @@ describe.for(TOKENS)("with %o", (token) => {
       return allowed === false || code === "LIMIT_REACHED" ? "refused" : code;
     }
 
-    it("is final for a marked retry", async () => {
+    it("is replayed even after the limit frees up, if the request had Raftally-Retry: true", async () => {
       expect(await attempt(RETRY)).toBe("refused");
       api.service.time += 61_000;
       expect([await attempt(), await attempt(RETRY)]).toEqual(["refused", "refused"]);
@@ -48,13 +48,13 @@ describe.for(TOKENS)("with %o", (token) => {
       expect(Object.values(await api.counters())).toEqual([1]);
     });
 
-    it("becomes final when a marked retry repeats it", async () => {
+    it("becomes permanent once a retry with Raftally-Retry: true is refused too", async () => {
       expect([await attempt(), await attempt(RETRY)]).toEqual(["refused", "refused"]);
       api.service.time += 61_000;
       expect(await attempt(RETRY)).toBe("refused");
     });
 
-    it("ends with the limit if the request had no mark", async () => {
+    it("is not replayed after the limit frees up, if the request had Raftally-Retry: false", async () => {
       expect(await attempt({ "Raftally-Retry": "false" })).toBe("refused");
       api.service.time += 61_000;
       expect([await attempt(RETRY), await attempt()]).toEqual(["counted", "counted"]);
@@ -62,7 +62,7 @@ describe.for(TOKENS)("with %o", (token) => {
     });
   });
 
-  it("counts a marked retry whose policy has changed its calendar", async () => {
+  it("allows a check with Raftally-Retry: true after its policy has changed its time zone", async () => {
     const daily = { ...ACME, policy: "daily" };
     await api.put("daily", { max: 5, per: "day" });
     await api.limit(daily);
@@ -72,7 +72,7 @@ describe.for(TOKENS)("with %o", (token) => {
     });
   });
 
-  it("rejects a mark that is neither true nor false", async () => {
+  it("rejects a Raftally-Retry header that is neither true nor false", async () => {
     const response = await api.send("POST", SEATS, {}, { ...token, "Raftally-Retry": "1" });
     expect(await response.json()).toMatchObject({ code: "INVALID_HEADER" });
   });

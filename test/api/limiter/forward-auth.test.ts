@@ -45,7 +45,7 @@ async function check(
   return await api.request(target, { method, headers: { ...GATEWAY, ...headers } });
 }
 
-it("refuses a concurrency limit, whether or not it is full, and keeps no slot", async () => {
+it("refuses a gateway's check of a concurrency policy as misconfigured, and takes no slot", async () => {
   const bench = await start();
   for (const max of [0, 1]) {
     await put(bench, "jobs", { max, algorithm: "concurrent" });
@@ -157,7 +157,7 @@ describe("a web page", () => {
     "Access-Control-Request-Headers": "raftally-token",
   };
 
-  it("cannot count, even if its origin is allowed and authentication is off", async () => {
+  it("cannot use the forward-auth route, even if its origin is allowed and authentication is off", async () => {
     const bench = await start();
     const { index } = bench.service;
     for (const method of ["GET", "POST", "OPTIONS"]) {
@@ -168,7 +168,7 @@ describe("a web page", () => {
     expect(bench.service.index).toBe(index);
   });
 
-  it("gets no permission for the token's header from another route", async () => {
+  it("is not allowed to send Raftally-Token by the preflight of another route", async () => {
     const { api } = await start();
     const { status, headers } = await api.request("/v1/limit", { method: "OPTIONS", headers: PREFLIGHT });
     expect(status).toBe(204);
@@ -180,7 +180,7 @@ describe("a web page", () => {
   });
 });
 
-describe("the subject", () => {
+describe("the rate-limited subject", () => {
   const HASH = createHash("sha256").update("s3cret").digest("hex");
 
   it.each([
@@ -210,7 +210,7 @@ describe("the subject", () => {
     expect([status, used(bench, subject)]).toEqual([200, 1n]);
   });
 
-  it("can have an override, if it is a hash or missing", async () => {
+  it("can have an override, even if it is a hashed credential or the placeholder for a missing header", async () => {
     const bench = await start();
     await put(bench, `api/subjects/${HASH}`, { max: 500 });
     await put(bench, "api/subjects/-", { max: 0 });
@@ -221,7 +221,7 @@ describe("the subject", () => {
   });
 });
 
-describe("a fault that is not the end user's", () => {
+describe("an error that the gateway causes, not the end user,", () => {
   it.each([
     ["TOKEN_REQUIRED", "", GATE],
     ["TOKEN_REQUIRED", "unknown", GATE],

@@ -34,13 +34,13 @@ it("checks, reads, reports and resets a network through any of its addresses", a
   expect(await api.admitted(call(SECOND), 3)).toBe(2);
 });
 
-it("applies an override to a mapped address, and deletes it through that address", async () => {
+it("applies the override of an IPv4 address to its IPv4-mapped IPv6 form, and deletes it through that form", async () => {
   await api.ok("PUT", url("127.0.0.1"), { max: 0 });
   expect(await api.admitted(call("::ffff:127.0.0.1"), 1)).toBe(0);
   expect(await api.ok("DELETE", url("::ffff:7f00:1"))).toEqual({ changed: true });
 });
 
-it("records usage in the calendar of the network", async () => {
+it("records the usage of two addresses of one network in that network's billing period", async () => {
   await recreate({ max: 9, per: "month", subjects: "ip" });
   expect(await api.ok("PATCH", url(FIRST), { anchor: "2030-01-05" })).toMatchObject({ subject: NETWORK });
   const events = [SECOND, FIRST].map((subject) => ({ ...call(subject), event: "a" }));
@@ -50,7 +50,7 @@ it("records usage in the calendar of the network", async () => {
   expect(await api.get(url(NETWORK))).toMatchObject({ used: 1, resetAt: "2030-02-05T00:00:00.000Z" });
 });
 
-it("refuses an override of a wider network, and a change of the field", async () => {
+it("refuses an override for a wider network, and a change of a policy's subjects field", async () => {
   for (const network of ["10.0.0.0/8", "2001:db8::/48"])
     expect(await api.refusal("PUT", url(network), { max: 0 })).toBe("POLICY_CONFLICT");
   expect(await api.refusal("PUT", "/v1/policies/p", TEXT)).toBe("POLICY_CONFLICT");
@@ -59,7 +59,7 @@ it("refuses an override of a wider network, and a change of the field", async ()
   await api.ok("PUT", url("10.0.0.0/8"), { max: 0 });
 });
 
-it("follows a re-created policy, and still replays retries", async () => {
+it("switches between addresses and networks when the policy is re-created, and still replays retries", async () => {
   const keyed = async () => [
     // `network` follows the current policy, and is not part of the remembered outcome.
     { ...(await api.limit(call(FIRST), { "Idempotency-Key": "check" })), network: undefined },
@@ -74,7 +74,7 @@ it("follows a re-created policy, and still replays retries", async () => {
   expect(await api.counters()).toEqual({ [`${FIRST_KEY}window`]: 1, [`${NETWORK_KEY}window`]: 2 });
 });
 
-it("keeps a token for one address away from its network", async () => {
+it("refuses a token that is limited to one address if the policy counts the whole network", async () => {
   const may = { limit: [FIRST_KEY], policies: [FIRST_KEY] };
   const created = await api.send("POST", "/v1/tokens", { name: "t", may }, AS_OPERATOR);
   const headers = { Authorization: `Bearer ${((await created.json()) as { token: string }).token}` };

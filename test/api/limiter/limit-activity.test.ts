@@ -84,7 +84,7 @@ function refuse(counts: LimitCounts, policy: string, subject: string): void {
 const ACME = { policy: "api", subject: "acme" };
 
 describe("the metric of limit checks", () => {
-  it("counts allowed, refused and exceeded calls, including the refusals that a read answers", async () => {
+  it("counts allowed, refused and exceeded calls, including refusals that need no write", async () => {
     await putPolicy("trial", { max: 1, enforce: false });
     await check(ACME, 3);
     const { index } = bench.service;
@@ -143,7 +143,7 @@ describe("the metric of limit checks", () => {
 });
 
 describe("GET /v1/limit/activity", () => {
-  it("ranks the subjects as clients wrote them, and marks a shortened one", async () => {
+  it("ranks subjects by refusals under their original names, and marks a truncated name", async () => {
     await putPolicy("trial", { max: 0, enforce: false });
     await check({ policy: "api", subject: "2001:db8::1%\n", cost: 3 }, 2);
     await check({ policy: "api", subject: `a:${"x".repeat(1_000)}`, cost: 3 }, 4);
@@ -212,7 +212,7 @@ describe("GET /v1/limit/activity", () => {
   });
 });
 
-describe("the counts of one thread", () => {
+describe("the limit statistics of one thread", () => {
   it("find a frequent subject that first appears in a flood of other subjects", () => {
     const counts = new LimitCounts();
     for (let call = 0; call < 20_000; call++) {

@@ -62,7 +62,7 @@ describe.for(RULES)("a policy with %o", (rule) => {
     expect(await retry.json()).toEqual(first);
   });
 
-  it("does the same in a session", async () => {
+  it("replays a counted call to its retry in a session, even when the subject is blocked", async () => {
     const { session } = (await (await api.send("POST", "/v1/sessions")).json()) as { session: number };
     const numbered = (seq: number): Headers => ({ "Raftally-Session": `id=${session}, seq=${seq}, first=1` });
     const first = await api.limit(ACME, numbered(1));
@@ -73,14 +73,14 @@ describe.for(RULES)("a policy with %o", (rule) => {
     expect(await api.limit(ACME, numbered(1))).toEqual(first);
   });
 
-  it("checks the retry of a refused call again", async () => {
+  it("evaluates the retry of a refused call again instead of replaying the refusal", async () => {
     await api.admitted(ACME, 3);
     const { retryAfterMs } = await api.limit(ACME, { "Idempotency-Key": "late" });
     api.service.time += Number(retryAfterMs);
     expect(await api.limit(ACME, { "Idempotency-Key": "late" })).toMatchObject({ allowed: true });
   });
 
-  it("reports null for a cost that can never fit", async () => {
+  it("reports retryAfterMs: null for a cost that can never fit", async () => {
     expect(await api.limit({ ...ACME, cost: 4 })).toMatchObject({
       allowed: false,
       remaining: 3,
@@ -129,7 +129,7 @@ describe.for(RULES)("a policy with %o", (rule) => {
     expect(await api.ok("GET", "/v1/policies/api/subjects/acme")).toMatchObject({ used: 3, limit: 3 });
   });
 
-  it("can be sent as a rule with a key", async () => {
+  it("enforces the same limit when it is sent inline with a key", async () => {
     expect(await api.admitted({ key: "logins:ada", ...rule }, 5)).toBe(3);
   });
 });
@@ -145,7 +145,7 @@ describe("the algorithms", () => {
     expect(await api.admitted(call, 20)).toBe(10);
   });
 
-  it("allow exactly 7 an hour", async () => {
+  it("allow exactly 7 calls an hour from a token bucket, without rounding drift", async () => {
     const call = { key: "k", max: 7, window: "1h", algorithm: "bucket", burst: 2 };
     await api.admitted(call, 2);
     for (let allowed = 0; allowed < 70; allowed++) {
@@ -155,7 +155,7 @@ describe("the algorithms", () => {
     expect(api.service.time).toBe(START + 10 * 3_600_000);
   });
 
-  it("allow exactly 100,000 a second", async () => {
+  it("refill a token bucket of 100,000 a second by exactly 100 each millisecond", async () => {
     const call = { key: "k", max: 100_000, window: "1s", algorithm: "bucket" };
     await api.limit({ ...call, cost: 100_000 });
     api.service.time += 1;
@@ -171,7 +171,7 @@ describe("the algorithms", () => {
   });
 });
 
-describe("several limits", () => {
+describe("several limits in one check", () => {
   const BOTH = { subject: "acme", limits: [{ policy: "second" }, { policy: "month", cost: 4 }] };
   beforeEach(async () => {
     await api.put("second", { max: 2, window: "1s", algorithm: "bucket" });
@@ -197,7 +197,7 @@ describe("several limits", () => {
     expect(await api.counters()).toEqual({ "month:acme:2030-01": 12 });
   });
 
-  it("name the limit that has no policy, without a write", async () => {
+  it("are refused with the position of a missing policy, without a write", async () => {
     const { index } = api.service;
     const body = { ...BOTH, limits: [...BOTH.limits, { policy: "gone" }] };
     expect(await expectRefusal(await api.send("POST", "/v1/limit", body), "POLICY_NOT_FOUND")).toMatchObject({
@@ -213,7 +213,7 @@ describe("several limits", () => {
   });
 });
 
-describe("a request", () => {
+describe("a limit check", () => {
   it.for([
     {},
     { policy: "api" },
@@ -254,7 +254,7 @@ describe("a request", () => {
     );
   });
 
-  it("gives any text a counter of its own", async () => {
+  it("gives each distinct subject its own counter, even empty, very long or escaped ones", async () => {
     await api.put("api", { max: 1, window: "1m" });
     const long = "é".repeat(5_000);
     const shortened = String((await api.limit({ ...ACME, subject: long }))["key"]).split(":")[1];
@@ -347,7 +347,7 @@ describe("permissions", () => {
   });
 });
 
-it("reads the usual body like the same fields in another order", async () => {
+it("the fast parser for limit checks gives the same responses as the general parser", async () => {
   const other = new LimitBench();
   const reply = async (bench: LimitBench, body: object): Promise<unknown> => {
     const { instance: _, ...fields } = (await (await bench.send("POST", "/v1/limit", body)).json()) as Record<

@@ -101,7 +101,7 @@ describe("overrides", () => {
   );
 });
 
-describe.for(["api", "api/subjects/acme"])("a new calendar at %s", (path) => {
+describe.for(["api", "api/subjects/acme"])("a change of billing anchor or time zone at %s", (path) => {
   const MONTHLY = { max: 10, per: "month" };
   const DAILY = { max: 10, per: "day" };
   const change = (rule: object, calendar: object) =>
@@ -132,7 +132,7 @@ describe.for(["api", "api/subjects/acme"])("a new calendar at %s", (path) => {
     expect(await keyAt("2030-02-01T00:00:00Z")).toBe("api:acme:2030-01@15T000000");
   });
 
-  it("covers a late call from after its anchor", async () => {
+  it("counts a backdated call in the new period if it is dated after the anchor", async () => {
     await api.put("api", MONTHLY);
     await change(MONTHLY, { anchor: "2029-06-15" });
     await api.limit({ ...ACME, cost: 10 });
@@ -167,7 +167,7 @@ describe.for(["api", "api/subjects/acme"])("a new calendar at %s", (path) => {
     expect(await api.limit(ACME)).toMatchObject({ key: "api:acme:2030-01-11", used: 1 });
   });
 
-  it("numbers a short period whose name is taken", async () => {
+  it("adds ~2 to the key of a short transition period if the date's key is already used", async () => {
     await api.put("api", DAILY);
     await api.limit({ ...ACME, cost: 10 });
     await change(DAILY, { zone: "America/New_York" });
@@ -184,7 +184,7 @@ describe.for(["api", "api/subjects/acme"])("a new calendar at %s", (path) => {
   });
 });
 
-it("ends the running period on time after its override is deleted", async () => {
+it("keeps the running period's end when the override that set its anchor is deleted", async () => {
   await api.put("api", { max: 10, per: "month" });
   await api.put("api/subjects/acme", { anchor: "2029-06-05T09:30:00+02:00", zone: "Europe/Berlin" });
   await api.limit({ ...ACME, cost: 10 });

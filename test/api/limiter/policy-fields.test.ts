@@ -11,7 +11,7 @@ const POLICIES: readonly Fields[] = [
   { max: 5, algorithm: "concurrent" },
 ];
 
-it("has a sample of every policy field", () => {
+it("the sample policies of this test cover every policy field", () => {
   expect(new Set(POLICIES.flatMap(Object.keys))).toEqual(new Set(fieldNames("policy")));
 });
 

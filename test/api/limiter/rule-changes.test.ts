@@ -80,7 +80,7 @@ describe("PATCH", () => {
   it.for<[string, object]>([
     ["tokens", { max: 500 }],
     [ACME, SUBSCRIBED],
-  ])("of %s is redirected by a follower, and forwarded for a page", async ([path, body]) => {
+  ])("of %s is redirected by a follower, but forwarded if it comes from a browser", async ([path, body]) => {
     const { service } = api;
     const leader = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
     service.about = { role: "follower", leader };
@@ -106,16 +106,19 @@ it.for<[string, string, object?]>([
   ["PUT", ACME, { max: 5 }],
   ["PATCH", ACME, SUBSCRIBED],
   ["DELETE", ACME],
-])("gives the dry run and the retry of %s %s the response of the call", async ([method, path, body]) => {
-  await api.put(ACME, { zone: "Asia/Tokyo" });
-  const expected = await api.ok(method, url(`${path}?dryRun=true`), body);
-  expect(expected).toMatchObject({ changed: true });
-  const send = () => api.ok(method, url(path), body, { "Idempotency-Key": "k" });
-  expect([await send(), await send()]).toEqual([expected, expected]);
-  expect(lines.slice(1).map(({ replayed }) => replayed)).toEqual([undefined, true]);
-});
+])(
+  "gives a dry run and a retry of %s %s the same response as the real request",
+  async ([method, path, body]) => {
+    await api.put(ACME, { zone: "Asia/Tokyo" });
+    const expected = await api.ok(method, url(`${path}?dryRun=true`), body);
+    expect(expected).toMatchObject({ changed: true });
+    const send = () => api.ok(method, url(path), body, { "Idempotency-Key": "k" });
+    expect([await send(), await send()]).toEqual([expected, expected]);
+    expect(lines.slice(1).map(({ replayed }) => replayed)).toEqual([undefined, true]);
+  },
+);
 
-it("refuses the 33rd anchor, even in a dry run", async () => {
+it("refuses a subject's 33rd change of billing anchor, even in a dry run", async () => {
   const anchored = (number: number) => ({ anchor: new Date(START + number * 1_000).toISOString() });
   for (let number = 1; number <= 32; number++) await api.put(ACME, anchored(number));
   for (const query of ["?dryRun=true", ""])
@@ -123,7 +126,7 @@ it("refuses the 33rd anchor, even in a dry run", async () => {
   expect(lines).toHaveLength(32);
 });
 
-it("warns of each dropped field that affects invoices, and of a short expires", async () => {
+it("warns if a PUT drops a field that affects invoices, or if expires is too short", async () => {
   const calendar = { zone: "Asia/Tokyo", anchor: "2030-01-05" };
   expect(codes(await api.patch("tokens", { ...calendar, expires: "34d" }))).toEqual([]);
   expect(codes(await api.patch("tokens", { expires: "33d" }))).toEqual(["EXPIRES_TOO_SOON"]);
@@ -132,7 +135,7 @@ it("warns of each dropped field that affects invoices, and of a short expires", 
   expect(codes(await api.put(ACME, { zone: "Europe/Berlin" }))).toEqual(["FIELD_DROPPED"]);
 });
 
-it("warns of each dropped field that the client of 0.5.0 does not know", async () => {
+it("warns if a PUT drops a field that the client of 0.5.0 does not know", async () => {
   const [quota, window] = [
     { max: 1, per: "month" },
     { max: 1, window: "1m" },
@@ -143,9 +146,9 @@ it("warns of each dropped field that the client of 0.5.0 does not know", async (
   expect(codes(await api.put("login", window))).toEqual(["FIELD_DROPPED"]);
 });
 
-describe("newPeriod", () => {
+describe("an override with newPeriod", () => {
   it.for(["PUT", "PATCH"])(
-    "in a %s ends the period with its old limit, and ignores a replay",
+    "in a %s ends the running period under its old limit, and is ignored when repeated",
     async (method) => {
       await api.record("a", 100);
       await api.ok(method, url(ACME), SUBSCRIBED);
@@ -167,7 +170,7 @@ describe("newPeriod", () => {
     },
   );
 
-  it("ends the imported period of a blocked subject, and counts as no call", async () => {
+  it("unblocks a subject whose usage was imported, and is not counted as a check in the metrics", async () => {
     await api.limit({ ...CALL, cost: 101 });
     await api.increment("tokens:acme:2030-01", { by: 700 });
     const readMetrics = async () =>
@@ -187,7 +190,7 @@ describe("newPeriod", () => {
   });
 });
 
-it("only replaces rules below cluster version 6", async () => {
+it("below cluster version 6, allows PUT of a policy, but refuses PATCH, plans and the newer fields", async () => {
   const old = new UsageBench();
   old.service.logVersion = 5;
   old.service.about = { clusterVersion: 5, upgradeAwaits: [nodeId("n3")] };

@@ -27,7 +27,7 @@ it("gives a user one seat, for as long as it is not released", async () => {
   expect(await api.counters()).toEqual({});
 });
 
-it("removes nobody in a downgrade", async () => {
+it("keeps the existing seats when the limit is lowered below their number, but refuses new ones", async () => {
   await add("ada");
   await add("bob", "7d");
   await api.patch("seats/subjects/acme", { max: 1 });
@@ -36,14 +36,14 @@ it("removes nobody in a downgrade", async () => {
   expect(await add("bob")).toMatchObject({ allowed: false, used: 1 });
 });
 
-it("makes an invitation permanent", async () => {
+it("makes a temporary seat permanent when it is taken again with hold: forever", async () => {
   await add("ada", "7d");
   await add("ada");
   api.goTo("2031-01-01T00:00:00Z");
   expect(await add("bob")).toMatchObject({ used: 2 });
 });
 
-it("keeps the seats when an invitation expires", async () => {
+it("keeps the permanent seats when a temporary seat expires", async () => {
   await add("ada");
   await add("bob", "7d");
   api.goTo("2031-01-01T00:00:00Z");
@@ -59,7 +59,7 @@ it("lists seats as holds of a counter without a TTL, and on the subject's page",
   expect(await api.ok("GET", "/v1/subjects/acme")).toMatchObject({ limits });
 });
 
-it("holds forever only in concurrency limits, and only with an ID", async () => {
+it("accepts hold: forever only for concurrency limits, and only with an event ID", async () => {
   await api.put("tokens", { max: 9, per: "month" });
   const tokens = { ...TEAM, policy: "tokens" };
   const [event, hold] = ["ada", "forever"];
@@ -75,7 +75,7 @@ it("holds forever only in concurrency limits, and only with an ID", async () => 
   expect(await api.counters()).toEqual({ "tokens:acme:2030-01": 1 });
 });
 
-it.each([false, true])("needs cluster version 7 (dry run: %s)", async (dryRun) => {
+it.each([false, true])("refuses hold: forever below cluster version 7 (dry run: %s)", async (dryRun) => {
   api.service.about = { clusterVersion: 6 };
   const response = await api.send("POST", "/v1/limit", { ...TEAM, event: "ada", hold: "forever", dryRun });
   expect(await response.json()).toMatchObject({ code: "UPGRADE_PENDING" });

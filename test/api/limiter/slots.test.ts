@@ -11,7 +11,7 @@ beforeEach(async () => {
   await api.put("jobs", { max: 2, algorithm: "concurrent" });
 });
 
-it("gives each call its own slot, and leaves no counter after the last release", async () => {
+it("gives each call its own concurrency slot, and leaves no counter after the last release", async () => {
   expect(await api.limit({ ...JOBS, dryRun: true })).not.toHaveProperty("slot");
   const results = [await api.limit(JOBS), await api.limit({ ...JOBS, hold: "5m" })];
   const slots = results.map(({ slot }) => slot as { id: string; expiresAt: string });
@@ -28,7 +28,7 @@ it("gives each call its own slot, and leaves no counter after the last release",
   expect(await api.counters()).toEqual({});
 });
 
-it("reports the slot of a list in which another limit has less left", async () => {
+it("returns the concurrency slot of a check with several limits, even if another limit is tighter", async () => {
   await api.put("api", { max: 1, window: "1h" });
   const result = await api.limit({
     subject: "acme",
@@ -38,7 +38,7 @@ it("reports the slot of a list in which another limit has less left", async () =
   expect(result).toMatchObject({ position: 0, used: 1, slot: { expiresAt: "2030-01-10T12:05:00.000Z" } });
 });
 
-it("renews a slot until it has expired", async () => {
+it("extends a slot on renewal, and refuses to renew an expired slot", async () => {
   const renewal = { ...JOB, hold: "2m", renew: true };
   await api.limit({ ...JOB, hold: "1m" });
   await api.limit(renewal);
@@ -51,7 +51,7 @@ it("renews a slot until it has expired", async () => {
   expect(await api.refusal("POST", "/v1/limit", renewal)).toBe("HOLD_NOT_FOUND");
 });
 
-it("makes a retried job wait for a new slot, although its other holds are left", async () => {
+it("makes a retried job whose slot has expired wait for a new one, although its other holds remain", async () => {
   await api.put("api", { max: 9, window: "1h" });
   const job = { subject: "acme", event: "a", hold: "1m", limits: [{ policy: "api" }, { policy: "jobs" }] };
   await api.limit(job);
@@ -74,11 +74,11 @@ it("refuses to renew a reservation whose quota is no longer held", async () => {
   expect(await api.refusal("POST", "/v1/limit", { ...job, renew: true })).toBe("HOLD_NOT_FOUND");
 });
 
-it("takes no slot for an event without a hold, whose repeats it could not recognize", async () => {
+it("refuses a concurrency check that has an event ID but no hold", async () => {
   expect(await api.refusal("POST", "/v1/limit", JOB)).toBe("HOLD_NOT_FOUND");
 });
 
-it("lets a limit token renew a reservation that has a timestamp", async () => {
+it("lets a token with only the limit permission renew a reservation by its timestamp", async () => {
   const bench = await CreditBench.start();
   const { at } = await bench.reserve("a", 1, { hold: "1m" });
   const renewal = { policy: "tokens", subject: "acme", event: "a", at, hold: "2m", renew: true };
@@ -110,7 +110,7 @@ it.each([
   { ...JOB, label: "é".repeat(33) },
   { key: "k", max: 1, algorithm: "concurrent" },
   { key: "k", max: 1, hold: "1m" },
-])("refuses %o", async (body) => {
+])("refuses the invalid limit check %o", async (body) => {
   expect(await api.refusal("POST", "/v1/limit", body)).toBe("INVALID_BODY");
 });
 

@@ -43,7 +43,7 @@ function setUp() {
   };
 }
 
-it("reports the age and the rows of each kind until its backlog is gone", async () => {
+it("reports the age and the row count of each kind of cleanup backlog until it is gone", async () => {
   const { apply, pass, scrape } = setUp();
   expect(await scrape("backlog")).toEqual({ age_seconds: 0 });
   apply(1, { events: 5_000 }, { eventRows: 90 });
@@ -77,7 +77,7 @@ it("measures the wait of each commit until its last entry is applied", async () 
   expect(await scrape("apply_wait_seconds")).toMatchObject({ count: 2, sum: 5 });
 });
 
-it("logs a stall while it lasts, with the innermost task, at most every 10 s", () => {
+it("logs a stalled state machine with its innermost task, at most every 10 s", () => {
   const { apply, commit, pass, load, log } = setUp();
   apply(4, { holds: 1, limiter: 1 });
   commit(9);

@@ -40,7 +40,7 @@ function benchWith(options: Partial<ApiOptions>): Bench {
   return bench;
 }
 
-it("speaks Prometheus' format, with a help and a type for everything", async () => {
+it("serves the Prometheus text format, with HELP and TYPE for every metric", async () => {
   const families = await scrape();
   for (const { name, help, type } of families.values()) {
     expect(help.length, name).toBeGreaterThan(10);
@@ -50,7 +50,7 @@ it("speaks Prometheus' format, with a help and a type for everything", async () 
   expect(families.size).toBeGreaterThan(50);
 });
 
-it("says who leads and how far the node is, in etcd's words", async () => {
+it("exports leadership, term, and committed and applied proposals under etcd's metric names", async () => {
   bench.service.about = { commit: 12, applied: 11, term: 4 };
   const families = await scrape();
   expect(numberOf(families, "raftally_has_leader")).toBe(1);
@@ -66,7 +66,7 @@ it("says who leads and how far the node is, in etcd's words", async () => {
   expect(numberOf(later, "raftally_is_learner")).toBe(1);
 });
 
-it("counts leaders and terms that it saw, each once", async () => {
+it("counts a leader change once for each leader and term", async () => {
   const { telemetry: live } = bench.service;
   const leads = (id: string, inTerm: number): void =>
     live.report({ kind: "leader", leader: nodeId(id), term: term(inTerm) });
@@ -121,7 +121,7 @@ it("shows each peer's lag and round trip, and forgets a peer that is gone", asyn
   expect(samplesOf(await scrape(), "raftally_peer_reachable")).toEqual([]);
 });
 
-it("counts how writes and reads ended", async () => {
+it("counts writes by outcome: done, refused or unknown", async () => {
   const answered = (commands: number, result: BundleResult): void =>
     bench.service.telemetry.recordResponse({ kind: "write", id: 1, commands, result });
   const done = {
@@ -167,7 +167,7 @@ it("counts how writes and reads ended", async () => {
   expect(numberOf(families, "raftally_proposals_failed_total")).toBe(4);
 });
 
-it("measures how long a node knew no leader, but not how long it looked for its first", async () => {
+it("measures the time without a leader as an election, except before the first leader", async () => {
   const { telemetry: live } = bench.service;
   const know = (leader: string | undefined): void =>
     live.report({ kind: "leader", leader: leader === undefined ? undefined : nodeId(leader), term: term(3) });
@@ -189,7 +189,7 @@ it("measures how long a node knew no leader, but not how long it looked for its 
   expect(await measured("sum")).toBeGreaterThanOrEqual(0.03);
 });
 
-it("counts what goes to the log and to each peer, and the pages of the state", async () => {
+it("exports the bytes written to the WAL and sent to each peer, and the state's used and free bytes", async () => {
   const { service } = bench;
   service.telemetry.attach({
     reducer: {
@@ -225,7 +225,7 @@ it("counts what goes to the log and to each peer, and the pages of the state", a
   expect(numberOf(families, "raftally_state_free_bytes")).toBe(8_192);
 });
 
-it("counts the time in which the event loop works, and not that in which it waits", async () => {
+it("counts busy time in the event loop's active and CPU seconds", async () => {
   const active = async (): Promise<number> =>
     numberOf(await scrape(), "raftally_event_loop_active_seconds_total") ?? -1;
   // The loop's own measure begins with its first turn.
@@ -242,7 +242,7 @@ it("counts the time in which the event loop works, and not that in which it wait
   expect((await cpu()) - cpuBefore).toBeGreaterThanOrEqual(0.06);
 });
 
-it("leaves out the CPU of a thread where Node.js does not measure it, rather than to say 0", async () => {
+it("omits the thread CPU metrics instead of reporting 0 if Node.js cannot measure them", async () => {
   const measure = Object.getOwnPropertyDescriptor(process, "threadCpuUsage");
   expect(measure).toBeDefined();
   Reflect.deleteProperty(process, "threadCpuUsage");
@@ -253,8 +253,8 @@ it("leaves out the CPU of a thread where Node.js does not measure it, rather tha
   expect(samplesOf(families, "raftally_http_thread_cpu_seconds_total")).toEqual([]);
 });
 
-describe("durations", () => {
-  it("of the delay of the event loop are taken from the first scrape on, every 2 ms", async () => {
+describe("the duration histogram", () => {
+  it("of event loop delay is sampled every 2 ms from the first scrape on", async () => {
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "performance"] });
     onTestFinished(() => {
       vi.useRealTimers();
@@ -269,7 +269,7 @@ describe("durations", () => {
     expect(await count()).toBe(60);
   });
 
-  it("of requests are told by route and class of status, never by key", async () => {
+  it("of requests is labelled by route and status class, never by key", async () => {
     await post(bench, INCREMENT);
     await post(bench, "/v1/counters/another/increment");
     await post(bench, INCREMENT, { body: "{" });
@@ -286,7 +286,7 @@ describe("durations", () => {
     expect(JSON.stringify(counts)).not.toMatch(/another|nobody|nothing/);
   });
 
-  it("of entries on their way are counted in classes", async () => {
+  it("of applying entries counts each duration in its buckets and in the sum", async () => {
     const { telemetry: live } = bench.service;
     const applied = { index: 1, outcomes: [], digests: [], totals: { revision: 1 }, background: {} } as never;
     for (const ms of [0.05, 0.3, 3, 9_000]) live.applied(applied, ms);
@@ -303,12 +303,12 @@ describe("durations", () => {
 });
 
 describe("the values of counters", () => {
-  it("are not told unasked", async () => {
+  it("are not exported by default", async () => {
     await post(bench, INCREMENT);
     expect((await scrape()).has("raftally_counter")).toBe(false);
   });
 
-  it("are all there where none is left out, which is said too", async () => {
+  it("are exported with a left-out count of 0 if all of them fit", async () => {
     const leftOut: number[] = [];
     benchWith({ exportCounters: true, onLeftOut: (counters) => leftOut.push(counters) });
     await post(bench, INCREMENT);
@@ -316,7 +316,7 @@ describe("the values of counters", () => {
     expect(leftOut).toEqual([]);
   });
 
-  it("are told exactly, of the first 1,000 counters, whatever their names", async () => {
+  it("are exported exactly for the first 1,000 keys, with escaped names and a count of the rest", async () => {
     const leftOut: number[] = [];
     benchWith({ exportCounters: true, onLeftOut: (counters) => leftOut.push(counters) });
     const name = 'a"b\\c d{}=, \u{1F600}';

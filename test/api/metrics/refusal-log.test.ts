@@ -21,7 +21,7 @@ function check(policy: string, subject: string, cost = 3, verdict: Partial<Verdi
 
 const find = (...wanted: string[]) => counts.refusals.find({ prefixes: [""], wanted });
 
-it("keeps only refusals, beyond five minutes, and merges equal ones within a minute", () => {
+it("logs only enforced refusals, keeps them beyond five minutes, and merges equal ones within a minute", () => {
   for (const verdict of [{}, {}, { isExceeded: false }, { isEnforced: false }])
     check("api", "acme", 3, verdict);
   vi.advanceTimersByTime(360_000);
@@ -37,7 +37,7 @@ it("keeps refusals with different causes apart", () => {
   expect(find("acme").logs[0]?.refusals).toMatchObject([{ cause: "rate" }, { cause: "holds" }]);
 });
 
-it("reads the rules of a flood in batches, and continues after a failed read", async () => {
+it("looks up the causes of many refusals in one batched read, and continues after a failed read", async () => {
   const rules = Array.from({ length: 4 }, () => ({ policy: { settings: {} } }));
   const read = vi.fn().mockRejectedValueOnce(new Error("stopped"));
   read.mockResolvedValue({ kind: "answer", answer: { kind: "rules", rules } });
@@ -50,12 +50,15 @@ it("reads the rules of a flood in batches, and continues after a failed read", a
   expect(read).toHaveBeenCalledTimes(2);
 });
 
-it.each([{}, { cause: "future" }])("explains the entry of another release: %j", (fields) => {
-  const text = formatRefusal({ cost: 20n, limit: 0n, remaining: 10n, ...fields });
-  expect(text).toBeMessage("refusal without a cause", "20", "10");
-});
+it.each([{}, { cause: "future" }])(
+  "formats a refusal from another release whose cause is missing or unknown: %j",
+  (fields) => {
+    const text = formatRefusal({ cost: 20n, limit: 0n, remaining: 10n, ...fields });
+    expect(text).toBeMessage("refusal without a cause", "20", "10");
+  },
+);
 
-it("lets one subject's flood replace only its own refusals in that policy", () => {
+it("a flood of refusals for one subject evicts only that subject's entries in that policy", () => {
   check("tokens", "flood");
   check("api", "acme");
   for (let cost = 3; cost <= 5_000; cost++) check("api", "flood", cost);
@@ -67,7 +70,7 @@ it("lets one subject's flood replace only its own refusals in that policy", () =
   expect(find().since).toBe(0);
 });
 
-it("drops the oldest subjects of the largest policy, and reports up to when", () => {
+it("when full, evicts the oldest subjects of the largest policy, and reports since when it is complete", () => {
   check("tokens", "acme");
   const flood = Array.from({ length: 2 * LOGGED_SUBJECTS_MAX }, (_, at) => `s${at}`);
   for (const subject of flood) check("api", subject);

@@ -59,9 +59,9 @@ async function fetchPage(
 }
 
 describe.each(["/counters", "/counters?key=a%2Fb", "/limits", "/subjects", "/operations"])(
-  "the view %s",
+  "the dashboard view %s",
   (path) => {
-    it("is the same page as the root, with the same policy", async () => {
+    it("serves the same HTML and Content-Security-Policy as /", async () => {
       const bench = pageBench();
       const [view, root] = [await ask(bench, path), await ask(bench, "/", { accept: BROWSER })];
       expect(await view.text()).toBe(await root.text());
@@ -78,12 +78,12 @@ describe.each(["/counters", "/counters?key=a%2Fb", "/limits", "/subjects", "/ope
   },
 );
 
-describe("the root", () => {
-  it.each([BROWSER, "*/*"])("ignores the query of a shared link for %s", async (accept) => {
+describe("GET /", () => {
+  it.each([BROWSER, "*/*"])("ignores tracking parameters in the query, with Accept: %s", async (accept) => {
     expect((await ask(pageBench(), "/?utm_source=chat", { accept })).status).toBe(200);
   });
 
-  it("is the page for a browser", async () => {
+  it("serves the dashboard's HTML to a browser", async () => {
     const response = await ask(pageBench(), "/", { accept: BROWSER });
     expect(response.status).toBe(200);
     expect(response.headers.get("content-type")).toBe("text/html; charset=utf-8");
@@ -92,7 +92,7 @@ describe("the root", () => {
   });
 
   it.each([["*/*"], ["text/plain"], ["application/json"], ["text/html;q=0, */*"]])(
-    "is help for who accepts %s",
+    "serves the plain-text help for Accept: %s",
     async (accept) => {
       const response = await ask(pageBench(), "/", { accept });
       expect(response.headers.get("content-type")).toContain("text/plain");
@@ -107,13 +107,13 @@ describe("the root", () => {
     for (let round = 0; round < 1_500; round++) expect((await ask(bench, "/", { accept })).status).toBe(200);
   });
 
-  it("is help for everybody where no page was built", async () => {
+  it("serves the plain-text help to a browser too if the dashboard is not built", async () => {
     const bench = makeBench({ page: { directory: join(tmpdir(), "raftally-no-such-page") } });
     expect(await (await ask(bench, "/", { accept: BROWSER })).text()).toContain("POST /v1/counters");
     expect((await ask(bench, "/assets/index-AbC123.js")).status).toBe(404);
   });
 
-  it("is not kept without asking, and is not sent again to who has it", async () => {
+  it("is sent with no-cache, and gets 304 for a matching ETag", async () => {
     const bench = pageBench();
     const first = await ask(bench, "/", { accept: BROWSER });
     expect(first.headers.get("cache-control")).toBe("no-cache");
@@ -125,8 +125,8 @@ describe("the root", () => {
   });
 });
 
-describe("the page's policy", () => {
-  it("lets nothing run, nothing be framed and nothing be sent elsewhere", async () => {
+describe("the dashboard's Content-Security-Policy", () => {
+  it("forbids inline and foreign scripts, framing and form submissions", async () => {
     const response = await ask(pageBench(), "/", { accept: BROWSER });
     const policy = response.headers.get("content-security-policy") ?? "";
     for (const part of [
@@ -144,7 +144,7 @@ describe("the page's policy", () => {
     expect(response.headers.get("referrer-policy")).toBe("no-referrer");
   });
 
-  it("lets the page speak to the members as they are now, and to nobody else", async () => {
+  it("allows connections only to the current cluster members", async () => {
     const bench = pageBench();
     const status = bench.service.status();
     const member = (id: string, api: string) => ({ id: nodeId(id), incarnation: "", peer: "", api });
@@ -157,7 +157,7 @@ describe("the page's policy", () => {
     );
   });
 
-  it("names an IPv6 address by its scheme and port, as no policy can hold the address", async () => {
+  it("allows an IPv6 member by scheme and port, because CSP cannot express the address", async () => {
     const bench = pageBench();
     const status = bench.service.status();
     const member = (id: string, api: string) => ({ id: nodeId(id), incarnation: "", peer: "", api });
@@ -170,7 +170,7 @@ describe("the page's policy", () => {
     );
   });
 
-  it("lets it speak to any port of this machine where the members are here: one that is replaced has another", async () => {
+  it("allows any loopback port in a local cluster, because a replaced member gets a new port", async () => {
     const bench = pageBench();
     const status = bench.service.status();
     bench.service.status = () => ({ ...status, apiUrl: "http://127.0.0.1:4001" });
@@ -179,34 +179,34 @@ describe("the page's policy", () => {
   });
 });
 
-describe("the control of a local cluster", () => {
-  it("is given to this machine, token and all, and the page may speak to it", async () => {
+describe("the control URL and token of a local cluster", () => {
+  it("are served to a loopback client, and the dashboard's CSP allows that URL", async () => {
     const { control, html, policy } = await fetchPage(pageBench({ control: CONTROL }), "127.0.0.1:4000");
     expect(control).toEqual({ beyondLoopback: false, local: CONTROL });
     expect(policy).toContain("http://127.0.0.1:4200");
     expect(html).toBe(HTML);
   });
 
-  it("is not given where the name is a foreign one, which a foreign page may have had resolved to here", async () => {
+  it("are withheld if the Host header is a foreign name, against DNS rebinding", async () => {
     const { control, policy } = await fetchPage(pageBench({ control: CONTROL }), "evil.example:4000");
     expect(control).toEqual({ beyondLoopback: false });
     expect(policy).not.toContain("4200");
   });
 
-  it("is not given where nobody knows who asks", async () => {
+  it("are withheld if the client's address is unknown", async () => {
     const response = await ask(pageBench({ control: CONTROL }), "/v1/control", { host: "localhost" });
     expect(await response.json()).toEqual({ beyondLoopback: false });
   });
 
-  it("is nothing where there is none, and says whether others may reach the node", async () => {
+  it("are absent on an ordinary node, which reports only whether it listens beyond loopback", async () => {
     const response = await ask(pageBench({ beyondLoopback: true }), "/v1/control");
     expect(await response.json()).toEqual({ beyondLoopback: true });
     expect(response.headers.get("cache-control")).toBe("no-store");
   });
 });
 
-describe("the files of the page", () => {
-  it("are kept for good: their names change with what is in them", async () => {
+describe("the dashboard's static assets", () => {
+  it("are cached as immutable for a year", async () => {
     const response = await ask(pageBench(), "/assets/index-AbC123.js");
     expect(response.headers.get("cache-control")).toBe("public, max-age=31536000, immutable");
     expect(response.headers.get("content-type")).toBe("text/javascript; charset=utf-8");
@@ -217,7 +217,7 @@ describe("the files of the page", () => {
     ["br, gzip", "br", brotliDecompressSync],
     ["gzip, deflate", "gzip", gunzipSync],
     ["br;q=0, gzip", "gzip", gunzipSync],
-  ])("come compressed for who accepts %s", async (accepted, encoding, expand) => {
+  ])("are compressed for Accept-Encoding: %s", async (accepted, encoding, expand) => {
     const response = await ask(pageBench(), "/assets/index-AbC123.js", { "accept-encoding": accepted });
     expect(response.headers.get("content-encoding")).toBe(encoding);
     const bytes = Buffer.from(await response.arrayBuffer());
@@ -225,7 +225,7 @@ describe("the files of the page", () => {
     expect(expand(bytes).toString("utf8")).toBe(SCRIPT);
   });
 
-  it("have a tag for each form, so that a cache mixes up none", async () => {
+  it("have a different ETag for each content encoding", async () => {
     const bench = pageBench();
     const tags = await Promise.all(
       ["br", "gzip", "identity"].map(async (encoding) => {
@@ -243,13 +243,13 @@ describe("the files of the page", () => {
     "/assets/..%2Findex.html",
     "/assets/%2e%2e%2fpackage.json",
     "/assets/gone.js",
-  ])("are all there is under /assets: %s is not found", async (path) => {
+  ])("are the only files served under /assets, so %s gets 404", async (path) => {
     const response = await ask(pageBench(), path);
     expect(response.status).toBe(404);
     expect(await response.json()).toMatchObject({ code: "ROUTE_NOT_FOUND" });
   });
 
-  it("take no writes", async () => {
+  it("refuse POST with 405", async () => {
     const response = await pageBench().api.request("/assets/style-XyZ.css", { method: "POST" });
     expect(response.status).toBe(405);
   });

@@ -26,7 +26,7 @@ async function start() {
 }
 
 it.each([{}, { asOf: MISTAKE }, { asOf: LATER }])(
-  "warns when %j restores the old plan, until the usage is billed again",
+  "warns of included usage above the limit when %j undoes a backdated upgrade, until it is rebilled",
   async (fields) => {
     const { api, assign, readRow } = await start();
     expect(await assign("large", { asOf: MISTAKE })).toEqual([]);
@@ -41,7 +41,7 @@ it.each([{}, { asOf: MISTAKE }, { asOf: LATER }])(
   },
 );
 
-it("warns of a period that has ended, in which the recipe also works", async () => {
+it("warns of included usage above the limit in an ended period, where a refund and a new event rebill it", async () => {
   const { api, assign, readRow } = await start();
   await api.passTo("2030-02-02T00:00:00Z");
   await assign("large", { asOf: MISTAKE });
@@ -50,13 +50,13 @@ it("warns of a period that has ended, in which the recipe also works", async () 
   expect(await readRow()).toMatchObject({ used: 900, included: 100, granted: 800 });
 });
 
-it("warns when a later change has already ended the dated plan", async () => {
+it("warns of included usage above the limit if a later change has already ended the backdated plan", async () => {
   const { assign } = await start();
   await assign("small", { asOf: "2030-01-18T00:00:00Z" });
   expect(await assign("large", { asOf: MISTAKE })).toEqual(["OUTDATED_CHANGE", ...WARNED]);
 });
 
-it("stops warning when the period closes", async () => {
+it("stops warning of included usage above the limit when the period closes", async () => {
   const { api, assign, readRow } = await start();
   for (const plan of ["large", "small"]) await assign(plan, { asOf: MISTAKE });
   await api.passTo("2030-02-05T00:00:00Z");
@@ -64,7 +64,7 @@ it("stops warning when the period closes", async () => {
   expect(await readRow()).not.toHaveProperty("aboveLimit");
 });
 
-it("does not warn of a downgrade if no change was dated", async () => {
+it("does not warn of included usage above the limit after a downgrade if no change was backdated", async () => {
   const { api, assign, readRow } = await start();
   await assign("large");
   await api.record("more", 2_000);
@@ -72,7 +72,7 @@ it("does not warn of a downgrade if no change was dated", async () => {
   expect(await readRow()).toMatchObject({ limit: 100, included: 2_100 });
 });
 
-it("does not warn of usage from before a reset", async () => {
+it("does not warn of included usage above the limit if that usage precedes a reset", async () => {
   const { api, assign, readRow } = await start();
   await api.ok("POST", `${ACME}/reset`);
   await api.record("more", 100);
@@ -80,7 +80,7 @@ it("does not warn of usage from before a reset", async () => {
   expect(await readRow()).toMatchObject({ limit: 100, included: 200 });
 });
 
-it("does not warn of usage that the allowance of a late subscription covers", async () => {
+it("does not warn of included usage above the limit if a late subscription's allowance covers it", async () => {
   const { assign, readRow } = await start();
   await assign("small", { asOf: "2030-01-14T00:00:00Z" });
   expect(await assign("large", { asOf: MISTAKE, anchor: MISTAKE, newPeriod: true })).toEqual([]);

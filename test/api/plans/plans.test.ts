@@ -67,7 +67,7 @@ it.each([false, true])(
   },
 );
 
-it("reports and logs only real changes, and replays a result", async () => {
+it("reports and logs a plan update only if it changes something, and replays it for an idempotency key", async () => {
   const raised = { limits: { tokens: { max: 70 } } };
   expect(await api.ok("PUT", PRO, { limits: LIMITS })).toEqual({
     name: "pro",
@@ -118,7 +118,7 @@ it.for<[string, string, object | undefined, string]>([
   for (const query of ["?dryRun=true", ""]) expect(await api.refusal(method, path + query, body)).toBe(code);
 });
 
-it("shows each limit with its source, usage, holds and grants", async () => {
+it("shows each of a subject's limits with its source, usage, holds and grants", async () => {
   await api.put("jobs", { max: 2, algorithm: "concurrent" });
   await assign({ plan: "pro", next: DOWNGRADE });
   await api.put("api/subjects/acme", { max: 7 });
@@ -149,7 +149,7 @@ it("shows each limit with its source, usage, holds and grants", async () => {
   });
 });
 
-it("shows the plan of an address's network", async () => {
+it("shows an IP address the plan that is assigned to its network", async () => {
   await api.put("a", { max: 1, window: "1m", subjects: "ip" });
   await api.ok("PUT", FREE, { limits: { a: { max: 9 } } });
   await api.ok("PATCH", "/v1/subjects/2001:db8:0:0::%2F64", { plan: "free" });
@@ -190,7 +190,7 @@ it("warns if setting the plan cancels a scheduled change", async () => {
   });
 });
 
-it("starts a new period once, and shows its anchor in the policy", async () => {
+it("starts a new billing period only once for a repeated assignment, and shows its anchor in the policy", async () => {
   await api.limit({ ...CALL, cost: 10 });
   api.goTo("2030-01-10T13:00:00Z");
   await assign(SUBSCRIBED);
@@ -211,7 +211,7 @@ it("starts a new period once, and shows its anchor in the policy", async () => {
   expect(usage).not.toHaveProperty("override");
 });
 
-it("removes the anchor from the policies that the subject leaves", async () => {
+it("returns a policy to calendar months when the subject moves to a plan without it and drops its anchor", async () => {
   await api.ok("PUT", FREE, { limits: { api: { max: 1 } } });
   await assign({ plan: "pro", anchor: "2030-01-05" });
   await assign({ plan: "free", anchor: null });
@@ -238,7 +238,7 @@ describe("a token's prefixes", () => {
     expect(api.service.index).toBe(index);
   });
 
-  it("of customers allow changes of their subjects, but none of policies or plans", async () => {
+  it("for the customers permission allow changes of matching subjects, but not of policies or plans", async () => {
     const headers = await tokenWith({ customers: ["api:", "tokens:acme:"] });
     const all = await tokenWith({ customers: [""], policies: ["mail:"] }, "all");
     for (const body of [
@@ -257,7 +257,7 @@ describe("a token's prefixes", () => {
     expect(await api.ok("GET", "/v1/plans", undefined, all)).toMatchObject({ plans: [{}, {}] });
   });
 
-  it("of customers wait for cluster version 7", async () => {
+  it("for the customers permission are refused below cluster version 7", async () => {
     api.service.about = { clusterVersion: 6 };
     const [may, operator] = [{ customers: [""] }, { Authorization: `Bearer ${OPERATOR}` }];
     await expectRefusal(
@@ -360,7 +360,7 @@ describe("a token's prefixes", () => {
     });
   });
 
-  it("filter plans and subjects", async () => {
+  it("limit which plans and which limits of a subject it can read", async () => {
     await assign({ plan: "pro", next: DOWNGRADE });
     await api.ok("PATCH", "/v1/subjects/globex", { plan: "free", zone: "UTC" });
     const headers = await tokenWith({ read: ["api:", "tokens:initech:"] });

@@ -20,7 +20,7 @@ beforeEach(async () => {
   return () => api.service.telemetry.close();
 });
 
-describe("a scheduled change that repeats the subscription's anchor", () => {
+describe("a scheduled plan change that repeats the subscription's billing anchor", () => {
   const next = { plan: "pro", from: at("01-20T00:00"), anchor: SUBSCRIBED.anchor, newPeriod: true };
 
   it.for(["01-11T00:00", "01-21T00:00"])("gives no second allowance if it arrives at %s", async (time) => {
@@ -30,7 +30,7 @@ describe("a scheduled change that repeats the subscription's anchor", () => {
     expect(await check(0)).toMatchObject({ used: 100, remaining: 900 });
   });
 
-  it("can be withdrawn more often than a calendar can change", async () => {
+  it("can be scheduled and withdrawn 33 times without reaching the limit of 32 anchor changes", async () => {
     for (let round = 0; round < 33; round++) {
       await assign({ ...SUBSCRIBED, next });
       await assign({ ...SUBSCRIBED, next: null });
@@ -46,8 +46,8 @@ describe("a scheduled change that repeats the subscription's anchor", () => {
   });
 });
 
-describe("a scheduled change that is due on arrival", () => {
-  it("applies from its time on with asOf, even without plan", async () => {
+describe("a scheduled plan change whose time has already passed", () => {
+  it("applies retroactively from its own time if the request has asOf, even without a plan field", async () => {
     await api.record("large", 500);
     await api.passTo(at("02-11T00:00"));
     await assign({ next: { plan: "pro", from: at("01-14T00:00") }, asOf: at("01-12T00:00") });

@@ -45,11 +45,11 @@ it.each([
   expect(await search("-", may)).toEqual(found);
 });
 
-it("matches the name in any case, and neither its escapes nor its periods", async () => {
+it("searches subject names case-insensitively, without matching a key's escapes or period suffix", async () => {
   expect([await search("ü:"), await search("3A"), await search("2030")]).toEqual([["x-Ü:%"], [], []]);
 });
 
-it("finds an exact name and a late name among many", async () => {
+it("ranks an exact match first among 200 subjects, and finds names that sort last", async () => {
   const names = ["b", ...Array.from({ length: 100 }, (_, at) => [`ab${at}`, `b${at}`]).flat()];
   await client.usage.record(names.map((subject) => ({ policy: "tokens", subject, event: "e" })));
   const { subjects, more } = await client.subjects.search("b");
@@ -95,7 +95,7 @@ it("pages through the subjects of a plan that a token may see", async () => {
     expect(await get(query)).toMatchObject({ code: "INVALID_QUERY" });
 });
 
-it("lists an address's refusals by its network, and says from when it has them all", async () => {
+it("lists an IP address's latest 10 refusals by its network, and reports since when the list is complete", async () => {
   const check = { policy: "ip", subject: "fd00::1" };
   await client.limit({ ...check, cost: 2 });
   const [dropped] = (await client.subjects.refusals("fd00::2")).refusals;
@@ -104,7 +104,7 @@ it("lists an address's refusals by its network, and says from when it has them a
   expect([refusals.length, since]).toEqual([10, dropped?.at]);
 });
 
-it("selects the periods that end after since", async () => {
+it("lists only the usage periods that end after the since parameter", async () => {
   const query = { policy: "tokens", subject: "acme", since: "2030-02-01T00:00:00Z" };
   expect((await client.usage.page(query)).usage.map(({ used }) => used)).toEqual([10_500n, 52_600n]);
   await expect(client.usage.page({ ...query, period: "previous" })).rejects.toMatchObject({
@@ -112,7 +112,7 @@ it("selects the periods that end after since", async () => {
   });
 });
 
-it("prints a subject's facts on the command line", async () => {
+it("raftally subject prints a subject's limits, grants, periods and refusals", async () => {
   const { out } = await run("subject acme");
   for (const line of [
     /tokens +3000 +2400 +50000 +10$/m,
@@ -134,7 +134,7 @@ it("prints a subject's facts on the command line", async () => {
   });
 });
 
-it("names the override that blocks a bucket with a burst, and shows the rate of each subject", async () => {
+it("shows an override's effective limit and window for a token bucket with a burst, and 0 if it blocks", async () => {
   await client.policies.put("bursts", { max: 60, window: "1h", algorithm: "bucket", burst: 10 });
   const read = async (max: number) => {
     await client.policies.override("bursts", "globex", { max });
@@ -146,7 +146,7 @@ it("names the override that blocks a bucket with a burst, and shows the rate of 
   ]);
 });
 
-it("prints the running period and the 12 before it", async () => {
+it("raftally subject prints the running period and the 12 before it", async () => {
   await client.policies.put("daily", { max: 9, per: "day" });
   const days = Array.from({ length: 21 }, (_, day) => new Date(Date.UTC(2030, 2, 21 - day)));
   await client.usage.record(

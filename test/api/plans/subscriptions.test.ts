@@ -33,7 +33,7 @@ beforeEach(async () => {
   return () => api.service.telemetry.close();
 });
 
-describe("late usage", () => {
+describe("usage that is reported after a plan's cancellation", () => {
   beforeEach(async () => {
     await assign({ plan: "pro" });
     await api.passTo(at("01-11T16:00"));
@@ -43,7 +43,7 @@ describe("late usage", () => {
     await api.passTo(at("01-11T17:30"));
   });
 
-  it("has the allowance from before a cancellation", async () => {
+  it("is billed against the plan's allowance if it is dated before the cancellation", async () => {
     await api.put("tokens/subjects/acme/grants/order", { amount: 3 });
     await use(200, "01-11T16:00");
     await api.record("call", 150);
@@ -52,7 +52,7 @@ describe("late usage", () => {
     expect(await rows()).toMatchObject([{ granted: 3, overage: 4 }]);
   });
 
-  it("is allowed by a check, within that allowance", async () => {
+  it("can settle an earlier reservation up to the cancelled plan's allowance", async () => {
     expect(await check(1_001, { event: "call" })).toMatchObject({ allowed: false });
     expect(await check(1_000, { event: "call" })).toMatchObject({ allowed: true });
     expect(await check(1)).toMatchObject({ allowed: false });
@@ -60,8 +60,8 @@ describe("late usage", () => {
   });
 });
 
-describe("a webhook that comes late", () => {
-  it("covers the usage since the payment, whether that arrives before or after it", async () => {
+describe("a late subscription webhook", () => {
+  it("covers the usage since the payment, whether that is recorded before or after the webhook", async () => {
     await api.passTo(at("01-11T10:03"));
     await use(8, "01-11T09:00");
     await use(60, "01-11T10:01");
@@ -84,7 +84,7 @@ describe("a webhook that comes late", () => {
     expect(await overages()).toEqual([2 * 37 - 5]);
   });
 
-  it("still finds the events that the earlier period has counted", async () => {
+  it("still recognizes a duplicate of an event that the earlier period has counted", async () => {
     await api.passTo(at("01-11T10:03"));
     await api.record("early", 4, { at: at("01-11T10:01") });
     await webhook("pro", "01-11T10:00", "01-11T10:00");
@@ -103,7 +103,7 @@ describe("a webhook that comes late", () => {
     expect(january).toMatchObject({ closed: true, overage: 45 });
   });
 
-  it("dates a subscription from before its plan existed, as an import does", async () => {
+  it("can backdate a subscription to before its plan existed, as an import does", async () => {
     await api.put("words", { max: 100, per: "month" });
     await api.ok("PUT", "/v1/plans/writer", { limits: { words: { max: 1_000 } } });
     await assign({ plan: "writer", asOf: "2029-10-01T00:00:00Z" });
@@ -113,7 +113,7 @@ describe("a webhook that comes late", () => {
   });
 });
 
-describe("webhooks in any order", () => {
+describe("subscription webhooks in any order", () => {
   const steps = {
     subscribe: () => webhook("small", "01-11T00:00", "01-11T00:00"),
     upgrade: () => webhook("pro", "01-11T00:00", "01-12T00:00"),
@@ -165,7 +165,7 @@ describe("webhooks in any order", () => {
     expect(await steps.upgrade()).toMatchObject({ plan: "pro", zone: "Europe/Berlin" });
   });
 
-  it("warn of the one that is outdated, and let the later of two equal times win", async () => {
+  it("warn of an outdated webhook, and let the later arrival win if two have the same timestamp", async () => {
     await api.passTo(at("01-14T00:00"));
     await steps.upgrade();
     expect(await steps.subscribe()).toMatchObject({
@@ -182,7 +182,7 @@ describe("webhooks in any order", () => {
   });
 });
 
-describe("one paid period has one allowance", () => {
+describe("a paid billing period gets exactly one allowance", () => {
   const renewals = {
     "with asOf": (anchor: string) => webhook("small", anchor, anchor),
     "without asOf": (anchor: string) => assign({ plan: "small", anchor: at(anchor), newPeriod: true }),
@@ -250,7 +250,7 @@ describe("one paid period has one allowance", () => {
     },
   );
 
-  it("in a year that begins with a change of plan on the subscriber's day", async () => {
+  it("in a yearly quota, whose year restarts with a plan change on the subscriber's billing day", async () => {
     await api.put("audits", { max: 0, per: "year" });
     for (const name of ["small", "pro"])
       await api.ok("PUT", `/v1/plans/${name}`, { limits: { tokens: { max: 100 }, audits: { max: 2 } } });
@@ -285,7 +285,7 @@ describe("one paid period has one allowance", () => {
     ]);
   });
 
-  it("which an upgrade raises for the late events of an earlier fragment", async () => {
+  it("which an upgrade also raises for late events dated in an earlier part of the period", async () => {
     await api.passTo(at("05-05T00:00"));
     await use(3, "05-02T00:00");
     await webhook("small", "01-10T12:00", "04-01T00:00");
@@ -303,7 +303,7 @@ describe("one paid period has one allowance", () => {
       await webhook("pro", "01-11T10:00", "01-11T10:00");
     });
 
-    it("also after their counter has expired", async () => {
+    it("even after the counter of those calls has expired", async () => {
       await api.put("tokens/subjects/acme/grants/order", { amount: 1 });
       expect(await check(900)).toMatchObject({ used: 960, remaining: 41 });
       await api.passTo(at("02-06T00:00"));
@@ -311,13 +311,13 @@ describe("one paid period has one allowance", () => {
       expect(await check(42)).toMatchObject({ allowed: false, remaining: 41 });
     });
 
-    it("whose end causes a notice", async () => {
+    it("and a notice is stored when all calls together use it up", async () => {
       await check(940);
       const { notices } = await api.get("/v1/notices");
       expect(notices).toMatchObject([{ limit: 5 }, { percent: 100, used: 1_000, limit: 1_000 }]);
     });
 
-    it("which a reset gives back", async () => {
+    it("and a usage reset restores all of it", async () => {
       await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
       expect(await check(1_000)).toMatchObject({ allowed: true, remaining: 0 });
     });
@@ -331,7 +331,7 @@ describe("one paid period has one allowance", () => {
       await api.passTo(at("01-24T10:30"));
     });
 
-    it("until the new end", async () => {
+    it("which lasts until the trial's new end", async () => {
       await check(1);
       await extend();
       expect(await check(0)).toMatchObject({ used: 401, remaining: 99, resetAt: at("01-31T10:00") });
@@ -339,7 +339,7 @@ describe("one paid period has one allowance", () => {
       expect(await check(0)).toMatchObject({ used: 0, remaining: 100 });
     });
 
-    it("on the closed invoices", async () => {
+    it("and the closed invoices include only that allowance", async () => {
       await use(300, "01-24T10:10");
       await extend();
       await api.passTo(at("02-20T00:00"));
@@ -349,7 +349,7 @@ describe("one paid period has one allowance", () => {
       ]);
     });
 
-    it("of which a refund returns a part", async () => {
+    it("and a refund of earlier usage reduces the overage", async () => {
       await use(300, "01-24T10:10");
       await extend();
       await use(-150, "01-20T00:00");
@@ -357,7 +357,7 @@ describe("one paid period has one allowance", () => {
       expect(await overages()).toEqual([0, 50]);
     });
 
-    it("unless a later webhook restores that end", async () => {
+    it("unless a later webhook restores the old end, which starts a new period", async () => {
       await check(1);
       await extend();
       await webhook("small", "01-24T10:00", "01-24T10:20");
@@ -376,7 +376,7 @@ describe("one paid period has one allowance", () => {
     expect(await rows()).toMatchObject([{ end: at("01-31T10:00"), used: 400, closed: true }]);
   });
 
-  it("after a trial, whose conversion starts no second period", async () => {
+  it("if a trial's scheduled conversion is followed by a webhook for the same conversion", async () => {
     await webhook("trial", "01-10T12:00", "01-10T12:00", trialUntil("01-24T12:00"));
     expect(await check(400)).toMatchObject({ allowed: true, resetAt: at("01-24T12:00") });
     api.goTo(at("01-24T12:00"));
@@ -398,7 +398,7 @@ describe("one paid period has one allowance", () => {
     expect(await check(1)).toMatchObject({ allowed: false });
   });
 
-  it("in a quota that the plan gains, also after the subject has left that plan", async () => {
+  it("in a quota that is added to the plan, even after the subject has left that plan", async () => {
     await api.put("images", { max: 50, per: "month" });
     await assign({ plan: "pro", anchor: at("01-09T00:00") });
     await api.ok("PUT", "/v1/plans/pro", { limits: { tokens: { max: 1_000 }, images: { max: 50 } } });
@@ -413,7 +413,7 @@ describe("one paid period has one allowance", () => {
     expect(await check(1, { policy: "images" })).toMatchObject({ resetAt: at("03-09T00:00") });
   });
 
-  it("in a quota that the next plan has", async () => {
+  it("in a quota that only the subject's next plan has, which follows the same billing anchor", async () => {
     await api.put("images", { max: 0, per: "month" });
     await api.ok("PUT", "/v1/plans/large", { limits: { images: { max: 50 } } });
     await assign({ plan: "pro", anchor: at("01-09T00:00") });
@@ -422,12 +422,12 @@ describe("one paid period has one allowance", () => {
   });
 });
 
-it("refuses a scheduled period without an anchor", async () => {
+it("refuses a scheduled plan change with newPeriod but no anchor", async () => {
   const next = { plan: "pro", from: at("02-01T00:00"), newPeriod: true };
   expect(await api.refusal("PATCH", ACME, { next })).toBe("INVALID_BODY");
 });
 
-it("waits for cluster version 7", async () => {
+it("refuses a backdated plan change or a scheduled new period below cluster version 7", async () => {
   api.service.about = { clusterVersion: 6 };
   for (const body of [{ plan: "pro", asOf: at("01-01T00:00") }, { next: trialUntil("02-01T00:00") }])
     expect(await api.refusal("PATCH", ACME, body)).toBe("UPGRADE_PENDING");

@@ -1,6 +1,6 @@
 /**
- * Walks through the document: what it shows as a request is answered as it says, and each refusal that it names can
- * happen, on each route that it names it for.
+ * Checks every route of the OpenAPI document: each example request gets a documented response, and each error that is
+ * listed for the route can occur.
  */
 
 import { describe, expect, it } from "vitest";
@@ -49,7 +49,7 @@ describe.each(
     (one) => [`${one.method} ${one.path}`, one] as const,
   ),
 )("%s", (_, operation) => {
-  it("answers what the document shows as the document says", async () => {
+  it("responds to each example request of the OpenAPI document with a documented status", async () => {
     for (const example of Object.values(operation.body?.examples ?? { none: undefined })) {
       const bench = makeBench({ badges: true });
       bench.service.known = [OWN, { ...OWN, id: nodeId("n4") }];
@@ -367,8 +367,8 @@ const EVERY_PAIR = OPERATIONS.filter(({ path }) => !DASHBOARD.includes(path)).fl
 /** `npm run quick` tries each refusal on one route. */
 const PAIRS = IS_QUICK ? [...new Map(EVERY_PAIR.map((pair) => [pair[1], pair])).values()] : EVERY_PAIR;
 
-describe("a refusal that the document names", () => {
-  it.each(PAIRS)("%s: %s can happen, as the document says", async (_, code, operation) => {
+describe("an error that the OpenAPI document lists for a route", () => {
+  it.each(PAIRS)("%s can respond with %s and its documented status", async (_, code, operation) => {
     const isLimit = code === "TOO_MANY_REQUESTS";
     const options: Partial<ApiOptions> = isLimit ? { rateLimit: { requests: 1, seconds: 60 } } : {};
     const bench = makeBench({ badges: true, ...options });
@@ -458,8 +458,8 @@ function isElsewhere(missing: string): boolean {
 const UNFORESEEN = / 500(?: application\/problem\+json)?$/;
 const REFUSAL = / (?:307|[45]\d\d)\b/;
 
-describe("the answers that are described", () => {
-  it("have all been given, or are listed with where else they are", () => {
+describe("the responses in the OpenAPI document", () => {
+  it("have all been produced by this file, or are listed with the test that covers them", () => {
     const missing = [...neverSeen(SEEN)].flatMap(([route, parts]) => parts.map((part) => `${route} ${part}`));
     const tried = missing.filter((one) => !(IS_QUICK ? REFUSAL : UNFORESEEN).test(one));
     expect(tried.filter((one) => !isElsewhere(one))).toEqual([]);

@@ -1,4 +1,4 @@
-/** The pages below /docs: complete, linked, escaped, and in need of nothing from elsewhere. */
+/** The pages below /docs: complete, linked, escaped, and without external resources. */
 
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
@@ -67,8 +67,8 @@ function unclosed(html: string): string[] {
   return open;
 }
 
-describe.each(PAGES)("%s", (path) => {
-  it("is a page whose tags are closed in order, and all that looks like a tag is one", async () => {
+describe.each(PAGES)("the manual page %s", (path) => {
+  it("is well-formed HTML, with balanced tags and no unescaped <", async () => {
     const html = await pageAt(path);
     expect(unclosed(html)).toEqual([]);
     expect(html.match(/</g)?.length).toBe(tagsOf(html).length + "<!".length - 1);
@@ -83,7 +83,7 @@ describe.each(PAGES)("%s", (path) => {
       expect(idsOf(html)).toContain(ids);
   });
 
-  it("has no script or style of its own, and needs nothing from elsewhere", async () => {
+  it("has no inline script or style, and loads nothing from other sites", async () => {
     const response = await request(path);
     const html = await response.text();
     const tags = html.match(/<[^>]*>/g)?.join("");
@@ -100,7 +100,7 @@ describe.each(PAGES)("%s", (path) => {
     expect(response.headers.get("content-type")).toBe("text/html; charset=utf-8");
   });
 
-  it("has one first heading, and none that leaves out a level", async () => {
+  it("has one h1, and skips no heading level", async () => {
     const html = await pageAt(path);
     const levels = [...html.matchAll(/<h([1-6])\b/g)].map(([, level]) => Number(level));
     expect(levels.filter((level) => level === 1)).toHaveLength(1);
@@ -108,7 +108,7 @@ describe.each(PAGES)("%s", (path) => {
     expect(html.match(/<main\b/g)).toHaveLength(1);
   });
 
-  it("ignores the query of a shared link", async () => {
+  it("ignores tracking parameters in the query", async () => {
     expect(await pageAt(`${path}?utm_source=chat&next=/a/b`)).toBe(await pageAt(path));
   });
 });
@@ -153,7 +153,7 @@ describe("the manual", () => {
     "/docs/images/nothing.png",
     "/docs/..%2Fpackage.json",
     "/docs/examples/kubernetes/secret.yaml",
-  ])("does not have %s", async (path) => {
+  ])("responds with 404 for %s", async (path) => {
     await expectRefusal(await get(makeBench(), path), "ROUTE_NOT_FOUND");
   });
 });
@@ -214,13 +214,13 @@ describe("the API reference", () => {
       ([, code = ""]) => /^curl .*\b(\w+:\/\/[^/]+)\//.exec(withoutTags(code))?.[1] ?? [],
     );
 
-  it("has a section for each route, with a line to try that asks the node it came from", async () => {
+  it("has a section for each route, with a curl example that uses the requested host", async () => {
     const html = await bothPages({ Host: "count.example:4001" });
     for (const { id } of OPERATIONS) expect(html).toContain(`<h3 id="${id}">`);
     expect(curlUrls(html)).toEqual(OPERATIONS.map(() => "http://count.example:4001"));
   });
 
-  it("has https in the lines to try when it is served over TLS", async () => {
+  it("uses https in the curl examples when it is served over TLS", async () => {
     const html = await bothPages({ Host: "count.example:4001", [SCHEME]: "https" });
     expect(curlUrls(html)).toEqual(OPERATIONS.map(() => "https://count.example:4001"));
   });
@@ -273,14 +273,14 @@ describe("the API reference", () => {
     }
   });
 
-  it("shows no Host that could be anything else", async () => {
+  it("does not echo a Host header that contains markup characters", async () => {
     const html = await new ManualPages(DOCUMENT).read(DOCS_API, 'http://x"><b>');
     expect(html).not.toContain('"><b>');
     const odd = await makeBench().api.request(DOCS_API, { headers: { Host: "a&b" } });
     expect(withoutTags(await odd.text())).toContain("http://127.0.0.1:4000/");
   });
 
-  it("shows everything of a document as text", async () => {
+  it("escapes HTML that appears in the OpenAPI document", async () => {
     const hostile: unknown = JSON.parse(
       JSON.stringify(DOCUMENT)
         .replaceAll("counter", "<img src=x onerror='a'>&amp;")
@@ -344,8 +344,8 @@ describe("Markdown", () => {
   });
 });
 
-describe("the type of a problem", () => {
-  it.each(CODES)("of %s leads to a section that says what it means", async (code) => {
+describe("the type URL of an error response", () => {
+  it.each(CODES)("for %s links to the section of the manual that explains the error", async (code) => {
     const type = new URL(problemType(code), "http://127.0.0.1:4000/v1/counters/x");
     const html = await pageAt(type.pathname);
     expect(idsOf(html)).toContain(type.hash.slice(1));
@@ -355,7 +355,7 @@ describe("the type of a problem", () => {
     expect(section).toContain("<strong>What to do:</strong>");
   });
 
-  it("is the same on the page as in the answer", async () => {
+  it("is the same in the manual's example as in a real response", async () => {
     const problem = await expectRefusal(await get(makeBench(), "/nowhere"), "ROUTE_NOT_FOUND");
     expect(withoutTags(await pageAt(ERRORS_PATH))).toContain(
       escapeHtml(`"type": "${String(problem["type"])}"`),
@@ -364,7 +364,7 @@ describe("the type of a problem", () => {
 });
 
 describe("GET /", () => {
-  it("names every route, but for the pages, the forms of other services, and what nodes ask each other", async () => {
+  it("lists every route, except pages, compatibility routes and internal routes", async () => {
     const help = await (await get(makeBench(), "/")).text();
     const apart = ["Pages", "Forms of other services"];
     for (const { path, tag, needs } of OPERATIONS) {

@@ -27,7 +27,9 @@ const results = [
 console.log(JSON.stringify(results.map(({ data, error }) => data ?? error)));
 `;
 
-it("a generated client sends its token", { timeout: 120_000 }, async (context) => {
+it("a client generated from the OpenAPI document authenticates with its token", {
+  timeout: 120_000,
+}, async (context) => {
   requires(context, "openapi-generator");
   const cwd = mkdtempSync(join(tmpdir(), "raftally-generated-"));
   onTestFinished(() => rmSync(cwd, { recursive: true }));

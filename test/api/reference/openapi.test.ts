@@ -1,4 +1,4 @@
-/** The OpenAPI document: it describes what is there, all of it, and nothing else. */
+/** The OpenAPI document describes exactly the routes that exist. */
 
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -90,7 +90,7 @@ function at(pointer: string): unknown {
   );
 }
 
-describe("the table of routes and the document", () => {
+describe("the route table and the OpenAPI document", () => {
   it("name no route and no operation twice", () => {
     expect(new Set(described).size).toBe(described.length);
     const ids = OPERATIONS.map(({ id }) => id);
@@ -139,7 +139,7 @@ function pathWithExamples({ path, parameters }: RouteOperation): string {
   });
 }
 
-describe("the document", () => {
+describe("the OpenAPI document", () => {
   it("gives each error response an example that has its status", () => {
     const examples = PLACES.flatMap(({ name, operation }) =>
       listResponses(DOCUMENT, operation).flatMap(([status, { content }]) =>
@@ -158,7 +158,7 @@ describe("the document", () => {
     }
   });
 
-  it("refers to what is there only, and holds nothing that nobody refers to", () => {
+  it("has no dangling reference and no unused component", () => {
     const references = new Set(referencesIn(DOCUMENT));
     for (const reference of references)
       expect([reference, at(reference)]).not.toEqual([reference, undefined]);
@@ -171,7 +171,7 @@ describe("the document", () => {
     }
   });
 
-  it.each(MEDIA)("%s: every example has the form that is described", (_, steps, media) => {
+  it.each(MEDIA)("%s: every example matches its schema", (_, steps, media) => {
     if (media.schema === undefined) return;
     const validate = validatorAt(...steps, "schema");
     for (const [name, given] of Object.entries(media.examples ?? {})) {
@@ -181,7 +181,7 @@ describe("the document", () => {
     }
   });
 
-  it("gives an example of every body and of every answer in JSON", () => {
+  it("has an example for every JSON request and response body", () => {
     const without = MEDIA.filter(([name, , media]) => {
       const isJson = / application\/(?:problem\+)?json$/.test(name);
       return (
@@ -194,7 +194,7 @@ describe("the document", () => {
   });
 
   it.each(OPERATIONS.flatMap(({ body }) => (body === undefined ? [] : [[body.name, body] as const])))(
-    "gives examples of %s that are accepted",
+    "has examples of %s that pass request validation",
     (_name, body) => {
       for (const example of Object.values(body.examples)) {
         const result = body.schema.safeParse(example);
@@ -203,7 +203,7 @@ describe("the document", () => {
     },
   );
 
-  it("says what each parameter and each answer is", () => {
+  it("describes every parameter and every response", () => {
     for (const { name, operation } of PLACES) {
       for (const parameter of operation.parameters) expect(parameter.description).toMatch(/\.$/);
       for (const { description } of listResponses(DOCUMENT, operation).map(([, answer]) => answer))
@@ -212,27 +212,27 @@ describe("the document", () => {
     }
   });
 
-  it("has every code of the table in some answer, but for those of requests that fit no route", () => {
+  it("lists every error code on some route, except MALFORMED_REQUEST", () => {
     const said = new Set<string>(OPERATIONS.flatMap(({ errors }) => errors));
     const missing = Object.keys(ERRORS).filter((code) => !said.has(code));
     expect(missing).toEqual(["MALFORMED_REQUEST"]);
   });
 
-  it("gives examples of headers that have the form that is described", () => {
+  it("has header examples that match their schemas", () => {
     for (const [name, { example }] of Object.entries(HEADERS)) {
       const validate = validatorAt("components", "headers", name, "schema");
       expect([name, validate(example)]).toEqual([name, true]);
     }
   });
 
-  it("is what GET /openapi.json answers", async () => {
+  it("is served at GET /openapi.json", async () => {
     const response = await makeBench().api.request("/openapi.json");
     expect(response.headers.get("content-type")).toBe("application/json");
     expect(await response.json()).toEqual(JSON.parse(JSON.stringify(DOCUMENT)));
   });
 });
 
-describe("holding an answer against the document", () => {
+describe("the checker of responses against the OpenAPI document", () => {
   const good: GivenAnswer = {
     method: "GET",
     target: "/v1/counters/a%2Fb?consistency=stale",
@@ -245,24 +245,28 @@ describe("holding an answer against the document", () => {
     body: '{"key":"a/b","value":-9223372036854775808,"revision":1,"index":1,"term":1,"ageMs":3}',
   };
 
-  it("finds nothing wrong with what is as described", () => {
+  it("accepts a response that matches the document", () => {
     expect(violationsOf(good)).toEqual([]);
     expect(violationsOf({ ...good, method: "HEAD", body: undefined })).toEqual([]);
   });
 
   it.each<[string, Partial<GivenAnswer>, RegExp]>([
-    ["a status", { status: 202 }, /no answer GET .* 202/],
-    ["a field more", { body: good.body?.replace("{", '{"more":1,') }, /additional properties/],
-    ["a field less", { body: good.body?.replace('"key":"a/b",', "") }, /required property 'key'/],
-    ["a fraction", { body: good.body?.replace('"revision":1', '"revision":1.5') }, /must be integer/],
+    ["an unlisted status", { status: 202 }, /no answer GET .* 202/],
+    ["an extra field", { body: good.body?.replace("{", '{"more":1,') }, /additional properties/],
+    ["a missing field", { body: good.body?.replace('"key":"a/b",', "") }, /required property 'key'/],
+    [
+      "a fraction for an integer",
+      { body: good.body?.replace('"revision":1', '"revision":1.5') },
+      /must be integer/,
+    ],
     ["a text for a number", { body: good.body?.replace("-9223372036854775808", '"5"') }, /must be integer/],
     [
-      "a header",
+      "an unlisted header",
       { headers: new Map([...good.headers, ["raftally-new", "1"]]) },
       /raftally-new is not described/,
     ],
     [
-      "a header's form",
+      "a malformed header value",
       { headers: new Map([...good.headers, ["raftally-age-ms", "soon"]]) },
       /Raftally-Age-Ms: soon/,
     ],
@@ -272,22 +276,22 @@ describe("holding an answer against the document", () => {
       /X-Request-Id is missing/,
     ],
     [
-      "a media type",
+      "an unlisted media type",
       { headers: new Map([...good.headers, ["content-type", "text/html"]]) },
       /text\/html is not/,
     ],
     [
-      "a code of another route",
+      "an error code of another route",
       { status: 404, body: problem("MEMBER_NOT_FOUND", 404), headers: PROBLEM },
       /allowed values/,
     ],
     ["no JSON", { body: "5\n" }, /must be object/],
-    ["an answer of no route", { target: "/v2" }, /no route is described/],
-  ])("finds what is not described: %s", (_, change, complaint) => {
+    ["an unknown route", { target: "/v2" }, /no route is described/],
+  ])("reports an undocumented response: %s", (_, change, complaint) => {
     expect(violationsOf({ ...good, ...change }).join("\n")).toMatch(complaint);
   });
 
-  it("looks into events, too", () => {
+  it("checks the names and data of server-sent events", () => {
     const data = '{"key":"a","value":5,"revision":9,"from":3,"to":9,"deleted":false}';
     expect(eventViolations("/v1/watch?key=a", { event: "change", data })).toEqual([]);
     expect(eventViolations("/v1/watch", { event: "change", data: data.replace('"from":3,', "") })[0]).toMatch(
@@ -296,13 +300,13 @@ describe("holding an answer against the document", () => {
     expect(eventViolations("/v1/watch", { event: "changed", data })[0]).toMatch(/no event changed/);
   });
 
-  it("knows the route that serves a request", () => {
+  it("finds the operation for a method and path", () => {
     expect(operationFor("POST", "/v1/counters/increment/increment?x")?.id).toBe("incrementCounter");
     expect(operationFor("GET", "/v1/cluster/members/n1")).toBeUndefined();
     expect(operationFor("HEAD", "/docs")?.id).toBe("readDocs");
   });
 
-  it("keeps whole numbers whole, however long", () => {
+  it("parses integers beyond 2^53 as integers", () => {
     expect(exactly('[9007199254740993,123456789012345678901234567890,1.5,"a"]')).toEqual([
       9007199254740992,
       1.2345678901234568e29,

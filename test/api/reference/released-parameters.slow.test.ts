@@ -48,12 +48,15 @@ function listParameters({ paths }: OpenApiDocument): Map<string, string[]> {
   );
 }
 
-it.for(RELEASES)("the parameters of $commit keep their positions", async ({ commit }, context) => {
-  requires(context, "history");
-  const [released, current] = [listParameters(await loadDocument(commit)), listParameters(DOCUMENT)];
-  expect(released.has("POST /v1/counters/{key}/increment")).toBe(true);
-  const moved = [...released].filter(([route, names]) =>
-    names.some((name, at) => current.get(route)?.[at] !== name),
-  );
-  expect(moved.map(([route]) => route)).toEqual(MOVED.get(commit) ?? []);
-});
+it.for(RELEASES)(
+  "the OpenAPI parameters of the release $commit keep their order",
+  async ({ commit }, context) => {
+    requires(context, "history");
+    const [released, current] = [listParameters(await loadDocument(commit)), listParameters(DOCUMENT)];
+    expect(released.has("POST /v1/counters/{key}/increment")).toBe(true);
+    const moved = [...released].filter(([route, names]) =>
+      names.some((name, at) => current.get(route)?.[at] !== name),
+    );
+    expect(moved.map(([route]) => route)).toEqual(MOVED.get(commit) ?? []);
+  },
+);

@@ -5,7 +5,7 @@ import { ROUTES } from "../../../src/api/routes/all.ts";
 import { expectRefusal, message, OPERATOR } from "../kits/kit.ts";
 import { LimitBench } from "../kits/limit-kit.ts";
 
-it("counts nested lists and records before it validates any item", () => {
+it("checks the sizes of nested lists and records before it validates any item", () => {
   const validate = vi.fn(() => true);
   const list = z.array(z.unknown().refine(validate)).max(2);
   const record = z
@@ -33,7 +33,7 @@ it.for([
   ["POST", "/v1/tokens", { may: { read: invalid(101) } }, "may.read", 100],
   ["POST", "/v1/small-values", { values: invalid(1_001) }, "values", 1_000],
 ] as const)(
-  "reports the length of a list rather than its items: %s %s",
+  "refuses an oversized list for its length, not for its invalid items: %s %s",
   async ([method, path, body, field, max]) => {
     const response = await new LimitBench().send(method, path, body, { Authorization: `Bearer ${OPERATOR}` });
     await expectRefusal(response, "INVALID_BODY", message("oversize list", field, max, max + 1));
@@ -41,7 +41,7 @@ it.for([
 );
 
 it.for([[invalid(2)], [["a"]], [["a", "b", "c"]], null, undefined])(
-  "refuses a hash that is no list of pairs, with one issue: %j",
+  "refuses a Redis hash value that is not a list of pairs, with one error: %j",
   async (value) => {
     const response = await new LimitBench().send("POST", "/v1/small-values", {
       values: [{ key: "a", value }],

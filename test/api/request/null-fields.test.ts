@@ -66,7 +66,7 @@ function refusesNull(body: string, field: string): boolean {
   return field === "ifRevision" || (body === "PolicyPatch" && field === "max");
 }
 
-it("takes null for an absent field, unless it has another meaning", () => {
+it("treats null in an optional body field as absent, except where null removes a value or is refused", () => {
   expect(CASES.length).toBeGreaterThan(150);
   for (const { name, schema, field, absent, nulled, removes } of CASES) {
     const [parsed, label] = [parse(schema, nulled), `${name} ${JSON.stringify(nulled)}`];
@@ -77,7 +77,7 @@ it("takes null for an absent field, unless it has another meaning", () => {
   }
 });
 
-it("allows the same nulls in the OpenAPI document", () => {
+it("the OpenAPI document allows null in the same fields as the request validation", () => {
   for (const { name, field, absent, nulled } of CASES) {
     const validate = validatorAt("components", "schemas", name);
     expect(validate(nulled), `${name} ${field}`).toBe(validate(absent) && !refusesNull(name, field));

@@ -19,16 +19,19 @@ it.each([
   ["/v1/counters/a/allocate", '{"count":2,"event":ID}'],
   ["/v1/counters/a/release", '{"event":ID}'],
   ["/v1/batch", '{"operations":[{"key":"a","event":ID,"hold":"1m"},{"op":"confirm","key":"a","event":ID}]}'],
-])("gives an integer the fingerprint of its digits in %s %s", async (path, template) => {
-  for (const id of INTEGERS) {
-    const headers = { "Idempotency-Key": id };
-    await post(api.bench, path, { body: template.replaceAll("ID", id), headers });
-    const retry = await post(api.bench, path, { body: template.replaceAll("ID", `"${id}"`), headers });
-    expect([retry.status, retry.headers.get("idempotency-replayed")], id).toEqual([200, "true"]);
-  }
-});
+])(
+  "treats a numeric ID and its string as the same request under an idempotency key: %s %s",
+  async (path, template) => {
+    for (const id of INTEGERS) {
+      const headers = { "Idempotency-Key": id };
+      await post(api.bench, path, { body: template.replaceAll("ID", id), headers });
+      const retry = await post(api.bench, path, { body: template.replaceAll("ID", `"${id}"`), headers });
+      expect([retry.status, retry.headers.get("idempotency-replayed")], id).toEqual([200, "true"]);
+    }
+  },
+);
 
-it.each(INTEGERS)("keeps the subject and event %s exact in a shared call", async (id) => {
+it.each(INTEGERS)("keeps the numeric subject and event ID %s exact inside /v1/calls", async (id) => {
   for (const [subject, headers] of [
     [id, "{}"],
     [`1${id.replace("-", "")}`, "null"],
@@ -44,7 +47,7 @@ it.each(["42.0", "4e1", "042", "true", "[42]", "null"])("refuses %s as a subject
   expect(response.status).toBe(400);
 });
 
-it("takes null for an absent field, even in a shared call, but not under a misspelt name", async () => {
+it("treats null as an absent field, even inside /v1/calls, but refuses it under a misspelt name", async () => {
   const body = {
     subject: "acme",
     cost: 3,
@@ -61,7 +64,7 @@ it("takes null for an absent field, even in a shared call, but not under a missp
 });
 
 it.each(["2030-01-01 00:30:00+01", "2030-01-01 00:30:00 +0100 CET m=+0.000640668"])(
-  "takes %s in a body and in a query",
+  "accepts the timestamp %s in a body and in a query",
   async (at) => {
     expect(await api.record("e", 5, { at })).toMatchObject({ at: "2029-12-31T23:30:00.000Z" });
     expect(await api.usage(`&${new URLSearchParams({ at })}`)).toMatchObject([{ used: 5 }]);
@@ -78,7 +81,7 @@ it.each([
   ["1893456000.25", "00.250Z"],
   ["1893456000250", "00.250Z"],
   ["1893456000250999999", "00.250Z"],
-])("says what to send instead of the Unix time %s", async (time, seconds) => {
+])("refuses the Unix time %s, and suggests the RFC 3339 timestamp", async (time, seconds) => {
   const hint = new RegExp(`"2030-01-01T00:00:${seconds}"$`);
   for (const field of ["at", "anchor", "expires", "hold"]) {
     const body = `{"per":"month","event":"e","${field}":${time}}`;
@@ -92,7 +95,7 @@ it.each([
     await expectRefusal(await api.send("GET", `/v1/${query}=${time}`), "INVALID_QUERY", hint);
 });
 
-it("asks for the offset of a local time", async () => {
+it("refuses a timestamp without a UTC offset, and asks for the offset", async () => {
   const at = "2030-01-01 00:30:00.123456";
   await expectRefusal(
     await api.send("POST", INCREMENT, { per: "day", at }),

@@ -1,4 +1,4 @@
-/** No input, however strange, makes a server error, and a refusal never changes anything. */
+/** No input causes a server error, and a refusal never changes anything. */
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -118,8 +118,8 @@ async function expectAllOrNothing(bench: Bench, send: () => Promise<Response>): 
   else expect([404, 409, 410, 412, 422]).toContain(response.status);
 }
 
-describe("any request", () => {
-  it("is answered below 500, and changes nothing if it is refused", async () => {
+describe("a random request", () => {
+  it("never gets a 5xx, and changes nothing if it is refused", async () => {
     const bench = makeBench();
     const someHeaders = fc.oneof(fc.constant({}), headers);
     const someBody = fc.oneof(fc.constantFrom("", "{}", '{"by":-3}'), bodyText);
@@ -138,7 +138,7 @@ describe("any request", () => {
     expect(bench.service.index).toBeGreaterThanOrEqual(least(11));
   });
 
-  it("with a body that is nearly right is done or refused, never half", async () => {
+  it("with an almost valid body is applied or refused as a whole", async () => {
     const bench = makeBench();
     await fc.assert(
       fc.asyncProperty(bodyText, fc.boolean(), async (body, batch) => {
@@ -149,7 +149,7 @@ describe("any request", () => {
     expect(bench.service.index).toBeGreaterThanOrEqual(least(11));
   });
 
-  it("in broken bytes is answered below 500 or cut off, honestly, and the next one is served", async () => {
+  it("with corrupted bytes never gets a 5xx, changes nothing if refused, and leaves the server usable", async () => {
     const limits = { headersTimeout: 25, requestTimeout: 25, connectionsCheckingInterval: 5 };
     const benches = Array.from({ length: 12 }, () => makeBench());
     const servers = await Promise.all(
@@ -190,8 +190,8 @@ describe("any request", () => {
   });
 });
 
-describe("any integer", () => {
-  it("of 64 bits is set and added exactly, in whatever body it stands", async () => {
+describe("a random 64-bit integer", () => {
+  it("is set and added exactly, or refused if the sum overflows", async () => {
     const bench = makeBench();
     await fc.assert(
       fc.asyncProperty(int64, int64, async (start, by) => {
@@ -210,8 +210,8 @@ describe("any integer", () => {
   });
 });
 
-describe("any key", () => {
-  it("that is valid comes back as it was sent, and no two become one", async () => {
+describe("a random valid key", () => {
+  it("is returned unchanged, and never collides with another key", async () => {
     const bench = makeBench();
     const key = anyText({ minLength: 1, maxLength: 40 }).filter((text) => keyProblem(text) === undefined);
     const seen = new Map<string, number>();

@@ -1,4 +1,4 @@
-/** Every refusal of a request: its status, code and sentence, and that nothing has changed. */
+/** Every refusal of a request: its status, code and message, and that the state is unchanged. */
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { ERRORS, type ErrorCode, INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
@@ -38,7 +38,7 @@ async function refuses(
 /** What the JSON parser has found wrong. */
 const CAUSE = /(?<=: ).+/;
 
-describe("a body of an increment is refused", () => {
+describe("an increment is refused for its body", () => {
   const cases: readonly (readonly [string, string, ErrorCode, Detail])[] = [
     ["no JSON", "by=5", "INVALID_JSON", message("invalid JSON", CAUSE)],
     ["blank", " \n", "INVALID_JSON", message("invalid JSON", CAUSE)],
@@ -87,21 +87,21 @@ describe("a body of an increment is refused", () => {
     ["a string", '"x"', "INVALID_BODY", message("string as body", '"x"')],
     ["null", "null", "INVALID_BODY", message("scalar as body", "null")],
     ["a fraction", '{"by":1.5}', "INVALID_BODY", message("not an integer", "by", "1.5")],
-    ["a whole fraction", '{"by":1.0}', "INVALID_BODY", message("not an integer", "by", "1.0")],
+    ["an integer written as 1.0", '{"by":1.0}', "INVALID_BODY", message("not an integer", "by", "1.0")],
     ["an exponent", '{"by":1e3}', "INVALID_BODY", message("not an integer", "by", "1e3")],
     ["a tiny exponent", '{"by":1E-400}', "INVALID_BODY", message("not an integer", "by", "1E-400")],
     ["a huge exponent", '{"max":1e400}', "INVALID_BODY", message("not an integer", "max", "1e400")],
-    ["text", '{"by":"5"}', "INVALID_BODY", message("string as integer", "by", '"5"')],
+    ["a string for a number", '{"by":"5"}', "INVALID_BODY", message("string as integer", "by", '"5"')],
     ["false for a number", '{"by":false}', "INVALID_BODY", message("not an integer", "by", "false")],
     ["a list", '{"min":[1]}', "INVALID_BODY", message("array as integer", "min")],
     [
-      "one more than fits",
+      "the 64-bit maximum plus 1",
       '{"by":9223372036854775808}',
       "INVALID_BODY",
       message("out of range", "by", INT64_MIN, INT64_MAX, "9223372036854775808"),
     ],
     [
-      "one less than fits",
+      "the 64-bit minimum minus 1",
       '{"min":-9223372036854775809}',
       "INVALID_BODY",
       message("out of range", "min", INT64_MIN, INT64_MAX, "-9223372036854775809"),
@@ -134,17 +134,22 @@ describe("a body of an increment is refused", () => {
       "INVALID_BODY",
       message("unknown field", '"constructor"', /by, min, .*$/),
     ],
-    ["bounds the wrong way round", '{"min":5,"max":4}', "INVALID_BODY", message("min above max", "min", "5")],
+    ["with min above max", '{"min":5,"max":4}', "INVALID_BODY", message("min above max", "min", "5")],
     ["a fraction as an ID", '{"once":5.5}', "INVALID_BODY", message("invalid item ID", "once", "5.5")],
-    ["an empty member", '{"once":""}', "INVALID_BODY", "once must not be empty"],
-    ["a long member", `{"once":"${"é".repeat(257)}"}`, "INVALID_BODY", /^once must take at most 512 bytes/],
-    ["half a character", '{"once":"\\ud800"}', "INVALID_BODY", /^once must be valid Unicode/],
+    ["an empty once ID", '{"once":""}', "INVALID_BODY", "once must not be empty"],
+    [
+      "an overlong once ID",
+      `{"once":"${"é".repeat(257)}"}`,
+      "INVALID_BODY",
+      /^once must take at most 512 bytes/,
+    ],
+    ["with a lone surrogate", '{"once":"\\ud800"}', "INVALID_BODY", /^once must be valid Unicode/],
   ];
   it.each(cases)("%s", async (_name, body, code, detail) => {
     await refuses(() => post(bench, INCREMENT, { body }), code, detail);
   });
 
-  it("nested as deep as a body can be", async () => {
+  it("with arrays nested as deeply as the size limit allows", async () => {
     const depth = IS_QUICK ? 50_000 : 500_000;
     for (const number of ["1", "1.5"]) {
       const body = `{"by":${"[".repeat(depth)}${number}${"]".repeat(depth)}}`;
@@ -165,7 +170,7 @@ describe("a body of an increment is refused", () => {
     );
   });
 
-  it("longer than 1 MiB, and not one byte earlier", async () => {
+  it("longer than 1 MiB, but accepted at exactly 1 MiB", async () => {
     const fits = `{"by":1}${" ".repeat(1_048_576 - 8)}`;
     await refuses(() => post(bench, INCREMENT, { body: `${fits} ` }), "BODY_TOO_LARGE", /1048576/);
     expect((await post(bench, INCREMENT, { body: fits })).status).toBe(200);
@@ -182,7 +187,7 @@ describe("a body of an increment is refused", () => {
     ["application/json; a=b; charset=", {}],
     ["application/json; charset=utf-8; charset=utf-16", {}],
     ["application/json, application/json", {}],
-  ])("of type %j with %j", async (type, more) => {
+  ])("with the Content-Type %j and the headers %j", async (type, more) => {
     const headers: Headers = { "Content-Type": type, ...more };
     await refuses(() => post(bench, INCREMENT, { body: '{"by":1}', headers }), "UNSUPPORTED_MEDIA_TYPE");
   });
@@ -191,26 +196,26 @@ describe("a body of an increment is refused", () => {
     "application/json; charset=utf-8",
     'Application/JSON ;CHARSET="UTF-8"',
     "application/json; a=charset",
-  ])("but not of type %s", async (type) => {
+  ])("but accepted with the Content-Type %s", async (type) => {
     const answer = await post(bench, INCREMENT, { body: '{"by":1}', headers: { "Content-Type": type } });
     expect(answer.status).toBe(200);
   });
 
   it.each(['{"once":"by\\":","by":1}', '{"once":"{\\"by\\":1,\\"by\\":2}"}', '{"once":"by","by":1,"min":0}'])(
-    "but not for names that only seem to repeat: %s",
+    "but accepted if a field name is repeated only inside a string: %s",
     async (body) => {
       expect((await post(bench, INCREMENT, { body })).status).toBe(200);
     },
   );
 
-  it("without a type", async () => {
+  it("without a Content-Type", async () => {
     const init = { method: "POST", body: Buffer.from('{"by":1}') };
     const detail = message("no Content-Type");
     await refuses(() => bench.api.request(INCREMENT, init), "UNSUPPORTED_MEDIA_TYPE", detail);
   });
 });
 
-it("takes a batch whose operations each have the same fields", async () => {
+it("does not mistake the same field in different operations of a batch for a duplicate JSON key", async () => {
   const body = '{"operations":[{"key":"a","by":1},{"by":2,"key":"a"},{"key":"key","once":"by"}]}';
   expect((await post(bench, "/v1/batch", { body })).status).toBe(200);
 });
@@ -225,8 +230,8 @@ describe("a batch is refused", () => {
     position?: number,
   ])[] = [
     ["without a body", undefined, "INVALID_BODY", message("batch without a body")],
-    ["of nothing", '{"operations":[]}', "INVALID_BATCH", message("batch size", "1000", "0")],
-    ["of 1,001", many, "INVALID_BATCH", message("batch size", "1000", "1001")],
+    ["without any operation", '{"operations":[]}', "INVALID_BATCH", message("batch size", "1000", "0")],
+    ["with 1,001 operations", many, "INVALID_BATCH", message("batch size", "1000", "1001")],
     [
       "a field twice in one operation",
       '{"operations":[{"key":"a"},{"key":"b","by":1,"by":2}]}',
@@ -234,22 +239,27 @@ describe("a batch is refused", () => {
       message("repeated field", '"by"'),
     ],
     [
-      "operations twice",
+      "with the field operations twice",
       '{"operations":[{"key":"a"}],"operations":[]}',
       "INVALID_JSON",
       message("repeated field", '"operations"'),
     ],
     ["without operations", "{}", "INVALID_BODY", message("missing field", "operations")],
-    ["a bare list", "[]", "INVALID_BODY", message("array as body")],
-    ["no list", '{"operations":{}}', "INVALID_BODY", message("object as array", "operations")],
+    ["if the body is an array", "[]", "INVALID_BODY", message("array as body")],
     [
-      "under another name",
+      "if operations is not an array",
+      '{"operations":{}}',
+      "INVALID_BODY",
+      message("object as array", "operations"),
+    ],
+    [
+      "if operations has another field name",
       '{"commands":[]}',
       "INVALID_BODY",
       message("unknown field", '"commands"', "operations"),
     ],
     [
-      "no object in it",
+      "if an operation is not an object",
       '{"operations":[{"key":"a"},5]}',
       "INVALID_BODY",
       message("not an object", "operations[1]", "5"),
@@ -271,7 +281,7 @@ describe("a batch is refused", () => {
       0,
     ],
     [
-      "half a character",
+      "with a lone surrogate",
       '{"operations":[{"key":"\\udc00"}]}',
       "INVALID_KEY",
       /^operations\[0\]\.key must be valid/,
@@ -318,7 +328,7 @@ describe("a batch is refused", () => {
       0,
     ],
     [
-      "bounds the wrong way round",
+      "with min above max",
       '{"operations":[{"key":"a","min":2,"max":1}]}',
       "INVALID_BODY",
       message("min above max", "operations[0].min", "2"),
@@ -336,20 +346,44 @@ describe("a batch is refused", () => {
   });
 });
 
-describe("a header is refused", () => {
+describe("a write is refused with INVALID_HEADER", () => {
   const cases: readonly (readonly [string, Headers, Detail])[] = [
-    ["an empty key", { "Idempotency-Key": "" }, "Idempotency-Key must not be empty"],
-    ["an empty quoted key", { "Idempotency-Key": '""' }, "Idempotency-Key must not be empty"],
-    ["a key of 256", { "Idempotency-Key": "k".repeat(256) }, /^Idempotency-Key must have at most 255/],
-    ["a bare key with a space", { "Idempotency-Key": "a b" }, message("invalid bare idempotency key")],
-    ["two bare keys", { "Idempotency-Key": "a, b" }, message("invalid bare idempotency key")],
-    ["two quoted keys", { "Idempotency-Key": '"a", "b"' }, message("invalid quoted idempotency key")],
-    ["a key with parameters", { "Idempotency-Key": '"a";v=1' }, message("invalid quoted idempotency key")],
-    ["an open quote", { "Idempotency-Key": '"abc' }, message("invalid quoted idempotency key")],
-    ["a wrong escape", { "Idempotency-Key": '"a\\n"' }, message("invalid quoted idempotency key")],
-    ["no ASCII", { "Idempotency-Key": "clé" }, message("invalid bare idempotency key")],
+    ["an empty idempotency key", { "Idempotency-Key": "" }, "Idempotency-Key must not be empty"],
+    ["an empty quoted idempotency key", { "Idempotency-Key": '""' }, "Idempotency-Key must not be empty"],
     [
-      "both kinds of place",
+      "an idempotency key of 256 characters",
+      { "Idempotency-Key": "k".repeat(256) },
+      /^Idempotency-Key must have at most 255/,
+    ],
+    [
+      "an unquoted idempotency key with a space",
+      { "Idempotency-Key": "a b" },
+      message("invalid bare idempotency key"),
+    ],
+    ["two unquoted idempotency keys", { "Idempotency-Key": "a, b" }, message("invalid bare idempotency key")],
+    [
+      "two quoted idempotency keys",
+      { "Idempotency-Key": '"a", "b"' },
+      message("invalid quoted idempotency key"),
+    ],
+    [
+      "an idempotency key with parameters",
+      { "Idempotency-Key": '"a";v=1' },
+      message("invalid quoted idempotency key"),
+    ],
+    [
+      "an idempotency key with an unclosed quote",
+      { "Idempotency-Key": '"abc' },
+      message("invalid quoted idempotency key"),
+    ],
+    [
+      "an idempotency key with an invalid escape",
+      { "Idempotency-Key": '"a\\n"' },
+      message("invalid quoted idempotency key"),
+    ],
+    ["a non-ASCII idempotency key", { "Idempotency-Key": "clé" }, message("invalid bare idempotency key")],
+    [
+      "both an idempotency key and a session",
       { "Idempotency-Key": "k", "Raftally-Session": "id=1,seq=1,first=1" },
       message("key and session"),
     ],
@@ -365,17 +399,29 @@ describe("a header is refused", () => {
       { "Raftally-Session": "id=1, seq=1, first=1, x=2" },
       message("invalid session field", /x(?= is)/),
     ],
-    ["first after seq", { "Raftally-Session": "id=1, seq=1, first=2" }, /1 <= first <= seq/],
+    [
+      "a session whose first is above its seq",
+      { "Raftally-Session": "id=1, seq=1, first=2" },
+      /1 <= first <= seq/,
+    ],
     ["session 0", { "Raftally-Session": "id=0, seq=1, first=1" }, /id of at least 1/],
     [
-      "a number of 16 digits",
+      "a session sequence number of 16 digits",
       { "Raftally-Session": "id=1, seq=1000000000000000, first=1" },
       message("malformed session"),
     ],
-    ["a negative number", { "Raftally-Session": "id=1, seq=-1, first=1" }, message("malformed session")],
-    ["a condition", { "If-Match": '"1"' }, message("condition on another route", "if-match")],
     [
-      "a negative condition",
+      "a negative session sequence number",
+      { "Raftally-Session": "id=1, seq=-1, first=1" },
+      message("malformed session"),
+    ],
+    [
+      "If-Match on a route without conditions",
+      { "If-Match": '"1"' },
+      message("condition on another route", "if-match"),
+    ],
+    [
+      "If-None-Match on a route without conditions",
       { "If-None-Match": "*" },
       message("condition on another route", "if-none-match"),
     ],
@@ -386,14 +432,14 @@ describe("a header is refused", () => {
     await refuses(() => post(bench, "/v1/batch", { body, headers }), "INVALID_HEADER", detail);
   });
 
-  it("a session where a session is opened, and a body there", async () => {
+  it("a session header on POST /v1/sessions, which also refuses a body", async () => {
     const headers = { "Raftally-Session": "id=1, seq=1, first=1" };
     await refuses(() => post(bench, "/v1/sessions", { headers }), "INVALID_HEADER");
     await refuses(() => post(bench, "/v1/sessions", { body: "{}" }), "INVALID_BODY");
   });
 });
 
-describe("a target is refused", () => {
+describe("a request with an invalid URL", () => {
   it.each([
     ["/v1/counters//increment", "the key must not be empty"],
     ["/v1/counters/%zz/increment", message("invalid escape in a key")],
@@ -407,7 +453,7 @@ describe("a target is refused", () => {
     ],
     [`/v1/counters/${"%C3%A9".repeat(257)}/increment`, /but takes 514$/],
     ["/v1/counters/a%00/increment", /control/],
-  ])("%s for its key", async (path, detail) => {
+  ])("%s is refused with INVALID_KEY", async (path, detail) => {
     await refuses(() => post(bench, path), "INVALID_KEY", detail);
     const reading = path.slice(0, -"/increment".length);
     await refuses(() => bench.api.request(reading), "INVALID_KEY", detail);
@@ -422,7 +468,7 @@ describe("a target is refused", () => {
     "/V1/counters/a",
     "/v1/batch/",
     "/favicon.ico",
-  ])("%s as no route", async (path) => {
+  ])("%s gets ROUTE_NOT_FOUND", async (path) => {
     await refuses(() => post(bench, path), "ROUTE_NOT_FOUND");
     await refuses(() => bench.api.request(path), "ROUTE_NOT_FOUND");
   });
@@ -435,7 +481,7 @@ describe("a target is refused", () => {
     ["HEAD", "/v1/counters/a/b"],
     ["GET", "/api/v1/increment/a/b"],
     ["GET", "/items/a/b/count"],
-  ])("%s %s as a key whose slash was decoded on the way", async (method, path) => {
+  ])("%s %s gets a 404 that suggests a proxy has decoded a slash in the key", async (method, path) => {
     const response = await bench.api.request(path, { method });
     expect(response.status).toBe(404);
     if (method === "HEAD") return;
@@ -450,11 +496,11 @@ describe("a target is refused", () => {
     ["/counters/a/increment/", "/v1/counters/a/increment?"],
     ["/v1/cluster/", "/v1/cluster?"],
     ["/v1/counters/a/", "/v1/counters/a?"],
-  ])("%s by suggesting %s", async (path, meant) => {
+  ])("%s gets a 404 that suggests %s", async (path, meant) => {
     await expectRefusal(await bench.api.request(path), "ROUTE_NOT_FOUND", expect.stringContaining(meant));
   });
 
-  it("a path that no key explains by naming the list of routes", async () => {
+  it("gets a 404 that points to the list of routes if no route is similar", async () => {
     for (const path of ["/v1/cluster/members/a/b", "/v1/counter/a/increment", "/v1"]) {
       await refuses(() => post(bench, path), "ROUTE_NOT_FOUND", message("no such route", path));
     }
@@ -477,7 +523,7 @@ describe("a target is refused", () => {
     ["PROPFIND", "/", "GET, HEAD"],
     ["POST", "/v1/backup", "GET, PUT"],
     ["HEAD", "/v1/backup", "GET, PUT"],
-  ])("%s %s as the wrong method", async (method, path, allow) => {
+  ])("%s %s gets 405 with an Allow header", async (method, path, allow) => {
     const before = bench.service.index;
     const response = await bench.api.request(path, { method });
     expect(response.status).toBe(405);
@@ -528,7 +574,7 @@ describe("a target is refused", () => {
       message("unknown query parameter", '"exclude"', "verbose, leader, node"),
     ],
     ["GET", "/v1/permissions?page=1", message("no query parameters", '"page"')],
-  ])("%s %s for its query", async (method, path, detail) => {
+  ])("%s %s is refused with INVALID_QUERY", async (method, path, detail) => {
     await refuses(() => bench.api.request(path, { method }), "INVALID_QUERY", detail);
   });
 });

@@ -4,8 +4,8 @@ import { parseTimestamp } from "../../../src/api/request/expiry.ts";
 import { formatTimestamp } from "../../../src/api/steps/response-bodies.ts";
 import { cases, ownSeed } from "../../support/cases.ts";
 
-describe("a moment", () => {
-  it("is what Date writes, in any zone", () => {
+describe("parseTimestamp", () => {
+  it("parses the ISO strings of Date, with any UTC offset", () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 253_402_300_799_999 }),
@@ -23,7 +23,7 @@ describe("a moment", () => {
     );
   });
 
-  it("is what Python, Go and PostgreSQL print", () => {
+  it("parses the timestamp formats of Python, Go and PostgreSQL", () => {
     const nanos = fc.tuple(fc.nat(999_999_999), fc.nat(9)).map(([ns, zeros]) => ns - (ns % 10 ** zeros));
     const quarters = fc.integer({ min: -48, max: 56 });
     fc.assert(
@@ -54,7 +54,7 @@ describe("a moment", () => {
     ["2024-02-29T00:00:00Z", 1_709_164_800_000],
     ["1970-01-01 00:00:00-00:44:30", 2_670_000],
     ["2024-02-29 00:00:00z", 1_709_164_800_000],
-  ])("%s", (text, ms) => {
+  ])("parses %s", (text, ms) => {
     expect(parseTimestamp(text)).toBe(ms);
   });
 
@@ -76,7 +76,7 @@ describe("a moment", () => {
     "1704067200",
     "tomorrow",
     "",
-  ])("is not %j", (text) => {
+  ])("rejects %j", (text) => {
     expect(parseTimestamp(text)).toBeNaN();
   });
 });

@@ -1,4 +1,4 @@
-/** Bodies as programs and shells of Windows leave them: counted where they are certain, else told why not. */
+/** Bodies that Windows programs and shells have mangled. An unambiguous body is applied, and any other gets an explanation. */
 
 import { gzipSync } from "node:zlib";
 import { beforeEach, describe, expect, it } from "vitest";
@@ -32,7 +32,7 @@ describe("a byte-order mark before a body", () => {
     ["POST", "/items", '[{"id":"a","tenant":"acme"}]', "items:acme", 1n],
     ["POST", "/metrics", '{"labels":["hits"],"increment":6}', "hits", 6n],
     ["POST", INCREMENT, "", "hits", 1n],
-  ])("is no part of it: %s %s %s", async (method, path, body, key, value) => {
+  ])("is ignored: %s %s %s", async (method, path, body, key, value) => {
     const headers = { "Content-Type": "application/json" };
     const response = await bench.api.request(path, { method, headers, body: MARK + body });
     expect(response.status).toBe(200);
@@ -40,40 +40,36 @@ describe("a byte-order mark before a body", () => {
   });
 });
 
-describe("a body that cannot be read is refused with its true cause, and shown", () => {
+describe("an unparsable body is refused with an error that names the cause", () => {
   const utf16 = Buffer.from('{"by":5}', "utf16le");
   it.each<[string, string | Uint8Array, Detail]>([
-    ["UTF-16 with its mark", Buffer.concat([Buffer.from([0xff, 0xfe]), utf16]), message("UTF-16")],
+    ["UTF-16 with a byte-order mark", Buffer.concat([Buffer.from([0xff, 0xfe]), utf16]), message("UTF-16")],
     ["UTF-16 whose zeros curl -d has dropped", Buffer.from('\xff\xfe{"by":5}', "latin1"), message("UTF-16")],
-    [
-      "UTF-16 the other way round",
-      Buffer.concat([Buffer.from([0xfe, 0xff]), utf16.swap16()]),
-      message("UTF-16"),
-    ],
-    ["UTF-16 without a mark", Buffer.from('{"by":5}', "utf16le"), message("UTF-16")],
+    ["big-endian UTF-16", Buffer.concat([Buffer.from([0xfe, 0xff]), utf16.swap16()]), message("UTF-16")],
+    ["UTF-16 without a byte-order mark", Buffer.from('{"by":5}', "utf16le"), message("UTF-16")],
     [
       "a Western code page",
       Buffer.from('{"once":"caf\xe9"}', "latin1"),
       message("Western code page", "13", "E9", '{"once":"café"}'),
     ],
-    ["gzip that nothing announces", gzipSync('{"by":5}'), message("gzip")],
+    ["gzip without Content-Encoding", gzipSync('{"by":5}'), message("gzip")],
     ["quotes that PowerShell took out", "{by:5}", message("no quotes", "{by:5}")],
-    ["the same of text with a space", "{by:", message("no quotes", "{by:")],
+    ["stripped quotes in a body that was cut at a space", "{by:", message("no quotes", "{by:")],
     [
-      "the same of a list",
+      "stripped quotes in a list",
       "[{id:order-17,tenant:acme}]",
       message("no quotes", "[{id:order-17,tenant:acme}]"),
     ],
     ["single quotes that cmd.exe left", "'{by:5}'", message("single quotes around", "'{by:5}'")],
     ["single quotes inside", "{'by': 5}", message("single quotes inside", "{'by': 5}")],
-    ["single quotes around sound JSON", `'{"by":5}'`, message("single quotes around", "'{\"by\":5}'")],
+    ["single quotes around valid JSON", `'{"by":5}'`, message("single quotes around", "'{\"by\":5}'")],
     ["backslashes that a shell left", '{\\"by\\":5}', message("backslashes")],
     ["quotes of a word processor", "{“by”:5}", message("typographic quotes")],
-    ["a space that cannot be seen", '{"by":\u00a05}', /'<U\+00A0>'.*; got \{"by":<U\+00A0>5\}$/],
-    ["a second mark", `${MARK}${MARK}{}`, /; got <U\+FEFF>\{\}$/],
+    ["a no-break space", '{"by":\u00a05}', /'<U\+00A0>'.*; got \{"by":<U\+00A0>5\}$/],
+    ["a second byte-order mark", `${MARK}${MARK}{}`, /; got <U\+FEFF>\{\}$/],
     ["nothing but a space", " ", message("blank body")],
     ["a form", "by=5", /; got by=5$/],
-    ["too much to show", `{"by":5,${"x".repeat(200)}`, /; got \{"by":5,x{72}…$/],
+    ["a long body, whose excerpt is truncated", `{"by":5,${"x".repeat(200)}`, /; got \{"by":5,x{72}…$/],
   ])("%s", async (_name, body, detail) => {
     await expectRefusal(await post(bench, INCREMENT, { body }), "INVALID_JSON", detail);
     const elsewhere = await post(bench, "/increment", { body, headers: { "Content-Type": "text/plain" } });
@@ -84,7 +80,7 @@ describe("a body that cannot be read is refused with its true cause, and shown",
     expect(bench.service.index).toBe(0);
   });
 
-  it("without hanging, however long it is", async () => {
+  it("without hanging on a body of 1 MB", async () => {
     // A scan that restarts at each character needs minutes for each of these bodies.
     const spaces = " ".repeat(500_000);
     for (const body of [`${spaces}x${spaces}x`, `{${"a".repeat(1_000_000)}"`, `'${spaces}${spaces}`]) {
@@ -92,7 +88,7 @@ describe("a body that cannot be read is refused with its true cause, and shown",
     }
   });
 
-  it("compressed as announced, also where the body need not say what it is", async () => {
+  it("with 415 for Content-Encoding: gzip, even on a route that accepts any Content-Type", async () => {
     const headers = { "Content-Type": "text/plain", "Content-Encoding": "gzip" };
     const response = await post(bench, "/increment", { body: gzipSync("{}"), headers });
     expect(response.status).toBe(415);

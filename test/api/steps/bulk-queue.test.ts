@@ -58,7 +58,7 @@ it("lets callers take turns as requests finish or fail", async () => {
   expect(started.map(({ caller }) => caller)).toEqual(["a", "a", "b"]);
 });
 
-it("gives only the minimum share while the flush is behind, and resumes with a narrow window", async () => {
+it("starts bulk requests at the minimum rate while the disk flush is behind, and speeds up gradually", async () => {
   const { send, started, load } = setUp(false);
   load.isFlushBehind[0] = 1;
   await send(20, 3_200);
@@ -109,7 +109,7 @@ function makeBusyNode() {
 }
 
 it.each(["/v1/batch", "/v1/usage", "/v1/small-values"])(
-  "delays only large bodies, before it parses them: %s",
+  "while the disk flush is behind, delays only large bodies, before it parses them: %s",
   async (path) => {
     const { bench, metrics } = makeBusyNode();
     const send = (bytes: number) => post(bench, path, { body: "{}".padEnd(bytes) });
@@ -123,7 +123,7 @@ it.each(["/v1/batch", "/v1/usage", "/v1/small-values"])(
   },
 );
 
-it("delays the short lists of a backfill that share a request, but not a single event", async () => {
+it("while the disk flush is behind, delays lists of usage events inside /v1/calls, but not a single event", async () => {
   const { bench, metrics } = makeBusyNode();
   const calls = [30, 30, 30, 1].map((length) => ({
     path: "/v1/usage",

@@ -13,7 +13,7 @@ async function run(bench: LimitBench, calls: readonly unknown[], headers: Header
   return (results as { call: number; status: number; body: Fields }[]).sort((a, b) => a.call - b.call);
 }
 
-it("gives each call the response of its own route, whatever the others are", async () => {
+it("gives each call inside /v1/calls the same response as a separate request to its route", async () => {
   const calls = [
     CHECK,
     { path: "/v1/limit", body: { policy: "none", subject: "acme" } },
@@ -39,7 +39,7 @@ it("gives each call the response of its own route, whatever the others are", asy
   expect(await shared.counters()).toEqual(await single.counters());
 });
 
-it("counts a call once whose calendar has changed since the last request", async () => {
+it("counts each check once after its policy's time zone has changed since the last request", async () => {
   const bench = new LimitBench();
   await bench.put("api", { max: 5, per: "month" });
   await run(bench, [CHECK]);
@@ -58,7 +58,7 @@ it("refuses a subject over its limit without writing", async () => {
   expect(bench.service.index).toBe(index);
 });
 
-it("refuses malformed calls and other routes alone", async () => {
+it("refuses only the malformed calls and unsupported routes of a request, and runs the others", async () => {
   const calls = [
     null,
     { path: INCREMENT, headers: { authorization: "x" } },
@@ -76,7 +76,7 @@ it("keeps 64-bit amounts exact", async () => {
 });
 
 it.each([CHECK, { path: INCREMENT, body: { by: 2 } }])(
-  "replays a call to $path from its own route",
+  "replays a call to $path whose idempotency key was first used in a separate request",
   async (call) => {
     const bench = new LimitBench();
     await bench.put("api", { max: 5, window: "1m" });
@@ -119,7 +119,7 @@ it("counts calls in the node's rate limit", async () => {
   expect(results.map(({ status }) => status)).toEqual([200, 200, 200, 429, 429]);
 });
 
-it("takes the most calls, counts them in the metrics, and refuses more", async () => {
+it("accepts 256 calls in a request, counts each in the metrics, and refuses 257", async () => {
   const bench = new LimitBench();
   const calls = Array(CALLS_MAX + 1).fill({ path: INCREMENT });
   expect((await bench.send("POST", "/v1/calls", { calls })).status).toBe(400);
@@ -130,7 +130,7 @@ it("takes the most calls, counts them in the metrics, and refuses more", async (
   );
 });
 
-it("splits a request without the JSON parser only where both agree", () => {
+it("the fast splitter for /v1/calls agrees with JSON.parse on every body that it accepts", () => {
   const text = JSON.stringify({
     calls: [
       { path: INCREMENT, headers: {}, body: { by: -12 } },
@@ -154,7 +154,7 @@ it("splits a request without the JSON parser only where both agree", () => {
   fc.assert(property, { seed: 1, numRuns: 5_000 });
 });
 
-it("reads the usual event like the same fields in another order", async () => {
+it("the fast parser for usage events gives the same results as the general parser", async () => {
   const [usual, other] = [new LimitBench(), new LimitBench()];
   for (const bench of [usual, other]) await bench.put("tokens", { max: 5, per: "month" });
   const text = (...more: string[]) =>

@@ -52,13 +52,16 @@ it.each<[Headers, number]>([
   [{ Origin: "http://127.0.0.1:4000", Prefer: "redirect" }, 200],
   [{ [SCHEME]: "http" }, 307],
   [{ [SCHEME]: "https" }, 200],
-])("responds to a write with the headers %j with %i", async (headers, status) => {
-  const response = await post(await makeFollower(), INCREMENT, { headers });
-  expect([response.status, response.headers.get("raftally-forwarded-by")]).toEqual([
-    status,
-    status === 200 ? "n1" : null,
-  ]);
-});
+])(
+  "a follower forwards (200) or redirects (307) a write with the headers %j: %i",
+  async (headers, status) => {
+    const response = await post(await makeFollower(), INCREMENT, { headers });
+    expect([response.status, response.headers.get("raftally-forwarded-by")]).toEqual([
+      status,
+      status === 200 ? "n1" : null,
+    ]);
+  },
+);
 
 describe("a follower whose tokens may be stale", () => {
   /** The follower has read the tokens, and has then lost contact with the leader. */
@@ -70,7 +73,7 @@ describe("a follower whose tokens may be stale", () => {
     return bench;
   }
 
-  it("forwards nothing while it cannot bring them up to date", async () => {
+  it("forwards nothing while it cannot refresh its tokens", async () => {
     const bench = await makeStale();
     bench.service.refuseReads = TIMEOUT;
     const operator = { Authorization: `Bearer ${OPERATOR}` };
@@ -102,7 +105,7 @@ describe("a follower whose tokens may be stale", () => {
     expect(bench.forward).not.toHaveBeenCalled();
   });
 
-  it("leaves the check to the leader below cluster version 4, where the token is forwarded too", async () => {
+  it("leaves authentication to the leader below cluster version 4, and forwards the token", async () => {
     const leader = await fake(counted);
     const bench = await makeStale(leader.url);
     bench.service.about = { ...bench.service.about, clusterVersion: 3 };

@@ -17,7 +17,7 @@ it.each([
   [-1, {}],
   [-2, {}],
   [-2, { hold: "1m" }],
-])("names the two lines of one product: %d %j", async (by, options) => {
+])("names both operations when a batch uses one event ID twice on a key: %d %j", async (by, options) => {
   const operations = [{ key: "pears" }, {}, { by }].map((line) => ({ ...LINE, ...line, ...options }));
   for (let attempt = 0; attempt < 2; attempt++) {
     const response = await api.send("POST", "/v1/batch", { operations }, { "Idempotency-Key": "k" });
@@ -27,7 +27,7 @@ it.each([
 });
 
 it.each([{ key: "pears" }, { event: "order-8" }, { per: "day" }, { hold: "1m" }])(
-  "reports the amount of an earlier request, after a line with %j",
+  "names the amount of the earlier request in an event conflict, after an operation with %j",
   async (other) => {
     await api.ok("POST", "/v1/batch", { operations: [{ ...LINE, by: -5 }] });
     const response = await api.send("POST", "/v1/batch", { operations: [{ ...LINE, ...other }, LINE] });
@@ -62,7 +62,7 @@ it.each<[string, string, object?]>([
 it.each([
   [INCREMENT, {}],
   ["/v1/limit", LIMITS[0]],
-])("tells a write token its prefixes in %s", async (path, body) => {
+])("lists a write token's allowed prefixes when it is refused at %s", async (path, body) => {
   const settings = {
     access: { may: {} },
     "token:shop": { hash: hashOfToken("t"), may: { write: ["stock:"] } },
@@ -77,7 +77,7 @@ it.each([
 const CART_LINE = { key: "plums", by: -2, min: 0, once: "order-7" };
 
 it.each([{}, { hold: "1m" }, { per: "day", min: -3 }])(
-  "refuses two amounts for one once ID: %j",
+  "refuses a batch with two different amounts for one once ID: %j",
   async (options) => {
     await api.ok("PUT", "/v1/counters/plums", { value: 3 });
     const operations = [{ key: "pears", by: 1 }, {}, { by: -3 }].map((line) => ({
@@ -94,24 +94,27 @@ it.each([{}, { hold: "1m" }, { per: "day", min: -3 }])(
 it.each([
   { by: -2, version: NEWEST_VERSION },
   { by: -3, version: FIFTH_RELEASE.clusterVersion },
-])("skips a second line of $by in cluster version $version, with a warning", async ({ by, version }) => {
-  api.service.logVersion = version;
-  await api.ok("PUT", "/v1/counters/plums", { value: 3 });
-  for (let attempt = 0; attempt < 2; attempt++)
-    expect(
-      await api.ok("POST", "/v1/batch", { operations: [CART_LINE, { ...CART_LINE, by }] }),
-    ).toMatchObject({
-      results: [{ value: 1 }, { value: 1, changed: false }],
-      warnings: [
-        { code: "REPEATED_ID", detail: expect.toBeMessage("two once lines", 0, 1, "plums", "order-7") },
-      ],
-    });
-});
+])(
+  "skips a batch's second operation of $by for one once ID in cluster version $version, with a warning",
+  async ({ by, version }) => {
+    api.service.logVersion = version;
+    await api.ok("PUT", "/v1/counters/plums", { value: 3 });
+    for (let attempt = 0; attempt < 2; attempt++)
+      expect(
+        await api.ok("POST", "/v1/batch", { operations: [CART_LINE, { ...CART_LINE, by }] }),
+      ).toMatchObject({
+        results: [{ value: 1 }, { value: 1, changed: false }],
+        warnings: [
+          { code: "REPEATED_ID", detail: expect.toBeMessage("two once lines", 0, 1, "plums", "order-7") },
+        ],
+      });
+  },
+);
 
 it.each([
   [{ op: "release", key: "plums", once: "order-7" }],
   [{ op: "resize", key: "plums", once: "order-7", by: -3 }],
-])("accepts another amount after %j", async (change) => {
+])("accepts another amount for the same once ID in a batch after %j", async (change) => {
   await api.ok("PUT", "/v1/counters/plums", { value: 3 });
   const operations = [{ ...CART_LINE, hold: "1m" }, change, { ...CART_LINE, by: -3 }];
   expect(await api.ok("POST", "/v1/batch", { operations })).not.toHaveProperty("warnings");

@@ -72,7 +72,7 @@ describe("a daily budget with holds", () => {
     [71, DAY_END_MS],
     [100, DAY_END_MS],
     [101, undefined],
-  ])("has room for %i after %s ms", async (by, waitMs) => {
+  ])("tells a refused increment of %i to retry after %s ms", async (by, waitMs) => {
     expect(await waitOf(send("increment", { ...DAILY, by }))).toBe(waitMs);
     expect(await waitOf(send("allocate", { ...DAILY, count: by }))).toBe(waitMs);
   });
@@ -84,7 +84,7 @@ describe("a daily budget with holds", () => {
     });
   });
 
-  it("lets an event wait for holds, but not for the next period", async () => {
+  it("tells a backdated event to wait for expiring holds, but not for the next period", async () => {
     const event = { ...DAILY, at: "2030-01-31T09:00:00Z" };
     expect(await waitOf(send("increment", event))).toBe(5_000);
     expect(await waitOf(send("increment", { ...event, by: 71 }))).toBeUndefined();
@@ -113,17 +113,17 @@ describe("a daily budget with holds", () => {
     },
   );
 
-  it("falls back to the reset if the holds cannot be read", async () => {
+  it("sets Retry-After to the period's end if the holds cannot be read", async () => {
     bench.service.refuseReads = { kind: "failed", code: "OVERLOADED", detail: "busy", retryAfterMs: 1 };
     expect(await waitOf(send("increment", DAILY))).toBe(DAY_END_MS);
   });
 
-  it("falls back to the reset if the read hangs", async () => {
+  it("sets Retry-After to the period's end if the read of the holds hangs", async () => {
     hangReads();
     expect(await waitOf(send("increment", DAILY))).toBe(DAY_END_MS);
   });
 
-  it("reads its own state at the leader, and linearizably at a follower", async () => {
+  it("reads the holds locally on the leader, and linearizably on a follower", async () => {
     await send("increment", DAILY);
     expect(bench.service.reads.at(-1)).toMatchObject({ consistency: "stale", minIndex: bench.service.index });
     bench.service.about = { role: "follower", leader: { id: nodeId("n2"), url: "http://127.0.0.1:4001" } };
@@ -133,7 +133,7 @@ describe("a daily budget with holds", () => {
 });
 
 describe("a counter without holds", () => {
-  it("has no wait for an amount that cannot fit after the reset", async () => {
+  it("sends no Retry-After for an amount that cannot fit even after the counter expires", async () => {
     await prepare({ by: 2, expires: "1m" });
     expect(await waitOf(send("increment", { by: 3, max: 3 }))).toBe(60_000);
     expect(await waitOf(send("increment", { by: 4, max: 3 }))).toBeUndefined();
@@ -154,13 +154,13 @@ describe("a counter without holds", () => {
   });
 });
 
-it("waits for the carts that hold the stock", async () => {
+it("sets Retry-After to the expiry of the holds that reserve the stock, if that frees enough", async () => {
   await prepare({ by: 3 }, { by: -2, once: "cart", hold: "15m" });
   expect(await waitOf(send("increment", { by: -3, min: 0 }))).toBe(900_000);
   expect(await waitOf(send("increment", { by: -4, min: 0 }))).toBeUndefined();
 });
 
-it("does not count twice a hold that the batch itself releases", async () => {
+it("does not count a hold that the batch itself releases twice when it computes Retry-After", async () => {
   await prepare({ by: 2, once: "own", hold: "1s" }, { by: 8, once: "other", hold: "2s" });
   const swap = [
     { op: "release", key: "a", once: "own" },
@@ -169,7 +169,7 @@ it("does not count twice a hold that the batch itself releases", async () => {
   expect(await waitOf(batch(swap))).toBe(2_000);
 });
 
-it("waits until all counters of a batch have room at the same time", async () => {
+it("sets Retry-After to the first time at which all counters of a batch have room", async () => {
   // The counter `a` has room from 1 s to 2 s, and from 4 s on.
   await prepare({ once: "x", hold: "1s" }, { by: -1, once: "y", hold: "2s" }, { once: "z", hold: "4s" });
   await prepare({ key: "b", once: "x", hold: "3s" });
@@ -188,7 +188,7 @@ describe("a flood of refusals", () => {
     }
   }
 
-  it("shares the scan of many holds, and scans again later", async () => {
+  it("shares one scan of 2,000 holds to compute Retry-After, and scans again a second later", async () => {
     await fill(2_000);
     for (let by = 1; by <= 20; by++)
       expect(await waitOf(send("increment", { by, max: 2_000 }))).toBe(60_000 + by - 1);
@@ -225,7 +225,7 @@ describe("a flood of refusals", () => {
   });
 });
 
-it("names the first second at which a retry of any batch succeeds", async () => {
+it("Retry-After is the first second at which the retry of a random refused batch succeeds", async () => {
   const key = fc.constantFrom("a", "b");
   const by = fc.integer({ min: -3, max: 4 });
   const seconds = fc.integer({ min: 1, max: 5 }).map((count) => `${count}s`);

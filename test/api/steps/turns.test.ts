@@ -51,7 +51,7 @@ const LOADS = [
 ];
 
 it.for(LOADS)(
-  "starts all $all at $path for a caller that is alone",
+  "starts all $all writes to $path at once if no other caller is active",
   async ({ path, body, requests, all }) => {
     const { flood } = await setUp();
     expect(await flood("a", path, body, requests)).toBe(all);

@@ -34,7 +34,7 @@ async function open(options: SseOptions = {}): Promise<Opened> {
   return { stream, reader };
 }
 
-it("names event, id and every line of the data", () => {
+it("formats an event with its name, ID and one data field for each line", () => {
   expect(eventText({ event: "change", id: "7", data: "one\ntwo" })).toBe(
     "event: change\nid: 7\ndata: one\ndata: two\n\n",
   );
@@ -70,13 +70,13 @@ it("delivers what is sent before and after the headers have left, in order", asy
   expect(reader.header("x-request-id")).toMatch(/^\S+$/);
 });
 
-it("sends a comment now and then, so that nobody in between takes the line for dead", async () => {
+it("sends heartbeat comments, so that proxies do not close an idle stream", async () => {
   const { reader } = await open({ heartbeatMs: 5 });
   await reader.until(({ comments }) => comments.length >= 3);
   expect(new Set(reader.comments)).toEqual(new Set(["heartbeat"]));
 });
 
-it("cuts off a reader that does not read, and holds no more than it may for it", async () => {
+it("disconnects a client that does not read once its buffer reaches the limit", async () => {
   let ended = 0;
   const bufferBytesMax = 65_536;
   const { stream, reader } = await open({ bufferBytesMax, onEnd: () => ended++ });
@@ -98,7 +98,7 @@ it("cuts off a reader that does not read, and holds no more than it may for it",
   expect(reader.isWhole).toBe(false);
 });
 
-it("hears at once of a caller that is gone", async () => {
+it("ends the stream when the client disconnects", async () => {
   let hear: () => void = () => undefined;
   const gone = new Promise<void>((resolve) => {
     hear = resolve;
@@ -109,7 +109,7 @@ it("hears at once of a caller that is gone", async () => {
   expect(stream.isOver).toBe(true);
 });
 
-it("ends in an orderly way, with what was sent before", async () => {
+it("delivers the pending events and closes cleanly when the stream is ended", async () => {
   const { stream, reader } = await open();
   stream.send(eventText({ data: "last words" }));
   stream.end();
@@ -118,14 +118,14 @@ it("ends in an orderly way, with what was sent before", async () => {
   expect(reader.isWhole).toBe(true);
 });
 
-it("ends when the server stops, which does not have to wait for it", async () => {
+it("ends cleanly when the server stops, without delaying the shutdown", async () => {
   const { reader } = await open();
   await server?.close(3_600_000);
   await reader.untilOver();
   expect(reader.isWhole).toBe(true);
 });
 
-it("also works in process, where there is no socket", async () => {
+it("streams events to an in-process request that has no socket", async () => {
   const api = new Hono<ApiEnv>();
   let stream: SseStream | undefined;
   api.get("/", (context) => {

@@ -26,7 +26,7 @@ async function add(key: string, times: number = 1): Promise<void> {
 }
 
 describe("watchers of a real cluster", { timeout: PATIENT_MS }, () => {
-  it("are told the same on every node, and from a follower what was asked of the leader", async () => {
+  it("receive the same changes from the leader and from each follower", async () => {
     const all = await Promise.all(["n1", "n2", "n3"].map((id) => watch(id)));
     await add("hot", 50);
     await add("cold");
@@ -41,7 +41,7 @@ describe("watchers of a real cluster", { timeout: PATIENT_MS }, () => {
     }
   });
 
-  it("go on at another node when theirs dies, though that one may be behind", async () => {
+  it("resume on another node without a gap when their node crashes", async () => {
     const leader = await cluster.leader();
     const others = cluster.machines.filter((machine) => machine !== leader).map(({ id }) => id);
     const [second = "", third = ""] = others;
@@ -74,7 +74,7 @@ describe("watchers of a real cluster", { timeout: PATIENT_MS }, () => {
     expect([...watcher.resyncs, ...again.resyncs]).toEqual([]);
   });
 
-  it("are told to read anew by a node that was restarted, unless they have seen all that it had", async () => {
+  it("get a resync from a restarted node, unless they are already at its latest revision", async () => {
     await add("a", 3);
     const [follower] = await cluster.followers();
     await until(() => follower.service.status().revision === 3, "the follower has applied everything");
@@ -92,7 +92,7 @@ describe("watchers of a real cluster", { timeout: PATIENT_MS }, () => {
     expect(current.resyncs).toEqual([]);
   });
 
-  it("can list what they watch from any node at the index at which they began, and miss nothing", async () => {
+  it("can list the counters on any node with their opening index as minIndex, and miss no write", async () => {
     await add("a", 3);
     const watcher = await watch("n1");
     const index = Number(watcher.opened?.["index"]);
@@ -102,7 +102,7 @@ describe("watchers of a real cluster", { timeout: PATIENT_MS }, () => {
     }
   });
 
-  it("see their stream end in order when the node stops", async () => {
+  it("see their stream end cleanly when the node stops", async () => {
     const [follower] = await cluster.followers();
     const watcher = await watch(follower.id);
     await cluster.stop(follower.id);

@@ -67,7 +67,7 @@ describe("a watch", () => {
     ]);
   });
 
-  it("begins with where it begins, and goes on with every change", async () => {
+  it("opens with the current revision, and then streams every change", async () => {
     const bench = await serve();
     await change(bench, add("before"));
     const watcher = await watch(bench);
@@ -86,7 +86,7 @@ describe("a watch", () => {
     ]);
   });
 
-  it("says what the counter is that it watches, exact beyond what a double holds", async () => {
+  it("of one key opens with the counter's current value, exact beyond 2^53", async () => {
     const bench = await serve();
     await change(bench, add("a", 2n ** 62n + 1n));
     const [opened] = (await watch(bench, "?key=a")).stream.events;
@@ -94,7 +94,7 @@ describe("a watch", () => {
     expect((await watch(bench, "?key=none")).opened).toMatchObject({ value: 0, exists: false, revision: 1 });
   });
 
-  it("tells of one key only, or of those of a prefix, in ranges that cover the others", async () => {
+  it("sends only changes of its key or prefix, with revision ranges that span the skipped changes", async () => {
     const bench = await serve();
     const [key, prefix] = [await watch(bench, "?key=a:1"), await watch(bench, "?prefix=a:")];
     for (const name of ["b", "a:2", "b"]) await change(bench, add(name));
@@ -119,7 +119,7 @@ describe("a watch", () => {
     ]);
   });
 
-  it("goes on where another connection ended, wherever that was, without gap or duplicate", async () => {
+  it("resumes from any revision after a reconnect, without gap or duplicate", async () => {
     const bench = await serve({ watch: { pollMs: 1 } });
     await fc.assert(
       fc.asyncProperty(
@@ -159,7 +159,7 @@ describe("a watch", () => {
     );
   });
 
-  it("says so where what changed is not remembered, and goes on from there", {
+  it("sends resync if the missed changes are no longer available, and continues from the current revision", {
     timeout: 30_000,
   }, async () => {
     const bench = await serve();
@@ -181,7 +181,7 @@ describe("a watch", () => {
     expect(other.resyncs).toEqual([]);
   });
 
-  it("waits on a node that is behind, and is sent back from a revision that never was", async () => {
+  it("waits on a lagging node, but gets resync for a revision that the cluster has never reached", async () => {
     const bench = await serve();
     await change(bench, add("a"));
     const watcher = await watch(bench, "", 1_000);
@@ -200,7 +200,7 @@ describe("a watch", () => {
     expect(patient.resyncs).toEqual([]);
   });
 
-  it("is sent back from a revision that never was also where nobody could say so at first", async () => {
+  it("gets resync for a revision that the cluster has never reached, even if the first check times out", async () => {
     const bench = await serve();
     await change(bench, add("a"));
     await watch(bench);
@@ -215,7 +215,7 @@ describe("a watch", () => {
     expect(watcher.changes[0]).toMatchObject({ from: 2, to: 2, value: 2 });
   });
 
-  it("is caught up piece by piece when it is far behind, while others stay up to date", async () => {
+  it("catches up in batches when it is far behind, while other watchers stay up to date", async () => {
     const bench = await serve({ watch: { pollMs: 20, changesMax: 10 } });
     const live = await watch(bench);
     for (let at = 0; at < 200; at++) await change(bench, add(`k${at}`));
@@ -229,13 +229,13 @@ describe("a watch", () => {
     ]);
   });
 
-  it("shows that it lives when nothing happens", async () => {
+  it("sends heartbeats while nothing changes", async () => {
     const bench = await serve({ watch: { pollMs: 5, heartbeatMs: 10 } });
     const watcher = await watch(bench);
     await watcher.stream.until(({ comments }) => comments.length >= 2);
   });
 
-  it("asks the state nothing while nothing changes or nobody is there, and once for all who watch", async () => {
+  it("shares one read of the state among 20 watchers for each change", async () => {
     const bench = await serve();
     const all = await Promise.all(
       Array.from({ length: 20 }, (_, at) => watch(bench, at % 2 ? "" : "?key=a")),
@@ -251,7 +251,7 @@ describe("a watch", () => {
     await again.until(({ at }) => at === 3);
   });
 
-  it("cuts off a reader that does not read, which can go on later", async () => {
+  it("disconnects a client that does not read", async () => {
     const bench = await serve({ watch: { pollMs: 1, bufferBytesMax: 20_000 } });
     const watcher = await watch(bench);
     watcher.stream.pause();
@@ -269,7 +269,7 @@ describe("a watch", () => {
     expect(watcher.stream.isWhole).toBe(false);
   });
 
-  it("ends with the server, and when the node says that it stops or is wrong", async () => {
+  it("ends cleanly when the server stops or the node's state has diverged", async () => {
     const bench = await serve();
     const watcher = await watch(bench);
     await bench.server.close(10_000);
@@ -284,7 +284,7 @@ describe("a watch", () => {
     expect(last.stream.isWhole).toBe(true);
   });
 
-  it("is refused where it makes no sense, or where there are too many", async () => {
+  it("is refused for invalid parameters, beyond the watcher limit, or if its first read times out", async () => {
     const bench = makeBench({ watch: { watchersMax: 1 } });
     await expectRefusal(await get(bench, "/v1/watch?key=a&prefix=b"), "INVALID_QUERY", /not both/);
     await expectRefusal(await get(bench, "/v1/watch?key="), "INVALID_KEY");
@@ -312,7 +312,7 @@ describe("a watch", () => {
     await expectRefusal(await get(refused, "/v1/watch"), "READ_TIMEOUT");
   });
 
-  it("forgets a reader that left", async () => {
+  it("frees the watcher slot of a client that disconnects", async () => {
     const bench = await serve({ watch: { pollMs: 5, watchersMax: 2 } });
     for (let time = 0; time < 10; time++) {
       const reader = await EventReader.open(`${bench.url}/v1/watch`);

@@ -79,7 +79,7 @@ async function start(policy: object = {}, tickMs = 2) {
   };
 }
 
-it("posts a notice and a closed period as the polling routes have them", async () => {
+it("posts a notice and a closed billing period with the same data as the polling routes return", async () => {
   const { client, add, use, pass } = await start();
   const receiver = await add();
   await use("a/é", 130, { label: "large" });
@@ -98,7 +98,7 @@ it("posts a notice and a closed period as the polling routes have them", async (
   });
 });
 
-it("sends only what ends after the start, and warns of what it leaves out", async () => {
+it("sends only billing periods that end after the webhook's start, and warns of those it leaves out", async () => {
   const { client, add, use, pass } = await start();
   await client.policies.put("images", { max: 5, per: "day" });
   await use("march", 90);
@@ -135,7 +135,7 @@ it("sends each period of several policies once, across pages and restarts", asyn
   await until(async () => receiver.fields("notice", "subject").length === 1 && (await status())?.lagMs === 0);
 });
 
-it("parks a refused message, sends the later ones, and retries it with its ID", async () => {
+it("sets a message aside if the receiver refuses it, sends the later ones, and retries it with the same ID", async () => {
   const { add, use, pass, status, restart } = await start();
   const receiver = await add();
   receiver.respond = ({ data }) => (data["subject"] === "a" ? 500 : 200);
@@ -167,7 +167,7 @@ it("sends an invoice that was failing when the leader changed", async () => {
   expect(receiver.fields("period.closed", "subject")).toEqual(["a"]);
 });
 
-it("pauses at the most parked messages, and loses none", async () => {
+it("pauses delivery at the limit of failed messages awaiting a retry, and loses none", async () => {
   const { add, use, pass, status } = await start();
   const [failing, other] = [await add(), await add({ name: "other" })];
   failing.respond = () => 400;
@@ -190,7 +190,7 @@ it("is not delayed by another webhook's receiver that never responds", async () 
   expect(silent.attempts).toHaveLength(1);
 });
 
-it("reports expired notices and periods as gaps", async () => {
+it("sends gap messages for notices and periods that expired before they were delivered", async () => {
   const { add, use, pass, restart, cluster } = await start({ expires: "5d" });
   const receiver = await add();
   await use("first", 90);
@@ -208,7 +208,7 @@ it("reports expired notices and periods as gaps", async () => {
   expect(receiver.fields("gap", "lost")).toEqual(["notices", "periods"]);
 });
 
-it("replaces a parked message whose content has expired by a gap", async () => {
+it("sends a gap message instead of retrying a failed message whose content has expired", async () => {
   const { add, use, pass, status, restart } = await start({ expires: "5d", notifyAt: undefined });
   const receiver = await add();
   receiver.respond = ({ type }) => (type === "gap" ? 200 : 500);
@@ -237,7 +237,7 @@ it("sends a period again, under a new ID, if a clock reset has reopened it", asy
   expect(receiver.fields("period.closed", "used")).toEqual([1, 51, 51]);
 });
 
-it("starts at the clock reset if it was added under a wrong clock", async () => {
+it("moves a webhook's start back when the clock is reset, if it was added while the clock was ahead", async () => {
   const { add, use, pass, resetClock, status } = await start();
   await pass("09-01");
   const receiver = await add();
@@ -248,7 +248,7 @@ it("starts at the clock reset if it was added under a wrong clock", async () => 
   await until(() => receiver.accepted.length === 2);
 });
 
-it("sends the periods of a deleted policy, and not again after its adoption", async () => {
+it("sends the periods of a deleted policy, and not again after the policy is re-created", async () => {
   const { client, add, use, pass, restart } = await start();
   const receiver = await add();
   await use("march", 1);
@@ -264,7 +264,7 @@ it("sends the periods of a deleted policy, and not again after its adoption", as
   expect(receiver.accepted.map(({ data }) => data["subject"])).toEqual(["march", "april"]);
 });
 
-it("reports a gap if the notices at its start have expired", async () => {
+it("sends a gap message if notices since the webhook's start have already expired", async () => {
   const { add, use, pass } = await start({ lateEvents: undefined });
   await use("lost", 90);
   await pass("05-20");
@@ -272,7 +272,7 @@ it("reports a gap if the notices at its start have expired", async () => {
   await until(() => receiver.fields("gap", "lost").includes("notices"));
 });
 
-it("follows no redirect, and reads little of a response", async () => {
+it("follows no redirect of the receiver, and stops reading an endless response", async () => {
   const { add, use, status } = await start();
   const [receiver, elsewhere] = [await add(), await Receiver.start()];
   elsewhere.secret = receiver.secret;
@@ -310,7 +310,7 @@ it("signs with both secrets after a rotation, and shows neither again", async ()
   }
 });
 
-it("removes the progress and the parked messages with the webhook", async () => {
+it("removing a webhook also deletes its stored progress and failed messages", async () => {
   const { client, add, use, status, cluster } = await start();
   (await add()).respond = () => 500;
   await use("a", 90);
@@ -374,32 +374,35 @@ it("adds, lists, rotates and removes a webhook on the command line", async () =>
   ]);
 });
 
-it.for(["update", "retry"])("sends parked and waiting messages at once after %s", async (command) => {
-  const { client, add, use, pass, status } = await start({}, 100);
-  const [first, second] = [await add(), await Receiver.start()];
-  second.secret = first.secret;
-  first.respond = ({ data }, response) => {
-    if (data["subject"] === "c") response.setHeader("retry-after", "3600");
-    return data["subject"] === "a" ? 200 : data["subject"] === "c" ? 503 : 404;
-  };
-  for (const subject of ["a", "b1", "b2", "c", "d"]) await use(subject, 1);
-  await pass("04-05");
-  await until(async () => (await status())?.parked === 2 && (await status())?.lastError === "HTTP 503");
-  if (command === "retry") first.respond = () => 200;
-  await (command === "retry"
-    ? client.webhooks.retry("default")
-    : client.webhooks.update("default", second.url));
-  await until(() => first.accepted.length + second.accepted.length >= 5);
-  expect([...first.accepted, ...second.accepted].map(({ data }) => data["subject"])).toEqual([
-    "a",
-    "b1",
-    "b2",
-    "c",
-    "d",
-  ]);
-});
+it.for(["update", "retry"])(
+  "sends failed and waiting messages at once after the command webhook %s",
+  async (command) => {
+    const { client, add, use, pass, status } = await start({}, 100);
+    const [first, second] = [await add(), await Receiver.start()];
+    second.secret = first.secret;
+    first.respond = ({ data }, response) => {
+      if (data["subject"] === "c") response.setHeader("retry-after", "3600");
+      return data["subject"] === "a" ? 200 : data["subject"] === "c" ? 503 : 404;
+    };
+    for (const subject of ["a", "b1", "b2", "c", "d"]) await use(subject, 1);
+    await pass("04-05");
+    await until(async () => (await status())?.parked === 2 && (await status())?.lastError === "HTTP 503");
+    if (command === "retry") first.respond = () => 200;
+    await (command === "retry"
+      ? client.webhooks.retry("default")
+      : client.webhooks.update("default", second.url));
+    await until(() => first.accepted.length + second.accepted.length >= 5);
+    expect([...first.accepted, ...second.accepted].map(({ data }) => data["subject"])).toEqual([
+      "a",
+      "b1",
+      "b2",
+      "c",
+      "d",
+    ]);
+  },
+);
 
-it("reports what a removed webhook had not delivered, and the start that brings it back", async () => {
+it("reports what a removed webhook had not delivered, and the start time from which a new one resends it", async () => {
   const { client, cluster, add, use, pass, status, restart } = await start();
   (await add()).respond = ({ data }) => (data["subject"] === "parked" ? 500 : 200);
   for (const subject of ["parked", "sent"]) await use(subject, 1);
@@ -448,7 +451,7 @@ it.for([7, 8])("rotates once if the response is lost, at cluster version %i", as
   expect((await client.webhooks.rotate("default")).secret).not.toBe(secret);
 });
 
-it("neither undoes an update nor revives a webhook with a racing rotation", async () => {
+it("a secret rotation neither undoes a concurrent update nor restores a concurrently removed webhook", async () => {
   const cluster = memoryCluster();
   const { client, service } = cluster;
   const { url } = await client.webhooks.add((await Receiver.start()).url);
@@ -523,7 +526,7 @@ it.for([0, 5_000])("pauses at most 30 s after a pass of %i ms, and counts its ag
   expect(findLagMs(await readStored(cluster), service.time + 100_000, 8)).toBeGreaterThanOrEqual(100_000);
 });
 
-it("counts the age of a pass as lag only from cluster version 8", async () => {
+it("reports the time since the last delivery pass as lag only from cluster version 8", async () => {
   const { client, service } = memoryCluster();
   await client.webhooks.add((await Receiver.start()).url, { from: new Date(Date.now() - 500_000) });
   expect((await client.webhooks.list())[0]?.lagMs).toBeGreaterThan(0);
@@ -532,7 +535,7 @@ it("counts the age of a pass as lag only from cluster version 8", async () => {
   expect(await client.webhooks.list()).toMatchObject([{ lagMs: 0 }]);
 });
 
-it("verifies what the reference library signs, and nothing else", async () => {
+it("verifyWebhook accepts the reference library's signatures, and rejects forged or stale ones", async () => {
   const secret = `whsec_${Buffer.alloc(24, 7).toString("base64")}`;
   const body = '{"type":"later.kind","data":"é"}';
   const sign = (ageMs = 0, signer = secret) => {
