@@ -1,4 +1,4 @@
-/** Redis clients sign in with tokens, too. */
+/** Authentication and permissions of Redis clients with API tokens. */
 
 import { Redis } from "ioredis";
 import { afterEach, expect, it } from "vitest";
@@ -44,7 +44,7 @@ async function closed(): Promise<{
   return { service, access, connect };
 }
 
-it("does what the token has the right to, command by command", async () => {
+it("checks a token's permissions for each command, and refuses forbidden commands with NOPERM", async () => {
   const { connect } = await closed();
   const client = connect("the-token");
   const replies = await client
@@ -79,7 +79,7 @@ it("does what the token has the right to, command by command", async () => {
   expect(await client.get("stock:a")).toBe("1");
 });
 
-it("refuses who has no token or a wrong one, but for what anybody may do", async () => {
+it("gives a client without a valid token only the anonymous permissions, and answers NOAUTH or WRONGPASS", async () => {
   const { connect } = await closed();
   const stranger = connect();
   expect(await stranger.incr("views:home")).toBe(1);
@@ -92,7 +92,7 @@ it("refuses who has no token or a wrong one, but for what anybody may do", async
   await expect(stranger.incr("stock:a")).rejects.toThrow("NOAUTH");
 });
 
-it("signs out with RESET, also behind an AUTH that was sent together with it", async () => {
+it("drops the authentication at RESET, even if AUTH and RESET are in one pipeline", async () => {
   const { connect } = await closed();
   const client = connect();
   const replies = await Promise.allSettled([
@@ -106,7 +106,7 @@ it("signs out with RESET, also behind an AUTH that was sent together with it", a
   );
 });
 
-it("refuses a revoked token on connections that are open, within a second", async () => {
+it("refuses a revoked token on an open connection within a second", async () => {
   const { service, connect } = await closed();
   const client = connect("the-token");
   await client.incr("stock:a");
@@ -115,7 +115,7 @@ it("refuses a revoked token on connections that are open, within a second", asyn
   await expect(client.incr("stock:a")).rejects.toThrow("NOAUTH");
 });
 
-it("keeps the IDMP identifiers of tenants apart, and counts them for each token", async () => {
+it("deduplicates INCREX idempotency keys (IDMP) per tenant, and tracks how many each token has used", async () => {
   const service = new MemoryService();
   const tenants = { "acme-1": "acme", globex: "globex", plain: undefined, "acme-2": "acme" };
   for (const [name, tenant] of Object.entries(tenants))
@@ -139,19 +139,22 @@ it("keeps the IDMP identifiers of tenants apart, and counts them for each token"
   expect(Object.fromEntries(access.idempotencyKeys.recent())).toEqual({ "acme-1": 1, globex: 1, plain: 1 });
 });
 
-it.for([undefined, "page"])("counts IDMP once while access changes, with the token %s", async (token) => {
-  const { service, access, connect } = await closed();
-  const views = { increment: ["views:"] };
-  await setting(service, "token:page", { hash: hashOfToken("page"), may: views });
-  const client = connect(token);
-  for (const rule of [undefined, { may: views }, { may: { count: ["views:"] } }]) {
-    await setting(service, "access", rule);
-    access.renew();
-    expect(await client.call("INCREX", "views:a", "IDMP", "shop", "17")).toEqual([1, 1]);
-  }
-});
+it.for([undefined, "page"])(
+  "counts a retried INCREX with an idempotency key once while the anonymous permissions change (token: %s)",
+  async (token) => {
+    const { service, access, connect } = await closed();
+    const views = { increment: ["views:"] };
+    await setting(service, "token:page", { hash: hashOfToken("page"), may: views });
+    const client = connect(token);
+    for (const rule of [undefined, { may: views }, { may: { count: ["views:"] } }]) {
+      await setting(service, "access", rule);
+      access.renew();
+      expect(await client.call("INCREX", "views:a", "IDMP", "shop", "17")).toEqual([1, 1]);
+    }
+  },
+);
 
-it("does not skip an application's IDMP command that an untrusted client has sent first", async () => {
+it("counts an authenticated INCREX even if an anonymous client has used its idempotency key first", async () => {
   const { service, connect } = await closed();
   await setting(service, "access", { may: { increment: ["views:"] } });
   await connect().call("INCREX", "views:a", "IDMP", "shop", "17");

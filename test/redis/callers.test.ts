@@ -1,4 +1,4 @@
-/** What clients with few permissions get from scripts and INFO, and under which name their scans wait. */
+/** Scripts and INFO for clients with few permissions, and fair scheduling between clients. */
 
 import { createHash } from "node:crypto";
 import { Redis } from "ioredis";
@@ -24,23 +24,26 @@ it.for([
   { token: undefined, code: "-NOAUTH" },
   { token: INCREMENT, code: "-NOPERM" },
   { token: { operate: [""] }, code: "-NOPERM" },
-])("refuses all scripts of a client that may use no key in one: $token", async ({ token, code }) => {
-  const { service, connect } = await serveRestricted({ anonymous: INCREMENT });
-  const client = connect();
-  if (token !== undefined) {
-    await setSetting(service, "token:t", { hash: hashOfToken("t"), may: token });
-    await client.ask("AUTH", "t");
-  }
-  const calls = (["runScripts", "storeScripts", "findScripts"] as const).map((name) =>
-    vi.spyOn(service, name),
-  );
-  for (const command of SCRIPT_COMMANDS) expect((await client.ask(...command)).split(" ")[0]).toBe(code);
-  expect(calls.flatMap(({ mock }) => mock.calls)).toEqual([]);
-  expect(await client.ask("INCR", "a")).toBe(":1\r\n");
-});
+])(
+  "refuses all script commands to a client without read, count or write permission (token: $token)",
+  async ({ token, code }) => {
+    const { service, connect } = await serveRestricted({ anonymous: INCREMENT });
+    const client = connect();
+    if (token !== undefined) {
+      await setSetting(service, "token:t", { hash: hashOfToken("t"), may: token });
+      await client.ask("AUTH", "t");
+    }
+    const calls = (["runScripts", "storeScripts", "findScripts"] as const).map((name) =>
+      vi.spyOn(service, name),
+    );
+    for (const command of SCRIPT_COMMANDS) expect((await client.ask(...command)).split(" ")[0]).toBe(code);
+    expect(calls.flatMap(({ mock }) => mock.calls)).toEqual([]);
+    expect(await client.ask("INCR", "a")).toBe(":1\r\n");
+  },
+);
 
 it.for(["read", "count", "write"])(
-  "runs the scripts of a client that may %s some key",
+  "runs the scripts of a client that has the %s permission for at least one key",
   async (permission) => {
     const client = (await serveRestricted({ anonymous: { [permission]: ["a"] } })).connect();
     const replies = [];
@@ -49,7 +52,7 @@ it.for(["read", "count", "write"])(
   },
 );
 
-it("shows totals in INFO only to a client with a token", async () => {
+it("shows command and key statistics in INFO only to a client with a token", async () => {
   const client = (await serveRestricted({ anonymous: { read: ["a"], count: ["a"] } })).connect();
   await client.ask("INCR", "a");
   const fields = (await client.ask("INFO", "everything")).match(/^\w+(?=:)/gm);
@@ -77,7 +80,7 @@ it("lets client libraries connect without a token", async () => {
   expect([await ioredis.incr("a"), await nodeRedis.incr("a")]).toEqual([1, 2]);
 });
 
-it("names the caller of a scan", async () => {
+it("attributes a KEYS scan to the client's tenant, or else its token, or else its address", async () => {
   const { service, connect } = await serveRestricted({ anonymous: { read: [""] } });
   await setSetting(service, "token:t", { hash: hashOfToken("t"), may: {}, tenant: "acme" });
   const client = connect();
@@ -89,7 +92,7 @@ it("names the caller of a scan", async () => {
   expect(callers).toEqual(["address 127.0.0.1", "token reader", "tenant acme"]);
 });
 
-it("splits a pipeline into turns only beside another caller", async () => {
+it("splits a long pipeline into batches of 1,024 commands only while another client is active", async () => {
   vi.useFakeTimers({ toFake: ["Date"] });
   onTestFinished(() => void vi.useRealTimers());
   const { service, connect } = await serveRestricted({ anonymous: { count: [""] } });
@@ -111,7 +114,7 @@ it("splits a pipeline into turns only beside another caller", async () => {
   expect(await largestBatch()).toBe(1_024);
 });
 
-it("weighs pipelines and transactions by their operations", async () => {
+it("charges pipelines and transactions by their number of operations when it schedules clients", async () => {
   const turns = new CallerTurns(() => undefined);
   const run = vi.spyOn(turns, "run");
   const client = (await serveRestricted({ anonymous: { read: [""], write: [""] }, turns })).connect();

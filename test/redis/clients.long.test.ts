@@ -83,7 +83,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-it("counts a pair of IDMP once, whichever nodes hear it", async () => {
+it("counts an INCREX with an idempotency key once when it is sent to every live node", async () => {
   const replies = [];
   for (const { redisPort } of [...cluster.nodes, ...cluster.nodes]) {
     const client = new RedisConnection(redisPort);
@@ -95,7 +95,7 @@ it("counts a pair of IDMP once, whichever nodes hear it", async () => {
   expect(replies.toSorted()).toEqual(["", "", answer, answer, answer, answer]);
 });
 
-it("counts under redis-benchmark", async (context) => {
+it("counts every INCR that redis-benchmark sends", async (context) => {
   requires(context, "redis-tools");
   const args = ["-p", String(balancer.port), "-t", "incr", "-n", "5000", "-c", "20", "-P", "4", "-q"];
   // The balancer is in this process.
@@ -104,18 +104,21 @@ it("counts under redis-benchmark", async (context) => {
   expect((await cluster.client().get("counter:__rand_int__"))?.value).toBe(5_000n);
 });
 
-it.for(CLIENTS)("counts with $command.1, and goes on when its node is killed", async (client, context) => {
-  const { name, needs, typed = typedOf(name) } = client;
-  if (needs !== undefined) requires(context, needs);
-  const program = running.get(name);
-  const lines = program?.lines ?? [];
-  const [counted = 0, failed = 0] = [program?.count("counted"), program?.count("failed")];
-  // A second or two may have passed since it gave those ends.
-  expect(lines[0]?.replace(/ 9\d 50 | (?:9\d|100) 4\d /, " 100 50 ")).toBe(typed);
-  expect(lines).toHaveLength(1 + counted + failed);
-  expect(counted).toBeGreaterThanOrEqual(200);
-  const value = (await cluster.client().get(name))?.value;
-  // An attempt that failed may have counted, and so may the last one, whose answer nobody read.
-  expect(Number(value)).toBeGreaterThanOrEqual(counted);
-  expect(Number(value)).toBeLessThanOrEqual(counted + 1 + (name === "idmp" ? 0 : failed));
-});
+it.for(CLIENTS)(
+  "the client $command.1 keeps counting when its node is killed, and loses no acknowledged increment",
+  async (client, context) => {
+    const { name, needs, typed = typedOf(name) } = client;
+    if (needs !== undefined) requires(context, needs);
+    const program = running.get(name);
+    const lines = program?.lines ?? [];
+    const [counted = 0, failed = 0] = [program?.count("counted"), program?.count("failed")];
+    // A second or two may have passed since it gave those ends.
+    expect(lines[0]?.replace(/ 9\d 50 | (?:9\d|100) 4\d /, " 100 50 ")).toBe(typed);
+    expect(lines).toHaveLength(1 + counted + failed);
+    expect(counted).toBeGreaterThanOrEqual(200);
+    const value = (await cluster.client().get(name))?.value;
+    // An attempt that failed may have counted, and so may the last one, whose answer nobody read.
+    expect(Number(value)).toBeGreaterThanOrEqual(counted);
+    expect(Number(value)).toBeLessThanOrEqual(counted + 1 + (name === "idmp" ? 0 : failed));
+  },
+);

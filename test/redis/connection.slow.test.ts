@@ -1,4 +1,4 @@
-/** What a connection does when the cluster, the client or its bytes are not as they should be. */
+/** A Redis connection without a leader, under overload, during shutdown and with malformed input. */
 
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -61,7 +61,7 @@ const request = (...words: readonly string[]) =>
   `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`;
 
 describe.concurrent("without a leader", () => {
-  it("waits for one", async () => {
+  it("a write waits, and succeeds once a leader is elected", async () => {
     const { service, client } = await start();
     service.refusal = NO_LEADER;
     client.send(INCR, INCR);
@@ -70,7 +70,7 @@ describe.concurrent("without a leader", () => {
     expect([await client.reply(), await client.reply()]).toEqual([":1\r\n", ":2\r\n"]);
   });
 
-  it("gives up after 3 s, and says that nothing was changed", async () => {
+  it("a write fails with CLUSTERDOWN after 3 s, and changes nothing", async () => {
     const { service, client } = await start();
     service.refusal = NO_LEADER;
     expect(await client.ask(...INCR)).toBeMessage("no leader", "-CLUSTERDOWN");
@@ -78,7 +78,7 @@ describe.concurrent("without a leader", () => {
     expect(await client.ask(...INCR)).toBe(":1\r\n");
   });
 
-  it("drops what waits for clients that have left", async () => {
+  it("the waiting writes of a client that disconnects are never applied", async () => {
     const { service, client, connect } = await start();
     service.refusal = NO_LEADER;
     client.send(INCR, INCR);
@@ -96,7 +96,7 @@ describe.concurrent("without a leader", () => {
   });
 });
 
-it.concurrent("waits for room in a node that is full", async () => {
+it.concurrent("retries writes that an overloaded node has refused until the node accepts them", async () => {
   const { service, client } = await start();
   service.refusal = { kind: "failed", code: "OVERLOADED", detail: "too many", retryAfterMs: 100 };
   client.send(INCR, ["INCRBY", "b", "2"]);
@@ -105,7 +105,7 @@ it.concurrent("waits for room in a node that is full", async () => {
   expect([await client.reply(), await client.reply()]).toEqual([":1\r\n", ":2\r\n"]);
 });
 
-describe.concurrent.each(["NO_LEADER", "OVERLOADED"] as const)("a retry after %s", (code) => {
+describe.concurrent.each(["NO_LEADER", "OVERLOADED"] as const)("an internal retry after %s", (code) => {
   it.each<[string, (by: string) => readonly string[]]>([
     ["increments", (by) => ["INCRBY", "a", by]],
     ["commands with idempotency keys", (by) => ["INCREX", "a", "BYINT", by, "IDMP", "shop", by]],
@@ -121,7 +121,7 @@ describe.concurrent.each(["NO_LEADER", "OVERLOADED"] as const)("a retry after %s
   });
 });
 
-it.concurrent("lets commands with identities wait together, and answers them in order", async () => {
+it.concurrent("runs pipelined commands with idempotency keys concurrently, and replies in order", async () => {
   const { service, client } = await start();
   const ids = Array.from({ length: 40 }, (_, at) => String(at));
   client.send(...ids.map((id) => ["INCREX", "sold", "IDMP", "shop", id]), ["GET", "sold"]);
@@ -132,7 +132,7 @@ it.concurrent("lets commands with identities wait together, and answers them in 
   expect(service.together).toBeGreaterThan(20);
 });
 
-it.concurrent("does not wait for idle clients that notice no end", async () => {
+it.concurrent("shuts down without waiting for an idle client that keeps its socket half-open", async () => {
   const { server } = await start();
   const idle = connect({ port: server.port, host: "127.0.0.1", allowHalfOpen: true });
   atFileEnd(() => idle.destroy());
@@ -140,7 +140,7 @@ it.concurrent("does not wait for idle clients that notice no end", async () => {
   await server.close(3_600_000);
 });
 
-it.concurrent("carries out equal adds as far as they go", async () => {
+it.concurrent("applies pipelined INCRs up to the 64-bit maximum, and refuses the rest as overflows", async () => {
   const { client } = await start();
   await client.ask("SET", "a", "9223372036854775805");
   // Nothing else may be with them: then they are one run.
@@ -150,13 +150,13 @@ it.concurrent("carries out equal adds as far as they go", async () => {
   expect(replies).toEqual([":9223372036854775806\r\n", ":9223372036854775807\r\n", refused, refused]);
 });
 
-it.concurrent("says what may have counted in an error that no client sends again for", async () => {
+it.concurrent("replies UNKNOWNOUTCOME to a write that may have been applied", async () => {
   const { service, client } = await start();
   service.refusal = { kind: "failed", code: "OUTCOME_UNKNOWN", detail: "lost", retryAfterMs: 0 };
   expect(await client.ask(...INCR)).toBeMessage("unknown outcome", "-UNKNOWNOUTCOME");
 });
 
-it.concurrent("carries out no transaction if a watched counter has changed", async () => {
+it.concurrent("aborts a transaction if another client has changed a watched counter", async () => {
   const { client, connect } = await start();
   await client.ask("WATCH", "a", "b");
   await connect().ask("INCR", "b");
@@ -177,7 +177,7 @@ it.concurrent.each([
   expect(await client.ask("EXEC")).toBe(result === "runs" ? "*1\r\n:1\r\n" : "*-1\r\n");
 });
 
-it.concurrent("answers what it has begun when the server stops, and then ends", async () => {
+it.concurrent("replies to a pending command during shutdown, and then closes the connection", async () => {
   const { service, server, client } = await start();
   service.refusal = NO_LEADER;
   client.send(INCR);
@@ -189,7 +189,7 @@ it.concurrent("answers what it has begun when the server stops, and then ends", 
   await closed;
 });
 
-it.concurrent("answers a client that has said that it writes no more", async () => {
+it.concurrent("replies to the pending commands of a client that has half-closed its connection", async () => {
   const { client } = await start();
   client.socket.end(request(...INCR).repeat(2));
   expect([await client.reply(), await client.reply(), await client.reply()]).toEqual([
@@ -199,7 +199,7 @@ it.concurrent("answers a client that has said that it writes no more", async () 
   ]);
 });
 
-it.concurrent("forgets what was watched with a transaction that was given up, also in one go", async () => {
+it.concurrent("clears the watched keys after EXECABORT, even within one pipeline", async () => {
   const { client } = await start();
   client.send(["WATCH", "a"], ["MULTI"], ["FOO"], ["EXEC"], INCR, ["MULTI"], INCR, ["EXEC"]);
   const replies = [];
@@ -210,7 +210,7 @@ it.concurrent("forgets what was watched with a transaction that was given up, al
   ]);
 });
 
-it.concurrent("scans on from a key that is gone, and misses none", async () => {
+it.concurrent("SCAN misses no key when the keys of each page are deleted before the next page is read", async () => {
   const { server, client, connect } = await start();
   await client.ask("MSET", ...Array.from({ length: 30 }, (_, at) => [`k${at}`, "1"]).flat());
   const deleted = new Set<string>();
@@ -230,7 +230,7 @@ it.concurrent("scans on from a key that is gone, and misses none", async () => {
   expect(server.use().connections).toBeGreaterThan(0);
 });
 
-describe.concurrent("a transaction that has lost a command", () => {
+describe.concurrent("a transaction that hits the rate limit", () => {
   const limited = (allowed: readonly boolean[]) => {
     let at = 0;
     const throttling = { charge: async () => ({ isRefused: allowed[at++] === false }) };
@@ -238,10 +238,10 @@ describe.concurrent("a transaction that has lost a command", () => {
   };
   const sent = [["MULTI"], ["INCR", "a"], ["INCR", "b"], ["EXEC"], ["GET", "a"], ["GET", "b"], INCR];
   it.each([
-    ["its beginning", [false]],
-    ["one that counts", [true, true, false]],
-    ["its end", [true, true, true, false]],
-  ])("is not carried out without %s", async (_, allowed) => {
+    ["its MULTI", [false]],
+    ["one of its INCRs", [true, true, false]],
+    ["its EXEC", [true, true, true, false]],
+  ])("applies nothing if %s is refused", async (_, allowed) => {
     const { client } = await limited(allowed);
     client.send(...sent);
     const replies = [];
@@ -251,7 +251,7 @@ describe.concurrent("a transaction that has lost a command", () => {
   });
 });
 
-it.concurrent("carries out nothing of a transaction whose MULTI was refused, also if the rest comes later", async () => {
+it.concurrent("applies nothing of a transaction whose MULTI was rate-limited, even if its commands arrive later", async () => {
   let charged = 0;
   const throttling = { charge: async () => ({ isRefused: charged++ === 0 }) };
   const { client } = await start({ rateLimit: { throttling, limit: { requests: 2, seconds: 60 } } });
@@ -261,7 +261,7 @@ it.concurrent("carries out nothing of a transaction whose MULTI was refused, als
   expect(await client.ask(...INCR)).toBe(":1\r\n");
 });
 
-it.concurrent("refuses a transaction that is too large to be answered", async () => {
+it.concurrent("aborts a transaction of 1.2 MB with EXECABORT", async () => {
   const { client } = await start();
   const word = "x".repeat(60_000);
   client.send(["MULTI"], ...Array.from({ length: 20 }, () => ["PING", word]), ["EXEC"]);
@@ -269,7 +269,7 @@ it.concurrent("refuses a transaction that is too large to be answered", async ()
   expect(await client.reply()).toMatch(/^-EXECABORT /);
 });
 
-it.concurrent("refuses one command that is too much, and none of those that came with it", async () => {
+it.concurrent("refuses an MSETNX with too many keys, and runs the other commands of its pipeline", async () => {
   const { client } = await start();
   const pairs = Array.from({ length: 1_001 }, (_, at) => [`k${at}`, "5"]).flat();
   client.send(INCR, ["MSETNX", ...pairs], INCR);
@@ -278,7 +278,7 @@ it.concurrent("refuses one command that is too much, and none of those that came
   expect(await client.reply()).toBe(":2\r\n");
 });
 
-it.concurrent("refuses what exceeds the rate limit", async () => {
+it.concurrent("refuses commands beyond the rate limit with TOOMANYREQUESTS", async () => {
   const throttling = { charge: async () => ({ isRefused: charged++ >= 2 }) };
   let charged = 0;
   const { client } = await start({ rateLimit: { throttling, limit: { requests: 2, seconds: 60 } } });
@@ -289,32 +289,36 @@ it.concurrent("refuses what exceeds the rate limit", async () => {
   ]);
 });
 
-describe.concurrent("bytes", () => {
+describe.concurrent("the RESP parser", () => {
   const wrong = (text: string) => `-ERR Protocol error: ${text}\r\n`;
   it.each([
-    ["nothing in empty requests", "\r\n*0\r\n*-1\r\nPING\r\n", "+PONG\r\n"],
-    ["a typed line", "SET a 5\nincr a\r\n", "+OK\r\n:6\r\n"],
-    ["a typed key with the byte 0xA0", "INCR voil\xc3\xa0\r\n", ":1\r\n"],
-    ["quoted words", `ECHO "a\\x41\\n\\"" \r\nECHO 'it\\'s'\r\n`, "$4\r\naA\n\"\r\n$4\r\nit's\r\n"],
+    ["ignores empty requests", "\r\n*0\r\n*-1\r\nPING\r\n", "+PONG\r\n"],
+    ["accepts inline commands", "SET a 5\nincr a\r\n", "+OK\r\n:6\r\n"],
+    ["accepts an inline key with the byte 0xA0", "INCR voil\xc3\xa0\r\n", ":1\r\n"],
     [
-      "an unknown command among others",
+      "unescapes quoted inline arguments",
+      `ECHO "a\\x41\\n\\"" \r\nECHO 'it\\'s'\r\n`,
+      "$4\r\naA\n\"\r\n$4\r\nit's\r\n",
+    ],
+    [
+      "continues after an unknown command",
       "PING\r\nFOO a\r\nPING\r\n",
       "+PONG\r\n-ERR unknown command 'FOO', with args beginning with: 'a' \r\n+PONG\r\n",
     ],
     [
-      "equal adds in a transaction",
+      "gives each identical INCR of a transaction its own reply",
       `MULTI\r\n${"INCR a\r\n".repeat(3)}EXEC\r\n`,
       `+OK\r\n${"+QUEUED\r\n".repeat(3)}*3\r\n:1\r\n:2\r\n:3\r\n`,
     ],
-    ["no number", "PING\r\n*x\r\n", `+PONG\r\n${wrong("invalid multibulk length")}`],
-    ["too many arguments", "*20001\r\n", wrong("invalid multibulk length")],
-    ["no bulk", "*1\r\nfoo\r\n", wrong("expected '$', got 'f'")],
-    ["a negative length", "*1\r\n$-1\r\n", wrong("invalid bulk length")],
-    ["too long an argument", "*1\r\n$65537\r\n", wrong("invalid bulk length")],
-    ["an open quote", 'ECHO "a\r\n', wrong("unbalanced quotes in request")],
-    ["a line without end", "a".repeat(65_537), wrong("too big inline request")],
-    ["a browser", "POST / HTTP/1.1\r\nHost: x\r\n\r\nINCR a\r\n", ""],
-  ])("answers %s", async (_, bytes, expected) => {
+    ["rejects a non-numeric array length", "PING\r\n*x\r\n", `+PONG\r\n${wrong("invalid multibulk length")}`],
+    ["rejects too many arguments", "*20001\r\n", wrong("invalid multibulk length")],
+    ["rejects an argument that is not a bulk string", "*1\r\nfoo\r\n", wrong("expected '$', got 'f'")],
+    ["rejects a negative bulk length", "*1\r\n$-1\r\n", wrong("invalid bulk length")],
+    ["rejects an argument over 64 KiB", "*1\r\n$65537\r\n", wrong("invalid bulk length")],
+    ["rejects an unbalanced quote", 'ECHO "a\r\n', wrong("unbalanced quotes in request")],
+    ["rejects an inline command over 64 KiB", "a".repeat(65_537), wrong("too big inline request")],
+    ["closes the connection on an HTTP request", "POST / HTTP/1.1\r\nHost: x\r\n\r\nINCR a\r\n", ""],
+  ])("%s", async (_, bytes, expected) => {
     const { client } = await start();
     client.write(bytes);
     let said = "";
@@ -326,8 +330,8 @@ describe.concurrent("bytes", () => {
 });
 
 /** One after the other: each keeps the process busy. */
-describe("much at once", () => {
-  it("reads on, and refuses what exceeds its limit", async () => {
+describe("a connection under heavy load", () => {
+  it("refuses commands with OVERLOADED once 20,000 are queued, and applies the accepted commands in order", async () => {
     const { service, server, client } = await start();
     const refuse = vi.spyOn(Session.prototype, "refuse");
     onTestFinished(() => refuse.mockRestore());
@@ -347,7 +351,7 @@ describe("much at once", () => {
     expect([...new Set(refused)]).toEqual([expect.toBeMessage("queue is full", "-OVERLOADED")]);
   });
 
-  it("refuses what is too much for one entry, and carries out the most that is not", async () => {
+  it("accepts multi-key commands up to the size limits of a log entry, and refuses larger commands", async () => {
     const { client } = await start();
     const keys = (count: number) => Array.from({ length: count }, (_, at) => `k${at}`);
     const pairs = (count: number) => keys(count).flatMap((key) => [key, "5"]);
@@ -368,7 +372,7 @@ describe("much at once", () => {
     expect(await client.reply()).toMatch("at most 700 KB of keys");
   });
 
-  it("does not read a client that does not read", async () => {
+  it("stops reading from a client that does not read its replies, and later delivers all replies", async () => {
     const { client } = await start();
     const word = "x".repeat(60_000);
     client.socket.pause();
@@ -387,7 +391,7 @@ describe("much at once", () => {
     expect(lengths).toEqual(new Set([word.length + 10]));
   });
 
-  it("lets a client wait that sends more than it can carry out", async () => {
+  it("applies every command of a client that pipelines faster than the node can apply", async () => {
     const { client } = await start();
     const count = IS_QUICK ? 30_000 : 120_000;
     for (let at = 0; at < count; at++) client.write(request("INCRBY", "a", String(at)));

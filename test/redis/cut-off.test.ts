@@ -61,7 +61,7 @@ async function expectRefused(port: number): Promise<void> {
   await expect(once(connect(port, "127.0.0.1"), "connect")).rejects.toMatchObject({ code: "ECONNREFUSED" });
 }
 
-it("closes idle connections and refuses new ones, each time until there is a leader", async () => {
+it("a node that loses its leader closes idle connections, and refuses new connections until it has a leader", async () => {
   const { node, port, changes, client, cutOff, reopened } = await start();
   for (const value of [1, 2]) {
     const idle = client();
@@ -75,7 +75,7 @@ it("closes idle connections and refuses new ones, each time until there is a lea
   expect(changes).toEqual([true, false, true, false]);
 });
 
-it("answers every pending command before it closes, and lets none of them wait for a leader", async () => {
+it("a node that loses its leader fails queued commands with CLUSTERDOWN before it closes the connection", async () => {
   const { node, server, client, cutOff } = await start();
   let respond = (): void => undefined;
   node.delay = new Promise((resolve) => {
@@ -113,7 +113,7 @@ it("closes the port of a starting node that finds no leader", async () => {
   await expectRefused(port);
 });
 
-it("closes encrypted connections and those that have sent nothing, and reopens with TLS", async () => {
+it("a node that loses its leader closes TLS and silent connections, and later reopens its port with TLS", async () => {
   const authority = new Authority();
   const tls = { certificate: { ...authority.issue(), expiresMs: 0 }, only: false };
   const { node, port, client, cutOff, reopened } = await start({ tls });
@@ -134,7 +134,7 @@ it("closes encrypted connections and those that have sent nothing, and reopens w
   (await ping()).destroy();
 });
 
-it("reports a port that another program has taken, and reopens it when it is free", async () => {
+it("reports EADDRINUSE if another program took the closed port, and reopens the port once it is free", async () => {
   const errors: Error[] = [];
   const { node, port, cutOff, reopened } = await start({ onError: (error) => errors.push(error) });
   await cutOff();
@@ -147,16 +147,19 @@ it("reports a port that another program has taken, and reopens it when it is fre
   expect(errors).toMatchObject([{ name: "ListenError", code: "EADDRINUSE" }]);
 });
 
-it.each(["before", "after"])("stays closed if the node stops just %s a leader appears", async (order) => {
-  const { node, server, port, cutOff } = await start();
-  await cutOff();
-  if (order === "after") node.hasLeader = true;
-  await server.close(0);
-  node.hasLeader = true;
-  await expectRefused(port);
-});
+it.each(["before", "after"])(
+  "does not reopen the closed port if the node stops just %s a leader appears",
+  async (order) => {
+    const { node, server, port, cutOff } = await start();
+    await cutOff();
+    if (order === "after") node.hasLeader = true;
+    await server.close(0);
+    node.hasLeader = true;
+    await expectRefused(port);
+  },
+);
 
-it("counts only uninterrupted time without a leader", () => {
+it("considers a node cut off only after an uninterrupted timeout without a leader", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const node = new Node();

@@ -41,7 +41,7 @@ function connect(): RedisConnection {
   return connection;
 }
 
-it("separates the databases from the first command, at every node", async () => {
+it("keeps the same key separate in each numbered database, on every node of a new cluster", async () => {
   const [zero, one, two] = [open(0, "n1"), open(1, "n2"), open(2, "n3")];
   expect(await Promise.all([zero.incrby("a", 5), one.incr("a"), two.incrby("a", 2)])).toEqual([5, 1, 2]);
   expect(await zero.incrby("__db:1:a", 7)).toBe(7);
@@ -74,7 +74,7 @@ it("lists and counts only the keys of the selected database", async () => {
   await expect.poll(() => zero.info("keyspace")).toMatch(/db0:keys=3,.*db1:keys=1,.*db10:keys=500,/s);
 });
 
-it("reaches an unusual key by the name that SCAN returns", async () => {
+it("finds an empty, binary or overlong key under the escaped name that SCAN returns", async () => {
   const redis = open(15);
   for (const key of ["", "a\tb", "x".repeat(510), "y".repeat(5_000), Buffer.from([255, 0])]) {
     await redis.set(key, 3, "EX", 100);
@@ -83,7 +83,7 @@ it("reaches an unusual key by the name that SCAN returns", async () => {
   }
 });
 
-it("selects in pipelines and transactions as Redis does", async () => {
+it("handles SELECT in pipelines and transactions as Redis does", async () => {
   const [client, other] = [connect(), connect()];
   expect(await pipeline(client, "SELECT 3", "INCR t", "SELECT 16", "INCR t", "RESET", "EXISTS t")).toBe(
     "+OK :1 -ERR DB index is out of range :2 +RESET :0",
@@ -99,13 +99,13 @@ it("selects in pipelines and transactions as Redis does", async () => {
 });
 
 // This runs before any test changes the access rules, because a restarted node briefly enforces the rules that it is replaying.
-it("keeps the databases through a restart", { timeout: 120_000 }, async () => {
+it("keeps a key in its numbered database after all nodes restart", { timeout: 120_000 }, async () => {
   await cluster.kill("n1", "n2", "n3");
   await cluster.startAll();
   expect(await pipeline(connect(), "SELECT 1", "GET a")).toBe("+OK $1 1");
 });
 
-it("applies permissions to the prefixed names", async () => {
+it("limits a token to one database if its permitted prefix names that database", async () => {
   const { leader } = await findRoles(cluster);
   const operator = cluster.clientOf(leader, { token: operatorToken(SECRET) });
   const { token } = await operator.createToken("app", { count: ["__db:5:rl:"] });
@@ -134,7 +134,7 @@ it.each([
   expect(await new RedisConnection(server.port).ask(...request)).toBe(reply);
 });
 
-it("closes the connection if it cannot tell whether a SELECT is valid", async () => {
+it("replies CLUSTERDOWN and closes the connection if SELECT cannot be validated without a leader", async () => {
   const service = new MemoryService();
   service.refuseReads = { kind: "failed", code: "NO_LEADER", detail: "no leader", retryAfterMs: 1 };
   const server = await serveMemory({ service, access: new Authenticator(new MemoryService(), []) });

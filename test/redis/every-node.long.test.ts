@@ -1,4 +1,4 @@
-/** A follower answers as the leader does: what it passes on and what it reads itself make no difference. */
+/** A follower replies as the leader does, whether it forwards a command or serves it locally. */
 
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Cluster, RedisConnection } from "../../chaos/index.ts";
@@ -19,20 +19,24 @@ afterAll(() => cluster.stop());
 it.each([
   ["a follower", 0],
   ["the leader", 1],
-])("answers the same at %s as in memory", { timeout: 120_000 }, async (_, wanted) => {
-  const leader = await cluster.leader();
-  const port = cluster.nodes.find(({ id }) => Number(id === leader) === wanted)?.redisPort ?? 0;
-  for (let seed = 1; seed <= cases(6); seed++) {
-    const server = await serveMemory();
-    const clients = [new RedisConnection(port), new RedisConnection(server.port)] as const;
-    const left = await clients[0].ask("KEYS", "*");
-    for (const [, key = ""] of left.matchAll(/\$\d+\r\n([^\r]+)/g)) await clients[0].ask("DEL", key);
-    expect(await clients[0].ask("DBSIZE")).toBe(":0\r\n");
-    await compare(clients, { seed, turns: 30, mayDiffer: () => false });
-    for (const client of clients) client.socket.destroy();
-    await server.close(0);
-  }
-});
+])(
+  "%s gives the same replies to random commands as an in-memory server",
+  { timeout: 120_000 },
+  async (_, wanted) => {
+    const leader = await cluster.leader();
+    const port = cluster.nodes.find(({ id }) => Number(id === leader) === wanted)?.redisPort ?? 0;
+    for (let seed = 1; seed <= cases(6); seed++) {
+      const server = await serveMemory();
+      const clients = [new RedisConnection(port), new RedisConnection(server.port)] as const;
+      const left = await clients[0].ask("KEYS", "*");
+      for (const [, key = ""] of left.matchAll(/\$\d+\r\n([^\r]+)/g)) await clients[0].ask("DEL", key);
+      expect(await clients[0].ask("DBSIZE")).toBe(":0\r\n");
+      await compare(clients, { seed, turns: 30, mayDiffer: () => false });
+      for (const client of clients) client.socket.destroy();
+      await server.close(0);
+    }
+  },
+);
 
 it("has the same limits and errors at a follower as at the leader", { timeout: 120_000 }, async () => {
   const { leader, follower } = await findRoles(cluster);
@@ -40,7 +44,7 @@ it("has the same limits and errors at a follower as at the leader", { timeout: 1
   await expectSameReplies(cluster.node(leader).redisPort, cluster.node(follower).redisPort, cases);
 });
 
-it("holds the rate limit of the node", { timeout: 60_000 }, async () => {
+it("refuses the 201st command under --rate-limit 200/1h", { timeout: 60_000 }, async () => {
   const limited = await Cluster.start({ flags: ["--rate-limit", "200/1h"] });
   const client = new RedisConnection(limited.nodes[0]?.redisPort ?? 0);
   client.send(...Array.from({ length: 201 }, () => ["PING"]));

@@ -22,14 +22,14 @@ afterAll(async () => {
 
 /** Commands and their replies, written as redis-cli does. */
 const CASES: Readonly<Record<string, readonly (readonly [command: string, reply: string])[]>> = {
-  "adds 1, or what it is told": [
+  "adds 1 by default, or the amount of BYINT": [
     ["INCREX k", "1 1"],
     ["increx k byint -5", "-4 -5"],
     ["INCREX k BYINT 0", "-4 0"],
     ["INCREX new BYINT 0", "0 0"],
     ["EXISTS new", "1"],
   ],
-  "changes nothing beyond a bound, and says so without an error": [
+  "changes nothing and reports an increment of 0 if it would cross UBOUND or LBOUND": [
     ["SET k 8 EX 100", "OK"],
     ["INCREX k BYINT 5 UBOUND 10 EX 500", "8 0"],
     ["TTL k", "100"],
@@ -38,13 +38,13 @@ const CASES: Readonly<Record<string, readonly (readonly [command: string, reply:
     ["INCREX new BYINT 5 UBOUND 3", "0 0"],
     ["EXISTS new", "0"],
   ],
-  "does the same at the end of the numbers": [
+  "changes nothing and reports an increment of 0 if it would overflow 64 bits": [
     [`SET k ${MAX}`, "OK"],
     ["INCREX k", `${MAX} 0`],
     ["SET k -5", "OK"],
     [`INCREX k BYINT -${MAX}`, "-5 0"],
   ],
-  "ends at the bound if it may saturate, also from beyond it": [
+  "with SATURATE clamps the value to the bound, even if the value was already beyond it": [
     ["SET k 8", "OK"],
     ["INCREX k BYINT 5 UBOUND 10 SATURATE EX 100", "10 2"],
     ["TTL k", "100"],
@@ -55,7 +55,7 @@ const CASES: Readonly<Record<string, readonly (readonly [command: string, reply:
     ["SET k 5", "OK"],
     [`INCREX k BYINT ${MAX} SATURATE`, `${MAX} 9223372036854775802`],
   ],
-  "gives an end, a new one only with ENX, or none": [
+  "sets a TTL with EX or PX, keeps an existing TTL with ENX, and removes the TTL with PERSIST": [
     ["INCREX k EX 100", "1 1"],
     ["INCREX k", "2 1"],
     ["TTL k", "100"],
@@ -68,7 +68,7 @@ const CASES: Readonly<Record<string, readonly (readonly [command: string, reply:
     ["INCREX k EX 200 ENX", "6 1"],
     ["TTL k", "200"],
   ],
-  "deletes the counter with an end that is over, unless ENX finds another": [
+  "deletes the counter if the expiry is in the past, unless ENX keeps an existing TTL": [
     ["INCREX k EXAT 4100000000", "1 1"],
     ["INCREX k EXAT 1 ENX", "2 1"],
     ["EXISTS k", "1"],
@@ -85,7 +85,7 @@ const CASES: Readonly<Record<string, readonly (readonly [command: string, reply:
     ["INCREX k IDMP ap p1", "3 1"],
     ["GET k", "3"],
   ],
-  "refuses what makes no sense": [
+  "refuses conflicting or malformed options, and creates no key": [
     ["INCREX k ENX", "ERR ENX flag requires an expiration"],
     ["INCREX k LBOUND 5 UBOUND 4", "ERR LBOUND can't be greater than UBOUND"],
     ["INCREX k PERSIST EX 5", "ERR syntax error"],

@@ -18,7 +18,7 @@ const piece = fc.oneof(
 const anyKey = fc.array(piece, { maxLength: 4 }).map((pieces) => pieces.join(""));
 const anyDatabase = fc.constantFrom(SINGLE_DATABASE, 0, 1, 15);
 
-it("gives every key a valid name in its database, which maps to itself", () => {
+it("maps any Redis key to a valid counter name in its database, and leaves a mapped name unchanged", () => {
   const property = fc.property(anyKey, anyDatabase, (key, database) => {
     const [name, prefix] = [parseKey(key, database), databasePrefix(database)];
     expect(keyProblem(name)).toBeUndefined();
@@ -30,7 +30,7 @@ it("gives every key a valid name in its database, which maps to itself", () => {
   fc.assert(property, SEEDED);
 });
 
-it("keeps the name of every valid key outside the reserved prefix", () => {
+it("uses a valid Redis key unchanged as the counter name, unless it has the reserved prefix __db:", () => {
   const property = fc.property(anyKey, (key) => {
     const text = Buffer.from(key, "latin1").toString("utf8");
     if (bytesOf(text) !== key || keyProblem(text) !== undefined) return;

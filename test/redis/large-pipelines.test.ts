@@ -24,7 +24,7 @@ it("runs a transaction of several large MSETNX commands", async () => {
   expect(replies.slice(-2)).toEqual([`*11\r\n${":1\r\n".repeat(11)}`, ":11000\r\n"]);
 });
 
-it("refuses only the pipelined command that must not enter the log", async () => {
+it("refuses a pipelined command that would make an invalid log entry, and runs the other commands", async () => {
   // No real command is known to do this, so the test plants the bug.
   const operations = [{ kind: "expire", key: "a", expiry: { at: -1 } }] as const;
   const planted = vi.spyOn(findCommand(["PERSIST", "a"]), "plan");

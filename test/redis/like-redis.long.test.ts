@@ -95,7 +95,7 @@ it("treats expiry times far in the past as Redis does", async () => {
   );
 });
 
-it("answers as Redis does, byte for byte", { timeout: 300_000 }, async () => {
+it("replies to random commands as Redis does, byte for byte", { timeout: 300_000 }, async () => {
   let commands = 0;
   for (let seed = 1; commands < cases(50_000); seed++) {
     const server = await serveMemory();

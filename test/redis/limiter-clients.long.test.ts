@@ -273,7 +273,7 @@ async function countThroughFailover(deployment: Deployment): Promise<Map<Case, F
 describe.for([
   { name: "Redis", start: startControl, needs: ["redis-server"] as const },
   { name: "Raftally", start: startCluster, needs: [] as const },
-])("on $name", ({ name, start, needs }) => {
+])("rate limiter libraries on $name", ({ name, start, needs }) => {
   const deployment = new Deployment();
   const check = (context: TestContext, runtime: Runtime): void => {
     if (!deployment.apps.has(runtime)) requires(context, ...needs, ...runtime.needs);
@@ -292,7 +292,7 @@ describe.for([
 
   // Redis 7.0 refuses a flag of Upstash's scripts.
   it.for(WITH_VALUES.filter(([library]) => name !== "Redis" || !library.includes("upstash")))(
-    "%s admits exactly the limit with its values",
+    "%s, which stores strings, floats or hashes, admits exactly the limit",
     async ([library, runtime, order], context) => {
       check(context, runtime);
       if (runtime === PYTHON) requires(context, "rest-framework");

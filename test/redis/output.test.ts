@@ -73,7 +73,7 @@ describe.each([
     ["COMMAND", "COMMAND\r\n".repeat(7_000)],
     ["transactions of COMMAND", transaction.repeat(70)],
     ["watched transactions of COMMAND", `WATCH b\r\n${transaction}`.repeat(70)],
-  ])("is no longer served once it pipelines %s", async (_, chunk) => {
+  ])("is paused with under 3 MB of buffered replies when it pipelines %s", async (_, chunk) => {
     const { socket, planned } = connectDeaf(new MemoryService(), isCharged);
     for (let at = 0; at < 3; at++) socket.push(chunk);
     await until(() => socket.isPaused() && socket.writableLength >= MEGABYTE, "the replies pile up");
@@ -82,7 +82,7 @@ describe.each([
     expect(planned.commands).toBeLessThan(1_000);
   });
 
-  it("gets 200 kB at most before it authenticates", async () => {
+  it("has at most 200 kB of replies buffered while it is unauthenticated", async () => {
     const service = new MemoryService();
     await setSetting(service, "access", { may: {} });
     const { socket } = connectDeaf(service, isCharged);
@@ -102,7 +102,7 @@ describe.each([
   });
 });
 
-it("sends every reply of a pipeline that is answered in portions, in order", async () => {
+it("sends all replies in order when a pipeline's output is too large for one write", async () => {
   const { server } = await serveRestricted();
   const one = await exchange(server.port, "AUTH writer\r\nCOMMAND\r\n");
   const replies = await exchange(server.port, `AUTH writer\r\n${"COMMAND\r\nINCR a\r\n".repeat(1_000)}`);
@@ -110,7 +110,7 @@ it("sends every reply of a pipeline that is answered in portions, in order", asy
   expect(replies.split(one.slice("+OK\r\n".length))).toEqual(["+OK\r\n", ...counts]);
 });
 
-it("shortens a refusal that would list many long prefixes", async () => {
+it("truncates a NOPERM error that would list many long prefixes", async () => {
   const { service, connect } = await serveRestricted();
   const count = Array.from({ length: 6 }, (_, at) => `${at}:`.padEnd(500, "x"));
   await setSetting(service, "token:wide", { hash: hashOfToken("wide"), may: { count } });

@@ -19,27 +19,27 @@ async function serve(): Promise<string> {
 }
 
 describe.each([2, 3] as const)("with protocol %i", (protocol) => {
-  it("ioredis connects", async () => {
+  it("ioredis connects with a password, and runs commands", async () => {
     const client = new Redis(await serve(), { protocol, connectionName: "shop", enableReadyCheck: false });
     onTestFinished(() => client.disconnect());
     expect(await Promise.all([client.exists(KEYS), client.incr("a")])).toEqual([0, 1]);
   });
 
-  it("node-redis connects", async () => {
+  it("node-redis connects with a password, and runs commands", async () => {
     const client = createClient({ url: await serve(), RESP: protocol, name: "shop" });
     onTestFinished(() => client.destroy());
     const [, ...replies] = await Promise.all([client.connect(), client.exists(KEYS), client.incr("a")]);
     expect(replies).toEqual([0, 1]);
   });
 
-  it("redis-cli connects", async (context) => {
+  it("redis-cli connects with a password, and runs a command", async (context) => {
     requires(context, "redis-tools");
     const { stdout } = await run("redis-cli", [`-${protocol}`, "-u", await serve(), "EXISTS", ...KEYS]);
     expect(stdout).toBe("0\n");
   });
 });
 
-it("redis-py connects", async (context) => {
+it("redis-py connects with a password, and runs commands", async (context) => {
   requires(context, "redis-py");
   const program = [
     "import redis, sys",

@@ -35,7 +35,7 @@ it.each(COMMANDS)("%j leaves matching to the scan worker, and reports its time l
   expect(await client.ask(...command, "*[a-c]")).toBeMessage("slow pattern", "-ERR");
 });
 
-it("waits for room in the queue of the scan worker", async () => {
+it("KEYS retries while the scan worker is busy, and then succeeds", async () => {
   const { service, client } = await start();
   await client.ask("SET", "a", "1");
   const read = service.read.bind(service);
@@ -49,7 +49,7 @@ it("waits for room in the queue of the scan worker", async () => {
   expect([await client.ask("KEYS", "?"), refusals]).toEqual(["*1\r\n$1\r\na\r\n", 2]);
 });
 
-it("finds rare keys across pages without a match, and examines only COUNT keys for each", async () => {
+it("KEYS and SCAN find rare matches among 3,500 keys, and each SCAN page examines only COUNT keys", async () => {
   const { client } = await start();
   const keys = Array.from({ length: 3_500 }, (_, at) => `k${String(at).padStart(4, "0")}`);
   await client.ask("MSET", ...keys.flatMap((key) => [key, "1"]));

@@ -1,4 +1,4 @@
-/** What the table of commands says of rights is what a node does. */
+/** A node enforces the permissions that the command table declares. */
 
 import { connect } from "node:net";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -54,7 +54,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.close(0));
 
-it("says in one line which keys are allowed, whatever their letters", async () => {
+it("names the token's allowed prefix in a one-line NOPERM error, even if the prefix is not ASCII", async () => {
   const service = new MemoryService();
   const setting = async (name: string, value: object): Promise<unknown> =>
     await service.write({ operation: { kind: "setting", name, value: JSON.stringify(value) } });
@@ -93,10 +93,13 @@ function suffices(holder: Permission | "both", needs: readonly Permission[]): bo
   return needs.every((need) => may.some((one) => one === need || included[one]?.includes(need)));
 }
 
-it.each(TABLE)("$name needs $needs", async ({ name, keys: [first], needs }) => {
-  const line = [name, first > 0 ? "a" : (WHOLE[name] ?? ""), ARGUMENTS[name] ?? ""].join(" ").trim();
-  for (const holder of ["read", "increment", "count", "write", "operate", "both"] as const) {
-    const said = await answered(`AUTH ${holder}\r\n${line}\r\n`);
-    expect([holder, said.includes("-NOPERM")], said).toEqual([holder, !suffices(holder, needs)]);
-  }
-});
+it.each(TABLE)(
+  "the command $name requires exactly the permissions $needs",
+  async ({ name, keys: [first], needs }) => {
+    const line = [name, first > 0 ? "a" : (WHOLE[name] ?? ""), ARGUMENTS[name] ?? ""].join(" ").trim();
+    for (const holder of ["read", "increment", "count", "write", "operate", "both"] as const) {
+      const said = await answered(`AUTH ${holder}\r\n${line}\r\n`);
+      expect([holder, said.includes("-NOPERM")], said).toEqual([holder, !suffices(holder, needs)]);
+    }
+  },
+);

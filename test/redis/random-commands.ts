@@ -1,4 +1,4 @@
-/** Random commands on a few keys, right and wrong ones. */
+/** Random valid and invalid commands on a few keys. */
 
 import type { Prng } from "../../src/base/index.ts";
 

@@ -1,4 +1,4 @@
-/** A Redis of the machine, for comparison. */
+/** Starts the installed redis-server, for comparison. */
 
 import { spawn } from "node:child_process";
 import { freePorts, RedisConnection } from "../../chaos/index.ts";

@@ -13,7 +13,7 @@ const LARGE_SET = `SET s ${"x".repeat(4_097)}`;
 const lines = (...commands: readonly string[]) => commands.map((command) => `${command}\r\n`).join("");
 
 describe("the Redis port", () => {
-  it("says which values are stored", async () => {
+  it("explains what it can store when it refuses a list, a sorted set or an oversized string", async () => {
     const {
       server: { port },
     } = await serveRestricted({ anonymous: EVERYTHING });
@@ -41,7 +41,7 @@ describe("the Redis port", () => {
     ]);
   });
 
-  it("counts refusals by kind and command, but no probes and no missing scripts", async () => {
+  it("counts refused commands by kind and name, but ignores clients' feature probes and NOSCRIPT", async () => {
     const {
       server: { port },
       service,
@@ -90,7 +90,7 @@ describe("the Redis port", () => {
     expect(info).toMatch(/cmdstat_mset:calls=2,.*,rejected_calls=1,failed_calls=1\r\n/);
   });
 
-  it("does not count the commands of a client that has not authenticated", async () => {
+  it("leaves the commands of an unauthenticated client out of the refusal statistics", async () => {
     const {
       server: { port },
       service,
@@ -100,7 +100,7 @@ describe("the Redis port", () => {
   });
 });
 
-it("errors are matched to their commands across partial flushes, and are not found inside strings", () => {
+it("attributes error replies to their commands across partial writes, and ignores error text in bulk strings", () => {
   const found: string[] = [];
   const tracker = new ErrorTracker((command, message) => found.push(`${command}: ${message}`));
   for (const name of ["echo", "incr", "incr", "exec", "get"]) tracker.queued(name);
@@ -111,7 +111,7 @@ it("errors are matched to their commands across partial flushes, and are not fou
 
 const ZADD = { kind: "unsupported_command", command: "zadd", count: 3, ageMs: 0, client: "shop" } as const;
 
-it("the log gets at most one line a minute", () => {
+it("logs refused commands in at most one line a minute", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const logged: string[] = [];
@@ -124,7 +124,7 @@ it("the log gets at most one line a minute", () => {
   expect(refusals.list()).toMatchObject([{ count: 9 }]);
 });
 
-it("doctor names recent refusals with the client and the consequence", () => {
+it("the doctor command warns about recently refused commands and names the client, but ignores old refusals", () => {
   const findings = (ageMs: number) =>
     redisFindings({ status: { id: "n1", redisRefusals: [{ ...ZADD, ageMs }] } } as unknown as RespondingNode);
   expect(findings(2_000)).toMatchObject([

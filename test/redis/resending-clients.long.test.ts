@@ -129,11 +129,14 @@ afterAll(async () => {
   for (const cleanup of cleanups.toReversed()) await cleanup();
 });
 
-it.for(CLIENTS)("$key fails over, and counts twice: $resends", async ({ key, needs, resends }, context) => {
-  if (needs !== undefined) requires(context, needs);
-  const value = await until(() => outputs.get(key)?.[2], `${key} has failed over`);
-  // A client that times out before the kill resends more than once.
-  expect([outputs.get(key)?.[1], Math.min(Number(value), 2)]).toEqual(
-    resends ? ["counted", 2] : ["failed", 1],
-  );
-});
+it.for(CLIENTS)(
+  "$key fails over after a lost INCR reply, and resends the INCR only as documented (resends: $resends)",
+  async ({ key, needs, resends }, context) => {
+    if (needs !== undefined) requires(context, needs);
+    const value = await until(() => outputs.get(key)?.[2], `${key} has failed over`);
+    // A client that times out before the kill resends more than once.
+    expect([outputs.get(key)?.[1], Math.min(Number(value), 2)]).toEqual(
+      resends ? ["counted", 2] : ["failed", 1],
+    );
+  },
+);

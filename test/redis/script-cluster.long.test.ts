@@ -48,7 +48,7 @@ function repeat(clients: readonly RedisConnection[], request: readonly string[])
   return { advance, stop };
 }
 
-it("runs and flushes a script at every node, wherever it was loaded", LONG, async () => {
+it("SCRIPT LOAD and SCRIPT FLUSH on one node take effect on every node", LONG, async () => {
   const [first, last] = [connect("n1"), connect("n3")];
   const clients = [first, connect("n2"), last];
   expect(await first.ask("SCRIPT", "LOAD", "return (")).toMatch(/^-ERR Error compiling script/);
@@ -74,7 +74,7 @@ it("does not let plain increments starve a script", LONG, async () => {
   expect(await client.ask("INCRBY", "hot", "0")).toBe(`:${length + 20}\r\n`);
 });
 
-it("keeps the random numbers of a script that restarts for an undeclared key", LONG, async () => {
+it("does not bias math.random when a script is rerun because it uses an undeclared key", LONG, async () => {
   const { follower } = await findRoles(cluster);
   const sample = "if math.random() < 0.1 then redis.call('INCRBY', KEYS[1]..':n', 10) end";
   const counts = Array.from({ length: 30 }, async () => {

@@ -55,13 +55,16 @@ it.for([
   ["SCRIPT EXISTS", "ERR wrong number of arguments for 'script|exists' command"],
   ["SCRIPT FLUSH NOW", "ERR SCRIPT FLUSH only support SYNC|ASYNC option"],
   ["SCRIPT KILL", "NOTBUSY No scripts in execution right now."],
-])("refuses %s without a job", async ([line = "", message]) => {
-  const { client, jobs } = await start();
-  expect(await client.ask(...line.split(" "))).toBe(`-${message}\r\n`);
-  expect(jobs).toEqual([]);
-});
+])(
+  "refuses %s with Redis's error, without sending a script job to the leader",
+  async ([line = "", message]) => {
+    const { client, jobs } = await start();
+    expect(await client.ask(...line.split(" "))).toBe(`-${message}\r\n`);
+    expect(jobs).toEqual([]);
+  },
+);
 
-it("names the caller of a job, and marks the job as read-only if no call may write", async () => {
+it("labels a script job with its client, and marks the job read-only if none of its scripts may write", async () => {
   const { service, pipeline, jobs } = await start();
   const [writing, reading] = [
     ["EVAL", TEXT, "0"],
@@ -80,13 +83,13 @@ it("names the caller of a job, and marks the job as read-only if no call may wri
 });
 
 describe("pipelined scripts", () => {
-  it("keep their seeds when they move to a later job", async () => {
+  it("keep their random seeds when they are resubmitted in a later job", async () => {
     const { pipeline, jobs } = await start(() => 2);
     await pipeline(...calls(5));
     expect(jobs.map(({ seed }) => seed - (jobs[0]?.seed ?? 0))).toEqual([0, 2, 4]);
   });
 
-  it("become one job, in which EVALSHA sees only the scripts before it", async () => {
+  it("are sent to the leader as one job, in which EVALSHA finds only scripts from earlier commands", async () => {
     const { pipeline, jobs } = await start();
     const replies = await pipeline(
       ["EVALSHA", SHA, "0", "early"],
@@ -98,13 +101,13 @@ describe("pipelined scripts", () => {
     expect(jobs[0]?.calls.map(({ isReadOnly }) => isReadOnly)).toEqual([undefined, true]);
   });
 
-  it("are divided into jobs of limited size", async () => {
+  it("are sent to the leader in jobs of at most 256 scripts", async () => {
     const { pipeline, jobs } = await start();
     expect(await pipeline(...calls(600))).toEqual(echoes(600));
     expect(Math.max(...jobs.map((job) => job.calls.length))).toBe(256);
   });
 
-  it("are submitted again as far as the response does not cover them", async () => {
+  it("are resubmitted from the first script that the leader did not run", async () => {
     const { pipeline, jobs } = await start(() => 2);
     expect(await pipeline(...calls(5))).toEqual(echoes(5));
     expect(jobs.map(({ keys }) => keys[0])).toEqual(["k0", "k2", "k4"]);
@@ -143,7 +146,7 @@ describe("the script cache", () => {
     ]);
   });
 
-  it("is not consulted for every call", async () => {
+  it("stores a repeated script once, and needs no lookup for a later EVALSHA", async () => {
     const { client, service } = await start();
     const [find, store] = [vi.spyOn(service, "findScripts"), vi.spyOn(service, "storeScripts")];
     for (const command of ["EVAL", "EVAL", "EVALSHA"])
@@ -168,7 +171,7 @@ describe("the script cache", () => {
 });
 
 describe("built-in scripts", () => {
-  it("cannot write in the read-only form", async () => {
+  it("are refused under EVALSHA_RO if they write", async () => {
     const { pipeline } = await start();
     expect(await pipeline(["EVALSHA_RO", ADD, "1", "a", "1", "60"], ["EVALSHA_RO", GET, "1", "a"])).toEqual([
       "-ERR Write commands are not allowed from read-only scripts.\r\n",
@@ -198,7 +201,7 @@ describe("built-in scripts", () => {
   });
 });
 
-it("passes on the client's permissions, and does not load keys that it may not access", async () => {
+it("sends the client's permissions with a script job, and leaves out the keys that the client may not access", async () => {
   const { pipeline, service, jobs } = await start();
   await setSetting(service, "token:shop", { hash: hashOfToken("shop"), may: { count: ["shop:"] } });
   await setSetting(service, "access", { may: {} });

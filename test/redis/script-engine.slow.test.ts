@@ -54,7 +54,7 @@ function stopClock(): void {
   onTestFinished(() => spy.mockRestore());
 }
 
-it("returns the net effects with absolute expiries, and keeps the writes before an error", async () => {
+it("returns the net writes of scripts with absolute expiry times, including writes made before a script error", async () => {
   stopClock();
   const { changes, jobs } = await run([
     job([INCR, "redis.call('set', 'b', 1, 'px', 50) redis.call('incr', 'b') error('no')"]),
@@ -73,7 +73,7 @@ it("returns the net effects with absolute expiries, and keeps the writes before 
   ]);
 });
 
-it("deletes a counter before it creates it again, and limits an expiry to what the log can hold", async () => {
+it("turns a script's DEL and SET of one key into a delete and a set, and caps the expiry at the log's maximum", async () => {
   const { changes } = await run([job(["redis.call('del', 'a', 'b') redis.call('set', 'a', 5, 'px', 4e15)"])]);
   expect(changes).toEqual([
     { kind: "delete", key: "a" },
@@ -81,7 +81,7 @@ it("deletes a counter before it creates it again, and limits an expiry to what t
   ]);
 });
 
-it("undoes a job that uses undeclared keys, and collects them all, even under pcall", async () => {
+it("rolls back scripts that use undeclared keys, and reports all keys that they need, even under pcall", async () => {
   stopClock();
   const { changes, jobs } = await run([
     job([INCR]),
@@ -91,7 +91,7 @@ it("undoes a job that uses undeclared keys, and collects them all, even under pc
   expect(changes).toMatchObject([{ key: "a", value: 6n }]);
 });
 
-it("predicts the keys of the jobs after a missing key, and undoes those jobs too", async () => {
+it("rolls back the scripts after one that uses an undeclared key, and reports the keys that each needs", async () => {
   stopClock();
   const order = job(["redis.call('set', 'item:' .. redis.call('incr', 'a'), 1)"]);
   const { changes, jobs } = await run([order, job([INCR]), order]);
@@ -101,7 +101,7 @@ it("predicts the keys of the jobs after a missing key, and undoes those jobs too
   expect(changes).toEqual([]);
 });
 
-it("gives a call the same random numbers in each run, and in any job", async () => {
+it("gives a script the same random numbers for the same seed, whichever batch it runs in", async () => {
   stopClock();
   const draw = async (calls: number, seed: number) => {
     const requests = [job(Array.from({ length: calls }, () => "return math.random(1e9)"))];
@@ -159,7 +159,7 @@ it("keeps working when many different scripts have filled its cache", async () =
   for (let n = 0; n < 80; n++) expect(await reply(`return ${n} --${"x".repeat(60_000)}`)).toBe(`:${n}\r\n`);
 });
 
-it("does not count a pause against the time budget", async () => {
+it("does not count time in which the thread is suspended against a script's CPU budget", async () => {
   const cpuUsage = process.threadCpuUsage.bind(process);
   let calls = 0;
   const spy = vi.spyOn(process, "threadCpuUsage").mockImplementation((before) => {
@@ -172,7 +172,7 @@ it("does not count a pause against the time budget", async () => {
   expect(calls).toBeGreaterThan(3);
 });
 
-it("enforces the time budget on a Node.js that cannot measure a thread", async () => {
+it("enforces a script's time budget on a Node.js without process.threadCpuUsage", async () => {
   const measure = Object.getOwnPropertyDescriptor(process, "threadCpuUsage");
   Reflect.deleteProperty(process, "threadCpuUsage");
   onTestFinished(() => void Object.defineProperty(process, "threadCpuUsage", measure ?? {}));
@@ -180,14 +180,14 @@ it("enforces the time budget on a Node.js that cannot measure a thread", async (
   expect(await reply("string.find(string.rep('a', 300), string.rep('a-', 30) .. 'b')")).toMatch(/250 ms/);
 });
 
-it("draws random numbers between limits beyond 32 bits", async () => {
+it("math.random stays within bounds that exceed 32 bits", async () => {
   const source = `local seen = {}
     for _ = 1, 200 do seen[math.random(2^40, 2^40 + 2) - 2^40] = 1 end
     return {seen[-1] or 0, seen[0], seen[1], seen[2], seen[3] or 0}`;
   expect(await reply(source)).toBe("*5\r\n:0\r\n:1\r\n:1\r\n:1\r\n:0\r\n");
 });
 
-it("uses the lowest 32 bits of a seed, so that timestamps are different seeds", async () => {
+it("math.randomseed uses the lowest 32 bits of a large seed, so that timestamps give different numbers", async () => {
   const draw = (seed: string) => reply(`math.randomseed(${seed}) return math.random(1e9)`);
   expect(await draw("2^40 + 1")).toBe(await draw("1"));
   expect(await draw("2^40 + 2")).not.toBe(await draw("1"));
@@ -209,7 +209,7 @@ it("lets no state leak to the next script", async () => {
   expect(replies[4]).not.toBe(replies[6]);
 });
 
-it("runs in a thread, which starts again after it has died", async () => {
+it("fails the running script when the Lua thread dies, and starts a new thread for the next script", async () => {
   const engine = new ThreadedScriptEngine();
   onTestFinished(() => engine.close());
   const interrupted = run([job([INCR]), job([INCR])], engine);
@@ -220,7 +220,7 @@ it("runs in a thread, which starts again after it has died", async () => {
   expect(response((await run([job([INCR])], engine)).jobs[0])).toEqual({ replies: [":6\r\n"] });
 });
 
-it("stops a slow library function in a thread that has run scripts before", async () => {
+it("stops a slow string.find at the time budget in a reused Lua thread, and runs the next script", async () => {
   const engine = new ThreadedScriptEngine();
   onTestFinished(() => engine.close());
   const replies = [];

@@ -95,7 +95,7 @@ it("packs and unpacks integers of every size as Redis does", async () => {
   await expectSameReplies(scripts.map(exactly), 2);
 });
 
-it("mixes long integers with other fields, and refuses wrong layouts, as Redis does", async () => {
+it("struct.pack and struct.unpack handle mixed 64-bit layouts and invalid formats as Redis does", async () => {
   const calls = `
     struct.pack('!b l s L c2 >T c0 x f !2 b d i8', 1, -2^40, 'ab', 2^41, 'cde', 2^42, 12, 0.5, 2, 0.1, -2^43)
     struct.unpack('!b l s >Lc0 x f Bc0 d c2 i8', struct.pack('!b l s >Lc0 x f B d c2 i8', 1, -2^40, 'ab', 3, 'cde', 0.5, 0, 0.1, 'fg', -2^43))

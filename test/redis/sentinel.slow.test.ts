@@ -55,7 +55,7 @@ it.each([
   ["n1", ["pod-1.peers", "4300"]],
   ["n2", ["fd00::2", "6379"]],
   ["n3", ["10.0.0.3", "4300"]],
-])("names the leader %s by the address that clients can reach", async (leader, [ip, port]) => {
+])("reports the leader %s as master, with an address that clients can reach", async (leader, [ip, port]) => {
   const { sentinel } = await start(leader);
   expect(await sentinel("get-master-addr-by-name", "raftally")).toEqual([ip, port]);
   const master = await sentinel("MASTER", "raftally");
@@ -63,7 +63,7 @@ it.each([
   expect(await sentinel("MASTERS")).toEqual([master]);
 });
 
-it("names itself if the leader has no Redis port, and lists only the other nodes that have one", async () => {
+it("reports the local node as master if the leader has no Redis port, and lists only sentinels that have a port", async () => {
   const { node, sentinel } = await start("n2");
   node.reports.set("n2", {});
   expect(await sentinel("get-master-addr-by-name", "raftally")).toEqual(["pod-1.peers", "4300"]);
@@ -71,14 +71,14 @@ it("names itself if the leader has no Redis port, and lists only the other nodes
   expect(await sentinel("REPLICAS", "raftally")).toEqual([]);
 });
 
-it("knows only one master", async () => {
+it("knows no master name but raftally, and refuses SENTINEL FAILOVER", async () => {
   const { sentinel } = await start("n1");
   expect(await sentinel("get-master-addr-by-name", "mymaster")).toBeNull();
   await expect(sentinel("MASTER", "mymaster")).rejects.toThrow(/^ERR No such master/);
   await expect(sentinel("FAILOVER", "raftally")).rejects.toThrow(/^ERR unknown subcommand/);
 });
 
-it("publishes a switch only once the node that it named is unreachable", async () => {
+it("publishes +switch-master after a leader change only once the former leader is unreachable", async () => {
   const { node, port } = await start("n3");
   const client = new RedisConnection(port);
   await client.ask("SUBSCRIBE", "+switch-master");
@@ -92,7 +92,7 @@ it("publishes a switch only once the node that it named is unreachable", async (
   expect(await client.reply()).toContain("\r\nraftally 10.0.0.3 4300 pod-1.peers 4300\r\n");
 });
 
-it("publishes a switch from a sick node only once that node has no unanswered writes", async () => {
+it("publishes +switch-master away from an unhealthy node only once that node has no unanswered writes", async () => {
   const { node, port } = await start("n3");
   const client = new RedisConnection(port);
   await client.ask("SUBSCRIBE", "+switch-master");
@@ -106,7 +106,7 @@ it("publishes a switch from a sick node only once that node has no unanswered wr
   expect(await client.reply()).toContain("\r\nraftally 10.0.0.3 4300 pod-1.peers 4300\r\n");
 });
 
-it("disconnects the clients of an evacuated node, keeps its subscribers, and accepts new connections", async () => {
+it("a drained unhealthy node disconnects its clients, keeps its subscribers, and accepts new connections", async () => {
   const { node, port } = await start("n3");
   const client = new RedisConnection(port);
   const subscriber = new RedisConnection(port);
@@ -118,7 +118,7 @@ it("disconnects the clients of an evacuated node, keeps its subscribers, and acc
   expect(await new RedisConnection(port).ask("PING")).toBe("+PONG\r\n");
 });
 
-it("publishes a switch to a client that subscribed while the leader was already unreachable", async () => {
+it("publishes +sdown to a client that subscribed while the old leader was already unreachable", async () => {
   const { node, port } = await start("n3");
   node.reports.delete("n3");
   const client = new RedisConnection(port);
@@ -127,7 +127,7 @@ it("publishes a switch to a client that subscribed while the leader was already 
   expect(await client.reply()).toContain("\r\n+sdown\r\n");
 });
 
-it("needs a token, and works with one over TLS", async () => {
+it("refuses SENTINEL without a token, and serves an authenticated Sentinel client over TLS", async () => {
   const authority = new Authority();
   const { server, service } = await serveRestricted({
     tls: { certificate: { ...authority.issue(), expiresMs: 0 }, only: false },

@@ -1,4 +1,4 @@
-/** The port over a counter in memory, with real time. */
+/** A Redis port over an in-memory service, with the real clock. */
 
 import { expect } from "vitest";
 import { Authenticator } from "../../src/node/access/index.ts";

@@ -11,7 +11,7 @@ async function serveOverloaded(shedding = shedCallers([LOOPBACK])): Promise<numb
 }
 
 describe("the Redis port of an overloaded node", () => {
-  it("refuses lone commands without a change, and still answers PING and INFO", async () => {
+  it("refuses unpipelined writes with OVERLOADED, and still answers PING and INFO", async () => {
     const port = await serveOverloaded();
     const client = new RedisConnection(port);
     expect(await client.ask("INCR", "a")).toMatch(/^-OVERLOADED /);
@@ -21,7 +21,7 @@ describe("the Redis port of an overloaded node", () => {
     expect(await exchange(port, "INCR a\r\nINCR a\r\n")).toBe(":1\r\n:2\r\n");
   });
 
-  it("lets a rate limiter give its counter a TTL", async () => {
+  it("still accepts EXPIRE, so that a rate limiter's counter gets its TTL", async () => {
     const port = await serveOverloaded();
     await exchange(port, "INCR a\r\nINCR a\r\n");
     expect(await new RedisConnection(port).ask("EXPIRE", "a", "60")).toBe(":1\r\n");

@@ -27,7 +27,7 @@ async function start() {
   return { service, client, ask, http };
 }
 
-it("adds floats as decimals, and stores a whole sum as a counter", async () => {
+it("INCRBYFLOAT adds in exact decimals, and stores an integer result as a counter", async () => {
   const { ask, service } = await start();
   await ask("INCRBYFLOAT f 0.1");
   expect(await ask("INCRBYFLOAT f 0.2")).toBe("$3\r\n0.3\r\n");
@@ -36,7 +36,7 @@ it("adds floats as decimals, and stores a whole sum as a counter", async () => {
   expect(await ask("INCR f")).toBe(":3\r\n");
 });
 
-it("stores 4 KiB, and refuses more without a change", async () => {
+it("stores a string or hash of 4 KiB, and refuses a write that would make it larger", async () => {
   const { ask } = await start();
   expect(await ask(`SET s ${FULL}`)).toBe("+OK\r\n");
   expect(await ask(`SET s ${FULL}x`)).toMatch(TOO_LARGE);
@@ -46,7 +46,7 @@ it("stores 4 KiB, and refuses more without a change", async () => {
   expect(await ask("HLEN h")).toBe(":1\r\n");
 });
 
-it("keeps a counter with IDs an integer, also in a script", async () => {
+it("refuses with WRONGTYPE to turn a counter that has deduplication IDs into a string, even in a script", async () => {
   const { ask, client, http } = await start();
   await http("POST", "/v1/counters/n/increment", { once: "a" });
   for (const line of ["SET n text", "GETSET n text", "MSET n text", "INCRBYFLOAT n 0.5"])
@@ -83,7 +83,7 @@ it("hides strings and hashes from the HTTP API, except for a delete", async () =
   expect(await ask("EXISTS k:h")).toBe(":0\r\n");
 });
 
-it("limits the values that one command writes or reads, but not those of a pipeline", async () => {
+it("limits the amount of data that one command writes or reads, but not the total of a pipeline", async () => {
   const { ask, client } = await start();
   const keys = Array.from({ length: 1_001 }, (_, at) => `k${at}`);
   const pairs = (count: number) => keys.slice(0, count).flatMap((key) => [key, FULL]);
@@ -122,7 +122,7 @@ it("aborts a transaction whose watched hash a script has changed and changed bac
   expect([await ask("EXEC"), await ask("HGET h f")]).toEqual(["*-1\r\n", "$1\r\n1\r\n"]);
 });
 
-it("refuses only the new commands of a pipeline until the cluster is upgraded", async () => {
+it("refuses HSET with UPGRADEPENDING before the cluster upgrade, and runs the pipeline's counter commands", async () => {
   const { client, service } = await start();
   service.about = { clusterVersion: 4, upgradeAwaits: ["n2" as never] };
   client.send(["SET", "n", "1"], ["HSET", "h", "f", "1"], ["INCR", "n"]);
@@ -130,7 +130,7 @@ it("refuses only the new commands of a pipeline until the cluster is upgraded", 
   expect(replies).toEqual(["+OK\r\n", expect.stringMatching(/^-UPGRADEPENDING /), ":2\r\n"]);
 });
 
-it("refuses a script's new commands until the cluster is upgraded", async () => {
+it("refuses a script's write of a string with UPGRADEPENDING before the cluster upgrade", async () => {
   const sources = { a: "redis.call('INCR', 'n') return redis.call('SET', 'n', 'text')" };
   const request = encodeJob({ sources, calls: [{ sha: "a", keys: [], args: [] }], protocol: 2, database: 0 });
   const groups = [{ counters: [{ key: "n", value: 0n, revision: 0 }], requests: [request], seeds: [1] }];

@@ -1,4 +1,4 @@
-/** Redis clients with TLS, on the port of those without. */
+/** TLS and plaintext Redis clients share one port. */
 
 import { once } from "node:events";
 import { connect } from "node:net";
@@ -34,7 +34,7 @@ function plainClient({ port }: RedisServer): RedisConnection {
   return client;
 }
 
-it("answers redis:// and rediss:// on one port, and goes on when the certificate changes", async () => {
+it("serves redis:// and rediss:// on one port, and keeps connections open when the certificate is renewed", async () => {
   const server = await serve();
   const client = secureClient(server);
   expect(await client.incr("a")).toBe(1);
@@ -45,14 +45,14 @@ it("answers redis:// and rediss:// on one port, and goes on when the certificate
   expect(server.use().connections).toBe(3);
 });
 
-it("refuses clients without TLS if it is told to", async () => {
+it("refuses plaintext clients in TLS-only mode", async () => {
   const server = await serve(true);
   const refusal = "-ERR This node accepts only TLS connections: use rediss://\r\n";
   expect(await plainClient(server).ask("INCR", "a")).toBe(refusal);
   expect(await secureClient(server).incr("a")).toBe(1);
 });
 
-it("lets a pool open connections before it needs them, and ends them when it closes", async () => {
+it("closes unused plaintext and TLS connections at shutdown", async () => {
   const server = await serve();
   const silent = connect(server.port, "127.0.0.1");
   await once(silent, "connect");
@@ -63,7 +63,7 @@ it("lets a pool open connections before it needs them, and ends them when it clo
   await Promise.all(closed);
 });
 
-it("says that a follower does not trust the certificate of its leader", async () => {
+it("a follower that does not trust the leader's certificate replies CLUSTERDOWN with the reason", async () => {
   const tls = { certificate: { ...AUTHORITY.issue(), expiresMs: 0 }, only: false };
   const leader = await serveApi(makeBench().api, { host: "127.0.0.1", port: 0, tls });
   onTestFinished(() => leader.close(0));

@@ -30,8 +30,8 @@ const CONVERSATIONS: readonly string[] = [
 describe.each([
   ["without a rate limit", {}],
   ["with a rate limit", { rateLimit: GENEROUS_RATE_LIMIT }],
-])("%s", (_, options) => {
-  it("answers as Redis with a password does", async (context) => {
+])("a port that requires authentication, %s", (_, options) => {
+  it("replies as Redis with requirepass does", async (context) => {
     requires(context, "redis-server");
     const directory = mkdtempSync(join(tmpdir(), "raftally-"));
     const redis = await startRedis(directory, ["--requirepass", "writer"]);
@@ -54,7 +54,7 @@ describe.each([
   });
 });
 
-it("refuses every command but AUTH, HELLO, RESET and QUIT", async () => {
+it("refuses every command but AUTH, HELLO, RESET and QUIT with NOAUTH before authentication", async () => {
   const { connect } = await serveRestricted();
   const client = connect();
   for (const { name, arity } of Object.values(COMMANDS).flat()) {
@@ -64,7 +64,7 @@ it("refuses every command but AUTH, HELLO, RESET and QUIT", async () => {
   }
 });
 
-it("does not restrict anonymous clients that have a permission", async () => {
+it("serves anonymous clients while they have any permission, and replies NOAUTH once it is withdrawn", async () => {
   const { service, server, connect } = await serveRestricted({ anonymous: { read: [""] } });
   expect(await connect().ask("PING")).toBe("+PONG\r\n");
   expect(await exchange(server.port, encode(MGET))).toMatch(/^\*10\r\n/);
@@ -93,7 +93,7 @@ describe("the AUTH timeout", () => {
     ["without TLS", {}],
     ["with TLS", { tls }],
   ])("on a port %s", (_, options) => {
-    it("closes silent, busy and reset connections, and keeps authenticated ones", async () => {
+    it("closes connections that stay silent, keep failing AUTH or were RESET, and keeps authenticated connections", async () => {
       const { connect } = await serveRestricted({ authTimeoutMs, ...options });
       const [authenticated, reset] = [connect(), connect()];
       for (const client of [authenticated, reset]) await client.ask("AUTH", "writer");
@@ -140,7 +140,7 @@ describe("a transaction without writes", () => {
     expect(await lastIndex()).toBe(before);
   });
 
-  it("still reads, and still fails if a watched counter has changed", async () => {
+  it("returns its reads, and is aborted if a watched counter has changed", async () => {
     const { connect } = await serveRestricted();
     const [reader, writer] = [connect(), connect()];
     await reader.ask("AUTH", "reader");
