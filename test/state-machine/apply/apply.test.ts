@@ -48,13 +48,13 @@ function calls(table: CountingTable, items: Item[]): string[] {
   return table.calls;
 }
 
-describe("an entry", () => {
+describe("applying a log entry", () => {
   it("writes each counter once, however many commands change it", () => {
     const items = [item(add("a")), item(set("b", 5n)), item(add("a", 2n)), item(batch(add("b"), add("a")))];
     expect(calls(new CountingTable(), items)).toEqual(["put a=4", "put b=6"]);
   });
 
-  it("writes no counter that it leaves as it was", () => {
+  it("writes no counter row if all commands are no-ops or refused", () => {
     const table = new CountingTable();
     apply(table, set("a", 5n));
     const refused = batch(add("a"), remove("a"), set("b", 1n), set("a", 1n, 99));
@@ -62,21 +62,21 @@ describe("an entry", () => {
     expect(calls(table, items)).toEqual([]);
   });
 
-  it("leaves nothing of a counter that comes and goes within it but its revisions, and says that it went", () => {
+  it("records only a deletion for a counter that the entry creates and deletes", () => {
     const table = new CountingTable();
     expect(calls(table, [item(add("a", 1n, { once: "m" })), item(remove("a"))])).toEqual(["delete a"]);
     expect(table.totals()).toMatchObject({ revision: 2, counters: 0, digest: 0 });
     expect(table.hasId("a", "m")).toBe(false);
   });
 
-  it("writes a session once, however often it is used", () => {
+  it("writes a client session once, however many commands use it", () => {
     const table = new CountingTable();
     apply(table, OPEN);
     const items = [1, 2, 3].map((seq) => item(add("a"), place(1, seq, 1)));
     expect(calls(table, items)).toEqual(["put a=3", "session 1"]);
   });
 
-  it("replaces a counter and its members that are deleted and made anew", () => {
+  it("replaces the value and the deduplication IDs of a counter that the entry deletes and recreates", () => {
     const table = new CountingTable();
     apply(table, add("a", 1n, { once: "old" }));
     applyPayload(
@@ -89,7 +89,7 @@ describe("an entry", () => {
     expect(table.totals()).toMatchObject({ counters: 1, digest: table.digestOfRows() });
   });
 
-  it("lets log time pass even if it holds nothing", () => {
+  it("advances the log time even if the entry has no commands", () => {
     const table = new MemoryTable();
     expect(applyPayload(table, { elapsed: 7, items: [] }, SMALL)).toEqual([]);
     applyPayload(table, { elapsed: 5, items: [] }, SMALL);
@@ -97,7 +97,7 @@ describe("an entry", () => {
   });
 });
 
-describe("more expiries at once than one entry clears away", () => {
+describe("when more rows expire than one log entry removes", () => {
   /** The values that the commands of one entry lead to; undefined for one that is refused. */
   function applyAt(table: MemoryTable, time: number, ...operations: Operation[]): readonly unknown[] {
     const items = operations.map((one) => item(one));
@@ -117,7 +117,7 @@ describe("more expiries at once than one entry clears away", () => {
     return table;
   }
 
-  it("lose no count after a refused batch that found one of them", () => {
+  it("no increment is lost after a refused batch has touched an expired counter", () => {
     const calls = (): Operation => add("calls", 1n, { max: 5n });
     const table = crowded(add("calls", 1n, { expiry: { at: 2_001 } }));
     const refused = batch(add("calls", 1n, { max: 5n }), add("full", 1n, { max: 0n }));
@@ -125,7 +125,7 @@ describe("more expiries at once than one entry clears away", () => {
     expect([2_002, 2_003, 2_004].flatMap((time) => applyAt(table, time, calls()))).toEqual([2n, 3n, 4n]);
   });
 
-  it("do not let an expired hold pass for an active one", () => {
+  it("a hold that reuses the ID of an expired hold counts as new, and lasts until its own expiry", () => {
     const expiry = { afterMs: 900, holds: true } as const;
     const seat = (): Operation => add("seats", -2n, { once: "order-1", min: -2n, expiry });
     const table = crowded(add("seats", -2n, { once: "order-1", expiry: { at: 2_001, holds: true } }));

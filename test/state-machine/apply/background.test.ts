@@ -74,21 +74,21 @@ describe.each([
   ["outcomes", 5],
   ["sessions", 20],
 ] as const)("100 %s that are due together", (kind, entries) => {
-  it(`take ${entries} entries with a budget of 100`, () => {
+  it(`take ${entries} log entries to remove with a cleanup budget of 100`, () => {
     expect(withBacklog(kind).drain(100)).toBe(entries);
   });
 
-  it("are removed faster than commands add them, two for one, even without a budget", () => {
+  it("are removed twice as fast as commands add new rows, even with a cleanup budget of 0", () => {
     const more = (entry: number) => times(10, (at) => KINDS[kind](`new${entry}:${at}`, 2 * MIDNIGHT));
     expect(withBacklog(kind).drain(0, more)).toBeOneOf([5, 6]);
   });
 });
 
-it("shares one budget among all kinds", () => {
+it("shares one cleanup budget among expired holds, counters, idempotency keys and sessions", () => {
   expect(withBacklog("holds", "counters", "outcomes", "sessions").drain(100)).toBe(95);
 });
 
-it("releases holds before the commands, and before counters that expired earlier", () => {
+it("releases expired holds before it runs an entry's commands, and before it removes expired counters", () => {
   const state = withBacklog("counters");
   state.apply(
     MIDNIGHT,
@@ -105,25 +105,28 @@ it("releases holds before the commands, and before counters that expired earlier
 it.each([
   [900, ["counters"]],
   [1_010, []],
-])("takes the IDs of a deleted counter from a budget of %i", (budget, backlog) => {
-  const state = new State();
-  state.apply(
-    1,
-    0,
-    times(100, (at) => item(add("a", 1n, { once: `${at}` }))),
-  );
-  state.apply(1, budget, [item(remove("a"))]);
-  expect(state.backlog).toEqual(backlog);
-});
+])(
+  "charges the removal of a deleted counter's 100 deduplication IDs to a cleanup budget of %i",
+  (budget, backlog) => {
+    const state = new State();
+    state.apply(
+      1,
+      0,
+      times(100, (at) => item(add("a", 1n, { once: `${at}` }))),
+    );
+    state.apply(1, budget, [item(remove("a"))]);
+    expect(state.backlog).toEqual(backlog);
+  },
+);
 
-it("reports the next deadline before it passes", () => {
+it("reports the next expiry time, and no backlog, while nothing has expired", () => {
   const state = new State();
   state.apply(1, 0, [KINDS.holds("order", MIDNIGHT)]);
   expect(findBackground(state.table, LIMITS)).toEqual({ nextDue: MIDNIGHT, backlog: undefined });
 });
 
 it.each([0, 1, 2, 3])(
-  "removes counters in the order of their keys after an upgrade, %i steps into a flush",
+  "removes expired counters in key order after an upgrade, %i steps into a flush",
   (steps) => {
     const disk = new MemoryDisk();
     const table = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });

@@ -106,7 +106,7 @@ function pairAfter(...operations: readonly Operation[]): Pair {
   return pair;
 }
 
-it("a reset does not reach the next window", () => {
+it("a subject's reset does not raise its limit in the next window when cleanup lags", () => {
   const pair = pairAfter(putPolicy("p", { max: 1n, windowMs: 50 }), CALL, resetSubject("p", "x"));
   pair.advanceTo(START_MS + 50);
   pair.send(CALL);
@@ -114,7 +114,7 @@ it("a reset does not reach the next window", () => {
   expect(firstVerdict(pair.send(CALL)).isExceeded).toBe(true);
 });
 
-describe("a scheduled change whose timer waits", () => {
+describe("a scheduled plan change whose timer is delayed by a backlog", () => {
   const from = START_MS + DAY_MS;
   const setup = [
     putPolicy("p", { max: 1n, unit: "month" }),
@@ -133,7 +133,7 @@ describe("a scheduled change whose timer waits", () => {
     expect([capacity, resetAt - windowMs, resetAt]).toEqual([9n, Date.parse(start), Date.parse(end)]);
   });
 
-  it("dates its calendar at its own time", () => {
+  it("starts the new plan's period at the scheduled time, not when the timer runs", () => {
     const pair = pairAfter(
       ...setup,
       assign("x", { plan: "free", zone: "Asia/Tokyo", next: { plan: "pro", from } }),
@@ -143,7 +143,7 @@ describe("a scheduled change whose timer waits", () => {
     expect(firstVerdict(pair.send(CALL)).windowMs).toBe(Date.parse("2026-01-31T15:00Z") - from);
   });
 
-  it("does not replace the anchor of a later override", () => {
+  it("does not overwrite the billing anchor that a later override has set", () => {
     const pair = pairAfter(...setup, assign("x", { next: { plan: "pro", from, anchor: "2026-01-11" } }));
     pair.advanceTo(from);
     pair.send(putOverride("p", "x", { anchor: "2026-01-07" }));
@@ -151,31 +151,37 @@ describe("a scheduled change whose timer waits", () => {
     expect(firstVerdict(pair.send(CALL)).resetAt).toBe(Date.parse("2026-02-07"));
   });
 
-  it("leaves a renewal on the boundary of its calendar", () => {
+  it("keeps the billing day on the 31st when a renewal arrives with the anchor 30 November", () => {
     const pair = pairAfter(...setup, assign("x", { next: { plan: "pro", from, anchor: "2025-10-31" } }));
     pair.advanceTo(from);
     pair.send({ ...assign("x", { anchor: "2025-11-30" }), anchors: [] });
     expect(firstVerdict(pair.send(CALL)).resetAt).toBe(Date.parse("2026-01-31"));
   });
 
-  it.for([CALL, putGrant("p", "x", "g", 1n)])("ends the earlier period before a $kind", (operation) => {
-    const next = { plan: "pro", from, anchor: "2026-01-01", newPeriod: true } as const;
-    const usage = { ...check({ policy: "p", subject: "x", cost: 20n, event: "e" }), isUsage: true } as const;
-    const pair = pairAfter(...setup, assign("x", { plan: "pro", anchor: next.anchor, next }), usage);
-    pair.advanceTo(from);
-    const { table } = pair.starved;
-    const command = { operation: withProposals(table, CALL, from, true) };
-    expect(runQuery(table, { kind: "limit", command, time: from })).toMatchObject({ isCertain: false });
-    for (const replica of [pair.prompt, pair.starved]) replica.send(operation);
-    expect(format(pair.starved.rows())).toBe(format(pair.prompt.rows()));
-    expect(pair.starved.rows()[0]?.until).toBe(from);
-  });
+  it.for([CALL, putGrant("p", "x", "g", 1n)])(
+    "ends the previous period at the scheduled time before a $kind operation is applied",
+    (operation) => {
+      const next = { plan: "pro", from, anchor: "2026-01-01", newPeriod: true } as const;
+      const usage = {
+        ...check({ policy: "p", subject: "x", cost: 20n, event: "e" }),
+        isUsage: true,
+      } as const;
+      const pair = pairAfter(...setup, assign("x", { plan: "pro", anchor: next.anchor, next }), usage);
+      pair.advanceTo(from);
+      const { table } = pair.starved;
+      const command = { operation: withProposals(table, CALL, from, true) };
+      expect(runQuery(table, { kind: "limit", command, time: from })).toMatchObject({ isCertain: false });
+      for (const replica of [pair.prompt, pair.starved]) replica.send(operation);
+      expect(format(pair.starved.rows())).toBe(format(pair.prompt.rows()));
+      expect(pair.starved.rows()[0]?.until).toBe(from);
+    },
+  );
 });
 
 it.each([
   [1, 10],
   [17, 2],
-])("stores changes to a plan of %i limits %i at a time", (count, stored) => {
+])("applies scheduled changes to a plan with %i limits for %i subjects per log entry", (count, stored) => {
   const [replica, from] = [new Replica(), START_MS + DAY_MS];
   const names = Array.from({ length: count }, (_, at) => `p${at}`);
   replica.advanceTo(START_MS, 0);

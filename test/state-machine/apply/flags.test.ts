@@ -1,10 +1,10 @@
-/** What an outcome says of itself besides its numbers. */
+/** The flags `replayed` and `changed` of an outcome. */
 
 import { expect, it } from "vitest";
 import { applyPayload, LIMITS } from "../../../src/state-machine/index.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 
-it("says of a batch that was just done that it is no replay, and of a run's first add that it changed something", () => {
+it("marks a new batch as not replayed, and its adds and the first of several merged adds as changed", () => {
   const table = new MemoryTable();
   const add = { kind: "add", key: "a", by: 1n } as const;
   const [batch, run] = applyPayload(

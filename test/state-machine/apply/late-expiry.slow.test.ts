@@ -1,4 +1,4 @@
-/** Expiries that entries clear away late, because very many are due at once: nobody sees a difference. */
+/** When many counters expire at once, some are removed late. Clients must not see a difference. */
 
 import fc from "fast-check";
 import { it } from "vitest";
@@ -59,7 +59,7 @@ function withoutRevisions(outcome: Outcome): unknown {
   return outcome.results.map(({ revision: _, ...result }) => result);
 }
 
-it("change no answer and no value, and no change is older than the state", () => {
+it("delaying the removal of expired counters changes no result and no visible value", () => {
   const late: Limits = { ...WIDE, expiredRemoved: 0 };
   fc.assert(
     fc.property(anyEntries, fc.constantFrom(2 as const, 3 as const), (entries, format) => {

@@ -12,7 +12,7 @@ function openAccount(): Account {
   return account;
 }
 
-it("keeps the periods whose counters a jump has expired, and takes the running one's events again", () => {
+it("after a clock jump and reset, refuses an invoiced period's event, and recounts the current period's event", () => {
   const account = openAccount();
   account.on("12-01").resetClock(parseTime("02-11"));
   expect(account.record("a", "01-25", OR_CURRENT)).toBe("expired");
@@ -20,7 +20,7 @@ it("keeps the periods whose counters a jump has expired, and takes the running o
   expect(account.on("02-24").invoice()).toEqual(["2030-01@20T000000 02-01..02-20 1/100", "warning"]);
 });
 
-it("counts from the reset on if two jumps have removed the periods", () => {
+it("starts a new billing period at the clock reset if two forward jumps have removed the stored periods", () => {
   const account = openAccount();
   account.on("09-01").on("12-01").resetClock(parseTime("02-11"));
   expect(account.record("a", "01-25", OR_CURRENT)).toBe("expired");
@@ -31,7 +31,7 @@ it("counts from the reset on if two jumps have removed the periods", () => {
   ]);
 });
 
-it("dates the changes under a wrong clock at the reset", () => {
+it("applies an override that was made under a future clock from the time of the clock reset", () => {
   const account = new Account();
   account.on("12-01").patchOverride({ max: 500n, zone: "Europe/Berlin" });
   account.record("a");
@@ -41,7 +41,7 @@ it("dates the changes under a wrong clock at the reset", () => {
   expect(account.record("a", "12-01")).toBe("duplicate 2030-12");
 });
 
-it("refuses a late event whose ID a jump has expired, although the counter is left", () => {
+it("refuses a redelivered late event if a clock jump has expired its ID, even though its period's counter remains", () => {
   const account = new Account();
   account.record("a");
   account.on("02-10").patchPolicy({ expires: 90 * DAY_MS });
@@ -50,7 +50,7 @@ it("refuses a late event whose ID a jump has expired, although the counter is le
   expect(account.record("b", "01-10", OR_CURRENT)).toBe("expired");
 });
 
-it("refuses a settlement that an invoiced period has counted, after a jump has expired the running one", () => {
+it("refuses a repeated settlement of an invoiced reservation after a clock jump has expired the current period", () => {
   const account = new Account({ keepMs: 40 * DAY_MS });
   account.on("01-31T23:59").record("a", undefined, {}, DAY_MS);
   expect(account.on("02-01T00:01").record("a", "02-01T00:01")).toBe("counted 2030-01");

@@ -9,7 +9,7 @@ import { check, putPolicy } from "../generators/limiter-commands.ts";
 import { firstVerdict, nodeWith } from "../kits/limiter-node.ts";
 import { Account, OR_CURRENT, parseTime } from "./account.ts";
 
-describe("an ID with a corrected timestamp", () => {
+describe("a usage event that is resent with a corrected timestamp", () => {
   it.each([
     ["01-31T23:59:59.999", "02-01", "2030-01"],
     ["02-01", "01-31T23:59:59.999", "2030-02"],
@@ -22,7 +22,7 @@ describe("an ID with a corrected timestamp", () => {
     expect(account.record("a", first)).toBe(`duplicate ${period}`);
   });
 
-  it("is another event two periods away", () => {
+  it("counts as a new event if the timestamp moves by two billing periods", () => {
     const account = new Account({ lateMs: undefined }).on("04-02");
     account.record("a", "03-01");
     expect(account.record("a", "01-31")).toBe("counted 2030-01");
@@ -42,13 +42,13 @@ describe("an ID with a corrected timestamp", () => {
   it.each([
     ["01-31", "02-01"],
     ["02-01", "01-31"],
-  ])("is found in the period that has billed it late (from %s to %s)", (first, corrected) => {
+  ])("is a duplicate if it was billed late in a later period (moved from %s to %s)", (first, corrected) => {
     const account = new Account();
     expect(account.on("05-10").record("a", first, OR_CURRENT)).toBe("counted 2030-05");
     expect(account.on("09-10").record("a", corrected, OR_CURRENT)).toBe("duplicate 2030-05");
   });
 
-  it("settles its reservation in the next period", () => {
+  it("settles its reservation even if the timestamp moves to the period before the reservation", () => {
     const account = new Account();
     account.on("02-01T00:01").record("a", undefined, {}, HOUR_MS);
     expect(account.record("a", "01-31T23:59")).toBe("counted 2030-02");
@@ -67,23 +67,23 @@ function withShortPeriod(): Account {
   return account;
 }
 
-describe("a very short period", () => {
-  it("does not hide the period before it", () => {
+describe("deduplication around a one-day billing period", () => {
+  it("finds an event of the preceding period that is resent with a timestamp in the following period", () => {
     expect(withShortPeriod().record("before", "01-22")).toBe("duplicate 2030-01");
   });
 
-  it("does not hide the period after it", () => {
+  it("finds an event of the following period that is resent with a timestamp in the preceding period", () => {
     expect(withShortPeriod().record("after", "01-19")).toBe("duplicate 2030-01@21T000000");
   });
 
-  it("is a neighbour of both", () => {
+  it("finds an event of the short period that is resent with a timestamp in either adjacent period", () => {
     for (const at of ["01-01", "02-20"])
       expect(withShortPeriod().record("within", at)).toBe("duplicate 2030-01@20T000000");
   });
 });
 
-describe("the first instant of a period", () => {
-  it("belongs to that period, whichever periods are stored", () => {
+describe("the first millisecond of a billing period", () => {
+  it("counts events in that period, whether or not the period is stored yet", () => {
     const account = new Account().on("02-02");
     account.record("a", "01-31");
     expect(account.record("b", "02-01")).toBe("counted 2030-02");
@@ -95,7 +95,7 @@ describe("the first instant of a period", () => {
     ]);
   });
 
-  it("takes a check, even if the period before has the same name", () => {
+  it("counts a limit check in the new period, even if the previous period has the same name", () => {
     const account = new Account();
     account.on("01-20").subscribe("01-20");
     account.on("02-20T00:01").record("a");
@@ -104,7 +104,7 @@ describe("the first instant of a period", () => {
     expect(reply).toMatchObject({ from: parseTime("02-20T00:01:00.001"), used: 1n });
   });
 
-  it("takes events after the period before has expired, or was removed", () => {
+  it("accepts events after the previous period has expired or been removed", () => {
     const account = new Account({ keepMs: DAY_MS, lateMs: undefined });
     account.on("01-31").record("a");
     account.patchPolicy({ expires: null });
@@ -117,8 +117,8 @@ describe("the first instant of a period", () => {
   });
 });
 
-describe("a period that has lost its IDs", () => {
-  it("refuses a redelivery from its first instant, although another period has that instant", () => {
+describe("a billing period whose event IDs have expired", () => {
+  it("refuses a redelivered event dated at its start, even though an overlapping period covers that time", () => {
     const account = new Account({ lateMs: undefined });
     account.on("01-02").record("other");
     account.patchOverride({ anchor: "2030-01-05" });
@@ -130,7 +130,7 @@ describe("a period that has lost its IDs", () => {
     expect(account.on("02-10").record("a", "01-05")).toBe("expired");
   });
 
-  it("refuses a redelivery from the instant at which it ends", () => {
+  it("refuses a redelivered event that arrives exactly when the period ends", () => {
     const account = new Account();
     account.on("01-10").record("a", "01-10");
     account.apply(expire("p:acme:2030-01", { afterMs: DAY_MS }));
@@ -138,7 +138,7 @@ describe("a period that has lost its IDs", () => {
     expect(account.on("02-01").record("a", "01-10")).toBe("expired");
   });
 
-  it("refuses a dry run from the instant at which it expires", () => {
+  it("refuses a dry run with EVENT_TOO_LATE exactly when the period expires", () => {
     const node = nodeWith({ max: 5n, unit: "day", keepMs: HOUR_MS });
     const event = check({ policy: "p", subject: "x", cost: 1n, event: "a", at: node.time });
     const { resetAt = 0 } = firstVerdict(node.run(event));
@@ -148,7 +148,7 @@ describe("a period that has lost its IDs", () => {
   });
 });
 
-describe("a period that has ended before the timestamps that it may have", () => {
+describe("a shortened billing period that has events dated after its end", () => {
   /** An adopted counter has events up to 1 February, although its period ends on 5 January. */
   function withOverlap(): Account {
     const account = new Account({ lateMs: undefined });
@@ -159,11 +159,11 @@ describe("a period that has ended before the timestamps that it may have", () =>
     return account;
   }
 
-  it("is a neighbour of the period after those timestamps", () => {
+  it("deduplicates such an event when it is resent with a timestamp in a later period", () => {
     expect(withOverlap().on("02-06").record("a", "02-06")).toBe("duplicate 2030-01");
   });
 
-  it("finds an ID of the period that it overlaps", () => {
+  it("deduplicates an event of the overlapping period that is resent with a timestamp in the shortened period", () => {
     const account = withOverlap().on("01-20");
     expect(account.record("b")).toBe("counted 2030-01@05T000000");
     expect(account.record("b", "01-02")).toBe("duplicate 2030-01@05T000000");

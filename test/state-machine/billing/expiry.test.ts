@@ -4,7 +4,7 @@ import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
 import { LIMIT_STATES, LimitStateRows } from "../../../src/state-machine/limiter/limit-state-rows.ts";
 import { Account, MONTHLY, OR_CURRENT, parseTime } from "./account.ts";
 
-it("reports a redelivery as expired after expires is raised", () => {
+it("refuses a redelivered event of an expired period, even after the policy's retention was raised", () => {
   const account = new Account({ keepMs: 30 * DAY_MS });
   account.on("01-10").record("a");
   account.on("02-10").patchPolicy({ expires: 400 * DAY_MS });
@@ -15,7 +15,7 @@ it("reports a redelivery as expired after expires is raised", () => {
   expect(account.record("b", "02-01", OR_CURRENT)).toBe("counted 2030-06");
 });
 
-it("warns a job that comes after the expiry, and only that run", () => {
+it("warns an invoicing job that runs after a period has expired, but not the job's next run", () => {
   const account = new Account({ keepMs: 14 * DAY_MS });
   account.on("01-10").record("a");
   expect(account.on("02-01").invoice()).toEqual([]);
@@ -24,7 +24,7 @@ it("warns a job that comes after the expiry, and only that run", () => {
   expect(account.on("03-05").invoice()).toEqual(["2030-02 02-01..03-01 1/100"]);
 });
 
-it("warns of an expiry that waits behind other expired rows", () => {
+it("warns an invoicing job of an expired period whose removal is still queued", () => {
   const account = new Account({ keepMs: 14 * DAY_MS });
   account.limits = { ...account.limits, expiredRemoved: 1 };
   account.record("a");
@@ -33,49 +33,52 @@ it("warns of an expiry that waits behind other expired rows", () => {
   expect(account.on("04-01").invoice()).toEqual(["warning"]);
 });
 
-describe.each(["flushed", "unflushed"])("behind a backlog of %s timers", (storage) => {
-  /** The 450 periods of January expire on 15 February, and that of "z", which ends on 20 January, too. */
-  function openBacklog(policy: string): Account {
-    const account = new Account({ keepMs: 14 * DAY_MS });
-    account.changePolicy({ name: policy, settings: { ...MONTHLY, keepMs: 14 * DAY_MS } });
-    for (let at = 0; at < 450; at++)
-      account.check({ kind: "limit", limits: [{ policy, subject: `s${at}`, cost: 1n }] });
-    account.on("01-10").record("a", undefined, { subject: "z" });
-    const newPeriod = parseTime("01-20");
-    account
-      .on("01-20")
-      .changeOverride("z", { patch: { anchor: new Date(newPeriod).toISOString() }, newPeriod });
-    account.on("02-05").record("b");
-    account.limits = { ...account.limits, expiredRemoved: 1 };
-    if (storage === "flushed") account.flush();
-    return account.on("04-01");
-  }
+describe.each(["flushed", "unflushed"])(
+  "the usage report behind a backlog of %s expiry timers",
+  (storage) => {
+    /** The 450 periods of January expire on 15 February, and that of "z", which ends on 20 January, too. */
+    function openBacklog(policy: string): Account {
+      const account = new Account({ keepMs: 14 * DAY_MS });
+      account.changePolicy({ name: policy, settings: { ...MONTHLY, keepMs: 14 * DAY_MS } });
+      for (let at = 0; at < 450; at++)
+        account.check({ kind: "limit", limits: [{ policy, subject: `s${at}`, cost: 1n }] });
+      account.on("01-10").record("a", undefined, { subject: "z" });
+      const newPeriod = parseTime("01-20");
+      account
+        .on("01-20")
+        .changeOverride("z", { patch: { anchor: new Date(newPeriod).toISOString() }, newPeriod });
+      account.on("02-05").record("b");
+      account.limits = { ...account.limits, expiredRemoved: 1 };
+      if (storage === "flushed") account.flush();
+      return account.on("04-01");
+    }
 
-  const isWarned = (account: Account, from: string, to: string): boolean =>
-    account.list({ kind: "closed", from: parseTime(from), to: parseTime(to) }).mayHaveExpired;
+    const isWarned = (account: Account, from: string, to: string): boolean =>
+      account.list({ kind: "closed", from: parseTime(from), to: parseTime(to) }).mayHaveExpired;
 
-  it.each(["o", "p", "q"])(
-    "warns only of periods that are missing, if the policy %s has the backlog",
-    (policy) => {
-      const account = openBacklog(policy);
-      expect(isWarned(account, "01-10", "01-22")).toBe(false);
-      expect(isWarned(account, "01-22", "01-25")).toBe(true);
-      expect(isWarned(account, "01-25", "02-10")).toBe(policy === "p");
-      expect(isWarned(account, "01-25", "03-10")).toBe(true);
-      expect(isWarned(account, "02-10", "03-01")).toBe(false);
-      expect(isWarned(account, "03-10", "04-01")).toBe(false);
-    },
-  );
+    it.each(["o", "p", "q"])(
+      "warns only for time ranges that have an expired period, if the backlog belongs to policy %s",
+      (policy) => {
+        const account = openBacklog(policy);
+        expect(isWarned(account, "01-10", "01-22")).toBe(false);
+        expect(isWarned(account, "01-22", "01-25")).toBe(true);
+        expect(isWarned(account, "01-25", "02-10")).toBe(policy === "p");
+        expect(isWarned(account, "01-25", "03-10")).toBe(true);
+        expect(isWarned(account, "02-10", "03-01")).toBe(false);
+        expect(isWarned(account, "03-10", "04-01")).toBe(false);
+      },
+    );
 
-  it.each(["o", "q"])("jumps over the timers of the policy %s", (policy) => {
-    const [account, read] = [openBacklog(policy), vi.spyOn(LimitStateRows.prototype, "storedAfter")];
-    isWarned(account, "01-10", "01-22");
-    expect(read.mock.results.flatMap(({ value }) => value).length).toBeLessThan(210);
-    read.mockRestore();
-  });
-});
+    it.each(["o", "q"])("does not read all 450 timers of the unrelated policy %s", (policy) => {
+      const [account, read] = [openBacklog(policy), vi.spyOn(LimitStateRows.prototype, "storedAfter")];
+      isWarned(account, "01-10", "01-22");
+      expect(read.mock.results.flatMap(({ value }) => value).length).toBeLessThan(210);
+      read.mockRestore();
+    });
+  },
+);
 
-it("never warns a job that comes in time", () => {
+it("never warns an invoicing job that runs before the periods expire", () => {
   const account = new Account({ keepMs: 34 * DAY_MS });
   const lines = [1, 2, 3, 4, 5, 6, 7, 8, 9].flatMap((month) => {
     account.on(`0${month}-01`).record(`e${month}`);
@@ -85,7 +88,7 @@ it("never warns a job that comes in time", () => {
   expect(lines).not.toContain("warning");
 });
 
-it("removes every row one period after the expiry", () => {
+it("removes all rows of a billing period one period after it has expired", () => {
   const account = new Account({ keepMs: 14 * DAY_MS });
   account.on("02-10").record("a", "01-10", OR_CURRENT);
   expect(account.on("03-15").on("04-15").countRows(PERIODS)).toBeGreaterThan(0);
@@ -93,7 +96,7 @@ it("removes every row one period after the expiry", () => {
   expect(account.countRows(LIMIT_STATES)).toBe(0);
 });
 
-it("keeps the period of a counter whose TTL was removed", () => {
+it("still invoices a period after its retention if the TTL of its counter was removed", () => {
   const account = new Account({ keepMs: 14 * DAY_MS });
   account.on("01-20").patchOverride({ anchor: "2030-01-05" });
   account.record("a", "01-03");
@@ -101,7 +104,7 @@ it("keeps the period of a counter whose TTL was removed", () => {
   expect(account.on("03-01").on("09-01").invoice()).toEqual(["2030-01 01-01..01-05 1/100"]);
 });
 
-it("does not bill the events of a closed counter again after its deletion", () => {
+it("refuses a redelivered event after the counter of its closed period was deleted", () => {
   const account = new Account();
   account.on("01-10").record("a");
   account.on("02-10").apply({ kind: "delete", key: "p:acme:2030-01" });

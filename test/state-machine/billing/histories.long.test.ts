@@ -5,7 +5,7 @@ import { loadRelease } from "./cluster.ts";
 import { HISTORY_CASES, runHistory } from "./history.ts";
 import { UPGRADE_CASES, UpgradedHistory } from "./upgraded-history.ts";
 
-it("keeps the rules of billing in random histories", () => {
+it("violates no billing invariant in 250 random histories", () => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= 250; seed++) runHistory(ownSeed(seed), (name) => seen.add(name));
   expect(HISTORY_CASES.filter((name) => !seen.has(name))).toEqual([]);

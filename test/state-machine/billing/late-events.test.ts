@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { DAY_MS, HOUR_MS } from "../../../src/node/service/time-zones.ts";
 import { Account, MONTHLY, OR_CURRENT } from "./account.ts";
 
-it("bills a late event once in the running period, and leaves the closed one alone", () => {
+it("bills a late event once in the current period, and leaves its closed period unchanged", () => {
   const account = new Account();
   expect(account.on("02-03").record("a", "01-10", OR_CURRENT)).toBe("counted 2030-01");
   expect(account.on("02-04").record("b", "01-11")).toBe("closed");
@@ -16,7 +16,7 @@ it("bills a late event once in the running period, and leaves the closed one alo
   expect(account.invoice()).toEqual(["2030-01 01-01..02-01 1/100", "2030-02 02-01..03-01 1/100"]);
 });
 
-it("remembers a late event in a period without a counter, which gets no invoice", () => {
+it("deduplicates a late event whose own period had no usage, and issues no invoice for that period", () => {
   const account = new Account();
   account.on("05-10").record("a", "01-11", OR_CURRENT);
   account.patchOverride({ anchor: "2030-01-05" });
@@ -47,7 +47,7 @@ it("bills a settlement once in the period of its reservation", () => {
   expect(account.on("02-20").record("a", "02-01T00:01")).toBe("expired");
 });
 
-it("refuses a settlement that its expired period could not remember", () => {
+it("refuses to settle a reservation with a timestamp in an expired period", () => {
   const account = new Account({ keepMs: 90 * DAY_MS, lateMs: undefined });
   account.on("01-31").record("a", undefined, {}, 60 * DAY_MS);
   account.patchPolicy({ expires: DAY_MS });
@@ -55,14 +55,14 @@ it("refuses a settlement that its expired period could not remember", () => {
   expect(account.record("a", "01-31")).toBe("counted 2030-01");
 });
 
-it("never counts a request that was once a duplicate of an event without a timestamp", () => {
+it("keeps treating a resend with an old timestamp as a duplicate of an event that had no timestamp", () => {
   const account = new Account();
   account.on("02-10").record("a");
   expect(account.record("a", "01-20", OR_CURRENT)).toBe("duplicate 2030-02");
   expect(account.on("04-10").record("a", "01-20", OR_CURRENT)).toBe("duplicate 2030-02");
 });
 
-it("remembers the expired periods of a deleted policy, even without adopt", () => {
+it("refuses a redelivered event of an expired period after its policy is deleted and recreated", () => {
   const account = new Account({ keepMs: 14 * DAY_MS });
   account.on("01-10").record("a", "01-10");
   account.on("02-20").changePolicy({});
@@ -70,7 +70,7 @@ it("remembers the expired periods of a deleted policy, even without adopt", () =
   expect(account.record("a", "01-10", OR_CURRENT)).toBe("expired");
 });
 
-it("keeps a counter from before expires when an overdue settlement arrives", () => {
+it("refuses an overdue settlement, and keeps the events of a counter that predates the policy's retention", () => {
   const account = new Account({ lateMs: undefined });
   account.on("01-31").record("a");
   account.record("b", undefined, {}, 60 * DAY_MS);

@@ -4,7 +4,7 @@ import { Account, parseTime } from "./account.ts";
 
 const FREE = "2030-01 01-01..01-20T00:00:00.001 1/100";
 
-it("ends the running period, which keeps its limit and closes from the cut", () => {
+it("a new subscription ends the current billing period early, which is invoiced with its old limit", () => {
   const account = new Account();
   account.on("01-10").record("a");
   account.on("01-20").subscribe("01-20");
@@ -14,17 +14,20 @@ it("ends the running period, which keeps its limit and closes from the cut", () 
   expect(account.on("02-24").invoice()).toEqual(["2030-01@20T000000 01-20T00:00:00.001..02-20 2/500"]);
 });
 
-it.each(["01-20", "01-15"])("ignores a replayed or older request (%s)", (anchor) => {
-  const account = new Account();
-  account.on("01-20").subscribe("01-20");
-  account.on("01-21").record("a");
-  account.patchOverride({ max: 600n });
-  account.on("01-22").subscribe(anchor);
-  account.on("01-23").record("b");
-  expect(account.on("02-24").invoice()).toEqual(["2030-01@20T000000 01-20..02-20 2/600"]);
-});
+it.each(["01-20", "01-15"])(
+  "ignores a replayed or older request to start a new period (anchor %s)",
+  (anchor) => {
+    const account = new Account();
+    account.on("01-20").subscribe("01-20");
+    account.on("01-21").record("a");
+    account.patchOverride({ max: 600n });
+    account.on("01-22").subscribe(anchor);
+    account.on("01-23").record("b");
+    expect(account.on("02-24").invoice()).toEqual(["2030-01@20T000000 01-20..02-20 2/600"]);
+  },
+);
 
-it("cuts after the latest timestamp in the future", () => {
+it("ends the old period after its latest future-dated event when a new period starts", () => {
   const account = new Account();
   account.on("01-20").record("a", "01-20T00:03");
   account.record("b", "01-20T00:02");
@@ -33,7 +36,7 @@ it("cuts after the latest timestamp in the future", () => {
   expect(account.on("01-24").invoice()).toEqual(["2030-01 01-01..01-20T00:03:00.001 2/100"]);
 });
 
-it("takes an unused key if the anchor gives the same name", () => {
+it("gives a new period a counter key with a suffix if its name equals that of the old period", () => {
   const account = new Account();
   account.on("01-20").subscribe("01-20");
   account.on("02-20T00:01").record("a");
@@ -45,7 +48,7 @@ it("takes an unused key if the anchor gives the same name", () => {
   ]);
 });
 
-it("ends a counter without a stored period, and still finds its events from the future", () => {
+it("ends the period of a counter that predates the policy, and still deduplicates its future-dated events", () => {
   const account = new Account();
   const rule = { algorithm: "fixed", max: 5n, keepMs: 14 * DAY_MS } as const;
   const limit = { key: "p:acme", per: "month utc", rule, cost: 1n, event: "a", at: parseTime("01-31") };

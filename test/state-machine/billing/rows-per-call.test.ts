@@ -123,7 +123,7 @@ describe("a quota check", () => {
     expect(node.lookups(call("customer-0")).includes("periods")).toBe(readsPeriod);
   });
 
-  it("finds the offset of a reset before and after its flush, and after a restart", () => {
+  it("counts from a subject's reset before a flush, after a flush and after a restart", () => {
     const node = restartedNode();
     node.apply(resetSubject("p", "a"));
     const used = [() => undefined, () => node.flush(), () => node.restart()].map((step) => {
@@ -134,8 +134,8 @@ describe("a quota check", () => {
   });
 });
 
-describe("an event with a label", () => {
-  it("reads and writes no subtotal, and then reads nothing", () => {
+describe("a usage event with a label", () => {
+  it("reads and writes no subtotal row, and the next event reads no row at all", () => {
     const node = restartedNode();
     node.apply(usage("1", "small"));
     node.restart();
@@ -155,23 +155,26 @@ describe("an event with a label", () => {
     ]);
   });
 
-  it.each([0, 1, 3, 40, 600])("is in the subtotals if the upgrade follows %i events", (upgradeAt) => {
-    const [prng, node, expected] = [new Prng(upgradeAt), new Node(), new Map<string, bigint>()];
-    for (let at = 0; at < 600; at++) {
-      node.format = at < upgradeAt ? 5 : 6;
-      const label = `${prng.pick(["", '"] ü\\'])}${prng.between(0, at >> 2)}`;
-      const cost = prng.pick([1n, 0n, -7n, 2n ** 53n + 1n]);
-      node.apply(usage(`${at}`, label, cost));
-      if (expected.has(label) || expected.size < LABELS_MAX)
-        expected.set(label, (expected.get(label) ?? 0n) + cost);
-      if (prng.chance(0.05)) node.restart();
-    }
-    expect(expected.size).toBe(LABELS_MAX);
-    expect(node.table.eventLog.subtotals(KEY, "label")).toEqual(expected);
-    expect(node.table.eventLog.subtotals(KEY, "day").size).toBe(1);
-    // Release 0.5.0 cannot read a chain that has labels.
-    expect(node.table.eventLog.chain(KEY)?.firstLabels).toHaveLength(upgradeAt === 0 ? 8 : 0);
-  });
+  it.each([0, 1, 3, 40, 600])(
+    "is included in the label subtotals if the cluster is upgraded after %i events",
+    (upgradeAt) => {
+      const [prng, node, expected] = [new Prng(upgradeAt), new Node(), new Map<string, bigint>()];
+      for (let at = 0; at < 600; at++) {
+        node.format = at < upgradeAt ? 5 : 6;
+        const label = `${prng.pick(["", '"] ü\\'])}${prng.between(0, at >> 2)}`;
+        const cost = prng.pick([1n, 0n, -7n, 2n ** 53n + 1n]);
+        node.apply(usage(`${at}`, label, cost));
+        if (expected.has(label) || expected.size < LABELS_MAX)
+          expected.set(label, (expected.get(label) ?? 0n) + cost);
+        if (prng.chance(0.05)) node.restart();
+      }
+      expect(expected.size).toBe(LABELS_MAX);
+      expect(node.table.eventLog.subtotals(KEY, "label")).toEqual(expected);
+      expect(node.table.eventLog.subtotals(KEY, "day").size).toBe(1);
+      // Release 0.5.0 cannot read a chain that has labels.
+      expect(node.table.eventLog.chain(KEY)?.firstLabels).toHaveLength(upgradeAt === 0 ? 8 : 0);
+    },
+  );
 
   it.each([
     ["small", "smell"],
@@ -179,7 +182,7 @@ describe("an event with a label", () => {
     ['",1]', '",1.5]'],
     ["]]", "]"],
     ['[["small",1]]', ""],
-  ])("is noticed as damaged if %s becomes '%s' in its chain", (before, after) => {
+  ])("fails the row's hash check if %s is corrupted to '%s' in the stored subtotals", (before, after) => {
     const chain = restartedNode().disk.existing(CHAINS, KEY);
     const text = String(CHAINS.encode(chain)[1]);
     expect(CHAINS.decode([KEY, text])).toEqual(chain);

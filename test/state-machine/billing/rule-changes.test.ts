@@ -19,7 +19,7 @@ it("keeps the limit of a period that ended before a downgrade", () => {
   ]);
 });
 
-it("applies the first limit to earlier periods, and a change at midnight only to the next", () => {
+it("applies a policy's first limit to earlier periods, and a change at a period boundary only to the new period", () => {
   const account = new Account();
   account.send({ subject: "acme", cost: 1n, at: account.time - 1 });
   account.on("01-31T23:59:59.999").patchPolicy({ max: 200n });
@@ -31,7 +31,7 @@ it("applies the first limit to earlier periods, and a change at midnight only to
   ]);
 });
 
-it("has one first period if an event lies between the anchor and the change", () => {
+it("bills an event dated between a new billing anchor and the time it was set in the first anchored period", () => {
   const account = new Account();
   account.on("01-05T10:00:03").patchOverride({ anchor: "2030-01-05T10:00:00Z" });
   account.record("a", "01-05T10:00:01");
@@ -39,7 +39,7 @@ it("has one first period if an event lies between the anchor and the change", ()
   expect(account.on("02-09").invoice()).toEqual(["2030-01@05T100000 01-05T10:00..02-05T10:00 2/100"]);
 });
 
-it("counts a backfill after the anchor in the anchored period", () => {
+it("counts a backfilled event dated after a new billing anchor in the period that starts at the anchor", () => {
   const account = new Account();
   account.on("01-20").patchOverride({ anchor: "2030-01-05" });
   account.record("a");
@@ -47,7 +47,7 @@ it("counts a backfill after the anchor in the anchored period", () => {
   expect(account.on("02-09").invoice()).toEqual(["2030-01@05T000000 01-05..02-05 2/100"]);
 });
 
-it("cuts the period before an anchor, which closes and expires as if uncut", () => {
+it("shortens the period before a new billing anchor, but keeps its original closing and expiry times", () => {
   const account = new Account({ keepMs: 10 * DAY_MS });
   account.on("01-20").patchOverride({ anchor: "2030-01-05" });
   expect(account.record("a", "01-03")).toBe("counted 2030-01");
@@ -56,7 +56,7 @@ it("cuts the period before an anchor, which closes and expires as if uncut", () 
   expect(account.on("02-05").invoice()).toEqual(["2030-01 01-01..01-05 1/100"]);
 });
 
-it("finishes a period with usage, and then has a short one", () => {
+it("finishes a period with usage after the billing anchor changes, then adds a short period up to the anchor", () => {
   const account = new Account();
   account.on("01-10").record("a");
   account.on("01-20").patchOverride({ anchor: "2030-01-20" });
@@ -71,7 +71,7 @@ it("finishes a period with usage, and then has a short one", () => {
   ]);
 });
 
-it("recognizes an event from the future after an anchor is set", () => {
+it("deduplicates a future-dated event after a billing anchor is set", () => {
   const account = new Account();
   account.on("01-31T23:58").record("a", "02-01T00:01");
   account.patchOverride({ anchor: "2030-01-15" });
@@ -83,7 +83,7 @@ it("recognizes an event from the future after an anchor is set", () => {
   ]);
 });
 
-it("continues the periods, closings and limits of a deleted policy with adopt", () => {
+it("a policy recreated with adopt keeps the deleted policy's periods, their closed state and their limits", () => {
   const account = new Account();
   account.patchOverride({ anchor: "2030-01-05", max: 500n });
   account.on("01-10").record("a");
@@ -103,7 +103,7 @@ it("continues the periods, closings and limits of a deleted policy with adopt", 
   expect(formatRows(account.list({ kind: "containing", time: parseTime("01-10") }))).toEqual(january);
 });
 
-it("ignores a replayed newPeriod after an adoption", () => {
+it("ignores a replayed newPeriod request after the policy is recreated with adopt", () => {
   const account = new Account();
   account.on("01-20").subscribe("01-20");
   const counted = account.on("01-21").record("a");
@@ -113,7 +113,7 @@ it("ignores a replayed newPeriod after an adoption", () => {
   expect(account.on("01-23").record("b")).toBe(counted);
 });
 
-it("invoices no period again after a policy with another per has had the name", () => {
+it("invoices no period twice after a monthly policy is recreated as daily and then as monthly", () => {
   const account = new Account();
   account.on("01-10").record("a");
   expect(account.on("02-10").invoice()).toHaveLength(1);
@@ -125,13 +125,13 @@ it("invoices no period again after a policy with another per has had the name", 
   expect(account.record("a", "01-10")).toBe("duplicate 2030-01");
 });
 
-it("refuses an adoption that would count addresses under other keys", () => {
+it("refuses to recreate a policy with adopt if its subjects change to IP addresses", () => {
   const account = new Account();
   account.changePolicy({});
   expect(account.changePolicy({ settings: { ...MONTHLY, subjects: "ip" }, adopts: true })).toBe(false);
 });
 
-it("forgets the periods of a deleted policy without adopt", () => {
+it("drops the periods of a deleted policy that is recreated without adopt", () => {
   const account = new Account({ anchor: "2030-01-05" });
   account.on("01-10").record("a");
   account.changePolicy({});
@@ -142,7 +142,7 @@ it("forgets the periods of a deleted policy without adopt", () => {
 });
 
 it.each([false, true])(
-  "avoids the key of a removed hour in another time zone (created again: %s)",
+  "does not reuse the counter key of an expired hour after a time zone change (policy recreated: %s)",
   (isDeleted) => {
     const hourly = { ...MONTHLY, unit: "hour", lateMs: 1_000, keepMs: HOUR_MS } as const;
     const account = new Account(hourly);

@@ -20,7 +20,7 @@ it("keeps the overlapping periods of 0.4.0, and the events of both", async (cont
   ]);
 });
 
-it("finds an event of 0.4.0 whose timestamp is corrected into the period before", async (context) => {
+it("deduplicates an event counted by 0.4.0 that is resent with a timestamp in the previous period", async (context) => {
   requires(context, "history");
   const account = new Account({}, await loadRelease());
   account.on("02-01T00:05").record("a", "02-01T00:01");
@@ -28,7 +28,7 @@ it("finds an event of 0.4.0 whose timestamp is corrected into the period before"
   expect(account.record("a", "01-31T23:01")).toBe("duplicate 2030-02");
 });
 
-it("knows that a counter of 0.4.0 may have expired without a row", async (context) => {
+it("refuses a redelivered event whose counter was created by 0.4.0 and has expired since the upgrade", async (context) => {
   requires(context, "history");
   const account = new Account({ keepMs: 14 * DAY_MS }, await loadRelease());
   account.on("01-25").record("a");
@@ -40,7 +40,7 @@ it("knows that a counter of 0.4.0 may have expired without a row", async (contex
   expect(account.invoice()).toEqual(["warning"]);
 });
 
-it("knows that 0.4.0 may have created an expired counter again", async (context) => {
+it("refuses a redelivered event whose counter expired and was recreated under 0.4.0", async (context) => {
   requires(context, "history");
   const account = new Account({ keepMs: 14 * DAY_MS, lateMs: undefined }, await loadRelease());
   account.on("01-25").record("a");
@@ -55,7 +55,7 @@ it.for([
   ["before", "02-01T08:00..03-01T08:00"],
   ["after", "02-01..03-01"],
 ])(
-  "keeps a future event and its listed bounds if the zone changes %s the upgrade",
+  "deduplicates a future-dated event, and reports its period, if the time zone changes %s the upgrade",
   async ([when, bounds], context) => {
     requires(context, "history");
     const account = new Account({}, await loadRelease());
@@ -68,7 +68,7 @@ it.for([
   },
 );
 
-it("keeps the anchors and limits of 0.4.0 through a deletion and an adoption", async (context) => {
+it("keeps the billing anchors and limits set under 0.4.0 when the policy is recreated with adopt", async (context) => {
   requires(context, "history");
   const account = new Account({}, await loadRelease());
   account.changeOverride("acme", { settings: { anchor: "2030-01-05", max: 500n } });

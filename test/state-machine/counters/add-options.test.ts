@@ -33,12 +33,12 @@ describe.each(OPTIONS)("the option %s of an add", (option) => {
   const omitted = [option, ...(DEPENDENT[option] ?? [])];
   const others = Object.fromEntries(Object.entries(EVERY).filter(([name]) => !omitted.includes(name)));
 
-  it("keeps the add out of runs, which have no options", () => {
+  it("prevents the add from being merged with identical adds", () => {
     expect(isPlain(add("a"))).toBe(true);
     expect(isPlain(add("a", 1n, { [option]: EVERY[option] }))).toBe(false);
   });
 
-  it("reaches the log", () => {
+  it("survives encoding and decoding of the log entry", () => {
     const payload = {
       format: 2 as const,
       elapsed: 0,
@@ -49,7 +49,7 @@ describe.each(OPTIONS)("the option %s of an add", (option) => {
     expect(decodePayload(encodePayload(payload))).toEqual(payload);
   });
 
-  it("tells a retry from another request with the same idempotency key", () => {
+  it("makes the request differ, so that reusing an idempotency key without the option is refused", () => {
     const table = new MemoryTable();
     apply(table, add("a", 1n, others), { once: keyed("k") });
     expect(apply(table, add("a", 1n, EVERY), { once: keyed("k") })).toMatchObject({

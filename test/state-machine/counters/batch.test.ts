@@ -31,7 +31,7 @@ function countersOf(table: MemoryTable): unknown {
 }
 
 describe("a batch of plain adds", () => {
-  it("has the same outcome whether or not its repeats are encoded as an order, even near overflow", () => {
+  it("has the same outcome whether or not repeated adds are encoded only once, even near overflow", () => {
     let refused = 0;
     fc.assert(
       fc.property(near, fc.array(anyPlainAdd, { minLength: 1, maxLength: 9 }), (start, adds) => {
@@ -56,7 +56,7 @@ describe("a batch of plain adds", () => {
     expect(refused).toBeGreaterThan(least(200));
   });
 
-  it("tells the value after each add, and one revision for each counter", () => {
+  it("returns the value after each add, and one revision for each counter", () => {
     const operation = saidOnce([add("b", 5n), add("a"), add("b", 5n), add("b", -2n), add("a")]);
     expect(operation.changes).toHaveLength(3);
     const outcome = outcomeOf(outcomesOf(new MemoryTable(), operation), ticketAt(0));
@@ -69,7 +69,7 @@ describe("a batch of plain adds", () => {
     ]);
   });
 
-  it("is refused whole at the very change that overflows, where it repeats itself too", () => {
+  it("is refused entirely if a repeated add overflows, and reports the position of that add", () => {
     const table = new MemoryTable();
     apply(table, set("a", INT64_MAX - 2n), { limits: WIDE });
     const before = seen(table);
@@ -82,7 +82,7 @@ describe("a batch of plain adds", () => {
     expect(seen(table)).toEqual(before);
   });
 
-  it("is done where it goes to the end of the range and back, which only one order of it can", () => {
+  it("succeeds if alternating adds reach the 64-bit maximum without exceeding it", () => {
     const table = new MemoryTable();
     apply(table, set("a", INT64_MAX - 1n), { limits: WIDE });
     const operation = saidOnce([add("a"), add("a", -1n), add("a"), add("a", -1n)]);

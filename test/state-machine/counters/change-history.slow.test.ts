@@ -63,7 +63,7 @@ function withoutObsolete(changes: readonly CounterChange[]): CounterChange[] {
   return changes.filter((change) => latest.get(change.key) === change);
 }
 
-describe("the history of changes", () => {
+describe("the change history for watches", () => {
   const anyStep = fc.record({
     key: fc.constantFrom("a", "b", "c", "d", "e", "f"),
     deleted: fc.boolean(),
@@ -101,24 +101,27 @@ describe("the history of changes", () => {
   it.each([
     ["stay in memory", Number.POSITIVE_INFINITY],
     ["are evicted", 1_000],
-  ])("keeps the latest 65,536 counters beside a hot one if their rows %s", (_name, evictEvery) => {
-    const recorder = new Recorder();
-    for (let at = 1; at <= 70_000; at++) {
-      recorder.change(`k${at}`, at % 10 === 0);
-      for (let count = 0; count < 2; count++) recorder.change("hot", false);
-      if (at % evictEvery === 0) recorder.evict();
-    }
-    // The hot counter alone fills the history, so that it is compacted after the last of the other changes.
-    for (let at = 1; at <= 70_000; at++) {
-      recorder.change("hot", false);
-      if (at % evictEvery === 0) recorder.evict();
-    }
-    const { since } = recorder.history.after(0, 1, recorder.revision);
-    expect(since).toBeGreaterThan(FIRST_REVISION);
-    const changes = withoutObsolete(recorder.read(since, 1_000));
-    expect(changes.length).toBeGreaterThanOrEqual(65_536);
-    const format = ({ key, value, revision, deleted }: CounterChange): string =>
-      `${key} ${value} ${revision} ${deleted}`;
-    expect(changes.map(format)).toEqual(recorder.latestAfter(since).map(format));
-  });
+  ])(
+    "keeps the last 65,536 changed counters despite a constantly changing counter, if their rows %s",
+    (_name, evictEvery) => {
+      const recorder = new Recorder();
+      for (let at = 1; at <= 70_000; at++) {
+        recorder.change(`k${at}`, at % 10 === 0);
+        for (let count = 0; count < 2; count++) recorder.change("hot", false);
+        if (at % evictEvery === 0) recorder.evict();
+      }
+      // The hot counter alone fills the history, so that it is compacted after the last of the other changes.
+      for (let at = 1; at <= 70_000; at++) {
+        recorder.change("hot", false);
+        if (at % evictEvery === 0) recorder.evict();
+      }
+      const { since } = recorder.history.after(0, 1, recorder.revision);
+      expect(since).toBeGreaterThan(FIRST_REVISION);
+      const changes = withoutObsolete(recorder.read(since, 1_000));
+      expect(changes.length).toBeGreaterThanOrEqual(65_536);
+      const format = ({ key, value, revision, deleted }: CounterChange): string =>
+        `${key} ${value} ${revision} ${deleted}`;
+      expect(changes.map(format)).toEqual(recorder.latestAfter(since).map(format));
+    },
+  );
 });

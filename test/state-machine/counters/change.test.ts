@@ -50,7 +50,7 @@ describe("add", () => {
     expect(apply(table, add("b", INT64_MAX))).toEqual(done("b", -1n, 3));
   });
 
-  it("may reach its bounds and is refused beyond them", () => {
+  it("may reach its min or max, and is refused with LIMIT_REACHED beyond them", () => {
     expect(apply(table, add("a", 7n, { min: 0n, max: 7n }))).toEqual(done("a", 7n, 1));
     expect(apply(table, add("a", 3n, { max: 9n }))).toEqual(
       refusal("LIMIT_REACHED", "The counter is at 7; adding 3 would bring it to 10, above the maximum of 9."),
@@ -66,30 +66,30 @@ describe("add", () => {
     expect(table.counter("new")).toBeUndefined();
   });
 
-  it("names the bound where both the bound and the range would be passed", () => {
+  it("reports LIMIT_REACHED, not an overflow, if it exceeds both its max and the 64-bit range", () => {
     apply(table, add("a", INT64_MAX));
     expect(apply(table, add("a", 1n, { max: INT64_MAX }))).toMatchObject({ code: "LIMIT_REACHED" });
   });
 
-  it("with a member counts the first time only, for each key", () => {
+  it("with a deduplication ID counts only once per counter", () => {
     expect(apply(table, add("a", 2n, { once: "m" }))).toEqual(done("a", 2n, 1));
     expect(apply(table, add("a", 2n, { once: "m" }))).toEqual(done("a", 2n, 1, false));
     expect(apply(table, add("a", 2n, { once: "n" }))).toEqual(done("a", 4n, 2));
     expect(apply(table, add("b", 2n, { once: "m" }))).toEqual(done("b", 2n, 3));
   });
 
-  it("with a member that was refused counts the next time", () => {
+  it("that was refused does not use up its deduplication ID", () => {
     apply(table, add("a", 5n));
     expect(apply(table, add("a", 1n, { once: "m", max: 5n }))).toMatchObject({ code: "LIMIT_REACHED" });
     expect(apply(table, add("a", 1n, { once: "m", max: 6n }))).toEqual(done("a", 6n, 2));
   });
 
-  it("with a member that has been counted is done whatever its bounds, for nothing changes", () => {
+  it("with an already counted ID succeeds without a change, even if it would exceed its max", () => {
     apply(table, add("a", 5n, { once: "m" }));
     expect(apply(table, add("a", 5n, { once: "m", max: 5n }))).toEqual(done("a", 5n, 1, false));
   });
 
-  it("of 0 with a new member is a change, so that members never lack their counter", () => {
+  it("of 0 with a new deduplication ID creates the counter and records the ID", () => {
     expect(apply(table, add("a", 0n, { once: "m" }))).toEqual(done("a", 0n, 1));
     expect(table.counter("a")).toEqual({ key: "a", value: 0n, revision: 1 });
     expect(table.hasId("a", "m")).toBe(true);
@@ -102,7 +102,7 @@ describe("an add that saturates", () => {
     return { kind: "done", results: [result], replayed: false };
   }
 
-  it("adds up to its bound and says how much, then nothing", () => {
+  it("adds only up to its min or max, and reports the amount that it applied", () => {
     expect(apply(table, add("a", 7n, { max: 10n, saturate: true }))).toEqual(saturated(7n, 1, 7n));
     expect(apply(table, add("a", 7n, { max: 10n, saturate: true }))).toEqual(saturated(10n, 2, 3n));
     expect(apply(table, add("a", 7n, { max: 10n, saturate: true }))).toEqual(saturated(10n, 2, 0n));
@@ -111,12 +111,12 @@ describe("an add that saturates", () => {
     );
   });
 
-  it("creates nothing where nothing fits", () => {
+  it("creates no counter if no part of the amount fits", () => {
     expect(apply(table, add("a", -1n, { min: 0n, saturate: true }))).toEqual(saturated(0n, 0, 0n));
     expect(table.counter("a")).toBeUndefined();
   });
 
-  it("never takes away from a counter that is beyond its bound already", () => {
+  it("never moves a counter against the add's direction if the counter is already outside its min or max", () => {
     apply(table, set("a", 20n));
     expect(apply(table, add("a", 5n, { max: 10n, saturate: true }))).toEqual(saturated(20n, 1, 0n));
     expect(apply(table, add("a", -5n, { min: 30n, saturate: true }))).toEqual(saturated(20n, 1, 0n));
@@ -126,7 +126,7 @@ describe("an add that saturates", () => {
     expect(apply(table, add("a", -15n, { max: 10n, saturate: true }))).toEqual(saturated(5n, 2, -15n));
   });
 
-  it("is refused where the range ends before the bound in its direction", () => {
+  it("is refused with COUNTER_OVERFLOW if it has no limit in its direction and leaves the 64-bit range", () => {
     apply(table, set("a", INT64_MAX - 1n));
     expect(apply(table, add("a", 5n, { min: 0n, saturate: true }))).toMatchObject({
       code: "COUNTER_OVERFLOW",
@@ -139,7 +139,7 @@ describe("an add that saturates", () => {
     );
   });
 
-  it("sees a member only if it could be counted", () => {
+  it("records its deduplication ID only if some of the amount fits", () => {
     apply(table, set("a", 5n));
     const once = { max: 5n, saturate: true, once: "m" } as const;
     expect(apply(table, add("a", 1n, once))).toEqual(saturated(5n, 1, 0n));
@@ -155,7 +155,7 @@ describe("an add that saturates", () => {
     expect(table.hasId("a", "n")).toBe(true);
   });
 
-  it("is given again with what it added, and is another request than one that rejects", () => {
+  it("replays the applied amount on a retry, and refuses a non-saturating add with the same idempotency key", () => {
     const operation = add("a", 7n, { max: 5n, saturate: true });
     const first = apply(table, operation, { once: keyed("k") });
     expect(first).toEqual(saturated(5n, 1, 5n));
@@ -165,7 +165,7 @@ describe("an add that saturates", () => {
     });
   });
 
-  it("keeps within its bounds and its direction, does in full what would not be refused, and wastes no room", () => {
+  it("applies the largest part of a random amount that keeps the counter within min and max", () => {
     const small = fc.bigInt({ min: -6n, max: 6n });
     fc.assert(
       fc.property(
@@ -201,7 +201,7 @@ describe("an add that saturates", () => {
 });
 
 describe("set", () => {
-  it("gives a value, and changes nothing if the counter has it", () => {
+  it("stores the value, and changes nothing if the counter already has that value", () => {
     expect(apply(table, set("a", 9n))).toEqual(done("a", 9n, 1));
     expect(apply(table, set("a", 9n))).toEqual(done("a", 9n, 1, false));
     expect(apply(table, set("a", INT64_MIN))).toEqual(done("a", INT64_MIN, 2));
@@ -212,7 +212,7 @@ describe("set", () => {
     expect(table.totals().counters).toBe(1);
   });
 
-  it("is refused unless the revision is the one expected", () => {
+  it("is refused with REVISION_MISMATCH unless the counter has the expected revision", () => {
     apply(table, add("other"));
     expect(apply(table, set("a", 1n, 7))).toEqual(
       refusal("REVISION_MISMATCH", "The counter does not exist, but was expected at revision 7."),
@@ -227,7 +227,7 @@ describe("set", () => {
     expect(apply(table, set("a", 2n, 2))).toEqual(done("a", 2n, 3));
   });
 
-  it("to the present value is refused all the same if the revision is another", () => {
+  it("is refused for a wrong expected revision, even if the value would not change", () => {
     apply(table, set("a", 2n));
     expect(apply(table, set("a", 2n, 5))).toMatchObject({ code: "REVISION_MISMATCH" });
   });
@@ -236,7 +236,7 @@ describe("set", () => {
 describe("a change of a counter that must exist", () => {
   const absent = refusal("REVISION_MISMATCH", "The counter does not exist, but was expected to.");
 
-  it("is refused while there is none, and is done whatever its revision", () => {
+  it("is refused if the counter is missing, and succeeds at any revision otherwise", () => {
     expect(apply(table, set("a", 1n, "any"))).toEqual(absent);
     expect(apply(table, remove("a", "any"))).toEqual(absent);
     expect(table.totals()).toMatchObject({ revision: 0, counters: 0 });
@@ -247,7 +247,7 @@ describe("a change of a counter that must exist", () => {
     expect(apply(table, remove("a", "any"))).toEqual(absent);
   });
 
-  it("is another request than one without the condition, under one idempotency key", () => {
+  it("is not treated as a retry of the unconditional change with the same idempotency key", () => {
     apply(table, add("a"));
     apply(table, set("a", 5n, "any"), { once: keyed("k") });
     expect(apply(table, set("a", 5n), { once: keyed("k") })).toMatchObject({
@@ -257,7 +257,7 @@ describe("a change of a counter that must exist", () => {
 });
 
 describe("delete", () => {
-  it("removes the counter and its members", () => {
+  it("removes the counter and its deduplication IDs", () => {
     apply(table, add("a", 1n, { once: "m" }));
     apply(table, add("a", 1n, { once: "n" }));
     expect(apply(table, remove("a"))).toEqual(done("a", 0n, 3));
@@ -266,13 +266,13 @@ describe("delete", () => {
     expect(table.totals()).toMatchObject({ counters: 0, digest: 0, revision: 3 });
   });
 
-  it("of an absent counter is done, and changes nothing", () => {
+  it("of a missing counter succeeds, and changes nothing", () => {
     expect(apply(table, remove("a"))).toEqual(done("a", 0n, 0, false));
     expect(apply(table, remove("a", 0))).toEqual(done("a", 0n, 0, false));
     expect(table.totals().revision).toBe(0);
   });
 
-  it("is refused unless the revision is the one expected", () => {
+  it("is refused with REVISION_MISMATCH unless the counter has the expected revision", () => {
     expect(apply(table, remove("a", 1))).toMatchObject({ code: "REVISION_MISMATCH" });
     apply(table, add("a"));
     expect(apply(table, remove("a", 0))).toMatchObject({ code: "REVISION_MISMATCH" });
@@ -280,7 +280,7 @@ describe("delete", () => {
     expect(apply(table, remove("a", 1))).toEqual(done("a", 0n, 2));
   });
 
-  it("lets the counter begin anew, at a higher revision and with no member", () => {
+  it("lets a recreated counter start from 0, at a higher revision and without the old deduplication IDs", () => {
     apply(table, add("a", 5n, { once: "m" }));
     apply(table, remove("a"));
     expect(apply(table, add("a", 5n, { once: "m" }))).toEqual(done("a", 5n, 3));
@@ -288,7 +288,7 @@ describe("delete", () => {
 });
 
 describe("batch", () => {
-  it("does its changes in order, each on what the one before left", () => {
+  it("applies its changes in order, each on the result of the previous change", () => {
     const outcome = apply(table, batch(add("a", 2n), set("b", 9n), add("a", 3n), remove("b"), add("c", 0n)));
     expect(outcome).toMatchObject({
       results: [
@@ -303,7 +303,7 @@ describe("batch", () => {
     expect(table.counter("a")).toEqual({ key: "a", value: 5n, revision: 1 });
   });
 
-  it("is refused entirely at the first change that cannot be done, and says which", () => {
+  it("is rolled back entirely at the first refused change, and reports that change's position", () => {
     apply(table, add("a", 1n, { once: "m" }));
     const before = seen(table);
     const outcome = apply(
@@ -323,7 +323,7 @@ describe("batch", () => {
     expect(apply(table, add("z"))).toEqual(done("z", 1n, 2));
   });
 
-  it("that was refused leaves its members uncounted, also for what follows in the same entry", () => {
+  it("that was refused records no deduplication ID, so a later add in the same log entry counts", () => {
     const once = add("a", 1n, { once: "m" });
     const items = [
       item(add("a", 1n, { once: "n" })),
@@ -335,7 +335,7 @@ describe("batch", () => {
     expect(counted).toMatchObject({ outcome: { results: [{ value: 2n, changed: true }] } });
   });
 
-  it("checks a revision against what its own changes before have left", () => {
+  it("checks an expected revision against the state after the batch's earlier changes", () => {
     apply(table, add("a"));
     expect(apply(table, batch(add("a"), set("a", 9n, 1)))).toMatchObject({
       code: "REVISION_MISMATCH",
@@ -345,7 +345,7 @@ describe("batch", () => {
     expect(table.counter("a")?.value).toBe(9n);
   });
 
-  it("may pass beyond a bound that a later change would have kept, but not on the way", () => {
+  it("is refused if an intermediate value exceeds a max or overflows, even if the final value would fit", () => {
     expect(apply(table, batch(add("a", 9n, { max: 5n }), add("a", -9n)))).toMatchObject({ position: 0 });
     expect(apply(table, batch(add("a", INT64_MAX), add("a", 1n), add("a", -1n)))).toMatchObject({
       code: "COUNTER_OVERFLOW",

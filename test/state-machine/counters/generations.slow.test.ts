@@ -1,4 +1,4 @@
-/** Deleting a counter with very many members, some at a time. */
+/** The IDs of a deleted counter are removed over several entries. */
 
 import { describe, expect, it } from "vitest";
 import { applyPayload, type Limits, type Operation, outcomeOf } from "../../../src/state-machine/index.ts";
@@ -43,8 +43,8 @@ function withMembers(count: number): Counters {
   return counters;
 }
 
-describe("a deleted counter with very many members", () => {
-  it("is gone at once, and counts each member again", () => {
+describe("a deleted counter with more deduplication IDs than one log entry removes", () => {
+  it("counts an old ID again immediately, and keeps that ID through the cleanup", () => {
     const counters = withMembers(55);
     counters.apply(remove("a"));
     expect(counters.count("m040")).toBe(true);
@@ -55,7 +55,7 @@ describe("a deleted counter with very many members", () => {
     expect(counters.count("m041")).toBe(true);
   });
 
-  it("asks for entries until all members are removed, and leaves nothing behind", () => {
+  it("keeps its cleanup due until all IDs are removed, and leaves no rows behind", () => {
     const counters = withMembers(55);
     const { digest } = new MemoryTable().totals();
     counters.apply(remove("a"));
@@ -69,7 +69,7 @@ describe("a deleted counter with very many members", () => {
     expect(counters.table.totals()).toMatchObject({ counters: 0, digest });
   });
 
-  it("can be deleted again before that, and by its own expiry", () => {
+  it("leaves no rows behind if it is recreated and then expires or is deleted during the cleanup", () => {
     const counters = withMembers(35);
     counters.apply(remove("a"));
     counters.apply(...Array.from({ length: 25 }, (_, at) => add("a", 1n, { once: `n${at}` })));
@@ -108,7 +108,7 @@ describe("a deleted counter with very many members", () => {
     expect([1, 2]).toContain(setsRead);
   });
 
-  it("takes the holds of its members along, and no later ones", () => {
+  it("drops its old holds without affecting the holds of the recreated counter", () => {
     const counters = new Counters();
     const hold = (once: string, afterMs: number) => add("a", 1n, { once, expiry: { afterMs, holds: true } });
     counters.apply(...Array.from({ length: 40 }, (_, at) => hold(`m${at}`, 3)));
@@ -120,14 +120,14 @@ describe("a deleted counter with very many members", () => {
     expect(counters.count("m39")).toBe(false);
   });
 
-  it("is removed whole by entries of the first format, as its nodes do", () => {
+  it("is removed in one step by an entry of payload format 1, as on old nodes", () => {
     const counters = withMembers(55);
     applyPayload(counters.table, { elapsed: 1, items: [item(remove("a"))] }, LIMITS);
     expect(counters.table.totals()).toMatchObject({ counters: 0, ends: 0, digest: 0 });
   });
 });
 
-describe("a counter that is deleted with very many holds that are due", () => {
+describe("a counter that is recreated after a deletion with many expired holds", () => {
   const hold = (once: string, at: number) => add("a", 1n, { once, expiry: { at, holds: true } });
 
   function deleted(): Counters {
@@ -139,12 +139,12 @@ describe("a counter that is deleted with very many holds that are due", () => {
     return counters;
   }
 
-  it("counts the next member once", () => {
+  it("counts a retried new hold once", () => {
     const [again] = deleted().apply(hold("ann", 1_100));
     expect(again).toMatchObject({ results: [{ value: 1n, changed: false }] });
   });
 
-  it("takes back what the next member holds", () => {
+  it("undoes a new hold when that hold expires", () => {
     const counters = deleted();
     counters.time = 1_200;
     counters.apply();
@@ -152,7 +152,7 @@ describe("a counter that is deleted with very many holds that are due", () => {
   });
 });
 
-it("does not delay other expiries, however many such counters there are", () => {
+it("releases an expired hold promptly while 1,500 expired counters with many IDs await cleanup", () => {
   const counters = new Counters();
   const ids = Array.from({ length: 20 }, (_, at) => `m${at}`);
   const DAYS = 1_500;

@@ -40,20 +40,20 @@ describe.each<Extract<Change, { kind: "set" | "expire" | "delete" }>>([
   SET,
   { kind: "expire", key: "a", expiry: undefined },
   { kind: "delete", key: "a" },
-])("$kind in a period", (change) => {
+])("$kind on a per-period counter", (change) => {
   it("needs cluster version 5", () => {
     expect(commandVersion({ operation: change })).toBeLessThan(5);
     expect(commandVersion({ operation: { ...change, per: "day utc" } })).toBe(5);
   });
 
-  it("has a fingerprint for each period option, whatever the resolved periods", () => {
+  it("has a request fingerprint that depends on the period options, but not on the resolved period", () => {
     const periods = [{}, { per: "day utc" }, { per: "hour utc" }, EVENT, { ...EVENT, at: 3 }];
     expect(new Set(periods.map((period) => fingerprintOf({ ...change, ...period }))).size).toBe(5);
     const later = { ...EVENT, resolved: [{ name: "other", until: 1 }] };
     expect(fingerprintOf({ ...change, ...later })).toBe(fingerprintOf({ ...change, ...EVENT }));
   });
 
-  it("does not enter the log with an incomplete period", () => {
+  it("is rejected before the log if its period fields are incomplete", () => {
     const { per, at, resolved } = EVENT;
     expect(commandProblem({ operation: { ...change, ...EVENT } })).toBeUndefined();
     for (const period of [{ at }, { per, at }, { at, resolved }, { per, resolved }])
@@ -64,7 +64,7 @@ describe.each<Extract<Change, { kind: "set" | "expire" | "delete" }>>([
 describe("a set that refuses a past expiry", () => {
   const operation = { ...SET, refusesPast: true } as const;
 
-  it("has the fingerprint and the version of a set that does not", () => {
+  it("has the same request fingerprint and required cluster version as a plain set", () => {
     expect(fingerprintOf(operation)).toBe(fingerprintOf(SET));
     expect(commandVersion({ operation })).toBe(commandVersion({ operation: SET }));
   });
@@ -85,7 +85,7 @@ describe("a set that refuses a past expiry", () => {
   });
 });
 
-it("admits `counterExpiry` only for a hold, and in cluster version 5", () => {
+it("accepts `counterExpiry` only on a hold, and requires cluster version 5 for it", () => {
   const counterExpiry = { afterMs: 9 };
   expect(commandProblem({ operation: { ...HOLD, counterExpiry } })).toBeUndefined();
   expect(commandVersion({ operation: { ...HOLD, counterExpiry } })).toBe(5);

@@ -82,7 +82,7 @@ describe.each([
     ["a batch", batch(set("stock", 50n), add("stock", -3n)), 47n],
     ["a list", { kind: "list", operations: [{ kind: "read", key: "stock" }, set("stock", 50n)] }, 50n],
     ["a set without holds", setWithoutHolds("stock", 50n), 49n],
-  ])("only the live hold changes the value after %s", (_, operation, value) => {
+  ])("only the unexpired hold changes the value after %s", (_, operation, value) => {
     const shop = new Shop(holds);
     shop.send(operation);
     expect(shop.settle()).toBe(value);
@@ -91,14 +91,14 @@ describe.each([
     expect(shop.table.totals().overriddenCounters ?? 0).toBe(0);
   });
 
-  it("a set without holds that follows a plain set keeps its value", () => {
+  it("a set with withoutHolds after a plain set is reduced only by the unexpired hold", () => {
     const shop = new Shop(holds);
     shop.send(set("stock", 50n));
     shop.send(setWithoutHolds("stock", 20n));
     expect(shop.settle()).toBe(19n);
   });
 
-  it("a set in a refused batch leaves the holds to return", () => {
+  it("a set in a refused batch does not stop the expired holds from being undone", () => {
     const shop = new Shop(holds);
     const [outcome] = shop.send(batch(set("stock", 50n), add("stock", -51n, { min: 0n })));
     expect(outcome).toMatchObject({ code: "LIMIT_REACHED" });
@@ -115,7 +115,7 @@ describe.each([
         watched: [{ key: "stock", revision }],
       }),
     ],
-  ])("no hold is lost by a decrement that reads and then sets with %s", (_, write) => {
+  ])("a read-then-set decrement guarded by %s loses no amount that the holds return", (_, write) => {
     const shop = new Shop(holds);
     const attempt = () => shop.send(write((shop.table.counter("stock")?.value ?? 0n) - 1n, shop.revision));
     expect(attempt()).toMatchObject([{ code: "REVISION_MISMATCH" }]);
@@ -125,31 +125,31 @@ describe.each([
 });
 
 describe("a set behind more expired holds than one entry may release", () => {
-  it("releases a limited number of them, however many sets the entry has", () => {
+  it("releases a limited number of expired holds, however many sets the entry has", () => {
     const shop = new Shop({ stock: 60 });
     shop.send(set("stock", 50n), set("stock", 60n), set("stock", 70n));
     expect(shop.table.totals().holdsEnded).toBe(2 + LIMITS.expiredRemoved);
   });
 
-  it("releases none beyond the budget, and accepts a condition, if its own counter has only live holds", () => {
+  it("passes its revision check, and releases no extra holds, if the expired holds belong to another counter", () => {
     const shop = new Shop({ other: 60, stock: 0 });
     expect(shop.send(set("stock", 6n, shop.revision))).toMatchObject([{ kind: "done" }]);
     expect(shop.table.totals().holdsEnded).toBe(2);
   });
 
-  it("overrides the expired holds of a counter that has too many holds to read", () => {
+  it("keeps its value when the counter's 150 expired holds are released later", () => {
     const shop = new Shop({ stock: 150 });
     shop.send(set("stock", 50n));
     expect(shop.settle()).toBe(50n);
   });
 
-  it("overrides them even if the counter has that value already", () => {
+  it("cancels the refunds of the expired holds even if the set does not change the value", () => {
     const shop = new Shop({ other: 60, stock: 5 });
     expect(shop.send(set("stock", 994n))).toMatchObject([{ results: [{ changed: false }] }]);
     expect(shop.settle()).toBe(994n);
   });
 
-  it("overrides a hold whose ID is released or used again", () => {
+  it("cancels the refund of an expired hold whose ID is then released or reused", () => {
     const shop = new Shop({ other: 60, stock: 5 });
     const release: Operation = { kind: "resolveHold", key: "stock", id: "cart-0", confirms: false };
     shop.send(set("stock", 50n), release, hold("stock", "cart-1", NOON + 6));
@@ -158,7 +158,7 @@ describe("a set behind more expired holds than one entry may release", () => {
     expect(shop.settle()).toBe(50n);
   });
 
-  it("does not override the holds that are made after a clock reset", () => {
+  it("does not cancel the refund of a hold that is made after a clock reset", () => {
     const shop = new Shop({ stock: 60 });
     shop.send(set("stock", 50n));
     shop.settle();
@@ -169,7 +169,7 @@ describe("a set behind more expired holds than one entry may release", () => {
     expect(shop.settle()).toBe(50n);
   });
 
-  it("replays an entry of 0.7.0 unchanged, and so adds the holds afterwards", () => {
+  it("keeps the behavior of 0.7.0 in an old entry, where expired holds are refunded on top of the new value", () => {
     const shop = new Shop({ stock: 60 });
     shop.format = 7;
     shop.send(set("stock", 50n));
@@ -182,7 +182,7 @@ it("releases a few expired holds before a set, so that its result counts none of
   expect(shop.send(set("stock", 50n))).toMatchObject([{ results: [{ value: 50n, held: -1n }] }]);
 });
 
-it("undoes a hold of 0.2.0 that has the expiry 0, which no set has overridden", () => {
+it("undoes an expired hold from 0.2.0 whose expiry time is 0", () => {
   const table = new MemoryTable();
   const items = [item(set("stock", 10n)), item(hold("stock", "cart", 0))];
   applyPayload(table, { format: 2, elapsed: 1, time: 1, items }, LIMITS);

@@ -59,7 +59,7 @@ class Node {
   }
 }
 
-it("stores, lists and reports keys of all types as the model does", () => {
+it("stores, lists and watches counters, strings and hashes as the reference model does", () => {
   const reached = new Set<string>();
   for (let seed = 1; seed <= Math.max(10, cases(60)); seed++) {
     const prng = new Prng(seed);
@@ -120,7 +120,7 @@ it("reports nothing to a watch about a key that never was a counter", () => {
   expect(node.state.changes(0, 9).changes).toEqual([]);
 });
 
-it("refuses a list that reads more than 1,000 small values, before it changes anything", () => {
+it("refuses a transaction that reads strings more than 1,000 times, before it changes anything", () => {
   const node = new Node();
   const reads = (length: number) => Array.from({ length }, () => ({ kind: "read", key: "s" }) as const);
   const list = (length: number): Operation => ({
@@ -146,7 +146,7 @@ it.each([
   "h\0\x01a\0\x05b",
   "h\0\0\0\0\0\0\0\0",
   "x",
-])("keeps invalid small value %# out of the log", (small) => {
+])("rejects malformed string or hash value %# before it enters the log", (small) => {
   expect(commandProblem({ operation: { kind: "setSmall", key: "s", small: small as never } })).toBeDefined();
 });
 
@@ -185,11 +185,11 @@ describe("decimals", () => {
       text,
       undefined,
     ]),
-  ])("reads %j as %j", (text = "", printed) => {
+  ])("parses and formats %j as %j", (text = "", printed) => {
     expect(print(text)).toBe(printed);
   });
 
-  it("reads a double in any notation to within its last place", () => {
+  it("parses a random double in plain or exponent notation to within rounding error", () => {
     const prng = new Prng(1);
     for (let run = 0; run < cases(2_000); run++) {
       const value = (prng.real() - 0.5) * 10 ** prng.between(-10, 25);

@@ -21,14 +21,14 @@ function everyMinute(minutes: number): Overage[] {
   return spans;
 }
 
-it("merges overage into eight spans, each with the usage of its time", () => {
+it("merges 100 minutes of over-quota usage into eight time spans, each with its exact amount", () => {
   const spans = everyMinute(100);
   expect([spans.length, sumOverages(spans)]).toEqual([8, 100n]);
   expect(spans).toEqual(spans.map(({ first, last }) => span(first, last, (last - first) / MINUTE_MS + 1)));
   expect(spans.at(-1)?.amount).toBe(1n);
 });
 
-it("divides merged overage exactly at any time", () => {
+it("splits merged over-quota usage at any timestamp into the exact amounts before and after", () => {
   const spans = everyMinute(100);
   for (let minute = 0; minute <= 100; minute++) {
     const time = minute * MINUTE_MS;
@@ -38,7 +38,7 @@ it("divides merged overage exactly at any time", () => {
   }
 });
 
-it("keeps the oldest overage when the total falls", () => {
+it("drops the newest over-quota usage first when the total is reduced", () => {
   expect(limitOverages([span(1, 2, 5), span(3, 4, 5), span(5, 6, 5)], 7n)).toEqual([
     span(1, 2, 5),
     span(3, 4, 2),

@@ -49,7 +49,7 @@ function roundTrip(payload: Payload): Payload {
 const text = anyText({ minLength: 1, maxLength: 200, size: "max" });
 
 describe("the payload codec", () => {
-  it("gives back every payload", () => {
+  it("round-trips random payloads of every format", () => {
     fc.assert(
       fc.property(anyHistoryOfAnyFormat, (history) => {
         for (const payload of history) expect(roundTrip(payload)).toEqual(payload);
@@ -91,7 +91,7 @@ describe("the payload codec", () => {
     );
   });
 
-  it("keeps every text exact, a byte order mark at its beginning too", () => {
+  it("round-trips any string, even with a leading byte order mark", () => {
     fc.assert(
       fc.property(text, text, text, fc.boolean(), (key, once, idempotencyKey, marked) => {
         const mark = marked ? "\u{feff}" : "";
@@ -106,19 +106,19 @@ describe("the payload codec", () => {
     );
   });
 
-  it("writes strings that no reader of msgpackr's can take for one with a byte order mark", () => {
+  it("escapes a leading byte order mark, so that msgpackr cannot strip it", () => {
     const items: Item[] = [{ kind: "run", key: `\u{feff}${"k".repeat(100)}`, by: 1n, count: 1 }];
     const bytes = [...encodePayload({ elapsed: 0, items })];
     const mark = bytes.findIndex((_, at) => bytes[at] === 0xef && bytes[at + 1] === 0xbb);
     expect(bytes[mark - 1]).toBe("=".charCodeAt(0));
   });
 
-  it("is small: a run of a thousand adds takes its key and a few bytes", () => {
+  it("encodes 1,000 merged adds to one key in 21 bytes", () => {
     const items: Item[] = [{ kind: "run", key: "items:acme", by: 1n, count: 1000 }];
     expect(encodePayload({ elapsed: 12, items })).toHaveLength(21);
   });
 
-  it("never changes its bytes: the log holds them", () => {
+  it("encodes a fixed payload to the recorded bytes, which existing logs depend on", () => {
     const items: Item[] = [
       { kind: "run", key: "a", by: 1n, count: 300 },
       item(add("b", -2n, { max: INT64_MAX, once: "m" }), keyed("k")),
@@ -133,7 +133,7 @@ describe("the payload codec", () => {
     );
   });
 
-  it("writes that a counter must exist as a revision which older programs refuse", () => {
+  it("encodes the condition that a counter must exist as revision -1", () => {
     const items = [item(set("a", 5n, "any")), item(remove("a", "any"))];
     expect(encodePayload({ elapsed: 0, items })).toEqual(
       raw([
@@ -149,7 +149,7 @@ describe("the payload codec", () => {
     expect(decodePayload(raw([1, 0, [[1, [2, "a", -2]]]])).items).toMatchObject([{ kind: "invalid" }]);
   });
 
-  it("writes an add that saturates as an operation of its own, which older programs refuse to guess at", () => {
+  it("encodes a saturating add with its own operation tag", () => {
     const items = [item(add("b", -2n, { min: 0n, saturate: true, once: "m" }))];
     expect(encodePayload({ elapsed: 0, items })).toEqual(raw([1, 0, [[1, [5, "b", -2, 0, null, "m"]]]]));
     expect(roundTrip({ elapsed: 0, items }).items).toEqual(items);
@@ -175,7 +175,7 @@ describe("the payload codec", () => {
     expect(roundTrip({ elapsed: 0, items: batched }).items).toEqual(batched);
   });
 
-  it("writes equal changes of a batch once, as an operation that older programs refuse to guess at", () => {
+  it("encodes the repeated changes of a batch once, with a list of indexes for their order", () => {
     const items = [item(saidOnce([add("a"), add("b", 2n), add("a"), remove("c"), add("a")]))];
     const changes = [
       [0, "a", 1],
@@ -187,7 +187,7 @@ describe("the payload codec", () => {
     expect(roundTrip({ elapsed: 0, items }).items).toEqual(items);
   });
 
-  it("tells more than 256 changes of a batch apart by two bytes each", () => {
+  it("uses two-byte indexes for a batch with more than 256 distinct changes", () => {
     for (const distinct of IS_QUICK ? [256, 257] : [256, 257, 999]) {
       const adds = Array.from({ length: distinct }, (_, at) => add(`k${at}`));
       const items = [item(saidOnce([...adds, ...adds.slice(-1)]))];
@@ -202,7 +202,7 @@ describe("the payload codec", () => {
     }
   });
 
-  it("returns bytes that share no memory, and leaves those that it reads as they are", () => {
+  it("encodes into an unshared buffer, and does not modify the buffer that it decodes", () => {
     const payload: Payload = { elapsed: 1, items: [item(add("a"))] };
     const bytes = encodePayload(payload);
     expect(Object.getPrototypeOf(bytes)).toBe(Uint8Array.prototype);
@@ -211,7 +211,7 @@ describe("the payload codec", () => {
     expect(Object.keys(bytes)).toEqual(Object.keys(new Uint8Array(bytes.length)));
   });
 
-  it("reads a payload in the middle of other bytes", () => {
+  it("decodes a payload at an offset within a larger buffer", () => {
     const payload: Payload = { elapsed: 1, items: [item(add("a", 1n, { once: "x".repeat(300) }))] };
     const bytes = encodePayload(payload);
     const around = new Uint8Array(bytes.length + 20).fill(0xc1);
@@ -219,7 +219,7 @@ describe("the payload codec", () => {
     expect(decodePayload(around.subarray(7, 7 + bytes.length))).toEqual(payload);
   });
 
-  it("passes over fields that a later program has appended", () => {
+  it("ignores fields that a newer version has appended", () => {
     const later = raw([
       1,
       5,
@@ -250,18 +250,18 @@ describe("the payload codec", () => {
     ["a later format", [9, 0, []]],
     ["no format", []],
     ["not an array", 7],
-    ["a record", { format: 1 }],
+    ["a map instead of an array", { format: 1 }],
     ["no items", [1, 0]],
     ["negative time", [1, -1, []]],
     ["half a millisecond", [1, 0.5, []]],
     ["an unknown item", [1, 0, [[2, "a"]]]],
-    ["an item that is none", [1, 0, ["a"]]],
+    ["an item that is not an array", [1, 0, ["a"]]],
     ["an unknown operation", [1, 0, [[1, [99, "a", 1]]]]],
     ["an unknown operation after an invalid one", [2, 0, [[1, [11, [[9, "a", -1], [99]]]]]]],
     ["a batch in a batch", [1, 0, [[1, [3, [[3, [[2, "a"]]]]]]]]],
     ["a session in a batch", [1, 0, [[1, [3, [[4]]]]]]],
     ["a session in a batch that repeats", [1, 0, [[1, [6, [[4]], Buffer.from([0, 0])]]]]],
-  ])("refuses %s", (_, value) => {
+  ])("throws MalformedBytes for %s", (_, value) => {
     expect(() => decodePayload(raw(value))).toThrow(MalformedBytes);
   });
 
@@ -273,23 +273,23 @@ describe("the payload codec", () => {
       "a period that the entry does not name",
       [2, 0, [[1, [7, "a", 1, null, null, null, null, 0, "day utc"]]]],
     ],
-    ["a run of nothing", [1, 0, [[0, "a", 0, 1]]]],
-    ["a run of no adds", [1, 0, [[0, "a", 1, 0]]]],
-    ["a run of half an add", [1, 0, [[0, "a", 1, 0.5]]]],
-    ["a key that is no text", [1, 0, [[0, 7, 1, 1]]]],
+    ["merged adds with an amount of 0", [1, 0, [[0, "a", 0, 1]]]],
+    ["merged adds with a count of 0", [1, 0, [[0, "a", 1, 0]]]],
+    ["merged adds with a fractional count", [1, 0, [[0, "a", 1, 0.5]]]],
+    ["a key that is not a string", [1, 0, [[0, 7, 1, 1]]]],
     ["a fraction", [1, 0, [[0, "a", 1.5, 1]]]],
     ["an integer beyond 64 bits", [1, 0, [[0, "a", 2n ** 63n, 1]]]],
     ["a double that is no safe integer", [1, 0, [[0, "a", 2 ** 60, 1]]]],
-    ["an add of nothing", [1, 0, [[1, [0, "a"]]]]],
-    ["an add that saturates nowhere", [1, 0, [[1, [5, "a", 1]]]]],
+    ["an add without an amount", [1, 0, [[1, [0, "a"]]]]],
+    ["a saturating add without min or max", [1, 0, [[1, [5, "a", 1]]]]],
     ["an empty batch", [1, 0, [[1, [3, []]]]]],
     ["a batch of 1,001", [1, 0, [[1, [3, Array.from({ length: 1001 }, () => [2, "a"])]]]]],
-    ["a batch that repeats nothing", [1, 0, [[1, [6, [[2, "a"]], Buffer.from([0])]]]]],
-    ["a batch without places", [1, 0, [[1, [6, [[2, "a"]]]]]]],
-    ["places that are no bytes", [1, 0, [[1, [6, [[2, "a"]], [0, 0]]]]]],
-    ["a place beyond the changes", [1, 0, [[1, [6, [[2, "a"]], Buffer.from([0, 1])]]]]],
+    ["an indexed batch without a repeated change", [1, 0, [[1, [6, [[2, "a"]], Buffer.from([0])]]]]],
+    ["an indexed batch without indexes", [1, 0, [[1, [6, [[2, "a"]]]]]]],
+    ["batch indexes that are not bytes", [1, 0, [[1, [6, [[2, "a"]], [0, 0]]]]]],
+    ["a batch index out of range", [1, 0, [[1, [6, [[2, "a"]], Buffer.from([0, 1])]]]]],
     [
-      "a change in no place",
+      "a batch change that no index refers to",
       [
         1,
         0,
@@ -309,7 +309,7 @@ describe("the payload codec", () => {
       ],
     ],
     [
-      "places in another order",
+      "batch indexes in non-canonical order",
       [
         1,
         0,
@@ -328,18 +328,18 @@ describe("the payload codec", () => {
         ],
       ],
     ],
-    ["a thousand and one places", [1, 0, [[1, [6, [[2, "a"]], Buffer.alloc(1_001)]]]]],
+    ["a batch with 1,001 indexes", [1, 0, [[1, [6, [[2, "a"]], Buffer.alloc(1_001)]]]]],
     [
-      "half a place",
+      "a truncated two-byte batch index",
       [1, 0, [[1, [6, Array.from({ length: 257 }, (_, at) => [2, `${at}`]), Buffer.alloc(517)]]]],
     ],
     ["a negative revision", [1, 0, [[1, [1, "a", 1, -2]]]]],
-    ["a session without a number", [1, 0, [[1, [2, "a"], [1]]]]],
+    ["a session without a sequence number", [1, 0, [[1, [2, "a"], [1]]]]],
   ])("decodes %s as an invalid item", (_, value) => {
     expect(decodePayload(raw(value)).items).toEqual([{ kind: "invalid", reason: expect.any(String) }]);
   });
 
-  it("refuses whatever is cut short or goes on, and reads the next as if nothing had been", () => {
+  it("rejects truncated payloads and trailing bytes, and still decodes the next valid payload", () => {
     const whole: Payload = { elapsed: 64, items: [item(add("a", 100n, { once: "member" }), keyed("key"))] };
     const bytes = encodePayload(whole);
     for (let length = 0; length < bytes.length; length++) {
@@ -349,7 +349,7 @@ describe("the payload codec", () => {
     expect(decodePayload(bytes)).toEqual(whole);
   });
 
-  it("throws nothing but its own error at any bytes, and reads the next as if nothing had been", () => {
+  it("throws only MalformedBytes for random bytes, and still decodes the next valid payload", () => {
     const good = encodePayload({ elapsed: 64, items: [item(add("a", 100n))] });
     const expected = decodePayload(good);
     const flipped = fc.tuple(fc.nat(good.length - 1), fc.nat(255)).map(([at, byte]) => {
@@ -372,7 +372,7 @@ describe("the payload codec", () => {
     );
   });
 
-  it("refuses a depth that would exhaust the stack", () => {
+  it("rejects arrays that are nested deeply enough to exhaust the stack", () => {
     expect(() => decodePayload(new Uint8Array(300_000).fill(0x91))).toThrow(MalformedBytes);
   });
 });

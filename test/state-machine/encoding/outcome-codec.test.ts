@@ -32,7 +32,7 @@ function asReplay(outcome: Outcome): Outcome {
 }
 
 describe("the outcome codec", () => {
-  it("gives back every outcome of every operation, marked as a replay", () => {
+  it("round-trips the outcome of every operation, and marks the decoded outcome as a replay", () => {
     fc.assert(
       fc.property(anyHistoryOfAnyFormat, (history) => {
         const table = new MemoryTable();
@@ -56,7 +56,7 @@ describe("the outcome codec", () => {
     );
   });
 
-  it("never changes its bytes: they are part of the digest", () => {
+  it("encodes fixed outcomes to the recorded bytes, which the state digest depends on", () => {
     const done: Outcome = {
       kind: "done",
       results: [
@@ -80,7 +80,7 @@ describe("the outcome codec", () => {
     expect(hex(refused)).toMatchInlineSnapshot(`"95010102a34e6f2e02"`);
   });
 
-  it("appends what each saturating add added, and nothing where there is none", () => {
+  it("stores the applied amount of each saturating add of a batch, and none for other adds", () => {
     const result = { key: "a", value: 5n, revision: 1, changed: true };
     const outcome: Outcome = {
       kind: "done",
@@ -103,7 +103,7 @@ describe("the outcome codec", () => {
     ["an unknown code", [1, 1, 99, "No.", 0]],
     ["the results of another operation", [1, 0, [1, 1, true, 2, 2, true]]],
     ["a result that is no boolean", [1, 0, [1, 1, 1]]],
-  ])("refuses %s", (_, value) => {
+  ])("throws MalformedBytes for %s", (_, value) => {
     expect(() => decodeOutcome(raw(value), add("a"))).toThrow(MalformedBytes);
   });
 });

@@ -95,8 +95,8 @@ const LIST: ItemOutcome = {
   },
 };
 
-describe("outcomes on their way between threads", () => {
-  it("are what they were, whatever a history does", () => {
+describe("command outcomes packed for another thread", () => {
+  it("unpack unchanged for random histories", () => {
     fc.assert(
       fc.property(anyHistoryOfAnyFormat, (history) => {
         const table = new MemoryTable();
@@ -111,7 +111,7 @@ describe("outcomes on their way between threads", () => {
     ["nothing", []],
     ["bundles without items", [[], [], []]],
     ["a single bundle", [[done(["a"]), RUN]]],
-    ["every key there could be", [[MANY]]],
+    ["empty, long and non-ASCII keys", [[MANY]]],
     [
       "more than the initial buffer holds",
       [Array.from({ length: 2_000 }, (_, at) => done([`k${at}`], at)), [RUN]],
@@ -124,7 +124,7 @@ describe("outcomes on their way between threads", () => {
         [REPLAYED, RUN, SATURATED],
       ],
     ],
-  ] satisfies readonly (readonly [string, Outcomes])[])("are what they were: %s", (_name, outcomes) => {
+  ] satisfies readonly (readonly [string, Outcomes])[])("unpack unchanged: %s", (_name, outcomes) => {
     expect(crossed(outcomes)).toStrictEqual(outcomes);
   });
 
@@ -143,7 +143,7 @@ describe("outcomes on their way between threads", () => {
     expect(countOutcomes(packOutcomes([RUN, outcome])).changes).toBe(2 + counts.changes);
   });
 
-  it("are not unpacked for fewer items than they belong to", () => {
+  it("fail to unpack if there are more outcomes than log items", () => {
     expect(() => unpackOutcomes(packOutcomes([RUN, RUN]), [itemFor(RUN)])).toThrow(/one for each item/);
   });
 });

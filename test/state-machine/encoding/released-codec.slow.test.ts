@@ -76,7 +76,7 @@ function hex(bytes: Uint8Array): string {
 }
 
 describe("the encoder", () => {
-  it("writes the same bytes as the release", async (context) => {
+  it("writes the same bytes as release 0.2.0", async (context) => {
     const released = await load(context);
     fc.assert(
       fc.property(extremePayload, (payload) => {
@@ -86,15 +86,18 @@ describe("the encoder", () => {
     );
   });
 
-  it.for([15, 16, 65_535, 65_536])("writes %i items as the release does", async (length, context) => {
-    const released = await load(context);
-    const items = Array.from(
-      { length },
-      (_, at) => ({ kind: "run", key: `${at}`, by: 1n, count: at }) as const,
-    );
-    const payload = { elapsed: 0, items };
-    expect(hex(current.encodePayload(payload)) === hex(released.encodePayload(payload))).toBe(true);
-  });
+  it.for([15, 16, 65_535, 65_536])(
+    "writes an entry of %i items as release 0.2.0 does",
+    async (length, context) => {
+      const released = await load(context);
+      const items = Array.from(
+        { length },
+        (_, at) => ({ kind: "run", key: `${at}`, by: 1n, count: at }) as const,
+      );
+      const payload = { elapsed: 0, items };
+      expect(hex(current.encodePayload(payload)) === hex(released.encodePayload(payload))).toBe(true);
+    },
+  );
 });
 
 describe("the decoder", () => {
@@ -109,7 +112,7 @@ describe("the decoder", () => {
     }
   }
 
-  it("accepts the same entries as the release, intact or damaged, and reads the same commands", async (context) => {
+  it("accepts the same intact or damaged entries as release 0.2.0, and reads the same commands", async (context) => {
     const released = await load(context);
     const prng = new Prng(SEED);
     const entries = fc
@@ -133,8 +136,8 @@ describe("the decoder", () => {
   });
 });
 
-describe("what is remembered for a retry", () => {
-  it("has the same fingerprint as in the release", async (context) => {
+describe("the record stored for an idempotent retry", () => {
+  it("has the same request fingerprint as in release 0.2.0", async (context) => {
     const released = await load(context);
     const periods = new Map(["day utc", "hour asia/tokyo"].map((per) => [per, { name: "1", until: 1 }]));
     const valid = extremeOperation
@@ -152,7 +155,7 @@ describe("what is remembered for a retry", () => {
     );
   });
 
-  it("has the same bytes as in the release", async (context) => {
+  it("has the same outcome bytes as in release 0.2.0", async (context) => {
     const released = await load(context);
     fc.assert(
       fc.property(extremeOutcome, ([outcome, operation]) => {
@@ -164,7 +167,7 @@ describe("what is remembered for a retry", () => {
   });
 });
 
-it("stops the release at the command of a tenant", async (context) => {
+it("release 0.2.0 fails to decode a command that has a tenant, instead of misreading it", async (context) => {
   const released = await load(context);
   const command = { operation: { kind: "openSession" }, tenant: "acme" } as const;
   const bytes = current.encodePayload({ format: 2, elapsed: 0, items: [{ kind: "command", command }] });
@@ -251,7 +254,7 @@ describe("release 0.3.0", () => {
       ];
     }));
 
-  it("builds the same bundles", (context) =>
+  it("merges and encodes commands into the same bytes as this program", (context) =>
     expectSame(context, fc.array(command, { maxLength: 5 }), (program, commands) => {
       const combiner = new program.Combiner();
       for (const one of commands) if (program.commandProblem(one) === undefined) combiner.add(one);
@@ -260,7 +263,7 @@ describe("release 0.3.0", () => {
       return [bundle, hex(program.joinBundles({ format: 3, elapsed: 1, time: 2 }, [bundle], [tag]))];
     }));
 
-  it("remembers and packs outcomes in the same bytes", (context) =>
+  it("encodes stored and cross-thread outcomes in the same bytes as this program", (context) =>
     expectSame(context, extremeBillingOutcome, (program, [outcome, operation]) => {
       const { records, text } = program.packOutcomes([
         { kind: "command", outcome: { ...outcome, replayed: false } },
@@ -291,7 +294,7 @@ describe.each(releasesSince(FOURTH_RELEASE))("release $version", (release) => {
       .filter((command) => current.commandProblem(command) === undefined)
       .map(({ operation }) => operation);
 
-  it("reads the limits and rules of its version as this program does, and stops at all others", async (context) => {
+  it("decodes the limiter operations of its cluster version as this program does, and rejects newer operations", async (context) => {
     const released = await loadLimiter(context);
     for (const operation of operations(extremePlanCommand)) {
       const bytes = current.packOperation(operation);

@@ -92,7 +92,7 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
       : { format, elapsed, time, periods: new Map([...leaderPeriods(time), ...periodsAt(time)]), items };
   }
 
-  it("decodes exactly the commands that the version gate lets through", async (context) => {
+  it("decodes exactly the commands that are allowed at its cluster version", async (context) => {
     const released = await load(context);
     const reads = (payload: current.Payload): boolean => {
       try {
@@ -178,7 +178,7 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
     expect(logsWithLedger, "most logs store a ledger").toBeGreaterThan(logs.length / 2);
   }
 
-  it("stores the same ledgers in random histories of plans and grants", async (context) => {
+  it("stores the same credit balances as this program in random histories of plans and grants", async (context) => {
     const logs = Array.from({ length: cases(30) }, (_, at) => {
       const seed = at + 1;
       const upgradeAt = hasSubscriptions ? (seed % 2) * 20 : undefined;
@@ -187,11 +187,11 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
     await compareLogs(context, logs, LIMITS);
   });
 
-  it("stores the same ledgers in the billing journeys", async (context) => {
+  it("stores the same credit balances as this program for the logs of the API's billing tests", async (context) => {
     await compareLogs(context, (await recordJourneys()).map(inReleasedFormat));
   });
 
-  it("stores the same ledgers after late webhooks", async (context) => {
+  it("stores the same credit balances as this program after late subscription webhooks", async (context) => {
     await compareLogs(context, (await recordLateWebhooks()).map(inReleasedFormat));
   });
 });
@@ -211,7 +211,7 @@ function features(operation: current.Operation): string[] {
   ];
 }
 
-it("compares histories in which every operation and option of release 0.3.0 succeeds", () => {
+it("the random histories of these comparisons cover every operation and option of release 0.3.0", () => {
   const format = current.payloadFormat(THIRD_RELEASE.clusterVersion);
   const reached = new Set<string>();
   for (const history of fc.sample(anyHistoryOfAnyFormat, { seed: SEED, numRuns: 300 })) {

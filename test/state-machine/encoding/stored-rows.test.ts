@@ -33,7 +33,7 @@ const HISTORY: readonly (readonly [number, Operation])[] = [
   [30, { ...check({ ...SUBJECT, cost: 4n, event: "held" }), hold: { afterMs: DAY_MS } }],
 ];
 
-it("stores each kind of row of policies, periods, plans and grants as the release does", () => {
+it("stores the rows of policies, periods, plans and grants in the same bytes as release 0.5.0", () => {
   const table = new MemoryTable();
   for (const [days, given] of HISTORY) {
     const time = START_MS + days * DAY_MS;

@@ -82,7 +82,7 @@ function drawOperation(prng: Prng): Operation {
 }
 
 it.each([1, 2, 3, 4])(
-  "gives the results of cluster version 5, whenever it flushes or restarts (seed %i)",
+  "gives the same results as the event storage of cluster version 5, despite flushes and restarts (seed %i)",
   (seed) => {
     const prng = new Prng(seed);
     const [released, steady, restless] = [new Node(), new Node(), new Node(300)];
@@ -109,7 +109,7 @@ it.each([1, 2, 3, 4])(
   },
 );
 
-it("reads few rows for a page, a duplicate, a new event and a start", () => {
+it("reads few of 4,200 stored events to start up, list a page, detect a duplicate or add events", () => {
   const node = new Node();
   node.apply(ids(4_200).map((id) => event("a", id)));
   const range = vi.spyOn(node.disk, "range");
@@ -136,7 +136,7 @@ function listRunReads(node: Node, names: readonly string[]) {
   return reads;
 }
 
-it("keeps the filters whole in spare memory, which does not displace cached rows", () => {
+it("keeps full-size Bloom filters in spare memory, which saves disk reads and uses no cache space", () => {
   const [cramped, spacious] = [new Node(300), new Node(300, 8_192)];
   const [folded, whole] = [cramped, spacious].map((node) => {
     node.apply(ids(4_200).map((id) => event("a", id)));
@@ -151,7 +151,7 @@ it("keeps the filters whole in spare memory, which does not displace cached rows
   expect(spacious.table.eventLog.bytes).toBeLessThan(cramped.table.eventLog.bytes);
 });
 
-it("reads no older run for a duplicate", () => {
+it("stops searching older index segments once it has found a duplicate event ID", () => {
   const node = new Node(300);
   node.apply(ids(4_200).map((id) => event("a", id)));
   node.restart();
@@ -160,7 +160,7 @@ it("reads no older run for a duplicate", () => {
   expect(node.table.read("a")?.value).toBe(4_200n);
 });
 
-it("removes the events of several counters in the order of the log, within a budget", () => {
+it("removes the events of deleted counters in log order, a limited number per entry", () => {
   const node = new Node();
   node.apply(ids(50).flatMap((id) => [event("a", id), event("b", id)]));
   node.apply([remove("a"), remove("b")]);
@@ -170,7 +170,7 @@ it("removes the events of several counters in the order of the log, within a bud
   expect([node.table.read("a")?.value, node.table.totals().eventRows]).toEqual([40n, 10 + 40]);
 });
 
-it("compares the ID and the counter of every candidate", () => {
+it("counts a new event whose hash collides with other IDs, or with the same ID of another counter", () => {
   const node = new Node();
   node.apply(ids(8).flatMap((id) => [event("a", `a${id}`), event("b", id)]));
   const collisions = vi
@@ -200,7 +200,7 @@ it.each([
   }).toThrow(/is damaged/);
 });
 
-it("finds the hashes of a full run, even in a folded filter, and few others", () => {
+it("finds every sampled hash in a full index segment, even with a halved Bloom filter, with few false positives", () => {
   const start = 2 ** 33;
   const segment = new OpenSegment(start);
   for (let offset = 0; offset < SEGMENT_EVENTS_MAX; offset++) segment.add(start + offset, hash52([offset]));

@@ -108,8 +108,8 @@ function expectAgreement(seed: number, history: readonly Payload[], reached: Set
   }
 }
 
-describe("events", () => {
-  it("on increments agree with the naive model on each rule", () => {
+describe("usage events", () => {
+  it("on increments match the reference model in random histories that cover every rule", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 60; seed++) expectAgreement(seed, eventHistory(seed), reached);
     for (let seed = 61; seed <= 120; seed++) expectAgreement(seed, eventHistory(seed, 40, 6), reached);
@@ -119,7 +119,7 @@ describe("events", () => {
     ).toEqual([]);
   });
 
-  it("on limits agree with the naive model on each rule", () => {
+  it("on limit checks match the reference model in random histories that cover every rule", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 40; seed++) expectAgreement(seed, usageHistory(seed), reached);
     expect(
@@ -128,7 +128,7 @@ describe("events", () => {
     ).toEqual([]);
   });
 
-  it("in stored periods agree with the naive model on each rule, also across the upgrade", () => {
+  it("in stored billing periods match the reference model on every rule, even across an upgrade", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 60; seed++)
       expectAgreement(seed, usageHistory(seed, 50, seed % 2 === 0 ? 0 : 15), reached);
@@ -140,19 +140,19 @@ describe("events", () => {
     ).toEqual([]);
   });
 
-  it("agree with the naive model in payload format 6", () => {
+  it("match the reference model in payload format 6", () => {
     for (let seed = 1; seed <= 60; seed++)
       expectAgreement(seed, usageHistory(seed, 50, seed % 2 === 0 ? 0 : 15, 6), new Set());
   });
 
-  it("agree with the naive model under any budget", () => {
+  it("match the reference model under any cleanup budget", () => {
     for (let seed = 1; seed <= 40; seed++) {
       expectAgreement(seed, withBudgets(eventHistory(seed, 40, 6), seed, 10));
       expectAgreement(seed, withBudgets(usageHistory(seed, 50, 0, 6), seed));
     }
   });
 
-  it("agree with the naive model on further histories", () => {
+  it("match the reference model in further random histories", () => {
     for (let seed = 1_000; seed < 1_000 + cases(40); seed++) {
       expectAgreement(seed, eventHistory(seed));
       expectAgreement(seed, usageHistory(seed));

@@ -68,12 +68,12 @@ describe("an add with an event", () => {
     }
   });
 
-  it("has another fingerprint for each option, and than an add with once", () => {
+  it("has a distinct request fingerprint for each option, which also differs from that of a plain deduplicated add", () => {
     const all = [...variants, add("a", 2n, { once: "e" })];
     expect(new Set(all.map((one) => fingerprintOf(one))).size).toBe(all.length);
   });
 
-  it("does not enter the log without its ID or its previous period, or as a strict add", () => {
+  it("is rejected before the log if it lacks its ID or its previous period, or has the strict option", () => {
     const invalid = [
       add("a", 1n, { event: {} }),
       event("e", { strict: true }),
@@ -86,7 +86,7 @@ describe("an add with an event", () => {
 });
 
 describe("the state machine", () => {
-  it("removes the events of a deleted counter, and keeps those of its successor apart", () => {
+  it("removes the events of a deleted counter without touching those of a recreated counter with the same key", () => {
     const disk = new MemoryDisk();
     const table = new MemoryTable(disk);
     applyAll(table, [...numbered(9, event), event("held", { expiry: HOLD })]);
@@ -103,7 +103,7 @@ describe("the state machine", () => {
   });
 
   it.each(["flushed", "flushing", "unflushed"])(
-    "adds up the holds of payload format 3 that are %s",
+    "computes each counter's held total after an upgrade from payload format 3, with %s holds",
     (phase) => {
       const disk = new MemoryDisk();
       const table = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });
@@ -123,7 +123,7 @@ describe("the state machine", () => {
     },
   );
 
-  it("reads as many rows for a page of events or holds, however many the counter has", () => {
+  it("reads the same number of rows for a page of events or holds, whether the counter has 100 or 1,100", () => {
     const rowsRead = (count: number): number[] => {
       const disk = new MemoryDisk();
       const table = new MemoryTable(disk);
@@ -152,7 +152,7 @@ describe("the state machine", () => {
   });
 });
 
-describe("a limit with an event", () => {
+describe("a limit check with an event ID", () => {
   const limit = { policy: "p", subject: "x", cost: 2n, event: "e" };
   const hold = { afterMs: HOUR_MS };
 
@@ -162,7 +162,7 @@ describe("a limit with an event", () => {
     return node;
   }
 
-  it("counts a reservation and its settlement once in a bucket", () => {
+  it("counts a reservation and its settlement once in a token bucket", () => {
     const node = nodeWith({ unit: "day" });
     node.apply(putPolicy("rate", { max: 9n, algorithm: "bucket", windowMs: DAY_MS }));
     const both = check(limit, { ...limit, policy: "rate" });
@@ -172,7 +172,7 @@ describe("a limit with an event", () => {
     });
   });
 
-  it("advises waiting for a fixed window, even with a timestamp", () => {
+  it("returns retryAfterMs when a fixed window is full, even if the event has a timestamp", () => {
     const node = nodeWith({ windowMs: 500 });
     node.count(2n);
     expect(firstVerdict(node.run(check({ ...limit, at: START_MS }))).retryAfterMs).toBe(500);
@@ -185,7 +185,7 @@ describe("a limit with an event", () => {
     expect(node.run(check({ ...limit, cost: 1n }))).toMatchObject({ code: "COUNTER_OVERFLOW" });
   });
 
-  it("finds its period closed if lateEvents was set before a clock reset", () => {
+  it("is refused with EVENT_TOO_LATE for a closed period, even if lateEvents was set before a clock reset", () => {
     const node = new LimiterNode();
     node.time = START_MS + 365 * DAY_MS;
     node.apply(putPolicy("p", { max: 3n, unit: "day", lateMs: HOUR_MS }));

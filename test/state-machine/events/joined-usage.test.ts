@@ -25,7 +25,7 @@ function listEvents(item: Item): Command[] {
   return operation.limits.map((limit) => ({ operation: { ...operation, limits: [limit] } }));
 }
 
-it("gives each joined event its own result, even if another one is refused", async () => {
+it("gives usage events that are batched into one command the same results as events applied one by one", async () => {
   const reached = { joined: 0, resent: 0 };
   for (let seed = 1; seed <= Math.max(10, cases(40)); seed++) {
     const [joined, single] = [new MemoryTable(), new MemoryTable()];
@@ -69,7 +69,7 @@ it("gives each joined event its own result, even if another one is refused", asy
   expect(Math.min(reached.joined, reached.resent)).toBeGreaterThan(10);
 });
 
-it("joins only the events of one tenant", async () => {
+it("batches usage events into one command only if they belong to the same tenant", async () => {
   const limit = { policy: "tokens", subject: "acme", cost: 1n, event: "e" };
   const event = (tenant: string): Command => ({
     operation: { kind: "limit", isUsage: true, limits: [limit] },

@@ -47,7 +47,7 @@ class Pair {
   }
 }
 
-it("keeps a limited number of holds without rows", () => {
+it("keeps at most NEW_HOLDS_MAX new holds in memory only, and still flushes all open holds", () => {
   const pair = new Pair();
   const keys = Array.from({ length: HELD_MAX + 10 }, (_, at) => `${at}`);
   pair.apply(keys.map((key) => hold(key, "x")));
@@ -72,7 +72,7 @@ it("reads and writes no row of a hold that is confirmed before the flush", () =>
 });
 
 it.each([4, 7] as const)(
-  "stores the same rows if an entry of format %i records an ID and holds it again",
+  "stores the same state with or without flushes if an entry of format %i confirms a hold and reuses its ID",
   (format) => {
     const [lazy, eager] = [new WorkingSet(new MemoryDisk(), EMPTY_TOTALS, OPTIONS), new MemoryTable()].map(
       (table) => {

@@ -235,7 +235,7 @@ function compare(seed: number, coverage: Coverage): boolean {
   return true;
 }
 
-it("random histories of all operations give the same results with a starved budget as with an ample one", () => {
+it("random histories of all operations give the same results whether background cleanup lags or keeps up", () => {
   const coverage = new Coverage();
   let complete = 0;
   for (let seed = 1; seed <= HISTORIES; seed++) if (compare(seed, coverage)) complete++;

@@ -13,7 +13,7 @@ import { nodeWith } from "../kits/limiter-node.ts";
 const MINUTE_MS = 60_000;
 const BLOCK_MS = 15 * MINUTE_MS;
 
-describe.each(WINDOW_ALGORITHMS)("the block of a %s limit", (algorithm) => {
+describe.each(WINDOW_ALGORITHMS)("the blockFor lockout of a %s limit", (algorithm) => {
   const settings = { max: 2n, algorithm, windowMs: MINUTE_MS, blockMs: BLOCK_MS };
 
   function blockedNode() {
@@ -24,7 +24,7 @@ describe.each(WINDOW_ALGORITHMS)("the block of a %s limit", (algorithm) => {
     return node;
   }
 
-  it("refuses only its subject, until its last ms", () => {
+  it("refuses only the blocked subject, up to the last ms of the lockout", () => {
     const node = blockedNode();
     node.time += BLOCK_MS - 1;
     expect(node.count()).toMatchObject({ isExceeded: true, used: 0n, retryAfterMs: 1 });
@@ -33,7 +33,7 @@ describe.each(WINDOW_ALGORITHMS)("the block of a %s limit", (algorithm) => {
     expect(node.count(2n).isExceeded).toBe(false);
   });
 
-  it("does not extend for further refusals, which write nothing", () => {
+  it("is not extended by further refused calls, which write no log entry", () => {
     const node = blockedNode();
     const { entries, time } = node;
     for (const passedMs of [1, 2, 5 * MINUTE_MS]) {
@@ -43,7 +43,7 @@ describe.each(WINDOW_ALGORITHMS)("the block of a %s limit", (algorithm) => {
     expect(node.entries).toBe(entries);
   });
 
-  it("starts a second block, although the front end expects the refusal", () => {
+  it("starts again if the subject exceeds the limit after the first lockout has ended", () => {
     const node = blockedNode();
     node.time += BLOCK_MS;
     node.count(2n);
@@ -67,7 +67,7 @@ describe.each(WINDOW_ALGORITHMS)("the block of a %s limit", (algorithm) => {
     expect(node.count().retryAfterMs).toBe(2 * MINUTE_MS);
   });
 
-  it("reports the limit's own wait if that is longer", () => {
+  it("reports the limit's own retryAfterMs if that is longer than the lockout", () => {
     const node = nodeWith({ ...settings, blockMs: 1 });
     node.count(2n);
     expect(node.count(2n).retryAfterMs).toBe(MINUTE_MS);

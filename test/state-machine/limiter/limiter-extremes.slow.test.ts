@@ -88,7 +88,7 @@ function withCurrentSerial(table: MemoryTable, command: Command): Command {
   return { ...command, operation: { ...operation, limits } };
 }
 
-it("never throws for a command that may enter the log, and replays and packs every outcome", () => {
+it("applies, replays and encodes valid limiter commands with extreme values without throwing", () => {
   let checks = 0;
   const history = fc.array(fc.tuple(extremeLimiterCommand, time), { maxLength: 30, size: "max" });
   const property = fc.property(history, fc.nat(20), (steps, upgradeAt) => {
@@ -101,7 +101,7 @@ it("never throws for a command that may enter the log, and replays and packs eve
   expect(checks).toBeGreaterThan(least(300));
 });
 
-it("never throws for any proposal or patch, while the clock leaps and is reset", () => {
+it("never throws for extreme period bounds or policy patches, while the clock jumps and is reset", () => {
   let checks = 0;
   const history = fc.array(
     fc.tuple(extremeProposingCommand, fc.constantFrom(1, 1, 2, 3, 2 ** 32, TIMESTAMP_MS_MAX), time),
@@ -123,7 +123,7 @@ it("never throws for any proposal or patch, while the clock leaps and is reset",
   expect(checks).toBeGreaterThan(least(200));
 });
 
-it("never throws for any plan, grant, slot or label, and needs none of its caches", () => {
+it("never throws for extreme plans, grants, slots or labels, and reaches the same state with cold caches", () => {
   let checks = 0;
   const commands = fc.oneof(extremePlanCommand, extremePlanCommand, extremeProposingCommand);
   const history = fc.array(fc.tuple(commands, fc.constantFrom(1, 1, 2, 3, 2 ** 32), time), {
@@ -154,7 +154,7 @@ it("never throws for any plan, grant, slot or label, and needs none of its cache
   expect(checks).toBeGreaterThan(least(200));
 });
 
-it("never throws for any block or seat", () => {
+it("never throws for extreme lockout durations or permanent concurrency slots", () => {
   const amount = fc.constantFrom(0n, 1n, INT64_MAX);
   const policy = fc
     .record({
@@ -193,7 +193,7 @@ it("never throws for any block or seat", () => {
   expect(checks).toBeGreaterThan(least(100));
 });
 
-it("estimates at least the encoded size of the largest proposal and patch", () => {
+it("does not underestimate the encoded size of the largest limit check, override and policy patch", () => {
   const [policy, label, name] = ["p".repeat(64), "z".repeat(96), "n".repeat(24)];
   const bounds = { name: `${name}~${"9".repeat(16)}`, from: 2 ** 40, until: EXPIRY_MS_MAX };
   const many = <Value>(value: Value): Value[] => Array.from({ length: 1_024 }, () => value);

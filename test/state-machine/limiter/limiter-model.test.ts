@@ -102,7 +102,7 @@ function expectAgreement(
 }
 
 describe("the limiter", () => {
-  it("agrees with the naive model on each rule", () => {
+  it("matches the reference model in random histories that cover every rule", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 40; seed++) expectAgreement(seed, WIDE, (name) => reached.add(name));
     expect(
@@ -111,12 +111,12 @@ describe("the limiter", () => {
     ).toEqual([]);
   });
 
-  it("agrees with the naive model in payload format 5, and across the upgrade", () => {
+  it("matches the reference model in payload format 5, and across the upgrade to that format", () => {
     for (let seed = 1; seed <= 40 + cases(40); seed++)
       expectAgreement(seed, WIDE, undefined, seed % 2 === 0 ? 0 : 15);
   });
 
-  it("agrees with the naive model on plans, grants, slots, labels and notices", () => {
+  it("matches the reference model on plans, credit grants, concurrency slots, labels and usage notices", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 60 + cases(40); seed++)
       expectAgreement(
@@ -132,12 +132,12 @@ describe("the limiter", () => {
     ).toEqual([]);
   });
 
-  it("agrees with the naive model on plans in payload format 7", () => {
+  it("matches the reference model on plans in payload format 7", () => {
     for (let seed = 1; seed <= 20 + cases(40); seed++)
       expectAgreement(seed, WIDE, undefined, 0, (_, entries) => planHistory(seed, entries, 0, 7));
   });
 
-  it("agrees with the naive model on voids that rebill", () => {
+  it("matches the reference model when credit grants are voided and their usage is billed again", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 30 + cases(40); seed++)
       expectAgreement(seed, WIDE, (name) => reached.add(name), 0, rebillHistory);
@@ -147,7 +147,7 @@ describe("the limiter", () => {
     ).toEqual([]);
   });
 
-  it("agrees with the naive model on blocks and seats", () => {
+  it("matches the reference model on lockouts and permanent concurrency slots (seats)", () => {
     const reached = new Set<string>();
     const note = (name: string): unknown => reached.add(name);
     for (let seed = 1; seed <= 60; seed++) {
@@ -160,7 +160,7 @@ describe("the limiter", () => {
     ).toEqual([]);
   });
 
-  it("agrees with the naive model under any budget", () => {
+  it("matches the reference model under any cleanup budget", () => {
     for (let seed = 1; seed <= 10 + cases(30); seed++) {
       expectAgreement(seed, WIDE, undefined, 0, (_, entries) =>
         withBudgets(limiterHistory(seed, entries, 0, 6), seed),
@@ -171,12 +171,12 @@ describe("the limiter", () => {
     }
   });
 
-  it("agrees with the naive model on IP addresses", () => {
+  it("matches the reference model when the subjects are IP addresses", () => {
     for (let seed = 1; seed <= 30 + cases(20); seed++)
       expectAgreement(seed, WIDE, undefined, 0, addressHistory);
   });
 
-  it("agrees with the naive model on further histories, also while idempotency keys are scarce", () => {
+  it("matches the reference model in further random histories, even with little room for idempotency keys", () => {
     for (let seed = 1_000; seed < 1_000 + cases(60); seed++)
       expectAgreement(seed, seed % 3 === 0 ? SCARCE : WIDE);
   });

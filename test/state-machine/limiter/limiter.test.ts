@@ -51,7 +51,7 @@ function explore(probe: (node: LimiterNode, cost: bigint, change: () => void, sh
 }
 
 describe("a limit check", () => {
-  it("fits after retryAfterMs, and not 1 ms earlier", () => {
+  it("that was refused is allowed after retryAfterMs, and not 1 ms earlier", () => {
     let waits = 0;
     explore((node, cost, change) => {
       if (cost === 1n) change();
@@ -69,7 +69,7 @@ describe("a limit check", () => {
     expect(waits).toBeGreaterThan(least(100));
   });
 
-  it("gives a dry run the verdict of the next call, and changes nothing in the dry run", () => {
+  it("as a dry run changes nothing, and returns the same verdict as the next real call", () => {
     explore((node, cost) => {
       const before = [node.entries, node.table.totals()];
       const verdict = node.preview(cost);
@@ -88,13 +88,13 @@ describe("a limit check", () => {
     });
   });
 
-  it("reads linearizably when it writes nothing", () => {
+  it("as a dry run uses a linearizable read", () => {
     const operation = check({ key: "k", rule: { max: 1n, algorithm: "fixed" }, cost: 1n });
     const steps = new Limiter(() => START_MS).check({ operation }, true);
     expect(steps.next().value).toMatchObject({ kind: "read", consistency: "linearizable" });
   });
 
-  it("allows exactly 7 an hour from a bucket, at the first ms of each seventh", () => {
+  it("allows exactly 7 calls an hour from a token bucket, each at the first ms in which its token is complete", () => {
     const node = nodeWith({ max: 7n, algorithm: "bucket", windowMs: HOUR_MS });
     node.count(7n);
     for (let call = 1; call <= 7 * 24; call++) {
@@ -104,7 +104,7 @@ describe("a limit check", () => {
     }
   });
 
-  it("allows exactly 100,000 a second from a bucket, 100 in each ms", () => {
+  it("allows exactly 100,000 calls a second from a token bucket, 100 in each ms", () => {
     const node = nodeWith({ max: 100_000n, algorithm: "bucket", windowMs: 1_000 });
     node.count(100_000n);
     for (let ms = 1; ms <= 100; ms++) {
@@ -125,7 +125,7 @@ describe("a limit check", () => {
     expect([max / 2n + 1n, max / 2n].map((cost) => node.count(cost).isExceeded)).toEqual([true, false]);
   });
 
-  it("names the time at which a bucket is really empty after its rate was lowered", () => {
+  it("reports resetAt and retryAfterMs from the new rate after a token bucket's rate was lowered", () => {
     const node = nodeWith({ max: 1_000n, algorithm: "bucket", windowMs: HOUR_MS });
     node.count(500n);
     node.apply(putOverride("p", "x", { max: 1n }));
@@ -144,7 +144,7 @@ describe("a limit check", () => {
     expect(node.count()).toMatchObject({ used: 10n, resetAt: node.time + HOUR_MS / 10 });
   });
 
-  it("writes nothing for a blocked key that has several limits, or that is also checked at no cost", () => {
+  it("writes no log entry for a repeated refusal of a key that has several limits, or was checked at cost 0", () => {
     const node = new LimiterNode();
     const limit = (max: bigint, windowMs: number, cost = 1n) =>
       ({ key: "k", rule: { max, algorithm: "sliding", windowMs }, cost }) as const;
@@ -156,7 +156,7 @@ describe("a limit check", () => {
   });
 });
 
-describe("a blocked subject", () => {
+describe("a subject that has reached its limit", () => {
   it.each(EACH_KIND)(
     "costs no log entry after its first refusal, even while the log is idle (%o)",
     (shape) => {
@@ -192,71 +192,74 @@ describe("a blocked subject", () => {
   });
 });
 
-describe.each([4, 5] as const)("a new anchor or zone, in payload format %i", (format) => {
-  const date = (text: string): number => Date.parse(`2026-${text}Z`);
+describe.each([4, 5] as const)(
+  "a change of the billing anchor or time zone, in payload format %i",
+  (format) => {
+    const date = (text: string): number => Date.parse(`2026-${text}Z`);
 
-  it("starts when the running period ends, or at once for a subject without usage", () => {
-    const node = nodeWith({ max: 5n, unit: "month" }, format);
-    node.count(3n);
-    node.time++;
-    node.apply(putPolicy("p", { max: 5n, unit: "month", anchor: "2025-12-05" }));
-    expect(node.count()).toMatchObject({ used: 4n, counter: "p:x:2026-01", resetAt: date("02-01T00:00") });
-    expect(node.count(1n, "y")).toMatchObject({
-      counter: "p:y:2026-01@05T000000",
-      resetAt: date("02-05T00:00"),
+    it("takes effect when the current period ends, or immediately for a subject without usage", () => {
+      const node = nodeWith({ max: 5n, unit: "month" }, format);
+      node.count(3n);
+      node.time++;
+      node.apply(putPolicy("p", { max: 5n, unit: "month", anchor: "2025-12-05" }));
+      expect(node.count()).toMatchObject({ used: 4n, counter: "p:x:2026-01", resetAt: date("02-01T00:00") });
+      expect(node.count(1n, "y")).toMatchObject({
+        counter: "p:y:2026-01@05T000000",
+        resetAt: date("02-05T00:00"),
+      });
+      node.time = date("02-01T00:00");
+      expect(node.count()).toMatchObject({ used: 1n, resetAt: date("02-05T00:00") });
+      const event = check({ policy: "p", subject: "x", cost: 1n, at: START_MS });
+      expect(firstVerdict(node.run(event))).toMatchObject({ used: 5n, counter: "p:x:2026-01" });
     });
-    node.time = date("02-01T00:00");
-    expect(node.count()).toMatchObject({ used: 1n, resetAt: date("02-05T00:00") });
-    const event = check({ policy: "p", subject: "x", cost: 1n, at: START_MS });
-    expect(firstVerdict(node.run(event))).toMatchObject({ used: 5n, counter: "p:x:2026-01" });
-  });
 
-  it("gives its first period a counter of its own if the name is taken", () => {
-    const node = nodeWith({ max: 5n, unit: "day" }, format);
-    node.count(5n);
-    node.apply(putOverride("p", "x", { zone: "America/Los_Angeles" }));
-    expect(node.count()).toMatchObject({ isExceeded: true, resetAt: date("01-11T00:00") });
-    node.time = date("01-11T00:00");
-    expect(node.count()).toMatchObject({
-      used: 1n,
-      counter: "p:x:2026-01-10~2",
-      resetAt: date("01-11T08:00"),
+    it("gives the first new period a separate counter if the old period has the same name", () => {
+      const node = nodeWith({ max: 5n, unit: "day" }, format);
+      node.count(5n);
+      node.apply(putOverride("p", "x", { zone: "America/Los_Angeles" }));
+      expect(node.count()).toMatchObject({ isExceeded: true, resetAt: date("01-11T00:00") });
+      node.time = date("01-11T00:00");
+      expect(node.count()).toMatchObject({
+        used: 1n,
+        counter: "p:x:2026-01-10~2",
+        resetAt: date("01-11T08:00"),
+      });
     });
-  });
 
-  it("stays in force when a late event counts in the earlier calendar", () => {
-    const node = nodeWith({ max: 5n, unit: "month" }, format);
-    node.time++;
-    node.apply(putOverride("p", "x", { anchor: "2025-12-05" }));
-    node.count(5n);
-    node.run(check({ policy: "p", subject: "x", cost: 1n, at: START_MS }));
-    expect(node.count()).toMatchObject({ isExceeded: true, counter: "p:x:2026-01@05T000000" });
-  });
+    it("stays in force after a late event is counted in a period from before the change", () => {
+      const node = nodeWith({ max: 5n, unit: "month" }, format);
+      node.time++;
+      node.apply(putOverride("p", "x", { anchor: "2025-12-05" }));
+      node.count(5n);
+      node.run(check({ policy: "p", subject: "x", cost: 1n, at: START_MS }));
+      expect(node.count()).toMatchObject({ isExceeded: true, counter: "p:x:2026-01@05T000000" });
+    });
 
-  it("finds an event that was counted under the anchor before the policy had it", () => {
-    const node = nodeWith({ max: 5n, unit: "month" }, format);
-    node.apply(add("p:x:2026-01@05T000000", 1n, { once: "e" }));
-    node.time++;
-    node.apply(putOverride("p", "x", { anchor: "2025-12-05" }));
-    const event = check({ policy: "p", subject: "x", cost: 1n, event: "e", at: START_MS });
-    expect(firstVerdict(node.run(event)).event?.isDuplicate).toBe(true);
-  });
+    it("deduplicates an event that was added to the anchored period's counter before the change", () => {
+      const node = nodeWith({ max: 5n, unit: "month" }, format);
+      node.apply(add("p:x:2026-01@05T000000", 1n, { once: "e" }));
+      node.time++;
+      node.apply(putOverride("p", "x", { anchor: "2025-12-05" }));
+      const event = check({ policy: "p", subject: "x", cost: 1n, event: "e", at: START_MS });
+      expect(firstVerdict(node.run(event)).event?.isDuplicate).toBe(true);
+    });
 
-  it("keeps the usage that a policy has adopted from a deleted policy with several zones", () => {
-    const inZone = (zone: string): Settings => ({ max: 5n, unit: "day", zone });
-    const node = nodeWith(inZone("UTC"), format);
-    node.apply(putPolicy("p", inZone("Asia/Tokyo")));
-    node.count(5n);
-    for (const settings of [undefined, inZone("Asia/Tokyo"), inZone("UTC")])
-      node.apply(putPolicy("p", settings));
-    expect(node.count()).toMatchObject({ isExceeded: true, used: 5n });
-  });
-});
+    it("keeps the usage when the policy is deleted, recreated and then changed to another time zone", () => {
+      const inZone = (zone: string): Settings => ({ max: 5n, unit: "day", zone });
+      const node = nodeWith(inZone("UTC"), format);
+      node.apply(putPolicy("p", inZone("Asia/Tokyo")));
+      node.count(5n);
+      for (const settings of [undefined, inZone("Asia/Tokyo"), inZone("UTC")])
+        node.apply(putPolicy("p", settings));
+      expect(node.count()).toMatchObject({ isExceeded: true, used: 5n });
+    });
+  },
+);
 
-describe("the rows of the limiter", () => {
+describe("the limiter's stored state", () => {
   const SUBJECTS = ["a", "b", "c", "d", "e"];
 
-  it.each(EACH_KIND)("keep the usage when a policy is deleted and created again (%o)", (shape) => {
+  it.each(EACH_KIND)("keeps the usage when a policy is deleted and recreated (%o)", (shape) => {
     const node = nodeWith({ max: 5n, ...shape });
     node.apply(putOverride("p", "x", { max: 9n }));
     node.count(4n);
@@ -266,7 +269,7 @@ describe("the rows of the limiter", () => {
     expect(node.count()).toMatchObject({ used: 5n, capacity: 5n });
   });
 
-  it("reset a subject whose holds exceed its limit", () => {
+  it("keeps only the held amount as usage when a subject whose holds exceed its limit is reset", () => {
     const node = nodeWith({ max: 4n, unit: "day" });
     node.count(2n);
     node.run({ ...check({ policy: "p", subject: "x", cost: 2n, event: "e" }), hold: { afterMs: 10 } });
@@ -275,7 +278,7 @@ describe("the rows of the limiter", () => {
     expect(node.preview().used).toBe(2n);
   });
 
-  it("keep the counter when a subject is reset", () => {
+  it("keeps the counter's total when a subject's usage is reset", () => {
     const node = nodeWith({ max: 5n, unit: "day" });
     node.count(5n);
     node.run(resetSubject("p", "x"));
@@ -283,7 +286,7 @@ describe("the rows of the limiter", () => {
     expect(node.table.shown()).toMatchObject([{ key: "p:x:2026-01-10", value: 7n }]);
   });
 
-  it("are removed in portions once they have expired, and are never listed as counters", () => {
+  it("is removed over several log entries once it has expired, and is never listed as counters", () => {
     const node = nodeWith({ max: 5n, algorithm: "sliding", windowMs: 10 });
     node.limits = { ...LIMITS, expiredRemoved: 2 };
     const { digest } = node.table.totals();
@@ -295,7 +298,7 @@ describe("the rows of the limiter", () => {
     expect(node.table.digestOfRows()).toBe(digest);
   });
 
-  it("lose the overrides of a deleted policy in portions, while a new policy of that name keeps its own", () => {
+  it("drops a deleted policy's overrides over several entries, and keeps those of a new policy of that name", () => {
     const settings = { max: 5n, unit: "day" } as const;
     const node = nodeWith(settings);
     node.limits = { ...LIMITS, expiredRemoved: 2 };
@@ -316,7 +319,7 @@ describe("the rows of the limiter", () => {
     expect(node.table.totals()).toMatchObject({ limitStates: 0, digest: node.table.digestOfRows() });
   });
 
-  it("delay a clock reset until the expired ones are gone, so that none comes back", () => {
+  it("delays a clock reset until its expired rows are removed, so that no old usage returns", () => {
     const node = nodeWith({ max: 1n, algorithm: "bucket", windowMs: 10 });
     node.limits = { ...LIMITS, expiredRemoved: 2 };
     for (const subject of SUBJECTS) node.count(1n, subject);
@@ -328,7 +331,7 @@ describe("the rows of the limiter", () => {
   });
 
   it.each(["sliding", "bucket"] as const)(
-    "block no subject of a %s limit for long after a clock reset",
+    "does not lock out a subject of a %s limit after the clock is reset by a year",
     (algorithm) => {
       const node = nodeWith({ max: 1n, algorithm, windowMs: HOUR_MS });
       node.time += 365 * DAY_MS;

@@ -28,7 +28,7 @@ function wait(node: LimiterNode, ms: number): void {
   node.apply(add("other"));
 }
 
-describe("a fixed window beside a reserved quota", () => {
+describe("a fixed window that is reserved together with a quota", () => {
   function withQuota(format?: 4 | 5): LimiterNode {
     const node = nodeWith({ max: 100n, windowMs: HOUR_MS }, format);
     node.apply(putPolicy("quota", { max: 10_000n, unit: "month" }));
@@ -39,7 +39,7 @@ describe("a fixed window beside a reserved quota", () => {
     [800, 4],
     [100, 5],
   ] as const)(
-    "lets %i pass a limit of 100 in format %i, if only the quota is settled",
+    "admits a total of %i under a limit of 100 in payload format %i, if only the quota is settled",
     (expected, format) => {
       const node = withQuota(format);
       for (let call = 0; call < 8; call++) {
@@ -51,7 +51,7 @@ describe("a fixed window beside a reserved quota", () => {
     },
   );
 
-  it("holds until the window ends, while the quota's hold expires on time", () => {
+  it("keeps its hold until the window ends, while the quota's hold expires on time", () => {
     const node = withQuota();
     node.count(1n);
     wait(node, MINUTE_MS);
@@ -64,7 +64,7 @@ describe("a fixed window beside a reserved quota", () => {
     expect(node.preview().used).toBe(100n);
   });
 
-  it("ends its hold on time in a list without a period", () => {
+  it("releases its hold at the hold's own expiry if the check leaves out the quota", () => {
     const node = withQuota();
     reserve(node, ["p"], "e", 60n);
     wait(node, MINUTE_MS);
@@ -79,7 +79,7 @@ describe("a fixed window beside a reserved quota", () => {
     expect(reserve(node, ["p", "quota"], "e", 95n)).toMatchObject({ isExceeded: false, used: 95n });
   });
 
-  it("advises waiting for its end if such a reservation does not fit", () => {
+  it("returns the window's end as the retry time if a repeated, larger reservation does not fit", () => {
     const node = withQuota();
     node.count(50n);
     reserve(node, ["p", "quota"], "e", 10n);
@@ -89,15 +89,18 @@ describe("a fixed window beside a reserved quota", () => {
     expect(reserve(node, ["p", "quota"], "e", 60n).isExceeded).toBe(false);
   });
 
-  it.each([30n, 130n])("lets usage of %i replace its hold, once", (cost) => {
-    const node = withQuota();
-    reserve(node, ["p", "quota"], "e", 60n);
-    for (const isDuplicate of [false, true])
-      expect(recordUsage(node, "p", "e", cost)).toMatchObject({ used: cost, event: { isDuplicate } });
-    expect(node.table.holds("p:x:window")).toEqual([]);
-  });
+  it.each([30n, 130n])(
+    "replaces its hold with the reported usage of %i, and ignores a duplicate report",
+    (cost) => {
+      const node = withQuota();
+      reserve(node, ["p", "quota"], "e", 60n);
+      for (const isDuplicate of [false, true])
+        expect(recordUsage(node, "p", "e", cost)).toMatchObject({ used: cost, event: { isDuplicate } });
+      expect(node.table.holds("p:x:window")).toEqual([]);
+    },
+  );
 
-  it("counts no usage without a hold", () => {
+  it("ignores reported usage that has no matching hold", () => {
     const node = withQuota();
     reserve(node, ["p", "quota"], "e", 60n);
     expect(recordUsage(node, "p", "other", 5n).used).toBe(60n);
@@ -127,7 +130,7 @@ describe("a fixed window whose counter has lost its TTL", () => {
     expect([waits, node.entries - entries]).toEqual([[HOUR_MS, 1, 0], 2]);
   });
 
-  it("is told from a quota that never resets", () => {
+  it("is not confused with a quota that never resets, whose counter gets no TTL", () => {
     const node = new LimiterNode();
     node.apply(set("k", 5n));
     const before = node.table.read("k");
@@ -136,7 +139,7 @@ describe("a fixed window whose counter has lost its TTL", () => {
   });
 });
 
-describe("a bucket whose rate is raised", () => {
+describe("a token bucket whose rate is raised", () => {
   const bucket = (max: bigint) => ({ max, burst: 10n, algorithm: "bucket", windowMs: HOUR_MS }) as const;
   const [slow, fast] = [putPolicy("p", bucket(1n)), putPolicy("p", bucket(60n))];
 
@@ -160,7 +163,7 @@ describe("a bucket whose rate is raised", () => {
     }
   });
 
-  it("refills from its last call on under a rule in the request, which has no time of change", () => {
+  it("refills at the new rate from its last call if the rule is inline in the request", () => {
     const node = new LimiterNode();
     const count = (max: bigint, cost: bigint) =>
       firstVerdict(node.run(check({ key: "k", rule: bucket(max), cost })));
@@ -171,7 +174,7 @@ describe("a bucket whose rate is raised", () => {
     expect(count(60n, 4n).isExceeded).toBe(false);
   });
 
-  it("keeps its refill when the rate is lowered again", () => {
+  it("keeps the tokens refilled at the higher rate when the rate is lowered again", () => {
     const node = nodeWith(bucket(1n));
     node.count(10n);
     node.apply(fast);
@@ -181,7 +184,7 @@ describe("a bucket whose rate is raised", () => {
     expect(node.preview()).toMatchObject({ used: 5n, resetAt: node.time + 5 * HOUR_MS });
   });
 
-  it("keeps the rate of a subject that has its own", () => {
+  it("keeps the old rate for a subject that has an override", () => {
     const node = nodeWith(bucket(1n));
     node.apply(putOverride("p", "x", { max: 2n }));
     node.count(10n);

@@ -73,13 +73,13 @@ function expectExactWait({ prng, node, max, where }: Case): boolean {
 }
 
 describe("a sliding window", () => {
-  it("allows a call after 25 hours under 1 a day", () => {
+  it("with a limit of 1 a day allows a second call after 25 hours", () => {
     expect(
       ([4, 5] as const).map((format) => countAllowed(sliding(1, DAY_MS, format), 2, 25 * HOUR_MS)),
     ).toEqual([1, 2]);
   });
 
-  it("allows a call every 33 s under 2 a minute", () => {
+  it("with a limit of 2 a minute allows a call every 33 s", () => {
     const nodes = [sliding(2, 60_000, 4), sliding(2, 60_000)];
     for (const node of nodes) node.time += 3_000;
     expect(nodes.map((node) => countAllowed(node, 30, 33_000))).toEqual([18, 30]);
@@ -106,7 +106,7 @@ describe("a sliding window", () => {
 
   // A burst at the end of a window reaches this maximum in format 4.
   it.each([4, 5] as const)(
-    "allows at most the limit plus its rate within a window, in payload format %i",
+    "admits at most the limit plus a pro rata share in any span up to one window, in payload format %i",
     (format) => {
       for (const drawn of drawCases(40, format)) {
         const { prng, node, max, windowMs, where } = drawn;
@@ -136,7 +136,7 @@ describe("a sliding window", () => {
     expect(waits).toBeGreaterThan(least(200));
   });
 
-  it("refunds and resets the calls of the previous window", () => {
+  it("applies a refund or a reset to the calls of the previous window too", () => {
     const node = sliding(10, HOUR_MS);
     node.time += HOUR_MS - 1;
     node.count(10n);
@@ -147,7 +147,7 @@ describe("a sliding window", () => {
     expect(node.preview().used).toBe(0n);
   });
 
-  it("keeps its usage and its exact waits through the upgrade to format 5", () => {
+  it("keeps its usage and its exact retryAfterMs through the upgrade to payload format 5", () => {
     for (const drawn of drawCases(100, 4)) {
       const { node, max, windowMs, where } = drawn;
       callAtRandom(drawn, 6);

@@ -71,19 +71,22 @@ const DAMAGES: readonly (readonly [string, Damage])[] = [
   ],
 ];
 
-it("accepts an intact account", () => {
+it("the invariant checker accepts an intact credit account", () => {
   expect(() => storeDamaged(inLedger({}))).not.toThrow();
 });
 
-it.for(DAMAGES)("notices a violation of: %s", ([invariant, damage]) => {
-  expect(() => storeDamaged(damage)).toThrow(invariant);
-});
+it.for(DAMAGES)(
+  "the invariant checker rejects a corrupted account that violates: %s",
+  ([invariant, damage]) => {
+    expect(() => storeDamaged(damage)).toThrow(invariant);
+  },
+);
 
-it("has a violation for each invariant", () => {
+it("every credit invariant has a test case that violates it", () => {
   expect(new Set(DAMAGES.map(([invariant]) => invariant))).toEqual(new Set(CREDIT_INVARIANTS));
 });
 
-it("stops rather than overdraw a grant", () => {
+it("storing a credit grant with a negative balance throws InvariantViolation", () => {
   const overdraw: Damage = (account) =>
     account.putGrant({ ...defined(account.grant("b"), "test: b exists"), left: -1n });
   expect(() => storeDamaged(overdraw)).toThrow(InvariantViolation);

@@ -63,29 +63,29 @@ function compareStates(table: MemoryTable, model: NaiveModel): void {
   }
 }
 
-describe("applying payloads", () => {
-  it("does what the naive model does, through the codec, while memory is scarce", () => {
+describe("applying random log entries", () => {
+  it("matches the reference model with small limits on idempotency keys and sessions", () => {
     fc.assert(
       fc.property(anyHistory, (history) => agrees(SMALL, history)),
       { numRuns: cases(500) },
     );
   });
 
-  it("does what the naive model does while the members of deleted counters go in portions", () => {
+  it("matches the reference model while the IDs of deleted counters are removed over several entries", () => {
     fc.assert(
       fc.property(anyHistory, (history) => agrees({ ...WIDE, idsRemoved: 2 }, history)),
       { numRuns: cases(1_000) },
     );
   });
 
-  it("does what the naive model does, through the codec, while nothing is forgotten", () => {
+  it("matches the reference model with limits so wide that nothing is evicted", () => {
     fc.assert(
       fc.property(anyHistory, (history) => agrees(WIDE, history)),
       { numRuns: cases(250) },
     );
   });
 
-  it("does what the naive model does under any budget", () => {
+  it("matches the reference model under any cleanup budget", () => {
     const small = { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax };
     const limits = fc.constantFrom(WIDE, small, { ...WIDE, expiredRemoved: 0 });
     const histories = fc.oneof(anyBillingHistory, anyPeriodHistory);
@@ -98,7 +98,7 @@ describe("applying payloads", () => {
     );
   });
 
-  it("does what the naive model does with marked retries", () => {
+  it("matches the reference model when commands are repeated and flagged as retries", () => {
     const limits = fc.constantFrom(WIDE, { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax });
     // Each command is sent twice, and once more with the next entry.
     const repeated = anyBillingHistory.map((history) =>
@@ -113,7 +113,7 @@ describe("applying payloads", () => {
     );
   });
 
-  it("does what the naive model does with quotas, reservations and tenants", () => {
+  it("matches the reference model with quotas, reservations and tenants", () => {
     // The model does not know the size of a remembered outcome.
     const limits = fc.constantFrom(WIDE, { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax });
     fc.assert(
@@ -122,14 +122,14 @@ describe("applying payloads", () => {
     );
   });
 
-  it("does what the naive model does with sets, expires and deletes in periods, and holds in expiring counters", () => {
+  it("matches the reference model for set, expire and delete on per-period counters, and holds on expiring counters", () => {
     fc.assert(
       fc.property(anyPeriodHistory, (history) => agrees(WIDE, history)),
       { numRuns: cases(500) },
     );
   });
 
-  it("agrees with the naive model on each rule of quotas, reservations and tenants", () => {
+  it("matches the reference model in histories that cover every rule of quotas, reservations and tenants", () => {
     const reached = new Set<BillingCase>();
     for (const history of fc.sample(anyBillingHistory, { numRuns: 400, seed: 1 }))
       agrees(WIDE, history, (name) => reached.add(name));
@@ -139,7 +139,7 @@ describe("applying payloads", () => {
     ).toEqual([]);
   });
 
-  it("is shown histories in which everything happens", () => {
+  it("produces successes, replays and every expected refusal code", () => {
     const seenCodes = new Set<string>();
     for (const history of fc.sample(anyHistory, { numRuns: 200, seed: 1 })) {
       const table = new MemoryTable();
@@ -167,7 +167,7 @@ describe("applying payloads", () => {
     ]);
   });
 
-  it("gives equal outcomes and equal tables wherever the log is cut by a snapshot", () => {
+  it("gives the same outcomes and state on a follower that starts from a snapshot at any index", () => {
     fc.assert(
       fc.property(anyHistory, fc.nat(12), (history, cut) => {
         const straight = new MemoryTable();

@@ -27,7 +27,7 @@ it.each([
   [false, { kind: "setting", name: "token:shop", value: "{}", ifAbsent: true } as const],
   [false, setting("backup", "{}")],
   [false, { kind: "add", key: "access", by: 0x9201920dn } as const],
-])("an entry may restrict access: %s for %o, among any other items", (expected, operation) => {
+])("mayRestrictAccess returns %s for a log entry that has %o among other commands", (expected, operation) => {
   fc.assert(
     fc.property(anyOther, anyEnvelope, anyOther, (before, envelope, after) => {
       const items: Item[] = [...before, { kind: "command", command: { operation, ...envelope } }, ...after];

@@ -64,36 +64,42 @@ describe("a clock reset", () => {
     ["counters", (name: string) => add(name, 1n, { expiry: { afterMs: 5 } }), undefined],
     ["holds", (once: string) => add("0", 1n, { once, expiry: { afterMs: 5, holds: true } }), 0n],
     ["IDs", (once: string) => add("0", 1n, { once, expiry: { afterMs: 5 } }), undefined],
-  ])("waits until more %s than one entry removes are gone, so that none comes back", (_, make, left) => {
-    const table = new MemoryTable();
-    apply(
-      table,
-      AHEAD,
-      many(3_500, (name) => item(make(name))),
-    );
-    let refusals = 0;
-    while (apply(table, AHEAD + 5, [RESET], NOW).kind === "refused") {
-      expect(table.totals().time).toBe(AHEAD + 5);
-      refusals++;
-    }
-    expect(refusals).toBeGreaterThanOrEqual(3);
-    expect(table.totals()).toMatchObject({ time: NOW, ends: 0, digest: table.digestOfRows() });
-    expect(table.shown().map(({ value }) => value)).toEqual(left === undefined ? [] : [left]);
-    expect(apply(table, NOW, [item(add("0", 1n, { once: "999" }))])).toMatchObject({
-      results: [{ value: 1n }],
-    });
-  });
+  ])(
+    "is refused until a backlog of expired %s is removed, so that the reset revives nothing",
+    (_, make, left) => {
+      const table = new MemoryTable();
+      apply(
+        table,
+        AHEAD,
+        many(3_500, (name) => item(make(name))),
+      );
+      let refusals = 0;
+      while (apply(table, AHEAD + 5, [RESET], NOW).kind === "refused") {
+        expect(table.totals().time).toBe(AHEAD + 5);
+        refusals++;
+      }
+      expect(refusals).toBeGreaterThanOrEqual(3);
+      expect(table.totals()).toMatchObject({ time: NOW, ends: 0, digest: table.digestOfRows() });
+      expect(table.shown().map(({ value }) => value)).toEqual(left === undefined ? [] : [left]);
+      expect(apply(table, NOW, [item(add("0", 1n, { once: "999" }))])).toMatchObject({
+        results: [{ value: 1n }],
+      });
+    },
+  );
 
-  it.each([keyed("retry"), place(1, 0)])("does not revive a refusal whose limit had reset (%o)", (token) => {
-    const table = new MemoryTable();
-    const limited = add("quota", 1n, { max: 1n, expiry: { afterMs: 5 } });
-    const retry = [item(limited, token)];
-    apply(table, AHEAD, [item(OPEN), item(limited)]);
-    expect(apply(table, AHEAD, retry)).toMatchObject({ code: "LIMIT_REACHED" });
-    apply(table, AHEAD + 5, [RESET], NOW);
-    apply(table, NOW, [item(limited)]);
-    expect(apply(table, NOW, retry)).toMatchObject({ replayed: false, limit: { expiry: { inMs: 5 } } });
-    expect(apply(table, NOW, retry)).toMatchObject({ replayed: true });
-    expect(apply(table, NOW + 5, retry)).toMatchObject({ kind: "done" });
-  });
+  it.each([keyed("retry"), place(1, 0)])(
+    "does not replay a stored LIMIT_REACHED whose limit had already expired (%o)",
+    (token) => {
+      const table = new MemoryTable();
+      const limited = add("quota", 1n, { max: 1n, expiry: { afterMs: 5 } });
+      const retry = [item(limited, token)];
+      apply(table, AHEAD, [item(OPEN), item(limited)]);
+      expect(apply(table, AHEAD, retry)).toMatchObject({ code: "LIMIT_REACHED" });
+      apply(table, AHEAD + 5, [RESET], NOW);
+      apply(table, NOW, [item(limited)]);
+      expect(apply(table, NOW, retry)).toMatchObject({ replayed: false, limit: { expiry: { inMs: 5 } } });
+      expect(apply(table, NOW, retry)).toMatchObject({ replayed: true });
+      expect(apply(table, NOW + 5, retry)).toMatchObject({ kind: "done" });
+    },
+  );
 });

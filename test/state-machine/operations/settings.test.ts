@@ -12,7 +12,7 @@ import { MemoryTable } from "../kits/memory-table.ts";
 const DONE: Outcome = { kind: "done", results: [], replayed: false };
 
 describe("a setting", () => {
-  it("is set, changed and removed, which its readers can tell from one number", () => {
+  it("can be set, changed and removed, and only real changes increase settingsChanged", () => {
     const table = new MemoryTable();
     const changes = (): number => table.totals().settingsChanged;
     expect(apply(table, setting("b", "1"))).toEqual(DONE);
@@ -31,7 +31,7 @@ describe("a setting", () => {
     expect(changes()).toBe(4);
   });
 
-  it("is no counter, and has no revision", () => {
+  it("does not affect a counter of the same name, or the revision", () => {
     const table = new MemoryTable();
     apply(table, add("a"));
     apply(table, setting("a", "1"));
@@ -39,7 +39,7 @@ describe("a setting", () => {
     expect(table.counter("a")?.value).toBe(1n);
   });
 
-  it("is not replaced if it must be new", () => {
+  it("is not overwritten by a write with ifAbsent", () => {
     const table = new MemoryTable();
     const isNew = { ifAbsent: true } as const;
     expect(apply(table, setting("a", "1", isNew))).toEqual(DONE);
@@ -69,7 +69,7 @@ describe("a setting", () => {
     expect(requiredVersion(operation)).toBe(8);
   });
 
-  it("is set once for all attempts with one idempotency key, which belong to one value", () => {
+  it("is written once per idempotency key, and a different write with that key is refused", () => {
     const table = new MemoryTable();
     const once = keyed("k");
     apply(table, setting("a", "1", { ifAbsent: true }), { once });
@@ -96,7 +96,7 @@ describe("a setting", () => {
     }
   });
 
-  it("is one of at most 1,000", () => {
+  it("is refused with SETTINGS_LIMIT if it is new and 1,000 settings exist", () => {
     const table = new MemoryTable();
     for (let at = 0; at < 1_000; at++) apply(table, setting(`${at}`, ""));
     expect(apply(table, setting("more", ""))).toMatchObject({ code: "SETTINGS_LIMIT" });
@@ -107,8 +107,8 @@ describe("a setting", () => {
   });
 });
 
-describe("the bytes of a setting", () => {
-  it("never change: the log holds them", () => {
+describe("the encoding of a setting", () => {
+  it("matches the recorded bytes, which existing logs depend on", () => {
     const items = [
       item(setting("a", "1")),
       item(setting("a", undefined)),
@@ -121,7 +121,7 @@ describe("the bytes of a setting", () => {
     expect(decodePayload(bytes).items).toEqual(items);
   });
 
-  it("are not understood by the first release, so they need an upgrade", () => {
+  it("requires cluster version 3, because the first release cannot decode it", () => {
     expect(requiredVersion(setting("a", "1"))).toBe(3);
   });
 });

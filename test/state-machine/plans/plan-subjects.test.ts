@@ -29,7 +29,7 @@ function listPages(assignments: Record<string, Assignment>, options: Partial<Pla
   return pages;
 }
 
-it("counts a scheduled change once it is due, even if it is not stored yet", () => {
+it("lists a subject under its scheduled plan once the change is due, even before the change is stored", () => {
   const change = (plan: string, next: string, from: number) => ({ plan, next: { plan: next, from } });
   const [a, b] = [change("free", "pro", 5), change("free", "pro", 6)];
   expect(listPages({ a, b, c: change("pro", "free", 5), d: change("pro", "free", 6) })).toEqual(["a,d"]);
@@ -41,13 +41,13 @@ it("ends a page at its limit, or after examining a bounded number of subjects", 
   expect(listPages(assignments, { examinedMax: 2 })).toEqual([",a>a", ">c", "d"]);
 });
 
-it("never names a hidden subject in a cursor", () => {
+it("never exposes a subject that the caller may not see in a pagination cursor", () => {
   const assignments = { a: { plan: "hidden" }, b: {}, c: { plan: "free" }, d: PRO };
   const ranges = [range("", ["free", "pro"])];
   expect(listPages(assignments, { ranges, seesAll: false, examinedMax: 1 })).toEqual([">c", "d"]);
 });
 
-it("lists each subject of overlapping prefixes once", () => {
+it("lists each subject once if the permitted prefixes overlap", () => {
   const assignments = Object.fromEntries(["a", "ab", "abc", "b", "c", "cd", "d"].map((name) => [name, PRO]));
   const ranges = ["c:", "ab", "a", "d:"].map((start) => range(start));
   expect(listPages(assignments, { ranges, seesAll: false, limit: 2 })).toEqual(["a,ab>ab", "abc,c>c", "d"]);

@@ -30,13 +30,13 @@ function prepaidNode(amount: bigint): LimiterNode {
   return node;
 }
 
-describe("grants", () => {
-  it("cannot be spent by two periods of one check", () => {
+describe("prepaid credit grants", () => {
+  it("cannot be spent in two billing periods by one limit check", () => {
     const outcome = prepaidNode(5n).run(check(limit(5n), limit(5n, { at: START_MS + MONTH_MS })));
     expect(outcome).toMatchObject({ code: "INVALID_BODY", position: 1 });
   });
 
-  it("are refused for an address that the policy counts under another name", () => {
+  it("are refused for an IPv4-mapped address that the policy normalizes to another subject", () => {
     const node = nodeWith({ max: 0n, unit: "month", subjects: "ip" });
     expect(node.apply(putGrant("p", MAPPED_IPV4, "g", 1n))).toMatchObject({ code: "POLICY_CHANGED" });
   });
@@ -48,7 +48,7 @@ describe("grants", () => {
     expect(availableAmount(node.preview())).toBe(1n);
   });
 
-  it("are limited in number until one is used up", () => {
+  it("are refused beyond the maximum number per subject, until an existing grant is used up", () => {
     const node = prepaidNode(1n);
     for (let id = 1; id < LIVE_GRANTS_MAX; id++)
       expect(node.apply(putGrant("p", "x", `${id}`, 1n)).kind).toBe("done");
@@ -68,8 +68,8 @@ describe("grants", () => {
   });
 });
 
-describe("overage", () => {
-  it("is kept for both periods of one check", () => {
+describe("usage beyond the quota (overage)", () => {
+  it("is recorded in each period if one check counts in two billing periods", () => {
     const node = nodeWith({ max: 1n, unit: "month", enforce: false });
     node.count(2n);
     node.run(check(limit(3n, { at: START_MS - MONTH_MS }), limit(4n)));
@@ -86,29 +86,32 @@ describe("overage", () => {
   });
 });
 
-describe("a plan that was assigned under a wrong clock", () => {
+describe("a plan that was assigned while the clock was years ahead", () => {
   it.each([
     ["stays", "free", 10n],
     ["is replaced", "pro", 20n],
-  ])("gives a later policy's ended period the right limit if it %s", (_, plan, max) => {
-    const node = new LimiterNode();
-    node.time += 100 * MONTH_MS;
-    node.apply(putPolicy("rate", { max: 1n, windowMs: 1 }));
-    node.apply(putPlan("free", { rate: { max: 2n } }));
-    node.apply(assign("x", { plan: "free" }));
-    node.apply({ kind: "resetClock" }, undefined, START_MS);
-    node.time = START_MS;
-    node.apply(putPolicy("p", { max: 1n, unit: "month" }));
-    node.apply(putPlan(plan, { p: { max } }));
-    node.apply(assign("x", { plan }));
-    node.count();
-    node.time += MONTH_MS;
-    node.apply(putPlan(plan, { p: { max: 99n } }));
-    expect(readRow(node.table, JANUARY).max).toBe(max);
-  });
+  ])(
+    "reports the right limit for a past period of a policy created after the clock reset, if the plan %s",
+    (_, plan, max) => {
+      const node = new LimiterNode();
+      node.time += 100 * MONTH_MS;
+      node.apply(putPolicy("rate", { max: 1n, windowMs: 1 }));
+      node.apply(putPlan("free", { rate: { max: 2n } }));
+      node.apply(assign("x", { plan: "free" }));
+      node.apply({ kind: "resetClock" }, undefined, START_MS);
+      node.time = START_MS;
+      node.apply(putPolicy("p", { max: 1n, unit: "month" }));
+      node.apply(putPlan(plan, { p: { max } }));
+      node.apply(assign("x", { plan }));
+      node.count();
+      node.time += MONTH_MS;
+      node.apply(putPlan(plan, { p: { max: 99n } }));
+      expect(readRow(node.table, JANUARY).max).toBe(max);
+    },
+  );
 });
 
-describe("a finished call", () => {
+describe("a call under a concurrency limit", () => {
   it.each(["released", "settled", "expired"])("leaves no row after its slot is %s", (end) => {
     const node = nodeWith({ max: 1n, algorithm: "concurrent" });
     const before = node.table.digestOfRows();
@@ -122,8 +125,8 @@ describe("a finished call", () => {
   });
 });
 
-describe("labels", () => {
-  it("have a limited number of subtotals, which keep counting", () => {
+describe("usage labels", () => {
+  it("get at most LABELS_MAX subtotals, and existing subtotals keep counting at that limit", () => {
     const node = nodeWith({ max: 1n, unit: "month" });
     const labels = [...Array.from({ length: LABELS_MAX + 1 }, (_, at) => `m${at}`), "m0"];
     node.run({ ...check(...labels.map((label, at) => limit(1n, { event: `${at}`, label }))), isUsage: true });
@@ -132,7 +135,7 @@ describe("labels", () => {
   });
 });
 
-it("removes the oldest notices beyond the stated number", () => {
+it("removes the oldest usage notices once there are more than NOTICES_KEPT", () => {
   const workingSet = new LimiterNode().table;
   const totals = { ...workingSet.totals() };
   const notice = { policy: "p", subject: "x", name: "2026-01", used: 1n, max: 1n, percent: 100 };

@@ -66,7 +66,7 @@ describe("a command that the decoder would reject", () => {
     ["changes of format 4", extremePeriodCommand],
     ["commands of format 5", extremeProposingCommand],
     ["plans, grants and slots", extremePlanCommand],
-  ])("is recognised without encoding it, for the reason that the decoder gives: %s", (_, anyCommand) => {
+  ])("is detected by validation, with the same reason as the decoder gives: %s", (_, anyCommand) => {
     const names = ["day utc", "hour asia/tokyo"].flatMap((per) => [per, `previous ${per}`]);
     const periods = new Map(names.map((name) => [name, { name: "1", until: 1 }]));
     fc.assert(
@@ -84,17 +84,20 @@ describe("a command that the decoder would reject", () => {
     );
   });
 
-  it.each(UNDECODABLE)("is refused alone if it is in the log already: %s", (_, invalid) => {
-    const items = [item(add("a", 2n)), { kind: "command", command: invalid } as const, item(add("a", 3n))];
-    const table = new MemoryTable();
-    const entry = encodePayload({ format: 2, elapsed: 7, time: 1_000, items });
-    expect(applyPayload(table, decodePayload(entry), WIDE)).toMatchObject([
-      { outcome: { results: [{ value: 2n }] } },
-      { outcome: { kind: "refused", code: "INVALID_BODY" } },
-      { outcome: { results: [{ value: 5n }] } },
-    ]);
-    expect(table.totals()).toMatchObject({ time: 1_000, logTime: 7, counters: 1, revision: 2 });
-  });
+  it.each(UNDECODABLE)(
+    "is refused without affecting the other commands if it is already in the log: %s",
+    (_, invalid) => {
+      const items = [item(add("a", 2n)), { kind: "command", command: invalid } as const, item(add("a", 3n))];
+      const table = new MemoryTable();
+      const entry = encodePayload({ format: 2, elapsed: 7, time: 1_000, items });
+      expect(applyPayload(table, decodePayload(entry), WIDE)).toMatchObject([
+        { outcome: { results: [{ value: 2n }] } },
+        { outcome: { kind: "refused", code: "INVALID_BODY" } },
+        { outcome: { results: [{ value: 5n }] } },
+      ]);
+      expect(table.totals()).toMatchObject({ time: 1_000, logTime: 7, counters: 1, revision: 2 });
+    },
+  );
 });
 
 describe("a command that the store could not hold", () => {
@@ -109,7 +112,7 @@ describe("a command that the store could not hold", () => {
   });
 });
 
-describe("the length of a list", () => {
+describe("the limit on the operations of a transaction", () => {
   it("counts MSETNX as one operation, and each add of a batch", () => {
     const keys = Array.from({ length: 1_000 }, (_, at) => `${at}`);
     const eleven = (changes: Change[]): Command =>

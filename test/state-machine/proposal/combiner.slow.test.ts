@@ -92,7 +92,7 @@ function buildsOnRevisions({ operation }: Command): boolean {
 }
 
 describe("Combiner", () => {
-  it("combines adds of one kind to one key, others between, and tells each its own value", () => {
+  it("merges identical adds to a key across adds to other keys, and returns each add's own value", () => {
     const { tickets, payload } = combine([
       command(add("a")),
       command(add("b", 5n)),
@@ -119,16 +119,16 @@ describe("Combiner", () => {
   });
 
   it.each([
-    ["an add of another number", command(add("a", 2n))],
+    ["an add of a different amount", command(add("a", 2n))],
     ["an add of 0", command(add("a", 0n))],
-    ["an add with a bound", command(add("a", 1n, { max: 9n }))],
-    ["an add with a member", command(add("a", 1n, { once: "m" }))],
+    ["an add with a maximum", command(add("a", 1n, { max: 9n }))],
+    ["an add with a deduplication ID", command(add("a", 1n, { once: "m" }))],
     ["an add with an idempotency key", command(add("a"), keyed("k"))],
     ["a set", command(set("a", 7n))],
     ["a delete", command(remove("a"))],
     ["a batch that touches the key", command(batch(add("b"), add("a")))],
     ["a batch that touches it twice", command(saidOnce([add("b"), add("a"), add("a")]))],
-  ])("ends a run at %s", (_, between) => {
+  ])("stops merging adds to a key after %s", (_, between) => {
     const { payload, tickets } = combine([command(add("a")), between, command(add("a"))]);
     expect(payload.items).toHaveLength(3);
     expect(tickets).toMatchObject([
@@ -138,7 +138,7 @@ describe("Combiner", () => {
     ]);
   });
 
-  it("makes no run of adds of 0, which have no revisions to count by", () => {
+  it("does not merge adds of 0, which get no revision", () => {
     const { payload, tickets } = combine([command(add("a", 0n)), command(add("a", 0n))]);
     expect(payload.items.map(({ kind }) => kind)).toEqual(["command", "command"]);
     const outcomes = applyPayload(new MemoryTable(), payload, SMALL);
@@ -152,13 +152,13 @@ describe("Combiner", () => {
     ["a batch on other keys", command(batch(add("b"), add("c")))],
     ["a write to another key", command(set("b", 1n), keyed("k"))],
     ["the opening of a session", command(OPEN)],
-  ])("does not end a run at %s", (_, between) => {
+  ])("keeps merging adds to a key across %s", (_, between) => {
     const { payload } = combine([command(add("a")), between, command(add("a"))]);
     expect(payload.items[0]).toEqual({ kind: "run", key: "a", by: 1n, count: 2 });
     expect(payload.items).toHaveLength(2);
   });
 
-  it("is empty after its commands were taken, and does not go on with their runs", () => {
+  it("is empty after take(), and does not merge later adds into the commands already taken", () => {
     const combiner = new Combiner();
     expect(combiner.isEmpty).toBe(true);
     combiner.add(command(add("a")));
@@ -175,7 +175,7 @@ describe("Combiner", () => {
     expect(first.items).toEqual([{ kind: "run", key: "a", by: 1n, count: 2 }]);
   });
 
-  it("refuses the adds of a run from the overflow on, each with the reason", () => {
+  it("refuses a merged add that overflows with COUNTER_OVERFLOW, and applies the adds before it", () => {
     const { tickets, payload } = combine([
       command(set("a", INT64_MAX - 1n)),
       command(add("a")),
@@ -191,7 +191,7 @@ describe("Combiner", () => {
     ]);
   });
 
-  it("only ever moves an add forward past commands on other keys", () => {
+  it("reorders only adds, and only past commands on other keys", () => {
     fc.assert(
       fc.property(mixed, (commands) => {
         const order = inPayloadOrder(commands, combine(commands).tickets);
@@ -210,7 +210,7 @@ describe("Combiner", () => {
     );
   });
 
-  it("gives exactly what its order of the commands gives one by one", () => {
+  it("gives the same outcomes and state as applying its reordered commands one by one", () => {
     fc.assert(
       fc.property(mixed, mixed, (before, commands) => {
         const table = new MemoryTable();
@@ -233,7 +233,7 @@ describe("Combiner", () => {
     );
   });
 
-  it("ends the run of a key at a list that reads it", () => {
+  it("stops merging adds to a key after a transaction that reads or watches the key", () => {
     const lists: readonly List[] = [
       { kind: "list", operations: [{ kind: "read", key: "a" }] },
       { kind: "list", operations: [], watched: [{ key: "a", revision: 1 }] },
@@ -244,7 +244,7 @@ describe("Combiner", () => {
     }
   });
 
-  it("ends all runs at an add to a period, whose counter may be any", () => {
+  it("stops merging adds to all keys after an add to a per-period counter, whose key is not known yet", () => {
     const { payload } = combine([
       command(add("a:1")),
       command(add("a", 1n, { per: "day utc" })),
@@ -253,7 +253,7 @@ describe("Combiner", () => {
     expect(payload.items.map(({ kind }) => kind)).toEqual(["run", "command", "run"]);
   });
 
-  it("tells each caller what the order of arrival would, but for the numbers of revisions", () => {
+  it("gives each command the same outcome as in arrival order, apart from revision numbers", () => {
     fc.assert(
       fc.property(mixed, mixed, (before, all) => {
         const commands = all.filter((one) => !buildsOnRevisions(one));
@@ -276,7 +276,7 @@ describe("Combiner", () => {
     );
   });
 
-  it("never gives two changes of different counters one revision, and revisions rise with each key", () => {
+  it("never gives two counters the same revision, and each counter's revisions increase", () => {
     fc.assert(
       fc.property(mixed, (all) => {
         const commands = all.filter(({ idempotency: once }) => once === undefined);
@@ -302,13 +302,13 @@ describe("Combiner", () => {
     );
   });
 
-  it("counts each repeat of a change, so that an entry of a megabyte holds some 20,000 changes", () => {
+  it("includes every repeat of a change in its size estimate, so that 1 MB holds about 20,000 changes", () => {
     const repeating = saidOnce(Array.from({ length: 1_000 }, () => add("a")));
     for (const operation of [repeating, { kind: "list", operations: [repeating] } as const])
       expect(combine([{ operation }]).bytes).toBeGreaterThan(48_000);
   });
 
-  it("never promises fewer bytes than the payload takes, but for its head", () => {
+  it("never underestimates the encoded size of the payload, apart from its header", () => {
     fc.assert(
       fc.property(mixed, (commands) => {
         const { payload, bytes } = combine(commands);
@@ -318,7 +318,7 @@ describe("Combiner", () => {
     );
   });
 
-  it("gives each item of a bundle its own part of the group, whatever the bundles hold", () => {
+  it("returns each command its own outcome when several encoded batches are joined into one log entry", () => {
     fc.assert(
       fc.property(fc.array(mixed, { minLength: 1, maxLength: 4 }), (bundles) => {
         const parts = bundles.map((commands) => {

@@ -18,7 +18,7 @@ const anyUnits = fc
 const anyString = fc.oneof(anyText(), anyUnits);
 
 describe("utf8Bytes", () => {
-  it("is the length that the encoder gives, for any text", () => {
+  it("equals the length that TextEncoder gives, for any string", () => {
     fc.assert(
       fc.property(anyString, (text) => utf8Bytes(text) === new TextEncoder().encode(text).length),
       { numRuns: cases(1_000) },
@@ -27,7 +27,7 @@ describe("utf8Bytes", () => {
 });
 
 describe("hasLoneSurrogate", () => {
-  it("is what the language itself says, for any text", () => {
+  it("is true exactly for the strings that do not survive a UTF-8 round trip", () => {
     fc.assert(
       fc.property(anyString, (text) => {
         // A text with a lone surrogate does not come back from UTF-8.
@@ -52,7 +52,7 @@ describe("keyProblem", () => {
     "😀".repeat(128),
     "/a?b=c#d%2F",
     "\u{feff}marked",
-  ])("takes %j", (key) => {
+  ])("accepts the key %j", (key) => {
     expect(keyProblem(key)).toBeUndefined();
   });
 
@@ -69,13 +69,13 @@ describe("keyProblem", () => {
     ["\u0000", /control/],
     ["a\u007f", /control/],
     ["a\u0085", /control/],
-  ])("refuses %j", (key, problem) => {
+  ])("refuses the key %j", (key, problem) => {
     expect(keyProblem(key)).toMatch(problem);
   });
 });
 
-describe("memberProblem", () => {
-  it("takes any printable text of 1 to 512 bytes, dots and spaces too", () => {
+describe("idProblem", () => {
+  it("accepts any printable ID of 1 to 512 bytes, including dots and spaces", () => {
     for (const id of ["m", ".", "..", " a b ", "\u{feff}", "é".repeat(256)])
       expect(idProblem(id)).toBeUndefined();
     expect(idProblem("")).toMatch(/empty/);
@@ -95,7 +95,7 @@ describe("memberProblem", () => {
 });
 
 describe("idempotencyKeyProblem", () => {
-  it("takes what a header can carry", () => {
+  it("accepts printable ASCII keys of up to 255 characters", () => {
     for (const key of ["k", "8e03978e-40d5-43dd-bc93-6894a57f9324", "a b", "~".repeat(255)]) {
       expect(idempotencyKeyProblem(key)).toBeUndefined();
     }
@@ -115,7 +115,7 @@ describe("idempotencyKeyProblem", () => {
 });
 
 describe("isInt64", () => {
-  it("holds both ends of the range and nothing beyond", () => {
+  it("accepts the smallest and the largest 64-bit integer, and nothing beyond them", () => {
     expect([INT64_MIN, 0n, INT64_MAX].every(isInt64)).toBe(true);
     expect([INT64_MIN - 1n, INT64_MAX + 1n].some(isInt64)).toBe(false);
     expect([INT64_MIN, INT64_MAX]).toEqual([-9223372036854775808n, 9223372036854775807n]);

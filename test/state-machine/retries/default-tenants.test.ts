@@ -31,14 +31,14 @@ function start(limits: Limits = WIDE, table = new MemoryTable()) {
   };
 }
 
-describe.for(MOVES)("a retry that moves from $from to $to", ({ from, to }) => {
+describe.for(MOVES)("a retry whose default tenant changes from $from to $to", ({ from, to }) => {
   it("replays an attempt that counted before the upgrade", () => {
     const send = start();
     const outcome = send(from, FIRST, 6);
     expect(send(to, asRetry(FIRST))).toEqual({ ...outcome, replayed: true });
   });
 
-  it("counts again without its mark, or in an old entry", () => {
+  it("counts again if it is not flagged as a retry, or is in an entry of an older format", () => {
     for (const [retry, format] of [
       [FIRST, 7],
       [asRetry(FIRST), 6],
@@ -49,33 +49,39 @@ describe.for(MOVES)("a retry that moves from $from to $to", ({ from, to }) => {
     }
   });
 
-  it.for([CAPPED, LIST])("ignores a planted refusal of $kind", (operation) => {
-    const [send, retry] = [start(), asRetry(command(operation, keyed("k")))];
-    send(from, command(set("a", 1n)));
-    send(from, retry);
-    send(from, command(set("a", 0n)));
-    expect(send(to, retry)).toMatchObject({ kind: "done", replayed: false });
-    expect(send(from, retry)).toMatchObject({ kind: "done", replayed: true });
-  });
+  it.for([CAPPED, LIST])(
+    "runs its $kind operation instead of replaying a refusal that the other tenant has stored",
+    (operation) => {
+      const [send, retry] = [start(), asRetry(command(operation, keyed("k")))];
+      send(from, command(set("a", 1n)));
+      send(from, retry);
+      send(from, command(set("a", 0n)));
+      expect(send(to, retry)).toMatchObject({ kind: "done", replayed: false });
+      expect(send(from, retry)).toMatchObject({ kind: "done", replayed: true });
+    },
+  );
 
-  it("ignores another request under its key", () => {
+  it("runs if the other tenant has used its idempotency key for a different request", () => {
     const send = start();
     send(from, command(add("b"), keyed("k")));
     expect(send(to, asRetry(FIRST))).toMatchObject({ kind: "done", replayed: false });
   });
 });
 
-it.for([INCREMENT_TENANT, LIMIT_TENANT])("ignores a colliding fingerprint of %s", (tenant) => {
-  const [table, fingerprint] = [new MemoryTable(), fingerprintOf(FIRST.operation)];
-  const send = start(WIDE, table);
-  const addRow = table.outcomeRows.add.bind(table.outcomeRows);
-  vi.spyOn(table.outcomeRows, "add").mockImplementationOnce((row) => addRow({ ...row, fingerprint }));
-  send(tenant, command(add("b"), keyed("k")));
-  expect(table.outcome(`${tenant}\nk`)).toMatchObject({ fingerprint });
-  expect(send(undefined, asRetry(FIRST))).toMatchObject({ kind: "done", replayed: false });
-});
+it.for([INCREMENT_TENANT, LIMIT_TENANT])(
+  "does not replay a different request of the tenant %s whose fingerprint collides",
+  (tenant) => {
+    const [table, fingerprint] = [new MemoryTable(), fingerprintOf(FIRST.operation)];
+    const send = start(WIDE, table);
+    const addRow = table.outcomeRows.add.bind(table.outcomeRows);
+    vi.spyOn(table.outcomeRows, "add").mockImplementationOnce((row) => addRow({ ...row, fingerprint }));
+    send(tenant, command(add("b"), keyed("k")));
+    expect(table.outcome(`${tenant}\nk`)).toMatchObject({ fingerprint });
+    expect(send(undefined, asRetry(FIRST))).toMatchObject({ kind: "done", replayed: false });
+  },
+);
 
-it("agrees with the naive model on the retries of default and named tenants", () => {
+it("matches the reference model on random retries across default and named tenants", () => {
   const prng = new Prng(1);
   const operations = [add("a"), CAPPED, LIST, set("a", 0n), batch(add("a"), add("b")), OPEN];
   for (const operation of operations) {

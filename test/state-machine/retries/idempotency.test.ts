@@ -54,7 +54,7 @@ describe("an idempotency key", () => {
     expect(table.counter("a")?.value).toBe(1n);
   });
 
-  it("gives a refusal again too, even when the command could be done by now", () => {
+  it("replays a refusal, even if the command would succeed by now", () => {
     const table = new MemoryTable();
     apply(table, set("a", INT64_MAX));
     const refusals: [string, Outcome][] = [
@@ -73,7 +73,7 @@ describe("an idempotency key", () => {
     expect(table.counter("a")?.value).toBe(0n);
   });
 
-  it("gives the same session again to whoever opens one twice", () => {
+  it("makes a retried openSession return the same session", () => {
     const table = new MemoryTable();
     expect(apply(table, OPEN, { once: K })).toEqual({
       kind: "done",
@@ -93,14 +93,14 @@ describe("an idempotency key", () => {
   it.each([
     ["another amount", add("a", 2n)],
     ["another counter", add("b")],
-    ["a bound", add("a", 1n, { max: 9n })],
-    ["the other bound", add("a", 1n, { min: 9n })],
-    ["a member", add("a", 1n, { once: "none" })],
+    ["an add with a maximum", add("a", 1n, { max: 9n })],
+    ["an add with a minimum", add("a", 1n, { min: 9n })],
+    ["an add with a deduplication ID", add("a", 1n, { once: "none" })],
     ["a set", set("a", 1n)],
     ["a delete", remove("a")],
-    ["a batch of the same", batch(add("a"))],
+    ["the same add in a batch", batch(add("a"))],
     ["a session", OPEN],
-  ])("is refused for another request: %s", (_, other) => {
+  ])("is refused when it is reused for a different request: %s", (_, other) => {
     const table = new MemoryTable();
     const first = apply(table, add("a"), { once: K });
     const before = seen(table);
@@ -112,7 +112,7 @@ describe("an idempotency key", () => {
     expect(apply(table, add("a"), { once: K })).toEqual(again(first));
   });
 
-  it("gives the first outcome of any operation again, after a snapshot too, and executes nothing", () => {
+  it("replays the first outcome of any operation without executing it, even after a snapshot", () => {
     fc.assert(
       fc.property(anyHistory, anyOperation, anyHistory, (before, operation, after) => {
         const table = new MemoryTable();
@@ -134,8 +134,8 @@ describe("an idempotency key", () => {
   });
 });
 
-describe("the window", () => {
-  it("is over one millisecond of log time after its length, and not before", () => {
+describe("the retention window of idempotency keys", () => {
+  it("includes its last millisecond of log time, and ends one millisecond later", () => {
     const table = new MemoryTable();
     apply(table, add("a"), { once: K });
     expect(apply(table, add("a"), { once: K, elapsed: SMALL.windowMs })).toMatchObject({ replayed: true });
@@ -150,7 +150,7 @@ describe("the window", () => {
     expect(apply(table, add("a"), { once: K, elapsed: 1 })).toMatchObject({ replayed: false });
   });
 
-  it("expires late, never early, however log time advances", () => {
+  it("ends after the same total log time, whatever steps the time advances in", () => {
     const steps = fc.array(fc.nat(40), { minLength: 1, maxLength: 12, size: "max" });
     fc.assert(
       fc.property(steps, (elapsed) => {
@@ -164,7 +164,7 @@ describe("the window", () => {
     );
   });
 
-  it("clears what is past it away in pieces, but counts all of it as gone at once", () => {
+  it("treats all expired keys as gone immediately, but removes them over several log entries", () => {
     const table = new MemoryTable();
     const limits: Limits = { ...WIDE, windowMs: 100 };
     const items = Array.from({ length: 2_500 }, (_, n) => item(add("a"), keyed(`k${n}`)));
@@ -178,7 +178,7 @@ describe("the window", () => {
     expect(apply(table, add("a"), { once: keyed("k2499"), limits })).toMatchObject({ replayed: true });
   });
 
-  it("clears away twice as much as a full entry remembers, so that it catches up", () => {
+  it("lets an entry remove twice as many expired keys as it adds, so that cleanup catches up", () => {
     const table = new MemoryTable();
     const limits: Limits = { ...WIDE, windowMs: 100 };
     for (const [entry, count] of [3_000, 1_500, 1_500].entries()) {
@@ -189,7 +189,7 @@ describe("the window", () => {
   });
 });
 
-describe("the capacity", () => {
+describe("a full table of idempotency keys", () => {
   function full(ages: readonly number[]): MemoryTable {
     const table = new MemoryTable();
     for (const [n, age] of ages.entries()) {
@@ -199,7 +199,7 @@ describe("the capacity", () => {
     return table;
   }
 
-  it("is kept by forgetting the oldest, if it is older than the floor", () => {
+  it("evicts the oldest key if that key is older than the minimum retention", () => {
     const table = full([50, 40, 30]);
     expect(apply(table, add("a"), { once: K })).toMatchObject({ kind: "done" });
     expect(table.totals().rememberedKeys).toBe(SMALL.capacity);
@@ -207,7 +207,7 @@ describe("the capacity", () => {
     expect(apply(table, add("a"), { once: keyed("old0") })).toMatchObject({ replayed: false });
   });
 
-  it("refuses a new key rather than forget what is not older than the floor, and remembers no such refusal", () => {
+  it("refuses a new key if no key is older than the minimum retention, and accepts its later retry", () => {
     const table = full([20, 10, 0]);
     const before = seen(table);
     expect(apply(table, add("a"), { once: K })).toMatchObject({
@@ -221,7 +221,7 @@ describe("the capacity", () => {
     expect(apply(table, add("a"), { once: K })).toMatchObject({ replayed: true });
   });
 
-  it("never makes a key forgotten that is not older than the window then in force", () => {
+  it("never evicts a key that is younger than the reported retention window", () => {
     const steps = fc.array(fc.tuple(fc.nat(30), fc.nat(8)), { minLength: 5, maxLength: 40, size: "max" });
     fc.assert(
       fc.property(steps, (writes) => {
@@ -248,7 +248,7 @@ describe("the capacity", () => {
     );
   });
 
-  it("shrinks the window in force to the age of the oldest key, and gives it back when keys expire", () => {
+  it("shrinks the reported retention window to the oldest key's age, and restores it when keys expire", () => {
     const table = full([90, 60, 40]);
     expect(windowOf(table)).toBe(90);
     apply(table, add("a"), { once: K });
@@ -258,7 +258,7 @@ describe("the capacity", () => {
     expect(windowOf(new MemoryTable())).toBe(SMALL.windowMs);
   });
 
-  it("shows at least the floor, which holds whatever happens", () => {
+  it("never reports a retention window below the minimum retention", () => {
     expect(windowOf(full([5, 3, 0]))).toBe(SMALL.floorMs);
   });
 });

@@ -12,22 +12,22 @@ beforeEach(() => {
   apply(table, OPEN);
 });
 
-describe("a session", () => {
-  it("gets an id that no other ever gets", () => {
+describe("a client session", () => {
+  it("gets an ID that is never reused, even after all sessions have expired", () => {
     expect(apply(table, OPEN)).toMatchObject({ session: 2 });
     pass(table, SMALL.windowMs + 1);
     expect(table.totals().sessions).toBe(0);
     expect(apply(table, OPEN)).toMatchObject({ session: 3 });
   });
 
-  it("gives a number the same outcome again, executed once", () => {
+  it("executes a sequence number once, and replays its outcome for a retry", () => {
     const first = apply(table, add("a", 5n), { once: place(1, 1) });
     expect(first).toMatchObject({ replayed: false, results: [{ value: 5n }] });
     expect(apply(table, add("a", 5n), { once: place(1, 1) })).toEqual({ ...first, replayed: true });
     expect(table.counter("a")?.value).toBe(5n);
   });
 
-  it("remembers refusals too", () => {
+  it("replays a refusal, even if the command would succeed by now", () => {
     const refused = apply(table, add("a", 5n, { max: 1n }), { once: place(1, 1) });
     expect(refused).toMatchObject({ code: "LIMIT_REACHED" });
     apply(table, add("a", -10n));
@@ -37,7 +37,7 @@ describe("a session", () => {
     });
   });
 
-  it("takes its numbers in any order", () => {
+  it("accepts sequence numbers in any order", () => {
     for (const seq of [3, 1, 2]) apply(table, add("a"), { once: place(1, seq, 1) });
     for (const seq of [1, 2, 3]) {
       expect(apply(table, add("a"), { once: place(1, seq, 1) })).toMatchObject({ replayed: true });
@@ -45,7 +45,7 @@ describe("a session", () => {
     expect(table.counter("a")?.value).toBe(3n);
   });
 
-  it("refuses a number that was used for another request, and stays as it was", () => {
+  it("refuses a sequence number that is reused for a different request, and changes nothing", () => {
     apply(table, add("a"), { once: place(1, 1) });
     const before = seen(table);
     const outcome = apply(table, add("b"), { once: place(1, 1, 1) });
@@ -53,7 +53,7 @@ describe("a session", () => {
     expect(seen(table)).toEqual(before);
   });
 
-  it("forgets the outcomes that its client has, and refuses their numbers instead of executing them", () => {
+  it("drops acknowledged outcomes, and refuses their sequence numbers instead of executing them again", () => {
     apply(table, add("a"), { once: place(1, 1) });
     apply(table, add("a"), { once: place(1, 2, 2) });
     expect([...(table.session(1)?.outcomes.keys() ?? [])]).toEqual([2]);
@@ -66,19 +66,19 @@ describe("a session", () => {
     expect(seen(table)).toEqual(before);
   });
 
-  it("is not moved on by a late message, which still has an older first number", () => {
+  it("does not lower its first unanswered sequence number for a delayed request", () => {
     apply(table, add("a"), { once: place(1, 3, 3) });
     expect(apply(table, add("a"), { once: place(1, 4, 1) })).toMatchObject({ kind: "done" });
     expect(table.session(1)?.firstUnanswered).toBe(3);
   });
 
-  it("refuses a number that its own client has given up in the same breath", () => {
+  it("refuses a request whose sequence number is below the request's own first unanswered number", () => {
     const before = seen(table);
     expect(apply(table, add("a"), { once: place(1, 1, 2) })).toMatchObject({ code: "SESSION_EXPIRED" });
     expect(seen(table)).toEqual(before);
   });
 
-  it("refuses numbers too far ahead of its first, and remembers no such refusal", () => {
+  it("refuses a sequence number too far ahead of the first unanswered number, and accepts it later", () => {
     const tooFar = 1 + SMALL.sessionPendingMax;
     const before = seen(table);
     expect(apply(table, add("a"), { once: place(1, tooFar, 1) })).toMatchObject({
@@ -107,7 +107,7 @@ describe("a session", () => {
     expect(table.totals().digest).toBe(table.digestOfRows());
   });
 
-  it("expires one millisecond after the window since its last use, a replay included", () => {
+  it("expires 1 ms after the retention window has passed since its last use, which may be a replay", () => {
     apply(table, add("a"), { once: place(1, 1) });
     apply(table, add("a"), { once: place(1, 1), elapsed: 60 });
     expect(apply(table, add("a"), { once: place(1, 2), elapsed: SMALL.windowMs })).toMatchObject({
@@ -119,7 +119,7 @@ describe("a session", () => {
     expect(table.totals().sessions).toBe(0);
   });
 
-  it("never executes a number twice, whatever is sent again and however late", () => {
+  it("never executes a sequence number twice, under random retries and delays", () => {
     const sends = fc.array(fc.tuple(fc.nat(5), fc.nat(5), fc.nat(80)), { maxLength: 40, size: "max" });
     fc.assert(
       fc.property(sends, (list) => {
@@ -138,7 +138,7 @@ describe("a session", () => {
     );
   });
 
-  it("that is past the window is gone at once, though cleared away in pieces", () => {
+  it("is refused as soon as it has expired, even if its row still awaits removal", () => {
     const many = new MemoryTable();
     const limits = { ...SMALL, sessionsMax: 5_000 };
     const items = Array.from({ length: 2_500 }, () => item(OPEN));
@@ -152,12 +152,12 @@ describe("a session", () => {
   });
 });
 
-describe("too many sessions", () => {
+describe("a full session table", () => {
   beforeEach(() => {
     apply(table, OPEN, { elapsed: 5 });
   });
 
-  it("make no room while all are in use, and the refusal is not remembered", () => {
+  it("refuses a new session while all sessions were recently used, and accepts a later retry", () => {
     const before = seen(table);
     expect(apply(table, OPEN, { once: keyed("k"), elapsed: 0 })).toMatchObject({
       code: "IDEMPOTENCY_CAPACITY",
@@ -172,7 +172,7 @@ describe("too many sessions", () => {
     expect(table.totals()).toMatchObject({ sessions: 2, digest: table.digestOfRows() });
   });
 
-  it("make room by the one that was used longest ago, uses in the same entry counted", () => {
+  it("evicts the least recently used session, counting uses in the same log entry", () => {
     const items = [
       item(add("a"), place(1, 1)),
       item(OPEN),
@@ -188,7 +188,7 @@ describe("too many sessions", () => {
     expect(table.totals()).toMatchObject({ sessions: 2, digest: table.digestOfRows() });
   });
 
-  it("make no exception for one that this entry has merely asked for in vain", () => {
+  it("evicts a session whose only recent request, in the same log entry, was refused", () => {
     const items = [item(add("a"), place(1, 1, 2)), item(OPEN), item(add("a"), place(1, 1))];
     expect(applyPayload(table, { elapsed: 30, items }, SMALL)).toMatchObject([
       { outcome: { code: "SESSION_EXPIRED" } },
@@ -198,7 +198,7 @@ describe("too many sessions", () => {
     expect(table.totals()).toMatchObject({ sessions: 2, digest: table.digestOfRows() });
   });
 
-  it("make room by the lowest id of several that were used at the same time", () => {
+  it("evicts the lowest ID among sessions that were last used at the same time", () => {
     const items = [item(add("a"), place(2, 1)), item(add("a"), place(1, 1))];
     applyPayload(table, { elapsed: 1, items }, SMALL);
     expect(table.sessionRows.oldest()?.id).toBe(1);
@@ -206,7 +206,7 @@ describe("too many sessions", () => {
     expect([table.session(1), table.session(2)?.id]).toEqual([undefined, 2]);
   });
 
-  it("do not lose what a session remembers that opens another one", () => {
+  it("does not evict the session through which the new session is opened", () => {
     expect(apply(table, OPEN, { once: place(1, 1), elapsed: 30 })).toMatchObject({ session: 3 });
     expect(apply(table, OPEN, { once: place(1, 1) })).toMatchObject({ session: 3, replayed: true });
     expect(table.totals()).toMatchObject({ sessions: 2, digest: table.digestOfRows() });

@@ -40,13 +40,13 @@ describe("an idempotency key", () => {
     expect(table.totals()).toMatchObject({ rememberedKeys: 3, digest: table.digestOfRows() });
   });
 
-  it("is refused for another request only within its tenant", () => {
+  it("is refused as reused for a different request only within the same tenant", () => {
     send("acme", add("a"), keyed("k"));
     expect(send("globex", add("b"), keyed("k"))).toMatchObject({ kind: "done", replayed: false });
     expect(send("acme", add("b"), keyed("k"))).toMatchObject({ code: "IDEMPOTENCY_KEY_REUSED" });
   });
 
-  it("cannot be spelled so that it reaches the key of another tenant", () => {
+  it("cannot be crafted to collide with the key of another tenant", () => {
     send("acme", add("a"), keyed("k"));
     expect(send("acm", add("a"), keyed("ek"))).toMatchObject({ replayed: false });
     const separators = ["", ...Array.from({ length: 128 }, (_, code) => String.fromCharCode(code))];
@@ -57,7 +57,7 @@ describe("an idempotency key", () => {
     for (const key of admitted) expect(send(undefined, add("a"), key)).toMatchObject({ replayed: false });
   });
 
-  it("opens a session for each tenant", () => {
+  it("opens a separate session for each tenant that sends the same key", () => {
     expect(send("acme", OPEN, keyed("k"))).toMatchObject({ session: 1 });
     expect(send("globex", OPEN, keyed("k"))).toMatchObject({ session: 2 });
     expect(send("acme", OPEN, keyed("k"))).toMatchObject({ session: 1, replayed: true });
@@ -90,13 +90,13 @@ describe("a session", () => {
 });
 
 describe("a command", () => {
-  it("needs cluster version 4 only if it uses a key or a session of a tenant", () => {
+  it("needs cluster version 4 only if a tenant sends it with an idempotency key or opens a session", () => {
     const commands: readonly Command[] = [command(add("a")), command(add("a"), keyed("k")), command(OPEN)];
     expect(commands.map((one) => commandVersion(withTenant(one, "acme")))).toEqual([2, 4, 4]);
     expect(commands.map(commandVersion)).toEqual([2, 2, 2]);
   });
 
-  it.each(["", "a\nb", "é", "a".repeat(65)])("is not admitted with the tenant %j", (tenant) => {
+  it.each(["", "a\nb", "é", "a".repeat(65)])("is rejected if it has the invalid tenant name %j", (tenant) => {
     expect(commandProblem({ operation: OPEN, tenant })).toBeMessage("invalid tenant");
   });
 });

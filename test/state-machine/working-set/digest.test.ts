@@ -40,7 +40,7 @@ function expectAllDifferent(hashes: readonly number[]): void {
 }
 
 describe("the hash of a row", () => {
-  it("never changes: the store saves it, and nodes compare digests", () => {
+  it("matches the recorded values, which stored data and other nodes depend on", () => {
     expect(COUNTERS.hash(COUNTER)).toMatchInlineSnapshot(`4473903094870314`);
     expect(COUNTERS.hash({ ...COUNTER, value: INT64_MIN })).toMatchInlineSnapshot(`44414722173859`);
     expect(idRowHash("a", "m")).toMatchInlineSnapshot(`2903497993848051`);
@@ -49,7 +49,7 @@ describe("the hash of a row", () => {
     expect(settingRowHash({ name: "s", value: "v" })).toMatchInlineSnapshot(`3822710605633438`);
   });
 
-  it("depends on every field of a counter, in sign and size", () => {
+  it("depends on a counter's key, revision and value, including the value's sign and high bits", () => {
     const values = [
       0n,
       5n,
@@ -68,7 +68,7 @@ describe("the hash of a row", () => {
     ]);
   });
 
-  it("depends on both parts of a member, and where they part", () => {
+  it("depends on the counter key and the deduplication ID, and on the boundary between them", () => {
     expectAllDifferent([idRowHash("ab", "c"), idRowHash("a", "bc"), idRowHash("c", "ab")]);
   });
 
@@ -108,7 +108,7 @@ describe("the hash of a row", () => {
 });
 
 describe("the digest", () => {
-  it("is the sum over the rows of all tables, and 0 without rows", () => {
+  it("is the sum of the row hashes of all tables, and 0 without rows", () => {
     const sum = [
       COUNTERS.hash(COUNTER),
       idRowHash("a", "m"),
@@ -123,7 +123,7 @@ describe("the digest", () => {
     expect(new MemoryTable().digestOfRows()).toBe(0);
   });
 
-  it("follows the rows of every table as they come and go", () => {
+  it("stays equal to the sum of the row hashes as rows are added, changed and removed", () => {
     const table = new MemoryTable();
     const seen = new Set<number>();
     const steps = [
@@ -147,7 +147,7 @@ describe("the digest", () => {
     expect(table.totals().digest).toBe(0);
   });
 
-  it("begins at 0, with the whole window in force", () => {
+  it("is 0 in an empty state, which has the default idempotency window and limits", () => {
     expect(EMPTY_TOTALS).toMatchObject({ digest: 0, idempotencyWindowMs: LIMITS.windowMs });
     expect(LIMITS).toEqual({
       windowMs: 600_000,

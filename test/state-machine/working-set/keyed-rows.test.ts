@@ -67,53 +67,59 @@ describe("rows that belong to a key", () => {
     fc.assert(property, { numRuns: cases(200) });
   });
 
-  it.each(["delete", "deleteLowest"])("are not read again for each page after an unflushed %s", (kind) => {
-    const disk = new MemoryDisk();
-    const rows = NOTES.open(disk, EMPTY_TOTALS, { bytesMax: 0, seed: 1 });
-    const flush = (): void => {
-      NOTES.write(rows.beginFlush(), disk.writer(NOTES));
-      rows.endFlush();
-    };
-    for (let id = 1_000; id <= 1_500; id++) rows.add("k", `${id}`, 1n, "");
-    flush();
-    const range = vi.spyOn(disk, "range");
-    for (let id = 1_000; id < 1_500; id++) {
-      if (kind === "delete") rows.delete("k", `${id}`);
-      else rows.deleteLowest("k", 1, () => undefined);
-      expect(rows.page("k", "", 1)).toMatchObject([{ id: `${id + 1}` }]);
-    }
-    expect(range.mock.results.flatMap(({ value }) => value).length).toBeLessThan(5_000);
-    for (const id of ["1100", "1200"]) rows.add("k", id, 1n, "");
-    flush();
-    rows.delete("k", "1100");
-    expect(rows.page("k", "", 1)).toMatchObject([{ id: "1200" }]);
-  });
+  it.each(["delete", "deleteLowest"])(
+    "are not reread from disk for each page once %s has removed them, even before a flush",
+    (kind) => {
+      const disk = new MemoryDisk();
+      const rows = NOTES.open(disk, EMPTY_TOTALS, { bytesMax: 0, seed: 1 });
+      const flush = (): void => {
+        NOTES.write(rows.beginFlush(), disk.writer(NOTES));
+        rows.endFlush();
+      };
+      for (let id = 1_000; id <= 1_500; id++) rows.add("k", `${id}`, 1n, "");
+      flush();
+      const range = vi.spyOn(disk, "range");
+      for (let id = 1_000; id < 1_500; id++) {
+        if (kind === "delete") rows.delete("k", `${id}`);
+        else rows.deleteLowest("k", 1, () => undefined);
+        expect(rows.page("k", "", 1)).toMatchObject([{ id: `${id + 1}` }]);
+      }
+      expect(range.mock.results.flatMap(({ value }) => value).length).toBeLessThan(5_000);
+      for (const id of ["1100", "1200"]) rows.add("k", id, 1n, "");
+      flush();
+      rows.delete("k", "1100");
+      expect(rows.page("k", "", 1)).toMatchObject([{ id: "1200" }]);
+    },
+  );
 });
 
 describe("the order of unflushed IDs", () => {
-  it.each([40, 1_000])("gives each page of %i IDs after checking few, while IDs come and go", (count) => {
-    const random = new Prng(count);
-    const anyId = (): string => `${random.between(1, count)}`;
-    const ids = new Set(Array.from({ length: count }, anyId));
-    const order = new IdOrder(ids);
-    let checks = 0;
-    const exists = (id: string): boolean => {
-      checks++;
-      return ids.has(id);
-    };
-    for (let step = 0; step < 1_000; step++) {
-      const [id, after] = [anyId(), random.pick(["", anyId()])];
-      ids.add(id);
-      for (let copies = random.pick([1, 1, 1, 20]); copies > 0; copies--) order.add(id);
-      const page = order.page(after, 3, exists);
-      expect(page).toEqual(
-        [...ids]
-          .filter((one) => one > after)
-          .sort()
-          .slice(0, 3),
-      );
-      if (random.chance(0.25)) for (const one of page) ids.delete(one);
-    }
-    expect(checks).toBeLessThan(30_000);
-  });
+  it.each([40, 1_000])(
+    "returns sorted pages of up to %i IDs with few existence checks, while IDs are added and removed",
+    (count) => {
+      const random = new Prng(count);
+      const anyId = (): string => `${random.between(1, count)}`;
+      const ids = new Set(Array.from({ length: count }, anyId));
+      const order = new IdOrder(ids);
+      let checks = 0;
+      const exists = (id: string): boolean => {
+        checks++;
+        return ids.has(id);
+      };
+      for (let step = 0; step < 1_000; step++) {
+        const [id, after] = [anyId(), random.pick(["", anyId()])];
+        ids.add(id);
+        for (let copies = random.pick([1, 1, 1, 20]); copies > 0; copies--) order.add(id);
+        const page = order.page(after, 3, exists);
+        expect(page).toEqual(
+          [...ids]
+            .filter((one) => one > after)
+            .sort()
+            .slice(0, 3),
+        );
+        if (random.chance(0.25)) for (const one of page) ids.delete(one);
+      }
+      expect(checks).toBeLessThan(30_000);
+    },
+  );
 });

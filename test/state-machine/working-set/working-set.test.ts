@@ -45,7 +45,7 @@ function filled(): { readonly table: WorkingSet; readonly disk: CountingDisk } {
   return { table, disk };
 }
 
-describe("a working set with ten times more counters than fit", () => {
+describe("a cache with ten times more counters than fit in memory", () => {
   it("stays within its limit, and returns the right values", () => {
     const { table, disk } = filled();
     const random = new Prng(1);
@@ -68,7 +68,7 @@ describe("a working set with ten times more counters than fit", () => {
     expect(KEYS.map((key) => table.read(key)?.value)).toEqual([...values.values()]);
   });
 
-  it("keeps a counter that is in regular use", () => {
+  it("does not evict a frequently read counter", () => {
     const { table, disk } = filled();
     let misses = 0;
     for (const key of KEYS) {
