@@ -122,7 +122,7 @@ class Follower {
   }
 }
 
-it("accepts only what it has compared with the leader's log", () => {
+it("a follower with a divergent log acknowledges only indexes up to which its log equals the leader's", () => {
   let acceptances = 0;
   for (let seed = 1; seed <= cases(1_500); seed++) {
     const follower = new Follower(seed);

@@ -24,48 +24,51 @@ const silent = (answering: readonly string[]): readonly string[] =>
   OTHERS.filter((id) => !answering.includes(id));
 
 describe.each([
-  ["stays", { promote: ["d", "e"], remove: ["b", "c"] }],
-  ["goes", { promote: ["d", "e"], remove: ["a", "b"] }],
-] as const satisfies readonly (readonly [string, Change])[])("with a leader that %s", (_, change) => {
-  /** a leads a, b and c, and has just appended a change that nobody has heard of. */
-  function changing(): { cluster: Cluster; changed: number } {
-    const cluster = new Cluster({ voters: ["a", "b", "c"], learners: ["d", "e"] });
-    cluster.elect("a");
-    cluster.heartbeat("a");
-    const changed = cluster.configure("a", change);
-    expect(cluster.raft("a").configuration.outgoing).toEqual(["a", "b", "c"]);
-    return { cluster, changed };
-  }
+  ["remains a voter", { promote: ["d", "e"], remove: ["b", "c"] }],
+  ["is being removed", { promote: ["d", "e"], remove: ["a", "b"] }],
+] as const satisfies readonly (readonly [string, Change])[])(
+  "a joint configuration whose leader %s",
+  (_, change) => {
+    /** a leads a, b and c, and has just appended a change that nobody has heard of. */
+    function changing(): { cluster: Cluster; changed: number } {
+      const cluster = new Cluster({ voters: ["a", "b", "c"], learners: ["d", "e"] });
+      cluster.elect("a");
+      cluster.heartbeat("a");
+      const changed = cluster.configure("a", change);
+      expect(cluster.raft("a").configuration.outgoing).toEqual(["a", "b", "c"]);
+      return { cluster, changed };
+    }
 
-  it.each(ANSWERING.map((answering) => [answering.join(" ") || "nobody", answering] as const))(
-    "commits, reads and leads on only by both halves: %s",
-    (_who, answering) => {
-      const { cluster, changed } = changing();
-      const decided = decide(cluster, answering);
-      const write = cluster.propose("a", "v");
-      const read = cluster.read("a");
-      cluster.settle(silent(answering));
-      const { outcomes, reads } = cluster.node("a");
-      expect(outcomes.some(({ id, kind }) => id === changed && kind === "committed")).toBe(decided);
-      expect(outcomes.some(({ id, kind }) => id === write && kind === "committed")).toBe(decided);
-      expect(reads.some(({ id }) => id === read)).toBe(decided);
-      if (decided) return;
-      for (let at = 0; at < 2 * cluster.settings.electionTicks; at++) {
-        cluster.tick("a");
+    it.each(ANSWERING.map((answering) => [answering.join(" ") || "nobody", answering] as const))(
+      "commits, serves reads and keeps its leader only with both majorities (responding peers: %s)",
+      (_who, answering) => {
+        const { cluster, changed } = changing();
+        const decided = decide(cluster, answering);
+        const write = cluster.propose("a", "v");
+        const read = cluster.read("a");
         cluster.settle(silent(answering));
-      }
-      expect(cluster.raft("a").isLeader).toBe(false);
-    },
-  );
-});
+        const { outcomes, reads } = cluster.node("a");
+        expect(outcomes.some(({ id, kind }) => id === changed && kind === "committed")).toBe(decided);
+        expect(outcomes.some(({ id, kind }) => id === write && kind === "committed")).toBe(decided);
+        expect(reads.some(({ id }) => id === read)).toBe(decided);
+        if (decided) return;
+        for (let at = 0; at < 2 * cluster.settings.electionTicks; at++) {
+          cluster.tick("a");
+          cluster.settle(silent(answering));
+        }
+        expect(cluster.raft("a").isLeader).toBe(false);
+      },
+    );
+  },
+);
 
 describe.each([
-  ["comes", { voters: ["a", "d", "e"], outgoing: ["b", "c", "d"] }],
-  ["stays", { voters: ["a", "d", "e"], outgoing: ["a", "b", "c"] }],
-  ["goes", { voters: ["c", "d", "e"], outgoing: ["a", "b", "c"] }],
-])("a voter that %s", (_, shape) => {
+  ["is being added", { voters: ["a", "d", "e"], outgoing: ["b", "c", "d"] }],
+  ["remains", { voters: ["a", "d", "e"], outgoing: ["a", "b", "c"] }],
+  ["is being removed", { voters: ["c", "d", "e"], outgoing: ["a", "b", "c"] }],
+])("a voter that %s in a joint configuration", (_, shape) => {
   it.each(ANSWERING.map((answering) => [answering.join(" ") || "nobody", answering] as const))(
-    "enters a new term and wins it only by both halves: %s",
+    "wins a pre-vote or an election only with both the old and the new majority (responding peers: %s)",
     (_who, answering) => {
       const cluster = new Cluster(shape);
       const decided = decide(cluster, answering);

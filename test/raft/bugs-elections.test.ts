@@ -21,7 +21,7 @@ function requestVote(
 }
 
 describe("elections and votes", () => {
-  it("T01: a node never leads one term twice although it crashed before its vote was durable", () => {
+  it("T01: a candidate requests no votes before its own vote is durable, so a crash cannot make it lead a term twice", () => {
     const cluster = new Cluster(THREE);
     cluster.campaign("a");
     cluster.deliverAll({ kind: "requestPreVote" });
@@ -60,7 +60,7 @@ describe("elections and votes", () => {
     expect(granted(cluster, "voteResponse")).toEqual([true, false]);
   });
 
-  it("T03: a vote waits for the entries that were written before it", () => {
+  it("T03: a vote response is sent only after the vote and all earlier entries are durable", () => {
     const cluster = new Cluster(THREE);
     cluster.elect("a");
     cluster.propose("a", "x");
@@ -81,7 +81,7 @@ describe("elections and votes", () => {
     expect(cluster.node("b").disk.last).toMatchObject(entryId(2, 1));
   });
 
-  it("T04: seeing a higher term is not a vote for it", () => {
+  it("T04: a node that rejects a candidate of a higher term can still vote for another candidate in that term", () => {
     const cluster = new Cluster({ ...THREE, nodes: { b: { log: [1, 1, 1] } } });
     cluster.receive(requestVote("a", "b", 5, [1, 1]));
     cluster.persist("b");
@@ -111,7 +111,7 @@ describe("elections and votes", () => {
     expect(leader.status("a").vote).toBe("a");
   });
 
-  it("T06: no vote in a term whose leader is known", () => {
+  it("T06: a follower that knows the leader of a term grants no vote in that term", () => {
     const cluster = new Cluster(THREE);
     cluster.receive(
       message(
@@ -139,7 +139,7 @@ describe("elections and votes", () => {
     expect(cluster.status(cluster.leader ?? "").term).toBeGreaterThan(9);
   });
 
-  it("T07: a pre-candidate begins with no votes and no leader", () => {
+  it("T07: a pre-candidate forgets its leader and the rejections of its previous pre-vote round", () => {
     const cluster = new Cluster(THREE);
     cluster.elect("a");
     cluster.campaign("b");
@@ -151,7 +151,7 @@ describe("elections and votes", () => {
     expect(cluster.status("b").role).toBe("candidate");
   });
 
-  it("T08: a refused pre-vote brings the higher term to the one who asked", () => {
+  it("T08: a pre-candidate adopts the higher term of a node that rejects its pre-vote", () => {
     const cluster = new Cluster({ voters: ["a", "b"], nodes: { a: { term: 3 }, b: { term: 7 } } });
     cluster.campaign("a");
     cluster.settle();
@@ -159,7 +159,7 @@ describe("elections and votes", () => {
     cluster.elect("a");
   });
 
-  it("T09: a pre-vote is granted to the known leader itself, moves no timer, and is not a vote", () => {
+  it("T09: a pre-vote is granted to the current leader, resets no election timer, and does not count as a vote", () => {
     const cluster = new Cluster(THREE);
     cluster.elect("a");
     cluster.receive(message("requestPreVote", { from: "a", to: "b", term: 2 }, { last: entryId(1, 1) }));
@@ -180,7 +180,7 @@ describe("elections and votes", () => {
     expect(candidate.status("a").role).toBe("candidate");
   });
 
-  it("T10: a peer that cannot be reached has not granted anything", () => {
+  it("T10: an unreachable peer does not count as a granted vote or pre-vote", () => {
     const cluster = new Cluster(THREE);
     cluster.campaign("a");
     for (const peer of cluster.peers("a")) cluster.step("a", { kind: "unreachable", peer });
@@ -191,7 +191,7 @@ describe("elections and votes", () => {
     expect(candidate.status("a").role).toBe("candidate");
   });
 
-  it("T11: the old leader's heartbeat does not knock back the one it has handed over to", () => {
+  it("T11: during a leadership transfer, the old leader's heartbeat does not make the successor step down", () => {
     const cluster = new Cluster(THREE);
     cluster.elect("a");
     cluster.step("a", { kind: "transfer", to: cluster.node("b").id });
@@ -205,7 +205,7 @@ describe("elections and votes", () => {
     expect(cluster.leader).toBe("b");
   });
 
-  it("T12: leadership is handed only to a voter that holds the whole log, and no write slips in between", () => {
+  it("T12: a leadership transfer goes only to a caught-up voter, and writes are rejected meanwhile", () => {
     const cluster = new Cluster({ voters: ["a", "b"], learners: ["d"] });
     cluster.elect("a");
     for (const to of ["d", "a"]) {
@@ -226,7 +226,7 @@ describe("elections and votes", () => {
     expect(cluster.status("d")).toMatchObject({ role: "learner", term: 1 });
   });
 
-  it("T13: election timeouts are drawn anew in each round, so that two rivals part", () => {
+  it("T13: election timeouts are randomized again in each round, so that split votes end", () => {
     for (let seed = 1; seed <= 20; seed++) {
       const cluster = new Cluster({ voters: ["a", "b"], seed });
       let ticks = 0;
@@ -245,7 +245,7 @@ describe("elections and votes", () => {
     expect(timeouts.size).toBeGreaterThan(4);
   });
 
-  it("T14: a vote is given to whoever asks, known or not, and by learners too", () => {
+  it("T14: learners grant votes and unknown candidates get them, but only the votes of voters count", () => {
     const cluster = new Cluster({ voters: ["a", "b"], learners: ["d"] });
     cluster.receive(requestVote("stranger", "b", 3, [0, 0]));
     cluster.receive(requestVote("a", "d", 3, [0, 0]));

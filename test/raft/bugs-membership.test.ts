@@ -72,7 +72,7 @@ describe("changes of the configuration", () => {
     expect(cluster.status("a")).toMatchObject({ role: "leader", term: 2 });
   });
 
-  it("T36: whoever leads leaves the joint configuration, and leaves it once", () => {
+  it("T36: a new leader that inherits a joint configuration appends the final configuration exactly once", () => {
     const cluster = led({ ...THREE, learners: ["d"] });
     cluster.configure("a", { promote: ["d"], remove: ["c"] });
     cluster.persist("a");
@@ -100,7 +100,7 @@ describe("changes of the configuration", () => {
     expect(configurations(cluster, "b")).toEqual([2, 4, 5, 6]);
   });
 
-  it("T37: a joint configuration found in the log is left only once both halves have committed it", () => {
+  it("T37: a restarted leader leaves a joint configuration only after the old and the new majority commit it", () => {
     const cluster = led({ ...THREE, learners: ["d", "e"] });
     cluster.configure("a", { promote: ["d", "e"], remove: ["b", "c"] });
     cluster.persist("a");
@@ -121,7 +121,7 @@ describe("changes of the configuration", () => {
     expect(configurations(cluster, "a")).toEqual([2, 4]);
   });
 
-  it("T38: a node that an uncommitted configuration removes may campaign, for it may be the only one that can win", () => {
+  it("T38: a node whose removal is uncommitted may still campaign, because it may be the only electable node", () => {
     const cluster = led({ voters: ["a", "b", "c", "d"] });
     cluster.crash("d");
     cluster.configure("a", { remove: ["a"] });
@@ -144,7 +144,7 @@ describe("changes of the configuration", () => {
     expect(["b", "c"]).toContain(cluster.leader);
   });
 
-  it("T39: a leader that was removed hands over, falls silent, and disturbs nobody", () => {
+  it("T39: a removed leader transfers leadership and then sends no more messages", () => {
     const cluster = led();
     cluster.configure("a", { remove: ["a"] });
     cluster.settle();
@@ -161,7 +161,7 @@ describe("changes of the configuration", () => {
     expect(cluster.status(`${leader}`)).toMatchObject({ term: 2, role: "leader" });
   });
 
-  it("T39: a follower that was removed without hearing of it cannot depose the leader", () => {
+  it("T39: a follower that does not know of its removal cannot depose the leader", () => {
     const cluster = led();
     cluster.configure("a", { remove: ["c"] });
     cluster.settle(["c"]);
@@ -207,7 +207,7 @@ describe("changes of the configuration", () => {
     expect(votersOf(cluster, "a")).toBe("a b c");
   });
 
-  it("T40: the core refuses a snapshot with another configuration than its log had there", () => {
+  it("T40: the core throws on a snapshot whose configuration differs from the log's at that index", () => {
     const cluster = led({ ...THREE, learners: ["d"] });
     cluster.configure("a", { remove: ["d"] });
     cluster.settle();
@@ -217,7 +217,7 @@ describe("changes of the configuration", () => {
     expect(() => cluster.step("a", { kind: "snapshotTaken", snapshot: stale })).toThrow("(R8)");
   });
 
-  it("T41: a snapshot takes away an uncommitted configuration, also one at a higher index", () => {
+  it("T41: installing a snapshot discards an uncommitted configuration, even one at a higher index", () => {
     const cluster = led({ ...THREE, learners: ["d"] });
     cluster.heartbeat("a");
     // a is cut off with a long tail and a change at its end.
@@ -239,7 +239,7 @@ describe("changes of the configuration", () => {
     expect(cluster.status("a")).toMatchObject({ role: "follower", configurationIndex: 0 });
   });
 
-  it("T42: a configuration is known by its own index, also when a snapshot brought it", () => {
+  it("T42: a configuration restored from a snapshot keeps the index of its entry, not that of the snapshot", () => {
     const cluster = led({ ...THREE, learners: ["d"] });
     cluster.crash("c");
     cluster.configure("a", { remove: ["d"] });
@@ -342,7 +342,7 @@ describe("changes of the configuration", () => {
     expect(cluster.status("d")).toMatchObject({ role: "learner", applied: 4 });
   });
 
-  it("T44: neither the id nor the data directory of a node that left comes back, and an empty disk decides nothing", () => {
+  it("T44: a removed node's ID cannot be added again, and a wiped node's vote does not count before it rejoins", () => {
     const cluster = led({ ...THREE, learners: ["d"] });
     cluster.configure("a", { remove: ["d", "c"] });
     cluster.settle();

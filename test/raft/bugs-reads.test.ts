@@ -34,7 +34,7 @@ describe("reads", () => {
     expect(cluster.node("c").reads).toEqual([{ id: read, index: 2 }]);
   });
 
-  it("T29: nor does a single node after a restart", () => {
+  it("T29: a restarted single node serves no read before it has committed an entry of its new term", () => {
     const cluster = new Cluster({ voters: ["a"] });
     cluster.elect("a");
     cluster.propose("a", "x");
@@ -51,7 +51,7 @@ describe("reads", () => {
     expect(cluster.node("a").reads).toEqual([{ id: read, index: 3 }]);
   });
 
-  it("T30: an answer to an earlier round never confirms a later read", () => {
+  it("T30: a late response to an earlier heartbeat round does not confirm a later read", () => {
     const cluster = new Cluster(THREE);
     cluster.elect("a");
     const first = cluster.read("a");
@@ -68,7 +68,7 @@ describe("reads", () => {
     expect(cluster.node("a").reads.map(({ id }) => id)).toEqual([first, second]);
   });
 
-  it("T30: a read that arrives while a round is under way waits for the next one", () => {
+  it("T30: a read that arrives during a heartbeat round waits for the next round", () => {
     const cluster = new Cluster(THREE);
     cluster.elect("a");
     cluster.read("a");
@@ -89,7 +89,7 @@ describe("reads", () => {
     expect(cluster.node("d").reads).toEqual([{ id: read, index: 1 }]);
   });
 
-  it("T33: reads end when the leader they wait on steps down, the forwarded ones too", () => {
+  it("T33: pending local and forwarded reads fail when the leader steps down", () => {
     const cluster = new Cluster(THREE);
     cluster.elect("a");
     const own = cluster.read("a");
@@ -104,7 +104,7 @@ describe("reads", () => {
     expect(cluster.node("b").readsFailed).toEqual([forwarded]);
   });
 
-  it("T33: a forwarded read whose answer is lost is given back, and once only", () => {
+  it("T33: a forwarded read whose request is lost fails exactly once, and a late response is ignored", () => {
     const cluster = new Cluster(THREE);
     cluster.elect("a");
     const read = cluster.read("b");

@@ -16,7 +16,7 @@ function led(settings: Partial<typeof SETTINGS> = {}): Cluster {
 }
 
 describe("replication and commitment", () => {
-  it("T16: a follower acknowledges no further than what the message covers", () => {
+  it("T16: a follower with a longer log acknowledges only up to the last entry of the append request", () => {
     const cluster = new Cluster({ ...THREE, nodes: { b: { log: [1, 1, 1, 1] } } });
     const [first, second] = cluster.node("b").disk.entries;
     const body = { previous: entryId(1, 1), previousChain: first?.chain ?? 0, commit: entryId(0, 0).index };
@@ -31,7 +31,7 @@ describe("replication and commitment", () => {
     ]);
   });
 
-  it("T16: a heartbeat tells a peer no commit beyond what the peer is known to hold", () => {
+  it("T16: the commit index in a heartbeat never exceeds the peer's match index", () => {
     const cluster = led();
     for (const text of ["x", "y"]) cluster.propose("a", text);
     cluster.settle(["c"]);
@@ -42,7 +42,7 @@ describe("replication and commitment", () => {
     expect(told).toEqual([3, 1]);
   });
 
-  it("T17: a follower that lost committed entries stops with a sentence, and never commits past its end", () => {
+  it("T17: a follower throws if the commit index is beyond its log, because it has lost committed entries", () => {
     const cluster = led();
     const beyond = message(
       "heartbeat",
@@ -56,7 +56,7 @@ describe("replication and commitment", () => {
     expect(() => lost.restart("b")).toThrow(expect.toBeMessage("commit beyond the log"));
   });
 
-  it("T18: whoever takes office has its whole log on disk, and counts nothing of it before", () => {
+  it("T18: a candidate with enough votes becomes leader only when its whole log is durable", () => {
     const cluster = new Cluster(THREE);
     cluster.checks.trustMessages();
     cluster.elect("a");
@@ -78,7 +78,7 @@ describe("replication and commitment", () => {
     expect(cluster.status("b")).toMatchObject({ role: "leader", durable: 2, last: 3 });
   });
 
-  it("T20: the word that an old write is durable says nothing of what replaced its entries", () => {
+  it("T20: completing the write of truncated entries does not mark their replacements as durable", () => {
     const cluster = led();
     for (const text of ["x", "y"]) cluster.propose("a", text);
     cluster.deliverAll({ to: "b" });
@@ -101,7 +101,7 @@ describe("replication and commitment", () => {
     expect(cluster.packets({ from: "b", to: "c" })).toMatchObject([{ message: { ok: true, match: 3 } }]);
   });
 
-  it("T21: entries that come back to an index after a truncation wait for a write of their own", () => {
+  it("T21: an entry that replaces a truncated durable entry is acknowledged only after its own write", () => {
     const cluster = led();
     cluster.propose("a", "x");
     cluster.deliverAll({ to: "b" });
@@ -120,7 +120,7 @@ describe("replication and commitment", () => {
     expect(cluster.packets({ from: "b", to: "c" })).toMatchObject([{ message: { match: 2 } }]);
   });
 
-  it("T22: truncation and what takes its place are one write, so that no crash leaves a hole", () => {
+  it("T22: a truncation and the replacing entries are one write, so that a crash leaves no gap in the log", () => {
     const cluster = new Cluster({
       ...THREE,
       nodes: { b: { log: [1, 1, 1, 1] }, a: { log: [1, 2] }, c: { log: [1] } },
@@ -151,7 +151,7 @@ describe("replication and commitment", () => {
     }
   });
 
-  it("T23: lost messages do not close the window for good", () => {
+  it("T23: replication resumes after all appends of a full in-flight window are lost", () => {
     const cluster = led();
     for (let round = 0; round < SETTINGS.inflightMessagesMax + 2; round++) cluster.propose("a", `x${round}`);
     const progress = cluster.status("a").progress.get(cluster.node("b").id);
@@ -165,7 +165,7 @@ describe("replication and commitment", () => {
     expect(cluster.status("b").last).toBe(SETTINGS.inflightMessagesMax + 3);
   });
 
-  it("T23: bytes on their way are not left over when the state of a peer changes", () => {
+  it("T23: in-flight bytes do not leak when a peer repeatedly becomes unreachable", () => {
     const cluster = led({ inflightBytesMax: 300, messageBytesMax: 100 });
     for (let time = 0; time < 5; time++) {
       for (let count = 0; count < 8; count++) cluster.propose("a", "x".repeat(40));
@@ -176,7 +176,7 @@ describe("replication and commitment", () => {
     expect(cluster.status("a").progress.get(cluster.node("b").id)).toMatchObject({ match: 41, inflight: [] });
   });
 
-  it("T24: a heartbeat says nothing of the log before it, so it is never taken for a log that went back", () => {
+  it("T24: a stale heartbeat or empty append neither truncates the log nor lowers the commit index", () => {
     const cluster = led();
     cluster.propose("a", "x");
     cluster.settle();
@@ -200,7 +200,7 @@ describe("replication and commitment", () => {
     expect(cluster.status("b")).toMatchObject({ last: 2, committed: 2 });
   });
 
-  it("T25: an append whose entries do not follow its previous one is refused loudly", () => {
+  it("T25: a follower throws on an append with a gap between the previous index and its entries", () => {
     const cluster = led();
     const [first] = cluster.node("a").disk.entries;
     if (first === undefined) throw new Error("the opening entry is there");
@@ -215,7 +215,7 @@ describe("replication and commitment", () => {
     expect(() => cluster.receive(append)).toThrow(expect.toBeMessage("gap in an append"));
   });
 
-  it("T26: bytes of open proposals are counted in and out alike, and bounded", () => {
+  it("T26: proposals beyond the limit of uncommitted bytes are rejected, and a commit frees exactly their bytes", () => {
     const max = 1_000;
     const cluster = led({ uncommittedBytesMax: max });
     for (let round = 0; round < 5; round++) {
@@ -241,7 +241,7 @@ describe("replication and commitment", () => {
     ).toBeGreaterThan(20);
   });
 
-  it("T26: what an earlier leader left uncommitted is not taken off the account of this one", () => {
+  it("T26: entries inherited from an earlier leader do not change the new leader's budget of uncommitted bytes", () => {
     const cluster = led({ uncommittedBytesMax: 1_000 });
     for (let count = 0; count < 9; count++) cluster.propose("a", "x".repeat(36));
     cluster.deliverAll({ to: "b" });
@@ -256,7 +256,7 @@ describe("replication and commitment", () => {
     expect(taken).toBe(10);
   });
 
-  it("T27: a follower that is idle after a snapshot comes back to replication", () => {
+  it("T27: replication to an idle follower resumes even if its acknowledgement of a snapshot is lost", () => {
     const cluster = led();
     cluster.crash("c");
     for (const text of ["x", "y"]) cluster.propose("a", text);

@@ -38,7 +38,7 @@ describe("snapshots", () => {
     cluster.checks.converged();
   });
 
-  it("T46: a second snapshot may arrive while the first is on its way to the disk", () => {
+  it("T46: a second snapshot that arrives while the first is being written is installed after it", () => {
     const cluster = compacted(2);
     cluster.propose("a", "more");
     cluster.settle(["c"]);
@@ -57,7 +57,7 @@ describe("snapshots", () => {
     expect(cluster.status("c")).toMatchObject({ first: 5, applied: 4 });
   });
 
-  it("T47: a node that is half through an install does not campaign, and goes on once it is done", () => {
+  it("T47: a node does not campaign until it has finished installing a snapshot", () => {
     const cluster = compacted(2, { c: { term: 5 } });
     const before = cluster.status("c").term;
     cluster.tick("c", SETTINGS.electionTicks - 1);
@@ -72,7 +72,7 @@ describe("snapshots", () => {
     cluster.campaign("c");
   });
 
-  it("T47: a transfer of which nothing is heard is given up and begun again", () => {
+  it("T47: a snapshot transfer that reports no progress times out and is restarted", () => {
     const cluster = compacted(2);
     cluster.tick("a", SETTINGS.heartbeatTicks);
     const begun = (): boolean => cluster.transfers.length > 0;
@@ -111,7 +111,7 @@ describe("snapshots", () => {
     expect(() => cluster.receiveSnapshot("b", foreign)).toThrow(expect.toBeMessage("foreign snapshot"));
   });
 
-  it("T50: the answer to a snapshot goes to the leader of the day, whoever sent it", () => {
+  it("T50: a follower acknowledges a snapshot to the current leader, even if an earlier leader sent it", () => {
     const cluster = compacted(2);
     cluster.tick("a", SETTINGS.heartbeatTicks);
     for (let round = 0; round < 4 && cluster.transfers.length === 0; round++) {
@@ -132,7 +132,7 @@ describe("snapshots", () => {
     ]);
   });
 
-  it("T50: any acceptance that connects to the log ends the wait for a snapshot", () => {
+  it("T50: the leader stops waiting for its snapshot transfer if the peer got the snapshot elsewhere", () => {
     const cluster = compacted(2);
     cluster.tick("a", SETTINGS.heartbeatTicks);
     for (let round = 0; round < 6 && cluster.transfers.length === 0; round++) {
@@ -154,7 +154,7 @@ describe("snapshots", () => {
   });
 });
 
-describe("how proposals end", () => {
+describe("the outcome of a proposal", () => {
   it("T55: each proposal ends exactly once: committed, rejected or unknown", () => {
     const cluster = new Cluster(THREE);
     cluster.elect("a");
@@ -179,7 +179,7 @@ describe("how proposals end", () => {
     expect(cluster.node("a").outcomes).toHaveLength(4);
   });
 
-  it("T55: a proposal that another leader commits is committed, though its author lost office", () => {
+  it("T55: a deposed leader reports its proposal as committed when the next leader commits it", () => {
     const cluster = new Cluster(THREE);
     cluster.elect("a");
     cluster.heartbeat("a");
@@ -192,7 +192,7 @@ describe("how proposals end", () => {
     expect(cluster.node("a").outcomes).toEqual([{ id, kind: "committed", at: entryId(2, 1) }]);
   });
 
-  it("T55: what a snapshot hides ends as unknown", () => {
+  it("T55: a pending proposal whose index an installed snapshot covers has the outcome unknown", () => {
     const cluster = new Cluster(THREE);
     cluster.elect("c");
     cluster.heartbeat("c");

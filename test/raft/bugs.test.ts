@@ -11,8 +11,8 @@ function titles(path: string): readonly string[] {
   return [...text.matchAll(/\bit\(\s*["'`]([^\n]*)/g)].map((match) => match[1] ?? "");
 }
 
-describe("the list of known bugs", () => {
-  it("has every number once", () => {
+describe("the list of known bugs of other Raft implementations", () => {
+  it("contains each number from T01 to T56 once", () => {
     const numbers = Array.from({ length: 56 }, (_, at) => `T${String(at + 1).padStart(2, "0")}`);
     expect(BUGS.map(({ number }) => number)).toEqual(numbers);
   });
@@ -37,8 +37,8 @@ describe("the list of known bugs", () => {
   }
 });
 
-describe("what the core refuses of a store", () => {
-  it("T53: a state machine that is older than the log's beginning", () => {
+describe("starting the Raft core", () => {
+  it("T53: throws if the state machine is older than the log's first entry", () => {
     const cluster = new Cluster({ voters: ["a"] });
     cluster.elect("a");
     cluster.propose("a", "x");

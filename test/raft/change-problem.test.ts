@@ -1,4 +1,4 @@
-/** What a change of the configuration may not say, each with its reason (R9 among them). */
+/** Invalid configuration changes, each with its reason (including R9). */
 
 import { describe, expect, it } from "vitest";
 import {
@@ -22,7 +22,7 @@ describe("a change of the configuration", () => {
     ["removes a voter", { remove: ["a"] }],
     ["moves a member", { move: [{ ...memberNamed("a"), peer: "elsewhere.test:1" }] }],
     ["replaces all voters", { promote: ["z"], remove: ["a", "b"] }],
-  ])("may be one that %s", (_what, change) => {
+  ])("is valid if it %s", (_what, change) => {
     expect(changeProblem(PRESENT, changeOf(change))).toBeUndefined();
   });
 
@@ -41,11 +41,11 @@ describe("a change of the configuration", () => {
     ["not a member", { move: [memberNamed("x")] }, "x"],
     ["wrong incarnation", { move: [{ ...memberNamed("a"), incarnation: "0".repeat(32) }] }, "a"],
     ["removes all voters", { remove: ["a", "b"] }],
-  ])("is refused: %s", (name, change, ...values) => {
+  ])("is rejected as invalid: %s", (name, change, ...values) => {
     expect(changeProblem(PRESENT, changeOf(change))).toBeMessage(`change: ${name}`, ...values);
   });
 
-  it("is refused for a data directory that was another node's, be that a member or removed", () => {
+  it("is rejected if an added node has the data directory of a current, removed or other added node", () => {
     for (const id of ["a", "z", "g"]) {
       const add = [{ ...memberNamed("x"), incarnation: memberNamed(id).incarnation }];
       expect(changeProblem(PRESENT, { ...changeOf({}), add })).toBeMessage("change: used directory", id);
@@ -54,7 +54,7 @@ describe("a change of the configuration", () => {
     expect(changeProblem(PRESENT, { ...changeOf({}), add: twins })).toBeMessage("change: shared directory");
   });
 
-  it("is joint exactly if it changes who votes", () => {
+  it("needs a joint configuration if and only if it changes the voters", () => {
     const joint: readonly Change[] = [{ promote: ["z"] }, { remove: ["a"] }, { remove: ["z", "b"] }];
     const single: readonly Change[] = [{ add: ["x"] }, { remove: ["z"] }, { move: [memberNamed("a")] }];
     for (const change of joint) {
@@ -67,7 +67,7 @@ describe("a change of the configuration", () => {
     }
   });
 
-  it("keeps who leaves until the joint configuration is left, and then for good, in order", () => {
+  it("keeps a removed voter as a member during the joint configuration, then records it as removed", () => {
     const joint = configurationAfter(PRESENT, changeOf({ add: ["c"], promote: ["z"], remove: ["a"] }));
     expect(joint).toMatchObject({ voters: ["b", "z"], outgoing: ["a", "b"], learners: ["c"] });
     expect(joint.members.map(({ id }) => id)).toEqual(["a", "b", "c", "z"]);

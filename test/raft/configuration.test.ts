@@ -1,4 +1,4 @@
-/** How one configuration becomes the next, for any of them, against the definitions. */
+/** Property tests of configuration changes, against the definition of a quorum. */
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -79,8 +79,8 @@ function steps(current: Configuration, change: ConfigurationChange): readonly Co
   return after.outgoing.length === 0 ? [current, after] : [current, after, leaveJoint(after)];
 }
 
-describe("the steps of a change", () => {
-  it("begin and end with configurations that are valid, and are joint only in between", () => {
+describe("the configurations of a random membership change", () => {
+  it("are all valid, and only the intermediate configuration is joint", () => {
     fc.assert(
       fc.property(anyStep, ([current, change]) => {
         const all = steps(current, change);
@@ -92,7 +92,7 @@ describe("the steps of a change", () => {
     );
   });
 
-  it("share a quorum: each of one meets each of the next (I12)", () => {
+  it("have overlapping quorums from each step to the next (I12)", () => {
     fc.assert(
       fc.property(anyStep, ([current, change]) => {
         const all = steps(current, change).map((one) => smallest(quorums(one)));
@@ -106,7 +106,7 @@ describe("the steps of a change", () => {
     );
   });
 
-  it("need the joint configuration between them: without it two quorums can miss each other", () => {
+  it("can have disjoint quorums if the joint configuration is skipped", () => {
     const current = configurationOf(["a", "b", "c"], ["d", "e"]);
     const change = changeOf({ promote: ["d", "e"], remove: ["a", "b"] });
     const last = leaveJoint(configurationAfter(current, change));
@@ -116,7 +116,7 @@ describe("the steps of a change", () => {
     expect(apart).toBe(true);
   });
 
-  it("name as members exactly those that are in a set, each as it was or as it moved", () => {
+  it("have a member record for exactly their voters and learners, with updated addresses for moved nodes", () => {
     fc.assert(
       fc.property(anyStep, ([current, change]) => {
         for (const one of steps(current, change)) {
@@ -134,7 +134,7 @@ describe("the steps of a change", () => {
     );
   });
 
-  it("remove for good, exactly those that leave, and keep who left before", () => {
+  it("add exactly the removed nodes to the list of removed nodes, and never drop an earlier one", () => {
     fc.assert(
       fc.property(anyStep, ([current, change]) => {
         const all = steps(current, change);

@@ -1,4 +1,4 @@
-/** Quorums, progress, the ledger, proposals and read rounds, each against an obvious way to do the same. */
+/** Quorums, progress, the durability tracker, proposals and read rounds, each against a naive model. */
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -58,7 +58,7 @@ function isQuorumObviously(configuration: Configuration, set: readonly NodeId[])
 const anySet = fc.subarray(IDS);
 
 describe("quorums", () => {
-  it("are more than half of each half, and any two of them share a node", () => {
+  it("are a majority of both the old and the new voters, and any two quorums overlap", () => {
     fc.assert(
       fc.property(anyConfiguration, anySet, anySet, (configuration, first, second) => {
         const isOne = (set: readonly NodeId[]): boolean => isQuorum(configuration, (id) => set.includes(id));
@@ -70,7 +70,7 @@ describe("quorums", () => {
     expect([0, 1, 2, 3, 4, 5].map(majority)).toEqual([0, 1, 2, 2, 3, 3]);
   });
 
-  it("have reached the highest index that a quorum has reached", () => {
+  it("yield as quorum index the highest index that a quorum has matched", () => {
     const matches = fc.array(fc.nat(9), { minLength: IDS.length, maxLength: IDS.length });
     fc.assert(
       fc.property(anyConfiguration, matches, (configuration, values) => {
@@ -128,8 +128,8 @@ const anyMove = fc.oneof(
   fc.record({ do: fc.constantFrom("probe" as const, "replicate" as const) }),
 );
 
-describe("the progress of a peer", () => {
-  it("never decreases the match, never sends from below it, and respects the window", () => {
+describe("the leader's replication progress for a peer", () => {
+  it("never lowers the match index, keeps the next index above it, and respects the in-flight limits", () => {
     const max = { messages: 3, bytes: 100 };
     fc.assert(
       fc.property(fc.array(anyMove, { maxLength: 60 }), (moves) => {
@@ -164,7 +164,7 @@ describe("the progress of a peer", () => {
     );
   });
 
-  it("goes back with every refused probe, so that probing ends", () => {
+  it("lowers the next index with every rejected probe, so that probing terminates", () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 30 }),
@@ -186,8 +186,8 @@ describe("the progress of a peer", () => {
 
 type DiskMove = { readonly do: "append" | "truncate" | "take" | "persist" | "install"; readonly n: number };
 
-describe("the ledger", () => {
-  it("only calls durable what is on disk as it is in memory, and all of it in the end", () => {
+describe("the durability tracker", () => {
+  it("reports an entry as durable only if the disk holds that entry, under random appends and truncations", () => {
     const move: fc.Arbitrary<DiskMove> = fc.record({
       do: fc.constantFrom("append", "append", "truncate", "take", "take", "persist", "install"),
       n: fc.nat(5),
@@ -258,7 +258,7 @@ describe("the ledger", () => {
 });
 
 describe("proposals", () => {
-  it("end exactly once, as committed if and only if their entry is the one that was committed", () => {
+  it("get exactly one outcome across leader changes: committed if and only if their entry was committed", () => {
     const round = fc.record({ lose: fc.nat(3), win: fc.nat(3), commit: fc.nat(6) });
     fc.assert(
       fc.property(fc.array(round, { minLength: 1, maxLength: 12 }), (rounds) => {
@@ -301,8 +301,8 @@ describe("proposals", () => {
   });
 });
 
-describe("read rounds", () => {
-  it("confirm a read by answers of a quorum to heartbeats that left after it came, and by nothing else", () => {
+describe("ReadIndex rounds", () => {
+  it("confirm a read only when a quorum responds to heartbeats sent after the read arrived", () => {
     const anyStep = fc.oneof(
       fc.record({ do: fc.constantFrom("read" as const, "begin" as const, "confirm" as const) }),
       fc.record({ do: fc.constant("answer" as const), from: fc.nat(5), round: fc.nat(6) }),

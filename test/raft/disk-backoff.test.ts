@@ -23,7 +23,7 @@ function stallLeader(cluster: Cluster): number {
   return ticks / SETTINGS.electionTicks;
 }
 
-it("a leader waits twice as long for its disk after each hand-over, until a quiet period has passed", () => {
+it("a leader with a stalled disk waits twice as long before each further step-down, until a quiet period resets it", () => {
   const cluster = new Cluster({ voters: ["a", "b", "c"] });
   cluster.elect("a");
   cluster.heartbeat("a");

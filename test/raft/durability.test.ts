@@ -32,8 +32,8 @@ function node(terms: readonly number[]): {
   };
 }
 
-describe("what is written", () => {
-  it("is nothing where nothing has changed, and each change once", () => {
+describe("the next log write of the durability tracker", () => {
+  it("contains each new entry, term or vote once, and is absent if nothing changed", () => {
     const { take, extend } = node([1, 1]);
     expect(take()).toBeUndefined();
     extend(2);
@@ -44,7 +44,7 @@ describe("what is written", () => {
     expect(take(2)).toBeUndefined();
   });
 
-  it("includes the commit index, but is not written for it alone", () => {
+  it("includes the commit index, but a new commit index alone causes no write", () => {
     const { take, extend, log } = node([1, 1]);
     log.commitTo(index(1));
     expect(take()).toBeUndefined();
@@ -54,7 +54,7 @@ describe("what is written", () => {
     expect(take()?.hardState).toBeUndefined();
   });
 
-  it("names the lowest of several truncations, and what came in their place", () => {
+  it("truncates from the lowest of several truncations, and appends the replacing entries", () => {
     const { take, log, durability } = node([1, 1, 1, 1]);
     for (const from of [4, 2]) {
       log.truncateFrom(index(from));
@@ -64,7 +64,7 @@ describe("what is written", () => {
     expect(take()).toMatchObject({ truncateFrom: 2, append: [{ index: 2 }] });
   });
 
-  it("knows which write contained the term and the vote", () => {
+  it("has a sequence number, which is remembered if the write changes the term or the vote", () => {
     const { take, extend, durability } = node([1]);
     expect([durability.latestSeq, durability.hardStateSeq, durability.persistedSeq]).toEqual([0, 0, 0]);
     take(2);
@@ -74,8 +74,8 @@ describe("what is written", () => {
   });
 });
 
-describe("what is durable", () => {
-  it("is what its write contains, and a late acknowledgement of an earlier write takes nothing back", () => {
+describe("the durability tracker", () => {
+  it("does not lower the durable index when an earlier write is acknowledged late", () => {
     const { take, extend, durability } = node([1]);
     extend(1);
     take();
@@ -88,7 +88,7 @@ describe("what is durable", () => {
     expect(() => durability.persisted(3)).toThrow(expect.toBeMessage("unissued write"));
   });
 
-  it("includes a term only with the write that contains it", () => {
+  it("reports a term as durable only after the write that contains it", () => {
     const { take, extend, durability } = node([1]);
     extend(1);
     take();
@@ -99,7 +99,7 @@ describe("what is durable", () => {
     expect(durability.durableTerm).toBe(2);
   });
 
-  it("ends before a truncation, whatever writes are open", () => {
+  it("does not count truncated entries as durable when their pending write completes", () => {
     const { take, extend, durability, log } = node([1]);
     extend(3);
     take();
@@ -113,7 +113,7 @@ describe("what is durable", () => {
     expect(durability.durable).toBe(3);
   });
 
-  it("goes back when durable entries are truncated", () => {
+  it("lowers the durable index when durable entries are truncated", () => {
     const { take, extend, durability, log } = node([1]);
     extend(3);
     take();
@@ -125,7 +125,7 @@ describe("what is durable", () => {
     expect(take()).toMatchObject({ truncateFrom: 3, append: [] });
   });
 
-  it("waits for the disk as long as its oldest write does", () => {
+  it("reports the age of the oldest pending write as the disk's waiting time", () => {
     const { take, extend, durability } = node([1]);
     durability.tick();
     expect(durability.waitingTicks).toBe(0);
@@ -142,10 +142,10 @@ describe("what is durable", () => {
   });
 });
 
-describe("a snapshot on its way to the disk", () => {
+describe("a snapshot in the durability tracker", () => {
   const meta = { ...BASE, index: index(3), term: term(1), chain: 7 };
 
-  it("is installing until its write is durable, and is then returned once", () => {
+  it("counts as installing until its write is durable, and is then reported as installed once", () => {
     const { take, durability, log } = node([1, 1, 1, 1]);
     expect(durability.installing).toBe(false);
     log.install(meta);
@@ -159,7 +159,7 @@ describe("a snapshot on its way to the disk", () => {
     expect(durability.takeInstalled()).toBeUndefined();
   });
 
-  it("replaces an open truncation and compaction", () => {
+  it("supersedes a pending truncation and compaction", () => {
     const { take, durability, log } = node([1, 1, 1, 1]);
     durability.compacted({ ...BASE, index: index(1) });
     log.truncateFrom(index(2));
@@ -171,7 +171,7 @@ describe("a snapshot on its way to the disk", () => {
     expect([write?.truncateFrom, write?.compact]).toEqual([undefined, undefined]);
   });
 
-  it("is followed by a compaction once there is one", () => {
+  it("causes exactly one write when the log is compacted", () => {
     const { take, durability } = node([1, 1]);
     const compacted = { ...BASE, index: index(1) };
     durability.compacted(compacted);

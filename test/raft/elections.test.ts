@@ -3,7 +3,7 @@
 import { expect, it } from "vitest";
 import { Cluster, SETTINGS } from "./kit.ts";
 
-it("an election begins with pre-votes, and with a new term only once they are won", () => {
+it("an isolated node repeats pre-votes without raising its term or requesting votes", () => {
   const cluster = new Cluster({ voters: ["a", "b", "c"] });
   cluster.elect("a");
   cluster.heartbeat("a");
@@ -32,7 +32,7 @@ it("a voter that does not lead reports its election timer; a leader and a learne
   expect(cluster.status("b").election).toEqual({ ticks: 0, timeout });
 });
 
-it("a candidate reports when it campaigns again", () => {
+it("a candidate's status reports its running election timer", () => {
   const cluster = new Cluster({ voters: ["a", "b", "c"] });
   cluster.loseLeader("a", "b", "c");
   cluster.stand("b");
@@ -63,7 +63,7 @@ it("a second link does not change the time at which a node campaigns", () => {
   expect(cluster.status("a").election).toEqual(drawn);
 });
 
-it("a new link does not make a node campaign that has just voted", () => {
+it("a new peer connection does not shorten the election timer of a node that has just voted", () => {
   const cluster = new Cluster({ voters: ["a", "b", "c"] });
   cluster.stand("a");
   cluster.deliverAll({ from: "a", to: "b", kind: "requestVote" });

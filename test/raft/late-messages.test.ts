@@ -1,4 +1,4 @@
-/** Words from another time: of a term that is over, to another process, or of a log that has given way since. */
+/** Messages and disk completions that arrive late: from an earlier term, or for a log that was replaced since. */
 
 import { describe, expect, it } from "vitest";
 import type { SnapshotFile } from "./disk.ts";
@@ -19,7 +19,7 @@ function again(): Cluster {
 }
 
 describe("a late acknowledgement", () => {
-  it("does not answer a probe, and does not send everything again", () => {
+  it("neither ends the probing of a peer nor makes the leader resend entries", () => {
     const cluster = again();
     const { id } = cluster.node("b");
     cluster.step("a", { kind: "unreachable", peer: id });
@@ -36,20 +36,23 @@ describe("a late acknowledgement", () => {
 });
 
 describe("messages of an earlier term", () => {
-  it.each([1, 2])("an acknowledgement of term %i counts for nothing in term 3", (term) => {
-    const cluster = again();
-    cluster.propose("a", "x");
-    cluster.persist("a");
-    cluster.wire = [];
-    const body = { ok: true, match: entryId(4, 3).index } as const;
-    cluster.receive(message("appendResponse", { from: "b", to: "a", term }, body));
-    expect(cluster.status("a").committed).toBe(3);
-    expect(cluster.status("a").progress.get(cluster.node("b").id)?.match).toBe(3);
-    cluster.receive(message("appendResponse", { from: "b", to: "a", term: 3 }, body));
-    expect(cluster.status("a").committed).toBe(4);
-  });
+  it.each([1, 2])(
+    "an acknowledgement from term %i does not advance the match or commit index in term 3",
+    (term) => {
+      const cluster = again();
+      cluster.propose("a", "x");
+      cluster.persist("a");
+      cluster.wire = [];
+      const body = { ok: true, match: entryId(4, 3).index } as const;
+      cluster.receive(message("appendResponse", { from: "b", to: "a", term }, body));
+      expect(cluster.status("a").committed).toBe(3);
+      expect(cluster.status("a").progress.get(cluster.node("b").id)?.match).toBe(3);
+      cluster.receive(message("appendResponse", { from: "b", to: "a", term: 3 }, body));
+      expect(cluster.status("a").committed).toBe(4);
+    },
+  );
 
-  it("a refusal of an earlier term does not make the leader go back", () => {
+  it("a rejected append from an earlier term does not change the peer's replication progress", () => {
     const cluster = again();
     const before = cluster.status("a").progress.get(cluster.node("b").id);
     const body = { ok: false, rejected: entryId(9, 1).index, hint: entryId(0, 0) } as const;
@@ -57,7 +60,7 @@ describe("messages of an earlier term", () => {
     expect(cluster.status("a").progress.get(cluster.node("b").id)).toEqual(before);
   });
 
-  it("an append from an earlier term of the same leader is answered without refusing a current one", () => {
+  it("the rejection of a leader's append from its earlier term does not reset its current replication progress", () => {
     const cluster = again();
     cluster.snapshot("b");
     cluster.settle();
@@ -72,7 +75,7 @@ describe("messages of an earlier term", () => {
     expect(cluster.status("a").progress.get(id)).toMatchObject({ ...before, active: true });
   });
 
-  it("an answer to a heartbeat of an earlier term does not confirm a read, although the rounds have the same numbers", () => {
+  it("a heartbeat response from an earlier term does not confirm a read, whatever its round number", () => {
     const cluster = again();
     const read = cluster.read("a");
     cluster.wire = [];
@@ -82,7 +85,7 @@ describe("messages of an earlier term", () => {
     expect(cluster.node("a").reads).toEqual([{ id: read, index: 3 }]);
   });
 
-  it("a pre-vote that was granted for another term is none in this round", () => {
+  it("a pre-vote granted for another term does not count in the current round", () => {
     const cluster = again();
     cluster.loseLeader("b", "c");
     cluster.campaign("c");
@@ -112,7 +115,7 @@ describe("a read that was forwarded", () => {
 });
 
 describe("a write to a log that a snapshot has replaced", () => {
-  it("makes nothing of the new log durable, not even at the index of the snapshot", () => {
+  it("does not advance the durable index when it completes, even if it ends at the snapshot's index", () => {
     const cluster = new Cluster({ ...THREE, nodes: { a: { log: [2, 2] }, b: { log: [2, 2] } } });
     cluster.elect("a", ["c"]);
     cluster.snapshot("a");

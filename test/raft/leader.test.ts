@@ -6,7 +6,7 @@ import { Cluster, SETTINGS } from "./kit.ts";
 import { entryId, message } from "./words.ts";
 
 describe("a leader", () => {
-  it("counts its own entry when that is on its disk, and not before (P6)", () => {
+  it("counts itself towards the commit quorum only once the entry is on its disk (P6)", () => {
     const cluster = new Cluster({ voters: ["a", "b"] });
     cluster.elect("a");
     cluster.checks.trustMessages();
@@ -18,7 +18,7 @@ describe("a leader", () => {
     expect(cluster.status("a").committed).toBe(2);
   });
 
-  it("counts sent entries only once they are acknowledged", () => {
+  it("does not commit sent entries before a follower acknowledges them", () => {
     const cluster = new Cluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     cluster.heartbeat("a");
@@ -30,7 +30,7 @@ describe("a leader", () => {
     expect(cluster.status("a").committed).toBe(1);
   });
 
-  it("does not know the log of a node that it has just added", () => {
+  it("probes a newly added node with match index 0, and does not count it as caught up", () => {
     const cluster = new Cluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     for (const text of ["x", "y"]) cluster.propose("a", text);
@@ -72,7 +72,7 @@ describe("a leader", () => {
 });
 
 describe("a learner", () => {
-  it("confirms no read, although it answers heartbeats", () => {
+  it("does not count towards the quorum that confirms a read", () => {
     const cluster = new Cluster({ voters: ["a", "b"], learners: ["z"] });
     cluster.elect("a");
     const read = cluster.read("a");

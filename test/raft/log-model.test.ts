@@ -173,7 +173,7 @@ function begin(): [RaftLog, Model] {
 }
 
 describe("the log", () => {
-  it("behaves like a plain array", () => {
+  it("matches an array model under random appends, truncations, compactions and snapshot installs", () => {
     fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 40 }), (steps) => {
         const [log, model] = begin();
@@ -227,7 +227,7 @@ describe("the log", () => {
     );
   });
 
-  it("refuses entries that do not follow, in index, term or chain, and truncation of what is committed", () => {
+  it("throws on an entry with a wrong index, term or chain hash, and on truncating a committed entry", () => {
     const [log] = begin();
     const first = log.extend(term(2), { kind: "noop" });
     expect(() => log.append([{ ...first }])).toThrow("contiguous");

@@ -1,4 +1,4 @@
-/** The log, step by step; `log-model.test.ts` shows that it is what a plain array is. */
+/** Examples for `RaftLog`. `log-model.test.ts` compares it with a plain array. */
 
 import { describe, expect, it } from "vitest";
 import { type Configuration, type Entry, entryBytes, index, isUpToDate, term } from "../../src/raft/index.ts";
@@ -52,7 +52,7 @@ describe("the more up-to-date of two logs (§5.4.1)", () => {
   );
 });
 
-describe("where two logs may still agree", () => {
+describe("the conflict search by term", () => {
   const log = logOf([1, 1, 2, 2, 4, 4]);
 
   it.each([
@@ -64,13 +64,13 @@ describe("where two logs may still agree", () => {
     [9, 9, 6, 4],
     [6, 0, 0, 0],
     [0, 4, 0, 0],
-  ])("is the latest entry up to %i whose term is at most %i: %i of term %i", (from, limit, at, of) => {
+  ])("from index %i for a term of at most %i finds index %i of term %i", (from, limit, at, of) => {
     expect(log.findConflictByTerm(index(from), term(limit))).toEqual(entryId(at, of));
   });
 });
 
-describe("what the state machine gets", () => {
-  it("is committed and durable, each once, in order", () => {
+describe("the entries handed to the state machine", () => {
+  it("are committed and durable, and come once each, in order", () => {
     const log = logOf([1, 1, 1, 1]);
     const take = (durable: number): readonly number[] =>
       log.takeUnapplied(index(durable), Number.POSITIVE_INFINITY).map((entry) => entry.index);
@@ -82,7 +82,7 @@ describe("what the state machine gets", () => {
     expect([log.applying, log.applied]).toEqual([3, 0]);
   });
 
-  it("is as much as the bytes allow, at least one entry, and nothing for 0", () => {
+  it("are limited in bytes: at least one entry for a positive limit, and none for a limit of 0", () => {
     const log = logOf([1, 1, 1, 1], { committed: 4 });
     const bytes = entryBytes(log.entry(index(1)) as Entry);
     const take = (max: number): number => log.takeUnapplied(index(4), max).length;
@@ -92,7 +92,7 @@ describe("what the state machine gets", () => {
     expect(take(bytes + 1)).toBe(2);
   });
 
-  it("counts towards the unapplied bytes until it was applied", () => {
+  it("count towards the unapplied bytes until they are applied", () => {
     const log = logOf([1, 1, 1]);
     const whole = log.bytes;
     expect([whole > 0, log.unappliedBytes]).toEqual([true, whole]);
@@ -108,7 +108,7 @@ describe("what the state machine gets", () => {
   });
 });
 
-describe("the bytes of entries that are not applied", () => {
+describe("the count of unapplied bytes", () => {
   it("decreases by the entries of each apply", () => {
     const log = logOf([1, 1, 1]);
     commitAndApply(log, 1);
@@ -118,7 +118,7 @@ describe("the bytes of entries that are not applied", () => {
 });
 
 describe("the commit index", () => {
-  it("never goes back, and never beyond the end", () => {
+  it("never decreases, and cannot exceed the last index of the log", () => {
     const log = logOf([1, 1, 1]);
     log.commitTo(index(2));
     log.commitTo(index(1));
@@ -137,8 +137,8 @@ describe("the commit index", () => {
   });
 });
 
-describe("the configuration in force", () => {
-  it("is the last one in the log, committed or not, and goes with a truncation (§6)", () => {
+describe("the log's active configuration", () => {
+  it("is the last configuration entry, whether committed or not (§6)", () => {
     const { log, second, third } = configured();
     expect([log.configuration, log.configurationIndex]).toEqual([third, 4]);
     expect(log.committedConfiguration).toEqual(FIRST);
@@ -148,7 +148,7 @@ describe("the configuration in force", () => {
     expect([log.committedConfiguration, log.isConfigurationCommitted]).toEqual([third, true]);
   });
 
-  it("goes with the entry that brought it", () => {
+  it("reverts to the previous configuration when its entry is truncated", () => {
     const { log, second, third } = configured();
     log.commitTo(index(3));
     log.truncateFrom(index(5));
@@ -158,7 +158,7 @@ describe("the configuration in force", () => {
     expect(log.isConfigurationCommitted).toBe(true);
   });
 
-  it("at an index is the last one up to there (T40)", () => {
+  it("at a given index is the last configuration entry up to that index (T40)", () => {
     const { log, second, third } = configured();
     const said = [1, 2, 3, 4, 5].map((at) => log.metaAt(index(at)));
     expect(said.map(({ configuration }) => configuration)).toEqual([FIRST, second, second, third, third]);
@@ -191,10 +191,10 @@ describe("the configuration in force", () => {
   });
 });
 
-describe("the configuration at the base", () => {
+describe("the configuration at the start of the log", () => {
   const nobody: Configuration = { ...FIRST, voters: [], members: [] };
 
-  it("is none for a node that joins and knows nobody yet, and only at index 0", () => {
+  it("may be empty only at index 0, as on a joining node", () => {
     const log = new RaftLog(initialMeta(nobody), [], NOTHING);
     expect(log.configuration).toEqual(nobody);
     const later = { ...initialMeta(nobody), index: index(3), term: term(1) };
@@ -204,7 +204,7 @@ describe("the configuration at the base", () => {
 });
 
 describe("a compaction", () => {
-  it("can follow another one", () => {
+  it("after an earlier compaction keeps the remaining entries and their byte count", () => {
     const log = logOf([1, 1, 2, 2, 2]);
     commitAndApply(log, 4);
     log.unloadTo(index(2));
@@ -234,7 +234,7 @@ describe("a compaction", () => {
     expect(log.base.index).toBe(2);
   });
 
-  it("keeps as many entries and bytes before a snapshot as it may (P11)", () => {
+  it("keeps trailing entries before the snapshot, up to the entry and byte limits (P11)", () => {
     const log = logOf([1, 1, 1, 1, 1, 1]);
     const each = entryBytes(log.entry(index(1)) as Entry);
     const point = (entries: number, bytes: number): number =>
@@ -248,8 +248,8 @@ describe("a compaction", () => {
   });
 });
 
-describe("a slice", () => {
-  it("holds as many entries as fit, at least one", () => {
+describe("a slice of the log", () => {
+  it("holds as many entries as fit the byte limit, but at least one", () => {
     const log = logOf([1, 1, 1]);
     const each = entryBytes(log.entry(index(1)) as Entry);
     const slice = (from: number, bytes: number): readonly number[] =>

@@ -1,4 +1,4 @@
-/** Changing members step by step: what the leader, those that come and those that go know and do meanwhile. */
+/** Membership changes step by step, as seen by the leader, joining nodes and removed nodes. */
 
 import { describe, expect, it } from "vitest";
 import { index, nodeId } from "../../src/raft/index.ts";
@@ -20,7 +20,7 @@ function halves(cluster: Cluster, id: string): readonly (readonly string[])[] {
 }
 
 describe("a change of the configuration", () => {
-  it("adds, promotes and removes several nodes at once, by a joint configuration and its new half", () => {
+  it("adds, promotes and removes several nodes at once through a joint configuration", () => {
     const cluster = led({ ...THREE, learners: ["d", "e"] });
     cluster.join("f");
     const id = cluster.configure("a", { add: ["f"], promote: ["d", "e"], remove: ["b", "c"] });
@@ -43,7 +43,7 @@ describe("a change of the configuration", () => {
     cluster.checks.converged();
   });
 
-  it("that changes no voter is one entry, and in force at once", () => {
+  it("that changes no voter needs a single entry, and takes effect immediately", () => {
     const cluster = led({ ...THREE, learners: ["d"] });
     const moved = { ...memberNamed("b"), peer: "elsewhere.test:1", api: "http://elsewhere.test:2" };
     cluster.configure("a", { remove: ["d"], move: [moved] });
@@ -53,7 +53,7 @@ describe("a change of the configuration", () => {
     expect(cluster.status("c").configuration.members).toEqual([memberNamed("a"), moved, memberNamed("c")]);
   });
 
-  it("waits for the one before it, and for a transfer", () => {
+  it("is rejected during another change, during a leadership transfer, and on a follower", () => {
     const cluster = led({ ...THREE, learners: ["d"] });
     const refusal = (): unknown => {
       cluster.configure("a", { remove: ["c"] });
@@ -115,8 +115,8 @@ describe("a change of the configuration", () => {
   });
 });
 
-describe("a leader that leaves", () => {
-  it("does not count itself, and leads until its leaving is committed", () => {
+describe("a leader that removes itself", () => {
+  it("does not count itself in the quorum, and leads until its removal is committed", () => {
     const cluster = led({ voters: ["a", "b"] });
     cluster.configure("a", { remove: ["a"] });
     cluster.until(() => cluster.status("a").configurationIndex === 3);
@@ -130,7 +130,7 @@ describe("a leader that leaves", () => {
     expect(cluster.status("b")).toMatchObject({ role: "leader", term: 2 });
   });
 
-  it("hands over to the voter with the longest log among those that answer", () => {
+  it("transfers leadership to a caught-up voter, not to a lagging voter", () => {
     const cluster = led({ voters: ["a", "b", "c", "d"] });
     cluster.configure("a", { remove: ["a"] });
     cluster.until(() => cluster.status("a").configurationIndex === 3);
@@ -160,7 +160,7 @@ describe("a leader that leaves", () => {
     expect(cluster.status("d")).toMatchObject({ role: "leader", term: 3 });
   });
 
-  it("refuses proposals whose outcome it might not learn, and settles all others", () => {
+  it("commits earlier proposals, and rejects new ones once the final configuration is appended", () => {
     const cluster = led();
     const before = cluster.propose("a", "before");
     const change = cluster.configure("a", { remove: ["a"] });
@@ -185,7 +185,7 @@ describe("a leader that leaves", () => {
     expect(cluster.node("a").readsFailed).toEqual([read]);
   });
 
-  it("needs the other nodes to confirm reads", () => {
+  it("does not count itself in the quorum that confirms a read", () => {
     const cluster = led({ voters: ["a", "b"] });
     cluster.configure("a", { remove: ["a"] });
     cluster.until(() => cluster.status("a").configurationIndex === 3);
@@ -197,7 +197,7 @@ describe("a leader that leaves", () => {
     expect(cluster.node("a").reads).toHaveLength(1);
   });
 
-  it("steps down if the others fall silent before that", () => {
+  it("steps down if its peers stop responding before the removal is committed", () => {
     const cluster = led();
     cluster.configure("a", { remove: ["a"] });
     cluster.until(() => cluster.status("a").configurationIndex === 3);
@@ -214,7 +214,7 @@ describe("a leader that leaves", () => {
     expect(cluster.status(`${cluster.leader}`).configuration.voters).toEqual(["b", "c"]);
   });
 
-  it("steps down if there is no quorum without it", () => {
+  it("steps down if the remaining voters have no quorum", () => {
     const cluster = led();
     cluster.configure("a", { remove: ["a"] });
     cluster.until(() => cluster.status("a").configurationIndex === 3);
@@ -229,7 +229,7 @@ describe("a leader that leaves", () => {
     expect(why).toMatchObject({ why: "no quorum answers" });
   });
 
-  it("leaves a cluster of one behind", () => {
+  it("hands over to the only remaining voter, which then elects itself after a restart", () => {
     const cluster = led({ voters: ["a"], learners: ["b"] });
     cluster.configure("a", { promote: ["b"], remove: ["a"] });
     cluster.settle();
@@ -241,8 +241,8 @@ describe("a leader that leaves", () => {
   });
 });
 
-describe("a node that is alone in the new half", () => {
-  it("waits out its timer after a restart: alone it decides nothing before the old half has agreed", () => {
+describe("the only new voter of a joint configuration", () => {
+  it("waits for its election timeout after a restart, and cannot win without the old majority", () => {
     const cluster = led({ voters: ["a", "b", "c"] });
     cluster.configure("a", { remove: ["b", "c"] });
     cluster.persist("a");
@@ -258,7 +258,7 @@ describe("a node that is alone in the new half", () => {
 });
 
 describe("a node that joins", () => {
-  it("knows no configuration, is silent, and takes none of its snapshots before it knows one", () => {
+  it("sends no messages and may take no snapshot until it has a configuration", () => {
     const cluster = led();
     cluster.join("d");
     cluster.tick("d", 10 * SETTINGS.electionTicks);
@@ -276,7 +276,7 @@ describe("a node that joins", () => {
     expect(cluster.raft("d").mayTakeSnapshot).toBe(true);
   });
 
-  it("can be restarted at any moment, also when it has compacted its log", () => {
+  it("recovers its configuration after compacting its log and restarting", () => {
     for (const trailingEntriesMax of [0, 1, 2, 3, 50]) {
       const cluster = led({ ...THREE, settings: { trailingEntriesMax } });
       for (const text of ["x", "y", "z"]) cluster.propose("a", text);
@@ -299,7 +299,7 @@ describe("a node that joins", () => {
     }
   });
 
-  it("gets a snapshot if the log was compacted, whatever configuration that has", () => {
+  it("catches up from a snapshot whose configuration does not include it yet", () => {
     const cluster = led();
     cluster.propose("a", "x");
     cluster.settle();
@@ -336,7 +336,7 @@ describe("a node that joins", () => {
   });
 });
 
-describe("messages of nodes that are no members", () => {
+describe("responses and events from a removed node", () => {
   it("change nothing on a leader", () => {
     const cluster = led();
     cluster.configure("a", { remove: ["c"] });

@@ -38,12 +38,12 @@ const MESSAGES: readonly (readonly [string, Message, number])[] = [
   ["a granted vote", message("voteResponse", TO, { granted: true }), AFTER_THE_TERM],
   ["a refused vote", message("voteResponse", TO, { granted: false }), AFTER_THE_TERM],
   [
-    "an acceptance of what is durable",
+    "an acknowledgement of durable entries",
     message("appendResponse", TO, { ok: true, match: index(1) }),
     AFTER_THE_TERM,
   ],
   [
-    "an acceptance of what is not",
+    "an acknowledgement of entries that are not durable yet",
     message("appendResponse", TO, { ok: true, match: index(2) }),
     AFTER_EVERYTHING,
   ],
@@ -62,25 +62,30 @@ const MESSAGES: readonly (readonly [string, Message, number])[] = [
     message("heartbeat", TO, { commit: index(0), leaderCommit: index(0), round: 1 }),
     AFTER_THE_TERM,
   ],
-  ["an answer to a heartbeat", message("heartbeatResponse", TO, { round: 1 }), AFTER_THE_TERM],
-  ["an order to take over", message("timeoutNow", TO, {}), AFTER_THE_TERM],
+  ["a heartbeat response", message("heartbeatResponse", TO, { round: 1 }), AFTER_THE_TERM],
+  ["a TimeoutNow request", message("timeoutNow", TO, {}), AFTER_THE_TERM],
   ["a read index", message("readIndexResponse", TO, { id: 1, ok: true, index: index(1) }), AFTER_THE_TERM],
 ];
 
-describe("a message", () => {
-  it.each(MESSAGES)("waits for what it claims to be durable, and for no more: %s", (_what, one, seq) => {
-    const durability = writing();
-    const outbox = new Outbox();
-    outbox.push(one);
-    const left = [outbox.take(durability)];
-    for (const durable of [AFTER_THE_TERM, AFTER_EVERYTHING]) {
-      durability.persisted(durable);
-      left.push(outbox.take(durability));
-    }
-    expect(left).toEqual([AT_ONCE, AFTER_THE_TERM, AFTER_EVERYTHING].map((at) => (at === seq ? [one] : [])));
-  });
+describe("the outbox", () => {
+  it.each(MESSAGES)(
+    "holds a message only until the state that it depends on is durable: %s",
+    (_what, one, seq) => {
+      const durability = writing();
+      const outbox = new Outbox();
+      outbox.push(one);
+      const left = [outbox.take(durability)];
+      for (const durable of [AFTER_THE_TERM, AFTER_EVERYTHING]) {
+        durability.persisted(durable);
+        left.push(outbox.take(durability));
+      }
+      expect(left).toEqual(
+        [AT_ONCE, AFTER_THE_TERM, AFTER_EVERYTHING].map((at) => (at === seq ? [one] : [])),
+      );
+    },
+  );
 
-  it("keeps its order among those that wait for the same write", () => {
+  it("keeps the order of messages that wait for the same disk write", () => {
     const outbox = new Outbox();
     const all = MESSAGES.map(([, one]) => one);
     for (const one of all) outbox.push(one);

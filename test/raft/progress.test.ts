@@ -30,7 +30,7 @@ function replicating(): Progress {
 }
 
 describe("a peer at the beginning of a term", () => {
-  it("is probed at the end of the leader's log, and counts as silent", () => {
+  it("is probed at the end of the leader's log, and counts as inactive", () => {
     expect(initialProgress(index(8))).toEqual({
       state: "probe",
       match: 0,
@@ -51,8 +51,8 @@ describe("a peer at the beginning of a term", () => {
   });
 });
 
-describe("an acceptance", () => {
-  it("frees the window of every append that it covers", () => {
+describe("a successful append response", () => {
+  it("removes the acknowledged appends from the in-flight window", () => {
     const all = replicating();
     expect(accepted(all, index(8))).toMatchObject({ match: 8, next: 10, inflight: [{ last: 9 }] });
     expect(accepted(all, index(7))).toMatchObject({ match: 7, next: 10, inflight: [{ last: 9 }] });
@@ -65,15 +65,15 @@ describe("an acceptance", () => {
     expect(accepted(replicating(), index(4))).toBeUndefined();
   });
 
-  it("of a probe moves the next index, but not the state", () => {
+  it("to a probe advances the match index, but leaves the peer in the probe state", () => {
     const fresh = initialProgress(index(8));
     expect(accepted(fresh, index(3))).toMatchObject({ state: "probe", match: 3, next: 9 });
     expect(accepted(fresh, index(9))).toMatchObject({ state: "probe", match: 9, next: 10 });
   });
 });
 
-describe("a refusal", () => {
-  it("restarts a pipeline after the match", () => {
+describe("a rejected append", () => {
+  it("during pipelining returns the peer to probing just after its match index", () => {
     expect(refused(replicating(), index(7), index(6))).toMatchObject({
       state: "probe",
       next: 6,
@@ -81,12 +81,12 @@ describe("a refusal", () => {
     });
   });
 
-  it("that is older than what the peer is known to hold changes nothing", () => {
+  it("at or below the peer's match index is ignored as stale", () => {
     expect(refused(replicating(), index(5), index(2))).toBeUndefined();
     expect(refused(replicating(), index(3), index(2))).toBeUndefined();
   });
 
-  it("of a probe continues where both logs may agree", () => {
+  it("during probing lowers the next index to the peer's hint, and by at least one", () => {
     const probe = sent(initialProgress(index(8)), append(9), index(0));
     expect(refused(probe, index(8), index(4))).toMatchObject({ next: 5, paused: false });
     // At least one step, even where the peer's hint does not help.
@@ -97,7 +97,7 @@ describe("a refusal", () => {
     expect(refused(start, index(0), index(0))).toMatchObject({ next: 1, paused: false });
   });
 
-  it("of a probe never goes back before the match", () => {
+  it("during probing keeps the next index above the match index", () => {
     const known = toProbe(replicating());
     expect(refused(known, index(5), index(1))).toMatchObject({ match: 5, next: 6 });
   });
@@ -107,8 +107,8 @@ describe("a refusal", () => {
   });
 });
 
-describe("the window", () => {
-  it("is full at its number of messages or of bytes, and not one below", () => {
+describe("the window of in-flight appends", () => {
+  it("is full exactly when it reaches the message limit or the byte limit", () => {
     const at = (...bytes: readonly number[]): Progress =>
       bytes.reduce<Progress>(
         (progress, one, place) => sent(progress, append(6 + place, one), index(0)),
@@ -123,7 +123,7 @@ describe("the window", () => {
     expect(inflightBytes([])).toBe(0);
   });
 
-  it("is empty after each change of state, and continues after the match", () => {
+  it("is cleared when the peer's state changes, and sending resumes after the match index", () => {
     expect(toReplicate(toProbe(replicating()))).toMatchObject({ next: 6, inflight: [] });
     expect(toProbe(replicating())).toMatchObject({ next: 6, paused: false, match: 5, sentCommit: 4 });
   });
@@ -136,7 +136,7 @@ describe("the window", () => {
   });
 });
 
-describe("whether a peer is active", () => {
+describe("setting a peer's active flag", () => {
   it("returns the same object if nothing changes", () => {
     const silent = replicating();
     expect(withActive(silent, false)).toBe(silent);

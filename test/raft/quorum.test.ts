@@ -38,7 +38,7 @@ describe("a majority", () => {
     expect(isQuorum(configuration, holding(needed - 1))).toBe(false);
   });
 
-  it("is needed in both halves, and an empty half decides nothing", () => {
+  it("of both the old and the new voters is needed in a joint configuration; an empty configuration has no quorum", () => {
     const joint = configurationOf(["a", "b", "c"], ["z"], ["c", "d", "e"]);
     const among =
       (...ids: readonly string[]) =>
@@ -51,7 +51,7 @@ describe("a majority", () => {
     expect(isQuorum(NO_CONFIGURATION, () => true)).toBe(false);
   });
 
-  it("has reached the lower index of the two halves, without the learners", () => {
+  it("index is the lower of the old and the new voters' majority indexes, and ignores learners", () => {
     const at: Readonly<Record<string, number>> = { a: 9, b: 8, c: 3, d: 5, e: 2, z: 20 };
     const matchOf = (id: string): ReturnType<typeof index> => index(at[id] ?? 0);
     expect(quorumIndex(configurationOf(["a", "b", "c"], ["z"]), matchOf)).toBe(8);
@@ -67,7 +67,7 @@ describe("an election", () => {
   const votes = (said: Readonly<Record<string, boolean>>): ReadonlyMap<ReturnType<typeof nodeId>, boolean> =>
     new Map(Object.entries(said).map(([id, granted]) => [nodeId(id), granted]));
 
-  it("is won with a majority of both halves, lost when one half cannot be won, and open in between", () => {
+  it("in a joint configuration is won with both majorities, lost if either is impossible, and otherwise pending", () => {
     const joint = configurationOf(["a", "b", "c"], [], ["c", "d", "e"]);
     expect(tally(joint, votes({ a: true, b: true }))).toBe("pending");
     expect(tally(joint, votes({ a: true, b: true, d: true, e: true }))).toBe("won");
@@ -76,26 +76,26 @@ describe("an election", () => {
     expect(tally(configurationOf(["a", "b"]), votes({ a: true, b: false }))).toBe("lost");
   });
 
-  it("ignores nodes without a vote", () => {
+  it("ignores the votes of learners and unknown nodes", () => {
     const configuration = configurationOf(["a", "b", "c"], ["z"]);
     expect(tally(configuration, votes({ a: true, z: true, x: true }))).toBe("pending");
     expect(tally(configuration, votes({ z: false, x: false, y: false }))).toBe("pending");
   });
 });
 
-describe("who belongs to a configuration", () => {
+describe("the nodes of a configuration", () => {
   const joint = configurationOf(["a", "b"], ["z"], ["b", "c"]);
 
-  it("votes in either half, and learners do not", () => {
+  it("are voters if they are among the old or the new voters, but not if they are learners", () => {
     expect(["a", "b", "c", "z", "x"].filter((id) => isVoter(joint, nodeId(id)))).toEqual(["a", "b", "c"]);
   });
 
-  it("is sent the log, unless it is the node itself", () => {
+  it("are all replication peers, except the local node", () => {
     expect(peersOf(joint, nodeId("b"))).toEqual(["a", "c", "z"]);
     expect(peersOf(joint, nodeId("x"))).toEqual(["a", "b", "c", "z"]);
   });
 
-  it("is nobody only where nobody is named in any set", () => {
+  it("count as no configuration only if there are no voters, learners or member records", () => {
     expect(isNoConfiguration(NO_CONFIGURATION)).toBe(true);
     expect(isNoConfiguration({ ...NO_CONFIGURATION, removed: [memberNamed("a")] })).toBe(true);
     for (const set of ["voters", "outgoing", "learners"] as const) {
@@ -128,7 +128,7 @@ describe("a configuration", () => {
     ["member without a role", { members: [...sound.members, memberNamed("x")] }],
     ["duplicate removal", { removed: [memberNamed("g"), memberNamed("g")] }],
     ["removed member", { removed: [memberNamed("a")] }],
-  ])("is refused: %s", (name, part) => {
+  ])("is rejected as invalid: %s", (name, part) => {
     expect(configurationProblem({ ...sound, ...part })).toBeMessage(`configuration: ${name}`);
   });
 });

@@ -237,7 +237,7 @@ function run(seed: number, steps: number): World {
   return world;
 }
 
-describe("random worlds", () => {
+describe("clusters under random faults and membership changes", () => {
   it("are safe at every step, and converge when the faults end", () => {
     let committed = 0;
     let faults = 0;
@@ -255,7 +255,7 @@ describe("random worlds", () => {
     expect(changed).toBeGreaterThan(least(300));
   });
 
-  it("are the same for the same seed", () => {
+  it("produce the same history and traces for the same seed", () => {
     const first = run(7, 800).cluster;
     const second = run(7, 800).cluster;
     expect(second.checks.history).toEqual(first.checks.history);

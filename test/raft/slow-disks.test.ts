@@ -19,8 +19,8 @@ function kinds(cluster: Cluster, from: string): readonly string[] {
   return cluster.packets({ from }).map(({ message }) => message.kind);
 }
 
-describe("if two survivors campaign at the same time", () => {
-  it("only the one with the lower id becomes a candidate", () => {
+describe("if two followers start a pre-vote at the same time", () => {
+  it("the node with the lower ID wins without a split vote", () => {
     for (const first of ["b", "c"]) {
       const cluster = bereaved();
       cluster.campaign("b");
@@ -33,7 +33,7 @@ describe("if two survivors campaign at the same time", () => {
     }
   });
 
-  it("the one with the longer log becomes a candidate", () => {
+  it("the node with the longer log wins without a split vote", () => {
     const cluster = new Cluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     cluster.propose("a", "x");
@@ -48,7 +48,7 @@ describe("if two survivors campaign at the same time", () => {
     expect(cluster.status("c")).toMatchObject({ role: "leader", term: 2 });
   });
 
-  it("the one that yielded ignores grants until it campaigns again", () => {
+  it("the node that yielded ignores granted pre-votes until it campaigns again", () => {
     const cluster = bereaved(["a", "b", "c", "d", "e"]);
     cluster.campaign("b");
     cluster.campaign("c");
@@ -64,7 +64,7 @@ describe("if two survivors campaign at the same time", () => {
     expect(cluster.leader).toBe("c");
   });
 
-  it("the one with precedence asks the other again, which may have had a leader before", () => {
+  it("the node with precedence repeats a request that its rival ignored while it still had a leader", () => {
     const cluster = new Cluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     cluster.heartbeat("a");
@@ -138,7 +138,7 @@ describe("while a vote is being written", () => {
     expect(kinds(cluster, "e")).toEqual(["preVoteResponse"]);
   });
 
-  it("no third node gets a pre-vote for the next term", () => {
+  it("the voter grants no pre-vote for the next term to a third node", () => {
     const cluster = bereaved(["a", "b", "c", "d"]);
     cluster.stand("b");
     cluster.deliverAll({ from: "b" });
@@ -156,7 +156,7 @@ describe("while a vote is being written", () => {
 });
 
 describe("a leader", () => {
-  it("sends the writes that waited for it with the first entry of its term", () => {
+  it("sends proposals that arrive with its election in the same append as its no-op entry", () => {
     const cluster = bereaved();
     cluster.stand("b");
     cluster.deliverAll({ from: "b" });
@@ -172,7 +172,7 @@ describe("a leader", () => {
     expect(append?.message).toMatchObject({ entries: [{ kind: "noop" }, { kind: "command" }] });
   });
 
-  it("stays if all disks are slow, and steps down if another one is much faster", () => {
+  it("keeps leading if all disks are slow, and steps down if a follower's disk is much faster", () => {
     for (const voterTicks of [1, 8]) {
       const cluster = new Cluster({ voters: ["a", "b", "c"] });
       cluster.elect("a");

@@ -68,7 +68,7 @@ describe("compaction on a leader (P14)", () => {
     expect(cluster.raft("a").retention).toBeUndefined();
   });
 
-  it("retains nothing if its limit is 0", () => {
+  it("retains no entries if the retention limit is 0, so that a lagging peer needs a second snapshot", () => {
     const cluster = secondSnapshot(0);
     expect(cluster.raft("a").retention).toBeUndefined();
     converge(cluster);
@@ -86,7 +86,7 @@ describe("compaction on a leader (P14)", () => {
     expect(snapshotsSent(cluster)).toBe(0);
   });
 
-  it("loads one piece at a time, and lets the store delete what was loaded", () => {
+  it("loads retained entries one batch at a time, and lets the store delete the loaded entries", () => {
     const cluster = loading();
     for (let tick = 0; tick < 4; tick++) talk(cluster);
     expect(cluster.loads).toMatchObject([{ to: "c", from: 6, through: 9 }]);
@@ -111,7 +111,7 @@ describe("compaction on a leader (P14)", () => {
     expect(snapshotsSent(cluster)).toBe(2);
   });
 
-  it("ignores loaded entries that do not continue the backlog", () => {
+  it("ignores a duplicate batch of loaded entries, and the peer still catches up", () => {
     const cluster = loading();
     cluster.loads.push(...cluster.loads);
     cluster.load(1);
@@ -130,7 +130,7 @@ describe("compaction on a leader (P14)", () => {
 });
 
 describe("a transfer of a snapshot", () => {
-  it("times out without progress only, however long it takes (T47)", () => {
+  it("times out only when it makes no progress, however long it takes in total (T47)", () => {
     const cluster = secondSnapshot(1_000_000);
     const half = Math.ceil(SETTINGS.snapshotTicks / 2);
     for (let round = 0; round < 6; round++) {
@@ -160,7 +160,7 @@ function behind(): Cluster {
 }
 
 describe("the install of a snapshot", () => {
-  it("keeps the state machine behind the log until it is restored", () => {
+  it("advances the applied index only after the state machine is restored", () => {
     const cluster = behind();
     // Two rounds: the first answer shows that c lives, the second that it lacks what is compacted away.
     for (let round = 0; round < 4 && cluster.transfers.length === 0; round++) {
@@ -179,7 +179,7 @@ describe("the install of a snapshot", () => {
     cluster.checks.converged();
   });
 
-  it("brings a node to the term of its last entry, and is finished at the next start after a crash", () => {
+  it("is completed at the next start if the node crashes before restoring its state machine", () => {
     const cluster = behind();
     const file = cluster.node("a").disk.files.get(4);
     cluster.receiveSnapshot(
@@ -214,7 +214,7 @@ function sending(): Cluster {
 }
 
 describe("a peer that waits for a snapshot", () => {
-  it("keeps waiting after a late acceptance, and is not sent a second one", () => {
+  it("stays in the snapshot state after a stale acknowledgement, and is not sent a second snapshot", () => {
     const cluster = sending();
     const { id } = cluster.node("c");
     for (const match of [1, 3]) {
@@ -229,7 +229,7 @@ describe("a peer that waits for a snapshot", () => {
     expect(cluster.status("a").progress.get(id)).toMatchObject({ state: "replicate", match: 4 });
   });
 
-  it("reports its match even if its log already holds the snapshot", () => {
+  it("acknowledges the snapshot even if its log already covers it", () => {
     const cluster = sending();
     const file = cluster.node("a").disk.files.get(4);
     if (file === undefined) throw new Error("the snapshot is there");
@@ -245,7 +245,7 @@ describe("a peer that waits for a snapshot", () => {
     }
   });
 
-  it("reports its match even if the snapshot only advances its commit index", () => {
+  it("acknowledges the snapshot even if it only advances the commit index", () => {
     const cluster = sending();
     const file = cluster.node("a").disk.files.get(4);
     if (file === undefined) throw new Error("the snapshot is there");

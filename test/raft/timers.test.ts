@@ -1,4 +1,4 @@
-/** Each timer runs out, whatever else is going on: only what it waits for begins it anew. */
+/** Unrelated messages and work never reset a timer. */
 
 import { describe, expect, it } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
@@ -32,7 +32,7 @@ const NOISE = {
   "asks for a read index": (term: number) => message("readIndex", { ...FIRST, term }, { id: 1 }),
 } as const;
 
-describe("a node that hears no leader", () => {
+describe("a node without contact to a leader", () => {
   it.each(Object.entries(NOISE))("keeps campaigning although another node %s", (_, noise) => {
     const cluster = new Cluster({ voters: ["a", "b", "c"] });
     cluster.elect("c");
@@ -80,7 +80,7 @@ describe("a leader that is busy all the time", () => {
     expect(cluster.raft("a").isLeader).toBe(false);
   });
 
-  it("aborts a transfer if the successor answers but never catches up", () => {
+  it("aborts a leadership transfer if the successor responds but never catches up", () => {
     const cluster = new Cluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     cluster.propose("a", "v");

@@ -64,7 +64,7 @@ describe("applied entries in memory", () => {
     );
   });
 
-  it("make room for entries that wait for the state machine", () => {
+  it("are evicted to make room for unapplied entries", () => {
     const cluster = led({ cachedEntriesMax: 1_000, cachedBytesMax: 2_000 });
     write(cluster, 100);
     const held = (): number => inMemory(cluster, "a").reduce((sum, entry) => sum + entryBytes(entry), 0);
@@ -81,7 +81,7 @@ describe("applied entries in memory", () => {
     expect(held()).toBeLessThanOrEqual(2_000);
   });
 
-  it("are limited from the start of a process", () => {
+  it("are limited in number right after a restart", () => {
     const cluster = led();
     write(cluster, 30);
     cluster.crash("b");
@@ -89,7 +89,7 @@ describe("applied entries in memory", () => {
     expect(inMemory(cluster, "b").length).toBeLessThanOrEqual(CACHED);
   });
 
-  it("let a snapshot that began before they were unloaded compact the log on disk", () => {
+  it("can be evicted while a snapshot is taken, and the snapshot still compacts the log on disk", () => {
     const cluster = led();
     write(cluster, 5);
     const { disk } = cluster.node("a");
@@ -101,7 +101,7 @@ describe("applied entries in memory", () => {
   });
 });
 
-describe("a peer that lacks unloaded entries", () => {
+describe("a peer that lacks entries evicted from the leader's memory", () => {
   it.each([0, 1_000_000])("gets them from the disk, with a retention of %i bytes", (retainedBytesMax) => {
     const cluster = led({ retainedBytesMax });
     write(cluster, 5);
@@ -122,7 +122,7 @@ describe("a peer that lacks unloaded entries", () => {
     converge(cluster, "b");
   });
 
-  it("costs the leader few entries that it has already", () => {
+  it("makes a new leader load from near the peer's last entry, not from the start of the log", () => {
     const cluster = led();
     write(cluster, 50);
     write(cluster, 20, ["c"]);
@@ -133,7 +133,7 @@ describe("a peer that lacks unloaded entries", () => {
     expect(cluster.loads[0]?.from).toBeLessThanOrEqual(52);
   });
 
-  it("is probed where its backlog begins, so that a restarted leader does not load everything up to the probe", () => {
+  it("is probed at the first loaded entry, so that a restarted leader does not load its whole log", () => {
     const cluster = led();
     write(cluster, 20);
     write(cluster, 20, ["c"]);
@@ -160,7 +160,7 @@ describe("a peer that lacks unloaded entries", () => {
     expect(snapshotsSent(cluster)).toBe(0);
   });
 
-  it("gets the snapshot first if it is behind that too", () => {
+  it("gets one snapshot first if it also lacks compacted entries", () => {
     const cluster = led();
     write(cluster, 10, ["c"]);
     cluster.snapshot("a");

@@ -262,7 +262,7 @@ describe("elections", () => {
     expect(onWire(cluster, "appendResponse")).toMatchObject([{ ok: false, term: 5, to: "b" }]);
   });
 
-  it("§5.2: When this happens, each candidate will time out and start a new election by incrementing its term and initiating another round of RequestVote RPCs.", () => {
+  it("§5.2: [After a split vote,] each candidate will time out and start a new election by incrementing its term and initiating another round of RequestVote RPCs.", () => {
     const cluster = new Cluster(THREE);
     cluster.stand("a", "b");
     cluster.crash("c");

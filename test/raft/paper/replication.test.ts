@@ -12,7 +12,7 @@ function led(): Cluster {
   return cluster;
 }
 
-describe("the way of a command", () => {
+describe("replicating a command", () => {
   it("§5.3: The leader appends the command to its log as a new entry, then issues AppendEntries RPCs in parallel to each of the other servers to replicate the entry.", () => {
     const cluster = led();
     cluster.propose("a", "x");
