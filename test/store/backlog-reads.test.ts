@@ -49,7 +49,7 @@ describe.each([
     apply(2_000, UNFLUSHED.map(add));
   });
 
-  it("leaves a list to a scan after 1,500 of them", () => {
+  it("a list gives up after 1,500 expired rows, so that the scan thread takes over", () => {
     const read = vi.spyOn(RowReader.prototype, "counter");
     expect(runQuery(state.table, { kind: "list", ...RANGE }).kind).toBe("tooMuch");
     expect(read).toHaveBeenCalledTimes(1_502);
@@ -58,7 +58,7 @@ describe.each([
     expect(state.table.list("p:", "p:13", 10)?.map(({ key }) => key)).toEqual(["p:z:3", "p:zz:3"]);
   });
 
-  it("pages through a report in short reads", () => {
+  it("a report of period counters skips them in several short pages, and returns every live counter", () => {
     const pages: string[][] = [];
     let after: string | undefined;
     do {
@@ -77,7 +77,7 @@ describe.each([
   });
 });
 
-describe("with Redis strings", () => {
+describe("listing counters among Redis strings", () => {
   const list = () => state.table.list("s:", undefined, 10)?.map(({ key }) => key);
 
   function storeStrings(count: number): void {
@@ -90,12 +90,12 @@ describe("with Redis strings", () => {
     state.flush();
   }
 
-  it("lists the counters behind 20,000 of them without a scan", () => {
+  it("skips 20,000 strings without needing the scan thread", () => {
     storeStrings(20_000);
     expect(list()).toEqual(["s:a", "s:z"]);
   });
 
-  it("leaves a list to a scan behind 60,000 of them", { timeout: 60_000 }, () => {
+  it("gives up among 60,000 strings, so that the scan thread takes over", { timeout: 60_000 }, () => {
     storeStrings(60_000);
     expect(list()).toBeUndefined();
   });
@@ -111,7 +111,7 @@ describe("with Redis strings", () => {
   });
 });
 
-it("stops a scan that finds only expired counters", () => {
+it("a scan that meets only expired counters still stops at its time limit", () => {
   apply(2_000, []);
   state.flush();
   const sum = (reason: string | undefined) => {
@@ -123,7 +123,7 @@ it("stops a scan that finds only expired counters", () => {
   expect(sum("late")).toEqual({ kind: "tooMuch", detail: "late" });
 });
 
-it("leaves a page of holds to a scan after a mass release, but not their total", () => {
+it("after 1,100 holds expire, a page of holds needs the scan thread until the next flush, but their total does not", () => {
   const hold = (id: string, at: number): Change => ({ ...add("h"), once: id, expiry: { at, holds: true } });
   apply(1_000, [...KEYS.slice(0, 1_100).map((id) => hold(id, 1_500)), hold("z", 9_000)]);
   state.flush();

@@ -57,7 +57,7 @@ function sealed(content: Buffer): Buffer {
 }
 
 describe("a backup", { timeout: 180_000 }, () => {
-  it("says what it holds, is as long as was announced, and verifies", async () => {
+  it("passes verification, returns its manifest, and has the announced length", async () => {
     const found = await readBackup(backup.file);
     expect(found).toEqual({ ...backup.manifest, createdBy: "1.2.3", counters: 2, revision: 40 });
     expect(found.meta.index).toBe(40);
@@ -71,7 +71,7 @@ describe("a backup", { timeout: 180_000 }, () => {
     expect(readdirSync(directory.path).filter((name) => name.includes("verify"))).toEqual([]);
   });
 
-  it("is refused wherever it is cut, and said to be cut short", async () => {
+  it("is rejected as truncated wherever it is cut off", async () => {
     const length = bytes.readUInt32LE(12);
     const cuts = [
       0,
@@ -91,7 +91,7 @@ describe("a backup", { timeout: 180_000 }, () => {
     }
   });
 
-  it("is refused as damaged with any bit flipped, wherever that is", async () => {
+  it("is rejected if a bit is flipped in its header, body or trailer, or if a byte is appended", async () => {
     const length = bytes.readUInt32LE(12);
     const places = [8, 12, 20, length - 2, length, length + 5_000, bytes.length - 41, bytes.length - 40];
     for (const at of [...places, bytes.length - 1]) {
@@ -104,7 +104,7 @@ describe("a backup", { timeout: 180_000 }, () => {
     expect((await refusal(Buffer.concat([bytes, Buffer.from("x")]))).message).toBeMessage("backup too long");
   });
 
-  it("is refused if its rows do not add up to its digest, though every checksum is right", async () => {
+  it("is rejected if its manifest has a wrong digest, position or member list, despite valid checksums", async () => {
     const { digest, meta } = backup.manifest;
     const wrong = withHeader((json) => json.replace(`"digest":${digest}`, `"digest":${digest + 1}`));
     expect((await refusal(wrong)).message).toBeMessage("backup digest wrong");
@@ -117,7 +117,7 @@ describe("a backup", { timeout: 180_000 }, () => {
     expect((await refusal(withHeader(() => "{}"))).code).toBe("damaged");
   });
 
-  it("is told from a file that is none, and from one of a newer version", async () => {
+  it("in a newer format and a file that is no backup are rejected with different errors", async () => {
     const foreign = await refusal(Buffer.from("\u007fELF something else entirely"));
     expect(foreign.code).toBe("foreign");
     expect(foreign.message).toBeMessage("not a backup");
@@ -134,7 +134,7 @@ describe("a backup", { timeout: 180_000 }, () => {
     expect((await refusal(content)).message).toBeMessage("backup state newer", "1.2.3");
   });
 
-  it("is read from a file that gzip has made, and refused where that is broken", async () => {
+  it("is read from a gzip file, and rejected if that file is truncated or damaged", async () => {
     const packed = gzipSync(bytes);
     const path = join(directory.path, "packed.gz");
     writeFileSync(path, packed);
@@ -154,17 +154,20 @@ describe("a backup", { timeout: 180_000 }, () => {
     ["fd377a585a00", "unxz"],
     ["425a6839", "bunzip2"],
     ["504b0304", "unzip"],
-  ])("names the program that unpacks what begins with %s", async (start, command) => {
-    expect((await refusal(Buffer.concat([Buffer.from(start, "hex"), bytes]))).message).toBeMessage(
-      start === "504b0304" ? "backup in archive" : "backup compressed",
-      command,
-    );
-  });
+  ])(
+    "compressed in an unsupported format (magic bytes %s) is rejected with the command that unpacks it",
+    async (start, command) => {
+      expect((await refusal(Buffer.concat([Buffer.from(start, "hex"), bytes]))).message).toBeMessage(
+        start === "504b0304" ? "backup in archive" : "backup compressed",
+        command,
+      );
+    },
+  );
 
   it.each([
     ["its line ends", "became those of Windows", (text: string) => text.replaceAll("\n", "\r\n")],
     ["its line ends", "became those of Unix", (text: string) => text.replaceAll("\r\n", "\n")],
-  ])("says that %s %s on the way", async (what, _, change) => {
+  ])("is rejected with an explanation if %s %s in transfer", async (what, _, change) => {
     // So that there is a line end of each kind inside.
     const own = Buffer.from(bytes);
     own.write("\r\n", bytes.readUInt32LE(12) + 5_000);
@@ -174,7 +177,7 @@ describe("a backup", { timeout: 180_000 }, () => {
     );
   });
 
-  it("says that it was irreversibly converted to text", async () => {
+  it("that was re-encoded as text is rejected with an explanation", async () => {
     const lossy = bytes.toString("utf8");
     expect((await refusal(Buffer.from(lossy))).message).toBeMessage("backup characters converted");
     for (const saved of [Buffer.from(`\ufeff${lossy}`), Buffer.from(`\ufeff${lossy}`, "utf16le")]) {
@@ -182,7 +185,7 @@ describe("a backup", { timeout: 180_000 }, () => {
     }
   });
 
-  it("keeps fields of its manifest that this version does not know from standing in the way", async () => {
+  it("with unknown manifest fields is still readable", async () => {
     const path = join(directory.path, "later");
     writeFileSync(
       path,
@@ -191,13 +194,13 @@ describe("a backup", { timeout: 180_000 }, () => {
     expect((await readBackup(path)).digest).toBe(backup.manifest.digest);
   });
 
-  it("says when it cannot be read", async () => {
+  it("file that does not exist is reported as unreadable", async () => {
     const error = await readBackup(join(directory.path, "nothing")).catch((caught: unknown) => caught);
     expect(error).toMatchObject({ code: "unreadable" });
     expect(String(error)).toBeMessage("backup unreadable");
   });
 
-  it("ends with an error before its trailer if the snapshot was damaged meanwhile", async () => {
+  it("of a damaged snapshot fails before the trailer is written, so the output is rejected as truncated", async () => {
     const folder = join(directory.path, "damaged");
     mkdirSync(folder);
     const file = join(folder, "snapshot.db");

@@ -8,12 +8,12 @@ import { createRealLog, readContents, startAppending, temporaryDirectory, turns 
 /** Kills in each of two directories; more with RAFTALLY_TEST_KILLS. */
 const KILLS = Number(process.env["RAFTALLY_TEST_KILLS"] ?? 10);
 
-describe("a process killed while it appends", () => {
+describe("a process killed while it appends to the log", () => {
   it.concurrent.for([
     { seed: 1, atATime: 1 },
     { seed: 2, atATime: 16 },
   ])(
-    "leaves everything that it acknowledged, $atATime at a time",
+    "loses no acknowledged entry, with $atATime concurrent writes",
     { timeout: 60_000 + KILLS * 10_000 },
     async ({ seed, atATime }) => {
       const prng = new Prng(seed);

@@ -195,7 +195,7 @@ it.for([
   ["the events of increments", eventHistory, 6],
   ["strings and hashes", smallHistory, 6],
 ] as const)(
-  "agrees with 0.4.0 on %s, through evictions, flushes and crashes",
+  "the state machine matches release 0.4.0 on %s, through evictions, flushes and crashes",
   async ([, makeHistory, seeds], context) => {
     requires(context, "history");
     const checkout = checkOutRelease(FOURTH_RELEASE.commit);
@@ -216,7 +216,7 @@ it.for([
     (seed: number, entries: number, _legacyEntries: number) => planHistory(seed, entries),
   ],
 ] as const)(
-  "agrees with 0.5.0 on %s, through evictions, flushes and crashes",
+  "the state machine matches release 0.5.0 on %s, through evictions, flushes and crashes",
   async ([, makeHistory], context) => {
     requires(context, "history");
     const release = await loadProgram(checkOutRelease(FIFTH_RELEASE.commit));
@@ -241,7 +241,7 @@ const FORMAT_6_HISTORIES: Histories = [
 ];
 
 it.for(FORMAT_6_HISTORIES)(
-  "agrees with 0.6.0 on %s, through evictions, flushes and crashes",
+  "the state machine matches release 0.6.0 on %s, through evictions, flushes and crashes",
   async ([, makeHistory], context) => {
     requires(context, "history");
     const release = await loadProgram(checkOutRelease(SIXTH_RELEASE.commit));
@@ -276,25 +276,34 @@ function withDefaultTenants(history: readonly Payload[], seed: number): Payload[
   }));
 }
 
-describe.each(releasesSince(SEVENTH_RELEASE))("$version with budgets", ({ commit, clusterVersion }) => {
-  it.for<Histories[number]>([
-    ...FORMAT_6_HISTORIES,
-    ["changes during a backlog of expired holds", expiredHoldsHistory],
-    ["voids that rebill", (seed) => rebillHistory(seed, 60)],
-    ["retries in other tenants", (seed) => withDefaultTenants(withRetries(eventHistory(seed, 40, 6)), seed)],
-    ["strings and hashes", smallHistory],
-  ])("agrees on %s, through evictions, flushes and crashes", async ([, makeHistory], context) => {
-    requires(context, "history");
-    const release = await loadProgram(checkOutRelease(commit));
-    const format = payloadFormat(clusterVersion);
-    for (let seed = 1; seed <= 4 + cases(8); seed++) {
-      const upgradeAt = 10 * (seed % 3);
-      const history = withBudgets(makeHistory(seed, upgradeAt), seed, upgradeAt);
-      expectAgreement(
-        release,
-        seed,
-        history.map((payload, at) => (at < upgradeAt ? payload : { ...payload, format })),
-      );
-    }
-  });
-});
+describe.each(releasesSince(SEVENTH_RELEASE))(
+  "the state machine compared with release $version, with budgets",
+  ({ commit, clusterVersion }) => {
+    it.for<Histories[number]>([
+      ...FORMAT_6_HISTORIES,
+      ["changes during a backlog of expired holds", expiredHoldsHistory],
+      ["voids that rebill", (seed) => rebillHistory(seed, 60)],
+      [
+        "retries in other tenants",
+        (seed) => withDefaultTenants(withRetries(eventHistory(seed, 40, 6)), seed),
+      ],
+      ["strings and hashes", smallHistory],
+    ])(
+      "gives the same results and rows for %s, through evictions, flushes and crashes",
+      async ([, makeHistory], context) => {
+        requires(context, "history");
+        const release = await loadProgram(checkOutRelease(commit));
+        const format = payloadFormat(clusterVersion);
+        for (let seed = 1; seed <= 4 + cases(8); seed++) {
+          const upgradeAt = 10 * (seed % 3);
+          const history = withBudgets(makeHistory(seed, upgradeAt), seed, upgradeAt);
+          expectAgreement(
+            release,
+            seed,
+            history.map((payload, at) => (at < upgradeAt ? payload : { ...payload, format })),
+          );
+        }
+      },
+    );
+  },
+);

@@ -9,7 +9,7 @@ import { differentialTests } from "./differential/suite.ts";
 describe("the state machine, through evictions, flushes and crashes", () => {
   const { tiny, small, production } = differentialTests(0, 14);
 
-  it("agrees with the release under tiny limits", tiny);
-  it("agrees with the release under small limits", small);
-  it("agrees with the release under the production limits", production);
+  it("gives the same results and rows as earlier releases under tiny limits", tiny);
+  it("gives the same results and rows as earlier releases under small limits", small);
+  it("gives the same results and rows as earlier releases under the production limits", production);
 });

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { diskBytes } from "../../src/store/disk.ts";
 
-it("counts blocks in fragments where the transfer size is larger, as on Docker Desktop's mounts", () => {
+it("computes disk space from the fragment size if the block size is larger, as on Docker Desktop's mounts", () => {
   expect(diskBytes({ bavail: 10, blocks: 100, bsize: 2 ** 20, frsize: 4_096 })).toEqual({
     freeBytes: 40_960,
     totalBytes: 409_600,

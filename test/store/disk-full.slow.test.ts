@@ -32,7 +32,7 @@ afterEach(() => {
 });
 
 describe("a full disk", { timeout: 180_000 }, () => {
-  it("latches the log, loses nothing acknowledged, and after room was made the log goes on (needs root)", async (ctx) => {
+  it("fails all further log writes, loses no acknowledged entry, and the log reopens once space is freed (needs root)", async (ctx) => {
     const missing = mount("-t", "tmpfs", "-o", "size=128k", "tmpfs", directory.path);
     if (missing !== undefined) ctx.skip(missing);
     mounted = true;
@@ -70,7 +70,7 @@ describe("a full disk", { timeout: 180_000 }, () => {
     expect((await readContents(directory.path)).entries.length).toBe(acknowledged.entries.length + 1);
   });
 
-  it("stops a whole store, and after room was made every count is there (needs root)", async (ctx) => {
+  it("fails the whole store, which recovers every acknowledged increment once space is freed (needs root)", async (ctx) => {
     const missing = mount("-t", "tmpfs", "-o", "size=1m", "tmpfs", directory.path);
     if (missing !== undefined) ctx.skip(missing);
     mounted = true;

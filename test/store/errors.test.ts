@@ -23,8 +23,8 @@ async function messageOf(promise: Promise<unknown>): Promise<string> {
   );
 }
 
-describe("whatever says that a node's memory is lost", () => {
-  it("names the commands that put another in its place", async () => {
+describe("the advice for a node that has lost data", () => {
+  it("names the commands that replace the node in every corruption error", async () => {
     const file = "log/00000000000000000001.wal";
     const found = "append 7 is damaged";
     for (const advice of [undefined, SNAPSHOT_ADVICE, STATE_ADVICE]) {
@@ -36,7 +36,7 @@ describe("whatever says that a node's memory is lost", () => {
     expect(new CorruptionError({ file, found }).message).toBeMessage("default corruption advice");
   });
 
-  it("is no different where identity.json is damaged or gone", async () => {
+  it("names the same commands if identity.json is damaged or missing", async () => {
     writeFileSync(join(directory.path, "identity.json"), "{");
     expect(await messageOf(loadIdentity(directory.path))).toMatch(COMMANDS);
     const lost = join(directory.path, "lost");
@@ -44,7 +44,7 @@ describe("whatever says that a node's memory is lost", () => {
     expect(await messageOf(initJoining(lost, nodeId("n1")))).toMatch(COMMANDS);
   });
 
-  it("says so in a clause that other sentences can end with", () => {
+  it("has no leading capital or final period, so that other messages can embed it", () => {
     expect(LOST_ADVICE).toMatch(COMMANDS);
     expect(LOST_ADVICE).not.toMatch(/\.$|^[A-Z]/);
   });

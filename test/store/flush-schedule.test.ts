@@ -94,7 +94,7 @@ async function advance(ms: number): Promise<void> {
   await vi.advanceTimersByTimeAsync(ms);
 }
 
-describe("a flush that nobody waits for", () => {
+describe("a background flush", () => {
   it("begins 500 ms after the first apply if few rows have changed, and not again while nothing is applied", async () => {
     await advance(100);
     fake.apply(2_000);
@@ -158,13 +158,13 @@ describe("a flush that nobody waits for", () => {
     expect(fake.beganMs).toEqual([0, 0]);
   });
 
-  it("is sent in step with the applies, even if the event loop gets no turn", () => {
+  it("is sent to the flush thread in pieces during applies, even if the event loop is busy", () => {
     fake.apply(1, 0.1);
     fake.apply(1, 20);
     expect(fake.pieces).toBe(21);
   });
 
-  it("is reported if it cannot begin", async () => {
+  it("reports a failure if starting it throws", async () => {
     const error = new Error("no flush");
     fake.beginFlush = (): void => {
       throw error;
@@ -175,7 +175,7 @@ describe("a flush that nobody waits for", () => {
   });
 });
 
-describe("a flush that somebody waits for", () => {
+describe("a flush requested by a scan or snapshot", () => {
   it("is not needed if everything is flushed", async () => {
     await Promise.all([fake.schedule.flush(), fake.schedule.flushForScan()]);
     expect(fake.beganMs).toEqual([]);
@@ -249,7 +249,7 @@ describe("a stopped schedule", () => {
     expect(fake.beganMs).toEqual([]);
   });
 
-  it("begins no flush after the running one, even for a waiter", async () => {
+  it("begins no further flush after the running flush, even if a caller is waiting", async () => {
     for (let count = 0; count < 2; count++) {
       fake.apply();
       void fake.schedule.flush();
@@ -261,7 +261,7 @@ describe("a stopped schedule", () => {
 });
 
 it.each(["replay time", "memory"])(
-  "reports a lag in %s before applies block, until the flush ends",
+  "sets the overload flag when %s nears the limit that blocks applies, and clears it after the flush",
   async (cause) => {
     fake.apply(1, 1_000);
     await vi.advanceTimersByTimeAsync(1);

@@ -34,7 +34,7 @@ describe("the flush thread", { timeout: 60_000 }, () => {
     removeDirectory(directory);
   });
 
-  it("lets an apply that needs memory continue before the checkpoint", () => {
+  it("unblocks an apply that waits for memory once the rows are written, before the WAL checkpoint", () => {
     const log = new LogMaker(1);
     state.apply([log.adds("k", 0, 1_000), log.adds("k", 0, 1)], false);
     expect([state.flushed, thread.isBusy]).toEqual([1, true]);
@@ -75,7 +75,7 @@ describe("the flush thread", { timeout: 60_000 }, () => {
     expect(sync).toHaveBeenCalledTimes(3);
   });
 
-  it.each(["", "-wal"])("is awaited for as long as it writes to state.db%s", (suffix) => {
+  it.each(["", "-wal"])("does not time out while it keeps modifying state.db%s", (suffix) => {
     state.apply([new LogMaker(1).adds("k", 0, 1)], false);
     const wait = vi.spyOn(Atomics, "wait");
     for (let poll = 0; poll < 500; poll++)
@@ -88,7 +88,7 @@ describe("the flush thread", { timeout: 60_000 }, () => {
   });
 });
 
-it("joins the pieces of a flush, which have only the used bytes of a shared buffer", () => {
+it("a flush split into pieces is rejoined unchanged, and no piece copies a whole shared buffer", () => {
   const shared = Uint8Array.from({ length: 1_000_000 }, (_, at) => at);
   const keys = Array.from({ length: PIECE_VALUES + 9 }, (_, at) => `k${at}`);
   const values = keys.map((_, at) => (at % 8 === 0 ? shared.subarray(at, at + (at % 3)) : at));

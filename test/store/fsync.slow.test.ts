@@ -11,7 +11,7 @@ import {
 
 const missing = straceMissing();
 
-describe("syncs to the disk, counted by the system", { timeout: 180_000 }, () => {
+describe("log syncs, traced with strace", { timeout: 180_000 }, () => {
   it("the log is written through (O_DSYNC), and each write has completed before its acknowledgement (needs strace)", async (ctx) => {
     if (missing !== undefined) ctx.skip(missing);
     const directory = temporaryDirectory();
@@ -42,7 +42,7 @@ describe("syncs to the disk, counted by the system", { timeout: 180_000 }, () =>
     }
   });
 
-  it("many writes at once share one that is synced (needs strace)", async (ctx) => {
+  it("400 writes from 100 concurrent writers are batched into fewer than 40 synced writes (needs strace)", async (ctx) => {
     if (missing !== undefined) ctx.skip(missing);
     const directory = temporaryDirectory();
     try {

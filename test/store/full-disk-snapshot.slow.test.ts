@@ -67,7 +67,7 @@ async function hits({ service }: RunningNode): Promise<bigint | undefined> {
 }
 
 describe("a snapshot that does not fit on the disk (T48)", { timeout: 180_000 }, () => {
-  it("cuts nothing off the log while the node goes on, and is taken once there is room (needs root)", async (ctx) => {
+  it("leaves the log uncompacted while writes continue, and is taken once space is freed (needs root)", async (ctx) => {
     const missing = mount("-t", "tmpfs", "-o", "size=40m", "tmpfs", directory.path);
     if (missing !== undefined) ctx.skip(missing);
     mounted = true;

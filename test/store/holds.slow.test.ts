@@ -44,7 +44,7 @@ function randomChange(random: Prng): Change {
   return hold(id, BigInt(random.between(-5, 5)), random.between(1, 200));
 }
 
-it("finds the same holds whenever the rows are flushed", () => {
+it("reading a counter's holds gives the same result however flushes interleave with changes", () => {
   const random = new Prng(1);
   const disk = new MemoryDisk();
   const table = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });
@@ -92,7 +92,7 @@ describe("the holds in state.db", () => {
     return answer.page;
   }
 
-  it("are the same in both threads", async () => {
+  it("read the same from the apply thread before a flush as from the scan thread after it", async () => {
     const random = new Prng(2);
     expect(await read("scanHolds")).toEqual({ row: undefined, held: 0n, count: 0, holds: [], more: false });
     for (let round = 0; round < 60; round++) {
@@ -105,14 +105,14 @@ describe("the holds in state.db", () => {
     }
   });
 
-  it("are left to the scan thread if there are many, flushed or not", async () => {
+  it("are read only by the scan thread if a counter has more than 1,000, flushed or not", async () => {
     await state.apply([log.commands(holds(1_001))], false);
     expect(await read("holds")).toBeUndefined();
     expect(await read("scanHolds")).toMatchObject({ held: -1_001n, count: 1_001, more: true });
     expect(await read("holds")).toBeUndefined();
   });
 
-  it("include expired holds for as long as the value does", async () => {
+  it("include expired holds until their amounts are removed from the counter's value", async () => {
     await state.apply([log.commands(holds(1_002, 50)), log.commands([], 50)], false);
     const expired = { by: -1n, isExpired: true };
     const page = { row: { value: -2n }, held: -2n, count: 2, holds: [expired, expired] };

@@ -58,7 +58,7 @@ async function refusal(promise: Promise<unknown>): Promise<IdentityError> {
 }
 
 describe("the identity of a data directory", () => {
-  it("is drawn once and read back", async () => {
+  it("gets a random incarnation at initialization, and is loaded back unchanged", async () => {
     expect(await loadIdentity(data)).toBeUndefined();
     const identity = await initIdentity(options());
     expect(identity.incarnation).toMatch(/^[0-9a-f]{32}$/);
@@ -74,7 +74,7 @@ describe("the identity of a data directory", () => {
     expect(other.incarnation).not.toBe(identity.incarnation);
   });
 
-  it("gets a log once all members have met, and never a second one", async () => {
+  it("creates the log once all members' incarnations are known, and refuses to overwrite a used log", async () => {
     const drawn = await initIdentity(options());
     const file = new IdentityFile(data, drawn);
     expect(() => initialBase(drawn)).toThrow(expect.toBeMessage("base without incarnations"));
@@ -98,7 +98,7 @@ describe("the identity of a data directory", () => {
     await expect(again.form()).rejects.toThrow(expect.toBeMessage("log without formed identity"));
   });
 
-  it("is refused for another cluster or another node, in a sentence that names both", async () => {
+  it("is rejected for another cluster ID or node ID, with an error that names both IDs", async () => {
     await initIdentity(options());
     const cluster = await refusal(loadIdentity(data, { clusterId: "c2" }));
     expect(cluster.code).toBe("otherCluster");
@@ -132,7 +132,7 @@ describe("the identity of a data directory", () => {
     expect((await refusal(loadIdentity(data))).code).toBe("unreadable");
   });
 
-  it("is read back as somebody has saved it, and says which field is wrong", async () => {
+  it("loads after an editor saves it with a BOM or as UTF-16, and an invalid field is named in the error", async () => {
     const made = await initIdentity(options());
     const path = join(data, "identity.json");
     const text = readFileSync(path, "utf8");
@@ -145,7 +145,7 @@ describe("the identity of a data directory", () => {
     expect((await refusal(loadIdentity(data))).message).toBeMessage("identity field invalid", "formed");
   });
 
-  it("is never drawn over what another node left", async () => {
+  it("is not initialized in a directory that has an identity, a log or other files", async () => {
     const file = new IdentityFile(data, await initIdentity(options()));
     expect((await refusal(initIdentity(options()))).code).toBe("alreadyInitialised");
     rmSync(join(data, "identity.json"));
@@ -158,21 +158,21 @@ describe("the identity of a data directory", () => {
     expect((await refusal(initIdentity(options()))).message).toBeMessage("identity lost");
   });
 
-  it("may begin at the top of a volume, where the system keeps files of its own", async () => {
+  it("can be initialized in a volume root that holds only system files such as lost+found", async () => {
     for (const name of ["lost+found", ".snapshot"]) mkdirSync(join(data, name), { recursive: true });
     writeFileSync(join(data, ".nfs0000000000a1b2c3"), "removed while it was open");
     expect(await holdsNothing(data)).toBe(true);
     expect((await initIdentity(options())).id).toBe("n1");
   });
 
-  it("names a directory that cannot be written", async () => {
+  it("fails to initialize with an identity error if the directory cannot be created", async () => {
     const file = join(directory.path, "file");
     writeFileSync(file, "");
     const error = await refusal(initIdentity(options({ directory: join(file, "data") })));
     expect(["unwritable", "unreadable"]).toContain(error.code);
   });
 
-  it("makes the name of the directory itself durable before its own file, unless that is not its to do", async () => {
+  it("is written after syncing the parent directory, where EACCES and EINVAL are tolerated but EIO is not", async () => {
     const disk = new MemoryDisk();
     await initIdentity(options({ directory: "/above/data" }), disk);
     const named = disk.trace.indexOf("rename /above/data/identity.json.tmp /above/data/identity.json");
@@ -190,7 +190,7 @@ describe("the identity of a data directory", () => {
     expect((await refusal(fails("EIO"))).code).toBe("unwritable");
   });
 
-  it("refuses a member list that is not one", async () => {
+  it("is not created with a duplicate member, an invalid cluster ID, or a member list without this node", async () => {
     await expect(initIdentity(options({ id: nodeId("n9") }))).rejects.toThrow(RangeError);
     await expect(initIdentity(options({ members: [...MEMBERS, MEMBERS[0]] }))).rejects.toThrow(RangeError);
     await expect(initIdentity(options({ clusterId: "a b" }))).rejects.toThrow(RangeError);
@@ -199,7 +199,7 @@ describe("the identity of a data directory", () => {
 });
 
 describe("the incarnations of other members", () => {
-  it("are learnt once, durably, and never changed", async () => {
+  it("are pinned durably, and a different incarnation for the same node is rejected", async () => {
     const file = new IdentityFile(data, await initIdentity(options()));
     await Promise.all([
       file.pinMember(nodeId("n2"), OTHER),
@@ -221,7 +221,7 @@ describe("the incarnations of other members", () => {
     expect(await loadIdentity(data)).toEqual(loaded);
   });
 
-  it("are not taken for learnt when the disk fails", async () => {
+  it("are not pinned if the sync to disk fails", async () => {
     const disk = new MemoryDisk();
     const file = new IdentityFile("/data", await initIdentity(options({ directory: "/data" }), disk), disk);
     disk.before = (operation) => {
@@ -233,7 +233,7 @@ describe("the incarnations of other members", () => {
     expect((await loadIdentity("/data", {}, disk))?.members[1]?.incarnation).toBeUndefined();
   });
 
-  it("and the identity itself are whole after a power failure at any operation", async () => {
+  it("survive a power loss at any disk operation of the bootstrap, which can then be resumed", async () => {
     const seen = { none: 0, drawn: 0, formed: 0 };
     for (let seed = 0; seed < 400; seed++) {
       const prng = new Prng(seed);

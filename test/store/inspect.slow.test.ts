@@ -1,4 +1,4 @@
-/** What is said of a data directory that is damaged: whatever is called sound must start and give back every count. */
+/** A damaged data directory that passes the inspection must start without data loss. */
 
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -92,7 +92,7 @@ async function started(path: string): Promise<string> {
   }
 }
 
-it("is called sound only if a start gives back all that was counted, whichever file is damaged", async () => {
+it("an inspection passes a directory with a damaged file only if a node can start on it without data loss", async () => {
   const sound: string[] = [];
   const names = filesOf(whole);
   expect(names.filter((name) => name.startsWith("log/")).length).toBeGreaterThan(1);

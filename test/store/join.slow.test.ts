@@ -81,7 +81,7 @@ function taken(previous: { index: number; chain: number }, incarnation: string):
 }
 
 describe("a node that joins", { timeout: 180_000 }, () => {
-  it("draws its incarnation once, and goes on asking under it after a restart", async () => {
+  it("generates its incarnation once, and keeps it after a restart", async () => {
     const first = await joining();
     expect(first.identity).toEqual({
       format: 1,
@@ -98,7 +98,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     expect(readdirSync(data).sort()).toEqual(["identity.json", "lock"]);
   });
 
-  it("becomes a member whose log begins with no configuration, and stays one", async () => {
+  it("becomes a member with an empty log and no configuration, and is still a member after a restart", async () => {
     const found = await joining();
     const { incarnation } = found.identity;
     const opened = await found.joined("c1", membersWith(incarnation));
@@ -154,7 +154,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     await last.close();
   });
 
-  it("takes no snapshot and receives none that nobody could go on from", async () => {
+  it("can neither take nor receive a snapshot that has no configuration", async () => {
     const found = await joining();
     const opened = await found.joined("c1", membersWith(found.identity.incarnation));
     const store = await opened.openStore({ onFailure: () => undefined });
@@ -171,7 +171,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     expect(readdirSync(join(data, "snapshots"))).toEqual([]);
   });
 
-  it("receives its state as a snapshot, at whatever step it stops", async () => {
+  it("installs a received snapshot at the next start if it stops before recording the install", async () => {
     const path = join(directory.path, "n1");
     const leader = await openStore({ directory: path, identity: await form(path, "n1") });
     const found = await joining();
@@ -197,7 +197,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     await again.close();
   });
 
-  it("is told from every other kind of directory, in a sentence that says what to do", async () => {
+  it("gets a specific error for a directory of another node or cluster, or a mix-up of join and bootstrap", async () => {
     (await joining()).close();
     const start = {
       directory: data,
@@ -225,7 +225,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     if (found.kind === "member") found.data.close();
   });
 
-  it("cannot be taken in by a cluster that does not name it", async () => {
+  it("throws and creates no log if the member list lacks its ID or incarnation", async () => {
     const found = await joining();
     await expect(found.joined("c1", OTHERS)).rejects.toThrow(expect.toBeMessage("joined without self"));
     await expect(found.joined("c1", membersWith("e".repeat(32)))).rejects.toThrow(
@@ -245,7 +245,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     expect(JSON.parse(readFileSync(path, "utf8"))).toMatchObject({ zone: "west", joined: true });
   });
 
-  it("is the same node after a power failure at any operation, or none yet", async () => {
+  it("keeps its incarnation after a power loss at any disk operation, and can finish joining", async () => {
     const seen = { none: 0, joining: 0, member: 0 };
     for (let seed = 0; seed < 300; seed++) {
       const prng = new Prng(seed);
@@ -285,8 +285,8 @@ describe("a node that joins", { timeout: 180_000 }, () => {
   });
 });
 
-describe("a formed node's list of members", () => {
-  it("may differ from the one it was made with, but has to have its own row", async () => {
+describe("the member list given at startup", () => {
+  it("may differ from the initial list once the cluster has formed, but must include this node", async () => {
     const path = join(directory.path, "n1");
     await form(path, "n1");
     const start = { directory: path, clusterId: "c1", id: nodeId("n1") };
@@ -302,7 +302,7 @@ describe("a formed node's list of members", () => {
     expect(without.message).toBeMessage("not in list of members");
   });
 
-  it("has to be the same as ever until the cluster has formed", async () => {
+  it("must equal the initial list until the cluster has formed", async () => {
     const path = join(directory.path, "n1");
     const start = { directory: path, clusterId: "c1", id: nodeId("n1") };
     (await openDirectory({ ...start, members: MEMBERS })).close();

@@ -28,7 +28,7 @@ async function holder(path: string) {
 }
 
 describe("the lock of a data directory", { timeout: 180_000 }, () => {
-  it("keeps a second process out with a sentence, and falls with its holder, however that dies", async () => {
+  it("rejects a second process, and is released when its holder is killed", async () => {
     const path = join(directory.path, "data");
     const child = await holder(path);
     try {
@@ -45,14 +45,14 @@ describe("the lock of a data directory", { timeout: 180_000 }, () => {
     lock.release();
   });
 
-  it("keeps this process out as well, until it is released", () => {
+  it("cannot be taken twice by the same process until it is released", () => {
     const lock = lockDirectory(directory.path);
     expect(() => lockDirectory(directory.path)).toThrow(expect.objectContaining({ code: "inUse" }));
     lock.release();
     lockDirectory(directory.path).release();
   });
 
-  it("says when the directory cannot be written", () => {
+  it("fails with the code unwritable if the directory cannot be created", () => {
     const file = join(directory.path, "file");
     writeFileSync(file, "");
     expect(() => lockDirectory(join(file, "data"))).toThrow(expect.objectContaining({ code: "unwritable" }));

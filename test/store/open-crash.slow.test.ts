@@ -9,7 +9,7 @@ const KILLS = Math.ceil(Number(process.env["RAFTALLY_TEST_KILLS"] ?? 8) / 2);
 const CHILD = fileURLToPath(new URL("count-forever.ts", import.meta.url));
 
 describe("a store whose process is killed", () => {
-  it("counts everything that was acknowledged, whatever it was doing", {
+  it("recovers every acknowledged increment exactly once, wherever the kill lands", {
     timeout: 60_000 + KILLS * 10_000,
   }, async () => {
     const prng = new Prng(11);

@@ -23,7 +23,7 @@ function limitRoom(times: number): void {
 }
 
 it.each([0, 2])(
-  "hands Raft the entries that a start has no room to replay, after %i segments",
+  "if the disk fills after %i segments of the startup replay, the store opens and leaves the rest to Raft",
   {
     timeout: 60_000,
   },

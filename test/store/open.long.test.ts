@@ -112,7 +112,7 @@ describe("a store", { timeout: 180_000 }, () => {
     expect(await hits(second)).toBe(25n);
   });
 
-  it("compacts the log only up to a snapshot, and restores an older state from it", async () => {
+  it("deletes log segments behind a snapshot, and restores a missing state.db from that snapshot", async () => {
     const store = await open();
     const base = store.recovered.base;
     const last = await grow(store, base, 60);
@@ -135,7 +135,7 @@ describe("a store", { timeout: 180_000 }, () => {
     expect(await hits(again)).toBe(65n);
   });
 
-  it("leaves applied entries beyond its memory on disk, but none that the state lacks", async () => {
+  it("leaves applied entries beyond the memory limit on disk at startup, but loads all unapplied entries", async () => {
     const store = await open();
     const applied = await grow(store, store.recovered.base, 60);
     await store.close();
@@ -153,7 +153,7 @@ describe("a store", { timeout: 180_000 }, () => {
     expect(third.recovered.entries).toEqual(increments(applied, 60));
   });
 
-  it("replays a log beyond its memory while it opens, up to the commit index", async () => {
+  it("replays a log larger than the memory limit at startup, up to the commit index", async () => {
     const store = await open();
     const committed = await grow(store, store.recovered.base, 200);
     await store.write({ seq: 1, append: increments(committed, 60) });
@@ -166,7 +166,7 @@ describe("a store", { timeout: 180_000 }, () => {
     expect(await hits(again)).toBe(200n);
   });
 
-  it("gives up a snapshot whose file was damaged, and takes another", async () => {
+  it("discards a snapshot whose file is damaged, and can take a new snapshot at the same index", async () => {
     const store = await open();
     await grow(store, store.recovered.base, 20);
     const { meta } = await store.takeSnapshot();
@@ -191,7 +191,7 @@ describe("a store", { timeout: 180_000 }, () => {
     );
   });
 
-  it("takes a lost snapshot again while the state is at hand, and refuses once that is older than the log", async () => {
+  it("retakes a lost snapshot from state.db, and refuses to open a compacted log if state.db is lost too", async () => {
     const store = await open();
     const base = store.recovered.base;
     const last = await grow(store, base, 20);
@@ -229,7 +229,7 @@ describe("a store", { timeout: 180_000 }, () => {
     expect(await hits(await open())).toBe(12n);
   });
 
-  it("lets one process in at a time, and the next after it was closed or refused", async () => {
+  it("rejects a second open while in use, and releases the lock after a close or a failed open", async () => {
     const store = await open();
     const error = await refusal(open());
     expect(error).toBeInstanceOf(IdentityError);
@@ -243,7 +243,7 @@ describe("a store", { timeout: 180_000 }, () => {
     await open();
   });
 
-  it("fails as a whole, once and for good, when a part fails", async () => {
+  it("rejects all further calls after a failed log write, and reports the failure once", async () => {
     const failures: Error[] = [];
     let broken = false;
     const disk = {
@@ -335,7 +335,7 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     expect(await store.checkLog()).toBeUndefined();
   });
 
-  it("reads back to an older state.db, but no further than twice as far", async () => {
+  it("reads older segments at startup if state.db is behind, but not the whole log", async () => {
     await fill();
     copyFileSync(join(directory.path, "older.db"), join(data, "state.db"));
     const { store, read } = await openCounting();
@@ -357,7 +357,7 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     expect(await hits(store)).toBe(400n);
   });
 
-  it("reports a damaged older segment later, and refuses it only if the state lacks its entries", async () => {
+  it("opens despite a damaged old segment and reports it, but refuses to open if it must replay that segment", async () => {
     await fill();
     damageSecondSegment();
     const findings = judgeDirectory({ report: await inspectDirectory(data), syncs: undefined });
@@ -394,7 +394,7 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     expect(await (await openCounting()).store.checkLog()).toBeDefined();
   });
 
-  it("refuses a state.db of another history among the unloaded entries", async () => {
+  it("refuses to open with a state.db from a different log, even if its index is in an unread segment", async () => {
     await fill();
     const path = join(directory.path, "n2");
     const other = await open(path, await form(path, "n2"));
@@ -404,7 +404,7 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     expect(await refusal(openCounting())).toMatchObject({ name: "CorruptionError", file: "state.db" });
   });
 
-  it("is inspected and recovered with every entry", async () => {
+  it("includes the entries of old segments in an inspection and in a disaster recovery", async () => {
     await fill();
     copyFileSync(join(directory.path, "older.db"), join(data, "state.db"));
     expect(await inspectDirectory(data)).toMatchObject({ log: { entries: 380 }, failing: [] });
@@ -420,7 +420,9 @@ describe("a snapshot from another node", { timeout: 180_000 }, () => {
     expect(await incoming.finish()).toBe(true);
   }
 
-  it("replaces log and state, at whatever step the process stops", { timeout: 180_000 }, async () => {
+  it("replaces the log and state, even if the process stops after receiving, recording or restoring it", {
+    timeout: 180_000,
+  }, async () => {
     const sent = await sender(50);
     const { meta } = sent.manifest;
     const hardState = { term: term(1), vote: undefined, commit: meta.index };
@@ -452,7 +454,7 @@ describe("a snapshot from another node", { timeout: 180_000 }, () => {
     }
   });
 
-  it("can be loaded while it is held, also after a newer one has arrived", async () => {
+  it("can be restored while it is pinned, even after a newer snapshot has arrived", async () => {
     const path = join(directory.path, "n2");
     const other = await open(path, await form(path, "n2"));
     await grow(other, other.recovered.base, 20);
@@ -470,7 +472,7 @@ describe("a snapshot from another node", { timeout: 180_000 }, () => {
     store.releaseSnapshot(meta);
   });
 
-  it("replaces a longer log of which nothing was committed, if the process stops before that is recorded", async () => {
+  it("replaces a longer, conflicting log at the next start if the process stops before recording the install", async () => {
     const sent = await sender(15);
     const { meta } = sent.manifest;
     const store = await open();
@@ -497,7 +499,7 @@ describe("a snapshot from another node", { timeout: 180_000 }, () => {
     }
   });
 
-  it("is not installed before it is here", async () => {
+  it("cannot be installed before its file has been received", async () => {
     const store = await open();
     const install = { ...store.recovered.base, index: index(50) };
     await expect(store.write({ seq: 1, append: [], install })).rejects.toThrow(
@@ -507,7 +509,7 @@ describe("a snapshot from another node", { timeout: 180_000 }, () => {
 });
 
 describe("leftovers of a crash", { timeout: 180_000 }, () => {
-  it("include what has arrived of a snapshot, which is removed once the state has got as far by itself", async () => {
+  it("include a partly received snapshot, which is deleted at startup once the state has reached its index", async () => {
     const { manifest, file } = await sender(15);
     const parts = () => readdirSync(join(data, "snapshots")).filter((name) => name.endsWith(".part"));
     let store = await open();

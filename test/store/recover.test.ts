@@ -51,15 +51,15 @@ function found(base: number, last: number, state: number, snapshots: LocalSnapsh
 
 const NOTHING = { install: undefined, restore: undefined, takeSnapshot: false };
 
-describe("the parts of a data directory, checked against each other", () => {
-  it("need no repair when they agree", () => {
+describe("the startup repair plan for log, state and snapshots", () => {
+  it("is empty if all three are consistent", () => {
     expect(planRepair(found(0, 0, 0))).toEqual(NOTHING);
     expect(planRepair(found(0, 20, 12))).toEqual(NOTHING);
     expect(planRepair(found(10, 20, 20, [snapshot(10), snapshot(15)]))).toEqual(NOTHING);
     expect(planRepair(found(10, 10, 10, [snapshot(10)]))).toEqual(NOTHING);
   });
 
-  it("have a state that fell back below the log restored from the snapshot", () => {
+  it("restores the snapshot if the state is older than the log's first entry", () => {
     expect(planRepair(found(10, 20, 4, [snapshot(12)]))).toEqual({ ...NOTHING, restore: snapshot(12) });
     expect(planRepair(found(10, 10, 0, [snapshot(10, "received")]))).toEqual({
       ...NOTHING,
@@ -67,7 +67,7 @@ describe("the parts of a data directory, checked against each other", () => {
     });
   });
 
-  it("have the installation of a snapshot finished that had arrived whole", () => {
+  it("finishes installing a completely received snapshot that is ahead of the log", () => {
     const received = snapshot(40, "received");
     expect(planRepair(found(0, 20, 12, [received]))).toEqual({
       install: received.manifest.meta,
@@ -76,7 +76,7 @@ describe("the parts of a data directory, checked against each other", () => {
     });
   });
 
-  it("have an uncommitted log give way to a received snapshot of a later history that lies within it", () => {
+  it("installs a received snapshot of a later term over conflicting uncommitted entries", () => {
     const received = ofLaterHistory(15);
     const install = { install: received.manifest.meta, restore: received, takeSnapshot: false };
     expect(planRepair(found(0, 20, 10, [received]))).toEqual(install);
@@ -86,7 +86,7 @@ describe("the parts of a data directory, checked against each other", () => {
     expect(planRepair(found(0, 20, 10, [received, ofLaterHistory(25)])).install?.index).toBe(25);
   });
 
-  it("have a lost snapshot taken again while the state is at hand", () => {
+  it("takes a new snapshot if none covers the compacted entries but the state does", () => {
     expect(planRepair(found(10, 20, 15))).toEqual({ ...NOTHING, takeSnapshot: true });
     expect(planRepair(found(10, 20, 15, [snapshot(5)]))).toEqual({ ...NOTHING, takeSnapshot: true });
   });
@@ -144,18 +144,18 @@ describe("the parts of a data directory, checked against each other", () => {
       found(0, 20, 12, [snapshot(15, "received", 1)]),
       "snapshot 15 of another history",
     ],
-  ])("are refused with %s", (_, parts, name) => {
+  ])("reports corruption for %s", (_, parts, name) => {
     expect(() => planRepair(parts)).toThrow(CorruptionError);
     expect(() => planRepair(parts)).toThrow(expect.toBeMessage(name));
   });
 
-  it("tell more of what is committed than the log's own lower bound", () => {
+  it("raises the stored commit index to the applied index or the snapshot's index", () => {
     expect(withKnownCommit(HARD_STATE, index(7), at(3)).commit).toBe(7);
     expect(withKnownCommit(HARD_STATE, index(2), at(3)).commit).toBe(3);
     expect(withKnownCommit({ ...HARD_STATE, commit: index(9) }, index(2), at(3)).commit).toBe(9);
   });
 
-  it("keep the vote over an installation, unless the snapshot is of a later term", () => {
+  it("keeps the vote when installing a snapshot, unless the snapshot has a later term", () => {
     expect(hardStateAfterInstall(HARD_STATE, at(40))).toEqual({ ...HARD_STATE, commit: 40 });
     const later = { ...at(40), term: term(3) };
     expect(hardStateAfterInstall(HARD_STATE, later)).toEqual({ term: 3, vote: undefined, commit: 40 });

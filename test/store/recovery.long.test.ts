@@ -74,7 +74,7 @@ function configured(previous: SnapshotMeta, configuration: Configuration): Entry
   return { ...id, ...body, chain: chainHash(previous.chain, id, body) };
 }
 
-describe("a recovery", { timeout: 120_000 }, () => {
+describe("a disaster recovery from one node's directory", { timeout: 120_000 }, () => {
   it("keeps every entry of the log, the unconfirmed ones too, under a new cluster and incarnation", async () => {
     const last = await survivor();
     const recovery = await recoverDirectory(options());
@@ -128,7 +128,7 @@ describe("a recovery", { timeout: 120_000 }, () => {
     expect((await opened(data, "c3")).hits).toBe(24n);
   });
 
-  it("removes whoever was added or left, be the last change committed or not, and its half undone", async () => {
+  it("removes all other nodes, including those of an uncommitted joint configuration", async () => {
     const identity = await form(data, "n1");
     const store = await openStore({ directory: data, identity });
     const { base } = store.recovered;
@@ -152,7 +152,7 @@ describe("a recovery", { timeout: 120_000 }, () => {
     expect((await opened(data)).recovered.base).toEqual(begins);
   });
 
-  it("says beforehand where the log ends and who voted, and changes nothing by that", async () => {
+  it("can be previewed, which reports the last entry and the voters and changes nothing", async () => {
     const last = await survivor();
     for (const reading of ["first", "second"]) {
       expect(await previewRecovery(data), reading).toMatchObject({
@@ -168,7 +168,7 @@ describe("a recovery", { timeout: 120_000 }, () => {
     expect((await previewRecovery(data))?.voters).toEqual(["n1"]);
   });
 
-  it("refuses what cannot be recovered, and says what to do instead", async () => {
+  it("is refused for a missing, locked or still joining directory, and for the old cluster ID", async () => {
     const nothing = await refusal(recoverDirectory(options({ directory: join(directory.path, "no") })));
     expect(nothing.message).toBeMessage("recovery without identity");
     expect(existsSync(join(directory.path, "no"))).toBe(false);
@@ -207,7 +207,7 @@ describe("a recovery", { timeout: 120_000 }, () => {
     expect(contentsOf(data)).toEqual(damaged);
   });
 
-  it("is undone or finished, wherever it is interrupted", async () => {
+  it("is either rolled back or completed after a crash at any step", async () => {
     await survivor();
     const into = join(directory.path, "crashes");
     mkdirSync(into);
@@ -261,7 +261,7 @@ describe("a recovery", { timeout: 120_000 }, () => {
     expect(seen.done).toBeGreaterThan(0);
   });
 
-  it("that was interrupted is finished as it was decided, and says so to whoever wanted another", async () => {
+  it("that was interrupted completes with its original cluster ID, and reports an error if given another", async () => {
     await oldNode(data, 8);
     const into = join(directory.path, "crashes");
     mkdirSync(into);
@@ -281,8 +281,8 @@ describe("a recovery", { timeout: 120_000 }, () => {
   });
 });
 
-describe("what a survivor goes on with", { timeout: 120_000 }, () => {
-  it("is counted on by the new cluster", async () => {
+describe("a recovered node", { timeout: 120_000 }, () => {
+  it("keeps its counters, and applies new increments durably", async () => {
     await oldNode(data, 6);
     await recoverDirectory(options());
     const found = await openDirectory({ directory: data, clusterId: "c2", id: nodeId("n1"), members: [] });

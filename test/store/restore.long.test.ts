@@ -51,7 +51,7 @@ async function opened(path: string, clusterId = "c2") {
   }
 }
 
-describe("a restore", { timeout: 120_000 }, () => {
+describe("restoring a backup", { timeout: 120_000 }, () => {
   it("says how many counters have expired since the backup", async () => {
     const now = Date.now();
     const ends = [now - 5_000, now - 1, now + 3_600_000];
@@ -60,7 +60,7 @@ describe("a restore", { timeout: 120_000 }, () => {
     expect(await opened(data)).toMatchObject({ counters: 5 });
   });
 
-  it("brings back the settings of the cluster, or leaves out some, and names all", async () => {
+  it("restores the cluster settings except for omitted prefixes, and reports all their names", async () => {
     const settings = ["access", "token:a", "token:b"];
     const { file, manifest } = await oldBackup(directory.path, 4, { settings });
     expect(await restoreBackup(options(file))).toMatchObject({ settings, digest: manifest.digest });
@@ -72,7 +72,7 @@ describe("a restore", { timeout: 120_000 }, () => {
     expect(await opened(data)).toMatchObject({ digest: restored.digest, settings: ["access"], hits: 3n });
   });
 
-  it("makes a cluster of one node, in which everyone of the old one is removed", async () => {
+  it("creates a single-node cluster, with the other old members recorded as removed", async () => {
     const { file, manifest } = await oldBackup(directory.path, 40);
     const restored = await restoreBackup(options(file));
     expect(restored.digest).toBe(manifest.digest);
@@ -109,7 +109,7 @@ describe("a restore", { timeout: 120_000 }, () => {
     expect(readdirSync(data).sort()).toEqual(["identity.json", "lock", "log", "snapshots", "state.db"]);
   });
 
-  it("goes on counting where the backup was made, and still knows who was counted", async () => {
+  it("keeps the counter values and the `once` IDs, so that a repeated ID is not counted again", async () => {
     const { file } = await oldBackup(directory.path, 10);
     await restoreBackup(options(file, { id: nodeId("x1") }));
     const found = await openDirectory({ directory: data, clusterId: "c2", id: nodeId("x1"), members: [] });
@@ -126,13 +126,13 @@ describe("a restore", { timeout: 120_000 }, () => {
     await store.close();
   });
 
-  it("opens no client session under an id that the old cluster may have opened after the backup", async () => {
+  it("skips the session IDs that the old cluster may have issued after the backup", async () => {
     const { file } = await oldBackup(directory.path, 40);
     await restoreBackup(options(file));
     expect((await opened(data)).sessionsOpened).toBeGreaterThanOrEqual(2 ** 32);
   });
 
-  it("takes the backup of a cluster that had not counted anything", async () => {
+  it("of an empty cluster still creates a snapshot for joining nodes", async () => {
     const { file } = await oldBackup(directory.path, 0);
     await restoreBackup(options(file));
     // Only a snapshot can give a joining node the new revision.
@@ -156,7 +156,7 @@ describe("a restore", { timeout: 120_000 }, () => {
   it.each([
     ["too low", 1_000, { revision: 4 + 2 ** 32, sessionsOpened: 2 ** 32 }],
     ["centuries ahead", 2e13, { revision: 2 ** 52, sessionsOpened: Math.floor(2 ** 52 / 10) }],
-  ])("continues two restores at different numbers if the clock is %s", async (_, now, lowest) => {
+  ])("twice gives different revisions and session IDs, even if the clock is %s", async (_, now, lowest) => {
     const { file } = await oldBackup(directory.path, 4);
     const clock = vi.spyOn(Date, "now").mockReturnValue(now);
     onTestFinished(() => clock.mockRestore());
@@ -197,7 +197,7 @@ describe("a restore", { timeout: 120_000 }, () => {
     expect(await opened(data)).toMatchObject({ counters: 3, digest: restored.digest });
   });
 
-  it("refuses a damaged backup and leaves the directory empty, and then takes a good one", async () => {
+  it("that is damaged fails and leaves the directory empty, so that a valid backup can be restored next", async () => {
     const { file } = await oldBackup(directory.path, 20);
     const bad = join(directory.path, "bad");
     writeFileSync(bad, flip(readFileSync(file), 9_000));
@@ -209,7 +209,7 @@ describe("a restore", { timeout: 120_000 }, () => {
     expect((await opened(data)).hits).toBe(19n);
   });
 
-  it("refuses a directory that holds anything, the old cluster's id, and one in use", async () => {
+  it("is refused for a non-empty or locked directory, and for the old cluster ID", async () => {
     const { file } = await oldBackup(directory.path, 3);
     const same = await refusal(restoreBackup(options(file, { clusterId: "c1" })));
     expect(same).toMatchObject({ code: "otherCluster" });
@@ -229,7 +229,7 @@ describe("a restore", { timeout: 120_000 }, () => {
     expect((await opened(data)).hits).toBe(2n);
   });
 
-  it("leaves nothing usable or a whole node, wherever it is interrupted, and can be run again", async () => {
+  it("leaves a complete node or no usable node after a crash at any step, and can be rerun", async () => {
     const { file, manifest } = await oldBackup(directory.path, 12);
     const into = join(directory.path, "crashes");
     mkdirSync(into);

@@ -24,7 +24,7 @@ beforeEach(async () => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-describe("a directory that is marked as reverted", () => {
+describe("a data directory marked as reverted to an older copy", () => {
   it("is refused with and without --join, and an inspection reports it", async () => {
     await expect(open("c1")).rejects.toMatchObject(REVERTED);
     await expect(joinDirectory({ directory, id })).rejects.toMatchObject(REVERTED);
@@ -39,7 +39,7 @@ describe("a directory that is marked as reverted", () => {
     (await open("c2")).close();
   });
 
-  it("gives the remedy and the cause if the mark cannot be written", () => {
+  it("still gets the reverted error, with the I/O cause, if the marker file cannot be written", () => {
     const error = markReverted(join(directory, "missing"), identity);
     expect(error).toMatchObject({ ...REVERTED, message: expect.stringContaining("ENOENT") });
   });

@@ -4,7 +4,7 @@ import { RowWriter } from "../../src/store/state/row-writer.ts";
 import { add, command, keyed } from "../state-machine/generators/commands.ts";
 import { SteppedFlush } from "./stepped-flush.ts";
 
-it("refuses to replace a remembered outcome", () => {
+it("writing the stored outcome of an idempotency key twice fails instead of overwriting it", () => {
   const { database, table } = new SteppedFlush(Number.POSITIVE_INFINITY);
   onTestFinished(() => void database.close());
   applyPayload(

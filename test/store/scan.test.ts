@@ -37,7 +37,7 @@ const anyGlob = fc.option(fc.constantFrom("*", "a*", "items:*:1", "*é*", "[ab]?
 });
 
 describe("a scan", () => {
-  it("pages through what matches in each order, each counter once, as sorting everything does", () => {
+  it("returns each matching counter once across pages, sorted by key or by value", () => {
     fc.assert(
       fc.property(
         anyRows,
@@ -70,7 +70,7 @@ describe("a scan", () => {
     );
   });
 
-  it("examines only `limit` counters for a page if it is asked to, and finds every match", () => {
+  it("with `limitsExamined` examines at most `limit` counters per page, and still finds every match", () => {
     fc.assert(
       fc.property(
         anyRows,
@@ -96,7 +96,7 @@ describe("a scan", () => {
     );
   });
 
-  it("goes on in an order by value from a place whose counter has changed or gone", () => {
+  it("ordered by value resumes from a cursor whose counter has changed or been deleted", () => {
     const rows = [row("a", 1n), row("b", 2n), row("c", 2n), row("d", 3n)];
     const query = { kind: "scan", prefix: "", match: undefined, limit: 9 } as const;
     const keys = (answer: QueryAnswer): unknown =>
@@ -125,7 +125,7 @@ describe("a scan", () => {
       expect(runScan(one, memorySource(rows), () => "late")).toMatchObject({ kind: "tooMuch" });
   });
 
-  it("stops when its time is over, and says that it is too much", () => {
+  it("stops with `tooMuch` when its time limit is reached", () => {
     const rows = Array.from({ length: 5_000 }, (_, at) => row(`k${at}`, 1n));
     let looks = 0;
     const query = { kind: "sum", prefix: "", depth: 0, limit: 1 } as const;
@@ -134,7 +134,7 @@ describe("a scan", () => {
     expect(looks).toBe(3);
   });
 
-  it("reads no further than it has to, and begins where the glob does", () => {
+  it("starts at the glob's literal prefix, and reads only one row beyond the page", () => {
     const read: string[] = [];
     const all = memorySource(
       Array.from({ length: 100 }, (_, at) => row(`k${String(at).padStart(2, "0")}`, 1n)),
@@ -157,8 +157,8 @@ describe("a scan", () => {
   });
 });
 
-describe("a sum", () => {
-  it("adds up what a naive grouping adds up, beyond the range of one counter too", () => {
+describe("a sum over a key prefix", () => {
+  it("matches a naive grouping by key segments, and does not overflow at 64 bits", () => {
     fc.assert(
       fc.property(
         anyRows,
@@ -195,8 +195,8 @@ describe("a sum", () => {
   });
 });
 
-describe("a selection", () => {
-  it("gives what is named or matches, in order of key, each once", () => {
+describe("a selection by keys and globs", () => {
+  it("returns each named or matching counter once, in key order", () => {
     fc.assert(
       fc.property(
         anyRows,

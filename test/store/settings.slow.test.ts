@@ -60,7 +60,7 @@ it("keeps the settings of the cluster in order of name, also after it was closed
   expect(await again.totals()).toMatchObject({ settings: 2, settingsChanged: 5 });
 });
 
-it("brings the settings to another node with a snapshot", async () => {
+it("a snapshot carries the cluster settings to another node", async () => {
   const log = new LogMaker(1);
   const state = await open();
   await state.apply([log.commands([item(setting("a", "1"))])], false);
@@ -79,7 +79,7 @@ it("brings the settings to another node with a snapshot", async () => {
   expect(await other.totals()).toEqual(await state.totals());
 });
 
-it("stays readable for the first release until there is a setting", async () => {
+it("state.db keeps the format of the first release until a cluster setting is stored", async () => {
   const log = new LogMaker(1);
   const state = await open();
   await state.apply([log.adds("a", 0, 3), log.commands([item(setting("a", undefined))])], false);

@@ -21,7 +21,7 @@ async function open() {
 
 const SUM = { kind: "sum", prefix: "", depth: 0, limit: 1 } as const;
 
-it("reports an increment as a check, but not a batch", async () => {
+it("a single increment updates the shared timestamp of the latest rate-limit check, but a batch does not", async () => {
   const { state, log } = await open();
   const operation = { kind: "batch", changes: [{ kind: "add", key: "a", by: 1n }] } as const;
   await state.apply([log.commands([{ kind: "command", command: { operation } }])], false);
@@ -30,7 +30,7 @@ it("reports an increment as a check, but not a batch", async () => {
   expect(state.load.checkedAtMs[0]).toBeGreaterThan(0);
 });
 
-it("reports the tenant of a check only if the command names it", async () => {
+it("an increment marks a tenant as active in shared memory only if the command names that tenant", async () => {
   const { state, log } = await open();
   const operation = { kind: "add", key: "a", by: 1n } as const;
   const named = { operation, idempotency: { kind: "key", key: "k" }, tenant: "acme" } as const;
@@ -42,7 +42,7 @@ it("reports the tenant of a check only if the command names it", async () => {
   expect(othersActiveAtMs(state.load.tenants, "")).toBeGreaterThan(0);
 });
 
-it("reports a wait for a flush while the thread is blocked", async () => {
+it("the apply thread reports in shared memory that it is waiting for a flush, until the flush ends", async () => {
   const { state, path, log } = await open();
   const lock = new Sqlite(path).exec("BEGIN IMMEDIATE");
   await state.apply([log.adds("a", 0, 1)], false);

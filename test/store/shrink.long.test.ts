@@ -158,7 +158,7 @@ describe("raftally shrink", { timeout: 180_000 }, () => {
     expect(readFileSync(join(directory, "state.db")).equals(state)).toBe(true);
   });
 
-  it("names the doctor if a committed entry cannot be applied", async () => {
+  it("points to `raftally doctor` if a committed entry cannot be applied", async () => {
     const directory = await makeSparseNode(1);
     await withStore(directory, async (store) => {
       const { entries, hardState, base } = store.recovered;
@@ -200,23 +200,26 @@ describe("raftally shrink", { timeout: 180_000 }, () => {
     expect(foreign).toEqual([join(directory, "lost+found")]);
   });
 
-  it.for(FIXTURE_RELEASES)("leaves the data of $version to that release", async (release, context) => {
-    requires(context, "history");
-    const released: { openDirectory: typeof openDirectory } = await import(
-      join(checkOutRelease(release.commit), "src/store/index.ts")
-    );
-    const readAsReleased = async (directory: string): Promise<Promised> => {
-      const options = { directory, clusterId: "fixture", id: nodeId("n1"), members: MEMBERS };
-      const store = await (await released.openDirectory(options)).openStore({ onFailure: () => undefined });
-      return await readPromised(store).finally(() => store.close());
-    };
-    const fixture = fixturePath(release, "n1");
-    const promised = await readAsReleased(copyDirectory(fixture));
-    const directory = copyDirectory(fixture);
-    expect((await shrink(directory)).exitCode).toBe(0);
-    expect(await readAsReleased(copyDirectory(directory))).toEqual(promised);
-    // The release can also rebuild its state from the new snapshot.
-    rmSync(join(directory, "state.db"));
-    expect(await readAsReleased(directory)).toEqual(promised);
-  });
+  it.for(FIXTURE_RELEASES)(
+    "leaves a directory of release $version readable by that release",
+    async (release, context) => {
+      requires(context, "history");
+      const released: { openDirectory: typeof openDirectory } = await import(
+        join(checkOutRelease(release.commit), "src/store/index.ts")
+      );
+      const readAsReleased = async (directory: string): Promise<Promised> => {
+        const options = { directory, clusterId: "fixture", id: nodeId("n1"), members: MEMBERS };
+        const store = await (await released.openDirectory(options)).openStore({ onFailure: () => undefined });
+        return await readPromised(store).finally(() => store.close());
+      };
+      const fixture = fixturePath(release, "n1");
+      const promised = await readAsReleased(copyDirectory(fixture));
+      const directory = copyDirectory(fixture);
+      expect((await shrink(directory)).exitCode).toBe(0);
+      expect(await readAsReleased(copyDirectory(directory))).toEqual(promised);
+      // The release can also rebuild its state from the new snapshot.
+      rmSync(join(directory, "state.db"));
+      expect(await readAsReleased(directory)).toEqual(promised);
+    },
+  );
 });

@@ -169,7 +169,7 @@ describe("doctor --data", { timeout: 60_000 }, () => {
 });
 
 describe("skip-entry", { timeout: 60_000 }, () => {
-  it("refuses every entry but the first failing one, and stores nothing", async () => {
+  it("rejects any entry but the first failing entry, a wrong hash and a running node, and stores nothing", async () => {
     const node = await makeNode(["add", "configuration", "noop", "add", "bad", "bad"]);
     await withStore(node.directory, (store) => store.apply(node.entries.slice(0, 1), false));
     const wrongHash = [...skipArguments(node, 5).slice(0, -1), "4503599627370495"];
@@ -198,7 +198,7 @@ describe("skip-entry", { timeout: 60_000 }, () => {
     expect(await withStore(node.directory, hits)).toBe(1n);
   });
 
-  it("gives the state of an empty entry, however far the node had applied its log", async () => {
+  it("gives the same state as a no-op entry, however far the node had applied its log", async () => {
     const totalsAfter = async (middle: Kind, applied: number): Promise<unknown> => {
       const node = await makeNode(["add", "add", middle]);
       await withStore(node.directory, (store) => store.apply(node.entries.slice(0, applied), false));
@@ -212,7 +212,7 @@ describe("skip-entry", { timeout: 60_000 }, () => {
     expect(await totalsAfter("add", 1)).toEqual(expected);
   });
 
-  it("leaves a snapshot and a log from which no follower can get the entry", async () => {
+  it("compacts the log past the skipped entry, so that no follower can receive it", async () => {
     const node = await makeNode(["add", "bad", "add"], 0);
     await skip(node, 2);
     await withStore(node.directory, async (store) => {
@@ -229,7 +229,7 @@ describe("skip-entry", { timeout: 60_000 }, () => {
     expect(again).toMatchObject({ exitCode: 0, out: expect.stringContaining("entry 2 was already skipped") });
   });
 
-  it("is absent or completed by the next start, whichever rename or sync fails", {
+  it("either has no effect or is completed by the next start, whichever rename or sync fails", {
     timeout: 240_000,
   }, async () => {
     const original = await makeNode(["add", "bad", "add"]);
@@ -269,7 +269,7 @@ describe("skip-entry", { timeout: 60_000 }, () => {
 });
 
 describe("recover", { timeout: 60_000 }, () => {
-  it("prints the command for a failing entry, even an uncommitted one, and succeeds after it", async () => {
+  it("prints the skip-entry command for a failing entry, even if uncommitted, and succeeds after the skip", async () => {
     const node = await makeNode(["add", "bad", "add"], 1);
     const recover = (): Promise<Ran> => raftally(["recover", "--data", node.directory, "--yes-lose-data"]);
     const refused = await recover();
@@ -289,7 +289,7 @@ describe("blameEntry", () => {
     [{ name: "CorruptionError" }, false],
     [{ code: "SQLITE_CONSTRAINT_NOTNULL" }, true],
     [{ code: "ERR_OUT_OF_RANGE" }, true],
-  ])("attributes %o to the entry: %s", (fields, isBlamed) => {
+  ])("treats the error %o as caused by the entry rather than the disk: %s", (fields, isBlamed) => {
     const blamed = blameEntry(Object.assign(new Error("failed"), fields), { index: 7, chain: 9 });
     expect(blamed instanceof EntryFailure).toBe(isBlamed);
   });

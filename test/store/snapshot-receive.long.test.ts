@@ -25,7 +25,7 @@ import { LogMaker, replay } from "./state-log.ts";
 prepareSnapshotHome();
 
 describe("receiving a snapshot", () => {
-  it("goes on where it was interrupted, at every chunk, also by the end of the process", async () => {
+  it("resumes at the stored offset after an interruption at any chunk, even after a restart", async () => {
     const random = new Prng(41);
     let snapshots = await openSnapshots();
     let interruptions = 0;
@@ -58,7 +58,7 @@ describe("receiving a snapshot", () => {
     expect((await openSnapshots()).latest()).toEqual({ manifest, origin: "received" });
   });
 
-  it("has nothing left to send for a snapshot that is here already", async () => {
+  it("needs no bytes if the same snapshot is already stored", async () => {
     const snapshots = await openSnapshots();
     const first = await snapshots.receive(manifest);
     await first.write(bytes);
@@ -70,10 +70,10 @@ describe("receiving a snapshot", () => {
 
   it.each<[string, Partial<SnapshotManifest["meta"]>, Partial<SnapshotManifest>]>([
     ["digest", {}, { digest: 1 }],
-    ["chain of hashes", { chain: 1 }, {}],
+    ["chain hash", { chain: 1 }, {}],
     ["term", { term: term(2) }, {}],
   ])(
-    "refuses one with another %s at an index that is here, and keeps its own",
+    "rejects a snapshot with a different %s at a stored index, and keeps the stored snapshot",
     async (_name, meta, change) => {
       const snapshots = await openSnapshots();
       const own = await snapshots.receive(manifest);
@@ -88,7 +88,7 @@ describe("receiving a snapshot", () => {
     },
   );
 
-  it("keeps the one that was taken at the same index while it arrived", async () => {
+  it("keeps a local snapshot that was taken at the same index during the transfer", async () => {
     const state = await openState();
     await state.apply(entries, false);
     const snapshots = await openSnapshots();
@@ -107,8 +107,8 @@ describe("receiving a snapshot", () => {
     ["a missing end", (good) => good.subarray(0, -1)],
     ["a byte too many", (good) => Buffer.concat([good, Buffer.of(0)])],
     ["other bytes", (good) => Buffer.alloc(good.length, 1)],
-    ["nothing", () => Buffer.alloc(0)],
-  ])("refuses %s, and begins anew", async (_name, spoil) => {
+    ["no bytes", () => Buffer.alloc(0)],
+  ])("rejects a transfer with %s, and restarts from offset 0", async (_name, spoil) => {
     const snapshots = await openSnapshots();
     const spoilt = spoil(Buffer.from(bytes));
     const bad = await snapshots.receive(manifest);
@@ -124,7 +124,7 @@ describe("receiving a snapshot", () => {
   it.each<[string, Partial<SnapshotManifest>]>([
     ["another digest", { digest: 1 }],
     ["another position", { meta: { ...new LogMaker(1).position } }],
-  ])("refuses a file whose inside has %s than its manifest", async (_name, change) => {
+  ])("rejects a file that has %s than its manifest", async (_name, change) => {
     const snapshots = await openSnapshots();
     const incoming = await snapshots.receive({ ...manifest, ...change });
     await incoming.write(bytes);
@@ -132,7 +132,7 @@ describe("receiving a snapshot", () => {
     expect(filesOf()).toEqual([]);
   });
 
-  it("refuses a file with a remembered digest that is damaged: no sum covers it, and a node that opens it stops", async () => {
+  it("rejects a file with a damaged row in the digests table, even if the file's checksum is valid", async () => {
     const file = join(directory, "spoilt.db");
     writeFileSync(file, bytes);
     const database = new Sqlite(file);
@@ -147,7 +147,7 @@ describe("receiving a snapshot", () => {
     expect(filesOf()).toEqual([]);
   });
 
-  it("lets a second attempt take over from one that was not let go of", async () => {
+  it("lets a second transfer take over from an unfinished transfer, whose later writes are ignored", async () => {
     const snapshots = await openSnapshots();
     const first = await snapshots.receive(manifest);
     await first.write(bytes.subarray(0, 100));
@@ -160,7 +160,7 @@ describe("receiving a snapshot", () => {
     await first.abandon();
   });
 
-  it("begins anew after a sync that failed: what can be read then need not be on the disk", async () => {
+  it("restarts from offset 0 after a failed fsync, because the cached bytes may not be on disk", async () => {
     const failing: Disk = {
       ...realDisk,
       async create(path) {
@@ -187,7 +187,7 @@ describe("receiving a snapshot", () => {
     expect(await again.finish()).toBe(true);
   });
 
-  it("is not restored if its file was damaged after it had been received", async () => {
+  it("fails at the restore, and keeps the old state, if the file was damaged after the transfer", async () => {
     const snapshots = await openSnapshots();
     const incoming = await snapshots.receive(manifest);
     await incoming.write(bytes);
@@ -203,7 +203,7 @@ describe("receiving a snapshot", () => {
     expect((await openState()).opened.index).toBe(10);
   });
 
-  it("is restored before what is asked for afterwards, and after what was asked for before", async () => {
+  it("runs the restore in call order with earlier and later applies and snapshots", async () => {
     const snapshots = await openSnapshots();
     const incoming = await snapshots.receive(manifest);
     await incoming.write(bytes);

@@ -37,7 +37,7 @@ function threadsOf(pid: number): { readonly name: string; readonly nice: number 
 }
 
 describe("taking a snapshot", () => {
-  it("replaces one of the same entry that was damaged meanwhile", async () => {
+  it("replaces a damaged snapshot at the same index", async () => {
     const state = await openState();
     await state.apply(new LogMaker(30).many(100), false);
     const snapshots = await openSnapshots();
@@ -51,7 +51,7 @@ describe("taking a snapshot", () => {
     snapshots.release(meta);
   });
 
-  it("is put off where the disk has no room for it, and harms nothing", async () => {
+  it("is refused if the disk lacks space, without leaving files or failing the store", async () => {
     const state = await openState();
     await state.apply(new LogMaker(30).many(100), false);
     const full = await openSnapshots("full", realDisk, { spareBytes: 2 ** 60 });
@@ -121,7 +121,7 @@ describe("taking a snapshot", () => {
     expect((await state.totals()).counters).toBe(100_000);
   });
 
-  it("makes way for all other threads once it is copied", async (context) => {
+  it("lowers the priority of the snapshot thread, and of no other thread", async (context) => {
     context.skip(
       !existsSync("/proc/thread-self"),
       "needs /proc, where Linux shows threads and their priorities",
@@ -147,7 +147,7 @@ describe("taking a snapshot", () => {
     expect(new Set([...seen.values()].flatMap((values) => [...values]))).toEqual(new Set([own]));
   });
 
-  it("keeps the older snapshot until the newer one is durable, and longer if it is held", async () => {
+  it("keeps the older snapshot until the newer snapshot is durable, and for as long as it is pinned", async () => {
     const state = await openState();
     const snapshots = await openSnapshots();
     const log = new LogMaker(32);
@@ -176,7 +176,7 @@ describe("taking a snapshot", () => {
     expect(await snapshots.bytes()).toBeGreaterThan(4_096);
   });
 
-  it("removes what a crash left unfinished when it opens, and keeps what is complete or on its way", async () => {
+  it("leaves temporary files after a crash, which the next open removes, keeping complete and partly received ones", async () => {
     const folder = join(directory, "snapshots");
     cpSync(join(source, "snapshots"), folder, { recursive: true });
     const part = `${"a".repeat(64)}.part`;
@@ -194,7 +194,7 @@ describe("taking a snapshot", () => {
     expect(filesOf()).toEqual([`${nameAt(200)}.db`, `${nameAt(200)}.json`, part]);
   });
 
-  it("finds damage in the state on the way, also a row that is missing", async () => {
+  it("fails with a corruption error if a row is missing from state.db", async () => {
     const state = await openState();
     const snapshots = await openSnapshots();
     await state.apply([new LogMaker(34).adds("a", 0, 5)], false);
@@ -211,7 +211,7 @@ describe("taking a snapshot", () => {
 });
 
 describe("verifying a snapshot", () => {
-  it("leaves a sound one as it is, and knows nothing against one that is not here", async () => {
+  it("passes an intact or unknown snapshot, and leaves it unpinned", async () => {
     const state = await openState();
     const snapshots = await openSnapshots();
     const log = new LogMaker(35);
@@ -226,7 +226,7 @@ describe("verifying a snapshot", () => {
     expect(filesOf()).toEqual([`${nameAt(2)}.db`, `${nameAt(2)}.json`]);
   });
 
-  it("removes a damaged one, even one that is held, so that another is taken at the same index", async () => {
+  it("deletes a damaged snapshot even if it is pinned, so that another can be taken at the same index", async () => {
     const state = await openState();
     const snapshots = await openSnapshots();
     await state.apply([new LogMaker(36).adds("a", 0, 500)], false);
@@ -266,7 +266,7 @@ describe("a folder of snapshots", () => {
     ],
     ["a missing file", (path) => rmSync(`${path}.db`), "snapshot file missing"],
     ["a shorter file", (path) => writeFileSync(`${path}.db`, "x"), "snapshot file short", /\d+(?=;)/],
-    ["another name", (path) => renamed(path), "manifest misnamed"],
+    ["a misnamed manifest", (path) => renamed(path), "manifest misnamed"],
   ])("is refused at open for %s", async (_name, spoil, message, ...values) => {
     cpSync(join(source, "snapshots"), join(directory, "snapshots"), { recursive: true });
     expect((await openSnapshots()).latest()).toEqual({ manifest, origin: "taken" });
@@ -279,7 +279,7 @@ describe("a folder of snapshots", () => {
     await expect(SnapshotStore.open(options)).rejects.toMatchObject({ code: "otherCluster" });
   });
 
-  it("stops for good when the disk fails", async () => {
+  it("rejects all further snapshots after a failed fsync", async () => {
     let broken = false;
     const disk: Disk = {
       ...realDisk,

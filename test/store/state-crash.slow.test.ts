@@ -72,7 +72,7 @@ function endsOfApplies(from: number, to: number): number[] {
 }
 
 describe("a state whose process is killed", () => {
-  it("holds all that was flushed and whole applies after it, exactly what its index says; the log does the rest again", {
+  it("reopens at an apply boundary at or after the last flush, and replaying the log restores the rest", {
     timeout: TIMEOUT_MS,
   }, async () => {
     const directory = newDirectory();
@@ -101,7 +101,7 @@ describe("a state whose process is killed", () => {
     expect(from).toBeGreaterThan(0);
   });
 
-  it("has whole snapshots or none if it was killed while it took one after the other", {
+  it("leaves only complete, restorable snapshots if killed while taking snapshots", {
     timeout: TIMEOUT_MS,
   }, async () => {
     const directory = newDirectory();
@@ -133,7 +133,7 @@ describe("a state whose process is killed", () => {
     expect(found).toBeGreaterThanOrEqual(4);
   });
 
-  it("begins anew if it was killed while the file was being made", { timeout: TIMEOUT_MS }, async () => {
+  it("starts empty if the kill left a zero-length state.db", { timeout: TIMEOUT_MS }, async () => {
     const directory = newDirectory();
     const path = join(directory, "state.db");
     writeFileSync(path, "");
@@ -142,7 +142,7 @@ describe("a state whose process is killed", () => {
     await state.close();
   });
 
-  it("is the old one or the new one after a restore cut short at any step, and can be restored again", {
+  it("is the old or the new state after a restore interrupted at any step, and the restore can be repeated", {
     timeout: TIMEOUT_MS,
   }, async () => {
     const directory = newDirectory();

@@ -67,14 +67,14 @@ function withByte(place: number): string {
   return `CAST(substr(outcomes, 1, ${place - 1}) || x'01' || substr(outcomes, ${place + 1}) AS BLOB) WHERE length(outcomes) > 0`;
 }
 
-describe("a damaged state", () => {
+describe("a damaged state.db", () => {
   it.each([
     ["a value", "UPDATE counters SET value = value + 1 WHERE key = (SELECT min(key) FROM counters)"],
     ["a revision", "UPDATE counters SET revision = revision + 1 WHERE key = (SELECT min(key) FROM counters)"],
     ["a key", "UPDATE counters SET key = key || 'x' WHERE key = (SELECT min(key) FROM counters)"],
     ["a lost counter", "DELETE FROM counters WHERE key = (SELECT max(key) FROM counters)"],
-    ["a member", "UPDATE members SET member = member || 'x'"],
-    ["a lost member", "DELETE FROM members WHERE member = (SELECT max(member) FROM members)"],
+    ["a `once` ID", "UPDATE members SET member = member || 'x'"],
+    ["a lost `once` ID", "DELETE FROM members WHERE member = (SELECT max(member) FROM members)"],
     ["an outcome", "UPDATE outcomes SET fingerprint = fingerprint + 1"],
     ["a lost outcome", "DELETE FROM outcomes WHERE serial = (SELECT min(serial) FROM outcomes)"],
     ["a session", "UPDATE sessions SET used_at = used_at + 1"],
@@ -98,12 +98,15 @@ describe("a damaged state", () => {
     ["a session's outcomes", "UPDATE sessions SET outcomes = x'c1'"],
     // Numbers are kept as doubles, and the hashes of 24 and 24.000001 are the same.
     ["a fraction in the number of a session's outcome", `UPDATE sessions SET outcomes = ${withByte(8)}`],
-    ["a fraction in the fingerprint of one", `UPDATE sessions SET outcomes = ${withByte(16)}`],
+    [
+      "a fraction in the fingerprint of a session's outcome",
+      `UPDATE sessions SET outcomes = ${withByte(16)}`,
+    ],
     ["the applied index", "UPDATE meta SET applied = applied + 1"],
     ["the totals", "UPDATE meta SET totals = replace(totals, 'revision\":', 'revision\":1')"],
     ["no meta", "DELETE FROM meta"],
     ["another program's database", "PRAGMA application_id = 1"],
-  ])("is refused when it is opened, with what to do: %s", (_name, sql) => {
+  ])("is rejected at open with a corruption error and advice (damage: %s)", (_name, sql) => {
     fill();
     tamper(sql);
     const failure = failureOf(() => openHere());
@@ -114,8 +117,8 @@ describe("a damaged state", () => {
 
   it.each([
     [100, "refused"],
-    [20_000, "opened without a look at each row"],
-  ])("of %i long keys in SQLite's log is %s", (keys, fate) => {
+    [20_000, "opened without verifying each row"],
+  ])("with %i long keys in SQLite's WAL is %s", (keys, fate) => {
     const state = new StateDatabase({ path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: 1e9 });
     state.apply([new LogMaker(20).adds("k".repeat(480), 0, keys)], false);
     state.flush();
@@ -132,7 +135,7 @@ describe("a damaged state", () => {
     else open();
   });
 
-  it("is found when the row is read, if it happens while the state is open", () => {
+  it("is detected when the damaged row is read, if the damage happens while it is open", () => {
     fill();
     const state = openHere();
     const list = { kind: "list", prefix: "", after: undefined, limit: 1_000 } as const;
@@ -176,7 +179,7 @@ describe("a damaged state", () => {
     openHere().close();
   });
 
-  it("is refused if it is no database, or the end of it is missing", () => {
+  it("is rejected if it is not a SQLite file or is truncated", () => {
     fill();
     const whole = readFileSync(path);
     for (const bytes of [
@@ -190,8 +193,8 @@ describe("a damaged state", () => {
   });
 });
 
-describe("a state that is not this node's", () => {
-  it("is refused if it belongs to another cluster, and left as it is", async () => {
+describe("opening state.db", () => {
+  it("fails for a file of another cluster, and leaves the file usable", async () => {
     fill();
     const options = { path, clusterId: "other-cluster", initial: INITIAL };
     await expect(StateStore.open(options)).rejects.toMatchObject({
@@ -201,7 +204,7 @@ describe("a state that is not this node's", () => {
     openHere().close();
   });
 
-  it("is refused if a newer version wrote it, and left as it is", async () => {
+  it("fails for a file of a newer format, and leaves the file unchanged", async () => {
     fill();
     tamper("PRAGMA user_version = 7");
     const before = readFileSync(path);
@@ -210,7 +213,7 @@ describe("a state that is not this node's", () => {
     expect(readFileSync(path).equals(before)).toBe(true);
   });
 
-  it("is refused with a sentence if the directory is not there", async () => {
+  it("fails with an explanation if the directory does not exist", async () => {
     const options = { path: join(directory, "none", "state.db"), clusterId: CLUSTER, initial: INITIAL };
     await expect(StateStore.open(options)).rejects.toThrow(expect.toBeMessage("state not opened"));
   });

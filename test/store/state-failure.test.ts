@@ -1,4 +1,4 @@
-/** Failures while somebody waits for a flush of the other thread. */
+/** Failures while a caller waits for the flush thread. */
 
 import { spawnSync } from "node:child_process";
 import { rmSync, statfsSync, writeFileSync } from "node:fs";
@@ -45,7 +45,7 @@ function unreadable(log: LogMaker): Entry {
   return { ...body, ...id, chain: chainHash(chain, id, body) };
 }
 
-it("flushes nothing of an apply that has failed, also while somebody waits for a flush", async () => {
+it("a failed apply is never flushed, even if a flush was requested before it", async () => {
   const state = await StateStore.open({ path, clusterId: CLUSTER, initial: INITIAL });
   const log = new LogMaker(1);
   const entries = Array.from({ length: 30 }, (_, at) => log.adds("k", 1_000 * at, 1_000));
@@ -64,7 +64,7 @@ it("flushes nothing of an apply that has failed, also while somebody waits for a
   expect(flushed()).toBeLessThanOrEqual(31);
 });
 
-it("ends after a flush of the other thread has failed for which somebody waited", async (context) => {
+it("the state store can still be closed after a requested flush fails on a full disk", async (context) => {
   requires(context, "tmpfs");
   spawnSync("mount", ["-t", "tmpfs", "-o", "size=2m", "tmpfs", directory]);
   mounted = true;
@@ -87,7 +87,7 @@ it("ends after a flush of the other thread has failed for which somebody waited"
   expect(await Promise.race([ended, late])).toBe("ended");
 });
 
-it("gives up on the other thread after a minute: nobody hears of its death while this one waits", () => {
+it("a blocking wait for the flush thread throws after 60 polls without a response", () => {
   const thread = new FlushThread({ path, walBytesMax: 1_000_000, pollMs: 0.01, onFailure: () => undefined });
   // It takes longer than 60 looks to start.
   thread.send({ kind: "checkpoint" });

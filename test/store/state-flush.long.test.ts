@@ -1,4 +1,4 @@
-/** When what was applied is in state.db: not with the answer, but soon after it, whole, and without being asked. */
+/** Applied entries reach state.db atomically, in the background, soon after the response. */
 
 import { spawnSync } from "node:child_process";
 import { rmSync, statfsSync, writeFileSync } from "node:fs";
@@ -60,8 +60,8 @@ async function openToFail(): Promise<{ readonly state: StateStore; readonly fail
   return { state: await open({ onFailure: (failure) => tell(failure) }), failed };
 }
 
-describe("what was applied", () => {
-  it("is flushed soon after the answer, though nothing more is asked", async () => {
+describe("applied state", () => {
+  it("is flushed to state.db in the background, without a further request", async () => {
     const state = await open();
     const log = new LogMaker(21);
     for (const count of [1, 30]) {
@@ -70,13 +70,13 @@ describe("what was applied", () => {
     }
   });
 
-  it("is flushed soon too where no row changes, as after a change of leader", async () => {
+  it("is flushed even if only the applied index changes, as after a leader change", async () => {
     const state = await open();
     await state.apply([new LogMaker(22).commands([], 0)], false);
     await expect.poll(flushed, { interval: 2, timeout: 10_000 }).toBe(1);
   });
 
-  it("counts the rows that wait, whoever changed them", () => {
+  it("counts each changed row once as dirty until the next flush", () => {
     const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
     const database = new StateDatabase(options);
     const log = new LogMaker(23);
@@ -104,7 +104,7 @@ describe("what was applied", () => {
     database.close();
   });
 
-  it("can be checkpointed between two entries of a long apply", () => {
+  it("holds no SQLite read lock between two entries of an apply, so that a WAL checkpoint can complete", () => {
     const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
     const log = new LogMaker(23);
     const earlier = new StateDatabase(options);
@@ -126,7 +126,7 @@ describe("what was applied", () => {
     expect(completed).toEqual([true]);
   });
 
-  it("is flushed beside the applies when it is much, and whole with what follows", async () => {
+  it("stays consistent when large flushes run concurrently with applies and scans", async () => {
     const state = await open();
     const log = new LogMaker(29);
     for (let round = 0; round < 12; round++) {
@@ -148,7 +148,7 @@ describe("what was applied", () => {
     expect(again.opened).toEqual(log.position);
   });
 
-  it("is in the file for a caller that shares it, asks for a flush or closes, without any wait", async () => {
+  it("is in state.db as soon as shareFile, flush or close completes", async () => {
     const state = await open();
     const log = new LogMaker(24);
     for (let round = 0; round < 5; round++) {
@@ -166,7 +166,7 @@ describe("what was applied", () => {
     expect(await again.totals()).toEqual(replay(new LogMaker(24).many(log.position.index)).table.totals());
   });
 
-  it("is in every scan that is asked for after it, before its time has come", async () => {
+  it("is visible to every later scan, even before the scheduled flush", async () => {
     const state = await open();
     const log = new LogMaker(25);
     for (let round = 1; round <= 20; round++) {
@@ -225,8 +225,8 @@ describe("a running flush", () => {
   });
 });
 
-describe("a list", () => {
-  it("looks up the expiries of counters that have changed since the last flush, among rows of SQLite", () => {
+describe("a list of counters", () => {
+  it("merges unflushed changes with the stored rows and their expiry times", () => {
     const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
     const state = new StateDatabase(options);
     const log = new LogMaker(32);
@@ -245,7 +245,7 @@ describe("a list", () => {
   });
 });
 
-describe("a flush that fails when nobody waits for it", () => {
+describe("a failed background flush", () => {
   it("stops the state permanently, and reports it", { timeout: 20_000 }, async () => {
     const { state, failed } = await openToFail();
     const log = new LogMaker(26);
@@ -280,8 +280,8 @@ function smallDisk(): { fill(): void; empty(): void } {
   };
 }
 
-describe("a disk that is full when the flush comes", () => {
-  it("stops the state though the apply was answered; what it did is gone whole, and the log does it again", async (context) => {
+describe("a full disk during a flush", () => {
+  it("fails the state store and loses the unflushed applies atomically, and replaying the log restores them", async (context) => {
     requires(context, "tmpfs");
     const disk = smallDisk();
     const { state, failed } = await openToFail();
@@ -309,7 +309,7 @@ describe("a disk that is full when the flush comes", () => {
     expect(flushed()).toBe(3);
   });
 
-  it("stops the state when the other thread fails, and the log does all of it again", async (context) => {
+  it("fails the state store if a large flush is in progress, and leaves state.db at the previous flush", async (context) => {
     requires(context, "tmpfs");
     const disk = smallDisk();
     const { state, failed } = await openToFail();
@@ -327,7 +327,7 @@ describe("a disk that is full when the flush comes", () => {
     expect(flushed()).toBe(1);
   }, 30_000);
 
-  it("is told to whoever closes the state, so that nobody builds on what is not there", async (context) => {
+  it("makes close() reject, and leaves state.db at the previous flush", async (context) => {
     requires(context, "tmpfs");
     const disk = smallDisk();
     const state = await open();

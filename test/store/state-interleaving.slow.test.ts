@@ -1,4 +1,4 @@
-/** A state whose flushes are written and heard of at any moment gives what a state in memory gives. */
+/** The state matches an in-memory model, whenever its flushes are written and acknowledged. */
 
 import { join } from "node:path";
 import { expect, it } from "vitest";
@@ -144,7 +144,7 @@ function live(seed: number): number {
   return handedOver;
 }
 
-it("gives the same results whenever flushes are written and heard of", () => {
+it("the SQLite state matches an in-memory model however flush writes and completions interleave with applies", () => {
   let handedOver = 0;
   for (let seed = 1; seed <= 20; seed++) {
     try {

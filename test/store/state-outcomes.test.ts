@@ -53,7 +53,7 @@ describe("outcomes of idempotency keys", () => {
     ["while they wait for a flush", nothing],
     ["once they are flushed", flush],
     ["after a restart", restart],
-  ])("are given again, and forgotten at the end of their window, %s", (_name, between) => {
+  ])("are replayed for retries, and expire at the end of their window, %s", (_name, between) => {
     const log = new LogMaker(1);
     const entries = [
       log.commands([add("a"), add("b"), add("a")]),
@@ -70,7 +70,7 @@ describe("outcomes of idempotency keys", () => {
     expect(table.counter("hits")?.value).toBe(6n);
   });
 
-  it("are as many as they may be, and leave in the order in which they came, over many flushes", () => {
+  it("expire oldest first as in the in-memory model, across many flushes and a restart", () => {
     const log = new LogMaker(1);
     const entries = Array.from({ length: 60 }, (_, at) =>
       log.commands(

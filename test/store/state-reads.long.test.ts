@@ -39,7 +39,7 @@ function padded(number: number): string {
   return String(number).padStart(7, "0");
 }
 
-describe("the queries of the working set", () => {
+describe("the SQL queries of the state machine", () => {
   const CHECK = check({ policy: "p", subject: "s", cost: 1n });
 
   /** Makes each query of each table. */
@@ -67,7 +67,7 @@ describe("the queries of the working set", () => {
     workingSet.rows(LIMIT_STATES).upTo(1, 1);
   }
 
-  it("search an index and sort nothing", () => {
+  it("use an index, except for eight known queries, and never sort", () => {
     const { database } = state;
     const add = { kind: "add", key: "k", by: 1n, once: "id" } as const;
     apply([{ operation: { kind: "openSession" } }]);
@@ -111,7 +111,7 @@ describe("the queries of the working set", () => {
   });
 });
 
-describe("deleting a counter whose IDs are partly unflushed", () => {
+describe("deleting a counter whose `once` IDs are partly unflushed", () => {
   /** Returns the number of queries plus the number of rows that the deletion has read. */
   function countReads(count: number, format: 1 | 2): number {
     const { stored, database, table } = state;

@@ -40,7 +40,7 @@ function totalOf({ answers: [answer] }: QueryAnswers): bigint | undefined {
 }
 
 describe("a scan of state.db", () => {
-  it("sees every apply that was asked for before it, and says at which index", async () => {
+  it("sees every earlier apply, and reports the index of the state that it read", async () => {
     const log = new LogMaker(1);
     const state = await open();
     const asked: Promise<QueryAnswers>[] = [];
@@ -101,7 +101,7 @@ describe("a scan of state.db", () => {
     expect(onWorker).toHaveBeenCalled();
   });
 
-  it("is answered among other queries, in order, at an index that all of them had reached", async () => {
+  it("can be batched with other queries, whose results come in order with a common index", async () => {
     const log = new LogMaker(2);
     const state = await open();
     await state.apply([log.commands([run("a:1"), run("a:2", 5n), run("b")])], false);
@@ -137,7 +137,7 @@ describe("a scan of state.db", () => {
     ]);
   });
 
-  it("ends as too much when its time is over, while everything else goes on", async () => {
+  it("returns `tooMuch` at its time limit, without failing other queries of the batch", async () => {
     const log = new LogMaker(3);
     const state = await open({ scanMs: 0 });
     await state.apply([log.adds("k", 0, 3_000)], false);
@@ -161,7 +161,7 @@ describe("a scan of state.db", () => {
     expect((await querying).answers).toMatchObject([{ kind: "sum" }, expected]);
   });
 
-  it("does not pile up: beyond a few dozen they are refused at once, at the index of the state", async () => {
+  it("is rejected as busy if a few dozen scans are already queued", async () => {
     const log = new LogMaker(4);
     const state = await open();
     await state.apply([log.adds("k", 0, 2_000)], false);
@@ -187,7 +187,7 @@ describe("a scan of state.db", () => {
     expect(served.join("")).toBe(`abab${"a".repeat(29)}`);
   });
 
-  it("is overtaken by others while it is long, and is aborted by a restore", {
+  it("that runs long lets short scans overtake it, and is aborted by a restore", {
     timeout: 120_000,
   }, async () => {
     const state = await open({ longScanMs: 0, scanMs: 600_000 });
@@ -243,7 +243,7 @@ describe("a scan of state.db", () => {
     expect(totalOf(await state.query([SUM]))).toBe(5n);
   });
 
-  it("fails the state for good when it meets damage", async () => {
+  it("fails the state store permanently when it reads a damaged row", async () => {
     const log = new LogMaker(5);
     const failures: Error[] = [];
     const state = await open({ onFailure: (failure) => failures.push(failure) });
@@ -257,7 +257,7 @@ describe("a scan of state.db", () => {
     expect(failures).toHaveLength(1);
   });
 
-  it("follows a restore: it waits for it, and reads the new file", async () => {
+  it("requested after a restore waits for it, and reads the new file", async () => {
     const log = new LogMaker(6);
     const state = await open();
     const snapshots = await SnapshotStore.open({
@@ -297,7 +297,9 @@ describe("a scan of state.db", () => {
     snapshots.release(manifest.meta);
   });
 
-  it("lets SQLite's log be emptied though one scan follows the other", { timeout: 180_000 }, async () => {
+  it("does not keep SQLite's WAL from being truncated, even if scans run back to back", {
+    timeout: 180_000,
+  }, async () => {
     const walBytesMax = 131_072;
     const state = await open({ walBytesMax });
     const log = new LogMaker(7);
@@ -328,7 +330,7 @@ describe("a scan of state.db", () => {
     await Promise.all(scanning);
   });
 
-  it("that still waits when the state is closed is refused, and the thread ends", async () => {
+  it("is rejected once the state store is closed, and queued scans do not hang", async () => {
     const log = new LogMaker(8);
     const state = await open();
     await state.apply([log.adds("k", 0, 5_000)], false);
@@ -342,8 +344,8 @@ describe("a scan of state.db", () => {
   });
 });
 
-describe("the changes of a state", () => {
-  it("are those since it was opened, deletions included, also of what one entry made and deleted", async () => {
+describe("the change feed of the state store", () => {
+  it("covers changes since the store was opened, including a counter created and deleted in one entry", async () => {
     const log = new LogMaker(9);
     const first = await open();
     await first.apply([log.commands([run("old")])], false);

@@ -1,4 +1,4 @@
-/** Client sessions in state.db, of which the latest are read from memory: what is answered must not tell. */
+/** Client sessions give the same outcomes whether they are cached or read from state.db. */
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { Entry } from "../../src/raft/index.ts";
@@ -57,7 +57,7 @@ function expectAsInMemory(entries: readonly Entry[], flushEvery: number): void {
 }
 
 describe.each([1, 2, 100])("client sessions, with a flush every %i entries,", (flushEvery) => {
-  it("answer as they would from the disk, more of them than are kept in memory, retries too", () => {
+  it("give the same outcomes as the in-memory model, including retries, when they exceed the cache", () => {
     const log = new LogMaker(1);
     const ids = Array.from({ length: SESSIONS }, (_, at) => at + 1);
     const first = ids.map((id) => add(id, 1));
@@ -74,7 +74,7 @@ describe.each([1, 2, 100])("client sessions, with a flush every %i entries,", (f
     );
   });
 
-  it("answer as they would from the disk once their outcomes have grown large, and once they are small again", () => {
+  it("give the same outcomes as the in-memory model when their stored outcomes grow large and shrink again", () => {
     const log = new LogMaker(1);
     expectAsInMemory(
       [
@@ -91,7 +91,7 @@ describe.each([1, 2, 100])("client sessions, with a flush every %i entries,", (f
     );
   });
 
-  it("are gone at the end of their window, whether or not they are in memory", () => {
+  it("expire after their idle window, whether or not they are cached", () => {
     const log = new LogMaker(1);
     expectAsInMemory(
       [

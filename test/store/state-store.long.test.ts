@@ -36,8 +36,8 @@ function bytesAndText({ records, text }: PackedOutcomes): readonly string[] {
   return [Buffer.from(records).toString("hex"), text];
 }
 
-describe("the state of a node", () => {
-  it("gives the outcomes, totals and rows that a table in memory gives, also after it was closed", async () => {
+describe("the state store", () => {
+  it("gives the same outcomes, totals and rows as the in-memory model, even after reopening", async () => {
     const log = new LogMaker(1);
     const entries = log.many(400);
     const { table, outcomes } = replay(entries);
@@ -72,14 +72,14 @@ describe("the state of a node", () => {
     expect(answers).toEqual([{ kind: "list", rows, more: false }]);
   });
 
-  it("deletes a counter with more members than would fit into its heap", { timeout: 180_000 }, async () => {
+  it("deletes a counter with more `once` IDs than fit into the heap", { timeout: 180_000 }, async () => {
     const program = fileURLToPath(new URL("./delete-ids.ts", import.meta.url));
     const args = ["--max-old-space-size=32", program, join(directory, "members.db"), "200000"];
     const { stdout } = await promisify(execFile)(process.execPath, args);
     expect(stdout).toBe("0 members, digest 0\n");
   });
 
-  it("gives outcomes only if it is asked for them", async () => {
+  it("returns the outcomes of an apply only on request", async () => {
     const log = new LogMaker(2);
     const state = await open();
     const applied = await state.apply([log.adds("a", 0, 3)], false);
@@ -87,7 +87,7 @@ describe("the state of a node", () => {
     expect((await state.apply([log.adds("a", 0, 3)], true)).outcomes).toHaveLength(1);
   });
 
-  it("answers queries from the state after every apply asked for before, with its index and term", async () => {
+  it("answers a query from the state after all earlier applies, and reports that index and term", async () => {
     const log = new LogMaker(3);
     const state = await open();
     const calls = Array.from({ length: 20 }, async (_, at) => {
@@ -153,7 +153,7 @@ describe("the state of a node", () => {
     }
   });
 
-  it("takes a cursor that lies before or behind the prefix, or on no key", async () => {
+  it("lists from a cursor that is before or after the prefix, or is not an existing key", async () => {
     const log = new LogMaker(5);
     const state = await open();
     await state.apply(
@@ -171,7 +171,7 @@ describe("the state of a node", () => {
     expect(await page("c")).toEqual([]);
   });
 
-  it("keeps the digest of every 1,024th index, and the last 64 of them", async () => {
+  it("records a digest at every 1,024th index, and keeps the last 64", async () => {
     const log = new LogMaker(6);
     const entries = Array.from({ length: 67 * 1_024 }, (_, at) =>
       at % 700 === 0 ? log.adds("d", at % 50, 1) : log.commands([], 0),
@@ -192,7 +192,7 @@ describe("the state of a node", () => {
     expect(await state.digests()).toEqual(seen.slice(-64));
   });
 
-  it("keeps SQLite's own log bounded under load", async () => {
+  it("keeps SQLite's WAL within its size limit under load", async () => {
     const walBytesMax = 4_194_304;
     const state = await open({ walBytesMax });
     const log = new LogMaker(7);
@@ -216,7 +216,7 @@ describe("the state of a node", () => {
   });
 });
 
-describe("SQLite's own log", () => {
+describe("SQLite's WAL", () => {
   it("grows while a reader needs it, without waiting for the reader, and is emptied afterwards", () => {
     const path = join(directory, "state.db");
     const walBytesMax = 65_536;
@@ -250,17 +250,17 @@ describe("SQLite's own log", () => {
   });
 });
 
-describe("a state that has failed", () => {
+describe("a failure of the state store", () => {
   it.each<[string, (log: LogMaker) => Entry, string]>([
-    ["an entry that skips one", (log) => log.many(2)[1] as Entry, "entry out of sequence"],
-    ["a broken chain", (log) => ({ ...log.next(), chain: 7 }), "entry breaks chain"],
-    ["an earlier term", (log) => ({ ...log.next(), term: term(0) }), "entry of earlier term"],
+    ["a gap in the entry indexes", (log) => log.many(2)[1] as Entry, "entry out of sequence"],
+    ["a broken hash chain", (log) => ({ ...log.next(), chain: 7 }), "entry breaks chain"],
+    ["an entry of an earlier term", (log) => ({ ...log.next(), term: term(0) }), "entry of earlier term"],
     [
-      "a payload that is not the one of the chain",
+      "a payload that does not match its checksum",
       (log) => flipped(log.adds("x", 0, 2)),
       "entry payload damaged",
     ],
-  ])("stops at %s, and keeps nothing of the call", async (_name, spoil, message) => {
+  ])("is permanent after %s, and nothing of that apply is stored", async (_name, spoil, message) => {
     const log = new LogMaker(8);
     const failures: Error[] = [];
     const state = await open({ onFailure: (failure) => failures.push(failure) });
@@ -276,7 +276,7 @@ describe("a state that has failed", () => {
     expect((await open()).opened).toEqual(before);
   });
 
-  it("rejects everything pending and all later calls when its worker dies", async () => {
+  it("rejects all pending and later calls if the worker thread throws", async () => {
     let worker: Worker | undefined;
     process.once("worker", (started) => {
       worker = started;
@@ -311,7 +311,7 @@ describe("a state that has failed", () => {
     expect(await again.totals()).toEqual(replay(entries).table.totals());
   });
 
-  it("notices at once when its worker ends without a word", async () => {
+  it("is reported immediately if the worker thread exits without an error", async () => {
     let worker: Worker | undefined;
     process.once("worker", (started) => {
       worker = started;
@@ -326,7 +326,7 @@ describe("a state that has failed", () => {
     await expect(state.apply([], false)).rejects.toThrow(expect.toBeMessage("worker exited"));
   });
 
-  it("rejects what is asked after it was closed, and closes again without harm", async () => {
+  it("is reported for calls after close, while a second close is harmless", async () => {
     const state = await open();
     const log = new LogMaker(10);
     const last = state.apply([log.adds("x", 0, 1)], false);

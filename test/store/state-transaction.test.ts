@@ -1,4 +1,4 @@
-/** What SQLite makes durable together: read from its own log, which says where each transaction ends. */
+/** Which changes SQLite commits atomically, as shown by the transaction boundaries in its WAL. */
 
 import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -88,7 +88,7 @@ describe("a flush", () => {
     state.close();
   });
 
-  it("that never came leaves nothing, however much was applied for it", () => {
+  it("is the only write to state.db, so that a crash loses all unflushed applies", () => {
     const state = openState();
     const log = new LogMaker(8);
     state.apply(log.many(50), false);
@@ -116,7 +116,7 @@ describe("a flush", () => {
 });
 
 describe("state.db", () => {
-  it("is synced at each checkpoint, and not at each flush: what a power cut takes back the log replays", () => {
+  it("uses WAL mode with synchronous=NORMAL, because the Raft log replays whatever a power loss undoes", () => {
     const database = openToWrite(path);
     database.exec("CREATE TABLE t (x)");
     // SQLite says another number before the first transaction than after it.
@@ -125,7 +125,7 @@ describe("state.db", () => {
     database.close();
   });
 
-  it("has none of the old state's log beside it when another takes its place", () => {
+  it("loses its old -wal and -shm files when a new file is swapped in", () => {
     const old = openState();
     old.apply(new LogMaker(7).many(3), false);
     old.flush();

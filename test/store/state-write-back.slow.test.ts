@@ -60,25 +60,28 @@ describe("applies wait for a flush when memory is full", () => {
     expiries: (at) => ({ operation: { kind: "set", key: `k${at % 50}`, value: 1n, expiry: EXPIRY } }),
   };
 
-  it.each(Object.entries(kinds))("of %s", async (_name, command) => {
-    const log = new LogMaker(1);
-    const entries = Array.from({ length: 20 }, (_, entry) =>
-      entryOf(log, ...Array.from({ length: 50 }, (__, at) => command(50 * entry + at))),
-    );
-    const state = await StateStore.open(options);
-    // The last entry fails, so that state.db has only the flushes that the apply itself has waited for.
-    await expect(state.apply([...entries, { ...log.next(), chain: 7 }], false)).rejects.toThrow(
-      expect.toBeMessage("entry breaks chain"),
-    );
-    await state.close();
-    const { index } = readFile();
-    expect(index).toBeGreaterThan(16);
+  it.each(Object.entries(kinds))(
+    "when it fills with %s, and replaying the rest of the log gives the same state",
+    async (_name, command) => {
+      const log = new LogMaker(1);
+      const entries = Array.from({ length: 20 }, (_, entry) =>
+        entryOf(log, ...Array.from({ length: 50 }, (__, at) => command(50 * entry + at))),
+      );
+      const state = await StateStore.open(options);
+      // The last entry fails, so that state.db has only the flushes that the apply itself has waited for.
+      await expect(state.apply([...entries, { ...log.next(), chain: 7 }], false)).rejects.toThrow(
+        expect.toBeMessage("entry breaks chain"),
+      );
+      await state.close();
+      const { index } = readFile();
+      expect(index).toBeGreaterThan(16);
 
-    const again = await StateStore.open(options);
-    await again.apply(entries.slice(index), false);
-    expect(await again.totals()).toEqual(replay(entries).table.totals());
-    await again.close();
-  });
+      const again = await StateStore.open(options);
+      await again.apply(entries.slice(index), false);
+      expect(await again.totals()).toEqual(replay(entries).table.totals());
+      await again.close();
+    },
+  );
 });
 
 describe("the apply thread", () => {
@@ -101,7 +104,7 @@ describe("the apply thread", () => {
     thread.stop();
   });
 
-  it("writes no SQL, whatever it applies", () => {
+  it("never writes to SQLite itself, whatever it applies", () => {
     const entries = new LogMaker(2).many(1_100);
     for (let at = 0; at < entries.length; at += 100) {
       state.apply(entries.slice(at, at + 100), false);

@@ -11,8 +11,8 @@ import { MemoryTable } from "../state-machine/kits/memory-table.ts";
 import { cases } from "../support/cases.ts";
 import { SteppedFlush } from "./stepped-flush.ts";
 
-describe("the working set over SQLite", () => {
-  it("gives the outcomes, totals and counters of the one in memory, whenever its rows are written", () => {
+describe("the write-back cache over SQLite", () => {
+  it("gives the same outcomes, totals and counters as the in-memory model, however flushes interleave", () => {
     const steps = fc.array(fc.constantFrom("flush", "begin", "write", "end", "wait"), { minLength: 1 });
     fc.assert(
       fc.property(anyHistoryOfAnyFormat, steps, fc.constantFrom(100, 10_000), (history, steps, bytesMax) => {
@@ -63,7 +63,7 @@ describe("the working set over SQLite", () => {
     expect(late.table.list("", undefined, 9)).toEqual([{ key: "s", value: 1n, revision: 2 }]);
   });
 
-  it("skips an outcome that was read ahead, once its deletion has been flushed", () => {
+  it("skips a prefetched idempotency record once its deletion has been flushed", () => {
     const late = new SteppedFlush(10_000);
     const items = ["k1", "k2", "k3"].map((key) => item(add("a"), keyed(key)));
     applyPayload(late.table, { elapsed: 0, items }, { ...SMALL, capacity: 10 });
@@ -78,7 +78,7 @@ describe("the working set over SQLite", () => {
     expect(outcomes.oldest()?.key).toBe("k3");
   });
 
-  it("skips an outcome whose deletion is part of the running flush", () => {
+  it("skips an idempotency record whose deletion is part of the running flush", () => {
     const late = new SteppedFlush(10_000);
     const items = ["k1", "k2", "k3"].map((key) => item(add("a"), keyed(key)));
     applyPayload(late.table, { elapsed: 0, items }, { ...SMALL, capacity: 10 });

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { searchSubjects } from "../../src/state-machine/index.ts";
 import { subjectKeys } from "../../src/store/state/subject-keys.ts";
 
-it("skips a subject's periods, stops at its limit, and still finds a name by its beginning", () => {
+it("a subject search examines one key per subject, stops at its limit, and still finds prefix matches", () => {
   const database = new Database(":memory:").exec("CREATE TABLE counters (key TEXT PRIMARY KEY)");
   const insert = database.prepare("INSERT INTO counters VALUES (?)");
   for (let subject = 10; subject < 60; subject++)

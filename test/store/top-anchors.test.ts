@@ -17,7 +17,7 @@ function consecutive(per: string, time: number, count: number): CalendarPeriod[]
 }
 
 it.each(["week", "month", "year"] as const)(
-  "counts the counters of a %s that another anchor keeps out",
+  "a top-keys query by %s reports how many counters it left out because their periods start at another anchor",
   (unit) => {
     const prng = new Prng(1);
     const pers = [undefined, ...ANCHORS].map((anchor) =>

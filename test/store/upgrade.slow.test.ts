@@ -87,7 +87,7 @@ describe.each(FIXTURE_RELEASES)("the data directory of $version", { timeout: 180
     expect(await store.totals()).toMatchObject(expected.totals);
   });
 
-  it("opens with every count, goes on counting, and starts again", async () => {
+  it("opens with all its counters, accepts new increments, and survives a snapshot and a restart", async () => {
     const expected = copyFixture(release);
     expect(Object.keys(expected.counters).length).toBeGreaterThan(8);
     expect(await loadIdentity(data)).toEqual(expected.identity);
@@ -117,149 +117,169 @@ describe.each(FIXTURE_RELEASES)("the data directory of $version", { timeout: 180
   });
 });
 
-describe.each(releasesSince(FOURTH_RELEASE))("the contents of $version", { timeout: 180_000 }, (release) => {
-  it("has the payload format of its release", async () => {
-    copyFixture(release);
-    const entry = (await open("fixture")).recovered.entries.at(-1);
-    const { payload } = versionFormats(release.clusterVersion);
-    expect(entry?.kind === "command" && decodePayload(entry.data).format).toBe(payload);
-  });
-
-  it.each(WINDOW_ALGORITHMS)(
-    "has a policy of the algorithm %s, with an override and usage",
-    async (policy) => {
-      copyFixture(release);
-      const command = { operation: check({ policy, subject: "acme", cost: 1n }) };
-      const { answers } = await (await open("fixture")).query([{ kind: "limit", command }]);
-      expect(answers).toMatchObject([{ outcome: { verdicts: [{ capacity: 70n, used: 13n }] } }]);
-    },
-  );
-
-  it("has events, holds and a period that closed before its last event", async () => {
-    copyFixture(release);
-    const keys = ["orders", "billed:acme:2026-01-09", "billed:acme:2026-01-10"];
-    const store = await open("fixture");
-    const { answers } = await store.query(
-      keys.map((key) => ({ kind: "statement", key, isNewestFirst: true, limit: 1 })),
-    );
-    expect(answers).toMatchObject([
-      { row: { value: 20n, held: 4n }, recorded: { count: 4, amount: 16n }, events: [{ id: "order 80" }] },
-      { row: { value: 15n }, recorded: { count: 3, amount: 15n }, events: [{ id: "call 60" }] },
-      { row: { value: 5n, held: 5n }, events: [] },
-    ]);
-    const heldCounters = release === FOURTH_RELEASE ? 2 : release === FIFTH_RELEASE ? 4 : 5;
-    const closingPolicies = release === FOURTH_RELEASE ? 1 : 2;
-    expect(await store.totals()).toMatchObject({ heldCounters, closingPolicies });
-  });
-
-  it("has the options of policies and overrides, and usage under an anchor", async () => {
-    copyFixture(release);
-    const store = await open("fixture");
-    const subjects = ["plan", "bursty"].map((policy) => ({ policy, subject: "acme" }));
-    const plan = {
-      policy: { settings: { unit: "month", zone: "Europe/Berlin", anchor: "2025-12-15", keepMs: DAY_MS } },
-      override: { settings: { max: 70n, zone: "Asia/Tokyo", anchor: "2025-12-31", enforce: false } },
-    };
-    const bursty = {
-      policy: { settings: { burst: 8n, enforce: false } },
-      override: { settings: { burst: 9n } },
-    };
-    expect((await store.query([{ kind: "rules", subjects }])).answers).toMatchObject([
-      { rules: [plan, bursty] },
-    ]);
-    expect((await countersOf(store))["plan:acme:2025-12@31T000000"]?.[0]).toBe("6");
-  });
-
-  it("has a hash, a string and a float", async () => {
-    copyFixture(release);
-    const store = await open("fixture");
-    const { answers } = await store.query(["bucket", "text", "spend"].map((key) => ({ kind: "get", key })));
-    expect(answers).toMatchObject(
-      ["h\0\x06tokens\0\x034.5", "s007", "s0.25"].map((small) => ({ smallRow: { small } })),
-    );
-  });
-});
-
-describe.each(releasesSince(FIFTH_RELEASE))("the plans of $version", { timeout: 180_000 }, (release) => {
-  const lowNotices = release === FIFTH_RELEASE ? [] : [{ policy: "metered", subject: "initech" }];
-  const subscriber = { policy: "tokens", subject: "acme" };
-  let store: NodeStore;
-  beforeEach(async () => {
-    copyFixture(release);
-    store = await open("fixture");
-  });
-
-  it("has plans, a scheduled change, grants, notices and a slot", async () => {
-    const { answers } = await store.query([
-      { kind: "plans", subject: "acme" },
-      { kind: "grants", ...subscriber, page: { after: "", limit: 10 } },
-      { kind: "grants", ...subscriber, subject: "globex", page: { after: "", limit: 10 } },
-      { kind: "notices", after: 0, limit: 10 },
-      { kind: "limit", command: { operation: check({ policy: "jobs", subject: "acme", cost: 0n }) } },
-    ]);
-    expect(answers).toMatchObject([
-      { plans: [{ name: "free" }, { name: "pro" }], assignment: { plan: "pro", next: { plan: "free" } } },
-      { grants: [{ id: "welcome", amount: 12n, left: 0n }] },
-      {
-        grants: [
-          { id: "mistake", isVoided: true },
-          { id: "top-up", amount: 100n, left: 100n },
-        ],
-      },
-      { notices: [{ percent: 50 }, { percent: 100 }, { percent: undefined }, ...lowNotices] },
-      { outcome: { verdicts: [{ capacity: 2n, used: 1n }] } },
-    ]);
-  });
-
-  it("lists the subjects of a plan", async () => {
-    const ranges = [{ table: "plans", set: "subjects", prefix: ":", start: "" }] as const;
-    const page = { ranges, seesAll: true, after: undefined, limit: 9, examinedMax: 9 };
-    const { answers } = await store.query([{ kind: "subjects", plan: "pro", time: 0, ...page }]);
-    expect(answers).toMatchObject([{ subjects: ["acme"], more: false }]);
-  });
-
-  it("has an invoice with credit, overage, labels and a hold", async () => {
-    const [rules] = (await store.query([{ kind: "rules", subjects: [subscriber] }])).answers;
-    const policy = defined(rules?.kind === "rules" ? rules.rules[0]?.policy : undefined, "test: it exists");
-    const [from, until] = [Date.parse("2026-01-01"), Date.parse("2026-02-01")];
-    const periods = [{ subject: "acme", key: "tokens:acme:2026-01", from, until, used: 0n, held: 0n }];
-    const query = { kind: "periodLimits", policy, periods, groupBy: "label", ends: [until, until] } as const;
-    const subtotals = new Map([
-      ["large", 27n],
-      ["small", 18n],
-    ]);
-    expect((await store.query([query])).answers).toMatchObject([
-      { amounts: [{ used: 45n, held: 4n, max: 30n, granted: 12n, overage: 3n, subtotals }] },
-    ]);
-  });
-});
-
-describe.each(releasesSince(SIXTH_RELEASE))("the customers of $version", { timeout: 180_000 }, (release) => {
-  it("has a dated subscription, a limit on overage, a seat, a block and a webhook", async () => {
-    copyFixture(release);
-    const [store, subject] = [await open("fixture"), "initech"];
-    const { answers } = await store.query([
-      { kind: "plans", subject },
-      { kind: "rules", subjects: [{ policy: "metered", subject }] },
-      { kind: "limit", command: { operation: check({ policy: "jobs", subject, cost: 0n }) } },
-      { kind: "limit", command: { operation: check({ policy: "login", subject, cost: 0n }) } },
-      { kind: "settings" },
-    ]);
-    expect(answers).toMatchObject([
-      { assignment: { plan: "free", asOf: START_MS + 100, next: { anchor: "2026-01-20", newPeriod: true } } },
-      { rules: [{ policy: { settings: { maxOverage: 4n, notifyBelow: 3n } } }] },
-      { outcome: { verdicts: [{ used: 1n, resetAt: undefined }] } },
-      { outcome: { verdicts: [{ blockedUntil: START_MS + 162 + DAY_MS }] } },
-      { settings: new Map([["webhook:shop", expect.stringContaining("whsec_AAAA")]]) },
-    ]);
-  });
-});
-
-describe.each(releasesSince(SEVENTH_RELEASE))(
-  "the corrections of $version",
+describe.each(releasesSince(FOURTH_RELEASE))(
+  "the current store, reading data written by release $version,",
   { timeout: 180_000 },
   (release) => {
-    it("has the overage that a void with `rebill` has brought back", async () => {
+    it("decodes the last log entry in that release's payload format", async () => {
+      copyFixture(release);
+      const entry = (await open("fixture")).recovered.entries.at(-1);
+      const { payload } = versionFormats(release.clusterVersion);
+      expect(entry?.kind === "command" && decodePayload(entry.data).format).toBe(payload);
+    });
+
+    it.each(WINDOW_ALGORITHMS)(
+      "finds a policy of the algorithm %s, with its override and usage",
+      async (policy) => {
+        copyFixture(release);
+        const command = { operation: check({ policy, subject: "acme", cost: 1n }) };
+        const { answers } = await (await open("fixture")).query([{ kind: "limit", command }]);
+        expect(answers).toMatchObject([{ outcome: { verdicts: [{ capacity: 70n, used: 13n }] } }]);
+      },
+    );
+
+    it("finds events, holds and a period that closed before its last event", async () => {
+      copyFixture(release);
+      const keys = ["orders", "billed:acme:2026-01-09", "billed:acme:2026-01-10"];
+      const store = await open("fixture");
+      const { answers } = await store.query(
+        keys.map((key) => ({ kind: "statement", key, isNewestFirst: true, limit: 1 })),
+      );
+      expect(answers).toMatchObject([
+        { row: { value: 20n, held: 4n }, recorded: { count: 4, amount: 16n }, events: [{ id: "order 80" }] },
+        { row: { value: 15n }, recorded: { count: 3, amount: 15n }, events: [{ id: "call 60" }] },
+        { row: { value: 5n, held: 5n }, events: [] },
+      ]);
+      const heldCounters = release === FOURTH_RELEASE ? 2 : release === FIFTH_RELEASE ? 4 : 5;
+      const closingPolicies = release === FOURTH_RELEASE ? 1 : 2;
+      expect(await store.totals()).toMatchObject({ heldCounters, closingPolicies });
+    });
+
+    it("finds the options of policies and overrides, and the usage of an anchored period", async () => {
+      copyFixture(release);
+      const store = await open("fixture");
+      const subjects = ["plan", "bursty"].map((policy) => ({ policy, subject: "acme" }));
+      const plan = {
+        policy: { settings: { unit: "month", zone: "Europe/Berlin", anchor: "2025-12-15", keepMs: DAY_MS } },
+        override: { settings: { max: 70n, zone: "Asia/Tokyo", anchor: "2025-12-31", enforce: false } },
+      };
+      const bursty = {
+        policy: { settings: { burst: 8n, enforce: false } },
+        override: { settings: { burst: 9n } },
+      };
+      expect((await store.query([{ kind: "rules", subjects }])).answers).toMatchObject([
+        { rules: [plan, bursty] },
+      ]);
+      expect((await countersOf(store))["plan:acme:2025-12@31T000000"]?.[0]).toBe("6");
+    });
+
+    it("finds a Redis hash, a string and a float", async () => {
+      copyFixture(release);
+      const store = await open("fixture");
+      const { answers } = await store.query(["bucket", "text", "spend"].map((key) => ({ kind: "get", key })));
+      expect(answers).toMatchObject(
+        ["h\0\x06tokens\0\x034.5", "s007", "s0.25"].map((small) => ({ smallRow: { small } })),
+      );
+    });
+  },
+);
+
+describe.each(releasesSince(FIFTH_RELEASE))(
+  "the current store, reading plans written by release $version,",
+  { timeout: 180_000 },
+  (release) => {
+    const lowNotices = release === FIFTH_RELEASE ? [] : [{ policy: "metered", subject: "initech" }];
+    const subscriber = { policy: "tokens", subject: "acme" };
+    let store: NodeStore;
+    beforeEach(async () => {
+      copyFixture(release);
+      store = await open("fixture");
+    });
+
+    it("finds plans, a scheduled plan change, credit grants, notices and a concurrency slot", async () => {
+      const { answers } = await store.query([
+        { kind: "plans", subject: "acme" },
+        { kind: "grants", ...subscriber, page: { after: "", limit: 10 } },
+        { kind: "grants", ...subscriber, subject: "globex", page: { after: "", limit: 10 } },
+        { kind: "notices", after: 0, limit: 10 },
+        { kind: "limit", command: { operation: check({ policy: "jobs", subject: "acme", cost: 0n }) } },
+      ]);
+      expect(answers).toMatchObject([
+        { plans: [{ name: "free" }, { name: "pro" }], assignment: { plan: "pro", next: { plan: "free" } } },
+        { grants: [{ id: "welcome", amount: 12n, left: 0n }] },
+        {
+          grants: [
+            { id: "mistake", isVoided: true },
+            { id: "top-up", amount: 100n, left: 100n },
+          ],
+        },
+        { notices: [{ percent: 50 }, { percent: 100 }, { percent: undefined }, ...lowNotices] },
+        { outcome: { verdicts: [{ capacity: 2n, used: 1n }] } },
+      ]);
+    });
+
+    it("lists the subjects of a plan", async () => {
+      const ranges = [{ table: "plans", set: "subjects", prefix: ":", start: "" }] as const;
+      const page = { ranges, seesAll: true, after: undefined, limit: 9, examinedMax: 9 };
+      const { answers } = await store.query([{ kind: "subjects", plan: "pro", time: 0, ...page }]);
+      expect(answers).toMatchObject([{ subjects: ["acme"], more: false }]);
+    });
+
+    it("computes an invoice with credit, overage, labels and a hold", async () => {
+      const [rules] = (await store.query([{ kind: "rules", subjects: [subscriber] }])).answers;
+      const policy = defined(rules?.kind === "rules" ? rules.rules[0]?.policy : undefined, "test: it exists");
+      const [from, until] = [Date.parse("2026-01-01"), Date.parse("2026-02-01")];
+      const periods = [{ subject: "acme", key: "tokens:acme:2026-01", from, until, used: 0n, held: 0n }];
+      const query = {
+        kind: "periodLimits",
+        policy,
+        periods,
+        groupBy: "label",
+        ends: [until, until],
+      } as const;
+      const subtotals = new Map([
+        ["large", 27n],
+        ["small", 18n],
+      ]);
+      expect((await store.query([query])).answers).toMatchObject([
+        { amounts: [{ used: 45n, held: 4n, max: 30n, granted: 12n, overage: 3n, subtotals }] },
+      ]);
+    });
+  },
+);
+
+describe.each(releasesSince(SIXTH_RELEASE))(
+  "the current store, reading customers written by release $version,",
+  { timeout: 180_000 },
+  (release) => {
+    it("finds a dated subscription, an overage limit, a seat, a block and a webhook", async () => {
+      copyFixture(release);
+      const [store, subject] = [await open("fixture"), "initech"];
+      const { answers } = await store.query([
+        { kind: "plans", subject },
+        { kind: "rules", subjects: [{ policy: "metered", subject }] },
+        { kind: "limit", command: { operation: check({ policy: "jobs", subject, cost: 0n }) } },
+        { kind: "limit", command: { operation: check({ policy: "login", subject, cost: 0n }) } },
+        { kind: "settings" },
+      ]);
+      expect(answers).toMatchObject([
+        {
+          assignment: { plan: "free", asOf: START_MS + 100, next: { anchor: "2026-01-20", newPeriod: true } },
+        },
+        { rules: [{ policy: { settings: { maxOverage: 4n, notifyBelow: 3n } } }] },
+        { outcome: { verdicts: [{ used: 1n, resetAt: undefined }] } },
+        { outcome: { verdicts: [{ blockedUntil: START_MS + 162 + DAY_MS }] } },
+        { settings: new Map([["webhook:shop", expect.stringContaining("whsec_AAAA")]]) },
+      ]);
+    });
+  },
+);
+
+describe.each(releasesSince(SEVENTH_RELEASE))(
+  "the current store, reading billing corrections written by release $version,",
+  { timeout: 180_000 },
+  (release) => {
+    it("finds the overage that voiding a grant with `rebill` has restored", async () => {
       copyFixture(release);
       const [store, subject] = [await open("fixture"), "hooli"];
       const [rules] = (await store.query([{ kind: "rules", subjects: [{ policy: "billed", subject }] }]))
@@ -273,7 +293,7 @@ describe.each(releasesSince(SEVENTH_RELEASE))(
       expect(answers).toMatchObject([{ amounts: [{ max: 50n, granted: 0n, overage: 6n }] }]);
     });
 
-    it("replays a restricted token's increment for a retry without the token", async () => {
+    it("does not count a restricted token's increment again when it is retried without the token", async () => {
       copyFixture(release);
       const store = await open("fixture");
       const { entries } = store.recovered;
@@ -295,7 +315,7 @@ describe.each(releasesSince(SEVENTH_RELEASE))(
   },
 );
 
-describe("what a newer version has written", { timeout: 180_000 }, () => {
+describe("data written by a newer version", { timeout: 180_000 }, () => {
   /** A node with a snapshot, stopped. */
   async function stopped(): Promise<Identity> {
     const identity = await form(data, "n1");
@@ -309,7 +329,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     return identity;
   }
 
-  it("is refused with a sentence that says so: the identity, a joining one too", async () => {
+  it("is rejected as a newer format: identity.json, including that of a joining node", async () => {
     await stopped();
     const path = join(data, "identity.json");
     for (const text of ['{ "format": 9, "anything": [] }', '{ "format": 9, "joining": true }']) {
@@ -318,7 +338,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     }
   });
 
-  it("is refused with a sentence that says so: state.db", async () => {
+  it("is rejected as a newer format: state.db", async () => {
     const identity = await stopped();
     const database = new Sqlite(join(data, "state.db"));
     database.pragma("user_version = 7");
@@ -328,7 +348,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     expect(error.message).toBeMessage("upgraded state format newer");
   });
 
-  it("is refused with a sentence that says so: the manifest of a snapshot", async () => {
+  it("is rejected as a newer format: a snapshot manifest", async () => {
     const identity = await stopped();
     const folder = join(data, "snapshots");
     const manifest = readdirSync(folder).find((name) => name.endsWith(".json")) ?? "";
@@ -338,7 +358,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     expect(error.message).toBeMessage("upgraded manifest format newer");
   });
 
-  it("is refused with a sentence that says so: a segment of the log", async () => {
+  it("is rejected as a newer format: a log segment", async () => {
     const identity = await stopped();
     const path = join(data, "log", "00000000000000000001.wal");
     const segment = readFileSync(path);
@@ -350,7 +370,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     expect(error.message).toBeMessage("upgraded log format newer");
   });
 
-  it("is refused with a sentence that says so: the payload of an entry that came from another node", async () => {
+  it("is rejected as a newer format: the payload of a replicated entry", async () => {
     const store = await openStore({ directory: data, identity: await form(data, "n1") });
     stores.push(store);
     const known = encodePayload({ elapsed: 1, items: [] });
@@ -366,7 +386,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     expect(error.message).toBeMessage("payload format newer", entry.chain);
   });
 
-  it("keeps its further fields in an identity that is written again", async () => {
+  it("keeps its unknown fields when identity.json is rewritten", async () => {
     const options = { directory: data, clusterId: "c1", id: nodeId("n1"), members: MEMBERS };
     await initIdentity(options);
     const path = join(data, "identity.json");
@@ -386,7 +406,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     expect(existsSync(join(data, "log"))).toBe(true);
   });
 
-  it("keeps its further fields in a manifest, whose checksum covers them", async () => {
+  it("keeps its unknown fields in a snapshot manifest, whose checksum covers them", async () => {
     const identity = await stopped();
     const folder = join(data, "snapshots");
     const name = readdirSync(folder).find((file) => file.endsWith(".json")) ?? "";

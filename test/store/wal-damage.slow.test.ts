@@ -101,14 +101,14 @@ beforeAll(async () => {
 /** Bytes from one place to the next that is damaged; prime, so that all bits of a byte have their turn. */
 const STEP = IS_QUICK ? 37 : 1;
 
-describe("a log with damage", () => {
-  it("is the whole log, when there is none", async () => {
+describe("reading a damaged log", () => {
+  it("returns every entry of the undamaged fixture (control)", async () => {
     expect(sound.paths()).toEqual(SEGMENTS);
     expect(ends.size).toBeGreaterThan(3);
     expect(await verdict(sound)).toEqual({ contents: whole, tornBytes: 0 });
   });
 
-  it("is whole where a bit of the room behind it is flipped, and loses nothing to it at the next start", async () => {
+  it("loses no entry if a bit is flipped in the preallocated space after the last append", async () => {
     expect(room).toBeGreaterThan(10);
     const end = sound.peek(LAST)?.length ?? 0;
     for (let at = 0; at < room; at += STEP) {
@@ -121,7 +121,7 @@ describe("a log with damage", () => {
     }
   });
 
-  it("is refused for a flipped bit anywhere before the last append, and loses the last append for one in it", async () => {
+  it("fails for a flipped bit before the last append, and drops the last append as torn for a flip inside it", async () => {
     let torn = 0;
     for (const path of SEGMENTS) {
       const bytes = sound.peek(path) ?? Buffer.alloc(0);
@@ -149,7 +149,7 @@ describe("a log with damage", () => {
     expect(torn).toBeGreaterThan(100 / STEP);
   });
 
-  it("may end anywhere in the last segment, and nowhere in one before", async () => {
+  it("drops the torn tail of a truncated last segment, but fails if an earlier segment is truncated", async () => {
     const bytes = sound.peek(LAST) ?? Buffer.alloc(0);
     const opening = Math.min(...ends.keys());
     for (let length = 0; length < bytes.length; length += STEP) {
@@ -171,7 +171,7 @@ describe("a log with damage", () => {
     }
   });
 
-  it("takes zeros at its end for room that was never written, and zeros before an append for damage", async () => {
+  it("treats trailing zeros as preallocated space, but zeros before an append as corruption", async () => {
     const extended = damaged(LAST, (copy) => Buffer.concat([copy, Buffer.alloc(5_000)]));
     expect(await verdict(extended)).toEqual({ contents: whole, tornBytes: 0 });
     const start = [...ends.keys()].sort((a, b) => a - b)[1] ?? 0;
@@ -182,7 +182,7 @@ describe("a log with damage", () => {
     expect(await verdict(sealed)).toBe(CorruptionError);
   });
 
-  it("is refused without any one of its segments but the last", async () => {
+  it("fails if the first segment, a middle segment or all segments are missing", async () => {
     await expect(read(damaged(FIRST, () => undefined))).rejects.toThrow(
       expect.toBeMessage("first segment missing"),
     );
@@ -194,18 +194,18 @@ describe("a log with damage", () => {
     await expect(read(none)).rejects.toThrow(expect.toBeMessage("log missing"));
   });
 
-  it("is refused with a segment in another's place", async () => {
+  it("fails if a segment is a copy of another segment", async () => {
     const swapped = damaged(MIDDLE, () => sound.peek(FIRST));
     await expect(read(swapped)).rejects.toThrow(expect.toBeMessage("segment misnamed"));
   });
 
-  it("is refused with an older copy of its last segment but one", async () => {
+  it("fails if the second-to-last segment is an older copy that lacks its last append", async () => {
     const bytes = sound.peek(MIDDLE) ?? Buffer.alloc(0);
     const older = damaged(MIDDLE, (copy) => copy.subarray(0, appendStarts(bytes).at(-1)));
     await expect(read(older)).rejects.toThrow(expect.toBeMessage("appends missing"));
   });
 
-  it("is refused when a segment before the last was replaced by one of another length", async () => {
+  it("fails if an earlier segment's length differs from the length that the next segment records", async () => {
     const bytes = sound.peek(MIDDLE) ?? Buffer.alloc(0);
     const seed = appendSeed(bytes);
     const start = appendStarts(bytes).at(-1) ?? 0;
@@ -217,7 +217,7 @@ describe("a log with damage", () => {
     await expect(read(replaced)).rejects.toThrow(expect.toBeMessage("previous segment length wrong"));
   });
 
-  it("is refused when a segment restates the log before it differently", async () => {
+  it("fails if a segment's opening record disagrees with the log before it", async () => {
     const bytes = sound.peek(LAST) ?? Buffer.alloc(0);
     const seed = appendSeed(bytes);
     const opening = readAppend(bytes, SEGMENT_HEADER_BYTES, seed);
@@ -239,7 +239,7 @@ describe("a log with damage", () => {
     }
   });
 
-  it("says what was found, where, and what to do, in one sentence", async () => {
+  it("reports the file, the offset and the remedy in the corruption error", async () => {
     const disk = damaged(MIDDLE, (copy) => {
       copy[200] = (copy[200] ?? 0) ^ 1;
       return copy;
@@ -251,7 +251,7 @@ describe("a log with damage", () => {
     expect((error as Error).message).toBeMessage("append damaged");
   });
 
-  it("does not take an append inside a client's data for proof that the append around it was whole", async () => {
+  it("still treats a last append as torn if its client data looks like a valid later append", async () => {
     const foreign = encodeAppend(
       [{ kind: "close" }],
       99,
@@ -276,7 +276,7 @@ describe("a log with damage", () => {
   });
 });
 
-describe("a log that is intact but wrong", () => {
+describe("a log with valid checksums", () => {
   /** A log of one segment that goes on with these records. */
   async function withRecords(
     appends: readonly (readonly LogRecord[])[],
@@ -301,7 +301,7 @@ describe("a log that is intact but wrong", () => {
     ];
   };
 
-  it("is refused for each rule that it breaks", async () => {
+  it("is rejected as corrupt if its appends, indexes, terms, commit index or compactions are inconsistent", async () => {
     const [state, first, second, third] = records() as [LogRecord, LogRecord, LogRecord, LogRecord];
     expect(
       await verdict(
@@ -341,7 +341,7 @@ describe("a log that is intact but wrong", () => {
     }
   });
 
-  it("is refused where the chain of hashes breaks, even with right checksums", async () => {
+  it("is rejected if its hash chain is broken", async () => {
     const [state, first] = records() as [LogRecord, LogRecord];
     const other = entriesAfter(
       { ...EMPTY, hardState, entries: entriesAfter({ ...EMPTY, hardState }, 1, 7) },
@@ -353,7 +353,7 @@ describe("a log that is intact but wrong", () => {
     );
   });
 
-  it("is not called damaged when a newer version wrote it", async () => {
+  it("is reported as a newer format, not as corrupt, if it has an unknown record kind or version", async () => {
     const disk = await withRecords([records()]);
     const bytes = Buffer.from(disk.peek(FIRST) ?? Buffer.alloc(0));
     const unknown = encodeAppend([{ kind: "close" }], 3, appendSeed(bytes));

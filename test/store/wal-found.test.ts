@@ -64,8 +64,8 @@ async function afterFailedSync(): Promise<MemoryDisk> {
   return disk.crash({ kind: "kill" });
 }
 
-describe("entries that were found in the log", () => {
-  it("are durable once the log is open, whatever happens then", async () => {
+describe("unsynced entries that a killed process left in the page cache", () => {
+  it("survive a power loss once the next process has opened the log", async () => {
     // How the segment looks with one write in it.
     const model = await fresh();
     await (await open(model)).append({ seq: 1, ...simpleWrite(EMPTY, 3_000) });
@@ -83,7 +83,7 @@ describe("entries that were found in the log", () => {
   });
 });
 
-describe("an append whose sync has failed, and which is still in the cache", () => {
+describe("an append that is only in the page cache after a failed fsync", () => {
   let syncedAgain = 0;
 
   beforeAll(async () => {
@@ -99,7 +99,7 @@ describe("an append whose sync has failed, and which is still in the cache", () 
     expect(syncedAgain).toBeLessThan(SEEDS.length);
   });
 
-  it("is handed on as a copy, which does not keep its whole segment in memory", async () => {
+  it("is returned by readLog as a copy, which does not keep its whole segment in memory", async () => {
     const { lastAppend, segments } = await read(await afterFailedSync());
     expect(lastAppend.bytes.buffer.byteLength).toBe(lastAppend.bytes.length);
     expect(lastAppend.at + lastAppend.bytes.length).toBe(segments.at(-1)?.bytes);
@@ -116,7 +116,7 @@ describe("an append whose sync has failed, and which is still in the cache", () 
     }
   });
 
-  it("has no hole in it when more was written behind it", async () => {
+  it("survives a power loss together with an append written after reopening", async () => {
     for (const seed of SEEDS) {
       const disk = await afterFailedSync();
       const third = simpleWrite(AFTER_SECOND, 5_000);
@@ -137,7 +137,7 @@ describe("an append whose sync has failed, and which is still in the cache", () 
     }
   });
 
-  it("stays in doubt while the disk fails, and no process builds on it", async () => {
+  it("keeps the log from opening while the disk still fails, and is made durable once the disk works", async () => {
     for (const seed of SEEDS) {
       let disk = await afterFailedSync();
       for (const operation of ["write ", "sync "]) {
@@ -152,7 +152,7 @@ describe("an append whose sync has failed, and which is still in the cache", () 
     }
   });
 
-  it("may be an orderly end, behind which nothing is lost either", async () => {
+  it("is made durable by the next open even if it is only the clean-shutdown record", async () => {
     const model = await fresh();
     await (await open(model)).append({ seq: 1, ...simpleWrite(EMPTY, 0) });
     // So that the append that says so begins a sector, and shares it with nothing that comes before.
@@ -173,7 +173,7 @@ describe("an append whose sync has failed, and which is still in the cache", () 
 });
 
 describe("a segment whose sync has failed", () => {
-  it("never gets its name: the next process finds the log before it, and nothing in doubt", async () => {
+  it("keeps its temporary name, so that the next process ignores it and can write the segment again", async () => {
     for (const seed of SEEDS) {
       const disk = await fresh();
       const wal = await open(disk, SMALL_SEGMENT_BYTES);

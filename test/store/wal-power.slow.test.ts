@@ -62,7 +62,7 @@ async function write(disk: MemoryDisk, log: LogOnDisk, prng: Prng): Promise<Ran>
 }
 
 describe("the log on a disk that loses power", () => {
-  it("holds after every crash all that was acknowledged, and a whole number of writes", {
+  it("keeps every acknowledged write after each crash, and never a partial write", {
     timeout: 300_000,
   }, async () => {
     const seen = { torn: 0, rotated: 0, deleted: 0, partial: 0, kills: 0 };

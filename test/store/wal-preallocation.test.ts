@@ -46,8 +46,8 @@ function sizeOf(disk: MemoryDisk, path = FIRST): number {
   return disk.peek(path)?.length ?? 0;
 }
 
-describe("the room of a segment", () => {
-  it("is made by the first write that needs it, and no length changes until it is used up", async () => {
+describe("the preallocated space of a log segment", () => {
+  it("is added by the first write, and the file size stays constant until it is used up", async () => {
     const disk = await fresh();
     const wal = await open(disk);
     const before = sizeOf(disk);
@@ -64,7 +64,7 @@ describe("the room of a segment", () => {
     expect(sizeOf(disk)).toBeGreaterThan(room + 200_000);
   });
 
-  it("is no part of the log: it is read over, cut off at the next start, and made anew", async () => {
+  it("is ignored by reads, truncated at the next start, and added again by the next write", async () => {
     const disk = await fresh();
     const wal = await open(disk);
     const state = await append(wal, EMPTY, 5);
@@ -78,7 +78,7 @@ describe("the room of a segment", () => {
     expect(sizeOf(disk)).toBeGreaterThan(again.bytes + 200_000);
   });
 
-  it("is cut off before the next segment appears, in which its zeros would be damage", async () => {
+  it("is truncated before the next segment is created, because zeros in a sealed segment count as corruption", async () => {
     const disk = await fresh();
     const wal = await open(disk, 4_000);
     const state = await append(wal, EMPTY, 100);
@@ -90,7 +90,7 @@ describe("the room of a segment", () => {
     await wal.close();
   });
 
-  it("is not made behind what is large", async () => {
+  it("is not added after a large append", async () => {
     const disk = await fresh();
     const wal = await open(disk);
     // The first write sets the term, and makes room.

@@ -86,7 +86,7 @@ function retainedFiles(disk: MemoryDisk): readonly string[] {
   return disk.paths().filter((path) => path.endsWith(".wal.tmp"));
 }
 
-describe("retained segments", () => {
+describe("compacted segments retained for a lagging follower", () => {
   it("return exactly the compacted entries, after any truncations and installs", async () => {
     let compared = 0;
     for (let seed = 1; seed <= cases(100); seed++) {
@@ -118,7 +118,7 @@ describe("retained segments", () => {
     expect(retainedFiles(log.disk)).toEqual([]);
   });
 
-  it("stay within the limit, and the newest ones still serve another follower", async () => {
+  it("stay within their byte limit, and the newest of them remain readable", async () => {
     const log = await Log.create();
     log.wal.retain({ from: index(1), bytesMax: 4 * SEGMENT_BYTES });
     await log.grow(100);

@@ -9,8 +9,8 @@ function baseAt(at: number): SnapshotMeta {
 
 const HARD_STATE = { term: term(2), vote: undefined, commit: index(7) };
 
-describe("the shape of a log", () => {
-  it("misses nothing that is gone, once all after the base was dropped (seed 96 of the log that loses power)", () => {
+describe("the log's index of segments", () => {
+  it("reports no missing entries once those of deleted segments are compacted or truncated (power-loss seed 96)", () => {
     const shape = new LogShape(baseAt(5));
     // A segment that begins after entry 8, of which those before are in segments that are gone.
     const last = { index: index(8), term: term(2) };
@@ -24,7 +24,7 @@ describe("the shape of a log", () => {
     expect(shape.last).toEqual({ index: 7, term: 2 });
   });
 
-  it("needs the segment of what is left after the base, and no other", () => {
+  it("needs the segment of the first remaining entry, and no segment once all entries are truncated", () => {
     const shape = new LogShape(INITIAL_BASE);
     const entries = entriesAfter({ ...EMPTY, hardState: { ...EMPTY.hardState, term: term(1) } }, 3);
     for (const [at, entry] of entries.entries()) {

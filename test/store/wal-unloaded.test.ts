@@ -11,7 +11,7 @@ import { MemoryDisk } from "./memory-disk.ts";
 const DIRECTORY = "/data";
 const BYTES_MAX = 300;
 
-it("reads any log within a limit, and keeps the latest entries whole", async () => {
+it("reading a log with a memory limit loads only the latest entries, and the rest can be streamed from disk", async () => {
   let unloadedLogs = 0;
   for (let seed = 1; seed <= 60; seed++) {
     const prng = new Prng(seed);

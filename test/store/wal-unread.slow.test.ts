@@ -78,7 +78,9 @@ async function readCommitted(wal: Wal, { base, hardState }: Contents): Promise<E
   return entries;
 }
 
-it("loses no entry in power failures while starts leave segments unread", { timeout: 300_000 }, async () => {
+it("the log loses no entry in a power loss when startup reads only the latest segments", {
+  timeout: 300_000,
+}, async () => {
   const seen = { unread: 0, completed: 0, torn: 0 };
   for (let seed = 1; seed <= SEEDS; seed++) {
     const prng = new Prng(seed);

@@ -49,8 +49,8 @@ function writes(count: number): { list: Write[]; end: Contents } {
   return { list, end };
 }
 
-describe("records", () => {
-  it("come back as they were, each kind", () => {
+describe("log records", () => {
+  it("of every kind survive encoding and decoding unchanged", () => {
     const hardState = { term: term(2 ** 40 + 3), vote: nodeId("node-1"), commit: index(2 ** 33) };
     const base = {
       ...INITIAL_BASE,
@@ -86,7 +86,7 @@ describe("records", () => {
 });
 
 describe("the write-ahead log", () => {
-  it("combines what arrives during a write into one further write and one sync", async () => {
+  it("batches the appends that arrive during a write into one further write and sync", async () => {
     const disk = await fresh();
     const wal = await open(disk);
     const { list, end } = writes(101);
@@ -114,7 +114,7 @@ describe("the write-ahead log", () => {
     expect(synced).toBe(true);
   });
 
-  it("latches the first failure of any operation: all that waits is refused and nothing is written any more", async () => {
+  it("rejects pending and later appends after any disk operation fails, and writes nothing more", async () => {
     for (const failing of ["write", "sync", "create", "rename", "syncDirectory"]) {
       const disk = await fresh();
       const wal = await open(disk, 600);
@@ -145,7 +145,7 @@ describe("the write-ahead log", () => {
     }
   });
 
-  it("latches a failure to delete an old segment", async () => {
+  it("reports at close that an old segment could not be deleted", async () => {
     const disk = await fresh();
     const wal = await open(disk, 1_200);
     const { list, end } = writes(40);
@@ -176,7 +176,7 @@ describe("the write-ahead log", () => {
     expect(await contents(disk)).toEqual(contentsAfter(end, { append: [], compact }));
   });
 
-  it("takes a compaction and a snapshot that has overtaken it in one write", async () => {
+  it("accepts a compaction and the install of a later snapshot in one write", async () => {
     const disk = await fresh();
     const wal = await open(disk);
     const { list, end } = writes(5);
@@ -203,7 +203,7 @@ describe("the write-ahead log", () => {
     expect(await contents(disk)).toEqual(contentsAfter(contentsAfter(EMPTY, first), second));
   });
 
-  it("protects its last append when it is closed in order: damage to it is then seen", async () => {
+  it("reports damage to the last append as corruption, not as a torn write, after a clean close", async () => {
     const disk = await fresh();
     const wal = await open(disk);
     await wal.append({ seq: 1, ...simpleWrite(EMPTY) });
@@ -218,7 +218,7 @@ describe("the write-ahead log", () => {
     );
   });
 
-  it("goes on after a torn tail as if it had never been", async () => {
+  it("discards a torn last append at open, and appends in its place", async () => {
     const disk = await fresh();
     const wal = await open(disk);
     const first = simpleWrite(EMPTY);
@@ -233,7 +233,7 @@ describe("the write-ahead log", () => {
     expect(await contents(disk)).toEqual(contentsAfter(kept, other));
   });
 
-  it("refuses what no correct core asks for, and writes nothing of it", async () => {
+  it("rejects a write that violates a Raft invariant, and writes nothing", async () => {
     const hardState = { term: term(3), vote: nodeId("n1"), commit: index(2) };
     const entries = entriesAfter({ ...EMPTY, hardState }, 3);
     const wrong: [Write, string][] = [

@@ -1,4 +1,4 @@
-/** Tables read page by page, held against the same rows one by one. */
+/** Reading tables in pages, compared with a single query. */
 
 import Sqlite, { type Database } from "better-sqlite3";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -55,8 +55,8 @@ afterEach(() => {
   removeDirectory(directory);
 });
 
-describe("a whole table", () => {
-  it("is given row for row, whatever is on which page", () => {
+describe("reading a whole table in pages", () => {
+  it("returns the same rows as a single SELECT", () => {
     const counters = database.prepare("SELECT * FROM counters ORDER BY key").raw().safeIntegers().all();
     const outcomes = database
       .prepare<[], unknown[]>("SELECT *, hex(outcome) FROM outcomes ORDER BY serial")
@@ -69,23 +69,26 @@ describe("a whole table", () => {
     expect([...readTable(database, OUTCOMES, ROWS)]).toEqual(outcomes);
   });
 
-  it.each([0, 1, 200, 401, ROWS - 1])("ends one row after the %i that there should be", (expected) => {
-    expect([...readTable(database, COUNTERS, expected)]).toHaveLength(expected + 1);
-    expect([...readTable(database, OUTCOMES, expected)]).toHaveLength(expected + 1);
-  });
+  it.each([0, 1, 200, 401, ROWS - 1])(
+    "stops after one extra row if only %i rows are expected",
+    (expected) => {
+      expect([...readTable(database, COUNTERS, expected)]).toHaveLength(expected + 1);
+      expect([...readTable(database, OUTCOMES, expected)]).toHaveLength(expected + 1);
+    },
+  );
 
   it.each([
     ["a counter without a name", "INSERT INTO counters VALUES ('', 1, 1, 1)", /a row of counters \(""\)/],
-    ["a sound row before the first outcome", copyOutcomeTo(0), /a row of outcomes/],
-    ["one with a number below all", copyOutcomeTo(-3), /a row of outcomes/],
-  ])("is refused with %s", (_name, sql, found) => {
+    ["an extra outcome with serial number 0", copyOutcomeTo(0), /a row of outcomes/],
+    ["an extra outcome with a negative serial number", copyOutcomeTo(-3), /a row of outcomes/],
+  ])("fails verification with %s", (_name, sql, found) => {
     const { totals } = readMeta(database);
     expect(() => verifyRows(database, totals)).not.toThrow();
     database.exec(sql);
     expect(() => verifyRows(database, totals)).toThrow(found);
   });
 
-  it("has no text where an outcome's bytes were, though their digits are the same", () => {
+  it("fails verification if an outcome is stored as text instead of a blob with the same bytes", () => {
     database.unsafeMode();
     database.pragma("writable_schema = ON");
     database.exec("UPDATE sqlite_schema SET sql = replace(sql, 'STRICT', '') WHERE name = 'outcomes'");
@@ -99,9 +102,12 @@ describe("a whole table", () => {
   });
 
   it.each([
-    ["is gone", "DELETE FROM outcomes WHERE serial = 400"],
-    ["is one too many", "UPDATE meta SET totals = replace(totals, ':650,\"outcome', ':649,\"outcome')"],
-  ])("is not believed by whoever only looks at the outcomes, if one %s", (_name, sql) => {
+    ["is missing", "DELETE FROM outcomes WHERE serial = 400"],
+    [
+      "is not counted in the totals",
+      "UPDATE meta SET totals = replace(totals, ':650,\"outcome', ':649,\"outcome')",
+    ],
+  ])("fails when the idempotency outcomes are loaded, if a row %s", (_name, sql) => {
     const { totals } = readMeta(database);
     expect(() => openWorkingSet(totals)).not.toThrow();
     database.exec(sql);

@@ -6,7 +6,7 @@ import { type Disk, realDisk } from "../../src/store/disk.ts";
 import { syncWhileGrowing } from "../../src/store/snapshots/write-behind.ts";
 import { temporaryDirectory } from "./real-log.ts";
 
-it("syncs a file while it is written, and reports a failure even if the writer succeeds", async () => {
+it("a file is synced in the background while it grows, and a failed sync is reported even if the writer succeeds", async () => {
   const directory = temporaryDirectory();
   onTestFinished(() => directory.remove());
   const path = join(directory.path, "copy");
