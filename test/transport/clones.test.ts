@@ -20,8 +20,8 @@ function play(links: readonly Link[], gapMs: number) {
   return { reports, originsAfter: (ms: number) => detector.origins(N2, (links.length - 1) * gapMs + ms) };
 }
 
-describe("the detection of clones", () => {
-  it("reports two origins that take turns once, and forgets them when the turns end", () => {
+describe("detecting two nodes with the same identity", () => {
+  it("reports two addresses that keep replacing each other's link, and forgets them 5 s after that stops", () => {
     const { reports, originsAfter } = play(TURNS, 1_000);
     expect(reports).toEqual(["a", "b"]);
     expect([originsAfter(4_999), originsAfter(5_000)]).toEqual([["a", "b"], undefined]);

@@ -23,7 +23,7 @@ function why(value: unknown): string {
 }
 
 describe("the codec", () => {
-  it.each(MESSAGE_KINDS)("gives back every %s as it was", (kind) => {
+  it.each(MESSAGE_KINDS)("round-trips random %s messages", (kind) => {
     fc.assert(
       fc.property(message(kind), (drawn) => {
         const packet: Packet = { kind: "raft", message: drawn };
@@ -33,14 +33,17 @@ describe("the codec", () => {
     );
   });
 
-  it.each([...otherPackets, announcement()])("gives back every other packet as it was (%#)", (arbitrary) => {
-    fc.assert(
-      fc.property(arbitrary, (packet) => {
-        expect(decodePacket(encodePacket(packet))).toEqual(packet);
-      }),
-      { numRuns: cases(60) },
-    );
-  });
+  it.each([...otherPackets, announcement()])(
+    "round-trips random non-Raft packets (generator %#)",
+    (arbitrary) => {
+      fc.assert(
+        fc.property(arbitrary, (packet) => {
+          expect(decodePacket(encodePacket(packet))).toEqual(packet);
+        }),
+        { numRuns: cases(60) },
+      );
+    },
+  );
 
   it("frames a payload with its length and checksum", () => {
     fc.assert(
@@ -55,7 +58,7 @@ describe("the codec", () => {
     );
   });
 
-  it("never throws, whatever the bytes, and what it finds sense in has the right form", () => {
+  it("never throws on random bytes, and any packet that it decodes round-trips", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         // Three bytes can happen to be a ping.
@@ -69,7 +72,7 @@ describe("the codec", () => {
     );
   });
 
-  it("survives any flipped bit of a real payload: what still decodes has the right form", () => {
+  it("either rejects a payload with a flipped bit or decodes a packet that round-trips", () => {
     const payloads = onePacketOfEachKind("n1", "n2").map(encodePacket);
     fc.assert(
       fc.property(fc.constantFrom(...payloads), fc.nat(), (payload, at) => {
@@ -101,7 +104,7 @@ describe("the codec", () => {
     expect(why([...append, [[1, 1, 5, 1, new Uint8Array([1, 2, 4]), crc32c(data)]]])).toMatch(/checksum/);
   });
 
-  it("refuses each field that is not what it should be, and names it", () => {
+  it("rejects a field with a wrong type or range, and names the field", () => {
     const heartbeat = [2, MESSAGE_CODES.heartbeat, "n1", "n2", 3, 4, 4, 5];
     expect(why(heartbeat)).toBe("decoded as raft");
     const cases: [number, unknown, RegExp][] = [
@@ -130,7 +133,7 @@ describe("the codec", () => {
     }
   });
 
-  it("refuses what is no list, what is not plain, and what is nested without end", () => {
+  it("rejects non-array payloads, MessagePack extensions, excessive nesting and oversized length claims", () => {
     expect(why(5)).toBeMessage("packet is not a list");
     expect(why({ kind: "raft" })).toBeMessage("not plain");
     expect(why([2, new Date()])).toBeMessage("not plain");
@@ -153,7 +156,7 @@ describe("the codec", () => {
     });
   });
 
-  it("ignores what a newer node adds at the end of any list that has fields", () => {
+  it("ignores extra fields that a newer node appends to any record", () => {
     const data = new Uint8Array([1, 2, 3]);
     const incarnation = "0".repeat(32);
     /** Every list with fields passes through `list`, those that only repeat one thing do not. */
@@ -186,7 +189,7 @@ describe("the codec", () => {
     expect(why([5, [3, 1, 5, [["n1"], [], [], []], 0], true])).toBeMessage("field is not a list", "removed");
   });
 
-  it("tells a packet of a kind that is not known from one that is wrong", () => {
+  it("distinguishes a packet of an unknown kind from a malformed packet", () => {
     const heartbeat = [2, MESSAGE_CODES.heartbeat, "n1", "n2", 3, 4, 4, 5];
     for (const [value, isUnknown] of [
       [heartbeat.with(0, 99), true],
@@ -201,7 +204,7 @@ describe("the codec", () => {
     }
   });
 
-  it("keeps no memory of the payload alive in an entry's data", () => {
+  it("copies an entry's data instead of referencing the payload buffer", () => {
     const data = new Uint8Array([1, 2, 3]);
     const packet: Packet = {
       kind: "raft",
@@ -222,7 +225,7 @@ describe("the codec", () => {
     expect(decoded).toEqual(packet);
   });
 
-  it("decodes each frame by itself: any order, any subset, any other connection", () => {
+  it("keeps no state between frames, so that they decode in any order", () => {
     const packets = onePacketOfEachKind("n1", "n2");
     const payloads = packets.map(encodePacket);
     for (let at = payloads.length - 1; at >= 0; at--) {

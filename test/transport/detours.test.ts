@@ -1,4 +1,4 @@
-/** Peers that are reached at another address than the one the cluster knows. */
+/** A detour overrides the address at which one node dials a peer. */
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -27,8 +27,8 @@ function detours(): ReadonlyMap<string, string> {
   return new Map([[world.relay("n2").address, way.address]]);
 }
 
-describe("a detour", () => {
-  it("is the way of the link of who knows it, and of nobody else's", async () => {
+describe("a detour (a local override of a peer's address)", () => {
+  it("is used only for the outgoing link of the node that configures it", async () => {
     const a = await world.open("n1", { detours: detours() });
     const b = await world.open("n2");
     way.target = b.transport.port;
@@ -43,7 +43,7 @@ describe("a detour", () => {
     expect(b.heard.links).toEqual(["+n1"]);
   });
 
-  it("is kept to when the peer says where it is, and when it is looked for at its known address", async () => {
+  it("stays in use when the peer announces its address or the peer list is set again", async () => {
     const a = await world.open("n1", { detours: detours() });
     const b = await world.open("n2");
     // n2 has dialled n1 and told its address; nobody lets n1 through yet.
@@ -55,7 +55,7 @@ describe("a detour", () => {
     expect([way.connections, world.relay("n2").connections]).toEqual([1, 0]);
   });
 
-  it("is the way of a snapshot too", async () => {
+  it("is used to fetch snapshots", async () => {
     const directory = mkdtempSync(join(tmpdir(), "raftally-detour-"));
     const path = join(directory, "snapshot");
     writeFileSync(path, "content");
@@ -77,7 +77,7 @@ describe("a detour", () => {
     rmSync(directory, { recursive: true });
   });
 
-  it("is the way of who joins, also to where it is pointed", async () => {
+  it("is used by a joining node when it is redirected to the leader", async () => {
     const leader = await memberThat(world, MEMBER, "n2");
     const follower = await memberThat(world, { kind: "redirect", peer: leader.address });
     way.target = leader.node.transport.port;
@@ -85,7 +85,7 @@ describe("a detour", () => {
     expect([way.recorded.length, world.relay("n2").recorded.length]).toEqual([1, 0]);
   });
 
-  it("is refused unless both sides are addresses, and where it leads off this machine without a secret", async () => {
+  it("is rejected if an address is invalid, or if it leaves loopback without a secret", async () => {
     const open = (entry: readonly [string, string], secret?: string): Promise<unknown> =>
       world.open("n1", { detours: new Map([entry]), ...(secret === undefined ? {} : { secret }) });
     await expect(open(["n2", "127.0.0.1:1"])).rejects.toThrow(TransportError);

@@ -59,7 +59,7 @@ function hello(changes: Record<string, unknown> = {}): Record<string, unknown> {
 }
 
 describe("a link of version 3", () => {
-  it("shows nobody what it carries, and one of version 2 does", async () => {
+  it("hides its packets from an eavesdropper, unlike a link of version 2", async () => {
     const [a, b] = await pair();
     expect(await overheard(a, b)).not.toContain(COUNTER);
     await world.close();
@@ -77,7 +77,7 @@ describe("a link of version 3", () => {
     expect(await overheard(a, b)).not.toContain(COUNTER);
   });
 
-  it("has a key exchange of its own, so that the secret does not open what was recorded", async () => {
+  it("uses an ephemeral key exchange, so that a leaked secret does not decrypt recorded traffic", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2");
     const { secured } = await introduce(b.transport.port, hello(), SECRET);
@@ -85,7 +85,7 @@ describe("a link of version 3", () => {
     expect(secured?.getCipher().name).toBe("TLS_AES_128_GCM_SHA256");
   });
 
-  it("ends when a bit of it is changed on the way, and comes back", async () => {
+  it("is closed if a bit is flipped in transit, and then reconnects", async () => {
     const [a, b] = await pair({ settings: { keepaliveMs: 1000 } });
     const links = a.heard.links.length;
     world.relay("n2").tamper = (chunk) => {
@@ -101,8 +101,8 @@ describe("a link of version 3", () => {
   });
 });
 
-describe("who has the secret, but not the key of the handshake,", () => {
-  it("has no link, and leaves the one that stands alone", async () => {
+describe("a peer that proves the secret but does not complete TLS with the session key", () => {
+  it("gets no link with a wrong key, and does not disturb the existing link", async () => {
     const [a, b] = await pair();
     const peer = await RawPeer.dial(b.transport.port);
     peer.socket.write(UPGRADE);
@@ -118,7 +118,7 @@ describe("who has the secret, but not the key of the handshake,", () => {
     expect(a.heard.links).toEqual(["+n2"]);
   });
 
-  it("is not a peer by going on without encryption, nor by keeping silent", async () => {
+  it("is disconnected if it sends plaintext or stays silent", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2", { settings: { handshakeMsMax: 100 } });
     for (const rest of [frame(Buffer.from([0x92, 0, 1])), Buffer.alloc(0)]) {
@@ -137,7 +137,7 @@ describe("who has the secret, but not the key of the handshake,", () => {
     expect(b.heard.packets).toEqual([]);
   });
 
-  it("is noticed at once when it leaves instead", async () => {
+  it("is reported without waiting for the timeout if it disconnects", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2", { settings: { handshakeMsMax: 60_000 } });
     const peer = await RawPeer.dial(b.transport.port);
@@ -151,7 +151,7 @@ describe("who has the secret, but not the key of the handshake,", () => {
     await until(() => b.heard.notices.some(({ detail }) => /closed during the handshake/.test(detail)));
   });
 
-  it("is not a peer by means of a certificate that this machine trusts", async () => {
+  it("gets no link by presenting a certificate from a trusted certificate authority", async () => {
     const trusted = getCACertificates("default");
     const authority = new Authority();
     setDefaultCACertificates([...trusted, authority.cert]);
@@ -227,7 +227,7 @@ describe("a snapshot", () => {
     expect(overheard).toContain(COUNTER);
   });
 
-  it("is given to nobody without encryption once the cluster has version 3", async () => {
+  it("is not served over plain HTTP once the cluster has version 3", async () => {
     const [a] = await pair();
     const url = `http://127.0.0.1:${a.transport.port}/raft/snapshots/${a.transport.offer(path, 10)}`;
     expect((await fetch(url)).status).toBe(206);
@@ -252,8 +252,8 @@ describe("a request to join", () => {
   });
 });
 
-describe("an offer to encrypt", () => {
-  it("that somebody has removed on the way is not proved, so there is no link", async () => {
+describe("a downgrade to an unencrypted version", () => {
+  it("by tampering with the challenge fails authentication, so no link is established", async () => {
     world = await World.of("n1", "n2");
     world.relay("n2").tamperBack = (chunk) => {
       const at = chunk.indexOf(`"max":${NEWEST_VERSION}`);

@@ -36,7 +36,7 @@ describe("the frame reader", () => {
     );
   });
 
-  it("hands out nothing after any flipped bit, but what came before it", () => {
+  it("returns the frames before a flipped bit, and none from there on", () => {
     fc.assert(
       fc.property(
         payloads.filter((list) => list.length > 0),
@@ -65,7 +65,7 @@ describe("the frame reader", () => {
     expect(read(new FrameReader(1000), [Buffer.alloc(8)]).fault).toBeMessage("empty frame");
   });
 
-  it("allocates for what came, not for what is claimed", () => {
+  it("allocates memory for the bytes received, not for the claimed frame length", () => {
     const reader = new FrameReader(1_000_000_000);
     const claim = Buffer.alloc(8);
     claim.writeUInt32BE(1_000_000_000, 0);
@@ -73,7 +73,7 @@ describe("the frame reader", () => {
     expect(reader.heldBytes).toBeLessThan(4096);
   });
 
-  it("takes a frame that drips in byte by byte in time that grows with its length only", () => {
+  it("reassembles a large frame that arrives one byte at a time", () => {
     const bytes = cases(200_000);
     const frame = toFrame(Buffer.alloc(bytes, 7));
     const { got, fault } = read(

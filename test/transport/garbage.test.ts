@@ -63,8 +63,8 @@ async function welcomed(): Promise<RawPeer> {
   return peer;
 }
 
-describe("garbage", () => {
-  it("before the upgrade closes the connection and nothing else", async () => {
+describe("invalid input on the peer port", () => {
+  it("random bytes before the HTTP upgrade close only that connection", async () => {
     await fc.assert(
       fc.asyncProperty(fc.uint8Array({ minLength: 1, maxLength: 300 }), async (bytes) => {
         b.heard.notices.length = 0;
@@ -89,7 +89,7 @@ describe("garbage", () => {
     "GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: raftally/1\r\n\r\n",
     "GET /raft/link HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
     `GET /${"x".repeat(10_000)} HTTP/1.1\r\nHost: x\r\n\r\n`,
-  ])("as a request is refused: %s", async (request) => {
+  ])("an HTTP request that is not a valid link upgrade is refused: %s", async (request) => {
     const peer = await RawPeer.dial(b.transport.port);
     peer.socket.write(request);
     await peer.end();
@@ -98,7 +98,7 @@ describe("garbage", () => {
     await expectOthersUnaffected();
   });
 
-  it("after the upgrade, before the handshake, closes the connection with a notice", async () => {
+  it("random bytes between the upgrade and the handshake close the connection, with a notice", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.uint8Array({ minLength: 1, maxLength: 300 }),
@@ -120,7 +120,7 @@ describe("garbage", () => {
     await expectOthersUnaffected();
   });
 
-  it("of a length without end is refused after its header, also before the handshake", async () => {
+  it("an oversized frame length closes the connection at the header, before or after the handshake", async () => {
     for (const length of [4097, 0x7fffffff, 0xffffffff]) {
       const peer = await RawPeer.dial(b.transport.port);
       peer.socket.write(UPGRADE);
@@ -143,7 +143,7 @@ describe("garbage", () => {
     await expectOthersUnaffected();
   });
 
-  it("of random bytes on a welcomed link closes it with a notice, and no packet comes of it", async () => {
+  it("random bytes on an established link close it with a notice, and deliver no packet", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.uint8Array({ minLength: 1, maxLength: 300 }),
@@ -164,7 +164,7 @@ describe("garbage", () => {
     await expectOthersUnaffected();
   });
 
-  it("that is a flipped bit of a real frame closes the link; the frames before it arrive, none after it", async () => {
+  it("a flipped bit in a frame closes the link, and only the frames before it are delivered", async () => {
     const packets = onePacketOfEachKind("n3", "n2");
     const frames = packets.map((packet) => frame(encodePacket(packet)));
     await fc.assert(
@@ -189,7 +189,7 @@ describe("garbage", () => {
     await expectOthersUnaffected();
   });
 
-  it("that is a frame cut off by the end of the connection leaves nothing behind", async () => {
+  it("a frame that is cut off by a disconnect delivers no packet", async () => {
     for (const packet of some(onePacketOfEachKind("n3", "n2"))) {
       const whole = frame(encodePacket(packet));
       for (const length of [1, 7, 8, 9, whole.length - 1]) {
@@ -202,7 +202,7 @@ describe("garbage", () => {
     await expectOthersUnaffected();
   });
 
-  it("that is a valid message in another's name, or for another, closes the link", async () => {
+  it("a valid message with a wrong sender or recipient closes the link", async () => {
     for (const [from, to] of [
       ["n1", "n2"],
       ["n3", "n1"],
@@ -223,21 +223,21 @@ describe("garbage", () => {
     await expectOthersUnaffected();
   });
 
-  it("that is a pong nobody asked for closes the link", async () => {
+  it("an unsolicited pong closes the link", async () => {
     const peer = await welcomed();
     peer.socket.write(frame(encodePacket({ kind: "pong", sequence: 1 })));
     await peer.end();
     expect(b.heard.notices.at(-1)?.detail).toContain("pong");
   });
 
-  it("that is silence ends a welcomed link after three keepalive intervals", async () => {
+  it("silence closes an established link after three keepalive intervals", async () => {
     const peer = await welcomed();
     await peer.end();
     expect(b.heard.notices.at(-1)?.event).toBe("linkSilent");
     await expectOthersUnaffected();
   });
 
-  it("in place of pongs closes the link to whoever sends it, which is then dialled again", async () => {
+  it("anything but a pong on an outgoing link closes it, and the peer is dialled again", async () => {
     // n2 dials n3: here n3 listens, welcomes, and talks nonsense.
     const acceptor = await RawAcceptor.open(
       sealedAnswer(SECRET, { kind: "welcome", version: 2, from: "n3", incarnation: incarnationOf("n3") }),
@@ -263,7 +263,7 @@ describe("garbage", () => {
     await expectOthersUnaffected();
   });
 
-  it("of connections without number is cut off at a limit, and what stands goes on", async () => {
+  it("connections beyond the limit are closed, and existing links keep working", async () => {
     const crowd = await Promise.all(Array.from({ length: 120 }, () => RawPeer.dial(b.transport.port)));
     await until(() => b.heard.notices.some((notice) => notice.event === "tooManyConnections"));
     // 64 to spare and 8 for each of two peers, of which n1's link is one.
@@ -274,7 +274,7 @@ describe("garbage", () => {
     await vi.waitFor(async () => (await welcomed()).socket.destroy(), { timeout: 60_000, interval: 2 });
   });
 
-  it("after a handshake mac that is right for other bytes is refused like any stranger", async () => {
+  it("a hello that was altered after its MAC was computed is refused like a wrong secret", async () => {
     const peer = await RawPeer.dial(b.transport.port);
     peer.socket.write(UPGRADE);
     await peer.head();

@@ -40,8 +40,8 @@ async function firstNotice(
   return find()?.detail;
 }
 
-describe("the handshake, from the outside", () => {
-  it("welcomes whoever follows its description, and ignores fields that it does not know", async () => {
+describe("the handshake, as the acceptor", () => {
+  it("accepts a valid hello, and ignores its unknown fields", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2");
     const { answer, proved, challenge } = await introduce(
@@ -85,7 +85,7 @@ describe("the handshake, from the outside", () => {
     ["malformed", { fromIncarnation: "1234" }, "malformed"],
     ["malformed", { keepaliveMs: 0 }, "malformed"],
     ["malformed", { min: 2, max: 1 }, "malformed"],
-  ])("refuses with %s: %o", async (refusal, changes, message, ...values) => {
+  ])("refuses a hello with the reason %s: %o", async (refusal, changes, message, ...values) => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2", { pins: { n1: incarnationOf("n1") } });
     const { peer, answer, proved } = await introduce(b.transport.port, hello(changes), SECRET);
@@ -100,7 +100,7 @@ describe("the handshake, from the outside", () => {
     expect(b.heard.notices.map((notice) => notice.event)).toContain("handshakeRefused");
   });
 
-  it("tells a stranger without the secret nothing but that he is refused", async () => {
+  it("reveals nothing but the refusal to a client without the secret", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2");
     for (const fields of [
@@ -119,7 +119,7 @@ describe("the handshake, from the outside", () => {
     expect(b.heard.notices.filter((notice) => notice.event === "strangerRefused")).toHaveLength(4);
   });
 
-  it("gives a stranger no mac to try secrets on", async () => {
+  it("sends no MAC to an unauthenticated client, which could use it to guess the secret offline", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2");
     const peer = await RawPeer.dial(b.transport.port);
@@ -131,7 +131,7 @@ describe("the handshake, from the outside", () => {
     expect(answer.subarray(0, 32).equals(Buffer.alloc(32))).toBe(true);
   });
 
-  it("does not accept a hello that was said on another connection, nor its own answer turned around", async () => {
+  it("rejects a hello replayed from another connection, or signed as a response", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2");
     const json = Buffer.from(JSON.stringify(hello()));
@@ -151,7 +151,7 @@ describe("the handshake, from the outside", () => {
     expect((await two.payload()).subarray(32).toString()).toContain('"secret"');
   });
 
-  it("closes a connection that does not come to the point in time", async () => {
+  it("closes a connection that does not complete the handshake in time", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2", { settings: { handshakeMsMax: 60 } });
     const silent = await RawPeer.dial(b.transport.port);
@@ -193,7 +193,7 @@ async function dialAt(raw: RawAcceptor, options: OpenOptions = {}) {
 describe("the handshake, as the dialler", () => {
   const welcome = { kind: "welcome", version: 2, from: "n2", incarnation: incarnationOf("n2") };
 
-  it("introduces itself and accepts a proved welcome", async () => {
+  it("sends its hello, and accepts a welcome with a valid MAC", async () => {
     acceptor = await RawAcceptor.open(sealedAnswer(SECRET, { ...welcome, more: true }));
     const a = await dialAt(acceptor);
     await until(() => a.heard.links.includes("+n2"));
@@ -219,7 +219,7 @@ describe("the handshake, as the dialler", () => {
       incarnationOf("x"),
     ],
     ["in another version", { ...welcome, version: 4 }, SECRET, 4],
-    ["that makes no sense", { kind: "welcome" }, SECRET],
+    ["that is malformed", { kind: "welcome" }, SECRET],
   ])("gives up on a welcome %s", async (title, fields, secret, ...values) => {
     acceptor = await RawAcceptor.open(sealedAnswer(secret, fields));
     const a = await dialAt(acceptor, { pins: { n2: incarnationOf("n2") } });
@@ -228,7 +228,7 @@ describe("the handshake, as the dialler", () => {
     expect(a.heard.refusals).toEqual([]);
   });
 
-  it("believes a refusal only with proof: without, anyone could stop a node", async () => {
+  it("reports a refusal only if its MAC is valid, so that an outsider cannot stop a node", async () => {
     const refused = { kind: "refused", refusal: "incarnation", detail: "go away" };
     acceptor = await RawAcceptor.open(sealedAnswer("guess", refused));
     const a = await dialAt(acceptor);
@@ -242,7 +242,7 @@ describe("the handshake, as the dialler", () => {
     expect(b.heard.refusals).toEqual([{ peer: "n2", refusal: "incarnation", detail: "go away" }]);
   });
 
-  it("speaks the newest version that both speak", async () => {
+  it("offers its version range, and accepts the newest common version", async () => {
     const chosen = sealedAnswer(SECRET, { ...welcome, version: 3 });
     acceptor = await RawAcceptor.open(chosen, { min: 2, max: 3 });
     const a = await dialAt(acceptor, { versions: { min: 1, max: 5 } });
@@ -250,7 +250,7 @@ describe("the handshake, as the dialler", () => {
     expect(acceptor.hellos[0]).toMatchObject({ min: 1, max: 5 });
   });
 
-  it("gives up on someone who says nothing, or nothing that makes sense", async () => {
+  it("gives up on a peer that stays silent or sends a malformed challenge", async () => {
     acceptor = await RawAcceptor.open(() => undefined);
     const a = await dialAt(acceptor, { settings: { handshakeMsMax: 60 } });
     await until(() => a.heard.notices.some((notice) => /longer than/.test(notice.detail)));
@@ -279,7 +279,7 @@ describe("the handshake, between two nodes", () => {
     expect(isUp(a, "n2")).toBe(false);
   });
 
-  it("without the same secret there is no link, and no refusal that would count", async () => {
+  it("with different secrets establishes no link, and reports no authenticated refusal", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2", { secret: "one" });
     const a = await world.open("n1", { secret: "two" });
@@ -297,8 +297,8 @@ describe("the handshake, between two nodes", () => {
   });
 });
 
-describe("the first contact", () => {
-  it("is made durable once by each side, before either answers", async () => {
+describe("pinning a peer's incarnation at first contact", () => {
+  it("happens once on each side, and the link waits until the pin is durable", async () => {
     world = await World.of("n1", "n2");
     const durable = gateway();
     const b = await world.open("n2", { onFirstContact: () => durable.passed });
@@ -314,7 +314,7 @@ describe("the first contact", () => {
     expect(b.heard.contacts).toEqual([{ peer: "n1", incarnation: incarnationOf("n1") }]);
   });
 
-  it("does not happen with a peer whose incarnation is known", async () => {
+  it("is skipped for a peer whose incarnation is already pinned", async () => {
     world = await World.of("n1", "n2");
     const a = await world.open("n1", { pins: { n2: incarnationOf("n2") } });
     const b = await world.open("n2", { pins: { n1: incarnationOf("n1") } });
@@ -322,7 +322,7 @@ describe("the first contact", () => {
     expect([...a.heard.contacts, ...b.heard.contacts]).toEqual([]);
   });
 
-  it("binds: a second incarnation under the same id is refused, and the first comes back", async () => {
+  it("refuses a second incarnation with the same node ID, and still accepts the first", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2");
     const first = await world.open("n1");
@@ -340,7 +340,7 @@ describe("the first contact", () => {
     expect(b.heard.contacts).toHaveLength(1);
   });
 
-  it("refuses when the pin cannot be made durable, and asks again at the next attempt", async () => {
+  it("refuses the link if the pin cannot be stored, and retries at the next attempt", async () => {
     world = await World.of("n1", "n2");
     let refuse = true;
     const b = await world.open("n2", {
@@ -353,7 +353,7 @@ describe("the first contact", () => {
     await until(() => isUp(a, "n2") && isUp(b, "n1"));
   });
 
-  it("lets only one of two incarnations win that come at the same time", async () => {
+  it("accepts only the first of two incarnations that connect at the same time", async () => {
     world = await World.of("n1", "n2");
     const gate = gateway();
     const b = await world.open("n2", { onFirstContact: () => gate.passed });

@@ -18,7 +18,7 @@ class DeafSocket extends Socket {
 }
 
 describe("a link that a peer dialled", () => {
-  it("does not let a peer that pings and never reads fill the memory, and still hears it", () => {
+  it("limits the buffered pongs for a peer that pings but never reads, and still delivers its packets", () => {
     const packets: unknown[] = [];
     const handlers: TransportHandlers = {
       onPacket: (from, packet) => packets.push([from, packet]),

@@ -34,8 +34,8 @@ async function someoneThat(
   return acceptor;
 }
 
-describe("a member that is asked", () => {
-  it("answers whoever follows the description, once, and hangs up", async () => {
+describe("a member that receives a join request", () => {
+  it("responds once to a valid request, and closes the connection", async () => {
     const { node, asked } = await memberThat(world, MEMBER);
     const { peer, answer, proved, challenge } = await introduce(
       node.transport.port,
@@ -63,21 +63,29 @@ describe("a member that is asked", () => {
     ["malformed", { peer: 5 }, "malformed"],
     ["malformed", { api: "javascript:alert(1)" }, "URL", "javascript:alert(1)"],
     ["malformed", { api: `http://${"x".repeat(2100)}` }, "URL", /http:\/\/x+/],
-  ])("refuses with %s: %o, and asks nobody", async (code, changes, message, ...values) => {
-    const { node, asked } = await memberThat(world, MEMBER);
-    const { peer, answer, proved } = await introduce(node.transport.port, rawRequest(changes), SECRET, JOIN);
-    expect(answer).toEqual({
-      kind: "refused",
-      code,
-      detail: expect.toBeMessage(`join request: ${message}`, ...values),
-    });
-    expect(proved).toBe(true);
-    await peer.end();
-    expect(asked).toEqual([]);
-    expect(node.heard.notices.map(({ event }) => event)).toEqual(["joinRefused"]);
-  });
+  ])(
+    "refuses it with the code %s without calling the join handler: %o",
+    async (code, changes, message, ...values) => {
+      const { node, asked } = await memberThat(world, MEMBER);
+      const { peer, answer, proved } = await introduce(
+        node.transport.port,
+        rawRequest(changes),
+        SECRET,
+        JOIN,
+      );
+      expect(answer).toEqual({
+        kind: "refused",
+        code,
+        detail: expect.toBeMessage(`join request: ${message}`, ...values),
+      });
+      expect(proved).toBe(true);
+      await peer.end();
+      expect(asked).toEqual([]);
+      expect(node.heard.notices.map(({ event }) => event)).toEqual(["joinRefused"]);
+    },
+  );
 
-  it("tells a stranger nothing, and lets nothing pass that was sealed for a link", async () => {
+  it("reveals nothing to a client with a wrong secret, and rejects a MAC made for a link handshake", async () => {
     const { node, asked } = await memberThat(world, MEMBER);
     const guess = await introduce(node.transport.port, rawRequest(), "guess", JOIN);
     expect(guess.answer).toEqual({ kind: "refused", code: "secret", detail: "refused" });
@@ -96,7 +104,7 @@ describe("a member that is asked", () => {
     expect(node.heard.notices.map(({ event }) => event)).toEqual(Array(3).fill("strangerRefused"));
   });
 
-  it("closes garbage, oversized frames and silence with a notice", async () => {
+  it("closes the connection with a notice on garbage, an oversized frame or silence", async () => {
     const { node, asked } = await memberThat(world, MEMBER, "n1", { settings: { handshakeMsMax: 60 } });
     for (const bytes of [
       Buffer.alloc(100),
@@ -117,7 +125,7 @@ describe("a member that is asked", () => {
     expect(asked).toEqual([]);
   });
 
-  it("says later where nobody answers: no handler, one that fails, or one that takes too long", async () => {
+  it('responds "retry later" if the join handler is missing, fails or times out', async () => {
     const mute = await world.open("n2", { peers: [] });
     expect(await ask([world.relay("n2").address])).toMatchObject({
       kind: "later",
@@ -144,7 +152,7 @@ describe("a member that is asked", () => {
     gate.open();
   });
 
-  it("works on sixteen requests at a time, and on the next when one is done", async () => {
+  it('handles 16 requests at a time, and responds "retry later" to further requests', async () => {
     const gate = gateway();
     const { node, asked, address } = await memberThat(world, async () => {
       await gate.passed;
@@ -162,7 +170,7 @@ describe("a member that is asked", () => {
     expect(node.heard.notices).toEqual([]);
   });
 
-  it("names hundreds of members, and says later rather than something too long to be read", async () => {
+  it('can list 1,000 members, and responds "retry later" if the list exceeds the frame limit', async () => {
     const many = (count: number): JoinReply => ({
       ...MEMBER,
       members: [...Array.from({ length: count }, (_, at) => member(`m${at}`)), member("n9")],
@@ -177,7 +185,7 @@ describe("a member that is asked", () => {
     expect(huge.node.heard.notices.map(({ event }) => event)).toEqual(["joinFailed"]);
   });
 
-  it("closes at once, also while it is being asked", async () => {
+  it("can shut down while a request is pending, and the joining node sees it as unreachable", async () => {
     const gate = gateway();
     const { node, asked, address } = await memberThat(world, async () => {
       await gate.passed;
@@ -191,28 +199,28 @@ describe("a member that is asked", () => {
   });
 });
 
-describe("an answer", () => {
+describe("a response to a join request", () => {
   it.each<[string, Record<string, unknown>, message: string]>([
     ["of no known kind", { kind: "welcome" }, "malformed"],
     ["without its members", { kind: "member", clusterId: "cluster-a" }, "malformed"],
-    ["with a member that is none", { ...MEMBER, members: [{ ...member("n9"), id: "?" }] }, "malformed"],
+    ["with an invalid member", { ...MEMBER, members: [{ ...member("n9"), id: "?" }] }, "malformed"],
     ["that does not name the node", { ...MEMBER, members: [member("n1")] }, "omits the node"],
     [
-      "that names its earlier life",
+      "that lists another incarnation of the node",
       { ...MEMBER, members: [{ ...member("n9"), incarnation: incarnationOf("x") }] },
       "omits the node",
     ],
     ["for another cluster", { ...MEMBER, clusterId: "cluster-b" }, "other cluster"],
-    ["with a way to nowhere", { kind: "redirect", peer: "nowhere" }, "malformed"],
-    ["that may never be asked again", { kind: "later", detail: "x", retryMs: "soon" }, "malformed"],
-  ])("%s counts for nothing", async (_title, fields, message) => {
+    ["that redirects to an invalid address", { kind: "redirect", peer: "nowhere" }, "malformed"],
+    ["with a non-numeric retry delay", { kind: "later", detail: "x", retryMs: "soon" }, "malformed"],
+  ])("%s is treated as an unreachable member", async (_title, fields, message) => {
     const raw = await someoneThat(sealedAnswer(SECRET, fields, JOIN));
     const request = { ...REQUEST, clusterId: "cluster-a" };
     const outcome = await ask([`127.0.0.1:${raw.port}`], { request });
     expect(outcome).toEqual({ kind: "unreachable", detail: expect.toBeMessage(`join reply: ${message}`) });
   });
 
-  it("without proof counts for nothing, whatever it says", async () => {
+  it("without a valid MAC is treated as an unreachable member, even if it is a refusal", async () => {
     for (const [secret, fields] of [
       ["guess", MEMBER],
       ["guess", { kind: "refused", code: "removed", detail: "go away" }],
@@ -226,7 +234,7 @@ describe("an answer", () => {
     expect(await ask([`127.0.0.1:${link.port}`])).toMatchObject({ kind: "unreachable" });
   });
 
-  it("of a newer member is understood as far as it matters", async () => {
+  it("from a newer version is accepted: an unknown refusal code becomes malformed, and the retry delay is capped", async () => {
     const raw = await someoneThat(
       sealedAnswer(SECRET, { kind: "refused", code: "tuesday", detail: "Not on Tuesdays.", more: [1] }, JOIN),
     );
@@ -239,7 +247,7 @@ describe("an answer", () => {
     expect(await ask([`127.0.0.1:${patient.port}`])).toEqual({ ...LATER, retryMs: 60_000 });
   });
 
-  it("that never comes, or is longer than any may be, is not waited for", async () => {
+  it("that times out or exceeds the frame limit is abandoned", async () => {
     const short = { settings: { ...SETTINGS, handshakeMsMax: 500, joinMsMax: 1 } };
     const silent = await someoneThat(() => undefined);
     expect(await ask([`127.0.0.1:${silent.port}`], short)).toMatchObject({
@@ -255,7 +263,7 @@ describe("an answer", () => {
     });
   });
 
-  it("is proved by what was said on this very connection", async () => {
+  it("is rejected if its MAC covers the challenge of another connection", async () => {
     const stale = Buffer.from("x");
     const raw = await someoneThat((_challenge, hello) => {
       const json = Buffer.from(JSON.stringify(MEMBER));

@@ -13,7 +13,7 @@ beforeEach(async () => {
 afterEach(() => world.close());
 
 describe("asking to join", () => {
-  it("hands the whole request to the member, and its answer back", async () => {
+  it("delivers the request to the member's handler, and returns its response", async () => {
     const { node, asked, address } = await memberThat(world, MEMBER);
     expect(await ask([address])).toEqual(MEMBER);
     const wait = { ...REQUEST, ask: "wait", clusterId: "cluster-a" } as const;
@@ -30,12 +30,12 @@ describe("asking to join", () => {
     LATER,
     { kind: "refused", code: "idUsed", detail: "n9 is another node." },
     { kind: "refused", code: "removed", detail: "n9 was removed." },
-  ])("gives back any other answer as it was said: %o", async (answer) => {
+  ])('returns a refusal or a "retry later" response unchanged: %o', async (answer) => {
     const { address } = await memberThat(world, answer);
     expect(await ask([address])).toEqual(answer);
   });
 
-  it("follows the way to the leader, whose word counts", async () => {
+  it("follows a redirect to the leader, and takes its response as final", async () => {
     const leader = await memberThat(world, LATER, "n2");
     const follower = await memberThat(world, { kind: "redirect", peer: leader.address });
     const third = await memberThat(world, MEMBER, "n3");
@@ -43,7 +43,7 @@ describe("asking to join", () => {
     expect([follower.asked.length, leader.asked.length, third.asked.length]).toEqual([1, 1, 0]);
   });
 
-  it("asks the next one where nobody is, where nobody knows the leader, and where the way leads nowhere", async () => {
+  it('tries the next address after a dead address, a dead redirect or a "retry later" response', async () => {
     const nowhere = await memberThat(world, { kind: "redirect", peer: "127.0.0.1:1" });
     const unsure = await memberThat(world, LATER, "n2");
     const good = await memberThat(world, MEMBER, "n3");
@@ -52,7 +52,7 @@ describe("asking to join", () => {
     expect(await ask([dead, nowhere.address, unsure.address])).toEqual(LATER);
   });
 
-  it("does not walk in circles", async () => {
+  it("stops at a redirect loop", async () => {
     const one = await memberThat(world, { kind: "redirect", peer: world.relay("n2").address });
     const two = await memberThat(world, { kind: "redirect", peer: one.address }, "n2");
     expect(await ask([one.address])).toEqual({
@@ -62,7 +62,7 @@ describe("asking to join", () => {
     expect([one.asked.length, two.asked.length]).toEqual([1, 1]);
   });
 
-  it("says of each address why it was of no use", async () => {
+  it("reports why each address failed if none works", async () => {
     const stranger = await memberThat(world, MEMBER, "n1", { secret: "another" });
     const outcome = await ask(["127.0.0.1:1", stranger.address]);
     expect(outcome).toEqual({
@@ -73,7 +73,7 @@ describe("asking to join", () => {
     expect(stranger.node.heard.notices.map(({ event }) => event)).toEqual(["strangerRefused"]);
   });
 
-  it("can be ended at any moment", async () => {
+  it("can be aborted before or during a request", async () => {
     const gate = gateway();
     const { asked, address } = await memberThat(world, async () => {
       await gate.passed;
@@ -94,36 +94,36 @@ describe("asking to join", () => {
 
   it.each<[string, Partial<AskToJoinOptions>, code: string, ...values: (string | RegExp)[]]>([
     ["no address", { addresses: [] }, "invalidOptions"],
-    ["an address that is none", { addresses: ["there"] }, "invalidOptions", "there"],
+    ["a malformed member address", { addresses: ["there"] }, "invalidOptions", "there"],
     [
-      "a member elsewhere and no secret",
+      "a non-loopback member without a secret",
       { secret: "", addresses: ["10.0.0.7:4100"] },
       "secretRequired",
       "10.0.0.7",
     ],
     [
-      "a peer address elsewhere and no secret",
+      "a non-loopback peer address without a secret",
       { secret: "", request: { ...REQUEST, peer: "10.0.0.9:4100" } },
       "secretRequired",
       "10.0.0.9",
     ],
-    ["a peer address that is none", { request: { ...REQUEST, peer: "x" } }, "invalidOptions", "n9", "x"],
-    ["an API that is none", { request: { ...REQUEST, api: "ftp://x" } }, "invalidOptions", "ftp://x"],
-    ["an incarnation that is none", { request: { ...REQUEST, incarnation: "1" } }, "invalidOptions"],
+    ["a malformed peer address", { request: { ...REQUEST, peer: "x" } }, "invalidOptions", "n9", "x"],
+    ["an API URL that is not HTTP", { request: { ...REQUEST, api: "ftp://x" } }, "invalidOptions", "ftp://x"],
+    ["a malformed incarnation", { request: { ...REQUEST, incarnation: "1" } }, "invalidOptions"],
     [
-      "more than a frame holds",
+      "a request above the frame limit",
       { request: { ...REQUEST, api: `http://x/${"y".repeat(2000)}`, clusterId: "z".repeat(2000) } },
       "invalidOptions",
       /\d{4}/,
     ],
     ["a setting out of range", { settings: { joinMsMax: 0 } }, "invalidOptions", "joinMsMax"],
-  ])("refuses %s with a sentence", async (title, changes, code, ...values) => {
+  ])("rejects %s with an explanatory error", async (title, changes, code, ...values) => {
     const refusal = await ask(["127.0.0.1:1"], changes).catch((error: unknown) => error);
     expect(refusal).toBeInstanceOf(TransportError);
     expect(refusal).toMatchObject({ code, message: expect.toBeMessage(`join with ${title}`, ...values) });
   });
 
-  it("needs no secret on this machine, and is not sent away from it without one", async () => {
+  it("works without a secret on loopback, but then refuses redirects and peer addresses outside loopback", async () => {
     const open = { secret: "" };
     const { address, asked } = await memberThat(world, MEMBER, "n1", open);
     expect(await ask([address], open)).toEqual(MEMBER);

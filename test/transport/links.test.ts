@@ -63,7 +63,7 @@ describe("a link", () => {
     ).toEqual([]);
   });
 
-  it("joins three nodes, each with each", async () => {
+  it("connects every pair of three nodes in both directions", async () => {
     world = await World.of("n1", "n2", "n3");
     const nodes = await Promise.all(["n1", "n2", "n3"].map((id) => world.open(id)));
     for (const from of nodes) {
@@ -102,7 +102,7 @@ describe("a link", () => {
     expect(indexes(b).filter((at) => at >= 0)).toHaveLength(199);
   });
 
-  it("writes the first frame of a turn at once, and the others in one write", async () => {
+  it("writes the first frame of an event-loop turn immediately, and batches the rest into one write", async () => {
     const [a, b] = await pair();
     const writes = vi.spyOn(Socket.prototype as unknown as { _writev(chunks: unknown[]): void }, "_writev");
     for (let at = 0; at < 50; at++) a.transport.send(b.id, digest(at));
@@ -111,7 +111,7 @@ describe("a link", () => {
     writes.mockRestore();
   });
 
-  it("comes back after the acceptor was killed, saying each loss and each return once", async () => {
+  it("reconnects after the peer restarts, and reports the loss and the recovery once each", async () => {
     const [a, b] = await pair();
     // The first attempts came before the other node was there.
     const seenBefore = a.heard.links.length;
@@ -131,7 +131,7 @@ describe("a link", () => {
     expect(a.heard.links.slice(seenBefore)).toEqual(["-n2", "+n2"]);
   });
 
-  it("says once that a peer which was never there is unreachable", async () => {
+  it("reports a peer that never came up as unreachable only once", async () => {
     world = await World.of("n1", "n2");
     const a = await world.open("n1");
     await until(() => world.relay("n2").refused >= 5);
@@ -147,7 +147,7 @@ describe("a link", () => {
     await until(() => isUp(a, "n2"));
   });
 
-  it("backs off when it stands only for moments: two nodes with one identity must not fight without end", async () => {
+  it("backs off if it keeps being replaced, as when two nodes share one identity", async () => {
     world = await World.of("n1", "n2");
     const settings = { reconnectMsMin: 5, reconnectMsMax: 60_000, keepaliveMs: 10_000 };
     const b = await world.open("n2", { settings });
@@ -167,7 +167,7 @@ describe("a link", () => {
     expect(b.heard.contacts).toHaveLength(1);
   });
 
-  it("counts the bytes that left for a peer, and goes on counting when the link is made anew", async () => {
+  it("counts the bytes sent to a peer across reconnects", async () => {
     const [a, b] = await pair();
     const sent = (): number => a.transport.sentToPeers().get(b.id) ?? -1;
     const before = sent();
@@ -183,7 +183,7 @@ describe("a link", () => {
     expect(sent() - before).toBe(2 * one);
   });
 
-  it("measures the round trip, and forgets it with the link", async () => {
+  it("measures the round-trip time, and drops the measurement when it goes down", async () => {
     const [a, b] = await pair();
     const trip = a.transport.roundTrips().get(b.id) ?? -1;
     expect(trip).toBeGreaterThan(0);
@@ -192,7 +192,7 @@ describe("a link", () => {
     await until(() => a.transport.roundTrips().size === 0);
   });
 
-  it("stays over a slow network, on which one packet takes longer than a peer may be silent", async () => {
+  it("stays up on a slow network where one packet takes longer than the keepalive timeout", async () => {
     const [a, b] = await pair({ settings: { keepaliveMs: 100 } });
     world.relay("n2").restMs = 30;
     a.transport.send(b.id, largePacket(a, b));
@@ -201,7 +201,7 @@ describe("a link", () => {
     expect(a.heard.links).toEqual(["+n2"]);
   });
 
-  it("is given up when the network swallows everything, and the older half is replaced", async () => {
+  it("times out if the network drops all traffic and then reconnects, without affecting the reverse link", async () => {
     const [a, b] = await pair();
     const before = b.heard.links.length;
     world.relay("n2").frozen = true;
@@ -239,7 +239,7 @@ describe("a link", () => {
     expect(b.heard.notices.map((notice) => notice.event)).not.toContain("linkSilent");
   });
 
-  it("drops and counts packets beyond the bound of the queue, and memory stays bounded", async () => {
+  it("drops and counts packets beyond the queue limit while the receiver is stalled", async () => {
     const [a, b] = await pair({
       settings: { queueBytesMax: 200_000, frameBytesMax: 100_000, keepaliveMs: 1000 },
     });
@@ -294,7 +294,7 @@ describe("a link", () => {
     await eventually(() => expect(a.heard.links).not.toContain("-n9"));
   });
 
-  it("says nothing more once it is closed", async () => {
+  it("emits no events after the transport is closed", async () => {
     const [a, b] = await pair();
     a.transport.send(b.id, digest(1));
     const closing = a.close();

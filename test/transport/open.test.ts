@@ -39,7 +39,7 @@ async function refusalOf(changes: Partial<TransportOptions>): Promise<[string, s
 }
 
 describe("opening a transport", () => {
-  it("refuses to do without a secret as soon as any address can be reached from outside", async () => {
+  it("requires a secret if the listen address, its own address or a peer's address is not loopback", async () => {
     const exposed = { id: nodeId("n2"), address: "10.0.0.7:4100", incarnation: undefined };
     const [code, message] = await refusalOf({ secret: "", peers: [exposed] });
     expect(code).toBe("secretRequired");
@@ -54,9 +54,9 @@ describe("opening a transport", () => {
 
   it.each<[string, Partial<TransportOptions>, ...values: string[]]>([
     ["an empty cluster id", { clusterId: "" }],
-    ["an incarnation that is none", { self: { id: nodeId("n1"), incarnation: "x" } }],
+    ["a malformed incarnation", { self: { id: nodeId("n1"), incarnation: "x" } }],
     [
-      "an own address that is none",
+      "a malformed local address",
       { self: { id: nodeId("n1"), incarnation: "1".repeat(32), address: "here" } },
       "here",
     ],
@@ -66,26 +66,30 @@ describe("opening a transport", () => {
       "there",
     ],
     [
-      "a peer with the own id",
+      "a peer with the local node's ID",
       { peers: [{ id: nodeId("n1"), address: "127.0.0.1:1", incarnation: undefined }] },
       "n1",
     ],
     [
-      "a peer's incarnation that is none",
+      "a malformed peer incarnation",
       { peers: [{ id: nodeId("n2"), address: "127.0.0.1:1", incarnation: "z" }] },
       "n2",
     ],
-    ["a ceiling below its floor", { settings: { reconnectMsMin: 10, reconnectMsMax: 9 } }, "reconnectMsMax"],
+    [
+      "a maximum reconnect delay below the minimum",
+      { settings: { reconnectMsMin: 10, reconnectMsMax: 9 } },
+      "reconnectMsMax",
+    ],
     ["a setting that is not positive", { settings: { keepaliveMs: 0 } }, "keepaliveMs"],
-    ["a port beyond all ports", { listen: { host: "127.0.0.1", port: 70_000 } }, "70000"],
-  ])("refuses %s with a sentence", async (title, changes, ...values) => {
+    ["a port above 65535", { listen: { host: "127.0.0.1", port: 70_000 } }, "70000"],
+  ])("rejects %s with an explanatory error", async (title, changes, ...values) => {
     const [code, message] = await refusalOf(changes);
     expect(code).toBe("invalidOptions");
     expect(message).toBeMessage(`open with ${title}`, ...values);
     expect(message).toMatch(/^[A-Z"0-9].*\.$/);
   });
 
-  it("says so in a sentence when the port is in use, or not there to be listened on", async () => {
+  it("fails with a specific error if the port is in use or the address is not local", async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     const address = server.address();
@@ -96,7 +100,7 @@ describe("opening a transport", () => {
     expect((await refusalOf({ listen: { host: "192.0.2.1", port: 0 } }))[0]).toBe("cannotListen");
   });
 
-  it("tells loopback from everything else", () => {
+  it("recognizes loopback hosts, and no look-alike names", () => {
     for (const host of ["127.0.0.1", "127.8.9.10", "::1", "localhost"]) expect(isLoopback(host)).toBe(true);
     for (const host of [
       "0.0.0.0",
@@ -111,7 +115,7 @@ describe("opening a transport", () => {
     }
   });
 
-  it("reads every host and port, also of IPv6, and nothing else", () => {
+  it("parses host:port addresses, including IPv6, and rejects malformed addresses", () => {
     expect(parseAddress("[::1]:4100")).toEqual({ host: "::1", port: 4100 });
     fc.assert(
       fc.property(fc.domain(), fc.integer({ min: 1, max: 65_535 }), (host, port) => {

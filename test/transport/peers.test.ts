@@ -61,7 +61,7 @@ describe("changing the peers", () => {
     expect([...a.heard.contacts, ...b.heard.contacts, ...c.heard.contacts]).toEqual([]);
   });
 
-  it("ends the links with a node that is no peer any more, says so once, and forgets it", async () => {
+  it("closes the links to a removed peer, reports it unreachable once, and drops its packets", async () => {
     world = await World.of("n1", "n2", "n3");
     const [a, b, c] = (await linked(["n1", "n2", "n3"])) as [TestNode, TestNode, TestNode];
     b.transport.setPeers([world.peer("n1", incarnationOf("n1"))], []);
@@ -121,7 +121,7 @@ describe("changing the peers", () => {
     expect(old.recorded.length).toBe(connections);
   });
 
-  it("gives up an attempt at the old address at once", async () => {
+  it("aborts a pending dial to a peer's old address, and dials the new address immediately", async () => {
     world = await World.of("n1", "n2");
     const patient = { handshakeMsMax: 60_000, reconnectMsMin: 60_000, reconnectMsMax: 60_000 };
     const b = await world.open("n2", { peers: [], unknownPeers: true });
@@ -137,7 +137,7 @@ describe("changing the peers", () => {
     await until(() => relay?.connections === 0);
   });
 
-  it("calls no handler before it returns", async () => {
+  it("calls no event handler synchronously", async () => {
     world = await World.of("n1", "n2");
     const [a] = (await linked(["n1", "n2"])) as [TestNode, TestNode];
     const said = JSON.stringify(a.heard);
@@ -147,7 +147,7 @@ describe("changing the peers", () => {
     expect(noticesOf(a, "badPeer")).toEqual([expect.toBeMessage("malformed peer address", "n7", "nowhere")]);
   });
 
-  it("passes over itself, a second mention, and an address that needs a secret that is not there", async () => {
+  it("skips the local node, duplicates, and non-loopback addresses if there is no secret", async () => {
     world = await World.of("n1", "n2");
     const a = await world.open("n1", { secret: "", peers: [] });
     const b = await world.open("n2", { secret: "", peers: ["n1"] });
@@ -159,7 +159,7 @@ describe("changing the peers", () => {
     expect(noticesOf(a, "badPeer")).toEqual([expect.toBeMessage("peer off loopback", "n3", "10.0.0.7:4100")]);
   });
 
-  it("makes room for the connections of new peers, and takes it back", async () => {
+  it("raises and lowers the connection limit with the number of peers", async () => {
     world = await World.of("n1");
     const a = await world.open("n1", { peers: [], settings: { handshakeMsMax: 20_000 } });
     const nobody = (id: string): Peer => ({ id: nodeId(id), address: "nowhere", incarnation: undefined });
@@ -194,9 +194,9 @@ describe("changing the peers", () => {
 
 describe("the incarnation of a peer", () => {
   it.each<[string, OpenOptions]>([
-    ["was met", { pins: {} }],
+    ["was pinned at first contact", { pins: {} }],
     ["was known from the start", { pins: pinsOf("n2") }],
-  ])("that %s is not changed by a configuration: a notice, and everything stays", async (_title, options) => {
+  ])("that %s is not overridden by a configuration, which only causes a notice", async (_title, options) => {
     world = await World.of("n1", "n2");
     const [a, b] = (await linked(["n1", "n2"], options)) as [TestNode, TestNode];
     const before = a.heard.links.length;
@@ -210,7 +210,7 @@ describe("the incarnation of a peer", () => {
     expect(a.heard.links).toHaveLength(before);
   });
 
-  it("that was met stays when a configuration says the same", async () => {
+  it("that was pinned at first contact stays pinned after a configuration confirms it and then drops the peer", async () => {
     world = await World.of("n1", "n2");
     const [a] = (await linked(["n1", "n2"], { pins: {} })) as [TestNode, TestNode];
     a.transport.setPeers([world.peer("n2", incarnationOf("n2"))], []);
@@ -219,7 +219,7 @@ describe("the incarnation of a peer", () => {
     await until(() => noticesOf(a, "badPeer").length > 0);
   });
 
-  it("that only a configuration gave follows the next one: the first may have been taken back", async () => {
+  it("that is known only from a configuration is replaced by the next configuration, as after a rollback", async () => {
     world = await World.of("n1", "n2");
     const first = await world.open("n2", { peers: ["n1"], incarnation: incarnationOf("first") });
     const a = await world.open("n1", { peers: [] });
@@ -237,7 +237,7 @@ describe("the incarnation of a peer", () => {
 });
 
 describe("a node that was removed", () => {
-  it("is told so, is not linked, and is noted once however often it comes", async () => {
+  it('is refused with the reason "removed", which is logged once however often it dials', async () => {
     world = await World.of("n1", "n2");
     const [a, b] = (await linked(["n1", "n2"])) as [TestNode, TestNode];
     // That a configuration cannot say both is no reason to listen to the wrong one.
@@ -257,7 +257,7 @@ describe("a node that was removed", () => {
     expect(a.heard.links.at(-1)).toBe("-n2");
   });
 
-  it("does not come back under its id with another data directory either", async () => {
+  it("is also refused under its old ID with a new data directory", async () => {
     world = await World.of("n1", "n2");
     const a = await world.open("n1", { peers: [] });
     a.transport.setPeers([], [{ id: nodeId("n2"), incarnation: incarnationOf("n2") }]);

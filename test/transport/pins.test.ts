@@ -20,8 +20,8 @@ function restarted(...peers: readonly Peer[]): Roster {
   return new Roster(peers, () => Promise.resolve(), true);
 }
 
-describe("the incarnation of a peer that a node begins with", () => {
-  it("is forgotten with the configuration that was never committed, and another one is taken", async () => {
+describe("a peer's incarnation that is known at startup", () => {
+  it("can be replaced if it came only from an uncommitted configuration that was rolled back", async () => {
     const roster = restarted(n2, peer("n4", first, false));
     expect(roster.replace([n2], [])).toEqual([]);
     expect(roster.replace([n2, peer("n4", second)], [])).toEqual([]);
@@ -30,7 +30,7 @@ describe("the incarnation of a peer that a node begins with", () => {
     expect(roster.allows(n4, first)).toBe(false);
   });
 
-  it("refuses every other one while the configuration is in force", async () => {
+  it("excludes every other incarnation while its configuration is active", async () => {
     for (const met of [true, false]) {
       const roster = restarted(n2, peer("n4", first, met));
       expect(await roster.verify(n4, second)).toMatch(/^n4 is known with incarnation/);
@@ -39,7 +39,7 @@ describe("the incarnation of a peer that a node begins with", () => {
     }
   });
 
-  it("stays for good if it was met, whatever a configuration says later", async () => {
+  it("is permanent if it was pinned at first contact, whatever a later configuration says", async () => {
     const roster = restarted(n2, peer("n4", first, true));
     roster.replace([n2], []);
     expect(roster.replace([n2, peer("n4", second)], [])).toHaveLength(1);

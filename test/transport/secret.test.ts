@@ -32,8 +32,8 @@ function strangersAt(nodes: readonly TestNode[]): number {
     .length;
 }
 
-describe("a change of the secret", () => {
-  it("refuses no node while one after the other takes each step", async () => {
+describe("rotating the cluster secret", () => {
+  it("node by node (add, prefer, drop the old secret) never refuses a node", async () => {
     const { nodes, secrets } = await cluster();
     const steps = [[OLD, NEW], [NEW, OLD], [NEW]];
     for (const step of steps) {
@@ -50,9 +50,9 @@ describe("a change of the secret", () => {
   });
 
   it.each([
-    ["one that only has the new one and one that still prefers the old", [NEW], [OLD, NEW]],
-    ["one that has not heard of the new one and one that already prefers it", [OLD], [NEW, OLD]],
-  ])("leaves no two nodes without a link: %s", async (_title, first, second) => {
+    ["the first has only the new secret, and the second still prefers the old secret", [NEW], [OLD, NEW]],
+    ["the first has only the old secret, and the second already prefers the new secret", [OLD], [NEW, OLD]],
+  ])("keeps two nodes linked: %s", async (_title, first, second) => {
     world = await World.of("n1", "n2");
     const a = await world.open("n1", { secret: () => first });
     const b = await world.open("n2", { secret: () => second });
@@ -61,7 +61,7 @@ describe("a change of the secret", () => {
     expect(areLinked([a, b])).toBe(true);
   });
 
-  it("ends the links of the old secret where it no longer counts", async () => {
+  it("closes the links that use the old secret once a node drops it", async () => {
     const { nodes, secrets } = await cluster();
     const [a, b, c] = nodes;
     if (a === undefined || b === undefined || c === undefined) throw new Error("three nodes are there");
@@ -72,7 +72,7 @@ describe("a change of the secret", () => {
     expect([isUp(b, "n3"), isUp(c, "n2")]).toEqual([true, true]);
   });
 
-  it("does not keep a node from joining that knows the other secret only", async () => {
+  it("lets a node join with either of the two accepted secrets, but with no other", async () => {
     world = await World.of("n1");
     const { address } = await memberThat(world, MEMBER, "n1", { secret: () => [OLD, NEW] });
     expect(await ask([address], { secret: NEW })).toEqual(MEMBER);

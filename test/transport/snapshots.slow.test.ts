@@ -84,7 +84,7 @@ function ask(
   });
 }
 
-describe("a snapshot", () => {
+describe("a snapshot download", () => {
   it("arrives whole, in chunks that are awaited one by one", async () => {
     const sink = new Sink();
     const token = a.transport.offer(path, BYTES);
@@ -93,7 +93,7 @@ describe("a snapshot", () => {
     expect(Math.max(...sink.chunks.map((chunk) => chunk.length))).toBeLessThanOrEqual(CHUNK);
   });
 
-  it("is fetched from an offset on, and not at all when everything is here", async () => {
+  it("starts at the receiver's offset, and makes no request if the file is already complete", async () => {
     const token = a.transport.offer(path, BYTES);
     const sink = new Sink();
     await sink.write(content.subarray(0, 2_999_000));
@@ -117,7 +117,7 @@ describe("a snapshot", () => {
     }
   });
 
-  it("is not found by another token, nor by one that was withdrawn, nor by a path", async () => {
+  it("fails with 404 for an unknown token, a withdrawn token or a file path", async () => {
     const token = a.transport.offer(path, BYTES);
     a.transport.withdraw(token);
     for (const name of [token, "", "x".repeat(22), "../../etc/passwd", path, "__proto__"]) {
@@ -129,7 +129,7 @@ describe("a snapshot", () => {
     expect(b.heard.notices.at(-1)?.detail).toContain("404");
   });
 
-  it("goes on where it was interrupted, wherever that was", async () => {
+  it("resumes at the received offset after each broken connection", async () => {
     const token = a.transport.offer(path, BYTES);
     const sink = new Sink();
     let attempts = 0;
@@ -149,7 +149,7 @@ describe("a snapshot", () => {
     expect(attempts).toBeGreaterThanOrEqual(2);
   });
 
-  it("ends when it is withdrawn in the middle, and the file is let go of", async () => {
+  it("stops without a sender error when the offer is withdrawn midway", async () => {
     const token = a.transport.offer(path, BYTES);
     const sink = new Sink();
     sink.onChunk = () => a.transport.withdraw(token);
@@ -158,7 +158,7 @@ describe("a snapshot", () => {
     expect(a.heard.notices.filter((notice) => notice.event === "snapshotSendFailed")).toEqual([]);
   });
 
-  it("ends when the caller gives up", async () => {
+  it("stops when the caller aborts it", async () => {
     const token = a.transport.offer(path, BYTES);
     const sink = new Sink();
     const giveUp = new AbortController();
@@ -169,7 +169,7 @@ describe("a snapshot", () => {
     expect(sink.chunks).toHaveLength(1);
   });
 
-  it("ends when the sink cannot take it", async () => {
+  it("fails with a notice when the receiver cannot write a chunk", async () => {
     const token = a.transport.offer(path, BYTES);
     const sink = new Sink();
     sink.onChunk = () => Promise.reject(new Error("the disk is full"));
@@ -177,7 +177,7 @@ describe("a snapshot", () => {
     expect(b.heard.notices.at(-1)?.detail).toContain("the disk is full");
   });
 
-  it("ends when no byte moves any more", async () => {
+  it("times out when the connection stalls", async () => {
     await b.close();
     b = await world.open("n2", { settings: { snapshotIdleMsMax: 200 } });
     const token = a.transport.offer(path, BYTES);
@@ -199,7 +199,7 @@ describe("a snapshot", () => {
     expect(a.heard.notices.at(-1)?.detail).toContain("5000 bytes and not 10000");
   });
 
-  it("is not taken for whole when the file shrinks on the way, or has another length than the offer says", async () => {
+  it("fails if the file shrinks during the transfer, or its length differs from the offer", async () => {
     const shrinking = join(directory, "shrinking");
     await writeFile(shrinking, content);
     const token = a.transport.offer(shrinking, BYTES);
@@ -215,7 +215,7 @@ describe("a snapshot", () => {
     expect(other.offset).toBe(0);
   });
 
-  it("waits for a slow reader instead of filling the memory, and heartbeats pass by meanwhile", async () => {
+  it("applies backpressure for a slow receiver, without blocking other packets", async () => {
     await until(() => isUp(a, "n2") && isUp(b, "n1"));
     const large = join(directory, "large");
     const size = 80_000_000;
@@ -244,7 +244,7 @@ describe("a snapshot", () => {
     expect(received).toBe(size);
   });
 
-  it("is not fetched from a node that is no peer, nor after the transport was closed", async () => {
+  it("fails for a node that is not a peer, and once the transport is closed", async () => {
     const token = a.transport.offer(path, BYTES);
     const sink = new Sink();
     expect(await b.transport.fetchSnapshot(nodeId("n9"), offerOf(token), sink, NEVER)).toBe(false);

@@ -40,8 +40,8 @@ function hello(changes: Record<string, unknown> = {}): Record<string, unknown> {
   };
 }
 
-describe("a node that the configuration here does not name yet", () => {
-  it("is linked both ways while its link stands, and nothing is remembered of it", async () => {
+describe("a peer that is not yet in the local configuration", () => {
+  it("is linked in both directions while it stays connected, and is forgotten afterwards", async () => {
     const [a, leader] = await lagging();
     await until(() => isUp(leader, "n1") && isUp(a, "n4"));
     leader.transport.send(a.id, { kind: "digest", index: 1, digest: 1 });
@@ -64,7 +64,7 @@ describe("a node that the configuration here does not name yet", () => {
     expect(world.relay("n4").refused).toBeLessThanOrEqual(attempts + 1);
   });
 
-  it("becomes a peer by the configuration that it brings, without losing a link", async () => {
+  it("becomes a regular peer once a configuration names it, without reconnecting", async () => {
     const [a, leader] = await lagging();
     await until(() => isUp(leader, "n1") && isUp(a, "n4"));
     a.transport.setPeers([world.peer("n4", incarnationOf("n4"))], []);
@@ -78,7 +78,7 @@ describe("a node that the configuration here does not name yet", () => {
     await until(() => world.relay("n4").refused > refused + 2);
   });
 
-  it("is refused while the cluster is being made: then every member has been named", async () => {
+  it("is refused during bootstrap, when all members are known", async () => {
     const [a, leader] = await lagging({ unknownPeers: false });
     await until(() => leader.heard.refusals.length > 0);
     expect(leader.heard.refusals[0]).toMatchObject({ peer: "n1", refusal: "unknownNode" });
@@ -86,7 +86,7 @@ describe("a node that the configuration here does not name yet", () => {
     await until(() => isUp(leader, "n1") && isUp(a, "n4"));
   });
 
-  it("is refused if it was removed, if it says no address, or if it is not of this cluster", async () => {
+  it("is refused if it was removed, gives no valid address, or belongs to another cluster", async () => {
     const [a] = await lagging();
     a.transport.setPeers([], [{ id: nodeId("n5"), incarnation: incarnationOf("n5") }]);
     for (const [changes, refusal] of [
@@ -104,7 +104,7 @@ describe("a node that the configuration here does not name yet", () => {
     }
   });
 
-  it("is refused under the id of a guest that is there, with another data directory", async () => {
+  it("is refused if another incarnation with the same ID is connected", async () => {
     const [a, leader] = await lagging();
     await until(() => isUp(leader, "n1"));
     const twin = hello({ fromIncarnation: incarnationOf("twin") });
@@ -113,7 +113,7 @@ describe("a node that the configuration here does not name yet", () => {
     expect(isUp(leader, "n1")).toBe(true);
   });
 
-  it("is one of sixteen at the most", async () => {
+  it("is refused if 16 unknown peers are already connected", async () => {
     world = await World.of("n1");
     const a = await world.open("n1", { peers: [], unknownPeers: true });
     const come = (id: string): ReturnType<typeof introduce> =>
@@ -134,7 +134,7 @@ describe("a node that the configuration here does not name yet", () => {
 });
 
 describe("a peer that moved", () => {
-  it("is dialled where it says that it is, before any configuration says so", async () => {
+  it("is dialled at its announced address before the configuration has that address", async () => {
     world = await World.of("n1", "n2");
     const pins = { n1: incarnationOf("n1"), n2: incarnationOf("n2") };
     const a = await world.open("n1", { pins });
@@ -156,7 +156,7 @@ describe("a peer that moved", () => {
     expect(relay.recorded).toHaveLength(1);
   });
 
-  it("is still found at the old address if what it says leads nowhere", async () => {
+  it("is still dialled at its configured address if its announced address is dead", async () => {
     world = await World.of("n1", "n2");
     const pins = { n1: incarnationOf("n1"), n2: incarnationOf("n2") };
     const b = await world.open("n2", { pins, address: "127.0.0.1:1" });
@@ -167,7 +167,7 @@ describe("a peer that moved", () => {
     await until(() => isUp(a, "n2"));
   });
 
-  it("is dialled where it says, too, if the configuration then names a third address that leads nowhere", async () => {
+  it("is still dialled at its announced address if the configuration changes to a dead address", async () => {
     world = await World.of("n1", "n2");
     relay = await Relay.open();
     const pins = { n1: incarnationOf("n1"), n2: incarnationOf("n2") };
@@ -181,7 +181,7 @@ describe("a peer that moved", () => {
     await until(() => relay?.recorded.length === 2 && isUp(a, "n2"));
   });
 
-  it("is dialled where it says again after a replayed configuration names an address that it has left", async () => {
+  it("is dialled at its announced address again after a replayed configuration names an outdated address", async () => {
     world = await World.of("n1", "n2");
     const pins = { n1: incarnationOf("n1"), n2: incarnationOf("n2") };
     const a = await world.open("n1", { pins });
@@ -191,7 +191,7 @@ describe("a peer that moved", () => {
     await until(() => isUp(a, "n2"), 10_000);
   });
 
-  it("is not dialled outside this machine without a secret", async () => {
+  it("is not dialled at a non-loopback address without a secret", async () => {
     world = await World.of("n1", "n4");
     const a = await world.open("n1", { peers: [], unknownPeers: true, secret: "" });
     relay = await Relay.open();
@@ -209,7 +209,7 @@ describe("a peer that moved", () => {
   });
 });
 
-describe("an announcement", () => {
+describe("a node's announcement of its addresses", () => {
   const member: Member = {
     id: nodeId("n4"),
     incarnation: incarnationOf("n4"),
@@ -217,7 +217,7 @@ describe("an announcement", () => {
     api: "http://127.0.0.1:4004",
   };
 
-  it("arrives from the node that it is about", async () => {
+  it("is delivered if it describes the sender", async () => {
     const [a, leader] = await lagging();
     await until(() => isUp(leader, "n1"));
     const packet: Packet = { kind: "announce", member, wantsVote: true };

@@ -69,7 +69,7 @@ async function dialling(
 }
 
 describe("a peer one version newer", () => {
-  it("is spoken to in the newest version that both know; what it says beyond that is passed over with one notice", async () => {
+  it("gets the newest common version, and its unknown packets are skipped with one notice", async () => {
     const { b, peer, version } = await dialledBy(NEWER);
     expect(version).toBe(VERSIONS.max);
     peer.socket.write(Buffer.concat([NEWER_KIND, HEARTBEAT, NEWER_MESSAGE, NEWER_KIND].map(raw)));
@@ -87,7 +87,7 @@ describe("a peer one version newer", () => {
     expect(peer.closed).toBe(false);
   });
 
-  it("may say more where pongs come, too", async () => {
+  it("may send unknown packets and extra pong fields on the link that this node dialled", async () => {
     const { a, peer } = await dialling(NEWER, VERSIONS.max);
     const [, sequence] = unpackr.unpack(await peer.payload()) as number[];
     peer.socket.write(Buffer.concat([NEWER_KIND, NEWER_KIND, [1, sequence, "more"]].map(raw)));
@@ -98,8 +98,8 @@ describe("a peer one version newer", () => {
 
   it.each([
     ["an entry of an unknown kind", [[1, 1, 5, 9, "x"]]],
-    ["a field that is not what it should be", [[1, 1, -5, 0]]],
-  ])("cannot be understood in %s, for that may be anything: the link ends", async (_title, entries) => {
+    ["an invalid field", [[1, 1, -5, 0]]],
+  ])("loses its link if a known message contains %s", async (_title, entries) => {
     const { b, peer } = await dialledBy(NEWER);
     peer.socket.write(raw([2, MESSAGE_CODES.append, "n3", "n2", 1, [0, 0], 0, 0, entries]));
     await peer.end();
@@ -107,7 +107,7 @@ describe("a peer one version newer", () => {
     expect(b.heard.packets).toEqual([]);
   });
 
-  it("is not confused with one of the same version, whose unknown packets are garbage", async () => {
+  it("is the only exception: unknown packets from a peer of the same version close the link", async () => {
     for (const garbage of [NEWER_KIND, NEWER_MESSAGE]) {
       const { b, peer } = await dialledBy(VERSIONS);
       peer.socket.write(raw(garbage));
@@ -122,23 +122,26 @@ describe("nodes of neighbouring versions", () => {
   it.each([
     [{ min: 2, max: 3 }, { min: 2, max: 2 }, 2],
     [{ min: 3, max: 4 }, { min: 2, max: 3 }, 3],
-  ])("%o and %o understand each other", async (first, second, common) => {
-    world = await World.of("n1", "n2");
-    const a = await world.open("n1", { versions: first });
-    const b = await world.open("n2", { versions: second });
-    await until(() => isUp(a, "n2") && isUp(b, "n1"));
-    expect([a.heard.versions.get(b.id), b.heard.versions.get(a.id)]).toEqual([common, common]);
-    const packets = onePacketOfEachKind("n1", "n2");
-    for (const packet of packets) a.transport.send(b.id, packet);
-    await until(() => b.heard.packets.length === packets.length);
-    expect(b.heard.packets.map(({ packet }) => packet)).toEqual(packets);
-    const events = [...a.heard.notices, ...b.heard.notices].map(({ event }) => event);
-    expect(events.filter((event) => event !== "dialFailed")).toEqual([]);
-  });
+  ])(
+    "%o and %o negotiate the newest common version and exchange every kind of packet",
+    async (first, second, common) => {
+      world = await World.of("n1", "n2");
+      const a = await world.open("n1", { versions: first });
+      const b = await world.open("n2", { versions: second });
+      await until(() => isUp(a, "n2") && isUp(b, "n1"));
+      expect([a.heard.versions.get(b.id), b.heard.versions.get(a.id)]).toEqual([common, common]);
+      const packets = onePacketOfEachKind("n1", "n2");
+      for (const packet of packets) a.transport.send(b.id, packet);
+      await until(() => b.heard.packets.length === packets.length);
+      expect(b.heard.packets.map(({ packet }) => packet)).toEqual(packets);
+      const events = [...a.heard.notices, ...b.heard.notices].map(({ event }) => event);
+      expect(events.filter((event) => event !== "dialFailed")).toEqual([]);
+    },
+  );
 });
 
-describe("a cluster that has got a new version", () => {
-  it("ends links of an older one, and refuses them with a reason", async () => {
+describe("raising the cluster version", () => {
+  it('closes the links to nodes of an older version, and refuses them with the reason "version"', async () => {
     world = await World.of("n1", "n2", "n3");
     const a = await world.open("n1", { versions: { min: 2, max: 3 } });
     const old = await world.open("n2", { versions: { min: 2, max: 2 } });
