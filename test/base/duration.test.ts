@@ -11,26 +11,29 @@ describe("a duration", () => {
     ["1w", 604_800_000],
     ["2 weeks 1d", 1_296_000_000],
     ["5M", 300_000],
-  ])("%s", (text, ms) => {
+  ])("%s is parsed into milliseconds", (text, ms) => {
     expect(durationMs(text)).toBe(ms);
   });
 
-  it.each(["", "5", "5x", "m", "1h 30", "-1s", "1e3s", "s5"])("is not %j", (text) => {
+  it.each(["", "5", "5x", "m", "1h 30", "-1s", "1e3s", "s5"])("%j is rejected as invalid", (text) => {
     expect(durationMs(text)).toBeNaN();
   });
 
-  it.each(["1M", "1 M", "1.5M", "12M", "1M15d", "1d1M", "1M1h"])("is ambiguous as %j", (text) => {
-    expect(isAmbiguousDuration(text)).toBe(true);
-  });
+  it.each(["1M", "1 M", "1.5M", "12M", "1M15d", "1d1M", "1M1h"])(
+    "%j is ambiguous, because M could mean months or minutes",
+    (text) => {
+      expect(isAmbiguousDuration(text)).toBe(true);
+    },
+  );
 
   it.each(["1m", "1MIN", "1 Minute", "500MS", "1H30M", "1h 30 M", "1M30S", "M", "1Mo"])(
-    "is not ambiguous as %j",
+    "%j is not flagged as ambiguous between months and minutes",
     (text) => {
       expect(isAmbiguousDuration(text)).toBe(false);
     },
   );
 
-  it("is refused at once however long the text is", () => {
+  it("with a million characters is rejected", () => {
     expect(durationMs("1s".repeat(500_000))).toBeNaN();
   });
 });

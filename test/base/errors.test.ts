@@ -3,19 +3,19 @@ import { assert, assertNever, defined, ERRORS, InvariantViolation } from "../../
 
 const ALL = Object.entries(ERRORS);
 
-describe("ERRORS", () => {
-  it.each(ALL)("%s has a status of HTTP and a whole sentence as its title", (code, info) => {
+describe("the table of API errors", () => {
+  it.each(ALL)("%s has an HTTP error or redirect status, and a full sentence as its title", (code, info) => {
     expect(code).toMatch(/^[A-Z]+(_[A-Z]+)*$/);
     expect(info.status === 307 || (info.status >= 400 && info.status < 600)).toBe(true);
     expect(info.title).toMatch(/^[A-Z].*\.$/);
   });
 
-  it("promises an unknown outcome only with a server's status", () => {
+  it('uses the outcome "unknown" only with a 5xx status', () => {
     for (const [, info] of ALL)
       if (info.outcome === "unknown") expect(info.status).toBeGreaterThanOrEqual(500);
   });
 
-  it("asks nobody to repeat what is wrong with the request itself", () => {
+  it("marks no 4xx error as retryable, except for 409 and 429", () => {
     // 409 is not about the request: it conflicts with what the cluster is doing just now. Nor is 429: too many came.
     const wrong = ALL.filter(
       ([, { status }]) => status >= 400 && status < 500 && ![409, 429].includes(status),
@@ -23,7 +23,7 @@ describe("ERRORS", () => {
     for (const [, info] of wrong) expect(info.retry).toBe(false);
   });
 
-  it("lets the counters decide only what has changed nothing and stays so", () => {
+  it("marks every error that the state machine decides as not applied and not retryable", () => {
     for (const [, info] of ALL)
       if (info.byState) expect([info.outcome, info.retry]).toEqual(["not-applied", false]);
   });
@@ -34,18 +34,18 @@ describe("ERRORS", () => {
 });
 
 describe("assertions", () => {
-  it("stop at a broken rule, and name it", () => {
+  it("assert throws an InvariantViolation with the given message if the condition is false", () => {
     expect(() => assert(false, "the rule")).toThrow(new InvariantViolation("the rule"));
     expect(() => assert(true, "the rule")).not.toThrow();
   });
 
-  it("give back what is defined, be it falsy, and stop at what is not", () => {
+  it("defined returns falsy values, and throws on undefined", () => {
     expect(defined(0, "there")).toBe(0);
     expect(defined("", "there")).toBe("");
     expect(() => defined(undefined, "there")).toThrow(InvariantViolation);
   });
 
-  it("stop at a case that cannot be, and show it", () => {
+  it("assertNever throws, and shows the unexpected value", () => {
     expect(() => assertNever("odd" as never)).toThrow(/unreachable.*odd/);
   });
 });

@@ -75,18 +75,18 @@ describe("a glob", () => {
     ["?", "😀", true],
     ["??", "😀", false],
     ["[😀-😂]x", "😁x", true],
-  ])("%j on %j: %j", (pattern, key, expected) => {
+  ])("%j matches the key %j: %j", (pattern, key, expected) => {
     expect(matches(pattern, key)).toBe(expected);
   });
 
-  it("says how each key that it matches begins", () => {
+  it("reports its literal prefix, and whether it has no wildcards", () => {
     expect(compileGlob("items:*")).toMatchObject({ prefix: "items:", isLiteral: false });
     expect(compileGlob("a\\*b[c]")).toMatchObject({ prefix: "a*b", isLiteral: false });
     expect(compileGlob("a\\*b")).toMatchObject({ prefix: "a*b", isLiteral: true });
     expect(compileGlob("?a")).toMatchObject({ prefix: "", isLiteral: false });
   });
 
-  it("decides as Redis does, and within the prefix that it names", () => {
+  it("matches random keys like Redis, and every match starts with the reported prefix", () => {
     const chars = fc.constantFrom("a", "b", "c", ":", "😀", "é", "-", "]");
     const wild = fc.constantFrom("*", "?", "[", "]", "^", "-", "\\", "a", "b", "c", ":", "😀", "é");
     const piece = fc.oneof(chars, wild, fc.constantFrom("[ab]", "[^a]", "[a-c]", "\\*", "**"));

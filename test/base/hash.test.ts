@@ -37,7 +37,7 @@ describe("crc32c", () => {
     expect(crc32c(bytes)).toBe(crc);
   });
 
-  it("folds many bytes at a time to what one bit at a time gives, at any length and offset", () => {
+  it("equals a bit-by-bit reference implementation at any length and offset", () => {
     const bytes = Uint8Array.from({ length: 300 }, (_, at) => Math.imul(at + 1, 2_654_435_761) >>> 24);
     for (let length = 0; length < 290; length++) {
       const part = bytes.subarray(length % 7, (length % 7) + length);
@@ -46,7 +46,7 @@ describe("crc32c", () => {
     }
   });
 
-  it("goes on from the checksum of the bytes before", () => {
+  it("can be computed incrementally from the checksum of the preceding bytes", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.nat(60), (bytes, cut) => {
         return crc32c(bytes.subarray(cut), crc32c(bytes.subarray(0, cut))) === crc32c(bytes);
@@ -66,7 +66,7 @@ describe("crc32c", () => {
 });
 
 describe("hash52", () => {
-  it("never changes: hashes are stored, and compared between versions", () => {
+  it("returns fixed values for known inputs, because hashes are stored and compared between versions", () => {
     expect(hash52([])).toMatchInlineSnapshot(`1276245688880515`);
     expect(hash52([0])).toMatchInlineSnapshot(`3791539824807315`);
     expect(hash52(["visits", 1, Number.MAX_SAFE_INTEGER])).toMatchInlineSnapshot(`4461823599582369`);
@@ -83,13 +83,13 @@ describe("hash52", () => {
     );
   });
 
-  it("tells apart where one string ends and the next begins", () => {
+  it("differs if the same characters are split into different strings", () => {
     expect(hash52(["ab", "c"])).not.toBe(hash52(["a", "bc"]));
     expect(hash52(["ab", ""])).not.toBe(hash52(["", "ab"]));
     expect(hash52(["ab"])).not.toBe(hash52(["ab", ""]));
   });
 
-  it("uses both halves of a number", () => {
+  it("depends on the bits of a number above the lowest 32", () => {
     expect(hash52([1])).not.toBe(hash52([1 + 2 ** 32]));
     expect(hash52([2 ** 32])).not.toBe(hash52([2 ** 33]));
   });
@@ -101,7 +101,7 @@ describe("hash52", () => {
   });
 });
 
-describe("digest", () => {
+describe("the state digest", () => {
   const hashes = fc.array(fc.integer({ min: 0, max: HASH_MODULUS - 1 }));
 
   it("does not depend on the order of the rows", () => {
@@ -112,7 +112,7 @@ describe("digest", () => {
     );
   });
 
-  it("is what it was when a row has been added and removed", () => {
+  it("returns to its previous value when a row is added and then removed", () => {
     fc.assert(
       fc.property(hashes, fc.integer({ min: 0, max: HASH_MODULUS - 1 }), (rows, row) => {
         const before = rows.reduce(digestAdd, 0);

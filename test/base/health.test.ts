@@ -1,4 +1,4 @@
-/** The judgement that the doctor, the dashboard and the rolling restart share. */
+/** The health assessment that the doctor, the dashboard and the rolling restart share. */
 
 import { describe, expect, it } from "vitest";
 import { type ClusterHealth, judgeHealth, type ObservedNode } from "../../src/base/index.ts";
@@ -41,16 +41,16 @@ describe("the health of a cluster", () => {
     });
   });
 
-  it("believes a follower about a leader and a majority that only the observer does not reach", () => {
+  it("trusts a follower's report of a leader that only the observer cannot reach", () => {
     expect(judged({ n1: { leader: "n2" } })).toMatchObject({ state: "led", leader: "n2" });
   });
 
-  it("knows no majority where all answer and none reaches another", () => {
+  it("is noQuorum if all nodes respond to the observer but cannot reach each other", () => {
     const alone = (id: string): Sketch => ({ misses: IDS.filter((other) => other !== id) });
     expect(judged({ n1: alone("n1"), n2: alone("n2"), n3: alone("n3") }).state).toBe("noQuorum");
   });
 
-  it("does not count a leader that the majority has left behind", () => {
+  it("is noLeader if the only leader is cut off from the majority", () => {
     const health = judged({ n1: { role: "leader", misses: ["n2", "n3"] }, n2: {}, n3: {} });
     expect(health).toMatchObject({ state: "noLeader", leader: "n1" });
   });
@@ -59,7 +59,7 @@ describe("the health of a cluster", () => {
     expect(judged({ n1: { role: "leader" }, n2: {}, n3: {} }, ["n3", "n4", "n5"]).state).toBe("noQuorum");
   });
 
-  it("tells a cluster that does not answer from one that is forming", () => {
+  it("is silent if no node responds, and forming while a node is bootstrapping", () => {
     expect(judged({}).state).toBe("silent");
     expect(judged({ n1: { state: "forming" } }).state).toBe("forming");
   });

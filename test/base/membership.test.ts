@@ -3,8 +3,8 @@ import { readMember } from "../../src/base/index.ts";
 
 const n1 = { id: "n1", incarnation: "a", peer: "127.0.0.1:4100", api: "http://127.0.0.1:4000" };
 
-describe("reading a member", () => {
-  it("takes its fields and leaves out others", () => {
+describe("parsing a cluster member record", () => {
+  it("keeps the known fields and drops unknown fields", () => {
     expect(readMember({ ...n1, role: "voter" })).toEqual(n1);
   });
 

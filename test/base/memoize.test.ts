@@ -1,7 +1,7 @@
 import { expect, it, vi } from "vitest";
 import { memoize } from "../../src/base/index.ts";
 
-it("computes a result once, until many other keys have displaced it", () => {
+it("memoize computes a result once, and again only after many other keys have evicted it", () => {
   const compute = vi.fn((key: number) => 2 * key);
   const double = memoize(compute);
   expect([0, 1, 0, 1].map(double)).toEqual([0, 2, 0, 2]);

@@ -17,7 +17,7 @@ function drawText(prng: Prng): string {
   return text.slice(0, at) + prng.pick(["", ...":.0g% \n"]) + text.slice(at + prng.between(0, 1));
 }
 
-it("agrees with node:net on what an address is, and on its network", () => {
+it("IP address parsing agrees with node:net, and maps IPv6 addresses to their /64 or mapped IPv4 address", () => {
   const prng = new Prng(1);
   const mapped = new BlockList();
   mapped.addSubnet("::ffff:0:0", 96, "ipv6");
@@ -50,6 +50,9 @@ it.each([
   ["2001:db8::/63", "2001:db8::/63", true],
   ["::1/129", "::1/129", false],
   ["::ffff:10.0.0.0/120", "::ffff:10.0.0.0/120", true],
-])("reads the prefix length of %s", (text, network, isWide) => {
-  expect([networkOf(text), isWideNetwork(text)]).toEqual([network, isWide]);
-});
+])(
+  "normalizes the CIDR %s, and detects whether it spans more than one IPv4 address or IPv6 /64",
+  (text, network, isWide) => {
+    expect([networkOf(text), isWideNetwork(text)]).toEqual([network, isWide]);
+  },
+);

@@ -10,7 +10,7 @@ describe("Prng", () => {
     expect(draw(new Prng(42), 100)).toEqual(draw(new Prng(42), 100));
   });
 
-  it("never changes: seeds in bug reports stay good", () => {
+  it("gives a fixed sequence for seed 1, so that seeds in bug reports stay reproducible", () => {
     expect(draw(new Prng(1), 4)).toMatchInlineSnapshot(`
       [
         573063952,
@@ -37,7 +37,7 @@ describe("Prng", () => {
     for (const count of ones) expect(Math.abs(count - 5_000)).toBeLessThan(300);
   });
 
-  it("reaches both ends of a range, evenly, and nothing outside", () => {
+  it("between() is uniform over the range, including both ends", () => {
     const prng = new Prng(3);
     const counts = new Map<number, number>();
     for (let round = 0; round < 10_000; round++) {
@@ -48,7 +48,7 @@ describe("Prng", () => {
     for (const count of counts.values()) expect(Math.abs(count - 2_000)).toBeLessThan(250);
   });
 
-  it("is true as often as asked", () => {
+  it("chance(p) is true with probability p", () => {
     const prng = new Prng(9);
     let hits = 0;
     for (let round = 0; round < 10_000; round++) if (prng.chance(0.2)) hits++;

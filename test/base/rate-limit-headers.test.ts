@@ -15,7 +15,12 @@ const MINUTE = '"api";q=100;w=60';
 it.each([
   ["rounds the time until the reset up", {}, MINUTE, '"api";r=37;t=4'],
   ["caps the reset at the window", { resetAfterMs: 119_000 }, MINUTE, '"api";r=37;t=60'],
-  ["gives a short window one second", { windowMs: 10 }, '"api";q=100;w=1', '"api";r=37;t=1'],
+  [
+    "rounds a window below one second up to one second",
+    { windowMs: 10 },
+    '"api";q=100;w=1',
+    '"api";r=37;t=1',
+  ],
   ["omits a reset that never comes", { resetAfterMs: null }, MINUTE, '"api";r=37'],
   [
     "names the unit of a concurrency limit",
@@ -23,7 +28,12 @@ it.each([
     '"api";q=100;qu="concurrent-requests"',
     '"api";r=37;t=4',
   ],
-  ["names no wait if the cost never fits", { ...REFUSED, retryAfterMs: null }, MINUTE, '"api";r=0'],
+  [
+    "omits the retry delay if the cost can never fit the limit",
+    { ...REFUSED, retryAfterMs: null },
+    MINUTE,
+    '"api";r=0',
+  ],
   [
     "keeps amounts in the range of structured fields",
     { limit: 2n ** 63n - 1n, remaining: 10n ** 15n },
@@ -37,7 +47,7 @@ it.each([
   });
 });
 
-it("gives a refusal its whole wait, even beyond the window", () => {
+it("reports the full retry delay of a rejected request, even if it exceeds the window", () => {
   expect(rateLimitHeaders("api", { ...REFUSED, retryAfterMs: 70_001 })).toEqual({
     "RateLimit-Policy": MINUTE,
     RateLimit: '"api";r=0;t=71',
@@ -45,6 +55,6 @@ it("gives a refusal its whole wait, even beyond the window", () => {
   });
 });
 
-it("keeps the name inside its string", () => {
+it("escapes quotes and backslashes in the policy name, and replaces unprintable characters", () => {
   expect(rateLimitHeaders('a"\\\n😀', ALLOWED)["RateLimit"]).toBe('"a\\"\\\\??";r=37;t=4');
 });

@@ -5,24 +5,24 @@ function swapped(text: string): Buffer {
   return Buffer.from(text, "utf16le").swap16();
 }
 
-describe("the encoding of a text file", () => {
+describe("detecting the encoding of a text file", () => {
   it.each([
-    ["nothing", Buffer.from(""), "utf-8", ""],
+    ["an empty file", Buffer.from(""), "utf-8", ""],
     ["one character", Buffer.from("{"), "utf-8", "{"],
     ["UTF-8", Buffer.from("{é"), "utf-8", "{é"],
-    ["UTF-8 with its mark", Buffer.from("\ufeff{é"), "utf-8", "{é"],
-    ["UTF-16 with its mark", Buffer.from("\ufeff{é", "utf16le"), "utf-16le", "{é"],
-    ["UTF-16 without", Buffer.from("{é", "utf16le"), "utf-16le", "{é"],
-    ["UTF-16 the other way round, with its mark", swapped("\ufeff{é"), "utf-16be", "{é"],
-    ["UTF-16 the other way round, without", swapped("{é"), "utf-16be", "{é"],
-  ])("of %s is told from its first bytes, and TextDecoder does the rest", (_, bytes, encoding, text) => {
+    ["UTF-8 with a BOM", Buffer.from("\ufeff{é"), "utf-8", "{é"],
+    ["UTF-16LE with a BOM", Buffer.from("\ufeff{é", "utf16le"), "utf-16le", "{é"],
+    ["UTF-16LE without a BOM", Buffer.from("{é", "utf16le"), "utf-16le", "{é"],
+    ["UTF-16BE with a BOM", swapped("\ufeff{é"), "utf-16be", "{é"],
+    ["UTF-16BE without a BOM", swapped("{é"), "utf-16be", "{é"],
+  ])("from its first bytes lets TextDecoder decode %s", (_, bytes, encoding, text) => {
     expect(encodingOf(bytes)).toBe(encoding);
     expect(new TextDecoder(encodingOf(bytes), { fatal: true }).decode(bytes)).toBe(text);
   });
 });
 
 describe("parseJson", () => {
-  it("gives what the text holds", () => {
+  it("returns the value of valid JSON with surrounding whitespace", () => {
     expect(parseJson(' {"a":[1]}\r\n')).toEqual({ ok: true, value: { a: [1] } });
   });
 
@@ -33,7 +33,7 @@ describe("parseJson", () => {
     ['{"secret": "hush"', expect.toBeMessage("position", 1, 18)],
     ['{"secret": hush}', expect.toBeMessage("character", '"h"')],
     ["[1,", expect.toBeMessage("cut off")],
-  ])("says why %j is none, and quotes no more than a character", (text, fault) => {
+  ])("explains why %j is invalid, and quotes at most one character of it", (text, fault) => {
     expect(parseJson(text)).toEqual({ ok: false, fault });
   });
 });

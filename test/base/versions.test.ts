@@ -19,7 +19,7 @@ describe("the formats of a cluster version", () => {
       expect(versionFormats(version + 1).identity).toBeGreaterThan(versionFormats(version).identity);
   });
 
-  it("are known up to the newest version, and no further", () => {
+  it("are recognized up to the newest version, and unknown beyond it", () => {
     const { identity } = versionFormats(NEWEST_VERSION);
     const known = [0, 1, identity, identity + 1, "1"].map((format) => isKnownFormat("identity", format));
     expect(known).toEqual([false, true, true, false, false]);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { visible } from "../../src/base/index.ts";
 
-describe("text for people", () => {
+describe("escaping text for display", () => {
   it.each([
     ["visits\u00a0", "visits<U+00A0>"],
     ["vi\u200bsits", "vi<U+200B>sits"],
@@ -17,7 +17,7 @@ describe("text for people", () => {
     ["a\ufe0f", "a<U+FE0F>"],
     ["👩\u200d", "👩<U+200D>"],
     ["cafe\u0301", "cafe<U+0301>"],
-  ])("names what cannot be seen: %j", (text, shown) => {
+  ])("shows invisible characters as code points: %j", (text, shown) => {
     expect(visible(text)).toBe(shown);
   });
 
@@ -30,7 +30,7 @@ describe("text for people", () => {
     "हिन्दी",
     "👩🏽\u200d💻 ❤\ufe0f",
     "a\\b<U+00A0>",
-  ])("leaves alone what can be: %j", (text) => {
+  ])("leaves visible text unchanged: %j", (text) => {
     expect(visible(text)).toBe(text);
   });
 });
