@@ -40,14 +40,14 @@ function linked(): Ends {
   return { here, notes, messages: () => messages };
 }
 
-it("answers calls with what the other side returns, promised or not", async () => {
+it("a call to another thread resolves with the handler's result, whether the handler is sync or async", async () => {
   const { here } = linked();
   expect(
     await Promise.all([here.call("half", 8), here.call("later", "see you"), here.call("half", 3)]),
   ).toEqual([4, "see you later", 1.5]);
 });
 
-it("sends everything that is said within one turn as one message, in order", async () => {
+it("calls and notifications of one event-loop turn are sent as one message, in order", async () => {
   const { here, notes, messages } = linked();
   for (let note = 0; note < 100; note++) here.notify("note", String(note));
   await here.call("half", 1);
@@ -57,25 +57,25 @@ it("sends everything that is said within one turn as one message, in order", asy
   expect(messages()).toBe(2);
 });
 
-it("rejects with the error of the other side", async () => {
+it("a call rejects with the error that the remote handler throws", async () => {
   const { here } = linked();
   await expect(here.call("fail")).rejects.toThrow("too far");
 });
 
-it("rejects with an error whose cause cannot be copied", async () => {
+it("a call rejects with the remote error even if its cause cannot be cloned", async () => {
   const { here } = linked();
   await expect(here.call("fail", "uncopied")).rejects.toThrow("too far");
   expect(await here.call("half", 4)).toBe(2);
 });
 
-it("rejects what waits when the other side has ended", async () => {
+it("pending calls are rejected when the link to the other thread fails", async () => {
   const { here } = linked();
   const waiting = here.call("half", 1);
   here.fail(new Error("it is gone"));
   await expect(waiting).rejects.toThrow("it is gone");
 });
 
-it("ignores the reply to a call that it has already rejected", async () => {
+it("a late reply to an already rejected call is ignored", async () => {
   const { here } = linked();
   const rejected = here.call("half", 1);
   here.fail(new Error("given up"));
@@ -83,7 +83,7 @@ it("ignores the reply to a call that it has already rejected", async () => {
   expect(await here.call("half", 4)).toBe(2);
 });
 
-it("moves the buffers of one call instead of copying them", async () => {
+it("callWithTransfer transfers buffers instead of copying them", async () => {
   const { here } = linked();
   const buffer = new ArrayBuffer(8);
   await here.callWithTransfer("half", [1], [buffer]);
