@@ -1,17 +1,13 @@
 /**
  * One cluster member as a synchronous reducer: Raft, the requests that wait for it, and the snapshot schedule. `step`
  * takes events and `drain` returns effects. The class uses no clock and no I/O, so the simulator runs it unchanged.
- *
- * Writes use group commit: all writes that arrive while one entry is being synced to disk share the next entry.
  */
 
 import {
   BUDGET_VERSION,
-  CLOCK_RESET_VERSION,
   defined,
   FORWARDING_VERSION,
   joined,
-  SUBSCRIPTIONS_VERSION,
   TIMED_VERSION,
   takeAll,
   versionFormats,
@@ -19,7 +15,6 @@ import {
 import {
   type Configuration,
   type Entry,
-  entryBytes,
   index,
   type LogRetention,
   type Message,
@@ -28,7 +23,6 @@ import {
   type RaftOptions,
   type RaftStatus,
   type Ready,
-  type SnapshotMeta,
   type Term,
   versionOf,
 } from "../../raft/index.ts";
@@ -45,7 +39,7 @@ import { AcceptedOrigins } from "./accepted-origins.ts";
 import { AccessChanges } from "./access-changes.ts";
 import { ApplyQueue } from "./apply-queue.ts";
 import { BackgroundPace } from "./background-pace.ts";
-import { awaitsClockReset, ClusterClock } from "./clock.ts";
+import { allVoters, awaitsClockReset, ClusterClock } from "./clock.ts";
 import { ClusterChanges } from "./cluster-changes.ts";
 import { Contact } from "./contact.ts";
 import { DiskGuard } from "./disk-guard.ts";
@@ -54,6 +48,7 @@ import { Evacuation } from "./evacuation.ts";
 import type { Effects, NodeEvent, NodeSettings, NodeTrace, Origin, Response } from "./events.ts";
 import type { Fitness } from "./handover.ts";
 import { Health } from "./health.ts";
+import { Proposer } from "./proposer.ts";
 import { ReadQueue } from "./read-queue.ts";
 import {
   ACCESS_CHANGED,
@@ -65,6 +60,7 @@ import {
   stopping,
   unknown,
 } from "./refusals.ts";
+import { type SnapshotSizes, SnapshotTrigger } from "./snapshot-trigger.ts";
 import { Versions } from "./versions.ts";
 import { type NewBundle, WriteQueue } from "./write-queue.ts";
 
@@ -79,9 +75,6 @@ const LAG_ENTRIES_MAX = 1_000;
 
 /** After an election, a follower waits this many ms for the cluster version that lets it forward writes. */
 const UPGRADE_WAIT_MS = 1_000;
-
-/** During a backlog, nothing is proposed while an apply is older than this, so that the waiting writes share one entry. */
-const APPLY_WAIT_MS_MAX = 2;
 
 const NO_LEADER = noLeader(0);
 
@@ -101,12 +94,8 @@ export interface ReducerOptions {
   /** Identifies this process in the writes that it forwards. It must be a new random number at each start. */
   readonly senderId: number;
   readonly isNewCluster?: boolean;
-  /** The size of the latest snapshot, and of the entries that were applied after it. */
-  readonly sizes?: { readonly snapshotBytes: number; readonly grownBytes: number };
+  readonly sizes?: SnapshotSizes;
 }
-
-/** A period closes only when an entry has a later time. While a policy has `lateEvents`, entries are at most this far apart. */
-const CLOSING_TICK_MS = 1_000;
 
 export class NodeReducer {
   readonly electionTicks: number;
@@ -124,19 +113,11 @@ export class NodeReducer {
   readonly #versions: Versions;
   readonly #disk: DiskGuard;
   readonly #clusterChanges: ClusterChanges;
-  /**
-   * The sequence number of the log write that contains the latest command entry. The next entry is not proposed until
-   * that write is durable.
-   */
-  #entrySeq = 0;
   readonly #applies: ApplyQueue;
   readonly #snapshots: SnapshotTrigger;
-  readonly #logTime = new LogTime();
+  readonly #proposer: Proposer;
   readonly #clock = new ClusterClock();
   readonly #pace = new BackgroundPace();
-  /** The cluster time from which the state needs another entry, as of the last apply. */
-  #nextDue = Number.POSITIVE_INFINITY;
-  #proposedMs = 0;
   #leader: NodeId | undefined;
   #leaderSinceMs = 0;
   #stopping = false;
@@ -172,7 +153,16 @@ export class NodeReducer {
       unstored: options.raft.entries.filter((entry) => entry.index > options.raft.applied),
     });
     this.#applies = new ApplyQueue(options.raft.applied);
-    this.#snapshots = new SnapshotTrigger(options);
+    this.#snapshots = new SnapshotTrigger(options.settings, options.raft.snapshot?.index ?? 0, options.sizes);
+    this.#proposer = new Proposer({
+      raft: this.#raft,
+      settings: options.settings,
+      writes: this.#writes,
+      clock: this.#clock,
+      pace: this.#pace,
+      disk: this.#disk,
+      trace: this.#trace,
+    });
   }
 
   /**
@@ -205,7 +195,7 @@ export class NodeReducer {
       case "clock":
         return this.#clock.record(event.from, event.clockMs, nowMs);
       case "skipTime":
-        return this.#logTime.skip(event.ms);
+        return this.#proposer.logTime.skip(event.ms);
       case "diskSpace":
         return this.#measured(event);
       case "diskLevel":
@@ -261,16 +251,17 @@ export class NodeReducer {
   drain(nowMs: number): Effects {
     this.#routeWaitingWrites(nowMs);
     this.#requestReadIndex(nowMs);
-    this.#clusterChanges.advance(this.#fitness(nowMs), nowMs);
+    const fitness = this.#fitness(nowMs);
+    this.#clusterChanges.advance(fitness, nowMs);
     this.#pace.committed(this.#raft.committed, nowMs);
-    const proposed = this.#propose(nowMs);
+    const proposed = !this.#stopping && this.#proposer.maybePropose(fitness, nowMs);
     const applyBytesMax = this.#applies.hasRoom(this.#ticksBetweenApplies) ? this.#settings.applyBytesMax : 0;
     const ready = this.#raft.ready(
       Math.min(applyBytesMax, this.#disk.applyBytesMax(this.#applies.handedOut)),
     );
     this.#disk.wrote(ready.write);
     if (ready.write !== undefined) this.health.writing(ready.write, nowMs);
-    if (proposed && ready.write !== undefined) this.#entrySeq = ready.write.seq;
+    if (proposed && ready.write !== undefined) this.#proposer.writing(ready.write.seq);
     this.#clusterChanges.sent(ready.send);
     for (const outcome of ready.outcomes) {
       if (!this.#clusterChanges.settle(outcome)) this.#writes.settle(outcome);
@@ -323,7 +314,7 @@ export class NodeReducer {
   }
 
   #takeSlowDown(nowMs: number): NodeId | undefined {
-    if (this.#raft.isLeader || !this.#hasBudgets) return undefined;
+    if (this.#raft.isLeader || this.clusterVersion < BUDGET_VERSION) return undefined;
     return this.#pace.takeSlowDown(this.#applies.waitingMs(nowMs), nowMs) ? this.leader : undefined;
   }
 
@@ -332,7 +323,7 @@ export class NodeReducer {
       ageMs: () => this.ageMs(nowMs),
       time: () => this.#timeAt(this.#applies.handedOut, nowMs),
       format: () => versionFormats(this.clusterVersion).payload,
-      isResetting: () => this.#awaitsClockReset(this.#applies.handedOut),
+      isResetting: () => awaitsClockReset(this.#raft, this.#applies.handedOut),
       isOutdated: (version) => this.#access.isOutdatedInState(version),
     });
   }
@@ -685,70 +676,6 @@ export class NodeReducer {
     this.#raft.step({ kind: "read", id });
   }
 
-  /** Proposes the waiting writes as one entry, once the previous entry is on this node's disk. */
-  #propose(nowMs: number): boolean {
-    if (!this.#raft.isLeader || this.#stopping) return false;
-    if (!this.#writes.hasUnblocked && !this.#isTimeDue(nowMs)) return false;
-    if (this.#entrySeq > this.#raft.persistedSeq || this.#raft.transferring) return false;
-    if (this.#awaitsStateMachine(nowMs)) return false;
-    if (this.#writes.awaitsEarlierTerm(this.#raft.term)) return false;
-    // A follower may know before a new leader that the version with clock resets is committed.
-    if (this.clusterVersion < CLOCK_RESET_VERSION && this.#writes.hasClockReset) return false;
-    if (this.#awaitsClockReset(this.#raft.last)) return false;
-    const time = this.#isUpgraded ? this.#timeNow(nowMs) : undefined;
-    // A time of 0 means that the cluster time is unknown. A majority of voters must report their clocks first, which
-    // happens shortly after the first election.
-    if (time === 0) return false;
-    // Writes with `per` need the cluster time, which entries carry only after a cluster version upgrade. Such a write
-    // is accepted only after that upgrade, but a new leader may not know that the upgrade is committed until its own
-    // first commit. The write waits until then.
-    if (time === undefined && this.#writes.needsTime) return false;
-    // Likewise, a follower may know before its leader that an upgrade is committed, and forward a write that needs it.
-    if (this.clusterVersion < versionOf(this.configuration) && this.#writes.hasWaitingFromFollower)
-      return false;
-    this.#writes.refuseWaiting(this.#disk.checkWrites(this.#settings.entryBytesMax));
-    if (!this.#writes.hasUnblocked && (this.#disk.leaderLevel === "full" || !this.#isTimeDue(nowMs)))
-      return false;
-    const entry = this.#writes.propose({
-      term: this.#raft.term,
-      elapsedMs: this.#logTime.elapsed(this.#raft.term, nowMs),
-      bytesMax: this.#settings.entryBytesMax,
-      time,
-      budget: this.#hasBudgets ? this.#pace.takeBudget(this.#raft.last + 1, nowMs) : undefined,
-      clusterVersion: this.clusterVersion,
-      resetTo: () => this.#clock.resetTarget(allVoters(this.configuration), nowMs),
-    });
-    this.#proposedMs = nowMs;
-    this.#trace.push({ kind: "entry", commands: entry.commands, bytes: entry.data.length });
-    this.#raft.step({ kind: "propose", id: entry.id, data: entry.data, crc: entry.crc });
-    return true;
-  }
-
-  #awaitsStateMachine(nowMs: number): boolean {
-    const waitMs = this.#applies.waitingMs(nowMs);
-    // An entry that takes long to commit does not queue behind the current apply.
-    if (this.#hasBudgets)
-      return this.#pace.hasBacklog && waitMs > APPLY_WAIT_MS_MAX + this.#pace.leadMs(nowMs);
-    // Without a budget, any entry may remove thousands of rows, even the first after a deadline.
-    if (this.#pace.hasBacklog) return this.#raft.applied < this.#raft.last;
-    return waitMs > APPLY_WAIT_MS_MAX && this.#nextDue <= this.#clock.at(nowMs);
-  }
-
-  get #hasBudgets(): boolean {
-    return this.clusterVersion >= BUDGET_VERSION;
-  }
-
-  /** Whether background work is due, so that an entry with the current time must be appended. */
-  #isTimeDue(nowMs: number): boolean {
-    if (this.#nextDue === Number.POSITIVE_INFINITY || !this.#isUpgraded) return false;
-    if (this.#hasBudgets && this.#pace.wantsEntry(nowMs)) return true;
-    return nowMs - this.#proposedMs >= this.#settings.timeEveryMs && this.#nextDue <= this.#timeNow(nowMs);
-  }
-
-  #timeNow(nowMs: number): number {
-    return this.#clock.next(allVoters(this.configuration), nowMs);
-  }
-
   /** Returns the cluster time, ms since 1970; undefined while it is unknown. Only a leader may put it into the log. */
   knownTime(nowMs: number): number | undefined {
     return this.#timeAt(this.#raft.last, nowMs);
@@ -756,12 +683,9 @@ export class NodeReducer {
 
   /** Like {@link knownTime}, for a request that sees the log up to index `last`. */
   #timeAt(last: number, nowMs: number): number | undefined {
-    const time = this.#isUpgraded && !this.#awaitsClockReset(last) ? this.#timeNow(nowMs) : 0;
+    if (this.clusterVersion < TIMED_VERSION || awaitsClockReset(this.#raft, last)) return undefined;
+    const time = this.#clock.next(allVoters(this.configuration), nowMs);
     return time === 0 ? undefined : time;
-  }
-
-  #awaitsClockReset(last: number): boolean {
-    return versionOf(this.configuration) >= CLOCK_RESET_VERSION && awaitsClockReset(this.#raft, last);
   }
 
   /** Adds the cluster time to a read index response. The follower needs it to find the current period. */
@@ -769,11 +693,6 @@ export class NodeReducer {
     if (message.kind !== "readIndexResponse" || !message.ok) return message;
     const time = this.#timeAt(message.index, nowMs);
     return time === undefined ? message : { ...message, time };
-  }
-
-  /** Whether the cluster version allows entries to carry the cluster time. */
-  get #isUpgraded(): boolean {
-    return this.clusterVersion >= TIMED_VERSION;
   }
 
   #measured({ space }: Extract<NodeEvent, { kind: "diskSpace" }>): void {
@@ -807,10 +726,8 @@ export class NodeReducer {
   }
 
   #applied(applied: PackedApplied, nowMs: number): void {
-    const { time, closingPolicies } = applied.totals;
     this.#clock.applied(applied.totals, nowMs);
-    this.#nextDue = applied.background.nextDue;
-    if (closingPolicies) this.#nextDue = Math.min(this.#nextDue, time + CLOSING_TICK_MS);
+    this.#proposer.applied(applied);
     const { indexes, ...times } = this.#applies.applyDone(nowMs);
     this.#pace.applied(applied, times, nowMs);
     this.health.ended("apply", applied.index, nowMs);
@@ -850,125 +767,5 @@ export class NodeReducer {
   #responses(): readonly Response[] {
     const changes = this.#clusterChanges.takeResponses();
     return joined(joined(changes, this.#writes.takeResponses()), this.#reads.takeResponses());
-  }
-}
-
-/** Returns the voters, including the outgoing voters of a joint configuration. */
-function allVoters({ voters, outgoing }: Configuration): readonly NodeId[] {
-  return outgoing.length === 0 ? voters : [...new Set([...voters, ...outgoing])];
-}
-
-/**
- * Measures how many ms have passed on the leader's clock since that leader's previous entry. Each entry records this
- * interval, and the state machine adds the intervals up to get a deterministic clock, called log time.
- */
-class LogTime {
-  /** The timestamp, in ms, up to which elapsed time has already been recorded in the entries of `term`. */
-  #stamped: { readonly term: Term; readonly atMs: number } | undefined;
-  #skippedMs = 0;
-
-  skip(ms: number): void {
-    this.#skippedMs += ms;
-  }
-
-  /**
-   * Returns the whole ms since this leader's previous entry, or 0 for the first entry of a term. The remaining fraction
-   * of a ms is added to the next result.
-   */
-  elapsed(term: Term, nowMs: number): number {
-    const since = this.#stamped?.term === term ? this.#stamped.atMs : nowMs;
-    const elapsed = Math.floor(nowMs - since);
-    this.#stamped = { term, atMs: since + elapsed };
-    const skippedMs = this.#skippedMs;
-    this.#skippedMs = 0;
-    return elapsed + skippedMs;
-  }
-}
-
-/** A snapshot of `snapshotBytesMax` or more multiplies `snapshotEntries` by this. */
-const SNAPSHOT_ENTRIES_FACTOR_MAX = 10;
-/** A snapshot of more than `snapshotBytes` is not replaced before the log has grown by this share of its size. */
-const SNAPSHOT_LOG_SHARE_MIN = 1 / 4;
-
-type SnapshotSettings = Pick<NodeSettings, "snapshotEntries" | "snapshotBytes" | "snapshotBytesMax">;
-
-/**
- * Decides when a snapshot is due, from the growth of the log in entries and in bytes. A large snapshot raises both
- * thresholds (Ongaro's thesis, §5.1.2), because each snapshot reads and writes the whole state.
- */
-class SnapshotTrigger {
-  readonly #settings: SnapshotSettings;
-  #index: number;
-  /** The size in bytes of the latest snapshot; 0 if there is none. */
-  #size: number;
-  /** The total size of the entries handed to the state machine since the latest snapshot began. */
-  #bytes: number;
-  #underWay = false;
-  #taken: SnapshotMeta | undefined;
-
-  constructor({ settings, raft, sizes }: ReducerOptions) {
-    this.#settings = settings;
-    this.#index = raft.snapshot?.index ?? 0;
-    this.#size = sizes?.snapshotBytes ?? 0;
-    this.#bytes = sizes?.grownBytes ?? 0;
-  }
-
-  /** A measurement of the disk also shows the size of a snapshot that came from the leader. */
-  measured(snapshotBytes: number): void {
-    this.#size = snapshotBytes;
-  }
-
-  /** By how much the log behind a large snapshot may exceed `snapshotBytesMax`. A peer that loads the snapshot needs all of it. */
-  get extraLogBytes(): number {
-    return Math.max(0, this.#size * SNAPSHOT_LOG_SHARE_MIN - this.#settings.snapshotBytesMax);
-  }
-
-  handedOut(entries: readonly Entry[]): void {
-    for (const entry of entries) this.#bytes += entryBytes(entry);
-  }
-
-  restored(index: number): void {
-    this.#index = Math.max(this.#index, index);
-  }
-
-  /**
-   * Returns whether to take a snapshot now. If so, the snapshot counts as in progress until {@link taken} is called.
-   * @param growthMax - lowers the threshold in bytes while disk space is scarce, or a peer waits for a snapshot.
-   */
-  maybeBegin(applied: number, growthMax: number, clusterVersion: number): boolean {
-    if (this.#underWay) return false;
-    const entries = applied - this.#index;
-    if (entries <= 0) return false;
-    const { snapshotEntries, snapshotBytes, snapshotBytesMax } = this.#settings;
-    const growth = Math.max(snapshotBytes, Math.min(this.#size, snapshotBytesMax));
-    const factor = Math.max(1, SNAPSHOT_ENTRIES_FACTOR_MAX * Math.min(1, this.#size / snapshotBytesMax));
-    const isLong = entries >= snapshotEntries * factor || this.#bytes >= growth;
-    // Until the upgrade, a node may return to a release that holds every entry in memory at its start.
-    const isLarge = clusterVersion >= SUBSCRIPTIONS_VERSION && this.#size > snapshotBytes;
-    const isEarly = isLarge && this.#bytes < this.#size * SNAPSHOT_LOG_SHARE_MIN;
-    if ((!isLong || isEarly) && this.#bytes < growthMax) return false;
-    this.#underWay = true;
-    this.#bytes = 0;
-    return true;
-  }
-
-  taken(snapshot: SnapshotMeta, bytes: number): void {
-    // A backup's snapshot did not begin in `maybeBegin`, but it postpones the next large copy too.
-    if (!this.#underWay && bytes > this.#settings.snapshotBytes) this.#bytes = 0;
-    this.#underWay = false;
-    this.#size = bytes;
-    this.restored(snapshot.index);
-    this.#taken = snapshot;
-  }
-
-  /**
-   * Returns a newly taken snapshot once the log may be compacted up to its index. Each snapshot is returned only once.
-   * A snapshot whose index is above `applied` is held back until `applied` catches up.
-   */
-  takeUsable(applied: number): SnapshotMeta | undefined {
-    const snapshot = this.#taken;
-    if (snapshot === undefined || snapshot.index > applied) return undefined;
-    this.#taken = undefined;
-    return snapshot;
   }
 }
