@@ -19,9 +19,8 @@ import {
   SMALL_VALUES_VERSION,
   TENANTS_VERSION,
 } from "../base/index.ts";
-import { type Caller, type Need, needsOfOperation, needsOfQuery } from "../node/access/index.ts";
+import { type Caller, needsOfOperation, needsOfQuery } from "../node/access/index.ts";
 import {
-  type AccessVersion,
   type CallerTurns,
   type ClientSocket,
   checkClusterVersion,
@@ -52,7 +51,8 @@ import {
   type Watched,
   withTenant,
 } from "../state-machine/index.ts";
-import type { Identity, Restricted, Restrictions } from "./identity.ts";
+import { AccessChanged, Authorizer, runAllowed } from "./authorizer.ts";
+import type { Identity } from "./identity.ts";
 import type { Leadership } from "./leadership.ts";
 import {
   CommandError,
@@ -83,9 +83,6 @@ const TENANTS_NEED_UPGRADE = `UPGRADEPENDING The idempotency keys of a tenant ne
 
 /** Thrown for an operation that must not enter the log, for example because it is too large. Nothing was changed. */
 export class Inadmissible extends CommandError {}
-
-/** Thrown if the access rules have changed since the client's permissions were checked. Nothing was changed. */
-class AccessChanged extends Error {}
 
 /** Thrown if the leader has refused a write for lack of disk space. Nothing was changed. */
 class DiskFull extends CommandError {}
@@ -118,6 +115,7 @@ export interface RunnerParts {
 
 /** Executes the commands of one connection. */
 export class Runner {
+  readonly authorizer: Authorizer;
   readonly #service: NodeService;
   readonly #forwardOverHttp: ForwardOverHttp;
   readonly #socket: ClientSocket | undefined;
@@ -136,6 +134,7 @@ export class Runner {
     this.#leadership = leadership;
     this.#turns = turns;
     this.#socket = socket;
+    this.authorizer = new Authorizer(identity, (attempt) => this.#withRetries(attempt));
   }
 
   watchDisconnect(onGone: () => void): (() => void) | undefined {
@@ -184,70 +183,12 @@ export class Runner {
 
   async #runNow(given: readonly OperationPlan[]): Promise<readonly string[]> {
     try {
-      return await this.authorized((own) =>
-        own === undefined ? this.#runAll(given) : this.#runAllowed(given, own),
+      return await this.authorizer.authorized((own) =>
+        own === undefined ? this.#runAll(given) : runAllowed(given, own, (allowed) => this.#runAll(allowed)),
       );
     } catch (refusal) {
       return errorReplies(given, refusal);
     }
-  }
-
-  /**
-   * Calls `action` with the client's restrictions. If the node refuses the action's request because the access rules have
-   * changed, `action` is called once more, with the new restrictions. The action may therefore have only one write.
-   * @throws {CommandError}
-   */
-  async authorized<T>(action: (restrictions: Restrictions | undefined) => Promise<T>): Promise<T> {
-    try {
-      const restrictions = this.#restrictions(false);
-      return await action(restrictions instanceof Promise ? await restrictions : restrictions);
-    } catch (error) {
-      if (!(error instanceof AccessChanged)) throw error;
-      return await action(await this.#restrictions(true));
-    }
-  }
-
-  /** Like {@link authorized}. @throws {CommandError} if the client lacks one of the permissions in `needs`. */
-  #permitted<T>(needs: () => readonly Need[], action: () => Promise<T>): Promise<T> {
-    return this.authorized((restrictions) => {
-      requireNeeds(restrictions, needs);
-      return action();
-    });
-  }
-
-  /** The version of the rules by which the client's permissions were last checked. */
-  get #accessVersion(): AccessVersion {
-    return this.#identity.caller?.accessVersion;
-  }
-
-  /**
-   * Returns the client's restrictions, and retries while the node cannot verify the token.
-   * @throws {CommandError}
-   */
-  #restrictions(isConfirmed: boolean): Restrictions | undefined | Promise<Restrictions | undefined> {
-    const own = this.#identity.restrictions(isConfirmed);
-    return own instanceof Promise || isFailed(own) ? this.#restrictionsLater(own, isConfirmed) : own;
-  }
-
-  async #restrictionsLater(
-    first: Restricted | Promise<Restricted>,
-    isConfirmed: boolean,
-  ): Promise<Restrictions | undefined> {
-    let next = (): typeof first => first;
-    const { restrictions } = await this.#withRetries(async () => {
-      const own = await next();
-      next = () => this.#identity.restrictions(isConfirmed);
-      return isFailed(own) ? own : { kind: "known", restrictions: own };
-    });
-    return restrictions;
-  }
-
-  async #runAllowed(given: readonly OperationPlan[], restrictions: Restrictions): Promise<readonly string[]> {
-    const problems = given.map((plan) => restrictions.checkPlan(plan));
-    const allowed = given.filter((_, at) => problems[at] === undefined);
-    const replies = allowed.length === 0 ? [] : await this.#runAll(allowed);
-    let at = 0;
-    return problems.map((problem) => (problem === undefined ? (replies[at++] ?? "") : error(problem)));
   }
 
   #runAll(given: readonly OperationPlan[]): Promise<readonly string[]> {
@@ -318,9 +259,10 @@ export class Runner {
     watched: readonly Watched[],
   ): Promise<ListDone | undefined> {
     if (operations.every(isRead)) return await this.#readWatched(operations, watched);
-    const list = { kind: "list", operations, ...(watched.length === 0 ? {} : { watched }) } as const;
+    const list: Command["operation"] =
+      watched.length === 0 ? { kind: "list", operations } : { kind: "list", operations, watched };
     const outcome = await this.#inTurn(operations.length, () =>
-      this.#permitted(
+      this.authorizer.permitted(
         () => needsOfOperation(list),
         () => this.#write({ operation: list }),
       ),
@@ -348,7 +290,7 @@ export class Runner {
    * @throws {CommandError}
    */
   readCounters(keys: readonly string[]): Promise<readonly Outcome[]> {
-    return this.#permitted(
+    return this.authorizer.permitted(
       () => needsOfQuery({ kind: "getMany", keys }),
       () => this.#readCounters(keys),
     );
@@ -383,7 +325,11 @@ export class Runner {
       if (refusal?.kind === "failed" && refusal.code === "NO_LEADER") return refusal;
       if (refusal !== undefined) throw new CommandError(SCRIPTS_NEED_UPGRADE);
       const caller = this.#identity.fairnessKey;
-      const result = await this.#service.runScripts({ ...job, caller, accessVersion: this.#accessVersion });
+      const result = await this.#service.runScripts({
+        ...job,
+        caller,
+        accessVersion: this.authorizer.accessVersion,
+      });
       if (result.kind === "failed" && result.code === "INVALID_BODY")
         throw new Inadmissible(`ERR ${result.detail}`);
       return result;
@@ -453,7 +399,9 @@ export class Runner {
   async #add(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     try {
       const commands = plans.map(toAddCommand);
-      const result = await this.#withRetries(() => this.#service.writeNow(commands, this.#accessVersion));
+      const result = await this.#withRetries(() =>
+        this.#service.writeNow(commands, this.authorizer.accessVersion),
+      );
       // Nothing was applied. The HTTP API of an older leader takes the increments only as a `list` operation.
       if (result.kind === "redirect") return await this.#run(plans);
       return plans.map((plan, at) => {
@@ -488,7 +436,7 @@ export class Runner {
       const lacksLeader = refusal?.kind === "failed" && refusal.code === "NO_LEADER";
       if (refusal !== undefined && !lacksLeader && required >= SMALL_VALUES_VERSION)
         throw new Inadmissible(SMALL_VALUES_NEED_UPGRADE);
-      return refusal ?? (await this.#service.writeNow(commands, this.#accessVersion));
+      return refusal ?? (await this.#service.writeNow(commands, this.authorizer.accessVersion));
     });
     if (result.kind === "redirect") return undefined;
     return result.tickets.map((ticket) => outcomeOf(result.outcomes, ticket));
@@ -509,7 +457,7 @@ export class Runner {
    * @throws {CommandError}
    */
   read(query: Query): Promise<QueryAnswer> {
-    return this.#permitted(
+    return this.authorizer.permitted(
       () => needsOfQuery(query),
       () => {
         const named = { ...query, caller: this.#identity.fairnessKey };
@@ -518,26 +466,9 @@ export class Runner {
     );
   }
 
-  /**
-   * Needs no leader, because clients load their scripts when they connect. Each job checks the permissions again.
-   * @throws {CommandError} if the client may use no key in a script.
-   */
-  async permitScripts(): Promise<void> {
-    const latest = await this.#identity.latestRestrictions();
-    (isFailed(latest) ? await this.#restrictions(false) : latest)?.scriptCaller();
-  }
-
-  /**
-   * Checks a command that carries no access version, by rules that are newer than the command.
-   * @throws {CommandError} if the client lacks one of the permissions in `needs`.
-   */
-  async permit(needs: () => readonly Need[]): Promise<void> {
-    requireNeeds(await this.#restrictions(true), needs);
-  }
-
   async #query(query: Query): Promise<QueryAnswer> {
     const { answer } = await this.#withRetries(async (): Promise<ReadResult> => {
-      const result = await this.#service.read(query, "linearizable", 0, this.#accessVersion);
+      const result = await this.#service.read(query, "linearizable", 0, this.authorizer.accessVersion);
       // `busy` means that the queue of the worker thread for scans is full. Report that as OVERLOADED, so that
       // `#withRetries` tries again.
       if (result.kind === "answer" && result.answer.kind === "tooMuch" && result.answer.busy === true)
@@ -575,22 +506,12 @@ export class Runner {
   }
 }
 
-/** @throws {CommandError} */
-function requireNeeds(restrictions: Restrictions | undefined, needs: () => readonly Need[]): void {
-  const problem = restrictions?.checkNeeds(needs());
-  if (problem !== undefined) throw new CommandError(problem);
-}
-
 function readOutcome(row: CounterRow): Outcome {
   return { kind: "done", results: [{ ...row, changed: false }], replayed: false };
 }
 
 function isRefusal<R extends { readonly kind: string }>(result: R | NodeRefusal): result is NodeRefusal {
   return result.kind === "failed";
-}
-
-function isFailed(own: Restricted): own is NodeRefusal {
-  return own !== undefined && "kind" in own;
 }
 
 function isRead(operation: ListedOperation): operation is Read {

@@ -58,7 +58,8 @@ function planCall(
   }
   if (session.isInTransaction) throw new CommandError(NOT_IN_MULTI, "script");
   if (!SHA1.test(sha)) throw new CommandError(REDIS_ERRORS.noScript, "script");
-  const [keys, args] = [input.args.slice(2, 2 + count), input.args.slice(2 + count)];
+  const keys = input.args.slice(2, 2 + count);
+  const args = input.args.slice(2 + count);
   const call = isReadOnly ? { sha, keys, args, isReadOnly } : { sha, keys, args };
   return { kind: "script", call, text, protocol: input.protocol, database: input.database };
 }
@@ -100,7 +101,7 @@ function load(text: string, session: Session): Plan {
 }
 
 function ifPermitted({ runner }: Session, ask: () => Promise<string>): Plan {
-  return { kind: "ask", ask: () => runner.permitScripts().then(ask) };
+  return { kind: "ask", ask: () => runner.authorizer.permitScripts().then(ask) };
 }
 
 function exists(args: readonly string[], session: Session): Plan {

@@ -42,7 +42,7 @@ export class ScriptRunner {
   async run(queue: readonly Plan[]): Promise<readonly string[]> {
     const plans = leadingScripts(queue);
     try {
-      await this.#runner.permitScripts();
+      await this.#runner.authorizer.permitScripts();
     } catch (refusal) {
       if (!(refusal instanceof CommandError)) throw refusal;
       return plans.map(() => error(refusal.message));
@@ -84,13 +84,14 @@ export class ScriptRunner {
 
   /** @throws {CommandError} unless the client may write all keys. A flush affects every application of the cluster. */
   async flush(): Promise<void> {
-    await this.#runner.permit(() => [{ permission: "write", start: "" }]);
+    await this.#runner.authorizer.permit(() => [{ permission: "write", start: "" }]);
     await this.texts.flush();
   }
 
   /** Adds the text to each EVALSHA, from the cache or from an earlier EVAL. An unknown script becomes undefined. */
   async #resolve(plans: readonly ScriptPlan[]): Promise<readonly (Runnable | undefined)[]> {
-    const [sent, wanted] = [new Set<string>(), new Set<string>()];
+    const sent = new Set<string>();
+    const wanted = new Set<string>();
     for (const { call, text } of plans) {
       if (text !== undefined) sent.add(call.sha);
       else if (!sent.has(call.sha)) wanted.add(call.sha);
@@ -106,7 +107,7 @@ export class ScriptRunner {
   /** Returns the replies to the first calls. A job that is too large has no effect, and is retried with its first half. */
   async #submitOrSplit(plans: readonly Runnable[]): Promise<readonly string[]> {
     try {
-      return await this.#runner.authorized((restrictions) => this.#submit(plans, restrictions));
+      return await this.#runner.authorizer.authorized((restrictions) => this.#submit(plans, restrictions));
     } catch (refusal) {
       if (!(refusal instanceof CommandError)) throw refusal;
       if (refusal instanceof Inadmissible && plans.length > 1)
