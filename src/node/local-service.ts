@@ -17,7 +17,7 @@ import type { NodeDriver } from "./driver.ts";
 import type { PingFrontEnd } from "./health-monitor.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { PeerClient } from "./peer-client.ts";
-import { checkReadiness } from "./readiness.ts";
+import { checkReadiness, notStartedCheck } from "./readiness.ts";
 import { ScriptCache } from "./scripts/cache.ts";
 import { withSeparateJobs } from "./scripts/separate-jobs.ts";
 import { ScriptSubmitter } from "./scripts/submit.ts";
@@ -281,7 +281,9 @@ export class LocalService implements NodeService, NodeView {
   }
 
   #report(): MemberReport {
-    const [status, members, checks] = [this.status(), this.members(), this.checks()];
+    const status = this.status();
+    const members = this.members();
+    const checks = this.checks();
     const isEvacuated = this.#running?.reducer.isEvacuated;
     return { kind: "report", status, members, checks, isEvacuated, clockMs: Date.now() };
   }
@@ -494,8 +496,7 @@ export class LocalService implements NodeService, NodeView {
   }
 
   checks(): readonly Check[] {
-    if (this.#running === undefined)
-      return [{ name: "started", ok: false, detail: this.#notRunningRefusal().detail }];
+    if (this.#running === undefined) return [notStartedCheck(this.#notRunningRefusal().detail)];
     return checkReadiness(this.#running, this.telemetry, performance.now());
   }
 }

@@ -1,9 +1,13 @@
-/** The checks of `/readyz` for a running node. */
+/** The checks of `/readyz`. */
 
 import { describeSlowParts, formatBytes, HEALTH_VERSION } from "../base/index.ts";
 import type { Lag, NodeReducer } from "./decide/reducer.ts";
 import type { NodeDriver } from "./driver.ts";
 import type { Check, DiskSpace } from "./service/index.ts";
+
+export function notStartedCheck(detail: string): Check {
+  return { name: "started", ok: false, detail };
+}
 
 export function checkReadiness(
   { reducer, driver }: { readonly reducer: NodeReducer; readonly driver: Pick<NodeDriver, "catchUpProblem"> },
