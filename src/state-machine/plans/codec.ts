@@ -33,12 +33,10 @@ export function decodePlanLimits(value: unknown): PlanLimits {
   if (list.length === 0 || list.length > PLAN_LIMITS_MAX)
     throw new MalformedBytes(`a plan has 1 to ${PLAN_LIMITS_MAX} limits`);
   return new Map(
-    list.map(([name, limit]) => {
-      const { max, burst, enforce, maxOverage } = decodeOverrideSettings(limit);
-      return [
-        decodePolicyName(name),
-        { max, burst, enforce, ...(maxOverage !== undefined && { maxOverage }) },
-      ];
+    list.map(([name, settings]) => {
+      // Names the fields that a plan lacks, so that a new field is kept.
+      const { zone, anchor, fullSubject, ...limit } = decodeOverrideSettings(settings);
+      return [decodePolicyName(name), limit];
     }),
   );
 }
@@ -89,5 +87,6 @@ export function decodeAssignmentPatch(value: unknown): AssignmentPatch {
 /** Omits absent fields, so that an entry of release 0.5.0 decodes to the same object as in that release. */
 function decodeNext(value: unknown): ScheduledChange {
   const { anchor, newPeriod, ...next } = NEXT.decode(value);
-  return { ...next, ...(anchor !== undefined && { anchor }), ...(newPeriod && { newPeriod }) };
+  const anchored = anchor === undefined ? next : { ...next, anchor };
+  return newPeriod ? { ...anchored, newPeriod } : anchored;
 }

@@ -1,12 +1,13 @@
 /** A plan names limits for several policies. An override beats the plan, which beats the policy. */
 
+import type { FieldName } from "../../base/index.ts";
 import type { Calendar, OverrideSettings } from "../limiter/types.ts";
 
 /* The state machine checks these limits, so they must be the same on all nodes. */
 export const PLANS_MAX = 1_000;
 export const PLAN_LIMITS_MAX = 64;
 
-export type PlanLimit = Pick<OverrideSettings, "max" | "burst" | "enforce" | "maxOverage">;
+export type PlanLimit = Pick<OverrideSettings, FieldName<"plan">>;
 
 /** By the name of the policy. */
 export type PlanLimits = ReadonlyMap<string, PlanLimit>;
