@@ -34,24 +34,27 @@ async function start(anyone: Anyone, max = 5) {
   return { cluster, client, connect, gateway, app };
 }
 
-describe.for(CHANGES)("from $from to $to", ({ from, to }) => {
-  it.for(["keys", "sessions"] as const)("a token's check counts once with %s", async (exactlyOnce) => {
-    const { cluster, client, connect, gateway } = await start(from);
-    loseResponse(cluster, () => client.setAccess(to));
-    expect(await connect({ token: gateway, exactlyOnce }).limit(CHECK)).toMatchObject({
-      used: 1n,
-      allowed: true,
+describe.for(CHANGES)(
+  "when anonymous access changes from $from to $to between a lost response and the retry",
+  ({ from, to }) => {
+    it.for(["keys", "sessions"] as const)("a token's check counts once with %s", async (exactlyOnce) => {
+      const { cluster, client, connect, gateway } = await start(from);
+      loseResponse(cluster, () => client.setAccess(to));
+      expect(await connect({ token: gateway, exactlyOnce }).limit(CHECK)).toMatchObject({
+        used: 1n,
+        allowed: true,
+      });
     });
-  });
 
-  it("an anonymous increment counts once", async () => {
-    const { cluster, client, connect } = await start(from);
-    loseResponse(cluster, () => client.setAccess(to));
-    expect(await connect().increment("views")).toMatchObject({ value: 1n, replayed: true });
-  });
-});
+    it("an anonymous increment counts once", async () => {
+      const { cluster, client, connect } = await start(from);
+      loseResponse(cluster, () => client.setAccess(to));
+      expect(await connect().increment("views")).toMatchObject({ value: 1n, replayed: true });
+    });
+  },
+);
 
-describe("a cross-origin retry whose probe fails", () => {
+describe("a cross-origin retry in a browser whose probe request fails", () => {
   async function retryIncrement(version: string | undefined, anyone: Anyone): Promise<unknown[]> {
     const { cluster, client, connect } = await start("everything");
     vi.stubGlobal("location", { origin: "http://page.localhost" });
@@ -68,17 +71,20 @@ describe("a cross-origin retry whose probe fails", () => {
     return [value, cluster.sent.at(-1)?.headers.get("raftally-retry")];
   }
 
-  it.for([undefined, "0.5.0", "0.10.0"])("is marked if the node's version is %s", async (version) => {
-    expect(await retryIncrement(version, { increment: ALL })).toEqual([1n, "true"]);
-  });
+  it.for([undefined, "0.5.0", "0.10.0"])(
+    "carries the Raftally-Retry header if the node's version is %s",
+    async (version) => {
+      expect(await retryIncrement(version, { increment: ALL })).toEqual([1n, "true"]);
+    },
+  );
 
-  it("is not marked for a node of 0.4.0", async () => {
+  it("carries no Raftally-Retry header if the node's version is 0.4.0", async () => {
     expect(await retryIncrement("0.4.0", "everything")).toEqual([1n, null]);
   });
 });
 
-describe("after a token is replaced", () => {
-  it("replays a check that a read would refuse", async () => {
+describe("when a client's access is revoked between a lost response and the retry", () => {
+  it("a limit check that is retried with a new token replays its result, although the limit is now used up", async () => {
     const { cluster, client, connect, gateway, app } = await start({}, 1);
     const tokens = [gateway];
     loseResponse(cluster, async () => {
@@ -89,7 +95,7 @@ describe("after a token is replaced", () => {
     expect(await caller.limit(CHECK)).toMatchObject({ allowed: true, used: 1n });
   });
 
-  it("ends a write in a session as unknown, and continues in a new session", async () => {
+  it("a write in a session fails with OutcomeUnknown, and the next write succeeds with the new token", async () => {
     const { cluster, client, connect, gateway, app } = await start({});
     const tokens = [gateway];
     loseResponse(cluster, () => client.revokeToken("gateway"));
@@ -98,7 +104,7 @@ describe("after a token is replaced", () => {
     expect(await caller.limit(CHECK)).toMatchObject({ used: 2n });
   });
 
-  it("keeps an outcome unknown until a new client repeats the call", async () => {
+  it("a write stays OutcomeUnknown until a client with a valid token repeats its idempotency key", async () => {
     const { cluster, client, connect, gateway, app } = await start("everything");
     const [old, options] = [connect({ token: gateway }), { idempotencyKey: randomUUID() }];
     loseResponse(cluster, () => client.setAccess({}));
@@ -110,7 +116,7 @@ describe("after a token is replaced", () => {
   });
 });
 
-it("ignores a refused check that a gateway has planted", async () => {
+it("does not replay one token's refused limit check to another token that uses the same idempotency key", async () => {
   const { cluster, client, gateway, app } = await start({}, 1);
   const retry = async (token: string): Promise<unknown> => {
     const headers = {
@@ -133,7 +139,7 @@ it("ignores a refused check that a gateway has planted", async () => {
   expect(await retry(app)).toMatchObject({ allowed: true });
 });
 
-it("keeps the tenants of 0.6.0 until the upgrade, and counts a retry across it once", async () => {
+it("scopes idempotency keys by token only from cluster version 8, and counts a retry across the upgrade once", async () => {
   const { cluster, connect, gateway } = await start("everything");
   const setVersion = (clusterVersion: number): void => {
     cluster.service.logVersion = clusterVersion;

@@ -1,4 +1,4 @@
-/** Tokens of clients, and what a client does with its own. */
+/** Managing API tokens and access, and how a client obtains and sends its own token. */
 
 import { describe, expect, it } from "vitest";
 import { OutcomeUnknown, RaftallyClient, Refused, Unavailable } from "../../src/client/index.ts";
@@ -8,8 +8,8 @@ import { clientOf, failure } from "./kit.ts";
 const SHOP = { name: "shop", may: { read: [""], count: ["stock:"] } };
 const made = json(201, JSON.stringify({ ...SHOP, token: "raftally_abc" }));
 
-describe("tokens", () => {
-  it("are made at the leader, and shown once", async () => {
+describe("API tokens", () => {
+  it("are created at the leader after a redirect, and the result contains the secret", async () => {
     const leader = await fakeNode(made);
     const follower = await fakeNode(redirect(() => leader.url));
     const token = await clientOf(follower).createToken("shop", SHOP.may, { expires: "90d" });
@@ -18,14 +18,14 @@ describe("tokens", () => {
     expect(JSON.parse(leader.asked[0]?.body ?? "")).toEqual({ ...SHOP, expires: "90d" });
   });
 
-  it("are not made with a right that does not exist", async () => {
+  it("with an unknown permission are refused before anything is sent", async () => {
     const node = await fakeNode(made);
     const may = { count: ["a"], raed: [""] };
     expect(await failure(clientOf(node).createToken("shop", may))).toMatchObject({ code: "INVALID_BODY" });
     expect(node.asked).toEqual([]);
   });
 
-  it("are listed as nodes have them, with rights of a later version", async () => {
+  it("are listed unchanged, including permissions that only a later version knows", async () => {
     const shop = { ...SHOP, created: "2026-12-01T00:00:00.000Z", lastUsed: "2026-12-02T00:00:00.000Z" };
     const later = { name: "b", may: { dream: [""] }, created: shop.created, expiresAt: shop.lastUsed };
     for (const anyone of ["everything", {}, { count: ["views:"] }]) {
@@ -34,7 +34,7 @@ describe("tokens", () => {
     }
   });
 
-  it("that may have been made while the answer was lost have to be revoked", async () => {
+  it("fail to be created with OutcomeUnknown if a response is lost and the retry gets TOKEN_EXISTS", async () => {
     const node = await fakeNode(hangUp, problem("TOKEN_EXISTS"));
     const error = await failure(clientOf(node).createToken("shop", SHOP.may));
     expect(error).toBeInstanceOf(OutcomeUnknown);
@@ -44,7 +44,7 @@ describe("tokens", () => {
     expect(taken).toMatchObject({ name: "Refused", code: "TOKEN_EXISTS" });
   });
 
-  it("are revoked if an answer was lost and the next attempt finds none", async () => {
+  it("count as revoked if a response is lost and the retry gets TOKEN_NOT_FOUND", async () => {
     const lost = await fakeNode(inTurn(hangUp, problem("TOKEN_NOT_FOUND")));
     expect(await clientOf(lost).revokeToken("shop")).toBeUndefined();
     expect(lost.asked.map(({ method, path }) => `${method} ${path}`)).toEqual([
@@ -60,25 +60,28 @@ describe("tokens", () => {
   });
 });
 
-describe("access", () => {
-  it.each(["everything", {}, { count: ["views:"] }] as const)("is set to %j", async (anyone) => {
-    const node = await fakeNode(json(200, JSON.stringify({ anyone })));
-    expect(await clientOf(node).setAccess(anyone)).toEqual(anyone);
-    expect(node.asked[0]).toMatchObject({ method: "PUT", path: "/v1/access" });
-    expect(JSON.parse(node.asked[0]?.body ?? "")).toEqual({ anyone });
-  });
+describe("access control", () => {
+  it.each(["everything", {}, { count: ["views:"] }] as const)(
+    "setAccess sends and returns the anonymous permissions %j",
+    async (anyone) => {
+      const node = await fakeNode(json(200, JSON.stringify({ anyone })));
+      expect(await clientOf(node).setAccess(anyone)).toEqual(anyone);
+      expect(node.asked[0]).toMatchObject({ method: "PUT", path: "/v1/access" });
+      expect(JSON.parse(node.asked[0]?.body ?? "")).toEqual({ anyone });
+    },
+  );
 
-  it("that is refused says for which keys there is any", async () => {
+  it("a NOT_ALLOWED error lists the key prefixes that the client may use", async () => {
     const node = await fakeNode(problem("NOT_ALLOWED", { prefixes: ["stock:"] }));
     const error = await failure(clientOf(node).increment("visits"));
     expect(error).toMatchObject({ name: "Refused", code: "NOT_ALLOWED", prefixes: ["stock:"] });
   });
 });
 
-describe("a token that a function gives", () => {
+describe("a token function", () => {
   const unknown = problem("TOKEN_REQUIRED");
 
-  it("is asked for once, and again when a node does not know it", async () => {
+  it("is called once, and again after a node rejects the token", async () => {
     const node = await fakeNode(counted("1"), counted("2"), unknown, counted("3"));
     let asked = 0;
     const client = new RaftallyClient({ urls: [node.url], token: () => `t${++asked}`, discoverMs: 0 });
@@ -88,14 +91,14 @@ describe("a token that a function gives", () => {
     expect(node.asked[2]?.idempotencyKey).toBe(node.asked[3]?.idempotencyKey);
   });
 
-  it("that stays the same is refused as any other", async () => {
+  it("that returns the rejected token again makes the call fail with TOKEN_REQUIRED, without a retry", async () => {
     const node = await fakeNode(unknown);
     const client = new RaftallyClient({ urls: [node.url], token: async () => "t", discoverMs: 0 });
     expect(await failure(client.increment("k"))).toMatchObject({ name: "Refused", code: "TOKEN_REQUIRED" });
     expect(node.asked).toHaveLength(1);
   });
 
-  it("and does not come keeps a write from being sent, so nothing is unknown", async () => {
+  it("that throws, hangs or returns a malformed token makes a write fail with Unavailable, unsent", async () => {
     const node = await fakeNode(counted("1"));
     const broken = (): Promise<string> => Promise.reject(new Error("the vault is closed"));
     for (const token of [broken, () => "se cret", () => new Promise<string>(() => undefined)]) {

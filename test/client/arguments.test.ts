@@ -1,4 +1,4 @@
-/** What a client is given that no type has checked, as from JavaScript: refused before anything is sent. */
+/** Invalid arguments from untyped JavaScript are refused before anything is sent. */
 
 import { describe, expect, it } from "vitest";
 import type { RaftallyClient } from "../../src/client/index.ts";
@@ -14,7 +14,7 @@ const MISTAKES: readonly [string, (client: RaftallyClient) => Promise<unknown>, 
   ["null for a number", (client) => client.set("k", null as never), "INVALID_BODY"],
   ["a misspelt field", (client) => client.increment("k", { By: 5 } as never), "INVALID_BODY"],
   [
-    "an option in the place of the change",
+    "an option in the argument for the amount",
     (client) => client.increment("k", { idempotencyKey: "order-17" } as never),
     "INVALID_BODY",
   ],
@@ -44,7 +44,7 @@ describe("a call from JavaScript", () => {
     expect(node.asked).toEqual([]);
   });
 
-  it("may leave out what is undefined", async () => {
+  it("may have unknown fields that are undefined, which are not sent", async () => {
     const node = await fakeNode(counted("1"));
     await clientOf(node).increment("k", { by: undefined, more: undefined } as never);
     expect(node.asked[0]?.body).toBe("{}");
@@ -121,7 +121,7 @@ const METHODS: Readonly<Record<string, readonly unknown[]>> = {
 describe("the options of every method", () => {
   const methods = Object.getOwnPropertyNames(Client.prototype).filter((name) => name !== "constructor");
 
-  it.each(methods)("are checked by %s", async (method) => {
+  it.each(methods)("are refused by %s if they are misspelt or not an object", async (method) => {
     const before = METHODS[method];
     if (before === undefined) throw new Error(`add ${method} to METHODS`);
     const misspelt = await errorOf(method, ...before, { singal: AbortSignal.abort() });
@@ -156,7 +156,7 @@ describe("the amount of an increment", () => {
     },
   );
 
-  it("is not followed by options when increments are combined", async () => {
+  it("is refused in combining mode if options such as min follow it", async () => {
     const node = await fakeNode(counted("1"));
     const counting = clientOf(node).combining();
     const refused = failure(counting.increment("k", -1, { min: 0 } as never));
@@ -165,7 +165,7 @@ describe("the amount of an increment", () => {
   });
 });
 
-describe("the message", () => {
+describe("the error message for invalid arguments", () => {
   it.each<[string, unknown[]]>([
     ["increment", ["k", 1, { idempotency_key: "a" }]],
     ["increment", ["k", { ttl: "1m" }]],
@@ -222,9 +222,9 @@ describe("the message", () => {
   });
 });
 
-describe("a program may pass", () => {
+describe("the client accepts as arguments", () => {
   it.each<[string, object]>([
-    ["options that it shares with reads", { consistency: "stale", minIndex: 3, timeoutMs: 5_000 }],
+    ["read options on a write", { consistency: "stale", minIndex: 3, timeoutMs: 5_000 }],
     ["an AbortController, which has a signal", new AbortController()],
     ["null for no signal and no idempotency key", { signal: null, idempotencyKey: null }],
     ["an object without a prototype", Object.create(null)],
@@ -233,27 +233,27 @@ describe("a program may pass", () => {
     expect(await clientOf(node).increment("k", {}, options)).toMatchObject({ value: 1n });
   });
 
-  it("another member as the new addresses, which moves the member that it names first", async () => {
+  it("a whole member object as the addresses for moveMember, and ignores the ID in that object", async () => {
     const node = await fakeNode(json(200, '{"index":3,"voters":[],"learners":[]}'));
     await failure(clientOf(node).moveMember("n1", MEMBER));
     expect(node.asked[0]).toMatchObject({ path: "/v1/cluster/members/n1" });
   });
 });
 
-it("a client is made with a list of URLs, and one alone is no list", () => {
+it("the constructor throws a RangeError if urls is a string instead of a list", () => {
   expect(() => new Client({ urls: "http://127.0.0.1:4000" as never })).toThrow(RangeError);
 });
 
 describe("a URL with a user and a password", () => {
-  it("is refused when the client is made, without showing the password: fetch would send nothing to it", () => {
+  it("makes the constructor throw an error that does not show the password", () => {
     const make = (): unknown => new Client({ urls: ["http://user:secret@127.0.0.1:4000"] });
     expect(make).toThrow(RangeError);
     expect(make).toThrow(/user or password: http:\/\/127\.0\.0\.1:4000…$/);
   });
 });
 
-describe("a token", () => {
-  it("goes to every node that is asked, with whatever else is sent", async () => {
+describe("an API token", () => {
+  it("is sent with the other headers to the follower, and again to the leader after a redirect", async () => {
     const leader = await fakeNode(counted("1"));
     const follower = await fakeNode(redirect(() => leader.url));
     const client = new Client({ urls: [follower.url], token: "abc.DEF-1~+/==", discoverMs: 0 });
@@ -266,7 +266,7 @@ describe("a token", () => {
     expect(follower.asked[0]?.idempotencyKey).toBe(leader.asked[0]?.idempotencyKey);
   });
 
-  it("that no header can carry is refused when the client is made, without being shown", () => {
+  it("that is not a valid header value makes the constructor throw an error that does not show the token", () => {
     const make = (): unknown => new Client({ urls: ["http://127.0.0.1:4000"], token: "se cret" });
     expect(make).toThrow(RangeError);
     expect(make).not.toThrow(/se cret/);
@@ -274,28 +274,31 @@ describe("a token", () => {
 });
 
 describe("an idempotency key", () => {
-  it("may be any that nodes take, spaces inside among them", async () => {
+  it("may contain inner spaces and quotes, and is sent as a quoted string", async () => {
     const node = await fakeNode(counted("1"));
     await clientOf(node).increment("k", {}, { idempotencyKey: 'order 17 "a"' });
     expect(node.asked[0]?.idempotencyKey).toBe('"order 17 \\"a\\""');
   });
 
-  it.each(["", " a", "a ", "é", "a\n", "a".repeat(256)])("is none that nodes refuse: %j", async (key) => {
-    const node = await fakeNode(counted("1"));
-    const error = await failure(clientOf(node).increment("k", {}, { idempotencyKey: key }));
-    expect(error).toMatchObject({ name: "Refused", code: "INVALID_HEADER" });
-    expect(node.asked).toEqual([]);
-  });
+  it.each(["", " a", "a ", "é", "a\n", "a".repeat(256)])(
+    "that nodes would reject is refused before anything is sent: %j",
+    async (key) => {
+      const node = await fakeNode(counted("1"));
+      const error = await failure(clientOf(node).increment("k", {}, { idempotencyKey: key }));
+      expect(error).toMatchObject({ name: "Refused", code: "INVALID_HEADER" });
+      expect(node.asked).toEqual([]);
+    },
+  );
 });
 
-describe("a condition", () => {
-  it("on a delete can be that the counter exists", async () => {
+describe("a conditional write", () => {
+  it("sends If-Match: * for a delete with ifExists", async () => {
     const node = await fakeNode(counted("0"));
     await clientOf(node).delete("k", { ifExists: true });
     expect(node.asked[0]?.headers["if-match"]).toBe("*");
   });
 
-  it("on a delete is one, of a revision that a counter can have", async () => {
+  it("refuses a delete with revision 0 or with two conditions before anything is sent", async () => {
     const node = await fakeNode(counted("0"));
     const client = clientOf(node);
     for (const options of [{ ifRevision: 0 }, { ifRevision: 3, ifExists: true }]) {
@@ -304,7 +307,7 @@ describe("a condition", () => {
     expect(node.asked).toEqual([]);
   });
 
-  it("in a batch can be that the counter exists", async () => {
+  it('sends ifRevision "any" for a set and a delete in a batch', async () => {
     const node = await fakeNode(json(200, '{"results":[],"index":3,"term":1}'));
     await clientOf(node).batch([
       { op: "set", key: "a", value: 1, ifRevision: "any" },

@@ -1,4 +1,4 @@
-/** The client in a real browser, on a page that came from a node: nothing but its `fetch`, CORS and hidden redirects. */
+/** The client in a real browser, on a page served by a node: with the browser's `fetch`, CORS and opaque redirects. */
 
 import { existsSync, readFileSync } from "node:fs";
 import { stripTypeScriptTypes } from "node:module";
@@ -46,8 +46,8 @@ async function inPage(page: Page, urls: readonly string[], program: string): Pro
   return page.evaluate(text);
 }
 
-describe("in Chromium", { timeout: PATIENT_MS }, () => {
-  it("a write to a node that does not lead is passed on to the leader, by keys and in sessions", async (context) => {
+describe("the client in Chromium", { timeout: PATIENT_MS }, () => {
+  it("has its writes forwarded from a follower to the leader, with idempotency keys and with sessions", async (context) => {
     requires(context, "chromium");
     if (cluster === undefined) throw new Error("there is no cluster");
     const leader = await cluster.leader();
@@ -71,7 +71,7 @@ describe("in Chromium", { timeout: PATIENT_MS }, () => {
     expect(asked.filter((line) => line.includes(cluster?.node(leader).url ?? "?"))).toEqual([]);
   });
 
-  it("increments are added up, and counted once for every caller", async (context) => {
+  it("combines the increments of 500 concurrent callers, and counts each increment once", async (context) => {
     requires(context, "chromium");
     if (cluster === undefined) throw new Error("there is no cluster");
     const page = await pageOf(cluster.nodes[0]?.url ?? "");
@@ -90,7 +90,7 @@ describe("in Chromium", { timeout: PATIENT_MS }, () => {
     expect((await cluster.client(0).sum({ prefix: "b:sum:" })).sum).toBe(30_000n);
   });
 
-  it("a watch goes on at a node of another origin when its own dies", async (context) => {
+  it("resumes a watch at a node of another origin when the page's node is killed", async (context) => {
     requires(context, "chromium");
     if (cluster === undefined) throw new Error("there is no cluster");
     const [own, ...others] = cluster.nodes;

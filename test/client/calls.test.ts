@@ -1,4 +1,4 @@
-/** What else there is to ask of counters: how it is sent, and how the answer is read. */
+/** How sets, deletes, allocations and reads are encoded, and how their responses are decoded. */
 
 import { describe, expect, it } from "vitest";
 import { escapeGlob, Refused } from "../../src/client/index.ts";
@@ -14,22 +14,25 @@ describe("a set", () => {
     [{ ifExists: true }, "*", undefined],
     [{ ifAbsent: true }, undefined, "*"],
     [{ ifRevision: 0 }, undefined, "*"],
-  ])("with %j says so in the headers of conditions", async (options, ifMatch, ifNoneMatch) => {
-    const node = await fakeNode(counted("-9223372036854775808"));
-    const result = await clientOf(node).set("a b", -(2n ** 63n), options);
-    const [asked] = node.asked;
-    expect(asked).toMatchObject({
-      method: "PUT",
-      path: "/v1/counters/a%20b",
-      body: '{"value":-9223372036854775808}',
-    });
-    expect(asked?.headers["if-match"]).toBe(ifMatch);
-    expect(asked?.headers["if-none-match"]).toBe(ifNoneMatch);
-    expect(asked?.idempotencyKey).toMatch(/^"[0-9a-f-]{36}"$/);
-    expect(result.value).toBe(-(2n ** 63n));
-  });
+  ])(
+    "with %j sends the matching If-Match and If-None-Match headers",
+    async (options, ifMatch, ifNoneMatch) => {
+      const node = await fakeNode(counted("-9223372036854775808"));
+      const result = await clientOf(node).set("a b", -(2n ** 63n), options);
+      const [asked] = node.asked;
+      expect(asked).toMatchObject({
+        method: "PUT",
+        path: "/v1/counters/a%20b",
+        body: '{"value":-9223372036854775808}',
+      });
+      expect(asked?.headers["if-match"]).toBe(ifMatch);
+      expect(asked?.headers["if-none-match"]).toBe(ifNoneMatch);
+      expect(asked?.idempotencyKey).toMatch(/^"[0-9a-f-]{36}"$/);
+      expect(result.value).toBe(-(2n ** 63n));
+    },
+  );
 
-  it("refuses two conditions at once, and a revision that is none, before anything is sent", async () => {
+  it("with two conditions or a fractional revision is refused before anything is sent", async () => {
     const node = await fakeNode(counted("1"));
     const client = clientOf(node);
     expect(await failure(client.set("k", 1, { ifAbsent: true, ifExists: true }))).toBeInstanceOf(Refused);
@@ -37,7 +40,7 @@ describe("a set", () => {
     expect(node.asked).toEqual([]);
   });
 
-  it("is refused when the revision is another one", async () => {
+  it("fails as not applied when the node responds with REVISION_MISMATCH", async () => {
     const node = await fakeNode(problem("REVISION_MISMATCH"));
     const error = await failure(clientOf(node).set("k", 1, { ifRevision: 3 }));
     expect(error).toMatchObject({ code: "REVISION_MISMATCH", outcome: "not-applied" });
@@ -45,7 +48,7 @@ describe("a set", () => {
 });
 
 describe("a delete", () => {
-  it("has no body, and is tried again with the same key", async () => {
+  it("has no body, and is retried with the same idempotency key after a lost response", async () => {
     const node = await fakeNode(hangUp, counted("0"));
     const result = await clientOf(node).delete("k", { ifRevision: 7 });
     expect(node.asked.map(({ method, body, headers }) => [method, body, headers["if-match"]])).toEqual([
@@ -57,8 +60,8 @@ describe("a delete", () => {
   });
 });
 
-describe("an increment that saturates", () => {
-  it("says so, and tells how much was added", async () => {
+describe("the result of an increment", () => {
+  it("has the exact amount that was applied if onLimit is saturate", async () => {
     const text =
       '{"key":"k","value":10,"revision":3,"changed":true,"applied":9007199254740993,"index":7,"term":2}';
     const node = await fakeNode(json(200, text));
@@ -67,14 +70,14 @@ describe("an increment that saturates", () => {
     expect(result.applied).toBe(9007199254740993n);
   });
 
-  it("has no such field where it was not asked to", async () => {
+  it("has no field `applied` without onLimit", async () => {
     const node = await fakeNode(counted("1"));
     expect("applied" in (await clientOf(node).increment("k"))).toBe(false);
   });
 });
 
 describe("an allocation", () => {
-  it("gives a range without losing a digit", async () => {
+  it("returns a range of 64-bit numbers without losing a digit", async () => {
     const text =
       '{"key":"orders","from":9223372036854775708,"to":9223372036854775807,"count":100,' +
       '"value":9223372036854775807,"revision":4,"index":7,"term":2}';
@@ -98,23 +101,23 @@ describe("an allocation", () => {
   });
 });
 
-describe("reading many", () => {
+describe("a read", () => {
   const page = '{"counters":[{"key":"a","value":5,"revision":1}],"index":3,"term":1}';
 
-  it("carries the glob, the order and the entry that has to be there", async () => {
+  it("of a list sends the prefix, the glob, the order and minIndex in the query string", async () => {
     const node = await fakeNode(json(200, page));
     await clientOf(node).list({ prefix: "p:", match: "p:*[ab]", order: "-value", minIndex: 17 });
     expect(node.asked[0]?.path).toBe("/v1/counters?prefix=p%3A&match=p%3A*%5Bab%5D&order=-value&minIndex=17");
   });
 
-  it("refuses an index that is none before anything is sent", async () => {
+  it("with a minIndex that is negative or not an integer is refused before anything is sent", async () => {
     const node = await fakeNode(json(200, page));
     for (const minIndex of [-1, 1.5, Number.NaN])
       expect(await failure(clientOf(node).get("k", { minIndex }))).toMatchObject({ code: "INVALID_QUERY" });
     expect(node.asked).toEqual([]);
   });
 
-  it("gives sums beyond 64 bits exactly, group by group", async () => {
+  it("of a sum returns the total and each group exactly, even beyond 64 bits", async () => {
     const node = await fakeNode(
       json(
         200,
@@ -140,7 +143,7 @@ describe("reading many", () => {
     });
   });
 
-  it("asks for several names at once, and encodes the commas within them", async () => {
+  it("of several key expressions is one request, in which commas inside an expression are encoded", async () => {
     const node = await fakeNode(json(200, page));
     const found = await clientOf(node).query(["a,b", "items:*", escapeGlob("50% [*]?\\")], { minIndex: 4 });
     expect(node.asked[0]?.path).toBe(

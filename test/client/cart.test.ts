@@ -14,7 +14,7 @@ async function openShop() {
   return { client, service, hold, stock };
 }
 
-it("adds, changes and removes lines, and keeps the old cart if the new one does not fit", async () => {
+it("holdCart adds, changes and removes items, and keeps the old cart if stock is short for the new cart", async () => {
   const { hold, stock } = await openShop();
   expect([await hold({ pears: 2 }), await stock()]).toEqual(["held", [3, 5]]);
   expect([await hold({ pears: 5, plums: 1 }), await stock()]).toEqual(["held", [0, 4]]);
@@ -24,7 +24,7 @@ it("adds, changes and removes lines, and keeps the old cart if the new one does 
   expect([await hold({ plums: 0 }), await stock()]).toEqual(["held", [5, 5]]);
 });
 
-it("names the product of a refusal, and its position in the items", async () => {
+it("a refused cart's error names the product that failed, and its position in the items", async () => {
   const { client, hold } = await openShop();
   const refusal = (items: Record<string, number>) =>
     client.holdCart({ event: "order-1", items, hold: "15m" }).catch((error: unknown) => error);
@@ -43,7 +43,7 @@ it("names the product of a refusal, and its position in the items", async () => 
   });
 });
 
-it("holds an expired cart again, and refuses a paid one", async () => {
+it("holdCart reserves an expired cart again, and refuses to change a cart that was paid", async () => {
   const { client, service, hold, stock } = await openShop();
   await hold({ pears: 2 });
   service.time += 3_600_000;
@@ -52,7 +52,7 @@ it("holds an expired cart again, and refuses a paid one", async () => {
   expect([await hold({ pears: 1, plums: 1 }), await stock()]).toEqual(["HOLD_NOT_FOUND", [2, 5]]);
 });
 
-it("sells nothing if the TTL is missing", async () => {
+it("refuses a cart with `ttl` in place of `hold`, and leaves the stock unchanged", async () => {
   const { client, stock } = await openShop();
   const cart = { event: "order-1", items: { pears: 2 }, ttl: "15m" };
   await expect(client.holdCart(cart as never)).rejects.toMatchObject({ code: "INVALID_BODY" });

@@ -34,7 +34,7 @@ describe.concurrent("an increment", () => {
     });
   });
 
-  it("carries an idempotency key of its own each time", async () => {
+  it("gets a new idempotency key for each call", async () => {
     const node = await fakeNode(counted("1"));
     const client = clientOf(node);
     await client.increment("k");
@@ -44,7 +44,7 @@ describe.concurrent("an increment", () => {
     expect(second).not.toBe(first);
   });
 
-  it("uses the idempotency key that it is given, quoted as RFC 8941 has it", async () => {
+  it("sends the caller's idempotency key as a quoted string of RFC 8941", async () => {
     const node = await fakeNode(counted("1", { "idempotency-replayed": "true" }));
     const result = await clientOf(node).increment("k", {}, { idempotencyKey: 'a"b\\c' });
     expect(keysOf(node)).toEqual(['"a\\"b\\\\c"']);
@@ -88,19 +88,19 @@ describe.concurrent("finding the leader", () => {
     expect(new Set(keysOf(follower, leader)).size).toBe(2);
   });
 
-  it("follows a redirect to a node that it was not told of", async () => {
+  it("follows a redirect to a node that is not among the configured URLs", async () => {
     const leader = await fakeNode(counted("5"));
     const follower = await fakeNode(redirect(() => leader.url));
     expect((await clientOf(follower).increment("k")).value).toBe(5n);
   });
 
-  it("goes on to the next node when one is down", async () => {
+  it("tries the next node when the first node is down", async () => {
     const node = await fakeNode(counted("1"));
     const client = clientOf(await deadUrl(), node);
     expect((await client.increment("k")).value).toBe(1n);
   });
 
-  it("finds the new leader when the one that it remembers is gone", async () => {
+  it("tries another node when the cached leader has gone down", async () => {
     const first = await fakeNode(counted("1"));
     const second = await fakeNode(counted("2"));
     const client = clientOf(first, second);
@@ -109,7 +109,7 @@ describe.concurrent("finding the leader", () => {
     expect((await client.increment("k")).value).toBe(2n);
   });
 
-  it("does not wait out its deadline for a node that is paused", async () => {
+  it("retries at the next node with the same idempotency key when a node never responds", async () => {
     const paused = await fakeNode(silence);
     const node = await fakeNode(counted("1"));
     await clientOf(paused, node).increment("k");
@@ -138,7 +138,7 @@ describe.concurrent("finding the leader", () => {
     expect(a.asked.length).toBeLessThan(150);
   });
 
-  it("asks who leads where a redirect leads nowhere to be seen, as in a browser", async () => {
+  it("reads the leader from /v1/cluster when a browser hides the target of a redirect", async () => {
     const leader = await fakeNode(counted("1"));
     const follower = await fakeNode(
       routes({
@@ -169,8 +169,8 @@ const browserFetch: typeof fetch = async (input, init) => {
   });
 };
 
-describe.concurrent("trying again", () => {
-  it("sends the same key when the answer was lost after the write was done", async () => {
+describe.concurrent("the retry logic", () => {
+  it("reuses the idempotency key after a lost response, so that the write counts once", async () => {
     const outcomes = new Map<string | undefined, number>();
     let value = 0;
     const node = await fakeNode(
@@ -199,7 +199,7 @@ describe.concurrent("trying again", () => {
     expect((second?.at ?? 0) - (first?.at ?? 0)).toBeGreaterThanOrEqual(990);
   });
 
-  it("prefers the exact wait of the problem document to the whole seconds of the header", async () => {
+  it("waits for the retryAfterMs of the error body instead of the Retry-After header", async () => {
     const node = await fakeNode(
       problem("NO_LEADER", { retryAfterMs: 60 }, { "retry-after": "3600" }),
       counted("1"),
@@ -210,13 +210,13 @@ describe.concurrent("trying again", () => {
     expect(waited).toBeGreaterThanOrEqual(59);
   });
 
-  it("asks another node at once when one is shutting down", async () => {
+  it("tries another node at once after SHUTTING_DOWN, without waiting for Retry-After", async () => {
     const leaving = await fakeNode(problem("SHUTTING_DOWN", {}, { "retry-after": "3600" }));
     const node = await fakeNode(counted("1"));
     expect(await clientOf(leaving, node).increment("k", {}, NO_DEADLINE)).toMatchObject({ value: 1n });
   });
 
-  it("never repeats a definite refusal", async () => {
+  it("does not retry a write that was refused with LIMIT_REACHED", async () => {
     const node = await fakeNode(problem("LIMIT_REACHED"));
     const error = await failure(clientOf(node).increment("k", { max: 1 }));
     expect(error).toBeInstanceOf(Refused);
@@ -229,8 +229,8 @@ describe.concurrent("trying again", () => {
   });
 });
 
-describe("a request that meets the node's timeout for an unused connection", () => {
-  it("is sent again, although any other malformed request is refused", async () => {
+describe("a request that gets 408 because the node timed out an idle connection", () => {
+  it("is retried, unlike other requests that get MALFORMED_REQUEST", async () => {
     const body = JSON.stringify({ code: "MALFORMED_REQUEST", outcome: "not-applied", status: 408 });
     const node = await fakeNode(json(408, body), counted("1"), problem("MALFORMED_REQUEST"));
     const client = clientOf(node);
@@ -252,20 +252,20 @@ describe("a write that reaches its deadline", () => {
     expect(error).toMatchObject({ code: "UNREACHABLE", outcome: "not-applied" });
   });
 
-  it("is OutcomeUnknown, with the key to ask again, when an attempt was taken and not answered", async () => {
+  it("is OutcomeUnknown, with its idempotency key, when a node received it and never responded", async () => {
     const node = await fakeNode(atDeadline(silence));
     const error = await failure(clientOf(node).increment("k"));
     expect(error).toBeInstanceOf(OutcomeUnknown);
     expect(`"${(error as OutcomeUnknown).idempotencyKey}"`).toBe(keysOf(node)[0]);
   });
 
-  it("stays OutcomeUnknown when later attempts found nobody who leads", async () => {
+  it("is OutcomeUnknown when the first response was lost and the retries got NO_LEADER", async () => {
     const node = await fakeNode(hangUp, atDeadline(problem("NO_LEADER")));
     const error = await failure(clientOf(node).increment("k"));
     expect(error).toBeInstanceOf(OutcomeUnknown);
   });
 
-  it("is OutcomeUnknown when the cluster says so until the deadline", async () => {
+  it("is OutcomeUnknown when every attempt got OUTCOME_UNKNOWN", async () => {
     const node = await fakeNode(problem("OUTCOME_UNKNOWN"), atDeadline(problem("OUTCOME_UNKNOWN")));
     const error = await failure(clientOf(node).increment("k"));
     expect(error).toBeInstanceOf(OutcomeUnknown);
@@ -273,7 +273,7 @@ describe("a write that reaches its deadline", () => {
     expect(new Set(keysOf(node)).size).toBe(1);
   });
 
-  it("knows in a browser that a node which redirects has done nothing, though nobody says who leads", async () => {
+  it("is Unavailable in a browser when the node only redirected and no leader is known", async () => {
     const node = await fakeNode(
       routes({ "GET /v1/cluster": atDeadline(json(200, "{}")), POST: redirect(() => "http://127.0.0.1:1") }),
     );
@@ -284,38 +284,38 @@ describe("a write that reaches its deadline", () => {
   });
 });
 
-describe.concurrent("how a write ends without an answer", () => {
-  it("is Unavailable when every node said that it did nothing", async () => {
+describe.concurrent("a failed write", () => {
+  it("is Unavailable when every attempt got NO_LEADER", async () => {
     const node = await fakeNode(problem("NO_LEADER", { retryAfterMs: 10_000 }));
     const error = await failure(clientOf(node).increment("k", {}, { timeoutMs: 5_000 }));
     expect(error).toBeInstanceOf(Unavailable);
     expect(error).toMatchObject({ code: "NO_LEADER" });
   });
 
-  it("is Refused when the counters themselves refused a later attempt: that holds for the key", async () => {
+  it("is Refused when a response is lost and the retry gets LIMIT_REACHED from the state machine", async () => {
     const node = await fakeNode(hangUp, problem("LIMIT_REACHED"));
     expect(await failure(clientOf(node).increment("k"))).toBeInstanceOf(Refused);
   });
 
-  it("is OutcomeUnknown when a later attempt was refused before it reached the counters", async () => {
+  it("is OutcomeUnknown when a response is lost and the retry gets INVALID_BODY, which proves nothing", async () => {
     const node = await fakeNode(hangUp, problem("INVALID_BODY"));
     expect(await failure(clientOf(node).increment("k"))).toBeInstanceOf(OutcomeUnknown);
   });
 
-  it("is found out soon when something else than a node answers", async () => {
+  it("is OutcomeUnknown without waiting for the deadline when a server responds with an HTML 404", async () => {
     const node = await fakeNode(json(404, "<html>"));
     const error = await failure(clientOf(node).increment("k", {}, NO_DEADLINE));
     expect(error).toBeInstanceOf(OutcomeUnknown);
     expect(error).toBeMessage("no problem document", 404, /\(.*\)$/);
   });
 
-  it("is OutcomeUnknown when the answer is not what a node gives", async () => {
+  it("is OutcomeUnknown when a 200 response has a malformed body", async () => {
     const node = await fakeNode(json(200, '{"value":1.5}'));
     expect(await failure(clientOf(node).increment("k"))).toBeInstanceOf(OutcomeUnknown);
   });
 });
 
-describe.concurrent("aborting", () => {
+describe.concurrent("aborting a call", () => {
   it("rejects with the signal's reason when nothing was sent", async () => {
     const node = await fakeNode(counted("1"));
     const signal = AbortSignal.abort(new Error("enough"));
@@ -323,7 +323,7 @@ describe.concurrent("aborting", () => {
     expect(node.asked).toEqual([]);
   });
 
-  it("is honest about a write that was under way", async () => {
+  it("rejects with OutcomeUnknown when the write was already sent", async () => {
     const stop = new AbortController();
     const node = await fakeNode(() => stop.abort(new Error("enough")));
     const error = await failure(clientOf(node).increment("k", {}, { signal: stop.signal }));
@@ -332,13 +332,13 @@ describe.concurrent("aborting", () => {
     expect(node.asked.length).toBe(1);
   });
 
-  it("ends a read with the signal's reason", async () => {
+  it("rejects a read in flight with the signal's reason", async () => {
     const stop = new AbortController();
     const node = await fakeNode(() => stop.abort(new Error("enough")));
     expect(await failure(clientOf(node).get("k", { signal: stop.signal }))).toEqual(new Error("enough"));
   });
 
-  it("ends a pause between attempts at once", async () => {
+  it("interrupts the backoff between two attempts", async () => {
     const node = await fakeNode(problem("NO_LEADER", { retryAfterMs: 3_600_000 }));
     const options = { ...NO_DEADLINE, signal: AbortSignal.timeout(400) };
     const error = await failure(clientOf(node).increment("k", {}, options));
@@ -350,8 +350,8 @@ describe.concurrent("aborting", () => {
 /** Nothing runs beside these: they move the clock. */
 describe("a write whose first answer was lost", () => {
   it.each([
-    ["is sent again after eight minutes, for the cluster remembers its key", 8, "it resolved"],
-    ["is not after ten minutes, for it might count twice", 10, "the outcome is unknown"],
+    ["is retried after eight minutes, while the cluster still has its idempotency key", 8, "it resolved"],
+    ["is not retried after ten minutes, because it might count twice", 10, "the outcome is unknown"],
   ])("%s", async (_, minutes, ending) => {
     const now = performance.now.bind(performance);
     let lateMs = 0;

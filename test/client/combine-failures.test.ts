@@ -1,4 +1,4 @@
-/** Increments that are added up by the client, and do not all come through: who is told what, and what still counts. */
+/** Failures in combining mode: which callers get which error, and which increments still count. */
 
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import {
@@ -18,8 +18,8 @@ const PATIENT = { timeout: 60_000 };
 const POLL = { timeout: 20_000, interval: 1 };
 const SAFE = Number.MAX_SAFE_INTEGER;
 
-describe("what is refused", PATIENT, () => {
-  it("because of one counter is refused for its callers only, and the rest goes out anew under another key", async () => {
+describe("a refusal in combining mode", PATIENT, () => {
+  it("of one counter fails only that counter's callers, and the rest is resent with a new idempotency key", async () => {
     const node = await batchNode();
     node.values.set("full", INT64_MAX - 1n);
     node.values.set("empty", INT64_MIN);
@@ -54,7 +54,7 @@ describe("what is refused", PATIENT, () => {
     expect(counting.pending).toBe(0);
   });
 
-  it("as a whole is refused for all of its callers, and for no others", async () => {
+  it("of a whole request fails all callers of that request, and no later caller", async () => {
     const node = await batchNode({
       instead: (at) => (at === 0 ? problem("BODY_TOO_LARGE") : undefined),
     });
@@ -65,7 +65,7 @@ describe("what is refused", PATIENT, () => {
     expect(await counting.increment("a")).toMatchObject({ value: 1n });
   });
 
-  it("before it is sent is a key that nodes do not take, and it spoils nothing", async () => {
+  it("of an invalid key happens before sending, and does not affect the other calls", async () => {
     const node = await batchNode();
     const told: CombiningFailure[] = [];
     const counting = patientClient(node).combining({ onFailure: (failed) => told.push(failed) });
@@ -80,8 +80,8 @@ describe("what is refused", PATIENT, () => {
   });
 });
 
-describe.concurrent("a request whose answer is lost", PATIENT, () => {
-  it("is sent again with the same key and the same bytes, and counts once", async () => {
+describe.concurrent("a combined request whose response is lost", PATIENT, () => {
+  it("is resent with the same idempotency key and body, and counts once", async () => {
     const node = await batchNode({ instead: (at) => (at === 0 ? hangUp : undefined) });
     const counting = patientClient(node).combining();
     const calls = [counting.increment("k", 3), counting.increment("é\u0001", 2n ** 62n)];
@@ -93,7 +93,7 @@ describe.concurrent("a request whose answer is lost", PATIENT, () => {
     expect(node.values.get("k")).toBe(3n);
   });
 
-  it("tells all of its callers that the outcome is unknown, and its key finds it out", async () => {
+  it("fails all its callers with OutcomeUnknown, and counts once when repeated with the error's idempotency key", async () => {
     let isDark = true;
     const node = await batchNode({ instead: () => (isDark ? problem("OUTCOME_UNKNOWN") : undefined) });
     const client = patientClient(node);
@@ -126,13 +126,13 @@ describe.concurrent("a request whose answer is lost", PATIENT, () => {
     expect(await counting.increment("a")).toMatchObject({ value: 5n });
   });
 
-  it("is unknown too if what came for an answer has not a result for each counter", async () => {
+  it("also has an unknown outcome if a response arrives that lacks a result for a counter", async () => {
     const node = await batchNode({ instead: () => json(200, '{"results":[],"index":1,"term":1}') });
     const counting = patientClient(node).combining({ timeoutMs: 200 });
     expect(await failure(counting.increment("k"))).toBeInstanceOf(OutcomeUnknown);
   });
 
-  it("counts once for every caller, whatever is lost on the way", async () => {
+  it("counts each call once while requests and responses are dropped at random", async () => {
     let seed = 20_261_121;
     const random = (): number => {
       seed = (Math.imul(seed, 1_103_515_245) + 12_345) >>> 0;
@@ -172,8 +172,8 @@ describe.concurrent("a request whose answer is lost", PATIENT, () => {
   });
 });
 
-describe("when no node can serve", PATIENT, () => {
-  it("nothing has changed, all callers are told so, and later ones get through", async () => {
+describe("combining while the cluster has no leader", PATIENT, () => {
+  it("fails all callers with Unavailable, counts nothing, and succeeds once a leader is back", async () => {
     let isUp = false;
     const later = { retryAfterMs: 60_000 };
     const node = await batchNode({ instead: () => (isUp ? undefined : problem("NO_LEADER", later)) });
@@ -186,7 +186,7 @@ describe("when no node can serve", PATIENT, () => {
     expect(node.values).toEqual(new Map([["a", 1n]]));
   });
 
-  it("and then one can, requests whose time has passed meanwhile are sent all the same", async () => {
+  it("sends a queued request whose timeout has passed if the request before it succeeded", async () => {
     const later = { retryAfterMs: 60_000 };
     const node = await batchNode({
       instead: (at) => (at === 0 ? problem("NO_LEADER", later) : undefined),
@@ -206,7 +206,7 @@ describe("when no node can serve", PATIENT, () => {
     expect(await second).toMatchObject({ value: 2n });
   });
 
-  it("requests that had to wait for those before them end with them, not one after the other", async () => {
+  it("fails all queued requests, unsent, as soon as the request in flight reaches its deadline", async () => {
     const refuse = atDeadline(problem("NO_LEADER"));
     const node = await batchNode({ instead: () => refuse });
     const counting = patientClient(node).combining({ maxKeys: 1, maxInFlight: 1 });
@@ -221,7 +221,7 @@ describe("when no node can serve", PATIENT, () => {
     expect(counting.pending).toBe(0);
   });
 
-  it("a waiting request that was made later and has time left is still sent", async () => {
+  it("still sends a queued request whose deadline has not passed when the request before it fails", async () => {
     const node = await batchNode({
       instead: () => problem("NO_LEADER", { retryAfterMs: 60_000 }),
       hold: true,
@@ -241,8 +241,8 @@ describe("when no node can serve", PATIENT, () => {
   });
 });
 
-describe("too much at once", PATIENT, () => {
-  it("is refused as not applied beyond so many calls, also of one counter, until there is room again", async () => {
+describe("backpressure in combining mode", PATIENT, () => {
+  it("fails calls beyond maxPending with OVERLOADED, even for one counter, until the pending calls finish", async () => {
     const node = await batchNode({ hold: true });
     const told: CombiningFailure[] = [];
     const counting = patientClient(node).combining({
@@ -261,7 +261,7 @@ describe("too much at once", PATIENT, () => {
     expect(await counting.increment("k")).toMatchObject({ value: 5n });
   });
 
-  it("is refused beyond so much memory, of which calls that join a sum take none", async () => {
+  it("fails calls for new keys beyond maxPendingBytes, but accepts calls that join a pending sum", async () => {
     const node = await batchNode({ hold: true });
     const counting = patientClient(node).combining({ maxPendingBytes: 5_000 });
     const calls: Promise<Combined>[] = [];
@@ -282,8 +282,8 @@ describe("too much at once", PATIENT, () => {
   });
 });
 
-describe("a program that awaits nothing", PATIENT, () => {
-  it("is not ended by an unhandled rejection, and is told by onFailure", async () => {
+describe("a program that does not await its combined increments", PATIENT, () => {
+  it("gets every failure through onFailure, and no unhandled rejection", async () => {
     const unhandled: unknown[] = [];
     const hear = (error: unknown): void => void unhandled.push(error);
     process.on("unhandledRejection", hear);
@@ -314,7 +314,7 @@ describe("a program that awaits nothing", PATIENT, () => {
     );
   });
 
-  it("whose listener throws gets its own mistake to see, and the others their outcomes", async () => {
+  it("gets an uncaught exception if onFailure throws, and all calls still settle", async () => {
     const thrown: unknown[] = [];
     const listeners = process.listeners("uncaughtException");
     process.removeAllListeners("uncaughtException");

@@ -1,4 +1,4 @@
-/** Increments that are added up by the client: what is sent when, and what comes of it. */
+/** Combining mode, in which the client adds up increments: when it sends them, and which results callers get. */
 
 import { describe, expect, it, vi } from "vitest";
 import {
@@ -25,7 +25,7 @@ const PATIENT = { timeout: 60_000 };
 const SAFE = Number.MAX_SAFE_INTEGER;
 
 describe("combining", PATIENT, () => {
-  it("adds up what one turn brings, and tells every caller what the whole sum did", async () => {
+  it("adds up the increments of one event loop turn, and gives each caller the result of its counter's sum", async () => {
     const node = await batchNode();
     node.values.set("hot", 100n);
     const counting = patientClient(node).combining();
@@ -40,7 +40,7 @@ describe("combining", PATIENT, () => {
     expect(counting.pending).toBe(0);
   });
 
-  it("sends at once while nothing is out, and gathers until what is out has returned", async () => {
+  it("sends at once while no request is in flight, and otherwise buffers until the response arrives", async () => {
     const node = await batchNode({ hold: true });
     const counting = patientClient(node).combining();
     const calls = [counting.increment("k")];
@@ -59,7 +59,7 @@ describe("combining", PATIENT, () => {
     expect(node.asked.length).toBe(3);
   });
 
-  it("gathers for as long as it is told to, whether a request is out or not", async () => {
+  it("sends after lingerMs, whether or not a request is in flight", async () => {
     const node = await batchNode({ hold: true });
     const counting = patientClient(node).combining({ lingerMs: 60 });
     const begun = performance.now();
@@ -75,7 +75,7 @@ describe("combining", PATIENT, () => {
     await Promise.all(calls);
   });
 
-  it("with a linger of 0 waits for nothing but the end of the turn", async () => {
+  it("with lingerMs 0 sends at the end of each event loop turn, even while requests are in flight", async () => {
     const node = await batchNode({ hold: true });
     const counting = patientClient(node).combining({ lingerMs: 0 });
     const calls: Promise<Combined>[] = [];
@@ -88,7 +88,7 @@ describe("combining", PATIENT, () => {
     await Promise.all(calls);
   });
 
-  it("sends full requests without waiting, so many at a time, and goes on gathering for those that wait", async () => {
+  it("sends full requests at once up to maxInFlight, and keeps adding to the sums that are queued", async () => {
     const node = await batchNode({ hold: true });
     const counting = patientClient(node).combining({ maxKeys: 2, maxInFlight: 2 });
     const calls = ["a", "b", "c", "d", "e", "f", "g"].map((key) => counting.increment(key));
@@ -123,7 +123,7 @@ describe("combining", PATIENT, () => {
     expect(node.values.size).toBe(3_500);
   });
 
-  it("tells the callers of a request in the order of their counters' first calls, and requests in turn", async () => {
+  it("resolves calls request by request, and within a request in the order of each counter's first call", async () => {
     const node = await batchNode();
     const counting = patientClient(node).combining();
     const told: string[] = [];
@@ -135,7 +135,7 @@ describe("combining", PATIENT, () => {
     expect(told).toEqual(["b1", "b2", "a1", "c1", "c2", "a2"]);
   });
 
-  it("goes through the session of a client that has one", async () => {
+  it("uses the session instead of idempotency keys if the client is configured for sessions", async () => {
     const places: unknown[] = [];
     const node = await batchNode();
     const client = new RaftallyClient({
@@ -157,7 +157,7 @@ describe("combining", PATIENT, () => {
     expect(keysOf(node)).toEqual([undefined, undefined]);
   });
 
-  it("says which option is wrong", () => {
+  it("throws a RangeError that names the invalid option", () => {
     const client = clientOf("http://127.0.0.1:4000");
     const wrong = [
       { lingerMs: -1 },
@@ -176,8 +176,8 @@ describe("combining", PATIENT, () => {
   });
 });
 
-describe("sums", PATIENT, () => {
-  it("are exact beyond what a number holds, from numbers and from bigints", async () => {
+describe("combined sums", PATIENT, () => {
+  it("are exact beyond 2^53, from a mix of numbers and bigints", async () => {
     const node = await batchNode();
     const counting = patientClient(node).combining();
     const increments = [SAFE, SAFE, 1, 3n, 2n ** 60n, -7, 1n, SAFE - 1];
@@ -189,7 +189,7 @@ describe("sums", PATIENT, () => {
     expect(back[0]).toMatchObject({ value: 0n, by: -exact });
   });
 
-  it("that would leave 64 bits are split, and both parts count", async () => {
+  it("that would overflow 64 bits are split, and both parts count", async () => {
     const node = await batchNode();
     node.values.set("up", INT64_MIN);
     node.values.set("down", INT64_MAX);
@@ -205,7 +205,7 @@ describe("sums", PATIENT, () => {
     expect(sent(node)).toEqual([`up ${INT64_MAX}, up ${INT64_MAX}, down ${INT64_MIN}, down -1`]);
   });
 
-  it("of what is no 64-bit integer are not begun: the caller is told, and nobody else", async () => {
+  it("exclude an amount that is not a 64-bit integer, and only that call fails", async () => {
     const node = await batchNode();
     const told: CombiningFailure[] = [];
     const counting = patientClient(node).combining({ onFailure: (failed) => told.push(failed) });
@@ -222,7 +222,7 @@ describe("sums", PATIENT, () => {
 });
 
 describe("flush", PATIENT, () => {
-  it("sends what was gathered without waiting for more, and resolves when it is durable", async () => {
+  it("sends the buffered increments without waiting for lingerMs, and resolves after the response", async () => {
     const node = await batchNode();
     const counting = patientClient(node).combining({ lingerMs: 3_600_000 });
     await counting.flush();
@@ -234,14 +234,14 @@ describe("flush", PATIENT, () => {
     expect(counting.pending).toBe(0);
   });
 
-  it("ends within the time of a call, however long it would have been gathered", async () => {
+  it("rejects after timeoutMs if the node never responds, even with a lingerMs of an hour", async () => {
     const node = await batchNode({ instead: () => silence });
     const counting = patientClient(node).combining({ lingerMs: 3_600_000, timeoutMs: 200 });
     void counting.increment("k");
     expect(await failure(counting.flush())).toBeInstanceOf(OutcomeUnknown);
   });
 
-  it("rejects with the first failure of what was waiting, also of what is out, and only of that", async () => {
+  it("rejects if a request in flight fails, and the next flush does not report that failure again", async () => {
     const node = await batchNode({
       instead: (at) => (at === 0 ? problem("BODY_TOO_LARGE") : undefined),
       hold: true,
@@ -259,7 +259,7 @@ describe("flush", PATIENT, () => {
 });
 
 describe("close", PATIENT, () => {
-  it("sends and waits for all that was asked for, and takes no more", async () => {
+  it("sends the buffered increments, waits for all responses, and rejects new calls", async () => {
     const node = await batchNode({ hold: true });
     const counting = patientClient(node).combining({ lingerMs: 3_600_000, maxKeys: 2 });
     const calls = ["a", "b", "c"].map((key) => counting.increment(key));
@@ -285,7 +285,7 @@ describe("close", PATIENT, () => {
     expect(node.values.size).toBe(3);
   });
 
-  it("happens at the end of a block, and tells of what failed", async () => {
+  it("runs at the end of an `await using` block, and throws if an increment failed", async () => {
     const node = await batchNode({
       instead: (_, { body }) => (body.includes("bad") ? problem("BODY_TOO_LARGE") : undefined),
     });
@@ -299,8 +299,8 @@ describe("close", PATIENT, () => {
   });
 });
 
-describe("an abort", PATIENT, () => {
-  it("rejects what was not sent with its reason, what is out with an unknown outcome, and takes no more", async () => {
+describe("aborting the signal of combining mode", PATIENT, () => {
+  it("rejects unsent and later calls with the reason, and calls in flight with OutcomeUnknown", async () => {
     const node = await batchNode({ instead: () => silence });
     const stop = new AbortController();
     const told: CombiningFailure[] = [];
@@ -325,7 +325,7 @@ describe("an abort", PATIENT, () => {
     expect(node.asked.length).toBe(1);
   });
 
-  it("that came before means that nothing is sent; one that comes after the close changes nothing", async () => {
+  it("sends nothing if it happens before the first call, and has no effect after close", async () => {
     const node = await batchNode();
     const gone = patientClient(node).combining({ signal: AbortSignal.abort(new Error("before")) });
     expect(await failure(gone.increment("k"))).toMatchObject({ message: "before" });

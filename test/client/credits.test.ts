@@ -11,7 +11,7 @@ async function start() {
   return { cluster, client, exceed };
 }
 
-it("makes, lists and voids a grant, with exact amounts", async () => {
+it("creates, lists and voids a credit grant, with exact 64-bit amounts", async () => {
   const { client, exceed } = await start();
   const [amount, expires] = [2n ** 60n + 1n, new Date("2031-01-01")];
   await client.grants.put("tokens", "a/b", "order/7", { amount, expires });
@@ -28,7 +28,7 @@ it("makes, lists and voids a grant, with exact amounts", async () => {
   expect(usage).toMatchObject([{ granted: 3n, overage: 0n, parts: [{ day: "2030-03-10", used: 13n }] }]);
 });
 
-it("derives the overage of a server that does not send it", async () => {
+it("computes a usage row's overage itself if the server's response lacks the field", async () => {
   const { cluster, client, exceed } = await start();
   await exceed("a");
   cluster.intercept = async (_, send) =>
@@ -42,7 +42,7 @@ it("derives the overage of a server that does not send it", async () => {
   ]);
 });
 
-it("follows notices through an outage, until the signal aborts", async () => {
+it("notices.follow continues through an outage, and ends when the signal aborts", async () => {
   const { cluster, client, exceed } = await start();
   for (const subject of "ab") await exceed(subject);
   const [stop, seen] = [new AbortController(), [] as string[]];
@@ -64,7 +64,7 @@ it("follows notices through an outage, until the signal aborts", async () => {
   expect(onUnavailable).toHaveBeenCalledWith(expect.any(Unavailable));
 });
 
-it("follows low notices on request", async () => {
+it("returns low-balance notices only with include: low", async () => {
   const { client, exceed } = await start();
   await client.policies.update("tokens", { notifyAt: null, notifyBelow: 5n, maxOverage: 3 });
   await exceed("a");
@@ -75,7 +75,7 @@ it("follows low notices on request", async () => {
   });
 });
 
-it("reports a gap before the next notice, and throws a refusal", async () => {
+it("notices.follow calls onGap if notices after the cursor have expired, and throws for an invalid cursor", async () => {
   const { cluster, client, exceed } = await start();
   const { cursor } = await client.notices.page();
   await exceed("a");

@@ -37,7 +37,7 @@ it.each([
   ["two codings", "gzip, br", zlib.brotliCompressSync(GZIP), TEXT],
   ["an unknown coding", "gzip, other", Buffer.from("plain"), "plain"],
   ["an empty body", "gzip", Buffer.alloc(0), ""],
-])("reads %s as fetch does", async (_, coding, bytes, text) => {
+])("decodes a response with %s as fetch does", async (_, coding, bytes, text) => {
   const node = await fakeNode(encoded(coding, bytes));
   for (const transport of [fetchTransport(fetch), globalTransport()])
     expect((await transport(node.url, REQUEST, new Abort())).body).toBe(text);
@@ -71,24 +71,32 @@ async function unfinished(coding: string, bytes: Buffer) {
   return { ...node, isClosed: () => isClosed };
 }
 
-it.each(["cancel", "abort", "disconnect"])("decodes a stream as it arrives, until its %s", async (end) => {
-  const node = await unfinished("gzip", zlib.gzipSync("first", { finishFlush: zlib.constants.Z_SYNC_FLUSH }));
-  const abort = new Abort();
-  const { body } = await globalTransport()(node.url, { ...REQUEST, isShared: true }, abort);
-  const reader = (body as ReadableStream<Uint8Array>).getReader();
-  expect(String((await reader.read()).value)).toBe("first");
-  if (end === "cancel") await reader.cancel();
-  else {
-    await (end === "abort" ? abort.abort() : node.close());
-    await expect(reader.read()).rejects.toMatchObject({ name: end === "abort" ? "AbortError" : "TypeError" });
-  }
-  await expect.poll(node.isClosed).toBe(true);
-});
+it.each(["cancel", "abort", "disconnect"])(
+  "decodes a gzip stream as it arrives, and closes the connection on %s",
+  async (end) => {
+    const node = await unfinished(
+      "gzip",
+      zlib.gzipSync("first", { finishFlush: zlib.constants.Z_SYNC_FLUSH }),
+    );
+    const abort = new Abort();
+    const { body } = await globalTransport()(node.url, { ...REQUEST, isShared: true }, abort);
+    const reader = (body as ReadableStream<Uint8Array>).getReader();
+    expect(String((await reader.read()).value)).toBe("first");
+    if (end === "cancel") await reader.cancel();
+    else {
+      await (end === "abort" ? abort.abort() : node.close());
+      await expect(reader.read()).rejects.toMatchObject({
+        name: end === "abort" ? "AbortError" : "TypeError",
+      });
+    }
+    await expect.poll(node.isClosed).toBe(true);
+  },
+);
 
 it.each([
   ["a damaged body", "gzip", { code: "Z_DATA_ERROR" }],
   ["too many codings", "br,br,br,br,br,br", { name: "TypeError" }],
-])("fails at %s, and closes the connection", async (_, coding, error) => {
+])("rejects a response with %s, and closes the connection", async (_, coding, error) => {
   const node = await unfinished(coding, Buffer.from("plain"));
   await expect(globalTransport()(node.url, REQUEST, new Abort())).rejects.toMatchObject(error);
   await expect.poll(node.isClosed).toBe(true);
@@ -99,13 +107,13 @@ function compressTwice(mebibytes: number): Buffer {
   return zlib.gzipSync(Buffer.concat(Array(mebibytes).fill(zlib.gzipSync(Buffer.alloc(2 ** 20, " ")))));
 }
 
-it("gives up a response that expands to gigabytes", async () => {
+it("rejects a compressed response that expands to gigabytes with a RangeError", async () => {
   const node = await fakeNode(encoded("gzip, gzip", compressTwice(8_192)));
   for (const transport of [fetchTransport(fetch), globalTransport()])
     await expect(transport(node.url, REQUEST, new Abort())).rejects.toBeInstanceOf(RangeError);
 });
 
-it("gives up a shared response whose line never ends", async () => {
+it("treats a multiplexed response as lost if one of its lines expands to gigabytes", async () => {
   const node = await fakeNode(encoded("gzip, gzip", compressTwice(8_192)));
   const options = { transport: globalTransport(), timeoutMs: 60_000, signal: undefined };
   const result = new Promise((resolve) => {

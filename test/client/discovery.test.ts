@@ -1,4 +1,4 @@
-/** A client that works for long learns who belongs to its cluster. */
+/** A long-running client discovers the cluster's members. */
 
 import { describe, expect, it } from "vitest";
 import { Nodes } from "../../src/client/connection/nodes.ts";
@@ -14,8 +14,8 @@ function members(apis: readonly string[], commit = 10, clusterId = "c"): Paramet
   return { clusterId, commit, apis };
 }
 
-describe("the nodes to ask", () => {
-  it("are those that were given, beginning with the one that served last", () => {
+describe("the client's list of nodes", () => {
+  it("has the configured URLs, starting with the node that last served a request", () => {
     const nodes = new Nodes([A, B, C]);
     expect(nodes.candidates()).toEqual([A, B, C]);
     nodes.prefer(B);
@@ -24,7 +24,7 @@ describe("the nodes to ask", () => {
     expect(nodes.candidates()).toEqual([A, B, C]);
   });
 
-  it("come last when they gave no answer the last time", () => {
+  it("puts an unresponsive node last until that node responds again", () => {
     const nodes = new Nodes([A, B, C]);
     nodes.failed(A, true);
     expect(nodes.candidates()).toEqual([B, C, A]);
@@ -32,13 +32,13 @@ describe("the nodes to ask", () => {
     expect(nodes.candidates()).toEqual([A, B, C]);
   });
 
-  it("include those that the cluster names, in whatever form the URL is written", () => {
+  it("adds the URLs that the cluster advertises, normalized, and skips invalid URLs", () => {
     const nodes = new Nodes([A]);
     nodes.learn(A, members([`${A}/`, "http://B:1/", "not a url", C]));
     expect(nodes.candidates()).toEqual([A, B, C]);
   });
 
-  it("lose a given one that the cluster does not name once it gives no answer", () => {
+  it("drops a configured URL that is not a member once that URL stops responding", () => {
     const nodes = new Nodes([A, B]);
     nodes.learn(A, members([B, C]));
     expect(nodes.candidates()).toEqual([A, B, C]);
@@ -46,14 +46,14 @@ describe("the nodes to ask", () => {
     expect(nodes.candidates()).toEqual([B, C]);
   });
 
-  it("get the given ones back when nobody whom the cluster names gives an answer", () => {
+  it("restores the configured URLs when no advertised member responds", () => {
     const nodes = new Nodes([A]);
     nodes.learn(A, members([B, C]));
     for (const url of [A, B, C]) nodes.failed(url, true);
     expect(nodes.candidates()).toEqual([A, B, C]);
   });
 
-  it("lose a learnt one as soon as the cluster does not name it any more, even the preferred one", () => {
+  it("drops a discovered URL as soon as it is no longer a member, even if it is the preferred node", () => {
     const nodes = new Nodes([A]);
     nodes.learn(A, members([A, B, C]));
     nodes.prefer(C);
@@ -62,7 +62,7 @@ describe("the nodes to ask", () => {
     expect([nodes.knows(A), nodes.knows(C)]).toEqual([true, false]);
   });
 
-  it("keep a leader that only a redirect has named until it fails", () => {
+  it("keeps a leader that is known only from a redirect until a request to it fails", () => {
     const nodes = new Nodes([A]);
     nodes.prefer(D);
     expect(nodes.candidates()).toEqual([D, A]);
@@ -72,7 +72,7 @@ describe("the nodes to ask", () => {
     expect(nodes.candidates()).toEqual([A, B]);
   });
 
-  it("are not taken from old news, nor from nobody", () => {
+  it("ignores a member list that is outdated or empty", () => {
     const nodes = new Nodes([A]);
     nodes.learn(A, members([A, B], 10));
     nodes.learn(B, members([A, C], 9));
@@ -80,7 +80,7 @@ describe("the nodes to ask", () => {
     expect(nodes.candidates()).toEqual([A, B]);
   });
 
-  it("are not taken from another cluster that has got the address of a node", () => {
+  it("ignores the member list of another cluster, unless it comes from a configured URL", () => {
     const nodes = new Nodes([A]);
     nodes.learn(A, members([A, B], 10));
     nodes.learn(B, members([C], 99, "other"));
@@ -127,7 +127,7 @@ class FakeCluster {
   }
 }
 
-describe.concurrent("a client that works", () => {
+describe.concurrent("a client with member discovery", () => {
   it("still reaches a cluster whose nodes were all replaced one after the other", async ({ expect }) => {
     const cluster = new FakeCluster();
     for (let i = 0; i < 3; i++) await cluster.add();
@@ -148,9 +148,7 @@ describe.concurrent("a client that works", () => {
     expect((await client.increment("k")).value).toBe(1n);
   });
 
-  it("learns the members from an answer with only their URLs, as a stand-in for a node may give it", async ({
-    expect,
-  }) => {
+  it("discovers the members from a minimal status that has only their URLs", async ({ expect }) => {
     const other = await fakeNode(routes({ "": counted("1") }));
     const view = { clusterId: "c", commit: 1, configuration: { members: [{ api: other.url }] } };
     const node = await fakeNode(
@@ -167,7 +165,7 @@ describe.concurrent("a client that works", () => {
     expect((await client.increment("k")).value).toBe(1n);
   });
 
-  it("asks who belongs to the cluster after a redirect to somebody unknown, without waiting for its turn", async ({
+  it("refreshes the member list after a redirect to an unknown node, before discoverMs has passed", async ({
     expect,
   }) => {
     const cluster = new FakeCluster();
@@ -179,7 +177,7 @@ describe.concurrent("a client that works", () => {
     expect(performance.now() - now).toBeGreaterThanOrEqual(1_000);
   });
 
-  it("asks at most as often as it was told, and never if it was told so", async () => {
+  it("does not request the member list before discoverMs has passed, or if discoverMs is 0", async () => {
     const cluster = new FakeCluster();
     const { url } = await cluster.add();
     for (const discoverMs of [0, 3_600_000]) {
@@ -189,7 +187,9 @@ describe.concurrent("a client that works", () => {
     expect(cluster.looks).toBe(0);
   });
 
-  it("is not disturbed by a node that cannot say who belongs to the cluster", async ({ expect }) => {
+  it("keeps working when requests for the member list fail or return malformed bodies", async ({
+    expect,
+  }) => {
     for (const answer of [
       problem("INTERNAL"),
       json(200, "<html>"),
@@ -209,7 +209,7 @@ describe.concurrent("a client that works", () => {
     }
   });
 
-  it("refuses an interval that makes no sense", () => {
+  it("refuses a negative discoverMs", () => {
     expect(() => new RaftallyClient({ urls: [A], discoverMs: -1 })).toThrow(/^discoverMs must be/);
   });
 });

@@ -16,49 +16,54 @@ const VERSIONS = [20, 22, 24].flatMap((node) =>
   [6, 7, 8].filter((undici) => undici < 8 || node > 20).map((undici) => [node, undici] as const),
 );
 
-it.for(VERSIONS)("chooses its transport in Node.js %i with undici %i", async ([version, undici], context) => {
-  requires(context, "runtimes");
-  const transports: Record<string, string> = {};
-  const note = ({ path, headers }: Pick<Asked, "path" | "headers">): void => {
-    transports[path.split("/")[3] ?? ""] = headers["sec-fetch-mode"] ? "fetch" : "dispatch";
-  };
-  const node = await fakeNode(counted("1"));
-  const authority = new Authority();
-  const secure = createServer(authority.issue({}), ({ url: path = "", headers }, response) => {
-    note({ path, headers });
-    counted("1")({} as Asked, response);
-  });
-  onTestFinished(() => void secure.close());
-  await once(secure.listen(0, "127.0.0.1"), "listening");
-  const secureUrl = `https://localhost:${(secure.address() as AddressInfo).port}`;
+it.for(VERSIONS)(
+  "bypasses fetch unless the program has replaced or intercepted it, in Node.js %i with undici %i",
+  async ([version, undici], context) => {
+    requires(context, "runtimes");
+    const transports: Record<string, string> = {};
+    const note = ({ path, headers }: Pick<Asked, "path" | "headers">): void => {
+      transports[path.split("/")[3] ?? ""] = headers["sec-fetch-mode"] ? "fetch" : "dispatch";
+    };
+    const node = await fakeNode(counted("1"));
+    const authority = new Authority();
+    const secure = createServer(authority.issue({}), ({ url: path = "", headers }, response) => {
+      note({ path, headers });
+      counted("1")({} as Asked, response);
+    });
+    onTestFinished(() => void secure.close());
+    await once(secure.listen(0, "127.0.0.1"), "listening");
+    const secureUrl = `https://localhost:${(secure.address() as AddressInfo).port}`;
 
-  project ??= Project.create([]);
-  (await project).linkUndici(undici);
-  const printed = await (await project).run(
-    NODE_PROGRAMS[version] ?? "",
-    "dispatcher.mjs",
-    node.url,
-    secureUrl,
-    authority.cert,
-  );
+    project ??= Project.create([]);
+    (await project).linkUndici(undici);
+    const printed = await (await project).run(
+      NODE_PROGRAMS[version] ?? "",
+      "dispatcher.mjs",
+      node.url,
+      secureUrl,
+      authority.cert,
+    );
 
-  node.asked.forEach(note);
-  expect(transports).toEqual({
-    standard: "dispatch",
-    token: "dispatch",
-    ca: "dispatch",
-    imported: "dispatch",
-    "own-agent": "dispatch",
-    "replaced-before": "fetch",
-    "replaced-after": "fetch",
-    "proxy-of-fetch": "fetch",
-    interceptor: "fetch",
-  });
-  expect(node.asked.find(({ path }) => path.includes("token"))?.headers.authorization).toBe("Bearer secret");
-  expect(JSON.parse(printed)).toEqual({
-    "replaced before the import": true,
-    "replaced after the import": true,
-    interceptor: true,
-    mocked: 42,
-  });
-});
+    node.asked.forEach(note);
+    expect(transports).toEqual({
+      standard: "dispatch",
+      token: "dispatch",
+      ca: "dispatch",
+      imported: "dispatch",
+      "own-agent": "dispatch",
+      "replaced-before": "fetch",
+      "replaced-after": "fetch",
+      "proxy-of-fetch": "fetch",
+      interceptor: "fetch",
+    });
+    expect(node.asked.find(({ path }) => path.includes("token"))?.headers.authorization).toBe(
+      "Bearer secret",
+    );
+    expect(JSON.parse(printed)).toEqual({
+      "replaced before the import": true,
+      "replaced after the import": true,
+      interceptor: true,
+      mocked: 42,
+    });
+  },
+);

@@ -8,7 +8,7 @@ import { counted, deadUrl, fakeNode, hangUp, inTurn, problem, silence } from "./
 
 const REQUEST: HttpRequest = { method: "POST", path: "/v1/calls", headers: {}, body: '"é"' };
 
-it("sends a request below the URL's path, and reads a character that two chunks divide", async () => {
+it("keeps the base URL's path prefix, and decodes a UTF-8 character that is split across two chunks", async () => {
   const node = await fakeNode((_, response) => {
     response.writeEarlyHints({ link: "</docs>; rel=preload" });
     response.writeHead(201, { "X-Twice": ["a", "b"] });
@@ -22,7 +22,7 @@ it("sends a request below the URL's path, and reads a character that two chunks 
   expect(node.asked[0]?.headers).not.toHaveProperty("sec-fetch-mode");
 });
 
-it("streams a shared response, and breaks the stream with its connection", async () => {
+it("streams a multiplexed response, and fails the stream when the connection closes", async () => {
   const node = await fakeNode((_, response) => void response.write("first"));
   const { body } = await globalTransport()(node.url, { ...REQUEST, isShared: true }, new Abort());
   const reader = (body as ReadableStream<Uint8Array>).getReader();
@@ -47,7 +47,7 @@ it("closes the connection of an aborted request", async () => {
   await expect.poll(() => isClosed).toBe(true);
 });
 
-it("ends a request that waits for its connection, and does not send it later", async () => {
+it("rejects a request that is aborted before it has a connection, and does not send it later", async () => {
   let handler: { onConnect(cancel: (reason: Error) => void): void } | undefined;
   const dispatch = (_: object, given: object): void => {
     handler = given as typeof handler;
@@ -61,7 +61,7 @@ it("ends a request that waits for its connection, and does not send it later", a
   expect(reasons).toMatchObject([{ name: "AbortError" }]);
 });
 
-it("tells a refused connection from a lost response, with the causes of fetch", async () => {
+it("reports a refused connection as Unavailable, and a lost response as OutcomeUnknown", async () => {
   const increment = (url: string) =>
     new RaftallyClient({
       urls: [url],
@@ -77,7 +77,7 @@ it("tells a refused connection from a lost response, with the causes of fetch", 
   await expect(increment((await fakeNode(hangUp)).url)).rejects.toMatchObject({ name: "OutcomeUnknown" });
 });
 
-it("knows that nothing was sent to a port that fetch refuses to use", async () => {
+it("reports Unavailable, not an unknown outcome, for a port that fetch blocks", async () => {
   const client = new RaftallyClient({
     urls: ["http://127.0.0.1:9"],
     fetch,

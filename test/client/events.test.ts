@@ -17,9 +17,9 @@ async function start(): Promise<MemoryCluster> {
   return cluster;
 }
 
-describe("an event", () => {
+describe("an increment with an event ID", () => {
   it.each([{}, { per: "day" }] as const)(
-    "is settled with the `at` of its reservation: %j",
+    "settles its hold two days later when given the reservation's `at`, and counts once: %j",
     async (period) => {
       const { client, service } = await start();
       const reserved = await client.increment("k", { by: 4_000, event: "a", hold: "5m", ...period });
@@ -37,7 +37,7 @@ describe("an event", () => {
     },
   );
 
-  it("names the hold to resize, confirm or release, alone or in a batch", async () => {
+  it("creates a hold that resize, confirm and release find by that ID, alone or in a batch", async () => {
     const { client } = await start();
     for (const event of "abc") await client.increment("k", { by: 10, event, hold: "5m" });
     expect(await client.resize("k", { event: "a" }, { by: 5, at: NOW })).toMatchObject({ held: 25n });
@@ -51,7 +51,7 @@ describe("an event", () => {
     expect(await failure(client.release("k", { once: "a" } as never))).toMatchObject({ attempts: [] });
   });
 
-  it("gets the same numbers again", async () => {
+  it("gets the same range again when an allocation repeats the ID", async () => {
     const { client } = await start();
     const results = [];
     for (const event of "aba") results.push(await client.allocate("invoices", 1, { event }));
@@ -62,7 +62,7 @@ describe("an event", () => {
     ]);
   });
 
-  it("is never combined with other increments", async () => {
+  it("is refused in combining mode, and nothing is sent", async () => {
     const { client, sent } = await start();
     await using counting = client.combining();
     expect(await failure(counting.increment("k", 1, { event: "a" } as never))).toMatchObject({
@@ -72,7 +72,7 @@ describe("an event", () => {
     expect(sent).toEqual([]);
   });
 
-  it("is listed in the pages of a statement, or read by its ID", async () => {
+  it("appears in the counter's paged list of events, and an unused ID is reported as free", async () => {
     const { client } = await start();
     const period = { per: "week", anchor: "2030-01-02" } as const;
     await client.batch([..."abc"].map((event) => ({ key: "k", by: 2n ** 60n, event, ...period })));
@@ -94,7 +94,7 @@ describe("an event", () => {
 });
 
 describe("limit()", () => {
-  it("reserves and settles a plain quota in the counter of its increments", async () => {
+  it("holds a cost under an event ID and settles it once, for a quota without a policy", async () => {
     const { client } = await start();
     const quota = { max: 100, per: "day" } as const;
     const { at, ...reserved } = await client.limit("k", { ...quota, cost: 60, event: "a", hold: "5m" });
@@ -106,7 +106,7 @@ describe("limit()", () => {
     expect(await client.limit("k", quota, { event: "b" })).toMatchObject({ allowed: false });
   });
 
-  it("gives event, hold and at to every limit of a list", async () => {
+  it("applies the options event, hold and at to every limit of a list", async () => {
     const { client } = await start();
     const limits = [ACME, { key: "all", max: 5, per: "day" }] as const;
     const options = { event: "a", hold: "5m", at: new Date("2030-03-09T10:00:00Z") };
@@ -122,7 +122,7 @@ describe("limit()", () => {
   });
 });
 
-it("reports the held part in every read, and the counters that top leaves out", async () => {
+it("every kind of read reports a counter's held amount, and top reports how many counters it leaves out", async () => {
   const { client } = await start();
   const { key } = await client.increment("k", { by: 5, event: "a", hold: "5m", per: "month" });
   await client.increment("other", { per: "month", anchor: "2030-01-05" });
@@ -142,7 +142,7 @@ it("reports the held part in every read, and the counters that top leaves out", 
 });
 
 describe("usage", () => {
-  it("settles a reservation, and has a status for each event", async () => {
+  it("settles a reservation, and reports each event as counted, duplicate, conflict or tooLate", async () => {
     const { client } = await start();
     expect(await client.policies.get("tokens")).toMatchObject({ lateEvents: "3d" });
     const { at } = await client.limit({ ...ACME, cost: 4_000, event: "a", hold: "5m" });

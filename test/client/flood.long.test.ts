@@ -11,7 +11,7 @@ import { nodeRateLimit, RaftallyClient } from "../../src/client/index.ts";
 const CONNECTIONS = 2_000;
 const REQUESTS_PER_CONNECTION = 5;
 
-it("gives a flood from 2,000 connections no more than its limit, and checks the other subjects", async () => {
+it("the middleware serves a flood from 2,000 connections at most its limit, and still checks other subjects", async () => {
   const cluster = await Cluster.start({ flags: ["--election-timeout", "3s"] });
   onTestFinished(() => cluster.stop());
   const operator = cluster.client();

@@ -90,8 +90,8 @@ function start(max: bigint, options: Partial<RateLimitOptions<[string], unknown>
   return { cluster, onError, send, run };
 }
 
-describe("a flood", () => {
-  it("gets its limit with few checks, and does not delay another subject", async () => {
+describe("a flood of requests from one subject", () => {
+  it("is served up to its rate limit with few checks at the cluster, and does not delay another subject", async () => {
     const { cluster, onError, send, run } = start(100n);
     const flood = send("flood", 2_000);
     expect(await run("other", 1, 100)).toEqual({ 200: 1 });
@@ -113,7 +113,7 @@ describe("a flood", () => {
     expect(cluster.used.get("a")).toBe(BigInt(expected[200]));
   });
 
-  it("gets exactly its limit although the first checks time out", async () => {
+  it("is served exactly up to its rate limit although the first checks time out", async () => {
     const { cluster, run, send } = start(10n);
     cluster.latencyMs = Infinity;
     const other = send("b", 11);
@@ -128,14 +128,17 @@ describe("a flood", () => {
     ["open", 200],
     ["local", 200],
     ["closed", 503],
-  ] as const)("fails %s once the breaker confirms an outage", async (fail, status) => {
-    const { cluster, run } = start(10n, { fail });
-    cluster.latencyMs = Infinity;
-    expect(await run("a", 500, 1_500)).toEqual({ [status]: 500 });
-  });
+  ] as const)(
+    "fails %s for all waiting requests once the circuit breaker confirms an outage",
+    async (fail, status) => {
+      const { cluster, run } = start(10n, { fail });
+      cluster.latencyMs = Infinity;
+      expect(await run("a", 500, 1_500)).toEqual({ [status]: 500 });
+    },
+  );
 });
 
-it("repeats a check that timed out during a stall, and counts it once", async () => {
+it("retries a limit check that timed out while the event loop was blocked, and counts it once", async () => {
   const { send, onError } = start(2n);
   const statuses = send("a", 3);
   stalledMs += 1_000;
@@ -144,7 +147,7 @@ it("repeats a check that timed out during a stall, and counts it once", async ()
   expect(onError).not.toHaveBeenCalled();
 });
 
-it("probes again after a probe that never ends, as in a frozen process", async () => {
+it("the open circuit breaker probes again after a probe that never settles, as in a frozen process", async () => {
   const { cluster, run } = start(5n, { fail: "closed" });
   cluster.latencyMs = Infinity;
   for (let round = 0; round < 3; round++) await run("a", 1, 2_000);
@@ -155,7 +158,7 @@ it("probes again after a probe that never ends, as in a frozen process", async (
   expect(await run("a", 1)).toEqual({ 200: 1 });
 });
 
-it("checks again after a check of a long outage that never ends, as in a cancelled Worker", async () => {
+it("recovers from a long outage although a limit check never settles, as in a cancelled Worker", async () => {
   const { cluster, run } = start(5n, { fail: "closed" });
   cluster.latencyMs = Infinity;
   for (let round = 0; round < 3; round++) await run("a", 1, 6_000);
@@ -165,7 +168,7 @@ it("checks again after a check of a long outage that never ends, as in a cancell
   expect(await run("a", 1)).toEqual({ 200: 1 });
 });
 
-it("shares the breaker between the limiters of a client, unless their timeouts differ", async () => {
+it("shares the circuit breaker between the limiters of a client, unless their timeouts differ", async () => {
   const { cluster, run } = start(0n);
   cluster.latencyMs = 300;
   for (let round = 0; round < 3; round++) await run("a", 1, 300);
@@ -182,7 +185,7 @@ it("shares the breaker between the limiters of a client, unless their timeouts d
   expect(limit).toHaveBeenCalledOnce();
 });
 
-it("reports a failed probe, and opens the breaker at the first failure after a successful one", async () => {
+it("reports a failed probe to onError, and reopens the circuit breaker at the first failure after recovery", async () => {
   const { cluster, onError, run } = start(5n, { fail: "closed" });
   cluster.latencyMs = Infinity;
   for (let round = 0; round < 3; round++) await run("a", 1, 1_300);
@@ -197,7 +200,7 @@ it("reports a failed probe, and opens the breaker at the first failure after a s
   expect(await run("a", 1, 0)).toEqual({ 503: 1 });
 });
 
-it("fails locally with the last remaining amount, then the limit of each window, and serves unknown subjects", async () => {
+it("with fail: local, enforces the last known remainder, then the limit per window, and allows unknown subjects", async () => {
   const { cluster, run } = start(5n, { fail: "local" });
   await run("a", 2);
   cluster.latencyMs = Infinity;
@@ -210,7 +213,7 @@ it("fails locally with the last remaining amount, then the limit of each window,
   }
 });
 
-describe("checks that time out in an overload", () => {
+describe("limit checks that time out in an overload", () => {
   async function overload(fail: "open" | "closed") {
     const started = start(5n, { fail });
     const { cluster, send, run } = started;
@@ -227,7 +230,7 @@ describe("checks that time out in an overload", () => {
     return { ...started, burst };
   }
 
-  it("fail locally instead of open, even while the breaker is open, until an outage is certain", async () => {
+  it("are limited locally despite fail: open if another check succeeds, until an outage is certain", async () => {
     const { send, burst } = await overload("open");
     const first = burst();
     send("fast", 1);
@@ -237,17 +240,17 @@ describe("checks that time out in an overload", () => {
     expect(await burst()).toEqual({ 200: 10 });
   });
 
-  it("fail locally in a burst of many subjects, in which no check gets a result", async () => {
+  it("are limited locally despite fail: open in a burst of many subjects, even if no check succeeds", async () => {
     const { send, burst } = await overload("open");
     for (let at = 0; at < 100; at++) send(`other-${at}`, 1);
     expect(await burst()).toEqual({ 200: 3, 429: 7 });
   });
 
-  it("fail open if no other check gets a result", async () => {
+  it("allow their requests with fail: open if no other check succeeds either", async () => {
     expect(await (await overload("open")).burst()).toEqual({ 200: 10 });
   });
 
-  it("still fail closed", async () => {
+  it("refuse their requests with 503 with fail: closed, even if another check succeeds", async () => {
     const { send, burst } = await overload("closed");
     const first = burst();
     send("fast", 1);
@@ -259,14 +262,17 @@ it.each([
   [9_999, 8, true],
   [20_000, 8, false],
   [500, 10_240, false],
-])("after %i other subjects of %i characters, remembers a subject: %s", (count, length, isKept) => {
-  const [memory, allowance] = [new Allowances(), new Allowance(new SlowCluster(1n).count("a", 1n))];
-  memory.set("a", allowance);
-  for (let at = 0; at < count; at++) memory.set(`${at}`.padEnd(length), allowance);
-  expect(memory.get("a") !== undefined).toBe(isKept);
-});
+])(
+  "after %i other subjects of %i characters, the local limit cache still has the first subject: %s",
+  (count, length, isKept) => {
+    const [memory, allowance] = [new Allowances(), new Allowance(new SlowCluster(1n).count("a", 1n))];
+    memory.set("a", allowance);
+    for (let at = 0; at < count; at++) memory.set(`${at}`.padEnd(length), allowance);
+    expect(memory.get("a") !== undefined).toBe(isKept);
+  },
+);
 
-it("keeps refusing a subject while its flood has the client throttled", async () => {
+it("keeps refusing a flooding subject, and serves others, while the cluster responds with TOO_MANY_REQUESTS", async () => {
   const { cluster, send } = start(5n);
   send("flood", 10);
   await vi.advanceTimersByTimeAsync(1_000);
@@ -278,7 +284,7 @@ it("keeps refusing a subject while its flood has the client throttled", async ()
   }
 });
 
-it("gives the addresses of a network one queue if the policy counts them together", async () => {
+it("queues the checks of all addresses in an IPv6 /64 together if the policy counts them as one subject", async () => {
   const { cluster, send } = start(5n);
   const count = cluster.count.bind(cluster);
   cluster.count = (_, cost) => ({ ...count("network", cost), network: "2001:db8:0:0::/64" });
@@ -289,7 +295,7 @@ it("gives the addresses of a network one queue if the policy counts them togethe
   expect(cluster.results).toHaveLength(1 + 32);
 });
 
-it("serves a single connection only its limit while the client is throttled", async () => {
+it("enforces a subject's last known remainder locally while the cluster responds with TOO_MANY_REQUESTS", async () => {
   const { cluster, send } = start(5n);
   send("flood", 1);
   await vi.advanceTimersByTimeAsync(1_000);
@@ -309,7 +315,7 @@ it.each([
   for (let round = 0; round < 6; round++) expect(await run("a", 1)).toEqual({ 429: 1 });
 });
 
-it("does not repeat the shed checks of a flood", async () => {
+it("does not retry limit checks that the node has shed with OVERLOADED", async () => {
   const { cluster, run } = start(5n);
   const shed = new Unavailable("OVERLOADED", "shed", [{ url: "http://a", result: "OVERLOADED (shed)" }]);
   const limit = vi.spyOn(cluster, "limit").mockRejectedValue(shed);
@@ -317,7 +323,7 @@ it("does not repeat the shed checks of a flood", async () => {
   expect(limit).toHaveBeenCalledTimes(33);
 });
 
-it("does not take repeats that the session has forgotten for an outage", async () => {
+it("keeps limiting, instead of failing open, when the session has forgotten the outcome of a retried check", async () => {
   const { cluster, send } = start(5n);
   const limit = cluster.limit.bind(cluster);
   const forgotten = new OutcomeUnknown(undefined, "forgotten", [], undefined, { session: 1, seq: 1 });
@@ -331,7 +337,7 @@ it("does not take repeats that the session has forgotten for an outage", async (
   expect(statuses).toEqual({ 429: 100 });
 });
 
-it("frees the slot of a shared check when the last of its requests ends", async () => {
+it("frees the concurrency slot of a batched check only when the last of its requests ends", async () => {
   const slots = new Map<string, bigint>();
   const limit = async (target: { cost: bigint } | { event: string }[]): Promise<unknown> => {
     if (Array.isArray(target)) return slots.delete(target[0]?.event ?? "");

@@ -97,17 +97,20 @@ describe("a redirect", () => {
     ["closes the connection", hangUp],
     ["is another program", json(200, "{}")],
     ["belongs to another cluster", nodeAt("stranger")],
-  ])("to a server that %s leads to forwarding, which the client remembers", async (_, answer) => {
-    const target = await fakeNode(answer);
-    const follower = await followerOf(target.url);
-    const client = connect(follower, { token: "t" });
-    await client.increment("k");
-    await client.increment("k");
-    expect(writes(follower)).toEqual(["redirect", "forward", "forward"]);
-    expect(calls(target)).toEqual([]);
-  });
+  ])(
+    "to a server that %s makes the client ask the follower to forward this and later writes",
+    async (_, answer) => {
+      const target = await fakeNode(answer);
+      const follower = await followerOf(target.url);
+      const client = connect(follower, { token: "t" });
+      await client.increment("k");
+      await client.increment("k");
+      expect(writes(follower)).toEqual(["redirect", "forward", "forward"]);
+      expect(calls(target)).toEqual([]);
+    },
+  );
 
-  it("to a closed port, or back to the same node, leads to forwarding", async () => {
+  it("to a closed port, or back to the same node, makes the client ask the follower to forward the write", async () => {
     for (const url of [await deadUrl(), undefined]) {
       const follower = await followerOf(url);
       await connect(follower).increment("k");
@@ -115,7 +118,7 @@ describe("a redirect", () => {
     }
   });
 
-  it("to a configured URL that is down leads to forwarding", async () => {
+  it("to a configured URL that is down makes the client ask the follower to forward the write", async () => {
     const dead = await deadUrl();
     const follower = await followerOf(dead);
     await connect(follower, { urls: [follower.url, dead] }).increment("k");
@@ -176,7 +179,7 @@ describe("a discovered URL", () => {
     expect(calls(other)).toEqual([]);
   });
 
-  it("that leads to its member takes over when the configured node is down", async () => {
+  it("of a real member is used when the configured node is down", async () => {
     const leader = await fakeNode(nodeAt("leader"));
     const follower = await followerOf(leader.url);
     const client = connect(follower, { discoverMs: 1 });
@@ -204,12 +207,15 @@ describe("a configured URL that no member advertises, such as a sharding proxy",
   it.each<[string, FollowerOptions]>([
     ["passes on", {}],
     ["refuses", { status: problem("ROUTE_NOT_FOUND") }],
-  ])("gets every write first, if it %s status requests and older nodes redirect", async (_, options) => {
-    const leader = await fakeNode(nodeAt("leader"));
-    const proxy = await followerOf(leader.url, { advertised, forwarded: "ignored", ...options });
-    const client = connect(proxy, { discoverMs: 1 });
-    for (const key of ["a", "b", "c"]) await client.increment(key);
-    expect(writes(leader)).toHaveLength(3);
-    expect(new Set(calls(proxy))).toEqual(new Set(calls(leader)));
-  });
+  ])(
+    "is tried first for every write, if it %s status requests and older nodes redirect",
+    async (_, options) => {
+      const leader = await fakeNode(nodeAt("leader"));
+      const proxy = await followerOf(leader.url, { advertised, forwarded: "ignored", ...options });
+      const client = connect(proxy, { discoverMs: 1 });
+      for (const key of ["a", "b", "c"]) await client.increment(key);
+      expect(writes(leader)).toHaveLength(3);
+      expect(new Set(calls(proxy))).toEqual(new Set(calls(leader)));
+    },
+  );
 });

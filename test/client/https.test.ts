@@ -1,4 +1,4 @@
-/** The client and https: whom it trusts, and what it says of a certificate that it refuses. */
+/** The client over https: which certificate authorities it trusts, and how it explains a rejected certificate. */
 
 import { describe, expect, it, onTestFinished } from "vitest";
 import { serveApi } from "../../src/api/index.ts";
@@ -25,7 +25,7 @@ async function failureOf(url: string, ca?: string): Promise<Error> {
   );
 }
 
-describe("a client that is given the authority", () => {
+describe("a client that is given the CA certificate", () => {
   it("counts and watches over https", async () => {
     const client = new RaftallyClient({ urls: [await node()], ca: AUTHORITY.cert, discoverMs: 0 });
     expect(await client.increment("a")).toMatchObject({ value: 1n });
@@ -40,18 +40,18 @@ describe("a client that is given the authority", () => {
     ["has expired", { begins: new Date(0), ends: new Date(DAY_MS) }, "certificate expired"],
     ["is for another name", { names: ["n1.example"] }, "certificate for another name"],
     ["is not valid yet", { begins: new Date(Date.now() + DAY_MS) }, "certificate not valid yet"],
-  ])("says at once what to do if the certificate %s", async (_, wishes, name) => {
+  ])("fails with Unavailable and advice if the node's certificate %s", async (_, wishes, name) => {
     const error = await failureOf(await node(wishes), AUTHORITY.cert);
     expect(error).toBeInstanceOf(Unavailable);
     expect(error).toBeMessage(name);
   });
 });
 
-describe("a client that does not know the authority", () => {
+describe("a client that does not trust the node's CA", () => {
   it.each([
     ["none", undefined],
     ["another", new Authority("another").cert],
-  ])("says at once what to do: %s", async (_, ca) => {
+  ])("fails with Unavailable and advice (configured CA: %s)", async (_, ca) => {
     const error = await failureOf(await node(), ca);
     // Nothing was sent, so it is certain that nothing has changed.
     expect(error).toBeInstanceOf(Unavailable);
@@ -59,7 +59,7 @@ describe("a client that does not know the authority", () => {
   });
 });
 
-it("refuses the name of a file, and two ways to say whom to trust", () => {
+it("the constructor refuses a file name as `ca`, and `ca` together with a custom fetch", () => {
   const urls = ["https://localhost:1"];
   expect(() => new RaftallyClient({ urls, ca: "/etc/ca.pem" })).toThrow(
     expect.toBeMessage("file name as ca"),
@@ -69,7 +69,7 @@ it("refuses the name of a file, and two ways to say whom to trust", () => {
   );
 });
 
-it("says that a node answers http only", async () => {
+it("explains the mistake when an https URL points to a node that serves only http", async () => {
   const server = await serveApi(makeBench().api, { host: "127.0.0.1", port: 0 });
   onTestFinished(() => server.close(0));
   const error = await failureOf(`https://127.0.0.1:${server.port}`);

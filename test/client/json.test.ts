@@ -11,7 +11,7 @@ describe("exact JSON", () => {
     expect(printExact(parsed)).toBe(text);
   });
 
-  it("tells the first integer that a double cannot hold from its neighbours", () => {
+  it("parses integers up to 2^53 - 1 as numbers, and larger integers as bigints", () => {
     expect(parseExact("[9007199254740991,9007199254740992,9007199254740993]")).toEqual([
       9007199254740991,
       9007199254740992n,
@@ -19,7 +19,7 @@ describe("exact JSON", () => {
     ]);
   });
 
-  it("leaves digits inside strings and fractions alone", () => {
+  it("does not convert strings of digits or floating-point numbers to bigints", () => {
     expect(parseExact('["9007199254740993",1.5,1e300,-0.25]')).toEqual([
       "9007199254740993",
       1.5,
@@ -28,7 +28,7 @@ describe("exact JSON", () => {
     ]);
   });
 
-  it("reads any JSON as JSON.parse does, but for integers beyond 2^53", () => {
+  it("parses random JSON as JSON.parse does, except for integers beyond 2^53", () => {
     const long = [
       "1234567890123456",
       "9007199254740993",
@@ -75,13 +75,13 @@ describe("exact JSON", () => {
   });
 
   it.each(["[0000000000000001]", "[-01234567890123456]", '"a,1234567890123456', "[1234567890123456 1]"])(
-    "refuses %s",
+    "throws a SyntaxError for %s",
     (text) => {
       expect(() => parseExact(text)).toThrow(SyntaxError);
     },
   );
 
-  it("prints as JSON.stringify does where that is exact", () => {
+  it("prints random values without bigints as JSON.stringify does", () => {
     const { tie } = fc.letrec((again) => ({
       tie: fc.oneof(
         { maxDepth: 4 },
@@ -100,7 +100,7 @@ describe("exact JSON", () => {
     );
   });
 
-  it("gives back any bigint that was printed", () => {
+  it("round-trips any 64-bit bigint", () => {
     fc.assert(
       fc.property(fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), (value) => {
         expect(BigInt(parseExact(printExact(value)) as bigint)).toBe(value);
@@ -117,7 +117,7 @@ describe("exact JSON", () => {
     expect(printExact(value)).toBe(JSON.stringify(value));
   });
 
-  it("prints the result for a missing counter as null", () => {
+  it("prints undefined, the result for a missing counter, as null", () => {
     expect(printExact(undefined)).toBe("null");
   });
 });

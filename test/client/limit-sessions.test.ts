@@ -30,7 +30,7 @@ function problem(code: ErrorCode, retryAfterMs?: number): Response {
   return Response.json({ code, retryAfterMs }, { status: ERRORS[code].status });
 }
 
-it("uses one session for checks, keys for other writes, and neither for a dry run", async () => {
+it("uses one session for limit checks, idempotency keys for other writes, and neither for a dry run", async () => {
   const cluster = await start();
   const { client } = cluster;
   await client.limit({ ...API, dryRun: true });
@@ -41,7 +41,7 @@ it("uses one session for checks, keys for other writes, and neither for a dry ru
   expect(tokens(cluster)).toEqual(["none", "open", "session", "session", "key", "key", "key"]);
 });
 
-it("works with a token that may only check limits", async () => {
+it("opens a session with a token that may only check limits", async () => {
   const cluster = await start();
   const { token } = await cluster.client.createToken("web", { limit: ["api:"] });
   await cluster.client.setAccess({});
@@ -64,7 +64,7 @@ it("counts a check once if its response is lost", async () => {
   expect(tokens(cluster)).toEqual(["open", "session", "session"]);
 });
 
-it("repeats a check with an unknown outcome by its place", async () => {
+it("counts a limit check once when it is repeated with the session position from its OutcomeUnknown error", async () => {
   const cluster = await start();
   cluster.intercept = async (line, send) => {
     const response = await send();
@@ -76,7 +76,7 @@ it("repeats a check with an unknown outcome by its place", async () => {
   expect(await cluster.client.limit(API, { place: error.place })).toMatchObject({ used: 1n });
 });
 
-it("continues its session after more refusals than the session has numbers", async () => {
+it("keeps using one session after 300 denied checks, more than the session's window of sequence numbers", async () => {
   const cluster = await start(1);
   const client = cluster.connect({ shareRequests: false });
   await client.limit(API);
@@ -91,7 +91,7 @@ it("continues its session after more refusals than the session has numbers", asy
 });
 
 it.each(["NOT_ALLOWED", "IDEMPOTENCY_CAPACITY"] as const)(
-  "uses keys for a while after a session is denied with %s",
+  "falls back to idempotency keys for a while after opening a session fails with %s",
   async (code) => {
     const cluster = await start();
     cluster.intercept = async (line, send) => (line === OPEN ? problem(code, 120_000) : send());
@@ -107,7 +107,7 @@ it.each(["NOT_ALLOWED", "IDEMPOTENCY_CAPACITY"] as const)(
   },
 );
 
-it("does not fall back to keys if the program has asked for sessions", async () => {
+it("does not fall back to idempotency keys if the program has asked for sessions", async () => {
   const cluster = await start();
   cluster.intercept = async (line, send) => (line === OPEN ? problem("NOT_ALLOWED") : send());
   const client = cluster.connect({ exactlyOnce: "sessions" });
@@ -120,7 +120,7 @@ it("opens its session without an idempotency key, for which the cluster may have
   expect(cluster.sent.map(({ headers }) => headers.has("idempotency-key"))).toEqual([false, false]);
 });
 
-it("tries a second node within a timeout of 50 ms", async () => {
+it("retries a limit check at a second node after NO_LEADER, even with a timeout of only 50 ms", async () => {
   const cluster = await start();
   vi.useFakeTimers({ toFake: ["performance", "setTimeout", "clearTimeout"] });
   onTestFinished(() => void vi.useRealTimers());
@@ -133,7 +133,7 @@ it("tries a second node within a timeout of 50 ms", async () => {
   expect(await client.limit(API)).toMatchObject({ used: 1n });
 });
 
-it("validates the dry run of a plain quota like the real call", async () => {
+it("refuses a negative cost in the dry run of a quota, as in the real call", async () => {
   const { client, sent } = await start();
   const refund = { max: 5, window: "1m", cost: -1, dryRun: true };
   expect(await failure(client.limit("k", refund))).toMatchObject({ code: "INVALID_BODY" });

@@ -24,7 +24,7 @@ const denied = (remaining: bigint, retryAfterMs: number, position = 0): object =
   position,
 });
 
-describe("one quota", () => {
+describe("limit() with one quota", () => {
   it("allows calls up to the maximum, and again after the reported wait", async () => {
     const { client, service } = memoryCluster();
     const call = (): Promise<unknown> => client.limit("k", { max: 2, window: "1m" });
@@ -36,7 +36,7 @@ describe("one quota", () => {
     expect(await call()).toMatchObject(allowed(1n));
   });
 
-  it("is an increment, and has the fields that the increment's response allows", async () => {
+  it("is sent as an increment or a batch, and returns only the fields that this response provides", async () => {
     const { client, sent } = memoryCluster();
     const window = { limit: 3n, used: 2n, resetAt: "2030-03-10T12:16:00.000Z", windowMs: MINUTE_MS };
     const call = (): Promise<unknown> => client.limit("k", { max: 3, window: "1m", cost: 2, dryRun: false });
@@ -68,7 +68,7 @@ describe("one quota", () => {
     expect(await client.limit("k", quota)).toMatchObject(denied(0n, MINUTE_MS));
   });
 
-  it("can be a bucket with a burst", async () => {
+  it("allows at most `burst` at once with the token bucket algorithm", async () => {
     const { client } = memoryCluster();
     const call = (cost: number): Promise<unknown> =>
       client.limit("k", { max: 6, window: "1m", algorithm: "bucket", burst: 2, cost });
@@ -78,7 +78,7 @@ describe("one quota", () => {
     expect(await call(-1)).toMatchObject(allowed(1n));
   });
 
-  it("resets at the end of the period in its time zone, and keeps the counter for longer", async () => {
+  it("resets at the end of the period in its time zone, and keeps the counter until its TTL expires", async () => {
     const { client } = memoryCluster();
     const quota = { max: 1, per: "day", zone: "Asia/Tokyo", expires: "2d" } as const;
     expect(await client.limit("k", quota)).toMatchObject(allowed(0n));
@@ -130,7 +130,7 @@ describe("one quota", () => {
   });
 });
 
-describe("several quotas", () => {
+describe("several quotas in one limit() call", () => {
   it("are charged together or not at all, and the result describes the tightest", async () => {
     const { client, service } = memoryCluster();
     const call = (cost: number): Promise<unknown> =>
@@ -187,7 +187,7 @@ describe("several quotas", () => {
   });
 });
 
-describe("a policy", () => {
+describe("limit() with a policy", () => {
   const API = { policy: "api", subject: "a:b/ü" };
 
   it("allows and refuses calls, and describes the subject's usage", async () => {
@@ -201,13 +201,13 @@ describe("a policy", () => {
     expect(await call()).toStrictEqual({ ...denied(1n, 40_000), ...fields, resetAfterMs: 40_000 });
   });
 
-  it("reports an exceeded limit that is not enforced", async () => {
+  it("allows a call over the limit and reports `exceeded` if the policy is not enforced", async () => {
     const { client } = memoryCluster();
     await client.policies.put("api", { max: 0, window: "1m", enforce: false });
     expect(await client.limit(API)).toMatchObject({ ...allowed(0n), exceeded: true, used: 1n });
   });
 
-  it("counts in the period of a timestamp", async () => {
+  it("counts in the past period that `at` names", async () => {
     const { client } = memoryCluster();
     await client.policies.put("api", { max: 1, per: "day" });
     const event = { policy: "api", subject: "a", at: new Date("2030-03-08T10:00:00Z") };
@@ -215,7 +215,7 @@ describe("a policy", () => {
     expect(await client.limit(event)).toMatchObject(denied(0n, Infinity));
   });
 
-  it("counts atomically with quotas in one list", async () => {
+  it("counts in neither the policy nor a quota of the same list if one of them refuses", async () => {
     const { client } = memoryCluster();
     await client.policies.put("api", { max: 5, window: "1m" });
     const limits = [API, { key: "trial", max: 1 }];
@@ -230,7 +230,7 @@ describe("a policy", () => {
     });
   });
 
-  it("is refused if it does not exist", async () => {
+  it("fails with POLICY_NOT_FOUND if the policy does not exist", async () => {
     expect(await failure(memoryCluster().client.limit(API))).toMatchObject({ code: "POLICY_NOT_FOUND" });
   });
 });

@@ -58,7 +58,7 @@ const FRAMEWORKS = {
   Fetch: () => getRequestListener(fetchRateLimit(cluster.client, OPTIONS, respond)),
 };
 
-describe.each(Object.entries(FRAMEWORKS))("in %s, the slot", (_, create) => {
+describe.each(Object.entries(FRAMEWORKS))("in %s, a request's concurrency slot", (_, create) => {
   it("is held until the stream ends, or the visitor disconnects", async () => {
     const { url } = await listen(create());
     const first = await fetch(url);
@@ -96,7 +96,7 @@ it("frees the slots of pipelined requests after a disconnect", async () => {
   await untilUsed("jobs", 0n);
 });
 
-it("frees the slot after an error, and after a response without a body", async () => {
+it("frees the concurrency slot after an error, and after a response without a body", async () => {
   const fail = (): never => {
     throw new Error("failed");
   };
@@ -111,7 +111,7 @@ it("frees the slot after an error, and after a response without a body", async (
   expect(await used("api")).toBe(3n);
 });
 
-it("renews the slot while the response runs, and then stops", async () => {
+it("renews the concurrency slot while the response streams, and stops renewing when it ends", async () => {
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
   onTestFinished(() => void vi.useRealTimers());
   const text = (await fetchRateLimit(cluster.client, OPTIONS, respond)(request())).text();

@@ -99,7 +99,7 @@ it("counts no preflight behind Hono's CORS middleware, and lets the page read a 
   }
 });
 
-describe.each(Object.entries(FRAMEWORKS))("in %s", (_, serve) => {
+describe.each(Object.entries(FRAMEWORKS))("the rate limit middleware in %s", (_, serve) => {
   it("limits each subject, and sets the headers", async () => {
     const { client, service } = await start();
     const call = await serve(client, API);
@@ -147,7 +147,7 @@ describe.each(Object.entries(FRAMEWORKS))("in %s", (_, serve) => {
     expect(codes).toEqual([...Array(5).fill("POLICY_NOT_FOUND"), "TOKEN_REQUIRED"]);
   });
 
-  it("lists several policies in the headers, and waits for the slowest", async () => {
+  it("lists several policies in the headers, and sets Retry-After to the longest wait", async () => {
     const { client } = await start(5);
     await client.policies.put("words", { max: 3, window: "1h" });
     const call = await serve(client, { ...API, policy: ["api", "words"], cost: async () => 2 });
@@ -196,10 +196,10 @@ describe("a custom refusal, and two middlewares on one route", () => {
   });
 });
 
-describe("the options", () => {
+describe("the middleware", () => {
   const ok = (): Response => new Response("ok");
 
-  it("get every argument of a Fetch handler, whose response may be immutable", async () => {
+  it("passes every argument of a Fetch handler to its callbacks, and adds headers to an immutable response", async () => {
     const { client } = await start();
     const used: unknown[] = [];
     const handle = fetchRateLimit(
@@ -218,7 +218,7 @@ describe("the options", () => {
     expect(used).toEqual([["outside", 1n]]);
   });
 
-  it("give different lists different counters", async () => {
+  it("counts subjects that are different lists separately, even if their parts contain commas", async () => {
     const subjects = [
       ["a,b", "c"],
       ["a", "b,c"],
@@ -232,7 +232,7 @@ describe("the options", () => {
   });
 
   it.each(["onResult", "onError"])(
-    "log the rejection of an async %s, and serve the request",
+    "logs the rejection of an async %s, and serves the request",
     async (name) => {
       const log = vi.spyOn(console, "error").mockImplementation(() => undefined);
       onTestFinished(() => log.mockRestore());
@@ -245,7 +245,7 @@ describe("the options", () => {
     },
   );
 
-  it("give no Retry-After for a cost that never fits", async () => {
+  it("sends no Retry-After for a cost that exceeds the limit", async () => {
     const handle = fetchRateLimit((await start()).client, { ...API, subject: () => "a", cost: 2 }, ok);
     expect(await summary(handle(new Request(URL)))).toEqual([
       429,
@@ -261,13 +261,16 @@ describe("the options", () => {
     { cost: () => Number.NaN },
     { subject: () => ({ id: 1 }) as never },
     { subject: () => [{ id: 1 }] as never },
-  ])("cannot refund a request or avoid its check: %#", async (options) => {
-    const { client, service } = await start();
-    const { index } = service;
-    const handle = fetchRateLimit(client, { ...API, subject: () => "a", ...options }, ok);
-    expect(await failure(handle(new Request(URL)))).toBeInstanceOf(Error);
-    expect(service.index).toBe(index);
-  });
+  ])(
+    "throws and counts nothing for a negative or NaN cost, or an object as subject: case %#",
+    async (options) => {
+      const { client, service } = await start();
+      const { index } = service;
+      const handle = fetchRateLimit(client, { ...API, subject: () => "a", ...options }, ok);
+      expect(await failure(handle(new Request(URL)))).toBeInstanceOf(Error);
+      expect(service.index).toBe(index);
+    },
+  );
 
   it.each([
     { policy: undefined },
@@ -276,12 +279,12 @@ describe("the options", () => {
     { fail: "close" },
     { timeout: 5 },
     { pauseMs: 0 },
-  ])("are checked when the middleware is created: %o", (wrong) => {
+  ])("throws a RangeError when it is created with the invalid option %o", (wrong) => {
     const options = { ...API, subject: () => "a", ...wrong } as never;
     expect(() => nodeRateLimit(memoryCluster().client, options)).toThrow(RangeError);
   });
 
-  it("log an error by default, after a timeout that is shorter than the client's", async () => {
+  it("by default times out after 250 ms, logs the error and serves the request", async () => {
     const log = vi.spyOn(console, "error").mockImplementation(() => undefined);
     onTestFinished(() => log.mockRestore());
     const client = clientOf(await fakeNode(silence));
@@ -293,7 +296,7 @@ describe("the options", () => {
   });
 });
 
-it("stops waiting after three failures in a row, and then probes the cluster in the background without counting", async () => {
+it("opens the circuit breaker after three failures in a row, then probes in the background without counting", async () => {
   const cluster = await start(100);
   const clock = vi.spyOn(performance, "now").mockReturnValue(0);
   onTestFinished(() => clock.mockRestore());
@@ -330,7 +333,7 @@ it("stops waiting after three failures in a row, and then probes the cluster in 
   expect(concurrent.map(({ status }) => status)).toEqual([200, 200]);
 });
 
-describe("a client that fails open", () => {
+describe("a middleware that fails open", () => {
   const responding = (status: number) => ({ fetch: async () => new Response("<html>", { status }) });
   const failing = (error: Error) => ({ fetch: () => Promise.reject(error) });
   const withCode = (code: string) => failing(new TypeError("fetch failed", { cause: { code } }));
@@ -356,7 +359,7 @@ describe("a client that fails open", () => {
     ["an untrusted certificate", withCode("DEPTH_ZERO_SELF_SIGNED_CERT")],
     ["a proxy's 401", responding(401)],
     ["a web page", responding(200)],
-  ])("rejects after %s", async (_, options) => {
+  ])("still throws for a configuration error such as %s", async (_, options) => {
     expect(await check(options)).toBe("Unavailable");
     expect(await check({ ...options, exactlyOnce: "keys" })).toMatch(/^(?:Unavailable|OutcomeUnknown)$/);
   });
@@ -371,7 +374,7 @@ describe("a client that fails open", () => {
   });
 });
 
-it("counts concurrent failures as one", async () => {
+it("counts concurrent failures as one, so that they do not open the circuit breaker", async () => {
   const cluster = await start(100);
   const options = {
     ...API,
@@ -388,13 +391,13 @@ it("counts concurrent failures as one", async () => {
   expect(await status()).toBe(200);
 });
 
-it("passes on a response of Hono that cannot be copied", async () => {
+it("returns a Hono response that cannot be copied, such as Response.error(), unchanged", async () => {
   const response = Response.error();
   const app = new Hono().use(honoRateLimit((await start()).client, { ...API, subject: () => "a" }));
   expect(await app.get("/", () => response).request("/")).toBe(response);
 });
 
-it("fails locally only for the policies that are enforced", async () => {
+it("with fail: local, applies only the enforced policies during an outage", async () => {
   const cluster = await start(3);
   await cluster.client.policies.put("trial", { max: 1, window: "1h", enforce: false });
   const options = {
@@ -415,7 +418,7 @@ it("fails locally only for the policies that are enforced", async () => {
   expect(await summary(handle(new Request(URL)))).toEqual([429, false, ...headers]);
 });
 
-it("fails locally for the whole of a block, and serves the subject afterwards", async () => {
+it("with fail: local, refuses a blocked subject during an outage until blockFor has passed", async () => {
   const cluster = memoryCluster();
   await cluster.client.policies.put("api", { max: 1, window: "1m", blockFor: "15m" });
   vi.useFakeTimers({ toFake: ["performance"] });
@@ -441,7 +444,7 @@ describe.each([
   { window: "1m", algorithm: "bucket" },
   { per: "day" },
   { algorithm: "concurrent" },
-] as const)("failing locally with %o", (rule) => {
+] as const)("fail: local during an outage, with the policy %o", (rule) => {
   /** Returns 20 responses in an outage that follows a refusal of `firstCost`, which leaves the limit unused. */
   async function afterRefusal(max: number, firstCost: number): Promise<Response[]> {
     const cluster = memoryCluster();
@@ -458,13 +461,13 @@ describe.each([
     return Promise.all(Array.from({ length: 20 }, () => handle(new Request(URL))));
   }
 
-  it("serves no request of a blocked subject, and names no wait", async () => {
+  it("refuses every request of a subject whose limit is 0, without Retry-After", async () => {
     const responses = await afterRefusal(0, 1);
     const seen = responses.map(({ status, headers }) => [status, headers.get("Retry-After")]);
     expect(seen).toEqual(Array(20).fill([429, null]));
   });
 
-  it("serves only the limit after a cost that never fits", async () => {
+  it("serves requests only up to the limit after refusing a cost that exceeds the limit", async () => {
     const responses = await afterRefusal(3, 4);
     expect(responses.filter(({ ok }) => ok)).toHaveLength(3);
     expect(responses.filter(({ headers }) => headers.has("Retry-After"))).toHaveLength(17);
@@ -472,7 +475,7 @@ describe.each([
   });
 });
 
-it("gives callbacks the result of a list for a single policy", async () => {
+it("passes onResult the same result for a single policy as limit() returns for a list", async () => {
   const onResult = vi.fn();
   const options = { ...API, subject: async () => "a", skip: async () => false, onResult };
   await fetchRateLimit((await start()).client, options, () => new Response("ok"))(new Request(URL));

@@ -16,7 +16,7 @@ describe("NodeClient", () => {
     ]);
   });
 
-  it("leaves out the fields of a status that it cannot read", async () => {
+  it("leaves out the status fields that have an unexpected type", async () => {
     const peers = [{ id: "n2", reachable: true, state: 7 }];
     const node = await fakeNode(
       json(200, JSON.stringify({ id: "n1", clusterId: "c", term: "4", commit: 5, peers })),
@@ -65,12 +65,12 @@ describe("NodeClient", () => {
       return Object.defineProperties(followed, { redirected: { value: true }, url: { value: url } });
     };
 
-    it("announces a backup with its token", async () => {
+    it("keeps its token when it follows the redirect to https to announce a backup", async () => {
       const client = new NodeClient("http://n1:4000", { token: "t", fetch: tlsOnly });
       await expect(client.announceBackup("90s")).resolves.toBeUndefined();
     });
 
-    it("follows a redirect that arrives after another request has followed one", async () => {
+    it("follows the redirect to https for both of two concurrent requests", async () => {
       let earlier: Promise<string> | undefined;
       const client = new NodeClient("http://n1:4000", {
         token: "t",

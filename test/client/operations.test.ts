@@ -1,4 +1,4 @@
-/** What an operator asks of a cluster, and how honest the answer is when one of the answers was lost. */
+/** Membership changes, leadership transfers and backups, including their outcomes after a lost response. */
 
 import { describe, expect, it } from "vitest";
 import { type MembershipChange, OutcomeUnknown, Refused, Unavailable } from "../../src/client/index.ts";
@@ -40,7 +40,7 @@ function listing(...members: readonly Shown[]): Answer {
 const LIST = "GET /v1/cluster/members";
 
 describe("the list of members", () => {
-  it("is the leader's, with the progress of learners", async () => {
+  it("is read from the leader, and includes the catch-up progress of learners", async () => {
     const catchUp = { percent: 62, msLeft: 4_000 };
     const members = [
       { ...N4, id: "n1", role: "voter", leads: true, reachable: true, match: 9 },
@@ -57,12 +57,12 @@ describe("the list of members", () => {
     expect(leader.asked[0]).toMatchObject({ method: "GET", path: "/v1/cluster/members?from=leader" });
   });
 
-  it("is not guessed when it is not what nodes give", async () => {
+  it("fails with an error if a field of the response has the wrong type", async () => {
     const node = await fakeNode(listing({ id: "n1", role: 7 as never }));
     expect(String(await failure(clientOf(node).members()))).toContain('"role" is not a string');
   });
 
-  it("passes on a role of a later version", async () => {
+  it("includes a role that only a later version knows, unchanged", async () => {
     const node = await fakeNode(listing({ id: "n1", role: "witness" }));
     expect((await clientOf(node).members()).members).toMatchObject([{ role: "witness" }]);
   });
@@ -77,16 +77,16 @@ const CHANGES: readonly (readonly [MembershipChange, string, string, unknown])[]
   [{ kind: "move", id: "n3", api: "http://a" }, "PATCH", "/v1/cluster/members/n3", { api: "http://a" }],
 ];
 
-describe("the answer to a change", () => {
-  it("needs only the fields that the client returns", async () => {
+describe("the response to a membership change", () => {
+  it("is accepted if it has only the index, the voters and the learners", async () => {
     const node = await fakeNode(json(200, '{"index":42,"configuration":{"voters":["n1"],"learners":[]}}'));
     const changed = await clientOf(node).change({ kind: "remove", id: "n3" });
     expect(changed).toEqual({ index: 42, voters: ["n1"], learners: [] });
   });
 });
 
-describe.each(CHANGES)("the change %j", (change, method, path, body) => {
-  it("is asked of the leader, without a key, and ends with the configuration", async () => {
+describe.each(CHANGES)("the membership change %j", (change, method, path, body) => {
+  it("is sent to the leader without an idempotency key, and returns the new configuration", async () => {
     const leader = await fakeNode(done);
     const follower = await fakeNode(redirect(() => leader.url));
     expect(await clientOf(follower, leader).change(change)).toEqual({
@@ -99,7 +99,7 @@ describe.each(CHANGES)("the change %j", (change, method, path, body) => {
     expect(sent === "" ? undefined : JSON.parse(sent)).toEqual(body);
   });
 
-  it("is only planned on request", async () => {
+  it("is sent as a dry run by plan(), which returns the fault tolerance before and after", async () => {
     const tolerance = { voters: 3, mayFail: 1, reachable: 2 };
     const refusal = { code: "WOULD_LOSE_QUORUM", detail: "Start n2 first." };
     const text = JSON.stringify({ dryRun: true, before: tolerance, after: tolerance, refusal });
@@ -109,8 +109,8 @@ describe.each(CHANGES)("the change %j", (change, method, path, body) => {
   });
 });
 
-describe("a change of the cluster", () => {
-  it("has a method for each kind", async () => {
+describe("a membership change", () => {
+  it("is sent to the matching route by the methods to add, promote, remove, replace and move", async () => {
     const node = await fakeNode(done);
     const client = clientOf(node);
     await client.addMember(N4);
@@ -128,7 +128,7 @@ describe("a change of the cluster", () => {
   });
 
   it.each(["ALREADY_CHANGING", "NOT_CAUGHT_UP", "NO_LEADER"] as const)(
-    "is tried again while the cluster says %s",
+    "is retried while the cluster responds with %s",
     async (code) => {
       const wait = problem(code, { retryAfterMs: 5 });
       const node = await fakeNode(wait, wait, done);
@@ -137,7 +137,7 @@ describe("a change of the cluster", () => {
     },
   );
 
-  it("ends as surely not made when the cluster says so until the deadline", async () => {
+  it("fails as not applied when the cluster responds with NOT_CAUGHT_UP until the deadline", async () => {
     const node = await fakeNode(problem("NOT_CAUGHT_UP", { retryAfterMs: 10_000 }));
     const error = await failure(clientOf(node).promoteMember("n4", { timeoutMs: 5_000 }));
     expect(error).toBeInstanceOf(Unavailable);
@@ -145,7 +145,7 @@ describe("a change of the cluster", () => {
   });
 
   it.each(["WOULD_LOSE_QUORUM", "ID_USED", "MEMBER_NOT_FOUND", "INVALID_CHANGE"] as const)(
-    "is refused at once for %s",
+    "fails without a retry after %s",
     async (code) => {
       const node = await fakeNode(problem(code));
       const error = await failure(clientOf(node).removeMember("n3"));
@@ -154,7 +154,7 @@ describe("a change of the cluster", () => {
     },
   );
 
-  it("is refused before anything is sent for what can be nobody's id", async () => {
+  it("with a malformed node ID is refused before anything is sent", async () => {
     const node = await fakeNode(done);
     for (const id of ["", "../n1", "N1", "n1?x"]) {
       expect(await failure(clientOf(node).removeMember(id))).toMatchObject({ code: "MEMBER_NOT_FOUND" });
@@ -162,13 +162,13 @@ describe("a change of the cluster", () => {
     expect(node.asked).toEqual([]);
   });
 
-  it("goes to another node when one cannot be reached", async () => {
+  it("is sent to the next node when the first node is unreachable", async () => {
     const node = await fakeNode(done);
     expect(await clientOf(await deadUrl(), node).removeMember("n3")).toMatchObject({ index: 42 });
   });
 });
 
-describe.concurrent("a change of the cluster whose answer was lost", () => {
+describe.concurrent("a membership change whose response was lost", () => {
   const api = "http://10.0.0.9:4000";
   const MADE: readonly (readonly [MembershipChange, readonly Shown[]])[] = [
     [{ kind: "add", member: N4 }, [{ id: "n1" }, { id: "n4", role: "learner" }]],
@@ -191,7 +191,7 @@ describe.concurrent("a change of the cluster whose answer was lost", () => {
     [{ kind: "move", id: "n9", api }, [{ id: "n4" }]],
   ];
 
-  it.each(MADE)("%j was made if the members say so", async (change, members) => {
+  it.each(MADE)("%j succeeds if the member list shows the change", async (change, members) => {
     // As a node refuses what has been done already.
     const node = await fakeNode(
       routes({ [LIST]: listing(...members), "": inTurn(hangUp, problem("INVALID_CHANGE")) }),
@@ -203,7 +203,7 @@ describe.concurrent("a change of the cluster whose answer was lost", () => {
     });
   });
 
-  it.each(NOT_MADE)("%j has an unknown outcome while the members say %j", async (change, members) => {
+  it.each(NOT_MADE)("%j has an unknown outcome if the member list is %j", async (change, members) => {
     const node = await fakeNode(
       routes({ [LIST]: listing(...members), "": inTurn(hangUp, problem("INVALID_CHANGE")) }),
     );
@@ -212,22 +212,22 @@ describe.concurrent("a change of the cluster whose answer was lost", () => {
     expect(error).toMatchObject({ code: "OUTCOME_UNKNOWN", outcome: "unknown", idempotencyKey: undefined });
   });
 
-  it("is tried again, and counts as made when that succeeds", async () => {
+  it("is retried, and succeeds if the retry does", async () => {
     const node = await fakeNode(hangUp, done);
     expect(await clientOf(node).removeMember("n3")).toMatchObject({ index: 42 });
   });
 
-  it("has an unknown outcome when nobody can be asked any more", async () => {
+  it("has an unknown outcome when no node responds before the deadline", async () => {
     const node = await fakeNode(silence);
     const error = await failure(clientOf(node).removeMember("n3", { timeoutMs: 300 }));
     expect(error).toBeInstanceOf(OutcomeUnknown);
   });
 });
 
-describe("handing over leadership", () => {
+describe("a leadership transfer", () => {
   const leads = json(200, '{"leader":{"id":"n2","url":"http://b:1"}}');
 
-  it("names the next leader, or leaves it to the cluster", async () => {
+  it("sends the target node if one is given, and otherwise the current leader to step down", async () => {
     const node = await fakeNode(routes({ [LIST]: listing({ id: "n1" }), "": leads }));
     expect(await clientOf(node).transfer("n2")).toEqual({ id: "n2", url: "http://b:1" });
     await clientOf(node).transfer();
@@ -238,14 +238,14 @@ describe("handing over leadership", () => {
     ]);
   });
 
-  it("is asked for again in the same words when an answer was lost, so that it is done once", async () => {
+  it("is retried with the same body after a lost response, so that leadership moves only once", async () => {
     const node = await fakeNode(routes({ [LIST]: listing({ id: "n1" }), "": inTurn(hangUp, leads) }));
     expect(await clientOf(node).transfer()).toEqual({ id: "n2", url: "http://b:1" });
     const asked = node.asked.filter(({ method }) => method === "POST");
     expect(asked.map(({ body }) => body)).toEqual(['{"from":"n1"}', '{"from":"n1"}']);
   });
 
-  it("is done if who was named leads, though the answer was lost", async () => {
+  it("whose response was lost succeeds if the target is now leader, and otherwise has an unknown outcome", async () => {
     const lost = inTurn(hangUp, problem("INVALID_CHANGE"));
     const node = await fakeNode(routes({ [LIST]: listing({ id: "n1" }), "": lost }));
     expect(await clientOf(node).transfer("n1")).toEqual({ id: "n1", url: "http://a:1" });
@@ -286,7 +286,7 @@ describe.concurrent("a backup", () => {
     expect(await new Response(stream).text()).toBe("onetwo");
   });
 
-  it("is taken from another node when one refuses, and refused for good when all do", async () => {
+  it("is taken from another node when one node has diverged, and fails with Unavailable when all have", async () => {
     const wrong = await fakeNode(problem("STATE_DIVERGED", { retryAfterMs: 60_000 }));
     const node = await fakeNode(file("onetwo"));
     expect((await clientOf(wrong, node).backup()).bytes).toBe(6);
@@ -294,7 +294,7 @@ describe.concurrent("a backup", () => {
     expect(error).toMatchObject({ name: "Unavailable", code: "STATE_DIVERGED" });
   });
 
-  it("breaks off with an error when the node does", async () => {
+  it("fails its stream when the node closes the connection midway", async () => {
     const node = await fakeNode((_asked, response) => {
       response.writeHead(200, headers);
       response.write("one", () => response.destroy());
@@ -303,7 +303,7 @@ describe.concurrent("a backup", () => {
     await expect(new Response(stream).text()).rejects.toThrow();
   });
 
-  it("ends when the caller aborts, also in the middle", async () => {
+  it("fails its stream when the caller aborts midway", async () => {
     const stop = new AbortController();
     const node = await fakeNode((_asked, response) => {
       response.writeHead(200, headers);
@@ -316,7 +316,7 @@ describe.concurrent("a backup", () => {
     await expect(reader.read()).rejects.toThrow();
   });
 
-  it("is not guessed when a header is missing", async () => {
+  it("fails with an error if the digest header is malformed", async () => {
     const node = await fakeNode(file("onetwo", { "raftally-backup-digest": "x" }));
     const error = await failure(clientOf(node).backup());
     expect(error).toBeMessage("invalid backup header", "raftally-backup-digest");

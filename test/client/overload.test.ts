@@ -49,7 +49,7 @@ describe("the requests in flight", () => {
     expect(outcomes).toEqual({ done: 300 });
   });
 
-  it("grow with the calls to a distant node", async () => {
+  it("may exceed 256 for a node with high latency, so that 600 calls finish within two round trips", async () => {
     const { nodes, outcomes, send } = start();
     nodes.latencyMs = () => 800;
     send(600);
@@ -57,7 +57,7 @@ describe("the requests in flight", () => {
     expect([outcomes, nodes.requests.length]).toEqual([{ done: 600 }, 600]);
   });
 
-  it("leave room for calls beside scans and watches", async () => {
+  it("of slow scans and watches do not block an increment", async () => {
     const { nodes, client, outcomes, send } = start();
     const controller = new AbortController();
     const { signal } = controller;
@@ -80,7 +80,7 @@ describe("the requests in flight", () => {
     expect(outcomes).toEqual({ done: 400 });
   });
 
-  it("cause no failover and no unknown outcome while the node responds", async () => {
+  it("cause no failover and no unknown outcome while a slow node still responds", async () => {
     const { nodes, outcomes, send } = start({ urls: ["http://a", "http://b"] });
     nodes.latencyMs = () => (nodes.requests.length === 1 ? 1 : 1_400);
     send(1);
@@ -93,8 +93,8 @@ describe("the requests in flight", () => {
   });
 });
 
-describe("a call that waits for its turn", () => {
-  it("has a known outcome if it is never sent", async () => {
+describe("a call that is queued behind 256 requests in flight", () => {
+  it("is known not to be applied if it times out or is aborted before it is sent", async () => {
     const { nodes, client, outcomes, send } = start();
     nodes.latencyMs = () => 60_000;
     send(256);
@@ -118,7 +118,7 @@ describe("a call that waits for its turn", () => {
   });
 });
 
-describe("sharing", () => {
+describe("multiplexing calls into shared requests", () => {
   async function startSharing() {
     const started = start({ shareRequests: true });
     await started.offer(2, 100);
@@ -147,7 +147,7 @@ describe("sharing", () => {
     expect(nodes.requests.map(({ calls }) => calls)).toEqual([10]);
   });
 
-  it("stops if a firewall passes only the probes", async () => {
+  it("falls back to single requests if a firewall resets every request with several calls", async () => {
     const { nodes, offer, outcomes, send } = await startSharing();
     nodes.respond = ({ calls }) => (calls > 1 ? reset() : undefined);
     // Without jitter, no retry is alone in its turn.
@@ -170,7 +170,7 @@ describe("sharing", () => {
     expect(nodes.openMax).toBeLessThan(80);
   });
 
-  it("sends a nearby node fewer and larger requests the longer it takes", async () => {
+  it("sends fewer and larger requests when a nearby node slows down", async () => {
     const { nodes, offer } = await startSharing();
     nodes.latencyMs = () => 400;
     await offer(10, 1_000);
@@ -179,7 +179,7 @@ describe("sharing", () => {
     expect(nodes.requests.length).toBeLessThan(20);
   });
 
-  it("delays a call by at most a quarter of the time that a nearby node takes", async () => {
+  it("delays a call by at most a quarter of a nearby node's response time", async () => {
     const { nodes, outcomes, offer } = await startSharing();
     nodes.latencyMs = () => 160;
     for (let steps = 1; steps <= 100; steps++) {
@@ -203,9 +203,13 @@ describe("the retry budget", () => {
 
   it.each([
     ["limits the retries of shared calls that are shed", {}, true],
-    ["limits them for a token that is within its rate limit, too", { ratelimit: '"default";r=5;t=1' }, true],
     [
-      "leaves alone the retries of shared calls that a token's rate limit refuses",
+      "limits the retries of shed shared calls even if the token is within its rate limit",
+      { ratelimit: '"default";r=5;t=1' },
+      true,
+    ],
+    [
+      "does not limit the retries of shared calls that a token's rate limit refuses",
       { ratelimit: "r=0" },
       false,
     ],
@@ -224,7 +228,7 @@ describe("the retry budget", () => {
     expect(nodes.requests.reduce((sum, { calls }) => sum + calls, 0) < 400).toBe(isLimited);
   });
 
-  it("lets every call of a shed burst succeed", async () => {
+  it("lets all 300 calls of a burst succeed after a short overload", async () => {
     const { nodes, outcomes, offer, send } = start({ urls });
     nodes.respond = () => (performance.now() < 900 ? refusal("OVERLOADED") : undefined);
     send(300);
@@ -232,7 +236,7 @@ describe("the retry budget", () => {
     expect(outcomes).toEqual({ done: 300 });
   });
 
-  it("lets a call move on from a node that sheds", async () => {
+  it("lets a call fail over from an overloaded node to the next node", async () => {
     const { nodes, outcomes, offer } = start({ urls });
     nodes.respond = ({ host }) => (host === "a" ? refusal("OVERLOADED") : undefined);
     await offer(1, 30);

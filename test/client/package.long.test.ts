@@ -93,12 +93,12 @@ const USE = `async function use({ RaftallyClient, Refused, fetchRateLimit }, url
 }`;
 const EXPECTED = '9223372036854775807 true false true 3 5 200 429 "web";q=1;w=3600';
 
-it("installs no other package", () => {
+it("raftally-client installs without any dependency", () => {
   const names = readdirSync(join(project, "node_modules")).filter((name) => !name.startsWith("."));
   expect(names).toEqual(["raftally-client"]);
 });
 
-describe.each(RUNTIMES)("with %s", (node) => {
+describe.each(RUNTIMES)("raftally-client on %s", (node) => {
   it.each([
     ["import", "use.mjs", 'import * as library from "raftally-client";'],
     ["require", "use.cjs", 'const library = require("raftally-client");'],
@@ -110,7 +110,7 @@ describe.each(RUNTIMES)("with %s", (node) => {
     expect(printed).toBe(`${Object.keys(source).sort().join()}\n${EXPECTED}\n`);
   });
 
-  it("limits the requests of Express and of Hono", async () => {
+  it("rate-limits the requests of Express and of Hono", async () => {
     const copy = mkdtempSync(join(directory, "frameworks-"));
     cpSync(project, copy, { recursive: true });
     for (const name of ["express", "hono"])
@@ -175,7 +175,7 @@ it.each([
     "with Node's types instead of the browser's",
     { module: "NodeNext", lib: ["ES2022"], types: ["node"], typeRoots: [join(ROOT, "node_modules/@types")] },
   ],
-])("has types for both kinds of module, %s", async (_name, options) => {
+])("has types that compile as ESM and as CommonJS, %s", async (_name, options) => {
   const files = ["typed.mts", "typed.cts"].map((name) => write(project, name, TYPED));
   const compilerOptions = { strict: true, noEmit: true, skipLibCheck: false, target: "ES2022", ...options };
   write(project, "tsconfig.json", JSON.stringify({ compilerOptions, files }));

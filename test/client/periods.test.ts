@@ -14,7 +14,7 @@ it("sets, expires and deletes the counter of a period", async () => {
   expect(await client.delete("k", PERIOD)).toMatchObject({ key: KEY, changed: true });
 });
 
-it("does the same in a batch", async () => {
+it("sets, expires and deletes the counter of a period in one batch", async () => {
   const { results } = await memoryCluster().client.batch([
     { op: "set", key: "k", value: 5, ...PERIOD },
     { op: "expire", key: "k", expires: "1d", ...PERIOD },
@@ -23,7 +23,7 @@ it("does the same in a batch", async () => {
   expect(results).toMatchObject(Array(3).fill({ key: KEY, changed: true }));
 });
 
-it("holds an amount in a counter that expires", async () => {
+it("gives a hold and its counter separate TTLs in one increment", async () => {
   expect(
     await memoryCluster().client.increment("k", { once: "a", hold: "10s", expires: "1m" }),
   ).toMatchObject({

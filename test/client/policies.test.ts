@@ -25,7 +25,7 @@ it("creates a policy over existing counters only with adopt", async () => {
   expect(await client.policies.put("api", RULE, { adopt: true })).toMatchObject({ changed: true });
 });
 
-it("overrides, reads and resets a subject whose name has the characters of a URL", async () => {
+it("overrides, reads and resets a subject whose name contains reserved URL characters", async () => {
   const { client } = memoryCluster();
   const { policies } = client;
   const subject = "a/b?c#d %2F:ü";
@@ -56,7 +56,7 @@ it("lists overrides in pages", async () => {
   });
 });
 
-it("sends nothing for a subject that would change the path, or for a misplaced option", async () => {
+it('refuses a subject such as ".." or a misplaced dryRun option before anything is sent', async () => {
   const { client, sent } = memoryCluster();
   const calls = [
     ...["", ".", "..", "\ud800", undefined].map((subject) =>
@@ -70,12 +70,12 @@ it("sends nothing for a subject that would change the path, or for a misplaced o
   expect(sent).toEqual([]);
 });
 
-it("grants the permissions for limits to a token", async () => {
+it("creates a token with the permissions `limit` and `policies`", async () => {
   const may = { limit: ["api:"], policies: ["tokens:"] };
   expect((await memoryCluster().client.createToken("web", may)).may).toEqual(may);
 });
 
-it("updates and removes single fields, and accepts a result with warnings as settings", async () => {
+it("updates and removes single fields of a policy or override, and accepts a result with warnings as input", async () => {
   const { policies } = memoryCluster().client;
   const stored = await policies.put("tokens", { max: 10, per: "month", lateEvents: "3d", expires: "14d" });
   expect(await policies.put("tokens", stored)).toMatchObject({ warnings: [{ code: "EXPIRES_TOO_SOON" }] });
@@ -115,7 +115,7 @@ it("bills a late event with ifClosed, and reports an expired period in results, 
   expect(warn).toHaveBeenCalledOnce();
 });
 
-it("has more than the limit left after a credit, with a policy and with a plain quota", async () => {
+it("reports more remaining than the limit after negative usage, with a policy and with a plain quota", async () => {
   const { client } = memoryCluster();
   await client.policies.put("tokens", { max: 1_000, per: "month" });
   await client.usage.record({ policy: "tokens", subject: "acme", event: "credit", by: -500 });

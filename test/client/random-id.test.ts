@@ -1,7 +1,7 @@
 import { expect, it, vi } from "vitest";
 import { randomId } from "../../src/client/connection/random-id.ts";
 
-it("is a version 4 UUID, also in a browser's page that came by plain http", () => {
+it("randomId returns unique version 4 UUIDs, even without crypto.randomUUID, as on a plain http page", () => {
   const form = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
   expect(randomId()).toMatch(form);
   const { getRandomValues } = crypto;

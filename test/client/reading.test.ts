@@ -3,8 +3,8 @@ import { RaftallyClient, Unavailable } from "../../src/client/index.ts";
 import { fakeNode, json, problem, silence } from "./fake-node.ts";
 import { clientOf, failure } from "./kit.ts";
 
-describe.concurrent("reading", () => {
-  it("asks for linearizable by default and for stale when told", async () => {
+describe.concurrent("a read", () => {
+  it("is linearizable by default, and sends consistency=stale on request", async () => {
     const row = '{"key":"k","value":4,"revision":2,"index":9,"term":1,"ageMs":12}';
     const node = await fakeNode(json(200, row));
     const client = clientOf(node);
@@ -23,7 +23,7 @@ describe.concurrent("reading", () => {
     ]);
   });
 
-  it("is of no known age where the node has not heard from a leader since it started, and never young", async () => {
+  it("has an infinite ageMs if the node has had no contact with a leader since it started", async () => {
     const headers = { "raftally-age-ms": "unknown" };
     const row = '"key":"k","value":4,"revision":2';
     const node = await fakeNode(
@@ -36,7 +36,7 @@ describe.concurrent("reading", () => {
     expect(ages.map((answer) => answer?.ageMs)).toEqual([Infinity, Infinity, Infinity]);
   });
 
-  it("says how old a page is", async () => {
+  it("of a stale list returns the page's ageMs", async () => {
     const node = await fakeNode(json(200, '{"counters":[],"index":9,"term":1,"ageMs":12}'));
     expect((await clientOf(node).list({ consistency: "stale" })).ageMs).toBe(12);
   });
@@ -46,12 +46,12 @@ describe.concurrent("reading", () => {
     expect(await clientOf(node).get("k")).toBeUndefined();
   });
 
-  it("is Unavailable, never OutcomeUnknown, without an answer", async () => {
+  it("fails with Unavailable, not OutcomeUnknown, if the node never responds", async () => {
     const node = await fakeNode(silence);
     expect(await failure(clientOf(node).get("k", { timeoutMs: 400 }))).toBeInstanceOf(Unavailable);
   });
 
-  it("walks all pages of a list", async () => {
+  it("with counters() follows the cursor through all pages", async () => {
     const node = await fakeNode(
       json(200, '{"counters":[{"key":"a","value":1,"revision":1}],"next":"c 1","index":3,"term":1}'),
       json(200, '{"counters":[{"key":"b","value":2,"revision":2}],"index":3,"term":1}'),
@@ -67,7 +67,7 @@ describe.concurrent("reading", () => {
 });
 
 describe("a batch", () => {
-  it("sends every kind of operation as the API takes it", async () => {
+  it("encodes increments, sets and deletes in the API's format", async () => {
     const node = await fakeNode(json(200, '{"results":[],"index":3,"term":1}'));
     await clientOf(node).batch([
       { key: "a", by: 2 },
@@ -82,19 +82,19 @@ describe("a batch", () => {
     );
   });
 
-  it("says which operation was refused", async () => {
+  it("that is refused reports the position of the failed operation", async () => {
     const node = await fakeNode(problem("LIMIT_REACHED", { position: 1 }));
     const error = await failure(clientOf(node).batch([{ key: "a" }, { key: "b", max: 0 }]));
     expect(error).toMatchObject({ code: "LIMIT_REACHED", position: 1 });
   });
 });
 
-describe("the options of a client", () => {
-  it.each([[[]], [["nowhere"]], [["ftp://host"]], [["http://host/?q=1"]]])("refuse the URLs %j", (urls) => {
+describe("the client's constructor", () => {
+  it.each([[[]], [["nowhere"]], [["ftp://host"]], [["http://host/?q=1"]]])("refuses the URLs %j", (urls) => {
     expect(() => new RaftallyClient({ urls })).toThrow(RangeError);
   });
 
-  it("refuse a timeout of nothing", () => {
+  it("refuses a timeoutMs of 0", () => {
     expect(() => new RaftallyClient({ urls: ["http://127.0.0.1:1"], timeoutMs: 0 })).toThrow(
       /timeoutMs must be/,
     );

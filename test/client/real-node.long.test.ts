@@ -1,4 +1,4 @@
-/** The client against real nodes: what it sends is what they take, and a watch outlives the node that serves it. */
+/** The client against real nodes: they accept its requests, and a watch survives the loss of its node. */
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Cluster } from "../../chaos/index.ts";
@@ -59,7 +59,7 @@ describe.each(["keys", "sessions"] as const)("a client with %s", { timeout: PATI
     }
   });
 
-  it("adds increments up in requests that are durable when their callers are told", async () => {
+  it("combines 3,000 increments, whose sums are readable at the returned log index", async () => {
     await using counting = cluster.client(0, { exactlyOnce, timeoutMs: 50_000 }).combining();
     const keys = Array.from({ length: 3_000 }, (_, at) => `${p}combined:${at % 300}`);
     const told = await Promise.all(keys.map((key) => counting.increment(key, 2n ** 40n)));
@@ -93,7 +93,7 @@ describe.each(["keys", "sessions"] as const)("a client with %s", { timeout: PATI
 });
 
 describe("a watch", { timeout: PATIENT_MS }, () => {
-  it("tiles the revisions and gives the latest value, though its nodes are killed one after the other", async () => {
+  it("covers every revision without a gap and ends with the latest values, while its nodes are killed in turn", async () => {
     const writer = cluster.client(0);
     const urls: string[] = [];
     const stop = new AbortController();
@@ -137,7 +137,7 @@ describe("a watch", { timeout: PATIENT_MS }, () => {
     }
   });
 
-  it("that is read slowly is cut off by the node, goes on by itself, and misses no counter's last value", async () => {
+  it("that the node disconnects for reading slowly reconnects, and misses no counter's last value", async () => {
     const writer = cluster.client(0);
     const kinds: string[] = [];
     const watch = cluster.client(2).watch({ prefix: "s:", onConnection: ({ kind }) => kinds.push(kind) });
@@ -171,7 +171,7 @@ describe("a watch", { timeout: PATIENT_MS }, () => {
     expect(kinds.at(-1)).toBe("connected");
   });
 
-  it("of one key begins with its value, and sees it deleted", async () => {
+  it("of one key starts with the current value, and then reports the key's deletion", async () => {
     const client = cluster.client(0);
     await client.set("one", 5);
     const events: WatchEvent[] = [];
@@ -185,8 +185,8 @@ describe("a watch", { timeout: PATIENT_MS }, () => {
   });
 });
 
-describe("events of the cluster", { timeout: PATIENT_MS }, () => {
-  it("tell what happened to a node, with pictures of it", async () => {
+describe("the cluster event stream", { timeout: PATIENT_MS }, () => {
+  it("delivers a node's events and status snapshots", async () => {
     const { id, url } = cluster.node("n2");
     const kinds = new Set<string>();
     for await (const event of cluster.client(0).clusterEvents({ url, pictures: 100 })) {
@@ -200,7 +200,7 @@ describe("events of the cluster", { timeout: PATIENT_MS }, () => {
 });
 
 describe("a browser's client", { timeout: PATIENT_MS }, () => {
-  it("finds the leader although redirects are hidden from it", async () => {
+  it("finds the leader although fetch hides the targets of redirects", async () => {
     const leader = await cluster.leader();
     const follower = cluster.nodes.find(({ id }) => id !== leader);
     const browserFetch: typeof fetch = async (input, init) => {
@@ -217,7 +217,7 @@ describe("a browser's client", { timeout: PATIENT_MS }, () => {
 });
 
 describe("a token", { timeout: PATIENT_MS }, () => {
-  it("allows what it says at every node, until it is revoked", async () => {
+  it("is accepted by every node for its key prefixes only, until it is revoked", async () => {
     const operator = cluster.client(1, { token: operatorToken(SECRET) });
     const codeOf = async (call: Promise<unknown>): Promise<unknown> =>
       ((await failure(call)) as { readonly code?: unknown }).code;

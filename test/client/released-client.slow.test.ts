@@ -4,7 +4,7 @@ import type * as Client from "../../src/client/index.ts";
 import { checkOutRelease, FOURTH_RELEASE } from "../support/released.ts";
 import { memoryCluster } from "./memory-cluster.ts";
 
-it("serves a client of 0.4.0 responses with warnings, a credit and an expired period", async () => {
+it("the client of 0.4.0 accepts current responses with warnings, negative usage and an expired period", async () => {
   const released: typeof Client = await import(
     join(checkOutRelease(FOURTH_RELEASE.commit), "src/client/index.ts")
   );

@@ -27,7 +27,7 @@ async function remaining({ client }: MemoryCluster, ...names: string[]): Promise
   return Promise.all(names.map(async (name) => (await client.policies.subject(name, "acme")).remaining));
 }
 
-it("settles every kind of limit in one request, which can be repeated", async () => {
+it("settles a reservation of every kind of limit in one request, and a second settle changes nothing", async () => {
   const cluster = await start();
   const names = Object.keys(POLICIES);
   const call = await cluster.client.reserve(limits(...names), { hold: "5s" });
@@ -50,12 +50,15 @@ it("settles every kind of limit in one request, which can be repeated", async ()
 it.each([
   [["window"], {}, 90n],
   [["window", "jobs"], { window: 4 }, 96n],
-])("settles the fixed window of %o with %o", async (names, amounts, left) => {
-  const cluster = await start();
-  await (await cluster.client.reserve(limits(...names))).settle(amounts);
-  await pass(cluster, 120_000);
-  expect(await remaining(cluster, "window")).toEqual([left]);
-});
+])(
+  "charges a fixed window the settled or else the reserved amount: policies %o, settled with %o",
+  async (names, amounts, left) => {
+    const cluster = await start();
+    await (await cluster.client.reserve(limits(...names))).settle(amounts);
+    await pass(cluster, 120_000);
+    expect(await remaining(cluster, "window")).toEqual([left]);
+  },
+);
 
 it("renews in the reservation's period, and settles there with its label after the hold has expired", async () => {
   const cluster = await start();
@@ -71,7 +74,7 @@ it("renews in the reservation's period, and settles there with its label after t
   expect(usage).toMatchObject([{ key: call.key, parts: [{ label: "large", used: 7n }] }]);
 });
 
-it("renews and frees a slot with a limit token, and counts only the check", async () => {
+it("a token with only the limit permission renews and frees a slot, and only the reserve counts as a check", async () => {
   const cluster = await start();
   const { token } = await cluster.client.createToken("web", { limit: [""] });
   await cluster.client.setAccess({});
@@ -86,7 +89,7 @@ it("renews and frees a slot with a limit token, and counts only the check", asyn
 });
 
 it.for(Object.keys(POLICIES))(
-  "refuses a negative amount for %s, and can still be settled",
+  "refuses to settle a negative amount for %s, and leaves the reservation open",
   async (policy) => {
     const cluster = await start();
     const call = await cluster.client.reserve(limits(...Object.keys(POLICIES)));
@@ -100,7 +103,7 @@ it.for(Object.keys(POLICIES))(
   },
 );
 
-it("records nothing for a refused reservation or a misspelled policy", async () => {
+it("settle records nothing for a refused reservation or a misspelled policy", async () => {
   const cluster = await start();
   const first = await cluster.client.reserve(limits("tokens", "jobs"));
   const second = await cluster.client.reserve(limits("tokens", "jobs"));

@@ -78,7 +78,7 @@ async function receive(request: ClientRequest): Promise<IncomingMessage> {
   return (await once(request, "response"))[0];
 }
 
-describe.each(Object.entries(RUNTIMES))("in %s", (name, start) => {
+describe.each(Object.entries(RUNTIMES))("the rate limit middleware in %s", (name, start) => {
   let server: Server | undefined;
   let subject: string;
   beforeEach(async () => {
@@ -104,7 +104,7 @@ describe.each(Object.entries(RUNTIMES))("in %s", (name, start) => {
   const untilFreed = (): Promise<void> =>
     expect.poll(async () => (await operator.policies.subject("slots", subject)).used, BEFORE_EXPIRY).toBe(0n);
 
-  it("serves 5 of 30 concurrent requests, before and after the client begins to share requests", async () => {
+  it("serves 5 of 30 concurrent requests at a limit of 5, before and after the client starts multiplexing", async () => {
     const expected = [...Array(5).fill(200), ...Array(25).fill(429)];
     expect(await visitAtOnce(30, { policy: "rate" })).toEqual(expected);
     await until(async () => {
@@ -115,7 +115,7 @@ describe.each(Object.entries(RUNTIMES))("in %s", (name, start) => {
     expect(await visitAtOnce(30, { policy: "rate", subject: `${subject}-later` })).toEqual(expected);
   });
 
-  it("refuses a request with the headers of the limit", async () => {
+  it("refuses a request over the limit with 429 and the RateLimit headers", async () => {
     await operator.limit({ policy: "rate", subject, cost: 5 });
     const { status, headers } = await visit({ policy: "rate" });
     expect([status, headers["ratelimit-policy"]]).toEqual([429, '"rate";q=5;w=3600']);
@@ -153,7 +153,7 @@ describe.each(Object.entries(RUNTIMES))("in %s", (name, start) => {
     "the response ends",
     "the visitor leaves during the body",
     "the visitor leaves before the headers",
-  ])("holds a slot until %s", async (ending) => {
+  ])("holds a concurrency slot until %s", async (ending) => {
     const held: ServerResponse[] = [];
     const upstream = await fakeNode((_, response) => void held.push(response));
     const request = open({ policy: "slots", response: "upstream", url: upstream.url });
@@ -174,7 +174,7 @@ describe.each(Object.entries(RUNTIMES))("in %s", (name, start) => {
     await untilFreed();
   });
 
-  it("follows `fail` in an outage, and limits again afterwards", async () => {
+  it("fails open, closed or locally as configured in an outage, and limits again afterwards", async () => {
     const [local, blocked] = [
       { policy: "rate", fail: "local" },
       { policy: "blocked", fail: "local" },

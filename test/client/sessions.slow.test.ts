@@ -1,4 +1,4 @@
-/** A client that numbers its writes in a session: the server's own rules, in small, on the other side of real HTTP. */
+/** A client that numbers its writes in a session, against fake HTTP nodes. */
 
 import { describe, expect, it } from "vitest";
 import { SESSION_PENDING_MAX } from "../../src/client/connection/session.ts";
@@ -62,11 +62,11 @@ function writesOf(node: FakeNode): readonly Asked[] {
 }
 
 describe.concurrent("a client with sessions", { timeout: 180_000 }, () => {
-  it("keeps as many numbers in use as a node takes, and not one more", () => {
+  it("has the same limit on pending sequence numbers as the server", () => {
     expect(SESSION_PENDING_MAX).toBe(LIMITS.sessionPendingMax);
   });
 
-  it("opens one session, however many writes begin at once, and numbers them", async () => {
+  it("opens one session for concurrent writes, and gives them consecutive sequence numbers", async () => {
     const node = await sessionNode(counted("1"));
     const client = sessionClient(node);
     await Promise.all([client.increment("k"), client.set("k", 1), client.delete("k")]);
@@ -80,7 +80,7 @@ describe.concurrent("a client with sessions", { timeout: 180_000 }, () => {
     expect(node.asked[0]).toMatchObject({ path: "/v1/sessions", idempotencyKey: undefined });
   });
 
-  it("acknowledges the latest answers in each retry, so that a full session gets room", async () => {
+  it("acknowledges the latest responses in each retry, so that a full session frees capacity", async () => {
     const node = await sessionNode((asked, response) => {
       const { seq, first } = placeOf(asked);
       (seq === first ? counted("1") : problem("IDEMPOTENCY_CAPACITY"))(asked, response);
@@ -90,7 +90,7 @@ describe.concurrent("a client with sessions", { timeout: 180_000 }, () => {
     expect(writesOf(node).map(placeOf).at(-1)).toEqual({ id: 1, seq: 3, first: 3 });
   });
 
-  it("sends the same number when an answer was lost", async () => {
+  it("retries with the same sequence number after a lost response", async () => {
     const node = await sessionNode(hangUp, counted("1", { "idempotency-replayed": "true" }));
     expect(await sessionClient(node).increment("k")).toMatchObject({ replayed: true });
     expect(writesOf(node).map(placeOf)).toEqual([
@@ -99,14 +99,14 @@ describe.concurrent("a client with sessions", { timeout: 180_000 }, () => {
     ]);
   });
 
-  it("keeps a write with an idempotency key of its own outside the session", async () => {
+  it("opens no session for a write that has the caller's idempotency key", async () => {
     const node = await sessionNode(counted("1"));
     await sessionClient(node).increment("k", {}, { idempotencyKey: "mine" });
     expect(node.opened()).toBe(0);
     expect(node.asked[0]?.idempotencyKey).toBe('"mine"');
   });
 
-  it("lets the numbers in use span no more than a node takes, and the others wait for the oldest", {
+  it("queues writes beyond the window of pending sequence numbers until the oldest write finishes", {
     timeout: 90_000,
   }, async ({ expect }) => {
     const held: (() => void)[] = [];
@@ -132,7 +132,7 @@ describe.concurrent("a client with sessions", { timeout: 180_000 }, () => {
     }
   });
 
-  it("is Unavailable for a write that waited too long for its turn: it was never sent", {
+  it("fails a write with Unavailable, unsent, if it times out while the session's window is full", {
     timeout: 90_000,
   }, async ({ expect }) => {
     const node = await sessionNode(() => {});
@@ -152,8 +152,8 @@ describe.concurrent("a client with sessions", { timeout: 180_000 }, () => {
   });
 });
 
-describe.concurrent("a session that has expired", { timeout: 180_000 }, () => {
-  it("is followed by another, in which the write goes out anew: its first attempt had done nothing", async () => {
+describe.concurrent("a write that gets SESSION_EXPIRED", { timeout: 180_000 }, () => {
+  it("on its first attempt is resent in a new session", async () => {
     const node = await sessionNode(problem("SESSION_EXPIRED"), counted("1"));
     expect((await sessionClient(node).increment("k")).value).toBe(1n);
     expect(writesOf(node).map(placeOf)).toEqual([
@@ -162,7 +162,7 @@ describe.concurrent("a session that has expired", { timeout: 180_000 }, () => {
     ]);
   });
 
-  it("is Refused when the next one has expired too", async () => {
+  it("is Refused when the new session has expired too", async () => {
     const node = await sessionNode(problem("SESSION_EXPIRED"));
     const error = await failure(sessionClient(node).increment("k"));
     expect(error).toBeInstanceOf(Refused);
@@ -170,7 +170,7 @@ describe.concurrent("a session that has expired", { timeout: 180_000 }, () => {
     expect(writesOf(node).length).toBe(2);
   });
 
-  it("leaves the outcome unknown if an earlier attempt may have counted: nobody remembers", async () => {
+  it("after a lost response is OutcomeUnknown, and is not resent in a new session", async () => {
     const node = await sessionNode(hangUp, problem("SESSION_EXPIRED"), counted("1"));
     const client = sessionClient(node);
     const error = await failure(client.increment("k"));
@@ -185,7 +185,7 @@ describe.concurrent("a session that has expired", { timeout: 180_000 }, () => {
 });
 
 describe.concurrent("an unknown outcome in a session", { timeout: 180_000 }, () => {
-  it("can be asked for again by its place, and its number is held for that", async () => {
+  it("can be resolved by repeating the write with the error's `place`, whose sequence number stays reserved", async () => {
     let isKnown = false;
     const node = await sessionNode((asked, response) => {
       const { seq } = placeOf(asked);
@@ -208,7 +208,7 @@ describe.concurrent("an unknown outcome in a session", { timeout: 180_000 }, () 
     expect(writesOf(node).map(placeOf).at(-1)).toEqual({ id: 1, seq: 4, first: 4 });
   });
 
-  it("stays unknown when a node refuses the repetition, as with a full disk", async () => {
+  it("stays unknown when the repeated write is refused with DISK_FULL", async () => {
     let answer = problem("OUTCOME_UNKNOWN");
     const node = await sessionNode((asked, response) =>
       (placeOf(asked).seq === 2 ? answer : counted("1"))(asked, response),
@@ -223,7 +223,7 @@ describe.concurrent("an unknown outcome in a session", { timeout: 180_000 }, () 
     expect((await client.increment("k", {}, { place })).value).toBe(20n);
   });
 
-  it("gives way when so many writes have followed that a node would take no more", async () => {
+  it("does not block later writes, and can no longer be resolved once they fill the session's window", async () => {
     const node = await sessionNode((asked, response) => {
       (placeOf(asked).seq === 2 ? problem("OUTCOME_UNKNOWN") : counted("1"))(asked, response);
     });
@@ -239,7 +239,7 @@ describe.concurrent("an unknown outcome in a session", { timeout: 180_000 }, () 
     expect(await failure(client.increment("k", {}, { place }))).toBeInstanceOf(OutcomeUnknown);
   });
 
-  it("stays unknown when it is asked for again and the session has expired", async () => {
+  it("stays unknown, and nothing is sent, when a client without that session repeats the write", async () => {
     const node = await sessionNode(counted("1"), problem("OUTCOME_UNKNOWN"));
     const client = sessionClient(node);
     await client.increment("opens the session");
@@ -267,14 +267,14 @@ describe.concurrent("opening a session", { timeout: 180_000 }, () => {
     return { client: sessionClient(node), comeUp };
   }
 
-  it("that nobody can serve leaves the write undone, and the next one tries again", async () => {
+  it("without a leader fails the write with Unavailable, and the next write tries again", async () => {
     const { client, comeUp } = await leaderless();
     expect(await failure(client.increment("k", {}, { timeoutMs: 800 }))).toBeInstanceOf(Unavailable);
     comeUp();
     expect((await client.increment("k")).value).toBe(1n);
   });
 
-  it("that one caller had no time to wait for is tried again for those who have", async () => {
+  it("continues for a caller with a long timeout after another caller has timed out", async () => {
     const { client, comeUp } = await leaderless();
     const hasty = failure(client.increment("k", {}, { timeoutMs: 400 }));
     const patient = client.increment("k", {}, { timeoutMs: 60_000 });
@@ -283,7 +283,7 @@ describe.concurrent("opening a session", { timeout: 180_000 }, () => {
     expect((await patient).value).toBe(1n);
   });
 
-  it("whose answer is lost for good leaves the write undone too", async () => {
+  it("fails the write with Unavailable if every response is lost", async () => {
     const node = await fakeNode(hangUp);
     expect(await failure(sessionClient(node, 200).increment("k"))).toBeInstanceOf(Unavailable);
   });

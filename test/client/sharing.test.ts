@@ -43,7 +43,7 @@ function delaySlowWrites(service: MemoryService): () => void {
   return release;
 }
 
-it("sends the calls of one turn together, and a lone call on its own route", async () => {
+it("sends the calls of one event loop turn in one request to /v1/calls, and a lone call to its own route", async () => {
   const { client, takeLines } = await startSharing();
   await client.usage.record({ policy: "api", subject: "warm-up", event: "first" });
   expect(takeLines()).toEqual(["POST /v1/usage"]);
@@ -71,7 +71,7 @@ it("confirms, releases and resizes holds in one request", async () => {
   expect([takeLines(), cluster.service.counter("seats")?.value]).toEqual([[CALLS, CALLS], 21n]);
 });
 
-it("splits calls that exceed the route's limits", async () => {
+it("splits 600 calls into three requests to /v1/calls, and sends oversized calls singly", async () => {
   const { client, takeLines, used } = await startSharing({ exactlyOnce: "keys" });
   await check(client, 600);
   expect([takeLines(), used()]).toEqual([[CALLS, CALLS, CALLS], 600n]);
@@ -79,13 +79,13 @@ it("splits calls that exceed the route's limits", async () => {
   expect(takeLines()).toEqual([LIMIT, LIMIT]);
 });
 
-it("sends no probe for calls in sequence, or with shareRequests: false", async () => {
+it("does not probe /v1/calls for sequential calls, or with shareRequests: false", async () => {
   const { cluster, client, takeLines } = await start({ shareRequests: false });
   for (let round = 0; round < 3; round++) await Promise.all([check(client, 5), check(cluster.client, 1)]);
   expect(takeLines()).not.toContain(CALLS);
 });
 
-it("sends a mocked fetch only the program's calls", async () => {
+it("sends no probe of /v1/calls through a mocked fetch", async () => {
   const mock = vi.fn(async () => Response.json({ status: "counted" }));
   const client = new RaftallyClient({ urls: ["http://localhost"], fetch: mock, discoverMs: 0 });
   for (let round = 0; round < 3; round++)
@@ -93,28 +93,34 @@ it("sends a mocked fetch only the program's calls", async () => {
   expect(mock).toHaveBeenCalledTimes(6);
 });
 
-it.each([200, 404])("probes once if a proxy answers the route with %d", async (status) => {
-  const { cluster, client, takeLines, used } = await start();
-  cluster.intercept = async (line, send) => (line === CALLS ? new Response("<html>", { status }) : send());
-  for (let round = 0; round < 5; round++) await check(client, 3);
-  expect([takeLines().filter((line) => line === CALLS), used()]).toEqual([[CALLS], 15n]);
-});
+it.each([200, 404])(
+  "probes /v1/calls only once if a proxy responds to it with HTML and status %d",
+  async (status) => {
+    const { cluster, client, takeLines, used } = await start();
+    cluster.intercept = async (line, send) => (line === CALLS ? new Response("<html>", { status }) : send());
+    for (let round = 0; round < 5; round++) await check(client, 3);
+    expect([takeLines().filter((line) => line === CALLS), used()]).toEqual([[CALLS], 15n]);
+  },
+);
 
-it.each([200, 302, 403, 404, 413, 502])("resends singly if the route later gets %d", async (status) => {
-  const { cluster, client, takeLines, used } = await startSharing();
-  cluster.intercept = async (line, send) => (line === CALLS ? new Response("<html>", { status }) : send());
-  await check(client, 2);
-  expect([takeLines().slice(0, 3), used()]).toEqual([[CALLS, LIMIT, LIMIT], 2n]);
-});
+it.each([200, 302, 403, 404, 413, 502])(
+  "resends the calls singly if /v1/calls starts to respond with HTML and status %d",
+  async (status) => {
+    const { cluster, client, takeLines, used } = await startSharing();
+    cluster.intercept = async (line, send) => (line === CALLS ? new Response("<html>", { status }) : send());
+    await check(client, 2);
+    expect([takeLines().slice(0, 3), used()]).toEqual([[CALLS, LIMIT, LIMIT], 2n]);
+  },
+);
 
-it("reads a response that a proxy has reformatted", async () => {
+it("reads a response of /v1/calls that a proxy has pretty-printed", async () => {
   const { cluster, client, takeLines } = await startSharing();
   cluster.intercept = async (_, send) => new Response(JSON.stringify(await (await send()).json(), null, 2));
   await check(client, 2);
   expect(takeLines()).toEqual([CALLS]);
 });
 
-it("retries only the calls whose results are cut off, marks the retries, and counts each call once", async () => {
+it("retries only the calls that a truncated response lacks, with Raftally-Retry, and counts each call once", async () => {
   const { cluster, client, used } = await startSharing();
   cluster.intercept = async (line, send) =>
     line === CALLS ? new Response((await (await send()).text()).slice(0, -20)) : send();
@@ -123,7 +129,7 @@ it("retries only the calls whose results are cut off, marks the retries, and cou
   expect(used()).toBe(3n);
 });
 
-it("marks a program's repeat of a call with an unknown outcome", async () => {
+it("sets Raftally-Retry when the program reuses the idempotency key of a call with an unknown outcome", async () => {
   const { cluster, client, takeLines } = await start();
   cluster.intercept = async () => Response.json({ code: "INTERNAL" }, { status: 500 });
   expect(await failure(client.increment("k", 1, { idempotencyKey: "a" }))).toBeInstanceOf(OutcomeUnknown);
@@ -133,7 +139,7 @@ it("marks a program's repeat of a call with an unknown outcome", async () => {
   expect(cluster.sent.map(({ headers }) => headers.get("raftally-retry"))).toEqual(["true", null]);
 });
 
-it("follows the redirects of shared calls", async () => {
+it("follows a redirect to the leader for calls that share a request, and counts each call once", async () => {
   const { cluster, client, used } = await startSharing({ urls: ["http://localhost", "http://leader"] });
   cluster.service.instead = { kind: "redirect", leader: nodeId("n2"), url: "http://leader" };
   cluster.intercept = async (_, send) => {
@@ -145,7 +151,7 @@ it("follows the redirects of shared calls", async () => {
   expect([used(), cluster.sent.some(({ headers }) => headers.has("raftally-retry"))]).toEqual([2n, false]);
 });
 
-it("shares increments by default only with a member", async () => {
+it("by default lets increments share a request only if the URL is a member's, not a proxy's", async () => {
   const increment = (client: RaftallyClient) => Promise.all([client.increment("a"), client.increment("b")]);
   const [proxied, direct] = [
     await start({ discoverMs: 1 }),
@@ -168,7 +174,7 @@ it.each([
   ["checks", /limit|sessions/, [50n, undefined], "POST /v1/usage"],
   ["usage", /usage/, [undefined, 50n], LIMIT],
 ])(
-  "does not share %s if a proxy sends them to another cluster than the rest",
+  "does not send %s to /v1/calls if a proxy routes them to a different cluster than other calls",
   async (_, routes, counts, shared) => {
     const [chosen, other] = [await start(), await start()];
     const proxy: typeof fetch = async (url, init) => {
@@ -192,7 +198,7 @@ it.each([
   },
 );
 
-it("does not send a call that is aborted in its turn", async () => {
+it("does not send a call that is aborted before its shared request leaves", async () => {
   const { client, used } = await startSharing({ exactlyOnce: "keys" });
   const controller = new AbortController();
   const aborted = failure(client.limit({ policy: "api", subject: "acme" }, { signal: controller.signal }));
@@ -201,7 +207,7 @@ it("does not send a call that is aborted in its turn", async () => {
   expect([await aborted, used()]).toEqual(["gone", 2n]);
 });
 
-it("continues past a slow check that holds up its session", async () => {
+it("completes 300 later checks while one slow check of the same session is pending", async () => {
   const { cluster, client, used } = await startSharing({ attemptTimeoutMs: 60_000 });
   const release = delaySlowWrites(cluster.service);
   const slow = check(client, 1, "slow");
@@ -211,7 +217,7 @@ it("continues past a slow check that holds up its session", async () => {
   expect([used(), await slow]).toMatchObject([300n, [{ used: 1n }]]);
 });
 
-it("sends a call while many slow ones are in flight", async () => {
+it("sends a new call without waiting for ten slow calls in flight", async () => {
   const { cluster, client } = await startSharing({ attemptTimeoutMs: 60_000 });
   const release = delaySlowWrites(cluster.service);
   const slow = [];
@@ -224,7 +230,7 @@ it("sends a call while many slow ones are in flight", async () => {
   await Promise.all(slow);
 });
 
-it("answers a call while others of its request are slow, time out or are aborted", async () => {
+it("resolves a call while other calls in the same request are slow, time out or are aborted", async () => {
   const { api, service } = makeBench();
   const server = await serveApi(api, { host: "127.0.0.1", port: 0 });
   onTestFinished(() => server.close(0));

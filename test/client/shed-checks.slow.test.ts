@@ -40,12 +40,13 @@ async function expectBlocked(
   expect(errors.at(-1)).toBe(code);
 }
 
-it.each(["TOO_MANY_REQUESTS", "OVERLOADED"] as const)("keeps a subject blocked while checks get %s", (code) =>
-  expectBlocked(current, code),
+it.each(["TOO_MANY_REQUESTS", "OVERLOADED"] as const)(
+  "the middleware keeps refusing a subject over its limit while checks get %s",
+  (code) => expectBlocked(current, code),
 );
 
 it.for(releasesSince(SIXTH_RELEASE))(
-  "keeps a subject blocked with the client of $version",
+  "the middleware of $version keeps refusing a subject over its limit while checks are shed",
   async ({ commit }, context) => {
     requires(context, "history");
     await expectBlocked(
@@ -56,7 +57,7 @@ it.for(releasesSince(SIXTH_RELEASE))(
 );
 
 it.for([{ version: "this commit", commit: undefined }, ...releasesSince(SIXTH_RELEASE)])(
-  "keeps a subject blocked while a real port sheds the concurrent checks of $version",
+  "the middleware of $version keeps refusing a subject over its limit while a real server sheds checks",
   async ({ commit }, context) => {
     if (commit !== undefined) requires(context, "history");
     const { RaftallyClient, fetchRateLimit }: typeof current =

@@ -38,12 +38,12 @@ async function sum(pausedMs: number): Promise<string[]> {
   return asked;
 }
 
-it("waits for a slow scan while its node is ready", async () => {
+it("waits for a slow scan, without a failover, while the node responds to readiness probes", async () => {
   expect(await sum(Number.POSITIVE_INFINITY)).toEqual(["a"]);
 });
 
 it.each([0, 2_200])(
-  "moves on within the attempt timeout if the node pauses after %i ms",
+  "fails a scan over to the next node within the attempt timeout if the node pauses after %i ms",
   async (pausedMs) => {
     expect(await sum(pausedMs)).toEqual(["a", "b"]);
   },
@@ -52,7 +52,7 @@ it.each([0, 2_200])(
 it.each([
   [{}, false],
   [{ timeoutMs: 10_000 }, true],
-])("outwaits the node's limit for a scan, unless a timeout is set: %o", async (options, givesUp) => {
+])("still waits for a scan after 15 s, unless a shorter timeoutMs is set: %o", async (options, givesUp) => {
   const fetchFn: typeof fetch = (input, init) =>
     new Promise((resolve, reject) => {
       init?.signal?.addEventListener("abort", () => reject(init.signal?.reason));

@@ -9,7 +9,7 @@ import { memoryCluster } from "./memory-cluster.ts";
 
 const ENUMERATION = /"(algorithm|per|subjects|status|state|source|kind)":"\w+"/g;
 
-it("passes on unknown algorithms, periods, statuses, states, sources and kinds", async () => {
+it("returns a newer server's unknown algorithms, periods, statuses, states, sources and kinds unchanged", async () => {
   const cluster = memoryCluster();
   const { client } = cluster;
   await client.policies.put("tokens", { max: 10, per: "day", notifyAt: [50], subjects: "ip" });
@@ -27,7 +27,7 @@ it("passes on unknown algorithms, periods, statuses, states, sources and kinds",
   expect(await client.notices.page()).toMatchObject({ notices: [{ kind: "new" }] });
 });
 
-it("does not count a string as imported if its result is unknown", async () => {
+it("reports an imported Redis string as skipped if the server returns an unrecognized result for it", async () => {
   const node = await fakeNode(json(200, '{"results":["new","created"]}'));
   const smallValues = ["a", "b"].map((key) => ({ key, label: key, value: "text", expiresAt: undefined }));
   const scan = { smallValues, skipped: [] };
@@ -41,7 +41,7 @@ describe("an unknown error code", () => {
   const refusal = problem("LIMIT_REACHED", { code: "NEW" });
   const overload = problem("OVERLOADED", { code: "NEW" });
 
-  it("is passed on in a refusal", async () => {
+  it("with a permanent HTTP status is thrown as Refused with that code, without a retry", async () => {
     const node = await fakeNode(refusal);
     const error = await failure(clientOf(node).increment("k"));
     expect(error).toBeInstanceOf(Refused);

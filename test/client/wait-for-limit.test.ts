@@ -70,7 +70,7 @@ it.each([
   ["the limit resets after the deadline", API, 5_000],
   ["one limit of a list resets after the deadline", [TOKENS, API], 5_000],
   ["the wait is 0", JOBS, 0],
-])("ends at once if %s", async (_, limits, waitMs) => {
+])("returns the refusal without waiting if %s", async (_, limits, waitMs) => {
   const { client, times } = await start();
   expect(await client.waitForLimit(limits, { waitMs })).toMatchObject({ allowed: false });
   expect(times).toEqual([0]);
@@ -114,7 +114,7 @@ it("does not check again after an unknown outcome", async () => {
   expect(await client.get("mails")).toMatchObject({ value: 1n });
 });
 
-it("ends a pause of a month with the signal's reason", async () => {
+it("rejects with the signal's reason when it is aborted during a wait of a month", async () => {
   const { client, times, pass } = await start();
   const controller = new AbortController();
   const limit = { key: "mails", max: 1, window: "30d" };

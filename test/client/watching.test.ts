@@ -1,4 +1,4 @@
-/** Streams of events: what they give, and that they outlive the nodes that send them. */
+/** Event streams: how they are parsed, and how they resume after a node fails. */
 
 import type { ServerResponse } from "node:http";
 import { describe, expect, it } from "vitest";
@@ -34,10 +34,10 @@ async function take<T>(events: AsyncIterable<T>, count: number): Promise<T[]> {
   return taken;
 }
 
-describe("the parser of events", () => {
+describe("the parser of server-sent events", () => {
   const text = `\uFEFFretry: 1000\n: heartbeat\n\nid: 7\nevent: change\ndata: {"a":\ndata:1}\n\ndata\n\nevent: x\n\n`;
 
-  it.each(["\n", "\r\n", "\r"])("takes lines that end with %j, in pieces of any size", (newline) => {
+  it.each(["\n", "\r\n", "\r"])("parses lines that end with %j, in chunks of any size", (newline) => {
     const whole = text.replaceAll("\n", newline).replace("\uFEFF", "");
     for (let size = 1; size <= whole.length; size++) {
       const parser = new EventParser();
@@ -52,7 +52,7 @@ describe("the parser of events", () => {
     }
   });
 
-  it("refuses an event that would fill the memory", () => {
+  it("throws a RangeError for an event that grows to 10 MB", () => {
     const parser = new EventParser();
     expect(() => {
       for (let at = 0; at < 100; at++) parser.push(`data: ${"x".repeat(100_000)}\n`);
@@ -61,7 +61,7 @@ describe("the parser of events", () => {
 });
 
 describe.concurrent("a watch", () => {
-  it("gives typed events, with every digit of a value", async () => {
+  it("yields open, change and resync events with exact 64-bit values, and skips unknown events", async () => {
     const node = await fakeNode(
       stream(
         `retry: 1000\n\n${OPEN}: heartbeat\n\n${change(5, 5, 2n ** 63n - 1n)}event: novelty\ndata: {}\n\n` +
@@ -78,7 +78,7 @@ describe.concurrent("a watch", () => {
     ]);
   });
 
-  it("of one key begins with its value", async () => {
+  it("of one key starts with the counter's current value", async () => {
     const data = '{"revision":4,"index":9,"term":2,"value":12,"exists":true}';
     const node = await fakeNode(stream(`event: open\nid: 4\ndata: ${data}\n\n`));
     const [open] = await take(clientOf(node).watch({ key: "k" }), 1);
@@ -86,9 +86,9 @@ describe.concurrent("a watch", () => {
   });
 
   it.each([
-    ["ends its answer", end],
+    ["ends the stream", end],
     ["dies", cut],
-  ])("goes on at another node, after the last event, when the first %s", async (_what, then) => {
+  ])("resumes at another node with Last-Event-ID when the first node %s", async (_what, then) => {
     const first = await fakeNode(
       inTurn(stream(OPEN + change(5, 6), then), problem("SHUTTING_DOWN", { retryAfterMs: 1 })),
     );
@@ -107,7 +107,7 @@ describe.concurrent("a watch", () => {
     ]);
   });
 
-  it("gives up a node that is silent, for it may be paused", async () => {
+  it("resumes at another node when the stream is silent for silenceMs", async () => {
     const first = await fakeNode(stream(OPEN));
     const second = await fakeNode(stream(change(5, 6)));
     const events = clientOf(first, second).watch({ silenceMs: 500 });
@@ -115,13 +115,13 @@ describe.concurrent("a watch", () => {
     expect(second.asked[0]?.headers["last-event-id"]).toBe("4");
   });
 
-  it("goes on where an earlier watch ended", async () => {
+  it("sends the option `after` as Last-Event-ID", async () => {
     const node = await fakeNode(stream(change(18, 20)));
     await take(clientOf(node).watch({ after: 17 }), 1);
     expect(node.asked[0]?.headers["last-event-id"]).toBe("17");
   });
 
-  it("ends without an error when its signal aborts, be it waiting, connecting or pausing", async () => {
+  it("ends without an error when its signal aborts while it is idle, connecting or backing off", async () => {
     let stop = new AbortController();
     const waiting = await fakeNode(stream(OPEN));
     const connecting = await fakeNode(() => stop.abort());
@@ -147,14 +147,14 @@ describe.concurrent("a watch", () => {
     expect(waiting.asked.length).toBe(1);
   });
 
-  it("lets go of its connection when the loop is left", async ({ expect }) => {
+  it("closes its connection when the consumer leaves the loop", async ({ expect }) => {
     let closed = false;
     const node = await fakeNode(stream(OPEN, (response) => response.on("close", () => (closed = true))));
     await take(clientOf(node).watch(), 1);
     await expect.poll(() => closed).toBe(true);
   });
 
-  it("goes on for as long as nobody can be reached, once it has begun", async () => {
+  it("keeps reconnecting through repeated NO_LEADER errors once it has opened", async () => {
     const node = await fakeNode(
       inTurn(
         stream(OPEN, end),
@@ -166,7 +166,7 @@ describe.concurrent("a watch", () => {
     expect((await take(client.watch(), 2)).at(-1)).toMatchObject({ kind: "change", to: 5 });
   });
 
-  it("is Unavailable when nobody was there to begin with, or for longer than it may take", async () => {
+  it("fails with Unavailable when no node serves it for giveUpMs, at the start or later", async () => {
     const dead = await deadUrl();
     const events = clientOf(dead).watch({ giveUpMs: 150 });
     expect(await failure(take(events, 1))).toBeInstanceOf(Unavailable);
@@ -174,7 +174,7 @@ describe.concurrent("a watch", () => {
     expect(await failure(take(clientOf(node).watch({ giveUpMs: 150 }), 2))).toBeInstanceOf(Unavailable);
   });
 
-  it("is refused for good where the node refuses", async () => {
+  it("fails with Refused, without a retry, for invalid options or INVALID_QUERY", async () => {
     const node = await fakeNode(problem("INVALID_QUERY"));
     expect(await failure(take(clientOf(node).watch(), 1))).toBeInstanceOf(Refused);
     expect(() => clientOf(node).watch({ key: "a", prefix: "b" })).toThrow(Refused);
@@ -183,12 +183,12 @@ describe.concurrent("a watch", () => {
     expect(node.asked.length).toBe(1);
   });
 
-  it("says so when something else than a node answers", async () => {
+  it("fails with UNEXPECTED_ANSWER when the response is not an event stream", async () => {
     const node = await fakeNode(json(200, "{}"));
     expect(await failure(take(clientOf(node).watch(), 1))).toMatchObject({ code: "UNEXPECTED_ANSWER" });
   });
 
-  it("reads nothing ahead of a slow loop: the node that sends is held up", async ({ expect }) => {
+  it("applies backpressure to the node instead of buffering for a slow consumer", async ({ expect }) => {
     let sent = 0;
     let isFull = false;
     const piece = change(1, 1).repeat(500);
@@ -229,10 +229,10 @@ describe.concurrent("a watch", () => {
   });
 });
 
-describe("events of the cluster", () => {
+describe("the cluster event stream", () => {
   const event = { seq: 3, atMs: 1, node: "n1", kind: "leader", term: 4, text: "n1 leads term 4" };
 
-  it("come with pictures where they are asked for, and go on at the same node", async () => {
+  it("includes status snapshots on request, and resumes at the same node after a disconnect", async () => {
     const text = `event: event\nid: run-3\ndata: ${JSON.stringify(event)}\n\n`;
     const picture = `event: picture\ndata: ${JSON.stringify({ status: { id: "n1" } })}\n\n`;
     const resync = 'event: resync\nid: run2-0\ndata: {"reason":"another run"}\n\n';

@@ -22,8 +22,8 @@ function faults(duplicateAt: readonly string[] | undefined): readonly string[] {
   return judgeCluster(polls, []).flatMap(({ code, severity }) => (severity === "fault" ? code : []));
 }
 
-describe("a broken link", () => {
-  it("is blamed on a clone if a peer reports one, and otherwise on the network", () => {
+describe("the doctor's diagnosis of a broken peer link", () => {
+  it("is duplicate-node if a peer sees one node at two addresses, and otherwise broken-link", () => {
     expect(faults(["n2:4100", "copy:4100"])).toEqual(["duplicate-node"]);
     expect(faults(undefined)).toEqual(["broken-link"]);
   });

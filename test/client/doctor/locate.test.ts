@@ -29,7 +29,7 @@ async function locate(
   });
 }
 
-it("asks no node to relay while the advertised URLs work", async () => {
+it("queries each member directly, without a relay, while the advertised URLs work", async () => {
   const network: Network = ({ url, node }) => {
     expect(node).toBeUndefined();
     return url.replace("a", "n");
@@ -37,14 +37,14 @@ it("asks no node to relay while the advertised URLs work", async () => {
   expect(await locate(["a2"], network)).toEqual(["n2 at a2", "n1 at a1"]);
 });
 
-it("does not wait for an advertised URL that hangs", async () => {
+it("reaches a member through the load balancer when its advertised URL hangs", async () => {
   expect(await locate(["lb"], ({ url, node = "n1" }) => (url === "lb" ? node : "hangs"))).toEqual([
     expect.toBeMessage("no response", "n1 at lb"),
     expect.toBeMessage("no response", "n2 via lb"),
   ]);
 });
 
-it("does not take a node of another cluster for the member of the same name", async () => {
+it("reports a member as missing if its URL leads to a node with the same ID in another cluster", async () => {
   const network: Network = ({ url, node }) =>
     url === "a2" ? "n2 other" : node === undefined ? "n1" : "refused";
   expect(await locate(["a1"], network)).toEqual([
@@ -53,7 +53,7 @@ it("does not take a node of another cluster for the member of the same name", as
   ]);
 });
 
-it("does not trust a URL that all members advertise", async () => {
+it("flags a URL that all members advertise, and reaches the other member through a relay", async () => {
   expect(await locate(["lb"], ({ node = "n2" }) => node, ["lb", "lb"])).toEqual([
     expect.toBeMessage("shared URL", "n2 at lb"),
     expect.toBeMessage("shared URL", "n1 via lb"),
@@ -67,7 +67,7 @@ it("retries if the balancer picks a node that cannot reach the member", async ()
   expect(await locate(["lb"], network)).toEqual(["n1 at lb: refused", "n2 via lb: refused"]);
 });
 
-it("finds older nodes, which do not relay, at the given URLs", async () => {
+it("finds older nodes, which cannot relay, at the configured URLs when the advertised URLs fail", async () => {
   const network: Network = ({ url, node }) =>
     node || url.startsWith("a") ? "refused" : url.replace("p", "n");
   expect(await locate(["p1", "p2"], network)).toEqual(["n1 at p1: refused", "n2 at p2: refused"]);
