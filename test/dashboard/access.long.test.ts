@@ -1,4 +1,4 @@
-/** The page of a cluster that requires access: the question for a token, and what each token shows. */
+/** The dashboard of a cluster that requires authentication: the sign-in, and what each token may see. */
 
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, expect, it } from "vitest";
@@ -21,33 +21,37 @@ async function signIn(page: Page, token: string): Promise<void> {
   await page.keyboard.press("Enter");
 }
 
-it("asks for a token, says that one is wrong, and keeps it until the sign-out", LONG, async (context) => {
-  const cluster = await stage.recorded(context, 3);
-  await cluster.require(GRANTS);
-  const { page } = await stage.open(cluster.url);
-  const field = page.getByLabel("Token", { exact: true });
-  await field.waitFor();
-  expect(await field.getAttribute("type")).toBe("password");
-  expect(await page.locator("#counter-card").isVisible()).toBe(false);
-  await signIn(page, "operator-2");
-  expect(await awaitText(page.locator("#access-problem"))).toBeMessage("unknown token");
-  expect(await field.getAttribute("aria-invalid")).toBe("true");
-  await signIn(page, " operator-1 ");
-  await verdict(page, /3 of 3 nodes/);
-  expect(await field.isVisible()).toBe(false);
-  expect(await page.evaluate(() => document.activeElement?.id)).toBe("main");
-  const kept = await page.evaluate(() =>
-    JSON.stringify([location.href, document.cookie, { ...localStorage }]),
-  );
-  expect(kept).not.toContain("operator-1");
-  expect(await page.content()).not.toContain("operator-1");
-  await page.reload();
-  await verdict(page, /3 of 3 nodes/);
-  await page.getByRole("button", { name: "Sign out" }).click();
-  await field.waitFor();
-  expect(await page.locator("#counter-card").isVisible()).toBe(false);
-  expect(await page.evaluate(() => sessionStorage.length)).toBe(0);
-});
+it(
+  "asks for an API token, rejects a wrong token, and keeps a valid token across reloads until sign-out",
+  LONG,
+  async (context) => {
+    const cluster = await stage.recorded(context, 3);
+    await cluster.require(GRANTS);
+    const { page } = await stage.open(cluster.url);
+    const field = page.getByLabel("Token", { exact: true });
+    await field.waitFor();
+    expect(await field.getAttribute("type")).toBe("password");
+    expect(await page.locator("#counter-card").isVisible()).toBe(false);
+    await signIn(page, "operator-2");
+    expect(await awaitText(page.locator("#access-problem"))).toBeMessage("unknown token");
+    expect(await field.getAttribute("aria-invalid")).toBe("true");
+    await signIn(page, " operator-1 ");
+    await verdict(page, /3 of 3 nodes/);
+    expect(await field.isVisible()).toBe(false);
+    expect(await page.evaluate(() => document.activeElement?.id)).toBe("main");
+    const kept = await page.evaluate(() =>
+      JSON.stringify([location.href, document.cookie, { ...localStorage }]),
+    );
+    expect(kept).not.toContain("operator-1");
+    expect(await page.content()).not.toContain("operator-1");
+    await page.reload();
+    await verdict(page, /3 of 3 nodes/);
+    await page.getByRole("button", { name: "Sign out" }).click();
+    await field.waitFor();
+    expect(await page.locator("#counter-card").isVisible()).toBe(false);
+    expect(await page.evaluate(() => sessionStorage.length)).toBe(0);
+  },
+);
 
 it("discards a saved token that was revoked before the reload", LONG, async (context) => {
   const cluster = await stage.recorded(context, 1);
@@ -62,7 +66,7 @@ it("discards a saved token that was revoked before the reload", LONG, async (con
   expect(await page.evaluate(() => sessionStorage.length)).toBe(0);
 });
 
-it("asks again when the token has been revoked", LONG, async (context) => {
+it("asks for a token again when the token is revoked while the page is open", LONG, async (context) => {
   const cluster = await stage.recorded(context, 3);
   await cluster.require(GRANTS);
   const { page } = await stage.open(cluster.url);
@@ -83,7 +87,7 @@ async function fill(url: string): Promise<void> {
   }
 }
 
-it("begins where the token allows it, and says what it allows", LONG, async (context) => {
+it("lists only the counters under the prefix that the token may read", LONG, async (context) => {
   const cluster = await stage.recorded(context, 1);
   await fill(cluster.url);
   await cluster.require(GRANTS);
@@ -95,7 +99,7 @@ it("begins where the token allows it, and says what it allows", LONG, async (con
   expect(await page.locator("#list-card tbody tr").count()).toBe(2);
 });
 
-it("shows the counters that anybody may read, and asks for a token for the rest", LONG, async (context) => {
+it("shows only the anonymously readable counters until an operator signs in", LONG, async (context) => {
   const cluster = await stage.recorded(context, 1);
   await fill(cluster.url);
   await cluster.require({ ...GRANTS, "": { read: ["visits"] } });
@@ -109,7 +113,7 @@ it("shows the counters that anybody may read, and asks for a token for the rest"
 });
 
 it(
-  "offers to break nodes to operators only, and says where everybody may change counters",
+  "shows the chaos panel only to operators, and warns if an exposed cluster needs no token",
   LONG,
   async (context) => {
     const cluster = await stage.recorded(context, 1);

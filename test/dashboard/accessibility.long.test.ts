@@ -1,4 +1,4 @@
-/** What axe-core finds on the page: nothing, in light, dark and narrow, well and broken. */
+/** Accessibility checks with axe-core: in both themes, in a narrow window, and on healthy and faulty clusters. */
 
 import { afterAll, afterEach, describe, expect, it } from "vitest";
 import { violations } from "./axe.ts";
@@ -45,7 +45,7 @@ describe("the manual", { timeout: 180_000 }, () => {
   });
 });
 
-describe("axe-core finds nothing", { timeout: 180_000 }, () => {
+describe("axe-core finds no accessibility violation on the dashboard", { timeout: 180_000 }, () => {
   it.for(VIEWS)("in $name, on a real cluster", async ({ options }, context) => {
     const cluster = await stage.real(context);
     const { page } = await stage.open(cluster.home, options);
@@ -57,29 +57,32 @@ describe("axe-core finds nothing", { timeout: 180_000 }, () => {
     expect(await violations(page)).toEqual([]);
   });
 
-  it.for(["light", "dark"] as const)("in %s, with every kind of node and link", async (scheme, context) => {
-    const cluster = await stage.recorded(context, 7);
-    const { page } = await stage.open(cluster.url, { scheme });
-    await verdict(page, /7 of 7/);
-    cluster.set("n1", ({ status }) => ({
-      status: { peers: status.peers.map((peer) => ({ ...peer, reachable: peer.id !== "n2" })) },
-    }));
-    cluster.set("n2", { status: { role: "candidate", term: 8 } });
-    cluster.set("n3", {
-      status: { role: "learner", last: 300, commit: 300, applied: 300 },
-      picture: { tail: [] },
-    });
-    cluster.set("n4", { status: { alarm: "its digest differs" } });
-    cluster.set("n5", { status: { role: "leader", term: 6 } });
-    await cluster.down("n6");
-    cluster.silence("n7");
-    await page
-      .locator('.topology-node[data-node="n7"]:is([data-look="silent"], [data-look="down"])')
-      .waitFor();
-    expect(await violations(page)).toEqual([]);
-  });
+  it.for(["light", "dark"] as const)(
+    "in the %s theme, with every kind of node and link",
+    async (scheme, context) => {
+      const cluster = await stage.recorded(context, 7);
+      const { page } = await stage.open(cluster.url, { scheme });
+      await verdict(page, /7 of 7/);
+      cluster.set("n1", ({ status }) => ({
+        status: { peers: status.peers.map((peer) => ({ ...peer, reachable: peer.id !== "n2" })) },
+      }));
+      cluster.set("n2", { status: { role: "candidate", term: 8 } });
+      cluster.set("n3", {
+        status: { role: "learner", last: 300, commit: 300, applied: 300 },
+        picture: { tail: [] },
+      });
+      cluster.set("n4", { status: { alarm: "its digest differs" } });
+      cluster.set("n5", { status: { role: "leader", term: 6 } });
+      await cluster.down("n6");
+      cluster.silence("n7");
+      await page
+        .locator('.topology-node[data-node="n7"]:is([data-look="silent"], [data-look="down"])')
+        .waitFor();
+      expect(await violations(page)).toEqual([]);
+    },
+  );
 
-  it.for(["light", "dark"] as const)("in %s, while it asks for a token", async (scheme, context) => {
+  it.for(["light", "dark"] as const)("in the %s theme, during and after sign-in", async (scheme, context) => {
     const cluster = await stage.recorded(context, 3);
     await cluster.require({ known: { read: ["stock:"] } });
     const { page } = await stage.open(cluster.url, { scheme });
@@ -95,7 +98,7 @@ describe("axe-core finds nothing", { timeout: 180_000 }, () => {
   });
 
   it.for(["light", "dark"] as const)(
-    "in %s, without a majority, and in the question before wiping",
+    "in the %s theme, without a majority, and in the dialog that confirms a wipe",
     async (scheme, context) => {
       const cluster = await stage.real(context);
       const { page } = await stage.open(cluster.home, { scheme });

@@ -41,7 +41,7 @@ describe("the chaos panel", { timeout: 180_000 }, () => {
     expect(await page.locator(".chaos-deeds code").first().textContent()).toMatch(/raftally local|kill/);
   }
 
-  it("kills a node, says when it comes back, and starts it sooner", async () => {
+  it("kills a node, shows the countdown to its automatic restart, and starts it early on request", async () => {
     await press("Kill");
     await state("stopped");
     await page.locator(".chaos-state", { hasText: "back by itself in" }).waitFor();
@@ -62,7 +62,7 @@ describe("the chaos panel", { timeout: 180_000 }, () => {
     await verdict(page, HEALTHY);
   });
 
-  it("restarts a node", async () => {
+  it("restarts a node, and shows its new process ID", async () => {
     const pid = /pid (\d+)/;
     const shown = page.locator(`.chaos-node[data-node="${follower}"] .chaos-state`);
     const before = pid.exec((await shown.textContent()) ?? "")?.[1];
@@ -80,7 +80,7 @@ describe("the chaos panel", { timeout: 180_000 }, () => {
     await verdict(page, HEALTHY);
   });
 
-  it("cuts the checked node off from the others, draws that, and heals it", async () => {
+  it("partitions the selected node from the others, draws the cut links, and heals them", async () => {
     await page.locator(`.chaos-cut input[value="${follower}"]`).check();
     await page.locator("#chaos button", { hasText: `Cut off ${follower}` }).click();
     await verdict(page, /2 of 3 nodes, .*cannot lose another/);
@@ -92,7 +92,7 @@ describe("the chaos panel", { timeout: 180_000 }, () => {
     await verdict(page, HEALTHY);
   });
 
-  it("lets a node hear the others and reach none of them, says and draws that, and heals it", async () => {
+  it("blocks only a node's outgoing messages, reports and draws the one-way partition, and heals it", async () => {
     await page.locator(`.chaos-cut input[value="${follower}"]`).check();
     await page.locator(".chaos-cut select").selectOption({ label: "only what they say" });
     await page.locator("#chaos button", { hasText: `Cut off ${follower}` }).click();
@@ -107,7 +107,7 @@ describe("the chaos panel", { timeout: 180_000 }, () => {
     await verdict(page, HEALTHY);
   });
 
-  it("asks before it wipes a node, does nothing when told to keep it, and replaces it when told to", async () => {
+  it("asks before it wipes a node, keeps the node on cancel, and replaces it on confirmation", async () => {
     await press("Wipe");
     await page.locator(".chaos-dialog button", { hasText: "Keep it" }).click();
     await state("running");

@@ -1,4 +1,4 @@
-/** What the chaos panel offers, and how it asks for it. */
+/** The actions of the chaos panel, and their requests to the control server. */
 
 import { describe, expect, it } from "vitest";
 import { cutForSelection, nodeChoices, repairs, stateText } from "../../src/dashboard/chaos/choices.ts";
@@ -15,7 +15,7 @@ function node(state: LocalNodeState, more: Partial<LocalNode> = {}): LocalNode {
 
 const WHOLE = { nodes: [], links: { cut: [] } };
 
-describe("choicesOf", () => {
+describe("the chaos panel's node actions", () => {
   const enabled = (state: LocalNodeState): readonly string[] =>
     nodeChoices(node(state)).flatMap(({ verb, enabled: can }) => (can ? [verb] : []));
 
@@ -25,13 +25,13 @@ describe("choicesOf", () => {
     ["stopped", ["start", "wipe"]],
     ["starting", ["kill", "wipe"]],
     ["gone", []],
-  ] as const)("offers for a node that is %s: %j", (state, verbs) => {
+  ] as const)("for a node that is %s are %j", (state, verbs) => {
     expect(enabled(state)).toEqual(verbs);
   });
 });
 
-describe("stateText", () => {
-  it("says how a node is, when it comes back, and whom it cannot reach", () => {
+describe("the chaos panel's status line of a node", () => {
+  it("shows the process state, the time until the restart, and the peers that are cut off", () => {
     expect(stateText(node("running", { pid: 41 }), WHOLE)).toBe("running, pid 41");
     expect(stateText(node("stopped", { backInMs: 7_400 }), WHOLE)).toBe("stopped, back by itself in 8 s");
     const links = { cut: [["n1", "n2"] as const, ["n2", "n3"] as const], oneWay: [["n4", "n2"] as const] };
@@ -42,10 +42,10 @@ describe("stateText", () => {
   });
 });
 
-describe("cutOf", () => {
+describe("the partition for a selection of nodes", () => {
   const nodes = ["n1", "n2", "n3"].map((id) => ({ ...node("running"), id }));
 
-  it("sets the checked nodes against the others, if there are both", () => {
+  it("separates the selected nodes from the rest, and is undefined if none or all are selected", () => {
     expect(cutForSelection(nodes, new Set(["n2"]), "both")).toEqual({
       groups: [["n2"], ["n1", "n3"]],
       oneWay: false,
@@ -54,7 +54,7 @@ describe("cutOf", () => {
     expect(cutForSelection(nodes, new Set(["n1", "n2", "n3"]), "both")).toBeUndefined();
   });
 
-  it("lets the first group say nothing to the second, whichever was checked", () => {
+  it("blocks the selected nodes' outgoing messages for mute, and their incoming messages for deaf", () => {
     expect(cutForSelection(nodes, new Set(["n2"]), "mute")).toEqual({
       groups: [["n2"], ["n1", "n3"]],
       oneWay: true,
@@ -66,8 +66,8 @@ describe("cutOf", () => {
   });
 });
 
-describe("requestOf", () => {
-  it("asks as the control server wants to be asked", () => {
+describe("a chaos action", () => {
+  it("maps to the method, path and body of the control server's API", () => {
     expect(toRequest({ kind: "node", id: "a/b", verb: "pause" })).toEqual({
       method: "POST",
       path: "/v1/local/nodes/a%2Fb/pause",
@@ -78,8 +78,8 @@ describe("requestOf", () => {
   });
 });
 
-describe("deedText", () => {
-  it("names the leader that was killed, and both sides of a cut", () => {
+describe("the description of a chaos action", () => {
+  it("names the leader that was killed, and both sides of a partition", () => {
     expect(describeAction({ kind: "killLeader" }, { node: "n3" })).toBe("Killed the leader, n3");
     const links = { kind: "links", groups: [["n1"], ["n2", "n3"]], oneWay: false } as const;
     expect(describeAction(links, { node: undefined })).toBe("Cut the links between n1 and n2, n3");
@@ -92,8 +92,8 @@ describe("deedText", () => {
   });
 });
 
-describe("repairs", () => {
-  it("has nothing to do without a fault", () => {
+describe("the plan to repair all faults", () => {
+  it("is empty without a fault", () => {
     expect(repairs({ ...WHOLE, nodes: [node("running"), node("starting"), node("gone")] })).toEqual([]);
   });
 

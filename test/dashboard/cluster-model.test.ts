@@ -5,14 +5,14 @@ import { configurationOf, pictureOf, START, sceneView, urlOf } from "./status-sn
 const THREE = configurationOf(["n1", "n2", "n3"]);
 const LEADS = { role: "leader" } as const;
 
-describe("the model of the page", () => {
-  it("follows who belongs to the cluster, and asks its own origin first", () => {
+describe("the dashboard's cluster model", () => {
+  it("streams from every member in the configuration, starting with the page's own origin", () => {
     const model = new ClusterModel("http://localhost:4000", START);
     model.addSnapshot("http://localhost:4000", pictureOf("n2", THREE, LEADS), START);
     expect(model.streamUrls(START)).toEqual(["http://localhost:4000", urlOf("n1"), urlOf("n3")]);
   });
 
-  it("believes the leader about who belongs to it, not a node that was left behind", () => {
+  it("takes the membership from the leader, not from a removed node with an old configuration", () => {
     const { nodes } = sceneView({
       configuration: configurationOf(["n1", "n2", "n4"]),
       nodes: { n1: LEADS, n2: {}, n4: {}, n3: { configuration: THREE, term: 6 } },
@@ -25,13 +25,13 @@ describe("the model of the page", () => {
     ]);
   });
 
-  it("says whether the node that it came from still answers", () => {
+  it("reports whether the node that served the page still responds", () => {
     const scene = { configuration: THREE, nodes: { n2: LEADS, n3: {} }, gone: { n1: 5_000 } };
     expect(sceneView(scene).home).toEqual({ id: "n1", url: urlOf("n1"), responds: false });
     expect(sceneView({ ...scene, home: "n2" }).home.responds).toBe(true);
   });
 
-  it("forgets what it knew of another cluster at the same addresses", () => {
+  it("discards its state when a new cluster ID appears at the same address", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     model.addSnapshot(urlOf("n1"), pictureOf("n1", THREE, { ...LEADS, commit: 9_000, digest: 5 }), START);
     model.addSnapshot(
@@ -42,7 +42,7 @@ describe("the model of the page", () => {
     expect(model.view(START + 1_000).commit).toBe(3);
   });
 
-  it("has no digest to compare for a node that hides it", () => {
+  it("has no digest to compare for a node whose status omits the digest", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     const picture = pictureOf("n1", THREE, LEADS);
     const { digest: _, ...status } = picture.status;
@@ -50,7 +50,7 @@ describe("the model of the page", () => {
     expect(model.view(START).nodes.flatMap(({ digests }) => digests)).toEqual([]);
   });
 
-  it("keeps so many events and no more, each once, in order of their time", () => {
+  it("keeps the latest 500 events, without duplicates, in order of time", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     for (let seq = 1; seq <= 600; seq++) {
       const event = { seq, atMs: seq === 600 ? 1 : seq * 10, node: "n1", kind: "role", term: 1, text: "" };
@@ -62,7 +62,7 @@ describe("the model of the page", () => {
     expect(events.at(-1)?.seq).toBe(599);
   });
 
-  it("forgets a node that was replaced, a while after it was heard last", () => {
+  it("drops a replaced node 70 s after its last status", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     model.addSnapshot(urlOf("n3"), pictureOf("n3", THREE), START);
     model.addSnapshot(
@@ -73,14 +73,14 @@ describe("the model of the page", () => {
     expect(model.view(START + 70_000).nodes.map(({ id }) => id)).toEqual(["n1", "n2", "n4"]);
   });
 
-  it("takes a line on which nothing came for a while for no news, not for the present", () => {
+  it("marks a node as silent and its status as stale after 2 s without an update", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     model.addSnapshot(urlOf("n1"), pictureOf("n1", THREE, LEADS), START);
     expect(model.view(START + 1_000).nodes[0]).toMatchObject({ fresh: true, link: "live" });
     expect(model.view(START + 2_000).nodes[0]).toMatchObject({ fresh: false, link: "silent", ageMs: 2_000 });
   });
 
-  it("believes the first node that answers about those that it has only just begun to ask", () => {
+  it("reports a healthy cluster from the first node's status while the other streams are still connecting", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     model.setLinkState(urlOf("n1"), "connecting", START);
     model.addSnapshot(urlOf("n1"), pictureOf("n1", THREE, { leader: "n2" }), START + 100);
@@ -92,7 +92,7 @@ describe("the model of the page", () => {
     });
   });
 
-  it("believes no word of a node's health that is older than the break of the line to it", () => {
+  it("ignores reports that a node is reachable if they predate the loss of its stream", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     for (const id of ["n1", "n2", "n3"]) {
       model.addSnapshot(urlOf(id), pictureOf(id, THREE, id === "n2" ? LEADS : {}), START);

@@ -7,7 +7,7 @@ import { redisSnippet } from "../../src/dashboard/counters/snippets.ts";
 
 const nowMs = Date.parse("2026-12-24T12:00:00Z");
 
-describe("periods", () => {
+describe("the period chart of a counter", () => {
   it.each([
     ["2026", "year"],
     ["2026-12", "month"],
@@ -26,12 +26,12 @@ describe("periods", () => {
     ["2026-13", undefined],
     ["2026-W54", undefined],
     ["4711", undefined],
-  ])("takes a:b:%s for a %s", (name, per) => {
+  ])("parses the key a:b:%s as having the period %s", (name, per) => {
     const { base, period } = splitKey(`a:b:${name}`);
     expect([base, period?.per]).toEqual([per === undefined ? `a:b:${name}` : "a:b", per]);
   });
 
-  it("ends the range now for a recent period, and centres it on an old one", () => {
+  it("ends its range at the present for a recent period, and centres the range on an old period", () => {
     const end = (key: string, query = ""): string | undefined =>
       parseSelection(new URLSearchParams(query), { own: splitKey(key).period, nowMs })?.to;
     expect(end("a:2026-12-20")).toBeUndefined();
@@ -39,12 +39,12 @@ describe("periods", () => {
     expect(end("a:2026-07-01T1200", "zone=Asia/Kathmandu")).toBe("2026-07-01T06:45:00Z");
   });
 
-  it("gives an anchor its local time in the zone", () => {
+  it("interprets a billing anchor as local time in the chosen zone", () => {
     const { anchor } = historyRange({ per: "month", anchor: "01T003000", zone: "Europe/Berlin" });
     expect(anchor).toBe("2025-12-31T23:30:00Z");
   });
 
-  it("moves a range without skipping a period, and follows the clock again at the end", () => {
+  it("shifts its range without skipping a period, and follows the clock again on reaching the present", () => {
     const shown = { from: "2024-01-01T00:00:00Z", to: "2025-01-01T00:00:00Z", count: 12 };
     expect(shiftRange({ per: "month" }, shown, -1, nowMs).to).toBe(shown.from);
     expect(shiftRange({ per: "month" }, shown, 1, nowMs).to).toMatch(/^2025-12-/);
@@ -54,7 +54,7 @@ describe("periods", () => {
   });
 });
 
-describe("the input of a change", () => {
+describe("the form that changes a counter", () => {
   const before: Before = { key: "a", value: 2n ** 63n - 2n, revision: 1, holds: undefined };
 
   it.each([
@@ -65,28 +65,31 @@ describe("the input of a change", () => {
     ["expire", "3M", /minutes/],
     ["expire", "2030-01-01", /Enter a duration/],
     ["expire", "2026-12-24T12:30:00+01:00", /future/],
-  ] as const)("refuses %s %s", (kind, text, message) => {
+  ] as const)("refuses the action %s with the input %s", (kind, text, message) => {
     expect(parseChange(kind, text, { before, guard: "revision", nowMs })).toMatch(message);
   });
 
-  it("keeps all 64 bits", () => {
+  it("parses a 64-bit value with thousands separators exactly", () => {
     const change = parseChange("set", "-9,223,372,036,854,775,807", { before, guard: "revision", nowMs });
     expect(change).toEqual({ kind: "set", value: 1n - 2n ** 63n });
   });
 });
 
-describe("the redis-cli line", () => {
+describe("the redis-cli snippet for a counter", () => {
   const redis = { redisAddress: "[::]:6379", apiUrl: "https://n1.example:4000", hasDatabases: false };
   const target = { url: "https://proxy.example", hasToken: false, redis };
 
-  it("names the node instead of a wildcard, and warns if databases may be off", () => {
+  it("uses the node's host name instead of a wildcard address, and warns that databases may be disabled", () => {
     expect(redisSnippet({ kind: "read", key: "__db:15:a" }, target)).toEqual({
       code: "redis-cli -h n1.example -p 6379 --tls -n 15 GET a",
       note: expect.stringContaining("databases enable"),
     });
   });
 
-  it.each(["__db:0:a", "__db:16:a", "__db:01:a", "__db:1:", "__db:1:.."])("is missing for %s", (key) => {
-    expect(redisSnippet({ kind: "add", key }, target).code).toBeUndefined();
-  });
+  it.each(["__db:0:a", "__db:16:a", "__db:01:a", "__db:1:", "__db:1:.."])(
+    "is not offered for the invalid database key %s",
+    (key) => {
+      expect(redisSnippet({ kind: "add", key }, target).code).toBeUndefined();
+    },
+  );
 });

@@ -44,113 +44,125 @@ async function visit(page: Page, key: string): Promise<void> {
   await expectText(page.locator("#one-key"), [key]);
 }
 
-it("charts the periods of a base key and of a period's key", LONG, async (context) => {
-  const cluster = await stage.real(context);
-  const client = operator(cluster);
-  const anchor = "2020-01-31T09:30:00+01:00";
-  const key = "v*[1]";
-  await client.batch([
-    { key, per: "day", at: "2020-03-01T12:00:00Z", by: 5 },
-    { key, per: "day", at: "2020-03-03T12:00:00Z", by: -7 },
-    { key, per: "minute", by: 2 },
-    { key, per: "month", anchor, zone: "Europe/Berlin", by: 40 },
-    { key: `${key}:2020:other`, per: "week" },
-  ]);
-  const { page, complaints } = await stage.open(cluster.home + counterAddress(key));
-  const totals = page.locator("#one-history-card .one-totals dd");
-  const unit = page.getByRole("combobox", { name: "Unit" });
-  await expectText(unit.locator("option"), ["day", "minute", "month from day 31, 09:30:00"]);
-  await button(page, "Show the oldest period").click();
-  await expectText(totals, ["-2", "5", "-7"]);
-  await page.getByText("Table of the periods").click();
-  await page.getByRole("link", { name: "2020-03-03" }).waitFor();
-  expect(await violations(page)).toEqual([]);
-  await page.getByRole("link", { name: "2020-03-03" }).click();
-  await expectText(page.locator(".one-value"), ["-7"]);
-  await client.increment(`${key}:2020-03-03`, 10);
-  await expectText(page.locator(".one-value"), ["3"]);
-  await expectText(totals, ["8", "5", "0"]);
-  for (const name of ["ArrowLeft", "ArrowLeft", "Enter"]) await page.getByRole("slider").press(name);
-  await expectText(page.locator("#one-key"), [`${key}:2020-03-01`]);
-  await page.getByRole("combobox", { name: "Range" }).selectOption("dates");
-  await page.getByLabel("From", { exact: true }).fill("2020-03-02");
-  await expectText(totals, ["3", "3", "0"]);
-  await page.getByRole("link", { name: key, exact: true }).click();
-  await unit.selectOption("month@31T093000");
-  await page.getByRole("combobox", { name: "Time zone" }).selectOption("Europe/Berlin");
-  await page.reload();
-  await expectText(totals, ["40", "40", "0"]);
-  expect(page.url()).toContain("per=month&anchor=31T093000&zone=Europe%2FBerlin&last=12");
-  expect(complaints.filter((text) => !text.includes("404"))).toEqual([]);
-});
+it(
+  "charts a counter's periods, whether the page is opened for the base key or for one period's key",
+  LONG,
+  async (context) => {
+    const cluster = await stage.real(context);
+    const client = operator(cluster);
+    const anchor = "2020-01-31T09:30:00+01:00";
+    const key = "v*[1]";
+    await client.batch([
+      { key, per: "day", at: "2020-03-01T12:00:00Z", by: 5 },
+      { key, per: "day", at: "2020-03-03T12:00:00Z", by: -7 },
+      { key, per: "minute", by: 2 },
+      { key, per: "month", anchor, zone: "Europe/Berlin", by: 40 },
+      { key: `${key}:2020:other`, per: "week" },
+    ]);
+    const { page, complaints } = await stage.open(cluster.home + counterAddress(key));
+    const totals = page.locator("#one-history-card .one-totals dd");
+    const unit = page.getByRole("combobox", { name: "Unit" });
+    await expectText(unit.locator("option"), ["day", "minute", "month from day 31, 09:30:00"]);
+    await button(page, "Show the oldest period").click();
+    await expectText(totals, ["-2", "5", "-7"]);
+    await page.getByText("Table of the periods").click();
+    await page.getByRole("link", { name: "2020-03-03" }).waitFor();
+    expect(await violations(page)).toEqual([]);
+    await page.getByRole("link", { name: "2020-03-03" }).click();
+    await expectText(page.locator(".one-value"), ["-7"]);
+    await client.increment(`${key}:2020-03-03`, 10);
+    await expectText(page.locator(".one-value"), ["3"]);
+    await expectText(totals, ["8", "5", "0"]);
+    for (const name of ["ArrowLeft", "ArrowLeft", "Enter"]) await page.getByRole("slider").press(name);
+    await expectText(page.locator("#one-key"), [`${key}:2020-03-01`]);
+    await page.getByRole("combobox", { name: "Range" }).selectOption("dates");
+    await page.getByLabel("From", { exact: true }).fill("2020-03-02");
+    await expectText(totals, ["3", "3", "0"]);
+    await page.getByRole("link", { name: key, exact: true }).click();
+    await unit.selectOption("month@31T093000");
+    await page.getByRole("combobox", { name: "Time zone" }).selectOption("Europe/Berlin");
+    await page.reload();
+    await expectText(totals, ["40", "40", "0"]);
+    expect(page.url()).toContain("per=month&anchor=31T093000&zone=Europe%2FBerlin&last=12");
+    expect(complaints.filter((text) => !text.includes("404"))).toEqual([]);
+  },
+);
 
-it("previews each change, and asks again after a conflict", LONG, async (context) => {
-  const cluster = await stage.real(context);
-  const client = operator(cluster);
-  const { expiresAt } = await client.set("seats", 100, { expires: "30d" });
-  const holds = Array.from({ length: 12 }, (_, at) => `order-${at + 10}`);
-  await client.batch(holds.map((once) => ({ key: "seats", by: -1, once, hold: "1h" })));
-  const { page } = await stage.open(`${cluster.home}/counters?key=seats`, { width: 390, scheme: "dark" });
-  await expectText(page.locator(".one-holds tbody th"), holds.slice(0, 10));
-  await button(page, "Next").click();
-  await expectText(page.locator(".one-holds tbody th"), holds.slice(10));
-  expect(await violations(page)).toEqual([]);
+it(
+  "previews add, set, expire and delete, and asks for confirmation again after a concurrent write",
+  LONG,
+  async (context) => {
+    const cluster = await stage.real(context);
+    const client = operator(cluster);
+    const { expiresAt } = await client.set("seats", 100, { expires: "30d" });
+    const holds = Array.from({ length: 12 }, (_, at) => `order-${at + 10}`);
+    await client.batch(holds.map((once) => ({ key: "seats", by: -1, once, hold: "1h" })));
+    const { page } = await stage.open(`${cluster.home}/counters?key=seats`, { width: 390, scheme: "dark" });
+    await expectText(page.locator(".one-holds tbody th"), holds.slice(0, 10));
+    await button(page, "Next").click();
+    await expectText(page.locator(".one-holds tbody th"), holds.slice(10));
+    expect(await violations(page)).toEqual([]);
 
-  const dialog = await beginChange(page, "Add", "5");
-  const values = dialog.locator("tbody tr").first().locator("td");
-  await expectText(values, ["88", "93"]);
-  await client.increment("seats", 2);
-  await button(dialog, "Add").click();
-  await expectText(values, ["90", "95"]);
-  expect((await client.get("seats"))?.value).toBe(90n);
-  expect(await violations(page)).toEqual([]);
-  await client.increment("seats", 10);
-  await dialog.getByRole("checkbox").check();
-  await button(dialog, "Add").click();
-  await expectText(page.locator(".one-value"), ["105"]);
+    const dialog = await beginChange(page, "Add", "5");
+    const values = dialog.locator("tbody tr").first().locator("td");
+    await expectText(values, ["88", "93"]);
+    await client.increment("seats", 2);
+    await button(dialog, "Add").click();
+    await expectText(values, ["90", "95"]);
+    expect((await client.get("seats"))?.value).toBe(90n);
+    expect(await violations(page)).toEqual([]);
+    await client.increment("seats", 10);
+    await dialog.getByRole("checkbox").check();
+    await button(dialog, "Add").click();
+    await expectText(page.locator(".one-value"), ["105"]);
 
-  await beginChange(page, "Set", "9007199254740993");
-  await dialog.getByText("keeps its 12 holds (-12 in total)").waitFor();
-  // The value is the same afterward, so only the revision shows this change.
-  await client.batch([{ key: "seats" }, { key: "seats", by: -1 }]);
-  await confirmAndConflict(dialog, "Set");
-  expect((await client.get("seats"))?.value).toBe(105n);
-  await button(dialog, "Set").click();
-  await expectText(page.locator(".one-value"), ["9,007,199,254,740,993"]);
-  expect(await client.holds("seats")).toMatchObject({ expiresAt, count: 12 });
+    await beginChange(page, "Set", "9007199254740993");
+    await dialog.getByText("keeps its 12 holds (-12 in total)").waitFor();
+    // The value is the same afterward, so only the revision shows this change.
+    await client.batch([{ key: "seats" }, { key: "seats", by: -1 }]);
+    await confirmAndConflict(dialog, "Set");
+    expect((await client.get("seats"))?.value).toBe(105n);
+    await button(dialog, "Set").click();
+    await expectText(page.locator(".one-value"), ["9,007,199,254,740,993"]);
+    expect(await client.holds("seats")).toMatchObject({ expiresAt, count: 12 });
 
-  await beginChange(page, "Expire", "2090-01-01T01:00:00+01:00");
-  await client.increment("seats");
-  await confirmAndConflict(dialog, "Change the expiry");
-  expect((await client.get("seats"))?.expiresAt).toBe(expiresAt);
-  await button(dialog, "Change the expiry").click();
-  await page.locator(".one-facts", { hasText: "expires 2090-01-01 00:00:00 UTC" }).waitFor();
+    await beginChange(page, "Expire", "2090-01-01T01:00:00+01:00");
+    await client.increment("seats");
+    await confirmAndConflict(dialog, "Change the expiry");
+    expect((await client.get("seats"))?.expiresAt).toBe(expiresAt);
+    await button(dialog, "Change the expiry").click();
+    await page.locator(".one-facts", { hasText: "expires 2090-01-01 00:00:00 UTC" }).waitFor();
 
-  await beginChange(page, "Delete");
-  await dialog.getByText("loses its 12 holds").waitFor();
-  await client.release("seats", "order-10");
-  await button(dialog, "Delete").click();
-  await dialog.getByText("loses its 11 holds").waitFor();
-  await button(dialog, "Delete").click();
-  await expectMissing(page);
-  expect(await client.get("seats")).toBeUndefined();
-});
+    await beginChange(page, "Delete");
+    await dialog.getByText("loses its 12 holds").waitFor();
+    await client.release("seats", "order-10");
+    await button(dialog, "Delete").click();
+    await dialog.getByText("loses its 11 holds").waitFor();
+    await button(dialog, "Delete").click();
+    await expectMissing(page);
+    expect(await client.get("seats")).toBeUndefined();
+  },
+);
 
-it("creates a counter, and keeps its expiry and its IDs when it adds", LONG, async (context) => {
-  const cluster = await stage.real(context);
-  const client = operator(cluster);
-  const { page } = await stage.open(`${cluster.home}/counters?key=new`);
-  await button(await beginChange(page, "Add", "5"), "Add").click();
-  await expectText(page.locator(".one-value"), ["5"]);
-  await client.increment("new", { once: "ann" });
-  const { expiresAt } = await client.expire("new", "1h");
-  await button(await beginChange(page, "Add", "-2"), "Add").click();
-  await expectText(page.locator(".one-value"), ["4"]);
-  await client.increment("new", { once: "ann" });
-  expect(await client.get("new")).toMatchObject({ value: 4n, expiresAt });
-  await client.expire("new", "1s");
-  await expectMissing(page);
-});
+it(
+  "adding creates a missing counter, and keeps the TTL and the deduplication IDs of an existing counter",
+  LONG,
+  async (context) => {
+    const cluster = await stage.real(context);
+    const client = operator(cluster);
+    const { page } = await stage.open(`${cluster.home}/counters?key=new`);
+    await button(await beginChange(page, "Add", "5"), "Add").click();
+    await expectText(page.locator(".one-value"), ["5"]);
+    await client.increment("new", { once: "ann" });
+    const { expiresAt } = await client.expire("new", "1h");
+    await button(await beginChange(page, "Add", "-2"), "Add").click();
+    await expectText(page.locator(".one-value"), ["4"]);
+    await client.increment("new", { once: "ann" });
+    expect(await client.get("new")).toMatchObject({ value: 4n, expiresAt });
+    await client.expire("new", "1s");
+    await expectMissing(page);
+  },
+);
 
 it("explains an invalid key, and offers no action for it", LONG, async (context) => {
   const cluster = await stage.real(context);
@@ -163,26 +175,30 @@ it("explains an invalid key, and offers no action for it", LONG, async (context)
   }
 });
 
-it("counts once when the responses to an unguarded add are lost", LONG, async (context) => {
-  const cluster = await stage.real(context);
-  const client = operator(cluster);
-  const { page } = await stage.open(`${cluster.home}/counters?key=lost`);
-  const dialog = await beginChange(page, "Add", "5");
-  await client.increment("lost");
-  await button(dialog, "Add").click();
-  await dialog.getByRole("checkbox").check();
-  await page.route("**/v1/batch", async (route) => {
-    await route.fetch();
-    await route.abort();
-  });
-  await button(dialog, "Add").click();
-  expect(await awaitText(dialog.locator(".change-alert"))).toBeMessage("outcome unknown");
-  await page.unrouteAll({ behavior: "wait" });
-  expect((await client.get("lost"))?.value).toBe(6n);
-  await button(dialog, "Retry").click();
-  expect(await awaitText(page.locator("p.small[role=status]", { hasText: "6" }))).toBeMessage("added", 6);
-  expect((await client.get("lost"))?.value).toBe(6n);
-});
+it(
+  "counts once when the user retries an unconditional add whose responses were lost",
+  LONG,
+  async (context) => {
+    const cluster = await stage.real(context);
+    const client = operator(cluster);
+    const { page } = await stage.open(`${cluster.home}/counters?key=lost`);
+    const dialog = await beginChange(page, "Add", "5");
+    await client.increment("lost");
+    await button(dialog, "Add").click();
+    await dialog.getByRole("checkbox").check();
+    await page.route("**/v1/batch", async (route) => {
+      await route.fetch();
+      await route.abort();
+    });
+    await button(dialog, "Add").click();
+    expect(await awaitText(dialog.locator(".change-alert"))).toBeMessage("outcome unknown");
+    await page.unrouteAll({ behavior: "wait" });
+    expect((await client.get("lost"))?.value).toBe(6n);
+    await button(dialog, "Retry").click();
+    expect(await awaitText(page.locator("p.small[role=status]", { hasText: "6" }))).toBeMessage("added", 6);
+    expect((await client.get("lost"))?.value).toBe(6n);
+  },
+);
 
 async function openWithToken(
   cluster: LocalCluster,
@@ -197,7 +213,7 @@ async function openWithToken(
   return { page, token };
 }
 
-it("offers only what the token may do", LONG, async (context) => {
+it("offers only the actions that the token's permissions allow for the key", LONG, async (context) => {
   const cluster = await stage.real(context);
   const client = operator(cluster);
   await client.batch(["a:read", "a:count", "a:increment"].map((key) => ({ key, by: 7 })));
@@ -233,27 +249,31 @@ it("offers only what the token may do", LONG, async (context) => {
   await expectText(page.locator(".one-value"), []);
 });
 
-it("offers code that works for any key, and never includes the token", LONG, async (context) => {
-  const cluster = await stage.real(context, "curl", "redis-tools");
-  const { page, token } = await openWithToken(cluster, "coder", { read: [""], count: [""] });
-  const run = async (tool: Tool): Promise<string> => {
-    const code = await copyCode(page, tool);
-    expect(code).not.toContain(token);
-    return runCode(tool, code, { token });
-  };
-  const odd = `-x 'a' "b" $(echo c) \`echo d\` \\n !! ; * {e,f} [1-2] /../%41?g=h#i&j+ <b>é😀`;
-  for (const key of [odd, `__db:3:${odd}`]) {
-    await visit(page, key);
-    await button(page, "Add 1").click();
-    for (const tool of ["curl", "TypeScript", "redis-cli"] as const) await run(tool);
-    expect((await operator(cluster).get(key))?.value).toBe(3n);
-    await button(page, "Read").click();
-    expect(JSON.parse(await run("curl"))).toMatchObject({ key, value: 3 });
-    expect(await run("redis-cli")).toBe("3\n");
-  }
-  await operator(cluster).increment(odd, { per: "day", by: 9 });
-  await visit(page, odd);
-  await button(page, "Read the periods").click();
-  expect(JSON.parse(await run("curl"))).toMatchObject({ total: 9 });
-  expect(await run("TypeScript")).toMatch(/total: \S*9n/);
-});
+it(
+  "offers code snippets that run for keys with special characters, and never include the token",
+  LONG,
+  async (context) => {
+    const cluster = await stage.real(context, "curl", "redis-tools");
+    const { page, token } = await openWithToken(cluster, "coder", { read: [""], count: [""] });
+    const run = async (tool: Tool): Promise<string> => {
+      const code = await copyCode(page, tool);
+      expect(code).not.toContain(token);
+      return runCode(tool, code, { token });
+    };
+    const odd = `-x 'a' "b" $(echo c) \`echo d\` \\n !! ; * {e,f} [1-2] /../%41?g=h#i&j+ <b>é😀`;
+    for (const key of [odd, `__db:3:${odd}`]) {
+      await visit(page, key);
+      await button(page, "Add 1").click();
+      for (const tool of ["curl", "TypeScript", "redis-cli"] as const) await run(tool);
+      expect((await operator(cluster).get(key))?.value).toBe(3n);
+      await button(page, "Read").click();
+      expect(JSON.parse(await run("curl"))).toMatchObject({ key, value: 3 });
+      expect(await run("redis-cli")).toBe("3\n");
+    }
+    await operator(cluster).increment(odd, { per: "day", by: 9 });
+    await visit(page, odd);
+    await button(page, "Read the periods").click();
+    expect(JSON.parse(await run("curl"))).toMatchObject({ total: 9 });
+    expect(await run("TypeScript")).toMatch(/total: \S*9n/);
+  },
+);

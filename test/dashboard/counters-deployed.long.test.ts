@@ -110,26 +110,30 @@ it("finds and changes one of 100,000 counters through a load balancer", LONG, as
   expect(await violations(page)).toEqual([]);
 });
 
-it("offers code that works over https, and survives the node that served it", LONG, async (context) => {
-  await stage.begin(context, ["curl", "redis-tools"]);
-  const options = { size: 3, advertised: "own", writes: "redirect", redis: true } as const;
-  const nodes = await startHiddenNodes({ ...options, certificate: AUTHORITY.issue() });
-  const { client, token } = await requireAccess(nodes, { read: [""], write: [""] });
-  const { leader } = await client.status();
-  const home = nodes.find(({ id }) => id !== leader?.id);
-  const { page } = await stage.open(`${https(home?.url ?? "")}/counters?key=it's+mine`);
-  await signIn(page, token);
-  await button(page, "Add 1").click();
-  for (const tool of ["curl", "TypeScript", "redis-cli"] as const) {
-    const code = await copyCode(page, tool);
-    expect(code).toMatch(/https:|--tls/);
-    await runCode(tool, code, { token, ca: AUTHORITY.cert });
-  }
-  await expectText(page.locator(".one-value"), ["3"]);
+it(
+  "offers code snippets that run over https, and keeps working after the node that served the page is killed",
+  LONG,
+  async (context) => {
+    await stage.begin(context, ["curl", "redis-tools"]);
+    const options = { size: 3, advertised: "own", writes: "redirect", redis: true } as const;
+    const nodes = await startHiddenNodes({ ...options, certificate: AUTHORITY.issue() });
+    const { client, token } = await requireAccess(nodes, { read: [""], write: [""] });
+    const { leader } = await client.status();
+    const home = nodes.find(({ id }) => id !== leader?.id);
+    const { page } = await stage.open(`${https(home?.url ?? "")}/counters?key=it's+mine`);
+    await signIn(page, token);
+    await button(page, "Add 1").click();
+    for (const tool of ["curl", "TypeScript", "redis-cli"] as const) {
+      const code = await copyCode(page, tool);
+      expect(code).toMatch(/https:|--tls/);
+      await runCode(tool, code, { token, ca: AUTHORITY.cert });
+    }
+    await expectText(page.locator(".one-value"), ["3"]);
 
-  home?.process.child.kill("SIGKILL");
-  await button(await beginChange(page, "Add", "4"), "Add").click();
-  await expectText(page.locator(".one-value"), ["7"]);
-  await page.getByRole("link", { name: "All counters" }).click();
-  await expectText(listedKeys(page), ["it's mine"]);
-});
+    home?.process.child.kill("SIGKILL");
+    await button(await beginChange(page, "Add", "4"), "Add").click();
+    await expectText(page.locator(".one-value"), ["7"]);
+    await page.getByRole("link", { name: "All counters" }).click();
+    await expectText(listedKeys(page), ["it's mine"]);
+  },
+);

@@ -39,44 +39,52 @@ async function openWithToken(url: string, token: string): Promise<Page> {
   return page;
 }
 
-it("writes only to the demo counter, and has no Hammer", LONG, async (context) => {
-  const cluster = await stage.recorded(context, 1);
-  const { page, complaints } = await stage.open(cluster.url);
-  const writes = recordWrites(page);
-  await page.locator(".counter-under", { hasText: /^revision/ }).waitFor();
-  expect(await page.locator("#counter-card :is(input, [role=switch])").count()).toBe(0);
-  expect(await listShortcuts(page)).not.toContain("h");
-  for (const key of ["h", "i", "I", "c", "Enter"]) await page.keyboard.press(key);
-  await page.locator(".counter-value .sr", { hasText: /^12$/ }).waitFor({ state: "attached" });
-  await page.locator(".counter-mine", { hasText: /^3 counted/ }).waitFor();
-  const path = `/v1/counters/${DEMO_KEY}/increment`;
-  expect([...writes.values()]).toEqual([1, 10, 1].map((by) => `${path} {"by":${by}}`));
-  await page.locator(".spark").first().waitFor({ state: "detached" });
-  expect(complaints).toEqual([]);
-});
+it(
+  "without --chaos, writes only to the demo counter, and offers no load generator (Hammer)",
+  LONG,
+  async (context) => {
+    const cluster = await stage.recorded(context, 1);
+    const { page, complaints } = await stage.open(cluster.url);
+    const writes = recordWrites(page);
+    await page.locator(".counter-under", { hasText: /^revision/ }).waitFor();
+    expect(await page.locator("#counter-card :is(input, [role=switch])").count()).toBe(0);
+    expect(await listShortcuts(page)).not.toContain("h");
+    for (const key of ["h", "i", "I", "c", "Enter"]) await page.keyboard.press(key);
+    await page.locator(".counter-value .sr", { hasText: /^12$/ }).waitFor({ state: "attached" });
+    await page.locator(".counter-mine", { hasText: /^3 counted/ }).waitFor();
+    const path = `/v1/counters/${DEMO_KEY}/increment`;
+    expect([...writes.values()]).toEqual([1, 10, 1].map((by) => `${path} {"by":${by}}`));
+    await page.locator(".spark").first().waitFor({ state: "detached" });
+    expect(complaints).toEqual([]);
+  },
+);
 
-it("offers the buttons and their shortcuts only to a token that may use them", LONG, async (context) => {
-  const cluster = await stage.recorded(context, 1);
-  await cluster.require({
-    shop: { read: ["stock:"], write: ["stock:"] },
-    demo: { read: [DEMO_KEY], count: [DEMO_KEY] },
-  });
-  const shop = await openWithToken(cluster.url, "shop");
-  const writes = recordWrites(shop);
-  expect(await shop.locator(".counter-under", { hasNotText: "…" }).textContent()).toBeMessage(
-    "demo counter not readable",
-  );
-  expect(await shop.locator("#counter-card button").count()).toBe(0);
-  for (const key of ["i", "I", "h"]) await shop.keyboard.press(key);
-  expect(await listShortcuts(shop)).not.toContain("i");
-  expect(writes.size).toBe(0);
+it(
+  "offers the increment buttons and shortcuts only to a token that may write the demo counter",
+  LONG,
+  async (context) => {
+    const cluster = await stage.recorded(context, 1);
+    await cluster.require({
+      shop: { read: ["stock:"], write: ["stock:"] },
+      demo: { read: [DEMO_KEY], count: [DEMO_KEY] },
+    });
+    const shop = await openWithToken(cluster.url, "shop");
+    const writes = recordWrites(shop);
+    expect(await shop.locator(".counter-under", { hasNotText: "…" }).textContent()).toBeMessage(
+      "demo counter not readable",
+    );
+    expect(await shop.locator("#counter-card button").count()).toBe(0);
+    for (const key of ["i", "I", "h"]) await shop.keyboard.press(key);
+    expect(await listShortcuts(shop)).not.toContain("i");
+    expect(writes.size).toBe(0);
 
-  const demo = await openWithToken(cluster.url, "demo");
-  await demo.getByRole("button", { name: "+10" }).click();
-  await demo.locator(".counter-result", { hasText: "+10 →" }).waitFor();
-});
+    const demo = await openWithToken(cluster.url, "demo");
+    await demo.getByRole("button", { name: "+10" }).click();
+    await demo.locator(".counter-result", { hasText: "+10 →" }).waitFor();
+  },
+);
 
-it("has a shortcut that leads from the cluster view to the search for counters", LONG, async (context) => {
+it("pressing / in the cluster view focuses the search for counters", LONG, async (context) => {
   const cluster = await stage.recorded(context, 1);
   const { page } = await stage.open(cluster.url);
   await page.locator(".counter-under", { hasText: /^revision/ }).waitFor();

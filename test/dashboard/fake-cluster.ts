@@ -1,4 +1,4 @@
-/** Servers that deliver the real page and send it recorded pictures of a cluster. */
+/** Servers that deliver the real page and send it recorded status snapshots. */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";

@@ -1,4 +1,4 @@
-/** The verdict in every state of a cluster, in a real browser: faults of real processes and links, and recorded ones. */
+/** The health summary (verdict) in a real browser, after real process and network faults, and for recorded statuses. */
 
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -46,7 +46,7 @@ async function cutLinks(page: Page, count: number): Promise<void> {
   );
 }
 
-describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
+describe("the dashboard of a real cluster", { timeout: 180_000 }, () => {
   let cluster: LocalCluster;
   let page: Page;
   let complaints: readonly string[] = [];
@@ -85,7 +85,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     return [one, two];
   }
 
-  it("names a follower that was killed, and that no other may be lost", async () => {
+  it("names a killed follower, and warns that the cluster cannot lose another node", async () => {
     const [killed] = await followers();
     await act(killed, "kill");
     // Both at once: it is started again after a few seconds.
@@ -98,7 +98,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     await looks(page, killed, /follower/);
   });
 
-  it("goes from one leader to the next when the leader is killed", async () => {
+  it("names the new leader after the leader is killed", async () => {
     const leader = await cluster.leader();
     await act(leader, "kill");
     const [said] = await Promise.all([
@@ -109,7 +109,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     await recover();
   });
 
-  it("says that there is no majority when two of three are gone", async () => {
+  it("reports no majority when two of three nodes are killed", async () => {
     const [one, two] = await followers();
     await act(one, "kill");
     await act(two, "kill");
@@ -117,7 +117,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     await recover();
   });
 
-  it("tells a paused follower from a dead one", async () => {
+  it("draws a paused follower as silent, not as down", async () => {
     const [paused] = await followers();
     await act(paused, "pause");
     expect(await verdict(page, /2 of 3 nodes, \w+ leads/)).toContain(paused);
@@ -130,7 +130,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     await recover();
   });
 
-  it("follows a new leader while the old one is paused, and both once it is back", async () => {
+  it("names the new leader while the old leader is paused, and shows it as a follower once it resumes", async () => {
     const paused = await cluster.leader();
     await act(paused, "pause");
     await verdict(page, new RegExp(`2 of 3 nodes, (?!${paused})\\w+ leads term`));
@@ -139,7 +139,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     await looks(page, paused, /follower/);
   });
 
-  it("says that a node runs and is cut off, when its links to both others are", async () => {
+  it("draws a partitioned follower with two cut links, not as down", async () => {
     const [alone, other] = await followers();
     await cut([alone], [other, await cluster.leader()]);
     const said = await verdict(page, /2 of 3 nodes, \w+ leads .*cannot lose another/);
@@ -150,7 +150,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     await cutLinks(page, 0);
   });
 
-  it("does not believe a leader that is cut off, and names the one that the others elect", async () => {
+  it("names the majority's new leader, not the old leader that is partitioned", async () => {
     const leader = await cluster.leader();
     await cut(
       [leader],
@@ -168,7 +168,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     await recover();
   });
 
-  it("turns to the other nodes when the one that served the page dies, says so, and still counts", async () => {
+  it("switches to other nodes when the node that served the page is killed, reports that, and still counts", async () => {
     const [home = ""] = ids;
     await act(home, "kill");
     const said = await verdict(page, /2 of 3 nodes, \w+ leads/);
@@ -184,7 +184,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     await recover();
   });
 
-  it("keeps every panel alive when the node that served the page is dead", async () => {
+  it("keeps updating every panel after the node that served the page is killed", async () => {
     const [home = "", other = ""] = ids;
     const api = page.locator("a", { hasText: "Docs" });
     expect(await api.getAttribute("href")).toBe("./docs");
@@ -218,7 +218,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     await recover();
   });
 
-  it("goes on watching elsewhere when the leader dies that served the page", async () => {
+  it("resumes its counter watch at another node when the leader that served the page is killed", async () => {
     const leader = await cluster.leader();
     await stage.closePages();
     ({ page } = await stage.open(cluster.urls[ids.indexOf(leader)] ?? ""));
@@ -239,7 +239,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     await recover();
   });
 
-  it("follows a node that is wiped and replaced under a new name, as a learner first", async () => {
+  it("shows a wiped node's replacement under its new name, and removes the old node", async () => {
     const [wiped] = await followers();
     const { node } = (await cluster.control("POST", `/v1/local/nodes/${wiped}/wipe`)) as unknown as {
       node: string;
@@ -252,7 +252,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
   });
 });
 
-describe("the verdict on recorded pictures", { timeout: 180_000 }, () => {
+describe("the health summary for recorded status snapshots", { timeout: 180_000 }, () => {
   it.for<{
     readonly state: string;
     readonly count: number;
@@ -266,19 +266,19 @@ describe("the verdict on recorded pictures", { timeout: 180_000 }, () => {
       says: /Replicas differ: at index 1,024 n3 has different counters than n1 and n2/,
     },
     {
-      state: "that a node raised the alarm itself",
+      state: "that a node has raised a divergence alarm",
       count: 3,
       changes: { n2: { status: { alarm: "its digest differs" } } },
       says: /Replicas differ.*n2: its digest differs/,
     },
     {
-      state: "who is behind, and by how much",
+      state: "which node is behind",
       count: 3,
       changes: { n3: { status: { last: 300, commit: 300, applied: 300, first: 1 }, picture: { tail: [] } } },
       says: /3 of 3 nodes, n1 leads term 7.*n3/,
     },
     {
-      state: "who stands for election",
+      state: "which node is a candidate, and for which term",
       count: 3,
       changes: {
         n1: { status: { role: "follower" } },
@@ -287,7 +287,7 @@ describe("the verdict on recorded pictures", { timeout: 180_000 }, () => {
       says: /Electing: 3 of 3 nodes are up, n2 stands for term 8/,
     },
     {
-      state: "that two lead one term, which must never be",
+      state: "that two nodes lead the same term",
       count: 3,
       changes: { n2: { status: { role: "leader" } } },
       says: messagePattern("two leaders", "n1 and n2", "7"),
@@ -299,7 +299,7 @@ describe("the verdict on recorded pictures", { timeout: 180_000 }, () => {
       says: messagePattern("former leader", "n2 leads term 8.*n1", "7"),
     },
     {
-      state: "that the founding members wait for each other",
+      state: "that the initial members are waiting to bootstrap",
       count: 3,
       changes: {
         n1: { status: { state: "forming" } },
@@ -315,13 +315,13 @@ describe("the verdict on recorded pictures", { timeout: 180_000 }, () => {
       says: /The disk of n3 is slow/,
     },
     {
-      state: "that one is well, of seven",
+      state: "that seven healthy nodes can lose three",
       count: 7,
       changes: {},
       says: /7 of 7 nodes, n1 leads term 7, can lose 3 more/,
     },
     {
-      state: "what a cluster of one can afford",
+      state: "that a single node has no fault tolerance",
       count: 1,
       changes: {},
       says: /1 of 1 node, n1 leads term 7, cannot lose/,
@@ -333,7 +333,7 @@ describe("the verdict on recorded pictures", { timeout: 180_000 }, () => {
     await verdict(page, says);
   });
 
-  it("says that nobody answers once all have gone, and who was heard last", async (context) => {
+  it("reports that no node responds once all are down, and names the node that responded last", async (context) => {
     const cluster = await stage.recorded(context, 3);
     const { page } = await stage.open(cluster.url);
     await verdict(page, /3 of 3 nodes/);
@@ -341,7 +341,7 @@ describe("the verdict on recorded pictures", { timeout: 180_000 }, () => {
     await verdict(page, messagePattern("all lost", "n\\d", ".*"));
   });
 
-  it("believes the others of a node that only this page cannot hear", async (context) => {
+  it("counts a node as up if its peers reach it, although the page cannot", async (context) => {
     const cluster = await stage.recorded(context, 3);
     const { page } = await stage.open(cluster.url);
     await verdict(page, /3 of 3 nodes/);

@@ -35,29 +35,33 @@ async function expectOneScreen(page: Page): Promise<void> {
   }
 }
 
-it("fits on one screen while the leader is killed, cut off and healed", LONG, async (context) => {
-  const cluster = await stage.real(context);
-  const { page } = await stage.open(cluster.home, LAPTOP);
-  await verdict(page, HEALTHY);
-  await page.getByRole("switch", { name: "Hammer" }).click();
-  await expectOneScreen(page);
-  for (const fault of ["Kill the leader", "Cut off the leader"]) {
-    await Promise.all([verdict(page, DEGRADED, 60_000), press(page, fault)]);
-    await expectOneScreen(page);
-    // A killed node may return by itself, which disables the button.
-    await (fault.startsWith("Kill") ? cluster.heal() : press(page, "Heal everything"));
+it(
+  "the cluster view fits on a laptop screen while the leader is killed, partitioned and healed",
+  LONG,
+  async (context) => {
+    const cluster = await stage.real(context);
+    const { page } = await stage.open(cluster.home, LAPTOP);
     await verdict(page, HEALTHY);
-  }
-  await page.locator(".counter-mine", { hasText: / 0 lost/ }).waitFor();
-  await cluster.control("PUT", "/v1/local/links", { groups: [["n1"], ["n2"], ["n3"]] });
-  await verdict(page, /No majority/);
-  await page.getByRole("cell", { name: "no leader", exact: true }).nth(2).waitFor();
-  await page.locator(".nodes a", { hasText: "no leader" }).nth(2).waitFor();
-  await expectOneScreen(page);
-  await cluster.heal();
-});
+    await page.getByRole("switch", { name: "Hammer" }).click();
+    await expectOneScreen(page);
+    for (const fault of ["Kill the leader", "Cut off the leader"]) {
+      await Promise.all([verdict(page, DEGRADED, 60_000), press(page, fault)]);
+      await expectOneScreen(page);
+      // A killed node may return by itself, which disables the button.
+      await (fault.startsWith("Kill") ? cluster.heal() : press(page, "Heal everything"));
+      await verdict(page, HEALTHY);
+    }
+    await page.locator(".counter-mine", { hasText: / 0 lost/ }).waitFor();
+    await cluster.control("PUT", "/v1/local/links", { groups: [["n1"], ["n2"], ["n3"]] });
+    await verdict(page, /No majority/);
+    await page.getByRole("cell", { name: "no leader", exact: true }).nth(2).waitFor();
+    await page.locator(".nodes a", { hasText: "no leader" }).nth(2).waitFor();
+    await expectOneScreen(page);
+    await cluster.heal();
+  },
+);
 
-it("offers a node's faults to the mouse and the keyboard", LONG, async (context) => {
+it("opens a node's fault injection dialog by mouse and by keyboard", LONG, async (context) => {
   const cluster = await stage.real(context);
   const { page } = await stage.open(cluster.home, { ...LAPTOP, reducedMotion: true });
   await verdict(page, HEALTHY);
@@ -77,7 +81,7 @@ it("offers a node's faults to the mouse and the keyboard", LONG, async (context)
   await verdict(page, HEALTHY);
 });
 
-it("has neither faults nor a gap without --chaos", LONG, async (context) => {
+it("shows no fault controls without --chaos, and leaves no gap in the layout", LONG, async (context) => {
   const cluster = await stage.recorded(context, 3);
   const { page } = await stage.open(cluster.url, LAPTOP);
   await page.locator(".log-lane").nth(2).waitFor();
@@ -95,7 +99,7 @@ it("has neither faults nor a gap without --chaos", LONG, async (context) => {
 });
 
 it.for(["arrived", "failed"])(
-  "opens a view without the page's node, after its script has %s",
+  "opens the counters view after the page's node has gone down, when the lazily loaded script has %s",
   LONG,
   async (outcome, context) => {
     const cluster = await stage.recorded(context, 3);

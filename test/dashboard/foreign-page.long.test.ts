@@ -104,30 +104,34 @@ it("lets a page of an allowed origin write at a node that does not lead", LONG, 
   await page.close();
 });
 
-it("counts the text of beacons, at any node and while the page is left", LONG, async (context) => {
-  const { browser, cluster, friend, follower } = await setUp(context);
-  const page = await browser.newPage();
-  await page.goto(friend);
-  for (const [at, url] of [follower, ...cluster.urls].entries()) {
-    await page.evaluate(
-      ([base, n]) => {
-        const send = (key: string, data?: string | Blob): boolean =>
-          navigator.sendBeacon(`${base}/v1/counters/${key}/increment`, data);
-        send("beacon");
-        send("beacon", `{"by":10,"once":"text ${n}"}`);
-        // The browser asks first whether it may send credentials with this one.
-        send("beacon-json", new Blob(['{"by":100}'], { type: "application/json" }));
-        addEventListener("pagehide", () => send("beacon-last", '{"by":3}'));
-      },
-      [url, at] as const,
-    );
-  }
-  await page.goto("about:blank");
-  await until(async () => (await cluster.value("beacon-last")) === 12, "the last beacons are counted");
-  await until(async () => (await cluster.value("beacon")) === 44, "the beacons are counted");
-  expect(await cluster.value("beacon-json")).toBe(0);
-  await page.close();
-});
+it(
+  "counts sendBeacon increments with a text body at any node, even while the page unloads",
+  LONG,
+  async (context) => {
+    const { browser, cluster, friend, follower } = await setUp(context);
+    const page = await browser.newPage();
+    await page.goto(friend);
+    for (const [at, url] of [follower, ...cluster.urls].entries()) {
+      await page.evaluate(
+        ([base, n]) => {
+          const send = (key: string, data?: string | Blob): boolean =>
+            navigator.sendBeacon(`${base}/v1/counters/${key}/increment`, data);
+          send("beacon");
+          send("beacon", `{"by":10,"once":"text ${n}"}`);
+          // The browser asks first whether it may send credentials with this one.
+          send("beacon-json", new Blob(['{"by":100}'], { type: "application/json" }));
+          addEventListener("pagehide", () => send("beacon-last", '{"by":3}'));
+        },
+        [url, at] as const,
+      );
+    }
+    await page.goto("about:blank");
+    await until(async () => (await cluster.value("beacon-last")) === 12, "the last beacons are counted");
+    await until(async () => (await cluster.value("beacon")) === 44, "the beacons are counted");
+    expect(await cluster.value("beacon-json")).toBe(0);
+    await page.close();
+  },
+);
 
 /** How many increments a node has refused. */
 async function refusedIncrements(url: string): Promise<number> {
@@ -138,19 +142,23 @@ async function refusedIncrements(url: string): Promise<number> {
   return Number(line?.split(" ").at(-1) ?? 0);
 }
 
-it("lets a page of any other origin change nothing, and see nothing", LONG, async (context) => {
-  const { browser, cluster, stranger } = await setUp(context);
-  const page = await browser.newPage();
-  await page.goto(stranger);
-  for (const url of cluster.urls) {
-    const path = "/v1/counters/stranger/increment";
-    const before = await refusedIncrements(url);
-    expect(await ask(page, url, { method: "POST", path })).toBe("unseen");
-    expect(await ask(page, url, { method: "POST", path, body: "{}", headers: JSON_TYPE })).toBe("unseen");
-    await page.evaluate((target) => navigator.sendBeacon(target, '{"by":5}'), url + path);
-    // The browser asked before it sent the second, and was refused then.
-    await until(async () => (await refusedIncrements(url)) === before + 2, "the other two have arrived");
-  }
-  expect(await cluster.value("stranger")).toBe(0);
-  await page.close();
-});
+it(
+  "refuses increments from a page of an origin that is not allowed, and hides the responses from it",
+  LONG,
+  async (context) => {
+    const { browser, cluster, stranger } = await setUp(context);
+    const page = await browser.newPage();
+    await page.goto(stranger);
+    for (const url of cluster.urls) {
+      const path = "/v1/counters/stranger/increment";
+      const before = await refusedIncrements(url);
+      expect(await ask(page, url, { method: "POST", path })).toBe("unseen");
+      expect(await ask(page, url, { method: "POST", path, body: "{}", headers: JSON_TYPE })).toBe("unseen");
+      await page.evaluate((target) => navigator.sendBeacon(target, '{"by":5}'), url + path);
+      // The browser asked before it sent the second, and was refused then.
+      await until(async () => (await refusedIncrements(url)) === before + 2, "the other two have arrived");
+    }
+    expect(await cluster.value("stranger")).toBe(0);
+    await page.close();
+  },
+);

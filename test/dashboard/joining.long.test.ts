@@ -16,7 +16,7 @@ const stage = new Stage();
 afterEach(() => stage.closePages());
 afterAll(() => stage.close(), 60_000);
 
-it("shows a node that joins as a learner that has no vote, then as a voter, and no more once it is removed", {
+it("shows a joining node as a learner, as a voter after its promotion, and drops it after its removal", {
   timeout: 120_000,
 }, async (context) => {
   const cluster = await stage.real(context);

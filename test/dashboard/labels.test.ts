@@ -9,6 +9,6 @@ it.each([
   ["raftally-0 raftally-1 n4", "raft…ly-0 raft…ly-1 n4"],
   ["prod-eu-counters prod-us-counters", "prod-eu-… prod-us-…"],
   ["counters-east-primary counters-west-primary", "counters-east-primary counters-west-primary"],
-])("labels %s as %s", (ids, labels) => {
+])("labels the nodes %s as %s in the cluster diagram", (ids, labels) => {
   expect(nodeLabels(ids.split(" ")).join(" ")).toBe(labels);
 });

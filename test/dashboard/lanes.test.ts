@@ -1,4 +1,4 @@
-/** The ends of the logs, side by side. */
+/** The tails of the nodes' Raft logs, side by side. */
 
 import { describe, expect, it } from "vitest";
 import type { NodePicture } from "../../src/client/index.ts";
@@ -10,8 +10,8 @@ const shorter = (picture: NodePicture, by: number): Partial<NodePicture["status"
   return { last, commit: last, applied: last };
 };
 
-describe("lanesOf", () => {
-  it("gives entries of one index one column on every node", () => {
+describe("the side-by-side view of the Raft logs", () => {
+  it("puts entries with the same index in the same column for every node", () => {
     const { from, to, lanes } = buildLanes(
       viewOf(3, { n3: (p) => ({ status: shorter(p, 5), picture: { tail: p.tail.slice(0, -5) } }) }),
       20,
@@ -22,7 +22,7 @@ describe("lanesOf", () => {
     expect(lanes.map(({ behind }) => behind)).toEqual([0, 0, 5]);
   });
 
-  it("tells appended, stable, committed and applied apart", () => {
+  it("distinguishes appended, stable, committed and applied entries", () => {
     const view = viewOf(3, {
       n2: ({ status: { last } }) => ({
         status: { commit: last - 2, applied: last - 3 },
@@ -33,7 +33,7 @@ describe("lanesOf", () => {
     expect(cells.map(({ state }) => state)).toEqual(["applied", "committed", "stable", "appended"]);
   });
 
-  it("marks runs of a term, the snapshot, and what only the snapshot holds", () => {
+  it("marks the range of each term, the snapshot index, and the compacted entries", () => {
     const view = viewOf(3, {
       n2: ({ tail }) => ({ status: { first: 1_235, snapshot: 1_234 }, picture: { tail: tail.slice(-6) } }),
     });
@@ -47,7 +47,7 @@ describe("lanesOf", () => {
     expect(second?.cells).toHaveLength(6);
   });
 
-  it("counts how far a log is off the left edge", () => {
+  it("reports how far a log lags if it ends before the visible range", () => {
     const view = viewOf(3, {
       n3: (p) => ({ status: { ...shorter(p, 500), first: 1, snapshot: 0 }, picture: { tail: [] } }),
     });
@@ -56,12 +56,12 @@ describe("lanesOf", () => {
     expect(lane?.description).toContain("500 behind the longest log");
   });
 
-  it("does not count the uncommitted entries of a log that is off the left edge", () => {
+  it("ignores uncommitted entries when it computes the lag of a log that ends before the visible range", () => {
     const view = viewOf(3, { n3: (p) => ({ status: { ...shorter(p, 47), last: p.status.last - 45 } }) });
     expect(buildLanes(view, 20).lanes[2]?.behind).toBe(47);
   });
 
-  it("marks an entry that another node has committed otherwise", () => {
+  it("marks an entry as conflicting if another node has committed a different term at its index", () => {
     const view = viewOf(3, {
       n2: ({ tail, status }) => ({
         status: { commit: status.last - 1, applied: status.last - 1 },
@@ -75,7 +75,7 @@ describe("lanesOf", () => {
     expect(buildLanes(view, 40).lanes.map(({ behind }) => behind)).toEqual([0, 1, 0]);
   });
 
-  it("goes by the nodes that are heard, keeps the rest as they were, and has nothing to say of a stranger", () => {
+  it("shows the last known log of a node that is down, and no entries for a node that never responded", () => {
     const { lanes } = buildLanes(viewWithout(3, { refused: ["n2"] }), 10);
     expect(lanes.map(({ fresh }) => fresh)).toEqual([true, false, true]);
     expect(lanes[1]?.description).toContain("its last known state");
@@ -83,7 +83,7 @@ describe("lanesOf", () => {
     expect(unheard).toMatchObject({ noData: true, cells: [] });
   });
 
-  it("begins at the first entry of a young cluster", () => {
+  it("starts at index 1 if the log is shorter than the view", () => {
     const young = (): { status: Partial<NodePicture["status"]>; picture: Partial<NodePicture> } => ({
       status: { first: 1, last: 3, commit: 3, applied: 3, snapshot: 0 },
       picture: { tail: [1, 2, 3].map((index) => ({ index, term: 1, kind: "command" as const })), stable: 3 },

@@ -1,4 +1,4 @@
-/** The dashboard's promises while statuses are delayed, repeated, reordered and lost, nodes restart, and the tab sleeps. */
+/** The dashboard's safety checks while statuses are delayed, repeated, reordered and lost, nodes restart, and the tab sleeps. */
 
 import { setImmediate } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
@@ -185,12 +185,16 @@ const KEPT = {
 describe.each([
   ["with process IDs", true],
   ["of older releases", false],
-])("late statuses from nodes %s", (_, hasIds) => {
+])("delayed, reordered and lost statuses from nodes %s", (_, hasIds) => {
   it.each<[string, Scenario, object]>([
-    ["break no promise, and count nothing twice", {}, {}],
-    ["break no promise while the state machines are stalled", { incident: "stall" }, {}],
-    ["break no promise when the nodes' clocks jump", { incident: "clock jump" }, {}],
-    ["break no promise when a new cluster repeats the clicks' revisions", { incident: "new cluster" }, {}],
+    ["raise no false alarm about lost or double-counted writes", {}, {}],
+    ["raise no false alarm while the state machines are stalled", { incident: "stall" }, {}],
+    ["raise no false alarm when the nodes' clocks jump", { incident: "clock jump" }, {}],
+    [
+      "raise no false alarm when a new cluster reuses the revisions of earlier writes",
+      { incident: "new cluster" },
+      {},
+    ],
     [
       "do not hide lost changes, or recognised retries",
       { restarts: false, lostChanges: 6 },
@@ -203,8 +207,12 @@ describe.each([
       { lost: expect.toSatisfy((lost) => lost > 0 && lost <= 300) },
     ],
     ["do not hide a diverged replica", { incident: "divergence" }, { hasDiverged: true }],
-    ["do not hide two clicks with one revision", { incident: "repeated revision" }, { sameRevision: 1 }],
-    ["do not hide a click that counts twice", { incident: "forgotten key" }, { countedTwice: 1 }],
+    [
+      "do not hide two increments that got the same revision",
+      { incident: "repeated revision" },
+      { sameRevision: 1 },
+    ],
+    ["do not hide an increment that counts twice", { incident: "forgotten key" }, { countedTwice: 1 }],
   ])("%s", async (_, scenario, expected) => {
     for (const seed of SEEDS)
       expect({ seed, ...(await watch(seed, hasIds, scenario)) }).toMatchObject({

@@ -60,7 +60,7 @@ async function signIn(url: string, token: string): Promise<Page> {
   return page;
 }
 
-it("adds up all nodes and threads through one address, and names a node that is down", {
+it("sums the refusals of all nodes and threads through one address, and names a node that is down", {
   timeout: 300_000,
 }, async (context) => {
   await stage.begin(context);
@@ -77,7 +77,7 @@ it("adds up all nodes and threads through one address, and names a node that is 
   await expect.poll(() => readRows(page, "refused"), WAIT).toEqual([["acme", "api", "20", "0"]]);
 });
 
-it("explains the first policy, and then shows rates and subjects as text", {
+it("explains how to create a first policy, then lists policies and refused subjects with markup escaped", {
   timeout: 300_000,
 }, async (context) => {
   await stage.begin(context);

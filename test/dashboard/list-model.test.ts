@@ -46,8 +46,8 @@ function numbered(prefix: string, count: number): string[] {
 
 const keysOf = ({ rows }: Listing): string[] => rows.map(({ key }) => key);
 
-describe("the query of the list", () => {
-  it("survives the trip through a URL", () => {
+describe("the query of the counter list", () => {
+  it("round-trips through a URL", () => {
     const query = { search: "a+b &c/%[x]*", order: "tree", page: 3, open: ["a:", "a:#:"] } as const;
     expect(parseListQuery(new URL(listAddress(query), "http://localhost").searchParams)).toEqual(query);
   });
@@ -69,13 +69,13 @@ describe("the query of the list", () => {
   });
 });
 
-describe("the pages of the list", () => {
+describe("paging through the counter list", () => {
   const scope = findScope("", ["a:", "b:", "c:", "d:", "e:"]);
   const readable = [...numbered("a:", 50), ...numbered("c:", 1_020), ...numbered("d:", 30)];
   const valueAt = (at: number): bigint => 2n ** 62n + BigInt((at * 37) % readable.length);
   const fill = () => sourceWith([...readable.map((key, at) => [key, valueAt(at)] as const), ["cc", 1]]);
 
-  it("has each readable key once, and a link leads to the same page as paging", async () => {
+  it("shows each readable key once, and a direct link to a page gives the same rows", async () => {
     const source = await fill();
     const pager = new KeyPager(scope);
     for (let page = 1; page <= 23; page++) {
@@ -108,7 +108,7 @@ describe("the pages of the list", () => {
   });
 });
 
-describe("the periods in the list", () => {
+describe("a key's period counters in the list", () => {
   const periods = (base: string, count: number, stepMs: number, length: number): string[] =>
     Array.from({ length: count }, (_, at) => {
       const start = new Date(Date.UTC(2026, 0, 1) + at * stepMs).toISOString().replace(":", "");
@@ -130,7 +130,7 @@ describe("the periods in the list", () => {
     return { client: { list } as unknown as Source["client"], signal: new AbortController().signal };
   }
 
-  it("share a row with the value of the latest, unless they look like IDs or are searched for", async () => {
+  it("collapse into one row with the latest period's value, unless they look like IDs or are searched for", async () => {
     const others = ["user:2025", "user:2026", "v", "v:2026-01-01:home", "v:2026-W01"];
     const source = await fill([...others, ...days("v", 3)]);
     const listing = await new KeyPager(findScope("", [""])).read(source, 1);
@@ -140,7 +140,7 @@ describe("the periods in the list", () => {
     expect(names(searched)).toEqual([...days("v", 3), ...others.slice(3)].sort());
   });
 
-  it("are never split between pages, and a link leads to the same page as paging", async () => {
+  it("are never split between pages, and a direct link to a page gives the same rows", async () => {
     // In UTF-16, the emoji would come first.
     const bases = [...numbered("\uff41", 50), ...numbered("😀", 70)];
     const count = (at: number): number => (at === 99 ? 1_200 : 1 + (at % 7));
@@ -155,7 +155,7 @@ describe("the periods in the list", () => {
     }
   });
 
-  it("end a page early if there are very many", async () => {
+  it("end a page early if they exceed the limit on merged counters", async () => {
     const [many, tooMany] = [MERGED_COUNTERS_MAX + 1, MERGED_COUNTERS_HARD_MAX + 1];
     const source = listOnly([...minutes("a", many), ...minutes("b", tooMany + 9), "c"]);
     const pager = new KeyPager(findScope("", [""]));
@@ -166,7 +166,7 @@ describe("the periods in the list", () => {
 });
 
 describe("the tree of counters", () => {
-  it("has the children of expanded groups, and the totals", async () => {
+  it("lists the children of expanded groups only, with sums for each group and in total", async () => {
     const source = await sourceWith([
       ["items", 1],
       ["items:", 2],
@@ -186,7 +186,7 @@ describe("the tree of counters", () => {
     expect(totals).toEqual({ counters: 5, sum: 31n });
   });
 
-  it("marks a group whose children the node has cut off", async () => {
+  it("adds a `more` row to a group whose children the node has truncated", async () => {
     const source = await sourceWith(numbered("a:", 1_001).map((key) => [key, 1]));
     const { rows } = await readTree(source, [""], ["a:"]);
     expect(rows.at(-1)).toMatchObject({ kind: "more", key: "a:", parents: ["a:"] });
@@ -198,7 +198,7 @@ describe("the rate meter", () => {
     for (const value of values) meter.record({ key, value: BigInt(value), deleted: false });
   };
 
-  it("ranks by movement in both directions, not by value, and forgets what left the window", () => {
+  it("ranks keys by their increases plus decreases, not by value, and drops keys that left the window", () => {
     const meter = new RateMeter(2, 0);
     record(meter, "large", 1e9, 1e9 + 2);
     record(meter, "gauge", 5, 9, 5);
@@ -223,7 +223,7 @@ describe("the rate meter", () => {
     expect(meter.endTurn(1_000, false)).toMatchObject([{ key: "limit", up: 3, down: 0 }]);
   });
 
-  it("does not date an old difference to the window after a gap", () => {
+  it("reports no rate for a change whose previous value is older than the window", () => {
     const meter = new RateMeter(2, 0);
     record(meter, "slow", 0);
     for (const nowMs of [1_000, 2_000, 3_000]) meter.endTurn(nowMs, true);
@@ -231,7 +231,7 @@ describe("the rate meter", () => {
     expect(meter.endTurn(4_000, true)).toMatchObject([{ key: "slow", up: 0 }]);
   });
 
-  it("remembers only the most recently changed values", () => {
+  it("evicts the least recently changed key when its cache of values is full", () => {
     const meter = new RateMeter(1, 0);
     for (const key of ["old", "recent", ...numbered("k", VALUES_MAX - 1), "recent"]) record(meter, key, 0);
     meter.endTurn(1_000, false);
@@ -243,7 +243,7 @@ describe("the rate meter", () => {
   });
 });
 
-describe("the feed of changes", () => {
+describe("the change feed for the busiest keys", () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => void vi.useRealTimers());
 
@@ -266,7 +266,7 @@ describe("the feed of changes", () => {
     return { watches, reports, write, stop };
   }
 
-  it("samples a flood of changes, says so, and still finds the rate of a hot key", () => {
+  it("samples a flood of changes, reports the overload, and still finds the rate of a hot key", () => {
     const { watches, reports, write } = start("", [""]);
     for (let turn = 0; turn < 3; turn++) {
       write("hot", turn * 600);

@@ -111,37 +111,41 @@ it("searches, pages, sorts and exports, and keeps its state in the URL", LONG, a
   await lists(page, tree);
 });
 
-it("follows values, expiries and the busiest keys, on a dark phone", LONG, async (context) => {
-  const cluster = await stage.real(context);
-  const client = cluster.client();
-  await client.batch([{ op: "set", key: "live:a", value: 1, expires: "90m" }]);
-  const { page, complaints } = await stage.open(`${cluster.home}/counters?search=live:`, {
-    width: 390,
-    scheme: "dark",
-  });
-  await page.locator("#list-card time", { hasText: /^in 1 h \d+ min$/ }).waitFor();
-  await page.getByText("No counter is changing.").waitFor();
-  await client.increment("live:a", 41);
-  await page.locator("#list-card .value", { hasText: /^42$/ }).waitFor();
-  await makeBusy(
-    page,
-    () => client.batch([{ key: "live:a" }, { key: "live:b", by: 5 }, { key: "other", by: 99 }]),
-    "live:b",
-  );
-  await lists(page, ["live:a", "live:b"]);
-  expect(await violations(page)).toEqual([]);
-  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390);
-  await client.set("live:b", 2n ** 63n - 1n);
-  await page.locator("#list-card .value", { hasText: "775,807" }).waitFor();
-  expect(await page.locator(".list-scroll").evaluate((box) => box.scrollWidth - box.clientWidth)).toBe(0);
-  await client.batch([{ op: "set", key: "live:a", value: 1, expires: "1s" }]);
-  await lists(page, ["live:b"]);
-  expect(complaints).toEqual([]);
-});
+it(
+  "updates values, TTLs and the busiest keys live, at phone width in the dark theme",
+  LONG,
+  async (context) => {
+    const cluster = await stage.real(context);
+    const client = cluster.client();
+    await client.batch([{ op: "set", key: "live:a", value: 1, expires: "90m" }]);
+    const { page, complaints } = await stage.open(`${cluster.home}/counters?search=live:`, {
+      width: 390,
+      scheme: "dark",
+    });
+    await page.locator("#list-card time", { hasText: /^in 1 h \d+ min$/ }).waitFor();
+    await page.getByText("No counter is changing.").waitFor();
+    await client.increment("live:a", 41);
+    await page.locator("#list-card .value", { hasText: /^42$/ }).waitFor();
+    await makeBusy(
+      page,
+      () => client.batch([{ key: "live:a" }, { key: "live:b", by: 5 }, { key: "other", by: 99 }]),
+      "live:b",
+    );
+    await lists(page, ["live:a", "live:b"]);
+    expect(await violations(page)).toEqual([]);
+    expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390);
+    await client.set("live:b", 2n ** 63n - 1n);
+    await page.locator("#list-card .value", { hasText: "775,807" }).waitFor();
+    expect(await page.locator(".list-scroll").evaluate((box) => box.scrollWidth - box.clientWidth)).toBe(0);
+    await client.batch([{ op: "set", key: "live:a", value: 1, expires: "1s" }]);
+    await lists(page, ["live:b"]);
+    expect(complaints).toEqual([]);
+  },
+);
 
 // This test comes last, because it leaves the cluster requiring tokens.
 it(
-  "shows a token with several prefixes only its keys, and nothing once it is revoked",
+  "lists only the keys under a token's prefixes, and nothing once the token is revoked",
   LONG,
   async (context) => {
     const cluster = await stage.real(context);

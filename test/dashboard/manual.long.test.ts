@@ -79,7 +79,7 @@ describe("the manual", { timeout: 120_000 }, () => {
   );
 
   it.for(["light", "dark"] as const)(
-    "forgives a typo, and shows accessible results on a %s phone",
+    "finds a search term despite a typo, and shows accessible results on a phone in the %s theme",
     async (scheme, context) => {
       const { page } = await visit(context, "/docs/errors", { width: 320, height: 640, scheme });
       await page.getByRole("button", { name: "Search" }).click();
@@ -93,7 +93,7 @@ describe("the manual", { timeout: 120_000 }, () => {
     },
   );
 
-  it("lists the guide to a topic first", async (context) => {
+  it("ranks a topic's how-to guide first in the search results", async (context) => {
     const { page } = await visit(context, "/docs/errors");
     await page.keyboard.press("/");
     for (const [query, guide] of Object.entries({
@@ -111,7 +111,7 @@ describe("the manual", { timeout: 120_000 }, () => {
     }
   });
 
-  it("takes no short word for a typo, and marks results that are only similar", async (context) => {
+  it("does not fuzzy-match short search words, and labels results that are only fuzzy matches", async (context) => {
     const { page } = await visit(context, "/docs/errors");
     await page.keyboard.press("/");
     for (const query of ["rift", "rifts", "mold"]) {
@@ -124,7 +124,7 @@ describe("the manual", { timeout: 120_000 }, () => {
     expect(similar.split(":")[0]).not.toBe(exact.split(":")[0]);
   });
 
-  it("reports a search index that fails to load, and loads it at the next key", async (context) => {
+  it("reports a search index that fails to load, and retries at the next keystroke", async (context) => {
     const { page } = await visit(context, "/docs/errors");
     await page.route("**/search.json", (route) => route.fulfill({ status: 429 }), { times: 1 });
     await page.keyboard.press("Control+k");

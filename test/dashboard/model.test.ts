@@ -24,15 +24,15 @@ function leaderAt(revision: number): NodePicture["status"] {
   return pictureOf("n1", THREE, { revision }).status;
 }
 
-describe("the ledger of promises", () => {
-  it("finds nothing lost where each node has applied at least what it acknowledged", () => {
+describe("the dashboard's check for lost writes", () => {
+  it("reports no loss if each node has applied at least the writes that it acknowledged", () => {
     const ledger = new PromiseTracker();
     ledger.addSnapshot(counting("n1", { acknowledged: 300, revision: 310 }));
     ledger.addSnapshot(counting("n2", { acknowledged: 10, revision: 310 }));
     expect(ledger.promises(leaderAt(310), START)).toMatchObject({ acknowledged: 310, lost: 0, replays: 4 });
   });
 
-  it("finds a node that acknowledged more than it applied", () => {
+  it("reports a loss if a node has acknowledged more writes than it applied for 3 s", () => {
     const ledger = new PromiseTracker();
     ledger.addSnapshot(counting("n1", { acknowledged: 13, revision: 110, start: 100 }));
     // Not at once: plain adds are answered a moment before they are applied.
@@ -44,7 +44,7 @@ describe("the ledger of promises", () => {
     expect(ledger.promises(leaderAt(113), START + 3_100).lost).toBe(0);
   });
 
-  it("does not take for lost what a node that died had answered and not applied yet", () => {
+  it("reports no loss if a dead node's acknowledged writes were applied by the other nodes", () => {
     const ledger = new PromiseTracker();
     ledger.addSnapshot(counting("n1", { acknowledged: 13, revision: 10 }));
     for (const laterMs of [0, 3_000, 6_000, 60_000]) {
@@ -53,14 +53,14 @@ describe("the ledger of promises", () => {
     }
   });
 
-  it("goes on counting what a process had acknowledged before it was started again", () => {
+  it("keeps counting the writes that a node acknowledged before its restart", () => {
     const ledger = new PromiseTracker();
     ledger.addSnapshot(counting("n1", { acknowledged: 50, revision: 50, uptimeMs: 90_000 }));
     ledger.addSnapshot(counting("n1", { acknowledged: 5, revision: 55, start: 50, uptimeMs: 700 }));
     expect(ledger.promises(leaderAt(55), START)).toMatchObject({ acknowledged: 55, lost: 0 });
   });
 
-  it("knows a process that was started again by its beginning, too: it may have run for longer by now", () => {
+  it("detects a restart even if the new process already has a longer uptime than the old process had", () => {
     const ledger = new PromiseTracker();
     ledger.addSnapshot(counting("n1", { acknowledged: 35_000, revision: 35_000, uptimeMs: 120_000 }));
     ledger.promises(leaderAt(35_000), START);
@@ -72,7 +72,7 @@ describe("the ledger of promises", () => {
     });
   });
 
-  it("finds changes that died with the leader that had acknowledged them", () => {
+  it("reports a loss if the new leader lacks writes that the old leader acknowledged", () => {
     const ledger = new PromiseTracker();
     ledger.addSnapshot(counting("n1", { acknowledged: 50, revision: 50 }));
     ledger.addSnapshot(counting("n2", { acknowledged: 0, revision: 46 }));
@@ -83,7 +83,7 @@ describe("the ledger of promises", () => {
     expect(ledger.promises(leaderAt(50), START + 6_100).lost).toBe(0);
   });
 
-  it("does not judge while nobody leads", () => {
+  it("reports no loss while there is no leader", () => {
     const ledger = new PromiseTracker();
     ledger.addSnapshot(counting("n1", { acknowledged: 50, revision: 50 }));
     ledger.promises(undefined, START);
@@ -106,8 +106,8 @@ function views(revisions: readonly number[]): readonly ClusterView[] {
   });
 }
 
-describe("the history behind the curves", () => {
-  it("makes rates from revisions", () => {
+describe("the time series behind the charts", () => {
+  it("derives increments per second from the growth of the revision", () => {
     const history = new History();
     for (const view of views([0, 100, 350, 350])) {
       history.observe(view);
@@ -143,7 +143,7 @@ describe("the history behind the curves", () => {
     ]);
   });
 
-  it("begins anew with another cluster at the same addresses", () => {
+  it("leaves a gap in the rate when a new cluster appears at the same addresses", () => {
     const history = new History();
     const old = views([5_000, 5_100]);
     const made = views([0, 0, 3, 10]).slice(2);
@@ -158,7 +158,7 @@ describe("the history behind the curves", () => {
     expect(history.series(60).increments).toEqual([null, 100, null, 7]);
   });
 
-  it("counts no picture twice, so that a curve ends where nothing new is told", () => {
+  it("samples each status snapshot only once, so that a curve ends when updates stop", () => {
     const history = new History();
     const [view] = views([5]);
     if (view === undefined) throw new Error("no view");
@@ -169,7 +169,7 @@ describe("the history behind the curves", () => {
     expect(history.series(60).commitP50).toEqual([2, null]);
   });
 
-  it("keeps a quarter of an hour and no more", () => {
+  it("keeps at most 15 minutes of samples", () => {
     const history = new History();
     const [view] = views([5]);
     if (view === undefined) throw new Error("no view");
@@ -179,7 +179,7 @@ describe("the history behind the curves", () => {
     expect(history.series(1e9).times).toHaveLength(SAMPLES_MAX);
   });
 
-  it("marks when another node began to lead, and not that somebody leads when the page is opened", () => {
+  it("marks a leader change, but not the leader at the time when the page is opened", () => {
     const history = new History();
     const model = new ClusterModel(urlOf("n1"), START);
     const leads = (id: string, term: number, atMs: number): void => {

@@ -70,36 +70,44 @@ it(
   },
 );
 
-it("shows other members only with a token, and their digests only with permission", LONG, async (context) => {
-  await stage.begin(context);
-  const nodes = await startHiddenNodes({ size: 3, advertised: "closed", writes: "forward" });
-  const { url } = await startBalancer(nodes.slice(0, 1).map((node) => node.url));
-  const operate = (line: string) => raftally([...line.split(" "), "--url", url], { RAFTALLY_SECRET: SECRET });
-  const { token } = JSON.parse(
-    (await operate(`token create page --may read,count --prefix ${DEMO_KEY} --json`)).out,
-  );
-  await operate("access require");
-  const { page } = await stage.open(url);
-  await page.getByLabel("Token", { exact: true }).fill(token);
-  await page.keyboard.press("Enter");
-  await showsAll(page, 3);
-  await count(page, 1);
+it(
+  "relays other members' status only to a client with a token, and their digests only with permission",
+  LONG,
+  async (context) => {
+    await stage.begin(context);
+    const nodes = await startHiddenNodes({ size: 3, advertised: "closed", writes: "forward" });
+    const { url } = await startBalancer(nodes.slice(0, 1).map((node) => node.url));
+    const operate = (line: string) =>
+      raftally([...line.split(" "), "--url", url], { RAFTALLY_SECRET: SECRET });
+    const { token } = JSON.parse(
+      (await operate(`token create page --may read,count --prefix ${DEMO_KEY} --json`)).out,
+    );
+    await operate("access require");
+    const { page } = await stage.open(url);
+    await page.getByLabel("Token", { exact: true }).fill(token);
+    await page.keyboard.press("Enter");
+    await showsAll(page, 3);
+    await count(page, 1);
 
-  expect((await fetch(`${url}/v1/cluster/events?node=*`)).status).toBe(401);
-  const relayed = new Set<string>();
-  for await (const event of new RaftallyClient({ urls: [url], token }).clusterEvents({
-    node: "*",
-    pictures: 50,
-  })) {
-    if (event.kind !== "picture") continue;
-    const { status, via } = event.picture;
-    expect([status.digest, via]).toEqual([undefined, status.id === "raftally-0" ? undefined : "raftally-0"]);
-    if (relayed.add(status.id).size === 3) break;
-  }
-});
+    expect((await fetch(`${url}/v1/cluster/events?node=*`)).status).toBe(401);
+    const relayed = new Set<string>();
+    for await (const event of new RaftallyClient({ urls: [url], token }).clusterEvents({
+      node: "*",
+      pictures: 50,
+    })) {
+      if (event.kind !== "picture") continue;
+      const { status, via } = event.picture;
+      expect([status.digest, via]).toEqual([
+        undefined,
+        status.id === "raftally-0" ? undefined : "raftally-0",
+      ]);
+      if (relayed.add(status.id).size === 3) break;
+    }
+  },
+);
 
 it(
-  "says that it sees only a partitioned node, and moves on when the balancer allows",
+  "warns that it sees only a partitioned node, and recovers when the load balancer routes to the majority",
   LONG,
   async (context) => {
     const cluster = await stage.real(context);

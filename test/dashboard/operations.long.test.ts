@@ -95,7 +95,7 @@ async function revoke(page: Page, name: string, choice: "Cancel" | "Revoke"): Pr
   await page.getByRole("dialog").waitFor({ state: "hidden" });
 }
 
-it("shows findings, backups, tokens and refusals, only to operators, through one address", {
+it("shows doctor findings, backups, tokens and refused Redis commands to operators only, behind a balancer", {
   timeout: 300_000,
 }, async (context) => {
   await stage.begin(context);
@@ -151,7 +151,7 @@ it("shows findings, backups, tokens and refusals, only to operators, through one
   expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
 });
 
-it("works over https with 100,000 counters, and needs a token only for tokens while access is open", {
+it("works over https with 100,000 counters, and with open access requires sign-in only to manage tokens", {
   timeout: 300_000,
 }, async (context) => {
   await stage.begin(context);

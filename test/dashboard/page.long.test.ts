@@ -31,7 +31,7 @@ async function sees(page: Page, value: number): Promise<void> {
     .catch(async () => expect(await shown(page)).toBe(value));
 }
 
-it("shows a running cluster in every panel, and breaks no rule of its own", {
+it("shows a running cluster in every panel, without console errors or CSP violations", {
   timeout: 180_000,
 }, async (context) => {
   const cluster = await stage.real(context);
@@ -53,7 +53,7 @@ it("shows a running cluster in every panel, and breaks no rule of its own", {
   expect(complaints).toEqual([]);
 });
 
-it("loses no count and doubles none while its leader is killed from it", {
+it("counts each of 25 clicks exactly once while the leader is killed from the page", {
   timeout: 180_000,
 }, async (context) => {
   const cluster = await stage.real(context);
@@ -85,7 +85,7 @@ it("loses no count and doubles none while its leader is killed from it", {
   await until(async () => (await cluster.value(DEMO_KEY)) === before + 25, "the count stays");
 });
 
-it("hammers the demo counter through the death of the leader, and stops when the user leaves the view", {
+it("the load generator keeps counting through a leader kill, and stops when the user leaves the view", {
   timeout: 180_000,
 }, async (context) => {
   const cluster = await stage.real(context);
@@ -127,7 +127,7 @@ it("hammers the demo counter through the death of the leader, and stops when the
   expect(await page.locator(":focus").textContent()).toMatch(/^Kill the leader/);
 });
 
-it("shows the value as the present on a cluster in which nothing changes, also after another node leads", {
+it("does not mark the counter's value as stale on an idle cluster after a leadership transfer", {
   timeout: 180_000,
 }, async (context) => {
   const cluster = await stage.real(context);
@@ -167,7 +167,9 @@ it("shows the value as the present on a cluster in which nothing changes, also a
   expect(waiting).toBe(0);
 });
 
-it("filters the events by text and by kind, and saves all of them", { timeout: 180_000 }, async (context) => {
+it("filters the cluster events by text and by kind, and exports all events as JSON", {
+  timeout: 180_000,
+}, async (context) => {
   const cluster = await stage.real(context);
   const { page } = await stage.open(cluster.home);
   const elections = page.locator("#events li", { hasText: "won the election" });
@@ -183,7 +185,7 @@ it("filters the events by text and by kind, and saves all of them", { timeout: 1
   expect(readFileSync(await (await download).path(), "utf8")).toContain("won the election");
 });
 
-it("sees every node where their addresses are IPv6, and keeps to its policy", {
+it("reaches all nodes at IPv6 addresses without a CSP violation", {
   timeout: 180_000,
 }, async (context) => {
   await stage.recorded(context, 3, "ipv6");
@@ -194,7 +196,7 @@ it("sees every node where their addresses are IPv6, and keeps to its policy", {
   expect(complaints).toEqual([]);
 });
 
-it("shows no chaos panel where the cluster was not started to be broken", {
+it("shows no chaos panel if the cluster was started without --chaos", {
   timeout: 180_000,
 }, async (context) => {
   const recorded = await stage.recorded(context, 3);

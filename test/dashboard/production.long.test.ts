@@ -60,64 +60,70 @@ async function showsTraffic(page: Page, client: RaftallyClient): Promise<void> {
   }, "every figure shows the traffic");
 }
 
-it("shows operations first, under a sub-path of nginx, and stays signed in", LONG, async (context) => {
-  await stage.begin(context, ["nginx"]);
-  const nodes = await startHiddenNodes({ size: 3, advertised: "closed", writes: "forward" });
-  const home = await startProxy(nodes.map(({ url }) => url));
-  const client = operator(nodes[0]?.url ?? "");
-  const days = [1, 2, 3].map(
-    (day) => ({ key: "visits/%", per: "day", at: `2026-03-0${day}T12:00:00Z`, by: day }) as const,
-  );
-  await client.batch([...days, { key: "seats", by: 4, once: "order-1", hold: "1h" }]);
-  await client.setAccess({ count: ["views:"] });
-  const { page, complaints } = await stage.open(home, { height: 720 });
-  const requested: string[] = [];
-  page.on("request", (request) => requested.push(request.url()));
-  await signIn(page, TOKEN);
-  await page.reload();
-  await verdict(page, /3 of 3 nodes/);
-  await showsTraffic(page, client);
-  await page.locator("#findings-card .ops-result").waitFor();
-  for (const part of ["#verdict", "#traffic-card", "#findings-card", ".nodes"]) {
-    const { y = 0, height = Number.NaN } = (await page.locator(part).boundingBox()) ?? {};
-    expect(y + height, part).toBeLessThan(720);
-  }
-  expect(await violations(page)).toEqual([]);
+it(
+  "works under an nginx sub-path, shows traffic and findings without scrolling, and stays signed in",
+  LONG,
+  async (context) => {
+    await stage.begin(context, ["nginx"]);
+    const nodes = await startHiddenNodes({ size: 3, advertised: "closed", writes: "forward" });
+    const home = await startProxy(nodes.map(({ url }) => url));
+    const client = operator(nodes[0]?.url ?? "");
+    const days = [1, 2, 3].map(
+      (day) => ({ key: "visits/%", per: "day", at: `2026-03-0${day}T12:00:00Z`, by: day }) as const,
+    );
+    await client.batch([...days, { key: "seats", by: 4, once: "order-1", hold: "1h" }]);
+    await client.setAccess({ count: ["views:"] });
+    const { page, complaints } = await stage.open(home, { height: 720 });
+    const requested: string[] = [];
+    page.on("request", (request) => requested.push(request.url()));
+    await signIn(page, TOKEN);
+    await page.reload();
+    await verdict(page, /3 of 3 nodes/);
+    await showsTraffic(page, client);
+    await page.locator("#findings-card .ops-result").waitFor();
+    for (const part of ["#verdict", "#traffic-card", "#findings-card", ".nodes"]) {
+      const { y = 0, height = Number.NaN } = (await page.locator(part).boundingBox()) ?? {};
+      expect(y + height, part).toBeLessThan(720);
+    }
+    expect(await violations(page)).toEqual([]);
 
-  await link(page, "Counters");
-  await expectText(page.locator("#list-card tr:has-text('visits/%') a"), [
-    "visits/%",
-    "2026-03-03",
-    "3 periods",
-  ]);
-  await expectText(page.locator("#list-card tr:has-text('seats') td"), ["", "44 held"]);
-  const download = page.waitForEvent("download");
-  await button(page, "Save as CSV").click();
-  expect(readFileSync(await (await download).path(), "utf8")).toContain(
-    "seats,4,,4\nvisits/%:2026-03-01,1,,0\n",
-  );
-  await link(page, "3 periods");
-  await expectText(page.locator("#list-card .value"), ["1", "2", "3"]);
-  await link(page, "visits/%:2026-03-02");
-  await page.reload();
-  await button(await beginChange(page, "Add", "5"), "Add").click();
-  await expectText(page.locator(".one-value"), ["7"]);
-  expect(await copyCode(page, "curl")).toContain(`${home}v1/counters/`);
-  for (const view of ["Limits", "Operations", "Cluster"]) {
-    await link(page, view);
-    await page.locator(".card").first().waitFor();
-    const links = await page.evaluate(() => [...document.links].map(({ href }) => href));
-    requested.push(...links);
-  }
-  const { origin } = new URL(home);
-  expect(requested.filter((url) => url.startsWith(origin) && !url.startsWith(home))).toEqual([]);
+    await link(page, "Counters");
+    await expectText(page.locator("#list-card tr:has-text('visits/%') a"), [
+      "visits/%",
+      "2026-03-03",
+      "3 periods",
+    ]);
+    await expectText(page.locator("#list-card tr:has-text('seats') td"), ["", "44 held"]);
+    const download = page.waitForEvent("download");
+    await button(page, "Save as CSV").click();
+    expect(readFileSync(await (await download).path(), "utf8")).toContain(
+      "seats,4,,4\nvisits/%:2026-03-01,1,,0\n",
+    );
+    await link(page, "3 periods");
+    await expectText(page.locator("#list-card .value"), ["1", "2", "3"]);
+    await link(page, "visits/%:2026-03-02");
+    await page.reload();
+    await button(await beginChange(page, "Add", "5"), "Add").click();
+    await expectText(page.locator(".one-value"), ["7"]);
+    expect(await copyCode(page, "curl")).toContain(`${home}v1/counters/`);
+    for (const view of ["Limits", "Operations", "Cluster"]) {
+      await link(page, view);
+      await page.locator(".card").first().waitFor();
+      const links = await page.evaluate(() => [...document.links].map(({ href }) => href));
+      requested.push(...links);
+    }
+    const { origin } = new URL(home);
+    expect(requested.filter((url) => url.startsWith(origin) && !url.startsWith(home))).toEqual([]);
 
-  const footer = await page.locator("#foot").textContent();
-  const victim = nodes.find(({ id }) => !footer?.includes(`Page from ${id}`));
-  victim?.process.child.kill("SIGKILL");
-  await page.locator("#findings-card .ops-result", { hasText: `${victim?.id}` }).waitFor({ timeout: 90_000 });
-  expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
-});
+    const footer = await page.locator("#foot").textContent();
+    const victim = nodes.find(({ id }) => !footer?.includes(`Page from ${id}`));
+    victim?.process.child.kill("SIGKILL");
+    await page
+      .locator("#findings-card .ops-result", { hasText: `${victim?.id}` })
+      .waitFor({ timeout: 90_000 });
+    expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
+  },
+);
 
 /** Expects that no number is split over lines, nothing is wider than the window, and no text has invisible characters. */
 async function expectLegible(page: Page): Promise<void> {
@@ -143,7 +149,7 @@ async function expectLegible(page: Page): Promise<void> {
 }
 
 it(
-  "keeps numbers whole on a phone, and escapes invisible characters in every view",
+  "wraps no number across lines on a phone, and escapes invisible characters in every view",
   LONG,
   async (context) => {
     await stage.begin(context, ["curl", "redis-tools"]);

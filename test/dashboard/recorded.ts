@@ -1,4 +1,4 @@
-/** Recorded pictures of nodes. They show the page states that are hard to produce on purpose. */
+/** Recorded status snapshots of nodes, for cluster states that are hard to produce on purpose. */
 
 import type { NodePicture } from "../../src/client/index.ts";
 

@@ -21,7 +21,7 @@ function relayAll(model: ClusterModel = new ClusterModel(HOME, START), atMs: num
   return model;
 }
 
-it("is healthy with relayed snapshots, and sends requests only to its own origin", () => {
+it("reports a healthy cluster from relayed status snapshots, and sends requests only to the page's origin", () => {
   const view = relayAll().view(START);
   expect(view.verdict).toMatchObject({ tone: "good", notes: [] });
   expect(view.nodes.map(({ route }) => route)).toEqual(["other", "relayed", "relayed"]);
@@ -36,7 +36,7 @@ it("warns that a node which the relaying node cannot reach may still run", () =>
   expect(missing).toBeMessage("node beyond the relay", /^n2[^.]*/, "n1");
 });
 
-it("uses one stream for each node: the direct one, unless it falls silent", () => {
+it("prefers a node's direct status stream, and uses the relayed stream when the direct stream falls silent", () => {
   const model = relayAll();
   const add = (url: string, picture: NodePicture, afterMs: number): number | undefined => {
     model.addSnapshot(url, picture, START + afterMs);
@@ -51,7 +51,7 @@ it("uses one stream for each node: the direct one, unless it falls silent", () =
   expect(rankUrls(model.view(START + 2_000), "leader")).toEqual([HOME]);
 });
 
-it("does not take the node at a member's URL for that member", () => {
+it("identifies a node by its status, not by the URL that delivered it, and ignores other clusters", () => {
   const model = new ClusterModel(HOME, START);
   model.addSnapshot(HOME, snapshot("n1"), START);
   model.addSnapshot(urlOf("n2"), snapshot("n3"), START);
@@ -63,7 +63,7 @@ it("does not take the node at a member's URL for that member", () => {
   expect(rankUrls(view, "leader")).toEqual([HOME, urlOf("n2")]);
 });
 
-it("shows only the dead node as down while the balancer connects it to another node", () => {
+it("marks only the relaying node as disconnected when the load balancer moves the stream to another node", () => {
   const model = relayAll();
   const links = (): readonly string[] => model.view(START + 200).nodes.map(({ link }) => link);
   model.setLinkState(HOME, "connecting", START + 100);
@@ -72,7 +72,7 @@ it("shows only the dead node as down while the balancer connects it to another n
   expect(links()).toEqual(["connecting", "live", "live"]);
 });
 
-it("stops trying URLs that never work, until the relayed snapshots stop", () => {
+it("stops connecting to member URLs that never work, and tries them again when the relayed snapshots stop", () => {
   const model = relayAll();
   expect(model.streamUrls(START)).toEqual([HOME, urlOf("n2"), urlOf("n3")]);
   for (let second = 1; second <= 11; second++) relayAll(model, START + second * 1_000);

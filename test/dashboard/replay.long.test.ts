@@ -39,8 +39,8 @@ async function readLogs(page: Page): Promise<{ isDimmed: boolean; hasNote: boole
   return { isDimmed, hasNote: await page.locator(".log-live").isVisible() };
 }
 
-describe("the replay", { timeout: 180_000 }, () => {
-  it("plays the election after a kill in place, and ends with the click in flight", async (context) => {
+describe("the election replay", { timeout: 180_000 }, () => {
+  it("steps through the election after a leader kill, and ends with the result of the increment in flight", async (context) => {
     const cluster = await stage.real(context);
     const { page, complaints } = await stage.open(cluster.home, { width: 1366, height: 768 });
     await awaitHealthy(page);

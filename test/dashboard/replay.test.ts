@@ -129,8 +129,8 @@ const KILLED = withoutLeader("connecting", ["n2"]);
 const ISOLATED = view({ n1: { role: "leader", term: 1, misses: ["n2", "n3"] } });
 const BALLOT = ["preCampaign n2", "preVote n3", "campaign n2", "vote n3", "win n2", "follow n3", "commit n2"];
 
-describe("the replay", () => {
-  it("orders the steps by cause, in whichever order the streams arrive and repeat", () => {
+describe("the election replay", () => {
+  it("orders the steps causally, even if the nodes' events arrive reordered or duplicated", () => {
     const events = failOver().events();
     const steps = replay(events, watching(KILLED));
     expect(outline(steps)).toEqual(["lead n1", "down n1", ...BALLOT, "click"]);
@@ -156,7 +156,7 @@ describe("the replay", () => {
     ["a fault that the leader survived", [ISOLATED, view({})], "missing"],
     ["a fault in a later term", [view({ n1: { term: 2, misses: ["n2", "n3"] } })], "missing"],
     ["its own closed connection", [withoutLeader("connecting", [])], "missing"],
-  ] as const)("names only the cause that the page saw: %s", ([, views, cause]) => {
+  ] as const)("names a cause for the leader's loss only if the page observed it: %s", ([, views, cause]) => {
     expect(outline(replay(failOver().events(), watching(...views)))[1]).toBe(cause);
   });
 
@@ -184,7 +184,7 @@ describe("the replay", () => {
     ["restarted", KILLED, "down"],
     ["resumed", withoutLeader("silent", []), "silent"],
   ] as const)(
-    "shows a leader that was %s return after the commit, in a step of its own",
+    "shows the return of a leader that was %s as a separate step after the new leader's commit",
     ([how, seen, look]) => {
       const cluster = failOver();
       if (how === "restarted") cluster.reportStart(cluster.at(1));
@@ -223,13 +223,13 @@ describe("the replay", () => {
     expect(steps.slice(-4, -1)).toEqual(["return n1", "follow n1", "commit n2"]);
   });
 
-  it("leaves out a restart after the node has followed the new leader", () => {
+  it("leaves out a follower's restart that happens after the election", () => {
     const cluster = failOver();
     cluster.reportStart(cluster.at(3));
     expect(outline(replay(cluster.events())).slice(2, -1)).toEqual(BALLOT);
   });
 
-  it("shows a handover, which has no pre-vote", () => {
+  it("shows a leadership transfer as an election without a pre-vote", () => {
     const cluster = new ReportingCluster(3);
     cluster.transfer(cluster.at(1), cluster.at(3).id);
     cluster.tick(3);
@@ -253,7 +253,7 @@ describe("the replay", () => {
     expect(outline(replay(cluster.events())).slice(2, -1)).toEqual(BALLOT);
   });
 
-  it("shows a split vote of five nodes before the term that decides", () => {
+  it("shows a split vote among five nodes, followed by the term that elects a leader", () => {
     const cluster = new ReportingCluster(5).loseLeader();
     cluster.drops = ({ kind, from, to }) => kind === "requestVote" || (from === "n3" && to === "n2");
     for (const member of [cluster.at(3), cluster.at(2)])
@@ -276,7 +276,7 @@ describe("the replay", () => {
     expect(story(steps)).toBeMessage("replay: split vote");
   });
 
-  it.for(["n2", "n3"])("says what is missing if the page does not reach %s", (id) => {
+  it.for(["n2", "n3"])("marks steps as missing if the page has no events from %s", (id) => {
     const steps = replay(
       failOver()
         .events()
@@ -287,7 +287,7 @@ describe("the replay", () => {
     );
   });
 
-  it("invents no votes for a winner of an older version", () => {
+  it("marks the votes as missing if the winner runs an older version that does not report them", () => {
     const steps = replay(
       failOver()
         .events()
@@ -298,7 +298,7 @@ describe("the replay", () => {
   });
 });
 
-describe("the click in flight", () => {
+describe("the last step of the election replay", () => {
   const counted = {
     kind: "counted",
     key: "k",
@@ -322,7 +322,7 @@ describe("the click in flight", () => {
     ["waiting", [undefined]],
     ["refused", [failed]],
     ["one of two unknown", [counted, { ...failed, unknown: true }]],
-  ])("is told apart from earlier and later clicks: %s", ([name, results]) => {
+  ])("describes only the increments that were in flight during the election: %s", ([name, results]) => {
     const record = watching();
     record.addClick()({ ...counted, term: 1, value: 41n });
     const finish = results.map(() => record.addClick());
@@ -341,7 +341,7 @@ describe("a node's events", () => {
       .events()
       .flatMap(({ election, node }) => (election?.step === step && election.term === term ? node : []));
 
-  it("have a pre-vote once, however often a minority repeats it", () => {
+  it("report a pre-vote only once, however often a node in a minority repeats it", () => {
     const cluster = new ReportingCluster(5).loseLeader();
     cluster.cut.add(cluster.at(4).id).add(cluster.at(5).id);
     cluster.tick(500, [cluster.at(2)]);
@@ -349,7 +349,7 @@ describe("a node's events", () => {
     expect(reporters(cluster, "preVote", 2)).toEqual(["n2"]);
   });
 
-  it("have only the leader's first commit of a term", () => {
+  it("report only the leader's first commit of a term", () => {
     const cluster = new ReportingCluster(3);
     const id = cluster.write(cluster.at(1), add("k"));
     cluster.tick(5);

@@ -1,4 +1,4 @@
-/** What the picture of the cluster shows, and says in words. */
+/** The cluster diagram: its shapes, layout, animation and text descriptions. */
 
 import { describe, expect, it } from "vitest";
 import type { NodePicture } from "../../src/client/index.ts";
@@ -23,8 +23,8 @@ function missing(node: ViewedNode, id: string): ViewedNode {
   return { ...node, statusSnapshot: { ...picture, status: { ...picture.status, peers } } };
 }
 
-describe("sceneOf", () => {
-  it("tells each role by its look and by its word", () => {
+describe("the cluster diagram", () => {
+  it("gives each Raft role an appearance and a label", () => {
     const view = viewOf(5, {
       n2: { status: { role: "preCandidate" } },
       n3: { status: { role: "candidate" } },
@@ -45,7 +45,7 @@ describe("sceneOf", () => {
     expect(buildScene(view).nodes[1]).toMatchObject({ appearance: "follower", role: "witness" });
   });
 
-  it("shows the leader of an older term as one that is over", () => {
+  it("draws the leader of an older term as a former leader", () => {
     const view = viewOf(3, { n2: { status: { role: "leader", term: 8 } } });
     const [old, leader] = buildScene(view).nodes;
     expect(old?.appearance).toBe("formerLeader");
@@ -53,7 +53,7 @@ describe("sceneOf", () => {
     expect(leader?.appearance).toBe("leader");
   });
 
-  it("tells a node that refuses connections from one that says nothing, and from one never heard", () => {
+  it("distinguishes a node that refuses connections, a silent node, and a node that never responded", () => {
     const [, down, silent] = buildScene(viewWithout(3, { refused: ["n2"], silent: ["n3"] })).nodes;
     expect(down).toMatchObject({
       appearance: "down",
@@ -65,7 +65,7 @@ describe("sceneOf", () => {
     expect(buildScene(viewOf(3, { n3: "unheard" })).nodes[2]?.appearance).toBe("unheard");
   });
 
-  it("lets the ring run down as the election timer does, and begins anew with each heartbeat", () => {
+  it("shows the remaining fraction of a follower's election timeout, and no timer for the leader", () => {
     const timers = [40, 600, 1_190].map((elapsedMs) => {
       const view = viewOf(3, { n2: { picture: { election: { elapsedMs, timeoutMs: 1_200 } } } });
       return buildScene(view).nodes[1]?.timer ?? -1;
@@ -77,13 +77,13 @@ describe("sceneOf", () => {
     expect(buildScene(viewOf(3)).nodes[0]?.timer).toBeUndefined();
   });
 
-  it("has one link for each pair, with the shorter round trip that its ends measured", () => {
+  it("has one link for each pair of nodes, with the shorter of the two measured round trips", () => {
     const { edges } = buildScene(viewOf(4));
     expect(edges.map(({ key }) => key)).toEqual(["n1 n2", "n1 n3", "n1 n4", "n2 n3", "n2 n4", "n3 n4"]);
     expect(edges[0]).toMatchObject({ state: "open", roundTripMs: 0.3, touchesLeader: true });
   });
 
-  it("tells cut links from half cut ones, and from those to a node that is gone", () => {
+  it("distinguishes cut links, one-way cuts, and links to a node that is down", () => {
     const both = buildScene(viewOf(3, { n1: cutFrom("n2"), n2: cutFrom("n1") }));
     expect(both.edges.map(({ state }) => state)).toEqual(["cut", "open", "open"]);
     expect(both.nodes[0]?.description).toBeMessage("figure with a cut link");
@@ -94,7 +94,7 @@ describe("sceneOf", () => {
     expect(buildScene(viewOf(3, { n1: cutFrom("n3"), n3: "unheard" })).edges[1]?.state).toBe("gone");
   });
 
-  it("says of a node that is behind how far, and of an alarm what it is", () => {
+  it("describes how many entries a node is behind, and the reason for a node's alarm", () => {
     const late = buildScene(viewOf(3, { n3: { status: { last: 900, commit: 900, applied: 900 } } })).nodes[2];
     expect(late?.description).toMatch(/340 entries behind/);
     const wrong = buildScene(viewOf(3, { n3: { status: { alarm: "its digest differs." } } })).nodes[2];
@@ -103,24 +103,27 @@ describe("sceneOf", () => {
   });
 });
 
-describe("layOut", () => {
-  it.each([1, 2, 3, 4, 5, 6, 7, 9])("keeps %i nodes apart and inside, wide and narrow", (count) => {
-    for (const available of [280, 320, 520, 730, 1_200]) {
-      const { positions: places, radius, width, height } = layOut(count, available);
-      expect(width).toBeLessThanOrEqual(available);
-      for (const [at, place] of places.entries()) {
-        expect(place.x - radius).toBeGreaterThanOrEqual(0);
-        expect(place.x + radius).toBeLessThanOrEqual(width);
-        expect(place.y - radius).toBeGreaterThanOrEqual(0);
-        expect(place.y + radius).toBeLessThanOrEqual(height);
-        for (const other of places.slice(at + 1)) {
-          expect(Math.hypot(place.x - other.x, place.y - other.y)).toBeGreaterThan(2 * radius);
+describe("the layout of the cluster diagram", () => {
+  it.each([1, 2, 3, 4, 5, 6, 7, 9])(
+    "keeps %i nodes inside the diagram without overlap, at every width",
+    (count) => {
+      for (const available of [280, 320, 520, 730, 1_200]) {
+        const { positions: places, radius, width, height } = layOut(count, available);
+        expect(width).toBeLessThanOrEqual(available);
+        for (const [at, place] of places.entries()) {
+          expect(place.x - radius).toBeGreaterThanOrEqual(0);
+          expect(place.x + radius).toBeLessThanOrEqual(width);
+          expect(place.y - radius).toBeGreaterThanOrEqual(0);
+          expect(place.y + radius).toBeLessThanOrEqual(height);
+          for (const other of places.slice(at + 1)) {
+            expect(Math.hypot(place.x - other.x, place.y - other.y)).toBeGreaterThan(2 * radius);
+          }
         }
       }
-    }
-  });
+    },
+  );
 
-  it("gives the edges that cross in the middle of four nodes labels that do not lie on each other", () => {
+  it("keeps the labels of the two crossing links of four nodes apart", () => {
     const { positions: places, radius } = layOut(4, 730);
     const labels = [0, 1].map((at) => {
       const [from, to] = [places[at], places[at + 2]];
@@ -133,7 +136,7 @@ describe("layOut", () => {
     expect(Math.hypot((one?.x ?? 0) - (two?.x ?? 0), (one?.y ?? 0) - (two?.y ?? 0))).toBeGreaterThan(60);
   });
 
-  it("draws there and back on different sides, and nothing between nodes that touch", () => {
+  it("offsets the two directions of a link to opposite sides, and does not shorten a link between touching nodes", () => {
     const [there] = edgeSegment({ x: 0, y: 0 }, { x: 100, y: 0 }, 10, 5);
     const [back] = edgeSegment({ x: 100, y: 0 }, { x: 0, y: 0 }, 10, 5);
     expect([there, back]).toEqual([
@@ -147,7 +150,7 @@ describe("layOut", () => {
   });
 });
 
-describe("Traffic", () => {
+describe("the Raft message traffic in the diagram", () => {
   const later = (messages: NodePicture["messages"], pictures: number): ReturnType<typeof viewOf> => {
     const view = viewOf(3, {
       n1: () => ({ picture: { messages, atMs: pictures * 1_000 } }),
@@ -158,11 +161,11 @@ describe("Traffic", () => {
     };
   };
 
-  it("shows no message of the first picture: it may be of long ago", () => {
+  it("animates no messages from the first status snapshot, which may be old", () => {
     expect(new MessageTraffic().dots(viewOf(3))).toEqual([]);
   });
 
-  it("shows a few of each kind, once, and counts all of them", () => {
+  it("animates 3 dots once for 500 appends, and counts all 500 in the rate", () => {
     const traffic = new MessageTraffic();
     traffic.dots(later([], 1));
     const next = later([{ to: "n2", kind: "append", count: 500 }], 2);
@@ -174,7 +177,7 @@ describe("Traffic", () => {
     expect(traffic.rates().get("n1 n2")).toBeCloseTo(500, -1);
   });
 
-  it("knows which messages do not arrive", () => {
+  it("marks a message to an unreachable peer as lost", () => {
     const traffic = new MessageTraffic();
     const view = (messages: NodePicture["messages"], pictures: number): ReturnType<typeof viewOf> => {
       const all = later(messages, pictures);
@@ -196,7 +199,7 @@ describe("Traffic", () => {
     ]);
   });
 
-  it("leaves out messages to nodes that are not in the picture", () => {
+  it("leaves out messages to nodes that are not in the diagram", () => {
     const traffic = new MessageTraffic();
     traffic.dots(later([], 1));
     expect(seats(3).map(({ id }) => id)).not.toContain("n9");
@@ -204,7 +207,7 @@ describe("Traffic", () => {
   });
 });
 
-describe("dots on their way", () => {
+describe("the animated message dots", () => {
   const dot = {
     from: { x: 0, y: 0 },
     to: { x: 650, y: 65 },
@@ -213,7 +216,7 @@ describe("dots on their way", () => {
     delayMs: 0,
   } as const;
 
-  it("move from one node to the other, a pixel each ms here, and fade in and out", () => {
+  it("move from the sender to the receiver, and fade in and out", () => {
     const flight = new DotAnimation();
     flight.add([{ ...dot, delayMs: 100 }], 1_000);
     expect(flight.advanceTo(1_050)).toEqual([]);
@@ -232,7 +235,7 @@ describe("dots on their way", () => {
     expect(flight.advanceTo(325)).toEqual([]);
   });
 
-  it("are never more than fit: the first to start go", () => {
+  it("are limited to DOTS_MAX, and the dots that start first are kept", () => {
     const flight = new DotAnimation();
     const many = Array.from({ length: 100 }, (_, at) => ({ ...dot, delayMs: 100 - at }));
     flight.add(many, 0);

@@ -1,4 +1,4 @@
-/** The page as it is built: how large it is, and that it keeps to its own policy. */
+/** The built dashboard: its size, and its compliance with its Content Security Policy. */
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,7 +15,7 @@ describe("the built page", () => {
     names = readdirSync(assets).filter((name) => !/\.(?:br|gz)$/.test(name));
   }, 180_000);
 
-  it("needs less than 150 kB for the first view, even where a browser knows only gzip", () => {
+  it("needs less than 150 kB with gzip for the first view", () => {
     // The HTML preloads every script that its own script imports statically.
     const html = readFileSync(join(PAGE, "index.html"), "utf8");
     const first = names.filter((name) => html.includes(name));
@@ -26,7 +26,7 @@ describe("the built page", () => {
     expect(total).toBeLessThan(COMPRESSED_BYTES_MAX);
   });
 
-  it("has beside each file the same in its compressed forms", () => {
+  it("has a gzip and a Brotli copy of each asset, with the same content", () => {
     for (const name of names) {
       const bytes = readFileSync(join(assets, name));
       expect(gunzipSync(readFileSync(join(assets, `${name}.gz`))).equals(bytes), name).toBe(true);
@@ -34,7 +34,7 @@ describe("the built page", () => {
     }
   });
 
-  it("has no script, style or address of its own in its text, which its policy would not let pass", () => {
+  it("has no inline script, inline style or external URL, which its CSP would block", () => {
     const html = readFileSync(join(PAGE, "index.html"), "utf8");
     expect(html).not.toMatch(/<style|\sstyle=|\son\w+=|javascript:/i);
     expect(html.match(/<script[^>]*>/g)).toHaveLength(1);

@@ -1,5 +1,5 @@
 /**
- * Shared by the tests of one file: a Chromium, a real cluster, and a cluster of recorded pictures. Each starts when it
+ * Shared by the tests of one file: a Chromium, a real cluster, and a cluster of recorded statuses. Each starts when it
  * is first needed.
  */
 

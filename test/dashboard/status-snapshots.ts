@@ -1,4 +1,4 @@
-/** Builds short descriptions of nodes into pictures, and shows them to the page's model. */
+/** Builds status snapshots from short descriptions of nodes, and feeds them to the page's model. */
 
 import type { NodePicture, NodeRole, PictureConfiguration } from "../../src/client/index.ts";
 import { ClusterModel } from "../../src/dashboard/model/cluster.ts";

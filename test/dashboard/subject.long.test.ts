@@ -37,143 +37,159 @@ async function startCustomer() {
   return { node, client: await createCustomer(node) };
 }
 
-it("shows why acme was blocked six minutes ago, and what is on its invoice", SLOW, async (context) => {
-  await stage.begin(context);
-  const { node } = await startCustomer();
-  await node.advance("6m");
-  const { page, complaints } = await stage.open(`${node.url}/limits`);
-  await page.getByRole("link", { name: "Subjects" }).click();
-  await page.getByRole("search").getByRole("textbox").fill("CM");
-  await page.waitForURL(/search=CM/);
-  await page.getByRole("link", { name: "acme" }).click();
-  await expectRows(page, "Refusals", [
-    [
-      expect.stringMatching(/^2030-03-21 09:3[01]/),
-      "tokens",
-      expect.stringMatching(/3,000.* 2,400 .*credit/),
-      "10",
-    ],
-  ]);
-  await expectTexts(
-    page,
-    ".limits-subject h3",
-    [/^api.*policy$/, /^jobs.*override$/, /^tokens.*plan$/].map((one) => expect.stringMatching(one)),
-  );
-  await expectTexts(page, ".limits-left", ["60 left", "3 left", "2,400 left"]);
-  await expectTexts(page, ".limits-used", [
-    "0 of 60 used",
-    "2 of 5 used",
-    "50,000 of 50,000 allowance used",
-    "2,600 of 5,000 credit used",
-  ]);
-  await expectRows(page, "Periods", [
-    ["2030-03", "running", "52,600", "50,000", "50,000", "2,600", "0", ANY],
-    ["2030-02", "closed", "10,500", "10,000", "10,000", "0", "500", ANY],
-    ["2030-01", "closed", "8,200", "10,000", "8,200", "0", "0", ANY],
-  ]);
-  await page.getByRole("button", { name: "2030-02" }).click();
-  await expectTexts(page, ".subject-label bdi", ['@<b>a,"b"']);
-  expect(await page.getByRole("slider").getAttribute("aria-valuetext")).toBe("2030-02-10: 11,000");
-  const download = page.waitForEvent("download");
-  await page.getByRole("row", { name: "2030-02" }).getByRole("button", { name: "CSV" }).click();
-  expect(readFileSync(await (await download).path(), "utf8").split("\n")).toEqual([
-    "event,label,by,at,recordedAt",
-    expect.stringContaining(`'=1+1,"'@<b>a,""b""",11000,2030-02-10T12:00:00.000Z,`),
-    ",(no event),-500,,",
-    "",
-  ]);
-  for (const options of [{}, { scheme: "dark", width: 320 }] as const) {
-    const { page: other } = await stage.open(page.url(), options);
-    await other.locator(".subject-label").first().waitFor();
-    expect(await violations(other)).toEqual([]);
-    expect(await other.evaluate("document.documentElement.scrollWidth - window.innerWidth")).toBe(0);
-    await other.close();
-  }
-  await page.goto(`${node.url}/counters?key=tokens:acme:2030-02`);
-  await expectTexts(page, "#one-summary .tag", ["closed"]);
-  await page.getByRole("button", { name: "Set…" }).click();
-  await page.locator(".change-caution", { hasText: "closed" }).waitFor();
-  expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
-});
+it(
+  "shows why a customer was refused six minutes ago, and its billing periods with a CSV export",
+  SLOW,
+  async (context) => {
+    await stage.begin(context);
+    const { node } = await startCustomer();
+    await node.advance("6m");
+    const { page, complaints } = await stage.open(`${node.url}/limits`);
+    await page.getByRole("link", { name: "Subjects" }).click();
+    await page.getByRole("search").getByRole("textbox").fill("CM");
+    await page.waitForURL(/search=CM/);
+    await page.getByRole("link", { name: "acme" }).click();
+    await expectRows(page, "Refusals", [
+      [
+        expect.stringMatching(/^2030-03-21 09:3[01]/),
+        "tokens",
+        expect.stringMatching(/3,000.* 2,400 .*credit/),
+        "10",
+      ],
+    ]);
+    await expectTexts(
+      page,
+      ".limits-subject h3",
+      [/^api.*policy$/, /^jobs.*override$/, /^tokens.*plan$/].map((one) => expect.stringMatching(one)),
+    );
+    await expectTexts(page, ".limits-left", ["60 left", "3 left", "2,400 left"]);
+    await expectTexts(page, ".limits-used", [
+      "0 of 60 used",
+      "2 of 5 used",
+      "50,000 of 50,000 allowance used",
+      "2,600 of 5,000 credit used",
+    ]);
+    await expectRows(page, "Periods", [
+      ["2030-03", "running", "52,600", "50,000", "50,000", "2,600", "0", ANY],
+      ["2030-02", "closed", "10,500", "10,000", "10,000", "0", "500", ANY],
+      ["2030-01", "closed", "8,200", "10,000", "8,200", "0", "0", ANY],
+    ]);
+    await page.getByRole("button", { name: "2030-02" }).click();
+    await expectTexts(page, ".subject-label bdi", ['@<b>a,"b"']);
+    expect(await page.getByRole("slider").getAttribute("aria-valuetext")).toBe("2030-02-10: 11,000");
+    const download = page.waitForEvent("download");
+    await page.getByRole("row", { name: "2030-02" }).getByRole("button", { name: "CSV" }).click();
+    expect(readFileSync(await (await download).path(), "utf8").split("\n")).toEqual([
+      "event,label,by,at,recordedAt",
+      expect.stringContaining(`'=1+1,"'@<b>a,""b""",11000,2030-02-10T12:00:00.000Z,`),
+      ",(no event),-500,,",
+      "",
+    ]);
+    for (const options of [{}, { scheme: "dark", width: 320 }] as const) {
+      const { page: other } = await stage.open(page.url(), options);
+      await other.locator(".subject-label").first().waitFor();
+      expect(await violations(other)).toEqual([]);
+      expect(await other.evaluate("document.documentElement.scrollWidth - window.innerWidth")).toBe(0);
+      await other.close();
+    }
+    await page.goto(`${node.url}/counters?key=tokens:acme:2030-02`);
+    await expectTexts(page, "#one-summary .tag", ["closed"]);
+    await page.getByRole("button", { name: "Set…" }).click();
+    await page.locator(".change-caution", { hasText: "closed" }).waitFor();
+    expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
+  },
+);
 
-it("warns, like the CLI, when a dated plan has left usage above the limit", SLOW, async (context) => {
-  await stage.begin(context);
-  const { node, client } = await startCustomer();
-  await client.policies.put("images", { max: 100, per: "month" });
-  await client.plans.put("large", { limits: { images: { max: 5_000 } } });
-  await client.grants.put("images", "ada", "order-8", { amount: 1_000 });
-  const asOf = await node.now();
-  await node.advance("1m");
-  await client.usage.record({ policy: "images", subject: "ada", event: "job", by: 900 });
-  await client.subjects.update("ada", { plan: "large", asOf });
-  const { page } = await stage.open(`${node.url}/subjects?name=ada`);
-  await page.getByRole("button", { name: /plan…/i }).click();
-  await page.getByRole("dialog").getByLabel("Plan").selectOption("");
-  await page.getByRole("button", { name: "Change", exact: true }).click();
-  await page.getByRole("status").filter({ hasText: "#undo-a-mistaken-plan" }).waitFor();
-  const caution = page.locator(".change-caution", { hasText: /images:ada:2030-03 .*800/ });
-  await caution.waitFor();
-  expect(await violations(page)).toEqual([]);
-  await caution.getByRole("link").click();
-  await page.locator("#undo-a-mistaken-plan").waitFor();
-  for (const args of [
-    ["subject", "ada"],
-    ["plan", "assign", "ada", "--none", "--as-of", asOf.toISOString()],
-  ])
-    expect((await raftally([...args, "--url", node.url])).error).toContain("#undo-a-mistaken-plan");
-});
+it(
+  "warns, like the CLI, when undoing a backdated plan leaves usage above the limit",
+  SLOW,
+  async (context) => {
+    await stage.begin(context);
+    const { node, client } = await startCustomer();
+    await client.policies.put("images", { max: 100, per: "month" });
+    await client.plans.put("large", { limits: { images: { max: 5_000 } } });
+    await client.grants.put("images", "ada", "order-8", { amount: 1_000 });
+    const asOf = await node.now();
+    await node.advance("1m");
+    await client.usage.record({ policy: "images", subject: "ada", event: "job", by: 900 });
+    await client.subjects.update("ada", { plan: "large", asOf });
+    const { page } = await stage.open(`${node.url}/subjects?name=ada`);
+    await page.getByRole("button", { name: /plan…/i }).click();
+    await page.getByRole("dialog").getByLabel("Plan").selectOption("");
+    await page.getByRole("button", { name: "Change", exact: true }).click();
+    await page.getByRole("status").filter({ hasText: "#undo-a-mistaken-plan" }).waitFor();
+    const caution = page.locator(".change-caution", { hasText: /images:ada:2030-03 .*800/ });
+    await caution.waitFor();
+    expect(await violations(page)).toEqual([]);
+    await caution.getByRole("link").click();
+    await page.locator("#undo-a-mistaken-plan").waitFor();
+    for (const args of [
+      ["subject", "ada"],
+      ["plan", "assign", "ada", "--none", "--as-of", asOf.toISOString()],
+    ])
+      expect((await raftally([...args, "--url", node.url])).error).toContain("#undo-a-mistaken-plan");
+  },
+);
 
-it("promises a prepaid customer no reset, and shows no limit of 0", SLOW, async (context) => {
-  await stage.begin(context);
-  const { node, client } = await startCustomer();
-  await client.policies.put("images", { max: 0, per: "month" });
-  await client.grants.put("images", "ada", "order-8", { amount: 100 });
-  for (const cost of [90, 20]) await client.limit({ policy: "images", subject: "ada", cost });
-  const { page } = await stage.open(`${node.url}/subjects?name=ada`);
-  await expectRows(page, "Refusals", [[ANY, "images", expect.stringMatching(/20.* 10 of credit/), "1"]]);
-  await expectRows(page, "Periods of images", [["2030-03", "running", "90", "90", "0", ANY]]);
-  const card = page.locator(".limits-subject", { hasText: "images" });
-  expect(await card.innerText()).not.toMatch(/resets|month/);
-  await client.policies.update("images", { maxOverage: 5 });
-  await card.getByText("overage resets").waitFor();
-});
+it(
+  "shows neither a reset time nor a limit of 0 for a customer who has only prepaid credit",
+  SLOW,
+  async (context) => {
+    await stage.begin(context);
+    const { node, client } = await startCustomer();
+    await client.policies.put("images", { max: 0, per: "month" });
+    await client.grants.put("images", "ada", "order-8", { amount: 100 });
+    for (const cost of [90, 20]) await client.limit({ policy: "images", subject: "ada", cost });
+    const { page } = await stage.open(`${node.url}/subjects?name=ada`);
+    await expectRows(page, "Refusals", [[ANY, "images", expect.stringMatching(/20.* 10 of credit/), "1"]]);
+    await expectRows(page, "Periods of images", [["2030-03", "running", "90", "90", "0", ANY]]);
+    const card = page.locator(".limits-subject", { hasText: "images" });
+    expect(await card.innerText()).not.toMatch(/resets|month/);
+    await client.policies.update("images", { maxOverage: 5 });
+    await card.getByText("overage resets").waitFor();
+  },
+);
 
-it("changes the plan, grants once, and shows a token only its prefixes", SLOW, async (context) => {
-  await stage.begin(context);
-  const { node, client } = await startCustomer();
-  const support = await client.createToken("support", { customers: [""] });
-  await client.setAccess({});
-  const { page } = await stage.open(`${node.url}/subjects?name=acme`);
-  const signIn = async (secret: string): Promise<void> => {
-    await page.getByLabel("Token", { exact: true }).fill(secret);
-    await page.keyboard.press("Enter");
-  };
-  await signIn(support.token);
-  await page.getByRole("button", { name: "Grant credit…" }).click();
-  await page.getByLabel("Amount").fill("1,000");
-  // Both clicks come before the form can render itself as busy.
-  await page
-    .locator("dialog.ops-dialog [type=submit]")
-    .evaluate((button: HTMLElement) => [button.click(), button.click()]);
-  await page.getByRole("button", { name: "Change plan…" }).click();
-  await page.getByLabel("Plan", { exact: true }).selectOption({ label: "team · tokens 200,000" });
-  await page.getByRole("dialog").getByRole("button", { name: "Change" }).click();
-  await page.getByText("of 200,000 allowance used").waitFor();
-  await expectRows(
-    page,
-    "Grants",
-    ["1,000", "5,000"].map((amount) => [ANY, "live", amount, ANY, ANY, ANY, ANY, "Void…"]),
-  );
+it(
+  "changes a plan, grants credit once despite a double click, and shows a token only its prefixes",
+  SLOW,
+  async (context) => {
+    await stage.begin(context);
+    const { node, client } = await startCustomer();
+    const support = await client.createToken("support", { customers: [""] });
+    await client.setAccess({});
+    const { page } = await stage.open(`${node.url}/subjects?name=acme`);
+    const signIn = async (secret: string): Promise<void> => {
+      await page.getByLabel("Token", { exact: true }).fill(secret);
+      await page.keyboard.press("Enter");
+    };
+    await signIn(support.token);
+    await page.getByRole("button", { name: "Grant credit…" }).click();
+    await page.getByLabel("Amount").fill("1,000");
+    // Both clicks come before the form can render itself as busy.
+    await page
+      .locator("dialog.ops-dialog [type=submit]")
+      .evaluate((button: HTMLElement) => [button.click(), button.click()]);
+    await page.getByRole("button", { name: "Change plan…" }).click();
+    await page.getByLabel("Plan", { exact: true }).selectOption({ label: "team · tokens 200,000" });
+    await page.getByRole("dialog").getByRole("button", { name: "Change" }).click();
+    await page.getByText("of 200,000 allowance used").waitFor();
+    await expectRows(
+      page,
+      "Grants",
+      ["1,000", "5,000"].map((amount) => [ANY, "live", amount, ANY, ANY, ANY, ANY, "Void…"]),
+    );
 
-  await client.limit({ policy: "jobs", subject: "acme", cost: 4 });
-  const { token } = await client.createToken("reader", { read: ["jobs:acme:"] });
-  await client.revokeToken("support");
-  await page.reload();
-  await signIn(token);
-  await expectTexts(page, ".limits-subject h3 a", ["jobs"]);
-  await expectRows(page, "Refusals", [[ANY, "jobs", expect.stringMatching(/4.* 5 .* 3 /), "1"]]);
-  expect(await page.locator("#subject-overview button").count()).toBe(0);
-});
+    await client.limit({ policy: "jobs", subject: "acme", cost: 4 });
+    const { token } = await client.createToken("reader", { read: ["jobs:acme:"] });
+    await client.revokeToken("support");
+    await page.reload();
+    await signIn(token);
+    await expectTexts(page, ".limits-subject h3 a", ["jobs"]);
+    await expectRows(page, "Refusals", [[ANY, "jobs", expect.stringMatching(/4.* 5 .* 3 /), "1"]]);
+    expect(await page.locator("#subject-overview button").count()).toBe(0);
+  },
+);
 
 it("keeps a dialog open when the request of an earlier dialog ends", SLOW, async (context) => {
   await stage.begin(context);
@@ -194,29 +210,33 @@ it("keeps a dialog open when the request of an earlier dialog ends", SLOW, async
   expect(await page.getByLabel("Plan", { exact: true }).count()).toBe(1);
 });
 
-it("grants once if the page is reloaded after a lost response", SLOW, async (context) => {
-  await stage.begin(context);
-  const { node, client } = await startCustomer();
-  const { page } = await stage.open(`${node.url}/subjects?name=globex`);
-  const grant = async (): Promise<void> => {
-    await page.getByRole("button", { name: "Grant credit…" }).click();
-    await page.getByLabel("Amount").fill("100");
-    await page.keyboard.press("Enter");
-  };
-  const countGrants = async () => (await client.grants.list("tokens", "globex")).length;
-  let isLost = true;
-  await page.route("**/grants/*", (route) => (isLost ? route.fetch() : route.continue()));
-  await grant();
-  await expect.poll(countGrants, WAIT).toBe(1);
-  await expectTexts(page, "dialog dd", ["100", "100"]);
-  await page.reload();
-  isLost = false;
-  for (const expected of [1, 2]) {
+it(
+  "grants credit only once if the user reloads and resubmits after a lost response",
+  SLOW,
+  async (context) => {
+    await stage.begin(context);
+    const { node, client } = await startCustomer();
+    const { page } = await stage.open(`${node.url}/subjects?name=globex`);
+    const grant = async (): Promise<void> => {
+      await page.getByRole("button", { name: "Grant credit…" }).click();
+      await page.getByLabel("Amount").fill("100");
+      await page.keyboard.press("Enter");
+    };
+    const countGrants = async () => (await client.grants.list("tokens", "globex")).length;
+    let isLost = true;
+    await page.route("**/grants/*", (route) => (isLost ? route.fetch() : route.continue()));
     await grant();
-    await page.getByRole("dialog").waitFor({ state: "detached" });
-    expect(await countGrants()).toBe(expected);
-  }
-});
+    await expect.poll(countGrants, WAIT).toBe(1);
+    await expectTexts(page, "dialog dd", ["100", "100"]);
+    await page.reload();
+    isLost = false;
+    for (const expected of [1, 2]) {
+      await grant();
+      await page.getByRole("dialog").waitFor({ state: "detached" });
+      expect(await countGrants()).toBe(expected);
+    }
+  },
+);
 
 it("leads support staff from the list of subjects to voiding a mistyped grant", SLOW, async (context) => {
   await stage.begin(context);
@@ -271,7 +291,7 @@ it("leads support staff from the list of subjects to voiding a mistyped grant", 
   expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
 });
 
-it("knows of credit that was spent in an earlier period", SLOW, async (context) => {
+it("shows a customer as out of credit if its grant was spent in an earlier period", SLOW, async (context) => {
   await stage.begin(context);
   const node = await startTestNode({ now: CUSTOMER_NOW });
   onTestFinished(() => node.stop());
@@ -296,18 +316,22 @@ it("knows of credit that was spent in an earlier period", SLOW, async (context) 
   await expectTexts(page, "dialog dd", ["0", "0"]);
 });
 
-it("previews a grant that pays the overage from before a reset", SLOW, async (context) => {
-  await stage.begin(context);
-  const { node, client } = await startCustomer();
-  await client.usage.record({ policy: "tokens", subject: "acme", event: "over", by: 2_500 });
-  await client.policies.reset("tokens", "acme");
-  const { page } = await stage.open(`${node.url}/subjects?name=acme`);
-  await page.getByRole("button", { name: "Grant credit…" }).click();
-  await page.getByLabel("Amount").fill("1,000");
-  await expectTexts(page, "dialog dd", ["0", "100", "900"]);
-  await page.keyboard.press("Enter");
-  await expectTexts(page, ".limits-left", [ANY, ANY, "50,900 left"]);
-});
+it(
+  "previews that a credit grant first pays off the overage from before a usage reset",
+  SLOW,
+  async (context) => {
+    await stage.begin(context);
+    const { node, client } = await startCustomer();
+    await client.usage.record({ policy: "tokens", subject: "acme", event: "over", by: 2_500 });
+    await client.policies.reset("tokens", "acme");
+    const { page } = await stage.open(`${node.url}/subjects?name=acme`);
+    await page.getByRole("button", { name: "Grant credit…" }).click();
+    await page.getByLabel("Amount").fill("1,000");
+    await expectTexts(page, "dialog dd", ["0", "100", "900"]);
+    await page.keyboard.press("Enter");
+    await expectTexts(page, ".limits-left", [ANY, ANY, "50,900 left"]);
+  },
+);
 
 it("releases a hold, and lists plans and webhooks", SLOW, async (context) => {
   await stage.begin(context);
@@ -329,7 +353,7 @@ it("releases a hold, and lists plans and webhooks", SLOW, async (context) => {
   await expectRows(page, "Webhooks", [["default", "active", "none", "0", "–", `${node.url}/no-receiver`]]);
 });
 
-it("marks the periods around a change of anchor as ended or closed", SLOW, async (context) => {
+it("tags periods as ended or closed after a customer's billing anchor changes", SLOW, async (context) => {
   await stage.begin(context);
   const { node, client } = await startCustomer();
   // The new period's name is earlier than both its start and the name of the period that it ends.
@@ -345,37 +369,41 @@ it("marks the periods around a change of anchor as ended or closed", SLOW, async
   await page.getByRole("button", { name: "from 2030-03-21" }).waitFor();
 });
 
-it("opens a pasted name without the spaces around it", SLOW, async (context) => {
+it("trims the spaces around a pasted subject name in the search", SLOW, async (context) => {
   await stage.begin(context);
   const { node } = await startCustomer();
   const { page } = await stage.open(`${node.url}/subjects?search=+globex+`);
   expect(await page.locator("#search-card a").getAttribute("href")).toMatch(/name=globex$/);
 });
 
-it("lists the refusals of the upgraded nodes under an older leader", SLOW, async (context) => {
-  await stage.begin(context, ["history"]);
-  const cluster = await startMixed(new Map([["n3", programOf(FOURTH_RELEASE)]]));
-  await untilVersion(cluster, FOURTH_RELEASE.clusterVersion);
-  await makeLeader(cluster, "n3");
-  await operator(cluster).policies.put("api", { max: 0, window: "1h" });
-  for (const cost of [1, 2, 3]) {
-    const body = JSON.stringify({ policy: "api", subject: "acme", cost });
-    await fetch(`${cluster.node(`n${cost}`).url}/v1/limit`, {
-      method: "POST",
-      headers: { "Content-Type": "application/json", Prefer: "forward" },
-      body,
-    });
-  }
-  const { url } = cluster.node("n1");
-  const { page } = await stage.open(`${url}/subjects?search=cm`);
-  await page.getByRole("link", { name: "acme" }).click();
-  await expectRows(
-    page,
-    "Refusals",
-    ["2", "1"].map((cost) => [ANY, "api", expect.stringContaining(cost), "1"]),
-  );
-  await page.locator("#subject-refusals-card .notice", { hasText: "n3" }).waitFor();
-  const { out, error } = await raftally(["subject", "acme"], { RAFTALLY_URL: url });
-  expect([out, error]).toEqual([expect.stringMatching(/api +2 +0/), expect.stringContaining("n3")]);
-  expect(out + (await page.locator("#subject-refusals-card").innerText())).not.toMatch(/\bcomplete/i);
-});
+it(
+  "lists a subject's refusals from the upgraded nodes while the leader runs an older release",
+  SLOW,
+  async (context) => {
+    await stage.begin(context, ["history"]);
+    const cluster = await startMixed(new Map([["n3", programOf(FOURTH_RELEASE)]]));
+    await untilVersion(cluster, FOURTH_RELEASE.clusterVersion);
+    await makeLeader(cluster, "n3");
+    await operator(cluster).policies.put("api", { max: 0, window: "1h" });
+    for (const cost of [1, 2, 3]) {
+      const body = JSON.stringify({ policy: "api", subject: "acme", cost });
+      await fetch(`${cluster.node(`n${cost}`).url}/v1/limit`, {
+        method: "POST",
+        headers: { "Content-Type": "application/json", Prefer: "forward" },
+        body,
+      });
+    }
+    const { url } = cluster.node("n1");
+    const { page } = await stage.open(`${url}/subjects?search=cm`);
+    await page.getByRole("link", { name: "acme" }).click();
+    await expectRows(
+      page,
+      "Refusals",
+      ["2", "1"].map((cost) => [ANY, "api", expect.stringContaining(cost), "1"]),
+    );
+    await page.locator("#subject-refusals-card .notice", { hasText: "n3" }).waitFor();
+    const { out, error } = await raftally(["subject", "acme"], { RAFTALLY_URL: url });
+    expect([out, error]).toEqual([expect.stringMatching(/api +2 +0/), expect.stringContaining("n3")]);
+    expect(out + (await page.locator("#subject-refusals-card").innerText())).not.toMatch(/\bcomplete/i);
+  },
+);

@@ -1,4 +1,4 @@
-/** The picture and the lanes in a real browser: keyboard, words, motion, and every width. */
+/** The cluster diagram and the log view in a real browser: keyboard, descriptions, motion and window widths. */
 
 import { afterAll, afterEach, describe, expect, it } from "vitest";
 import { messagePattern, showsDots, verdict } from "./browser.ts";
@@ -9,8 +9,8 @@ const stage = new Stage();
 afterEach(() => stage.closePages());
 afterAll(() => stage.close(), 60_000);
 
-describe("the picture", { timeout: 180_000 }, () => {
-  it("tells of a node in words when the keyboard reaches it, and of all of them below", async (context) => {
+describe("the cluster diagram", { timeout: 180_000 }, () => {
+  it("describes a node in text when it gets keyboard focus, and lists all descriptions below", async (context) => {
     const cluster = await stage.recorded(context, 3);
     cluster.set("n1", (picture) => ({
       status: { peers: picture.status.peers.map((peer) => ({ ...peer, reachable: peer.id !== "n3" })) },
@@ -27,7 +27,7 @@ describe("the picture", { timeout: 180_000 }, () => {
     expect(await page.locator(".topology-words li").allTextContents()).toHaveLength(3);
   });
 
-  it("lets messages travel, and counts them instead for whoever wants no motion", async (context) => {
+  it("animates messages, and shows message rates instead under reduced motion", async (context) => {
     const cluster = await stage.recorded(context, 7);
     const { page } = await stage.open(cluster.url);
     await expect.poll(() => showsDots(page)).toBe(true);
@@ -80,7 +80,7 @@ describe("the picture", { timeout: 180_000 }, () => {
     expect(out).toEqual([]);
   });
 
-  it("says how far a lane off the left edge is behind", async (context) => {
+  it("shows how many entries a node is behind if its log ends before the visible range", async (context) => {
     const cluster = await stage.recorded(context, 3);
     cluster.set("n3", {
       status: { last: 300, commit: 300, applied: 300, first: 1 },

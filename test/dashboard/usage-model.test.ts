@@ -16,8 +16,8 @@ function setTime({ service }: MemoryCluster, timestamp: string): void {
   service.about = { ...service.about, clockAheadMs: Date.now() - service.time };
 }
 
-describe("the quota of a key", () => {
-  it("follows the subject's own anchor and zone into the next period", async () => {
+describe("the lookup of a counter's quota", () => {
+  it("uses the subject's own billing anchor and time zone, in this period and the next", async () => {
     const cluster = memoryCluster();
     const { client } = cluster;
     const subject = "a:b%<i>";
@@ -38,7 +38,7 @@ describe("the quota of a key", () => {
   });
 
   it.each(["tokens", "stock:apples", "window:acme", "tokens:a:b", "tokens:50%", "tokens:%41", "tokens:.."])(
-    "does not exist for %s",
+    "finds nothing for %s, which is not a subject's key under a calendar policy",
     async (base) => {
       const { client } = memoryCluster();
       await client.policies.put("tokens", { max: 100, per: "day" });
@@ -63,7 +63,7 @@ describe("the quota of a key", () => {
     expect(periods.at(-1)).toMatchObject({ period: "2030-03-11", value: 7n });
   });
 
-  it("does not exist while a node runs an earlier release", async () => {
+  it("finds nothing while a node runs an earlier release", async () => {
     const cluster = memoryCluster();
     const maySee = (prefix: string): boolean => prefix === "tokens:acme:";
     await cluster.client.policies.put("tokens", { max: 100, per: "day" });
@@ -74,7 +74,7 @@ describe("the quota of a key", () => {
     expect(await findQuota(cluster.client, "tokens:acme", seesAll, {})).toBeNull();
   }, 30_000);
 
-  it("stays unknown while the cluster has no leader, so that the page does not guess the period", async () => {
+  it("fails while the cluster has no leader, so that the page does not guess the period", async () => {
     const cluster = memoryCluster();
     cluster.intercept = async () => Response.json({ code: "NO_LEADER" }, { status: 503 });
     await expect(findQuota(cluster.client, "a:b", seesAll, { timeoutMs: 100 })).rejects.toMatchObject({
@@ -100,23 +100,26 @@ describe("the periods of a key without a policy", () => {
     ["year", "2028-02-29", AUCKLAND],
     // In 2024, the clocks skipped this time.
     ["year", "2028-03-31T02:30:00+02:00", "Europe/Berlin"],
-  ] as const)("charts each %s from %s", async (per, anchor, zone) => {
-    const { client, service } = memoryCluster();
-    const { key } = await client.increment("a", { per, anchor, zone, by: 3, at: new Date(service.time) });
-    const [own] = await findSeries(client, "a", {});
-    expect(own).toEqual(splitKey(key).period);
-    const selection = parseSelection(new URLSearchParams(), { own, zone, nowMs: 0 }) ?? expect.fail();
-    const { periods } = await client.history("a", historyRange(selection));
-    const counted = periods.find(({ value }) => value === 3n);
-    expect(`a:${counted?.period}`).toBe(key);
-    expect(Math.abs(Date.parse(counted?.start ?? "") - (own?.localMs ?? 0))).toBeLessThan(4 * 86_400_000);
-  });
+  ] as const)(
+    "charts the counted period of a %s counter that is anchored at %s",
+    async (per, anchor, zone) => {
+      const { client, service } = memoryCluster();
+      const { key } = await client.increment("a", { per, anchor, zone, by: 3, at: new Date(service.time) });
+      const [own] = await findSeries(client, "a", {});
+      expect(own).toEqual(splitKey(key).period);
+      const selection = parseSelection(new URLSearchParams(), { own, zone, nowMs: 0 }) ?? expect.fail();
+      const { periods } = await client.history("a", historyRange(selection));
+      const counted = periods.find(({ value }) => value === 3n);
+      expect(`a:${counted?.period}`).toBe(key);
+      expect(Math.abs(Date.parse(counted?.start ?? "") - (own?.localMs ?? 0))).toBeLessThan(4 * 86_400_000);
+    },
+  );
 });
 
-describe("the held part of a bar", () => {
+describe("the held amount in a bar chart", () => {
   const layOutOne = (value: bigint, held: bigint) => layOut([{ period: "2030", value, held }]);
 
-  it("is the top of the bar", () => {
+  it("is drawn as the top part of the bar", () => {
     const { bars, heldBars } = layOutOne(100n, 25n);
     expect([bars, heldBars]).toEqual([["M0.12 100v-100h0.76v100z"], "M0.12 25v-25h0.76v25z"]);
   });
@@ -130,7 +133,7 @@ describe("the held part of a bar", () => {
 describe("saving an override", () => {
   const target = { policy: "tokens", subject: "acme" };
 
-  it("keeps a change that was made after the form was filled", async () => {
+  it("keeps a concurrent change to the fields that the user did not edit", async () => {
     const { client } = memoryCluster();
     const read = async (): Promise<unknown> => (await client.policies.subject("tokens", "acme")).override;
     await client.policies.put("tokens", { max: 100, per: "month" });

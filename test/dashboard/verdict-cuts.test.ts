@@ -1,4 +1,4 @@
-/** The verdict on links that are cut, and on voters that come and go. */
+/** The health summary (verdict) during network partitions and membership changes. */
 
 import { describe, expect, it } from "vitest";
 import type { ClusterVerdict } from "../../src/dashboard/model/view.ts";
@@ -12,10 +12,10 @@ function verdictOf(scene: Partial<Scene> & Pick<Scene, "nodes">): ClusterVerdict
   return sceneView({ configuration: THREE, ...scene }).verdict;
 }
 
-describe("the verdict on nodes that are cut off", () => {
+describe("the health summary during a network partition", () => {
   const cut = { misses: ["n1", "n2"] };
 
-  it("tells one that runs and is reached by nobody from one that is down", () => {
+  it("reports a running node that no peer reaches as cut off, not as down", () => {
     const verdict = verdictOf({
       nodes: { n1: { ...LEADS, misses: ["n3"] }, n2: { misses: ["n3"] }, n3: cut },
     });
@@ -26,24 +26,24 @@ describe("the verdict on nodes that are cut off", () => {
     });
   });
 
-  it("says so of the node that served the page", () => {
+  it("notes that the cut-off node is the node that served the page", () => {
     const nodes = { n1: { ...LEADS, misses: ["n3"] }, n2: { misses: ["n3"] }, n3: cut };
     expect(verdictOf({ nodes, home: "n3" }).notes).toEqual([expect.toBeMessage("home cut off", "n3")]);
   });
 
-  it("is no majority where the node that served the page is all that is heard", () => {
+  it("reports no majority if only the node that served the page responds", () => {
     const verdict = verdictOf({ nodes: { n3: cut }, home: "n3", gone: { n1: 4_000, n2: 4_000 } });
     expect(verdict.kind).toBe("noQuorum");
     expect(verdict.notes.join("\n")).toBeMessage("notes when home is alone");
   });
 
-  it("calls nobody cut off where the others are dead", () => {
+  it("does not call the last running node cut off when the other nodes are dead", () => {
     const { notes } = verdictOf({ nodes: { n3: cut }, home: "n1", gone: { n1: 4_000, n2: 4_000 } });
     expect(notes.filter((note) => note.includes("n3 runs"))).toEqual([]);
     expect(notes[1]).toContain("The page continues with n3.");
   });
 
-  it("knows two leaders in different terms, of which one can do nothing", () => {
+  it("warns about a stale leader of an older term, and names the current leader", () => {
     const verdict = verdictOf({
       nodes: {
         n1: { ...LEADS, misses: ["n2", "n3"] },
@@ -59,7 +59,7 @@ describe("the verdict on nodes that are cut off", () => {
     expect(verdict.notes[0]).toBeMessage("former leader", "n1", 7);
   });
 
-  it("is alarmed by two leaders of one term", () => {
+  it("reports an error if two nodes lead the same term", () => {
     const verdict = verdictOf({ nodes: { n1: LEADS, n2: LEADS, n3: {} } });
     expect(verdict).toMatchObject({ kind: "twoLeaders", tone: "bad" });
     expect(verdict.sentence).toBeMessage("two leaders", "n1 and n2", 7);
@@ -72,7 +72,7 @@ describe("the verdict on nodes that are cut off", () => {
     expect(verdict.notes).toEqual([expect.toBeMessage("cut link", "n1", "n3")]);
   });
 
-  it("is no majority where three nodes all run and none reaches another", () => {
+  it("reports no majority if all three nodes run but none reaches another", () => {
     const nodes = {
       n1: { misses: ["n2", "n3"] },
       n2: { misses: ["n1", "n3"] },
@@ -85,7 +85,7 @@ describe("the verdict on nodes that are cut off", () => {
     expect(verdict.notes).toHaveLength(2);
   });
 
-  it("speaks of two groups in one sentence", () => {
+  it("describes a split into two groups in a single note", () => {
     const [few, many] = [
       ["n1", "n2"],
       ["n3", "n4", "n5"],
@@ -103,7 +103,7 @@ describe("the verdict on nodes that are cut off", () => {
     expect(verdict.concerns.toSorted()).toEqual(["n1", "n2", "n3", "n4", "n5"]);
   });
 
-  it("names every link where those that are cut make no groups", () => {
+  it("lists the cut links if they do not split the cluster into groups", () => {
     const nodes = {
       n1: { misses: ["n2", "n3"] },
       n2: { misses: ["n1"] },
@@ -122,7 +122,7 @@ describe("the verdict on nodes that are cut off", () => {
     ]);
   });
 
-  it("tells a node that speaks to deaf ears from one that is deaf itself", () => {
+  it("distinguishes a node that can only receive, a node that can only send, and a single one-way cut", () => {
     const unheard = { n1: LEADS, n2: {}, n3: cut };
     expect(verdictOf({ nodes: unheard }).notes).toEqual([expect.toBeMessage("only receives", "n3")]);
     const deaf = { n1: { ...LEADS, misses: ["n3"] }, n2: { misses: ["n3"] }, n3: {} };
@@ -135,8 +135,8 @@ describe("the verdict on nodes that are cut off", () => {
   });
 });
 
-describe("the verdict on a change of the membership", () => {
-  it("tells how far a learner is by its own word", () => {
+describe("the health summary during a membership change", () => {
+  it("reports a learner's lag from the learner's own status", () => {
     const configuration = configurationOf(["n1", "n2", "n3"], { learners: ["n4"] });
     const n4 = { role: "learner", commit: 5_000, applied: 2_000 } as const;
     const all = { commit: 5_000 };
@@ -148,13 +148,13 @@ describe("the verdict on a change of the membership", () => {
     });
   });
 
-  it("tells it by the leader's word where the page does not hear the learner", () => {
+  it("reports a learner's lag from the leader's status if the page cannot reach the learner", () => {
     const configuration = configurationOf(["n1", "n2", "n3"], { learners: ["n4"] });
     const nodes = { n1: { ...LEADS, matches: { n4: 60 } }, n2: {}, n3: {} };
     expect(verdictOf({ configuration, nodes }).notes.join("\n")).toBeMessage("notes on a silent learner");
   });
 
-  it("does not miss a learner that was let in a moment ago, whose links do not stand yet", () => {
+  it("warns about an unreachable new learner after 6 s, but not after 1 s", () => {
     const configuration = configurationOf(["n1", "n2", "n3"], { learners: ["n4"] });
     const nodes = {
       n1: { ...LEADS, misses: ["n4"], matches: { n4: 60 } },
@@ -169,14 +169,14 @@ describe("the verdict on a change of the membership", () => {
     expect(late.notes.join("\n")).toBeMessage("notes on a lost learner");
   });
 
-  it("is not worried by the silence of a node that leaves", () => {
+  it("does not warn about an unreachable node that is being removed", () => {
     const configuration = configurationOf(["n1", "n2", "n3"], { outgoing: ["n1", "n2", "n3", "n4"] });
     const misses = ["n4"];
     const nodes = { n1: { ...LEADS, misses }, n2: { misses }, n3: { misses } };
     expect(verdictOf({ configuration, nodes, gone: { n4: 2_000 } })).toMatchObject({ tone: "busy" });
   });
 
-  it("says who gets a vote and who leaves", () => {
+  it("names the node that becomes a voter and the node that leaves", () => {
     const configuration = configurationOf(["n1", "n2", "n4"], { outgoing: ["n1", "n2", "n3"] });
     const verdict = verdictOf({ configuration, nodes: { n1: LEADS, n2: {}, n3: {}, n4: {} } });
     expect(verdict).toMatchObject({
@@ -186,7 +186,7 @@ describe("the verdict on a change of the membership", () => {
     });
   });
 
-  it("needs a majority of both halves", () => {
+  it("reports no majority in a joint configuration if the new voters lack a majority", () => {
     const configuration = configurationOf(["n1", "n4", "n5"], { outgoing: ["n1", "n2", "n3"] });
     const misses = ["n4", "n5"];
     const nodes = { n1: { misses }, n2: { misses }, n3: { misses } };
@@ -195,14 +195,14 @@ describe("the verdict on a change of the membership", () => {
     expect(verdict.sentence).toBeMessage("no joint majority");
   });
 
-  it("knows nodes that wait for each other before there is a cluster", () => {
+  it("reports a node that waits for its peers to bootstrap the cluster", () => {
     const configuration = configurationOf([]);
     const verdict = verdictOf({ configuration, nodes: { n1: { state: "forming" } } });
     expect(verdict).toMatchObject({ kind: "forming", tone: "busy" });
     expect(verdict.sentence).toBeMessage("one node forming", "n1");
   });
 
-  it("names all nodes that wait for each other", () => {
+  it("names all nodes that wait to bootstrap the cluster", () => {
     const forming = { state: "forming" } as const;
     const { sentence } = verdictOf({
       configuration: configurationOf([]),
@@ -211,7 +211,7 @@ describe("the verdict on a change of the membership", () => {
     expect(sentence).toBeMessage("nodes forming", "n1 and n2");
   });
 
-  it("knows a node that asks to be taken in", () => {
+  it("reports a node that waits to join the cluster", () => {
     const verdict = verdictOf({ configuration: configurationOf([]), nodes: { n4: { state: "joining" } } });
     expect(verdict.sentence).toBeMessage("joining", "n4");
   });

@@ -11,8 +11,8 @@ function verdictOf(scene: Partial<Scene> & Pick<Scene, "nodes">): ClusterVerdict
   return sceneView({ configuration: THREE, ...scene }).verdict;
 }
 
-describe("the verdict on a cluster that is well", () => {
-  it("says who leads, and how many may still fail", () => {
+describe("the health summary of a healthy cluster", () => {
+  it("names the leader, and how many nodes may still fail", () => {
     const { kind, tone, sentence, notes } = verdictOf({ nodes: { n1: {}, n2: LEADS, n3: {} } });
     expect({ kind, tone, sentence, notes }).toEqual({
       kind: "healthy",
@@ -22,20 +22,20 @@ describe("the verdict on a cluster that is well", () => {
     });
   });
 
-  it("knows that five may lose two", () => {
+  it("says that five nodes tolerate two failures", () => {
     const nodes = { n1: {}, n2: LEADS, n3: {}, n4: {}, n5: {} };
     expect(verdictOf({ configuration: FIVE, nodes }).sentence).toBe(
       "5 of 5 nodes, n2 leads term 7, can lose 2 more",
     );
   });
 
-  it("calls one node well, and says that it may not be lost", () => {
+  it("reports a single node as healthy, but without fault tolerance", () => {
     const verdict = verdictOf({ configuration: configurationOf(["n1"]), nodes: { n1: LEADS } });
     expect(verdict.tone).toBe("good");
     expect(verdict.sentence).toBeMessage("single node", "n1", 7);
   });
 
-  it("counts no learner among those who may fail", () => {
+  it("does not count a learner toward the fault tolerance", () => {
     const configuration = configurationOf(["n1", "n2", "n3"], { learners: ["n4"] });
     const verdict = verdictOf({
       configuration,
@@ -47,8 +47,8 @@ describe("the verdict on a cluster that is well", () => {
   });
 });
 
-describe("the verdict when nobody is heard", () => {
-  it("is that the page connects, at first", () => {
+describe("the health summary when no node responds", () => {
+  it("says that the page is connecting, right after loading", () => {
     const verdict = new ClusterModel("http://127.0.0.1:4000", START).view(START + 100).verdict;
     expect(verdict).toMatchObject({
       kind: "unheard",
@@ -57,7 +57,7 @@ describe("the verdict when nobody is heard", () => {
     });
   });
 
-  it("is that nobody answers, after a while", () => {
+  it("reports no response after 5 s", () => {
     const verdict = new ClusterModel("http://127.0.0.1:4000", START).view(START + 5_000).verdict;
     expect(verdict).toMatchObject({
       tone: "bad",
@@ -65,13 +65,13 @@ describe("the verdict when nobody is heard", () => {
     });
   });
 
-  it("names who was heard last, once all have gone", () => {
+  it("names the node that responded last, once all nodes are down", () => {
     const verdict = verdictOf({ nodes: {}, gone: { n1: 20_000, n2: 12_000, n3: 30_000 } });
     expect(verdict).toMatchObject({ kind: "lost", tone: "bad" });
     expect(verdict.sentence).toBeMessage("all lost", "n2", "12 s");
   });
 
-  it("is that the page connects again, once somebody looks at it who had turned away", () => {
+  it("says that the page is connecting when the user returns to the tab, and reports the outage 5 s later", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     model.addSnapshot(urlOf("n1"), pictureOf("n1", configurationOf(["n1"]), {}), START);
     model.resetWait(START + 600_000);
@@ -81,8 +81,8 @@ describe("the verdict when nobody is heard", () => {
   });
 });
 
-describe("the verdict on a node that is missing", () => {
-  it("says that no other may be lost", () => {
+describe("the health summary when a node is missing", () => {
+  it("warns that the cluster cannot lose another node", () => {
     const verdict = verdictOf({
       nodes: { n1: LEADS, n2: { misses: ["n3"] } },
       gone: { n3: 9_000 },
@@ -102,32 +102,32 @@ describe("the verdict on a node that is missing", () => {
     });
   });
 
-  it("says with whom the page goes on when the node that served it is gone", () => {
+  it("names the nodes that the page now uses if the node that served it is down", () => {
     const missed = { n1: { misses: ["n3"] }, n2: { ...LEADS, misses: ["n3"] } };
     expect(verdictOf({ nodes: missed, gone: { n3: 4_000 }, home: "n3" }).notes).toEqual([
       expect.toBeMessage("home lost", "n3", "4 s", "n1 and n2"),
     ]);
   });
 
-  it("does not speak of 0 seconds", () => {
+  it("omits the duration if the node has been missing for less than a second", () => {
     const missed = { n1: { ...LEADS, misses: ["n3"] }, n2: { misses: ["n3"] } };
     expect(verdictOf({ nodes: missed, gone: { n3: 400 } }).notes).toEqual([
       expect.toBeMessage("node just lost", "n3"),
     ]);
   });
 
-  it("knows one that never answered", () => {
+  it("reports a node that has never responded", () => {
     const verdict = verdictOf({ nodes: { n1: { ...LEADS, misses: ["n3"] }, n2: { misses: ["n3"] } } });
     expect(verdict.notes).toEqual([expect.toBeMessage("node never seen", "n3")]);
   });
 
-  it("does not call down what only the page cannot hear", () => {
+  it("counts the node as up if its peers reach it, although the page cannot", () => {
     const verdict = verdictOf({ nodes: { n1: LEADS, n2: {} } });
     expect(verdict.sentence).toBeMessage("spare nodes", 3, 3, "n1", 7, 1);
     expect(verdict.notes).toEqual([expect.toBeMessage("reached by peers", "n3", "n1 and n2")]);
   });
 
-  it("believes a node about a leader, and about others, that only the page cannot hear", () => {
+  it("relies on one node's report of the leader and its peers if the page reaches only that node", () => {
     const verdict = verdictOf({ nodes: { n1: { leader: "n2" } } });
     expect(verdict.sentence).toBeMessage("spare nodes", 3, 3, "n2", 7, 1);
     expect(verdict.notes).toEqual([
@@ -136,18 +136,18 @@ describe("the verdict on a node that is missing", () => {
     ]);
   });
 
-  it("does not believe a node about a leader that it does not reach", () => {
+  it("reports an election if the followers name a leader that they cannot reach", () => {
     const nodes = { n1: { leader: "n2", misses: ["n2"] }, n3: { leader: "n2", misses: ["n2"] } };
     expect(verdictOf({ nodes }).kind).toBe("electing");
   });
 
-  it("says of one whose origin the page may not ask that loading again helps", () => {
+  it("suggests a reload if the node joined after the page was loaded, so that its origin is blocked", () => {
     const verdict = verdictOf({ nodes: { n1: LEADS, n2: {} }, blocked: ["n3"] });
     expect(verdict.notes).toEqual([expect.toBeMessage("blocked origin", "n3")]);
     expect(verdict.tone).toBe("busy");
   });
 
-  it("is no majority once two of three are gone", () => {
+  it("reports no majority once two of three nodes are down", () => {
     const verdict = verdictOf({ nodes: { n1: { misses: ["n2", "n3"] } }, gone: { n2: 3_000, n3: 5_000 } });
     expect(verdict).toMatchObject({
       kind: "noQuorum",
@@ -157,19 +157,19 @@ describe("the verdict on a node that is missing", () => {
     expect(verdict.notes.join("\n")).toBeMessage("notes when one node is left");
   });
 
-  it("is no majority of five with two that reach each other", () => {
+  it("reports no majority if only two of five nodes reach each other", () => {
     const nodes = { n1: { misses: ["n3", "n4", "n5"] }, n2: { misses: ["n3", "n4", "n5"] } };
     expect(verdictOf({ configuration: FIVE, nodes }).sentence).toBeMessage("no majority", 2, 5, 3);
   });
 
-  it("believes no leader that has lost its majority and does not know it", () => {
+  it("reports no majority even if the last node still claims to be leader", () => {
     const nodes = { n1: { ...LEADS, misses: ["n2", "n3"] } };
     expect(verdictOf({ nodes, gone: { n2: 3_000, n3: 3_000 } }).kind).toBe("noQuorum");
   });
 });
 
-describe("the verdict on an election", () => {
-  it("names who stands, and for which term", () => {
+describe("the health summary during an election", () => {
+  it("names the candidate and its term", () => {
     const verdict = verdictOf({
       nodes: { n2: { role: "candidate", term: 8, misses: ["n1"] }, n3: { misses: ["n1"] } },
       gone: { n1: 2_000 },
@@ -181,16 +181,16 @@ describe("the verdict on an election", () => {
     });
   });
 
-  it("takes asking beforehand for standing in the next term", () => {
+  it("reports a pre-candidate as a candidate for the next term", () => {
     const nodes = { n1: { role: "preCandidate" }, n2: {}, n3: {} } as const;
     expect(verdictOf({ nodes }).sentence).toBeMessage("candidate", 3, 3, "n1", 8);
   });
 
-  it("knows the pause in which nobody stands yet", () => {
+  it("reports that there is no leader and no candidate yet", () => {
     expect(verdictOf({ nodes: { n1: {}, n2: {}, n3: {} } }).sentence).toBeMessage("no candidate");
   });
 
-  it("does not take the word of a leader that is cut off while the others elect", () => {
+  it("reports the election even if a partitioned node still claims to be leader", () => {
     const verdict = verdictOf({
       nodes: {
         n1: { ...LEADS, misses: ["n2", "n3"] },
@@ -203,8 +203,8 @@ describe("the verdict on an election", () => {
   });
 });
 
-describe("the verdict on copies that differ", () => {
-  it("names who differs from the majority, and where", () => {
+describe("the health summary when replicas diverge", () => {
+  it("names the node whose digest differs from the majority's, and the log index", () => {
     const digests = (digest: number) => ({ digests: [{ index: 1_024, digest }] });
     const verdict = verdictOf({
       nodes: {
@@ -221,30 +221,30 @@ describe("the verdict on copies that differ", () => {
     });
   });
 
-  it("sees it in what nodes have right now, too", () => {
+  it("also compares the nodes' current digests at the same applied index", () => {
     const nodes = { n1: LEADS, n2: {}, n3: { digest: 1 } };
     expect(verdictOf({ nodes }).sentence).toBeMessage("one replica differs", 100, "n3", "n1 and n2");
   });
 
-  it("blames nobody where it is one against one", () => {
+  it("names both nodes, without blaming either, if only two digests are known", () => {
     const verdict = verdictOf({ nodes: { n1: LEADS, n2: { digest: 1 } }, gone: { n3: 5_000 } });
     expect(verdict.sentence).toBeMessage("two replicas differ", 100, "n1 and n2");
   });
 
-  it("believes a node's own alarm", () => {
+  it("reports a divergence alarm that a node raises itself", () => {
     const nodes = { n1: LEADS, n2: {}, n3: { alarm: "its state is not that of the majority." } };
     const verdict = verdictOf({ nodes });
     expect(verdict).toMatchObject({ kind: "digests", concerns: ["n3"] });
     expect(verdict.notes[0]).toBe("n3: its state is not that of the majority.");
   });
 
-  it("puts it before everything else, an election included", () => {
+  it("reports the divergence even during an election", () => {
     expect(verdictOf({ nodes: { n1: {}, n2: {}, n3: { digest: 1 } } }).kind).toBe("digests");
   });
 });
 
-describe("the verdict on what is slow", () => {
-  it("names a node that does not keep up", () => {
+describe("the health summary for slow or unhealthy nodes", () => {
+  it("names a node that lags in applying entries, and by how many", () => {
     const nodes = {
       n1: { ...LEADS, commit: 5_000 },
       n2: { commit: 5_000 },
@@ -258,7 +258,7 @@ describe("the verdict on what is slow", () => {
     });
   });
 
-  it("names a disk that takes long", () => {
+  it("names a node with slow fsyncs, and their latency", () => {
     const verdict = verdictOf({ nodes: { n1: LEADS, n2: { fsyncMs: 340 }, n3: { fsyncMs: 120 } } });
     expect(verdict.notes).toEqual([expect.toBeMessage("slow disk", "n2", "340 ms")]);
   });
@@ -271,7 +271,7 @@ describe("the verdict on what is slow", () => {
     ]);
   });
 
-  it("names the part of a sick node in one note", () => {
+  it("reports a node's slow log writes and its failed health checks in a single note", () => {
     const health = { slowParts: [{ part: "log", delayMs: 340 }], sick: true } as const;
     const checks = ["disk", "health"].map((name) => ({ name, ok: false, detail: "" }));
     const verdict = verdictOf({ nodes: { n1: LEADS, n2: { fsyncMs: 340, health, checks }, n3: {} } });
@@ -281,18 +281,18 @@ describe("the verdict on what is slow", () => {
     });
   });
 
-  it("names a stuck front end that only the peers report", () => {
+  it("names a node whose front-end thread is stuck, even if only its peers report that", () => {
     const peerHealth = { n3: { slowParts: [{ part: "frontEnd", delayMs: 9_000 }] } } as const;
     const verdict = verdictOf({ nodes: { n1: { ...LEADS, peerHealth }, n2: {} }, gone: { n3: 9_000 } });
     expect(verdict.notes).toEqual([expect.toBeMessage("stuck front end", "n3", "9.0 s")]);
   });
 
-  it("speaks of several slow disks at once", () => {
+  it("reports the slow disks of several nodes in a single note", () => {
     const verdict = verdictOf({ nodes: { n1: { ...LEADS, fsyncMs: 900 }, n2: { fsyncMs: 1_340 }, n3: {} } });
     expect(verdict.notes).toEqual([expect.toBeMessage("slow disks", "n1 and n2", "1,340 ms")]);
   });
 
-  it("gives a node's own words where it is not ready for another reason", () => {
+  it("quotes the detail of a failed readiness check, such as a full disk", () => {
     const checks = [
       { name: "disk", ok: false, detail: "the disk is full" },
       { name: "leader", ok: false, detail: "no leader" },

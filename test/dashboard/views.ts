@@ -1,4 +1,4 @@
-/** Creates views of a cluster from recorded pictures, without a browser. */
+/** Creates views of a cluster from recorded status snapshots, without a browser. */
 
 import type { NodePicture } from "../../src/client/index.ts";
 import { ClusterModel } from "../../src/dashboard/model/cluster.ts";

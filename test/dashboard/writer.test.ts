@@ -57,8 +57,8 @@ function counted(revision: number, { replayed = false }: { readonly replayed?: b
 
 const lost: Answer = () => new TypeError("Failed to fetch");
 
-describe("a click", () => {
-  it("is sent to the leader, once, and says who answered", async () => {
+describe("a click on the increment button", () => {
+  it("is sent once to the leader, and its result names the node that responded", async () => {
     const { writer, sent } = writerFor(counted(2));
     const result = await writer.increment("visits", 1n);
     expect(result).toMatchObject({ kind: "counted", value: 42n, retries: 0, replayed: false, node: "n2" });
@@ -66,7 +66,7 @@ describe("a click", () => {
     expect(writer.totals).toMatchObject({ sent: 1, counted: 1, retried: 0, replayed: 0, unknown: 0 });
   });
 
-  it("is sent again under the same key when no answer comes, and counts once", async () => {
+  it("is retried with the same idempotency key after lost responses, and counts once", async () => {
     const { writer, sent } = writerFor(lost, lost, counted(2, { replayed: true }));
     const result = await writer.increment("visits", 1n);
     expect(result).toMatchObject({ kind: "counted", retries: 2, replayed: true });
@@ -74,26 +74,26 @@ describe("a click", () => {
     expect(writer.totals).toMatchObject({ sent: 1, counted: 1, retried: 1, replayed: 1 });
   });
 
-  it("has a key of its own", async () => {
+  it("gets a new idempotency key each time", async () => {
     const { writer, sent } = writerFor(counted(1), counted(2));
     await writer.increment("visits", 1n);
     await writer.increment("visits", 1n);
     expect(new Set(sent.map(({ key }) => key)).size).toBe(2);
   });
 
-  it("was not sent twice where it was only told where to go", async () => {
+  it("does not count as retried if it was only redirected", async () => {
     const redirect: Answer = (url) => from(url, new Response(null, { status: 200 }), "opaqueredirect");
     const { writer, sent } = writerFor(redirect, counted(3));
     expect(await writer.increment("visits", 1n)).toMatchObject({ kind: "counted", retries: 0 });
     expect(sent).toHaveLength(2);
   });
 
-  it("that a node had to repeat for it is one that was sent again, too", async () => {
+  it("counts as retried if the node replays a stored result", async () => {
     const { writer } = writerFor(counted(3, { replayed: true }));
     expect(await writer.increment("visits", 1n)).toMatchObject({ retries: 1, replayed: true });
   });
 
-  it("that is refused is no count, and says why", async () => {
+  it("that is refused does not count, and reports the node's reason", async () => {
     const problem = {
       code: "LIMIT_REACHED",
       detail: "the value would be above 100",
@@ -109,14 +109,14 @@ describe("a click", () => {
     expect(writer.totals).toMatchObject({ sent: 1, counted: 0, refused: 1, unknown: 0 });
   });
 
-  it("that carries the revision of another one would be a count that was lost, and is noticed", async () => {
+  it("that gets the same revision as another click is recorded as a lost update", async () => {
     const { writer } = writerFor(counted(5), counted(5));
     await writer.increment("visits", 1n);
     await writer.increment("visits", 1n);
     expect(writer.totals.sameRevision).toBe(1);
   });
 
-  it("is under way until it is answered", async () => {
+  it("is pending until its response arrives", async () => {
     const { writer } = writerFor(counted(5));
     const click = writer.increment("visits", 1n);
     expect(writer.waiting).toBe(1);
@@ -125,16 +125,16 @@ describe("a click", () => {
   });
 });
 
-describe("where the page asks", () => {
-  it("is the leader first, then who was heard just now, then the rest", () => {
+describe("the order in which the page tries nodes", () => {
+  it("is the leader, then the nodes that responded recently, then the rest", () => {
     expect(rankUrls(VIEW, "leader")).toEqual([urlOf("n2"), urlOf("n1"), urlOf("n3")]);
   });
 
-  it("is a follower first for what may lag a little", () => {
+  it("starts with a follower for reads that may be stale", () => {
     expect(rankUrls(VIEW, "follower")).toEqual([urlOf("n1"), urlOf("n2"), urlOf("n3")]);
   });
 
-  it("is no node that is cut off while another one is not", () => {
+  it("puts a partitioned node last", () => {
     const view = sceneView({
       configuration: configurationOf(["n1", "n2", "n3"]),
       nodes: { n1: { misses: ["n2", "n3"] }, n2: { role: "leader", misses: ["n1"] }, n3: { misses: ["n1"] } },
@@ -142,7 +142,7 @@ describe("where the page asks", () => {
     expect(rankUrls(view, "follower")).toEqual([urlOf("n3"), urlOf("n2"), urlOf("n1")]);
   });
 
-  it("is the origin of the page where nothing is known yet", () => {
+  it("has only the page's origin while no node is known", () => {
     expect(rankUrls({ ...VIEW, nodes: [] }, "leader")).toEqual([urlOf("n1")]);
   });
 });
