@@ -6,7 +6,7 @@ import { ROOT } from "../support/build-once.ts";
 import { requires } from "../support/capability.ts";
 import { RELEASES, releasesSince, THIRD_RELEASE } from "../support/released.ts";
 
-it("tests against every earlier release in the changelog", () => {
+it("the list of releases for compatibility tests includes every earlier version in the changelog", () => {
   const changelog = readFileSync(join(ROOT, "CHANGELOG.md"), "utf8");
   // The newest section is the version of this clone, whose release commit does not exist yet.
   const earlier = changelog.slice(changelog.indexOf("\n## ") + 2);
@@ -17,7 +17,7 @@ it("tests against every earlier release in the changelog", () => {
 
 // The package.json of release 0.2.0 says 0.1.0.
 it.for(releasesSince(THIRD_RELEASE))(
-  "has the commit and the cluster version of $version",
+  "the commit listed for release $version has that package version and the listed cluster version",
   (release, context) => {
     requires(context, "history");
     const git = (...args: string[]): string => execFileSync("git", args, { cwd: ROOT, encoding: "utf8" });

@@ -16,13 +16,13 @@ describe("toBeMessage", () => {
     expect(`${tmpdir()}/a-1/log\nat 127.0.0.1:4711`).toBeMessage("places");
   });
 
-  it("refuses other values and other words", () => {
+  it("does not match a message with different values or wording", () => {
     expect("limit: 1001 is above 1000").not.toBeMessage("above", "limit", 100);
     expect("limit: 1001 is above 999").not.toBeMessage("above", "limit", 1001);
     expect(undefined).not.toBeMessage("above");
   });
 
-  it("records a name once when snapshots are updated, and never otherwise", () => {
+  it("records a new message only when snapshots are updated, and does not overwrite it in the same run", () => {
     const folder = mkdtempSync(join(tmpdir(), "raftally-messages-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const state = (snapshotUpdateState: string) => ({

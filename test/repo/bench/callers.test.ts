@@ -19,8 +19,8 @@ function textOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString();
 }
 
-describe("latencies", () => {
-  it("are known to one percent, at any share", () => {
+describe("the benchmark's latency histogram", () => {
+  it("reports p50, p99 and p99.9 within about 1% of the true value", () => {
     const histogram = new Histogram();
     for (let ms = 1; ms <= 1_000; ms++) histogram.record(ms);
     for (const [share, ms] of [
@@ -35,12 +35,12 @@ describe("latencies", () => {
     expect(histogram.count).toBe(1_000);
   });
 
-  it("are not made up where there are none", () => {
+  it("reports no percentiles if no latency was recorded", () => {
     expect(new Histogram().figures()).toEqual({});
     expect(new Histogram().percentile(0.5)).toBeNaN();
   });
 
-  it("may be as short or as long as they like", () => {
+  it("accepts latencies from 0 to a billion ms", () => {
     const histogram = new Histogram();
     for (const ms of [0, 1e-9, 1e9]) histogram.record(ms);
     expect(histogram.percentile(0.5)).toBeLessThan(0.0011);
@@ -48,8 +48,8 @@ describe("latencies", () => {
   });
 });
 
-describe("a caller of HTTP", () => {
-  it("asks for one path after the other, callers not in step", () => {
+describe("the benchmark's HTTP caller", () => {
+  it("cycles through its paths, and each caller starts at a different path", () => {
     const [first, second] = [new HttpCaller(WORK, 0), new HttpCaller(WORK, 1)];
     const lines = [first, first, first, second].map((caller) => textOf(caller.request()).split("\r\n")[0]);
     expect(lines).toEqual(["POST /a HTTP/1.1", "POST /b HTTP/1.1", "POST /a HTTP/1.1", "POST /b HTTP/1.1"]);
@@ -62,7 +62,7 @@ describe("a caller of HTTP", () => {
     );
   });
 
-  it("gives each request a key of its own", () => {
+  it("gives each request a unique idempotency key", () => {
     const work: HttpWork = { ...WORK, paths: ["/a"], numbered: { kind: "key", prefix: "k" } };
     const callers = [new HttpCaller(work, 0), new HttpCaller(work, 1)];
     const keys = callers.flatMap((caller) =>
@@ -72,7 +72,7 @@ describe("a caller of HTTP", () => {
     expect(keys).not.toContain(undefined);
   });
 
-  it("counts on in the session of its own", () => {
+  it("numbers its requests consecutively within its own session", () => {
     const caller = new HttpCaller(
       { ...WORK, paths: ["/a"], numbered: { kind: "session", sessions: [7, 8] } },
       1,
@@ -81,7 +81,7 @@ describe("a caller of HTTP", () => {
     expect(places).toEqual(["id=8, seq=1, first=1", "id=8, seq=2, first=2"]);
   });
 
-  it("knows where an answer ends, however it is cut", () => {
+  it("finds the end of a response that is split at any byte", () => {
     for (let cut = 1; cut < ANSWER.length; cut++) {
       const caller = new HttpCaller(WORK, 0);
       expect(caller.hear(Buffer.from(ANSWER.slice(0, cut)))).toBe("wait");
@@ -91,16 +91,16 @@ describe("a caller of HTTP", () => {
 
   it.each([
     ["a redirect", ANSWER.replace("200 OK", "307 Temporary Redirect")],
-    ["a refusal", ANSWER.replace("200 OK", "503 Service Unavailable")],
-    ["an answer without a length", ANSWER.replace("Content-Length: 5", "Transfer-Encoding: chunked")],
-    ["more than was asked", ANSWER + ANSWER],
-  ])("does not take %s for an answer", (_, answer) => {
+    ["a 503", ANSWER.replace("200 OK", "503 Service Unavailable")],
+    ["a response without Content-Length", ANSWER.replace("Content-Length: 5", "Transfer-Encoding: chunked")],
+    ["two responses to one request", ANSWER + ANSWER],
+  ])("throws on %s instead of counting a success", (_, answer) => {
     expect(() => new HttpCaller(WORK, 0).hear(Buffer.from(answer))).toThrow(/answered/);
   });
 });
 
-describe("Protocol Buffers", () => {
-  it("come back as they went", () => {
+describe("the benchmark's Protocol Buffers codec", () => {
+  it("decodes the numbers, strings and nested messages that it has encoded", () => {
     const message = new Decoded(
       encode([
         [1, 300],
@@ -115,13 +115,13 @@ describe("Protocol Buffers", () => {
     expect(message.message(9)).toBeUndefined();
   });
 
-  it("are written as the format's own documentation has them", () => {
+  it("encodes the examples of the official documentation byte for byte", () => {
     expect(encode([[1, 150]]).toString("hex")).toBe("089601");
     expect(encode([[2, "testing"]]).toString("hex")).toBe("120774657374696e67");
     expect(encode([[3, [[1, 150]]]]).toString("hex")).toBe("1a03089601");
   });
 
-  it("skip numbers of fixed width, and refuse what is cut off", () => {
+  it("skips fixed-width fields, and throws on a truncated message", () => {
     const fixed = Buffer.from([0x09, 1, 2, 3, 4, 5, 6, 7, 8, 0x15, 1, 2, 3, 4, 0x18, 5]);
     expect(new Decoded(fixed).number(3)).toBe(5);
     expect(() => new Decoded(Buffer.from([0x12, 0x07, 0x74]))).toThrow(RangeError);
@@ -129,7 +129,7 @@ describe("Protocol Buffers", () => {
   });
 });
 
-describe("calls to etcd", () => {
+describe("the benchmark's etcd requests", () => {
   /** The answer to a transaction, as etcd's protocol has it. */
   const swapped = (revision: number): Buffer =>
     encode([
@@ -152,7 +152,7 @@ describe("calls to etcd", () => {
     return [request.message(1)?.number(6), request.message(2)?.message(2)?.bytes(2)?.toString()];
   };
 
-  it("add 1 to what they know, and learn from a failed attempt", () => {
+  it("increment by compare-and-swap, and retry with the value that a failed swap returned", () => {
     const calls = new Increments(["k"], 0);
     expect(attempt(calls)).toEqual([0, "1"]);
     expect(calls.hear(changed("41", 7))).toBe("again");
@@ -161,7 +161,7 @@ describe("calls to etcd", () => {
     expect(attempt(calls)).toEqual([8, "43"]);
   });
 
-  it("keep to a key until it is done, and then take the next", () => {
+  it("retry the same key until its swap succeeds, and then move to the next key", () => {
     const calls = new Increments(["a", "b"], 1);
     const key = (): string | undefined =>
       new Decoded(Buffer.from(calls.request())).message(1)?.bytes(3)?.toString();
@@ -172,7 +172,7 @@ describe("calls to etcd", () => {
     expect(key()).toBe("a");
   });
 
-  it("write and read the key that they are given", () => {
+  it("put and read the given keys, and throw if a read finds no key", () => {
     const [put, read] = [new Puts(["a", "b"], 1), new Reads("r")];
     const keyOf = (bytes: Uint8Array): string | undefined =>
       new Decoded(Buffer.from(bytes)).bytes(1)?.toString();

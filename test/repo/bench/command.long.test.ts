@@ -14,7 +14,7 @@ function complaint(...argv: readonly string[]): string {
 }
 
 describe("the command line of the benchmark", () => {
-  it("measures everything in three rounds and keeps the results, if nothing else is said", () => {
+  it("defaults to three rounds of all workloads, and saves the results in bench/results", () => {
     const command = commandOf();
     expect(command).toMatchObject({ quick: false, install: false, rounds: 3, seconds: 5, only: [] });
     expect(command.out).toMatch(/bench[/\\]results$/);
@@ -22,7 +22,7 @@ describe("the command line of the benchmark", () => {
     expect(command.world).toEqual({ fsyncMs: 0, rttMs: 0 });
   });
 
-  it("is short and keeps nothing with --quick, unless it is said where", () => {
+  it("runs two short rounds with --quick, and saves results only with --out", () => {
     expect(commandOf("--quick")).toMatchObject({ quick: true, rounds: 2, seconds: 1, out: undefined });
     expect(commandOf("--quick", "--out", "somewhere").out).toMatch(/somewhere$/);
     expect(commandOf("--quick", "--rounds", "5", "--seconds", "0.5")).toMatchObject({
@@ -31,7 +31,7 @@ describe("the command line of the benchmark", () => {
     });
   });
 
-  it("takes names one by one and with commas", () => {
+  it("accepts a repeated --only and comma-separated names", () => {
     expect(commandOf("--only", "etcd,raftally/batch", "--only", "redis").only).toEqual([
       "etcd",
       "raftally/batch",
@@ -39,7 +39,7 @@ describe("the command line of the benchmark", () => {
     ]);
   });
 
-  it("takes slow disks and networks in milliseconds", () => {
+  it("reads the fsync delay and the round-trip time in milliseconds", () => {
     expect(commandOf("--fsync-ms", "5", "--rtt-ms", "0.5").world).toEqual({ fsyncMs: 5, rttMs: 0.5 });
   });
 
@@ -49,11 +49,11 @@ describe("the command line of the benchmark", () => {
     [["--seconds", "soon"], "--seconds is a number from 0.1 to 3600"],
     [["--seconds", ""], "--seconds is a number from 0.1 to 3600"],
     [["--fsync-ms=-1"], "--fsync-ms is a number from 0 to 10000"],
-  ])("says what is wrong with %j", (argv, text) => {
+  ])("rejects %j and names the valid range", (argv, text) => {
     expect(complaint(...argv)).toBe(text);
   });
 
-  it("refuses what it does not know", () => {
+  it("rejects unknown options and positional arguments", () => {
     expect(complaint("--fast")).toMatch(/--fast/);
     expect(complaint("etcd")).toMatch(/etcd/);
   });

@@ -33,8 +33,8 @@ function httpCallers(port: number, work: HttpWork): readonly Connection[] {
   return Array.from({ length: work.connections }, (_, at) => ({ port, caller: new HttpCaller(work, at) }));
 }
 
-describe("the generator", () => {
-  it("knows exactly what was answered, from the first to the last", async () => {
+describe("the closed-loop load generator", () => {
+  it("counts every response as acknowledged, including those of the warm-up", async () => {
     let answered = 0;
     const server = createServer((_, response) => {
       answered += 1;
@@ -49,7 +49,7 @@ describe("the generator", () => {
     expect(done.figures.p99).toBeGreaterThanOrEqual(done.figures.p50 ?? 0);
   });
 
-  it("fails when one answer is not what it has to be", async () => {
+  it("fails if a single response is a 503", async () => {
     let answered = 0;
     const server = createServer((_, response) => {
       answered += 1;
@@ -60,7 +60,7 @@ describe("the generator", () => {
     await expect(closedLoop(httpCallers(port, WORK), { ...SHORT, seconds: 10 })).rejects.toThrow("503");
   });
 
-  it("fails when a connection is closed, or nobody listens", async () => {
+  it("fails if the server closes or refuses a connection", async () => {
     const server = createTcpServer((socket) => socket.once("data", () => socket.end()));
     const port = await listening(server);
     await expect(closedLoop(httpCallers(port, WORK), { ...SHORT, seconds: 10 })).rejects.toThrow("closed");
@@ -68,7 +68,7 @@ describe("the generator", () => {
     await expect(closedLoop(httpCallers(port, WORK), SHORT)).rejects.toThrow("ECONNREFUSED");
   });
 
-  it("ends at once when it is interrupted", async () => {
+  it("stops at once when its signal is aborted", async () => {
     const controller = new AbortController();
     const server = createServer((_, response) => {
       controller.abort();
@@ -80,7 +80,7 @@ describe("the generator", () => {
   });
 });
 
-describe("gRPC on bare sockets", () => {
+describe("the benchmark's gRPC caller", () => {
   /** As much of etcd as a put needs, on Node's own HTTP/2. */
   async function etcdLike(
     answerOf: (put: number) => "ok" | "error",
@@ -115,14 +115,14 @@ describe("gRPC on bare sockets", () => {
     return [0, 1, 2].map(() => ({ port, caller: new GrpcCaller(new Puts(["k"], 0)) }));
   }
 
-  it("is understood by another HTTP/2, call after call on one connection", async () => {
+  it("completes consecutive calls on one connection to Node's HTTP/2 server", async () => {
     const { port, puts } = await etcdLike(() => "ok");
     const done = await closedLoop(callers(port), { ...SHORT, seconds: 0.3 });
     expect(done.acknowledged).toBe(puts());
     expect(done.acknowledged).toBeGreaterThan(6);
   });
 
-  it("carries many calls at a time on one connection", async () => {
+  it("completes 32 concurrent calls on one connection", async () => {
     const { port, puts } = await etcdLike(() => "ok");
     const shared = [{ port, caller: new GrpcCaller(new Puts(["k"], 0), 32) }];
     const done = await closedLoop(shared, { ...SHORT, seconds: 0.3 });
@@ -130,21 +130,21 @@ describe("gRPC on bare sockets", () => {
     expect(done.acknowledged).toBeGreaterThan(64);
   });
 
-  it("does not take an error for an answer", async () => {
+  it("fails if a call ends with a gRPC error status", async () => {
     const { port } = await etcdLike((put) => (put === 5 ? "error" : "ok"));
     await expect(closedLoop(callers(port), { ...SHORT, seconds: 10 })).rejects.toThrow("carries no message");
   });
 });
 
-describe("what other generators print", () => {
-  it("is read of wrk, unless it saw errors", () => {
+describe("the parsers of external load generators", () => {
+  it("read the result of wrk, and throw if wrk reports errors", () => {
     const line = 'RESULT {"requests":10,"bytes":1,"durationUs":1000000,"errors":0,"cpuSeconds":0.1,"p50":1}';
     expect(resultIn(`Running\n${line}\n`)).toMatchObject({ requests: 10, p50: 1 });
     expect(() => resultIn(line.replace('"errors":0', '"errors":2'))).toThrow("2 errors");
     expect(() => resultIn("unable to connect")).toThrow("unable to connect");
   });
 
-  it("is read of pgbench, unless transactions failed", () => {
+  it("read the result of pgbench, and throw if transactions failed", () => {
     const printed = [
       "number of transactions actually processed: 1541",
       "number of failed transactions: 0 (0.000%)",
@@ -159,8 +159,8 @@ describe("what other generators print", () => {
   });
 });
 
-describe("the script for wrk", () => {
-  it("writes requests as Lua does, and numbers them only where they are numbered", () => {
+describe("the Lua script for wrk", () => {
+  it("escapes the body, and builds each request only if the path or the idempotency key varies", () => {
     const plain = scriptOf({ ...WORK, body: '{"a\\b":1}' }, "m");
     expect(plain).toContain('\\"a\\\\b\\"');
     expect(plain).toContain('wrk.path = "/a"');
@@ -173,7 +173,7 @@ describe("the script for wrk", () => {
     expect(() => scriptOf(inSessions, "m")).toThrow("cannot keep a session for each caller");
   });
 
-  it("gives each thread an address", () => {
+  it("lists the port of every node for wrk's threads", () => {
     const urls = ["http://127.0.0.1:6001", "http://127.0.0.1:6002"];
     expect(scriptOf({ ...WORK, urls }, "m")).toContain("local addresses = { 6001, 6002 }");
   });

@@ -15,7 +15,7 @@ describe("the recovery time of the overload benchmark", () => {
     expect(findRecovery(outcomes, RATE)).toBe(1.5);
   });
 
-  it("begins after a relapse", () => {
+  it("counts to the end of the last period of refused calls", () => {
     expect(findRecovery(repeat([200, "served"], [50, "refused"], [300, "served"]), RATE)).toBe(2.5);
   });
 
@@ -37,7 +37,7 @@ describe("the protocols of the overload benchmark", () => {
     [redis, "-OVERLOADED retry\r\n", "refused", false],
     [redis, "-ERR max number of clients reached\r\n", "refused", true],
     [redis, "-ERR other\r\n", "failed", false],
-  ])("classify reply %# at its last byte", (protocol, text, outcome, closesConnection) => {
+  ])("classify sample reply %# as served, refused or failed only once its last byte has arrived", (protocol, text, outcome, closesConnection) => {
     const replies = [...text].map((byte) => protocol.read(Buffer.from(byte)));
     const last = replies.pop();
     expect(replies.filter(Boolean)).toEqual([]);

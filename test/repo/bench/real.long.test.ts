@@ -1,4 +1,4 @@
-/** The benchmark itself, with real processes: short, so that it proves that it works and not how fast anything is. */
+/** Short runs of the benchmark with real processes. They check that it works, and assert no speed. */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -65,7 +65,7 @@ async function nodesOf(directory: string): Promise<void> {
 
 describe("npm run bench", () => {
   it(
-    "measures, compares the counts, writes its files and leaves nothing else behind",
+    "measures four workloads, writes its results, and leaves no process or data directory behind",
     async () => {
       const [directory, out] = [temporary(), temporary()];
       const only = "raftally/hot-key,raftally/sessions,raftally/read-spread,raftally/combining";
@@ -88,7 +88,7 @@ describe("npm run bench", () => {
   );
 
   it(
-    "ends everything that it started when it is interrupted",
+    "stops its nodes, removes their data and exits with 130 when interrupted",
     async () => {
       const directory = temporary();
       const long = ["--only", "raftally/hot-key,raftally/batch", "--rounds", "9", "--seconds", "60"];
@@ -106,7 +106,7 @@ describe("npm run bench", () => {
   );
 });
 
-describe("load by wrk", () => {
+describe("the wrk load generator", () => {
   const SHORT = { warmupSeconds: 0.1, seconds: 0.3, signal: new AbortController().signal };
 
   /** What a server hears that answers everything. */
@@ -136,7 +136,7 @@ describe("load by wrk", () => {
 
   const WORK = { connections: 4, method: "POST", paths: ["/a"], weight: 1 } as const;
 
-  it("counts what is answered, but for what is on its way at the end", async (context) => {
+  it("counts every request that the server received, except those in flight at the end", async (context) => {
     requires(context, "wrk");
     const { acknowledged, underway, paths } = await heard({ ...WORK, paths: ["/a", "/b%20c"] }, "x");
     expect(acknowledged).toBeGreaterThan(10);
@@ -151,7 +151,7 @@ describe("load by wrk", () => {
     expect(new Set(paths)).toEqual(new Set(["POST /k000000000000", "POST /k000000000001"]));
   });
 
-  it("sends bodies as they are", async (context) => {
+  it("sends a body with non-ASCII and escaped characters at its exact byte length", async (context) => {
     requires(context, "wrk");
     const { values } = await heard({ ...WORK, body: '{"é":"\\n"}' }, "content-length");
     expect(new Set(values)).toEqual(new Set(["11"]));

@@ -4,8 +4,8 @@ import { jsonOf, resultIn } from "../../../bench/report/json.ts";
 import { reportOf } from "../../../bench/report/table.ts";
 import { resultOf, seriesOf } from "./results.ts";
 
-describe("the files", () => {
-  it("keep everything, counts too large for JSON's numbers included", () => {
+describe("the benchmark's JSON result file", () => {
+  it("survives a round trip, including counts above 2^53", () => {
     const huge = 2n ** 62n + 1n;
     const check = { about: "the sum", acknowledged: huge, found: huge, underway: 0 };
     const series = {
@@ -16,14 +16,14 @@ describe("the files", () => {
     expect(resultIn(jsonOf(result))).toEqual(result);
   });
 
-  it("refuses to read anything else", () => {
+  it("is rejected if it is not JSON or has another format version", () => {
     expect(() => resultIn("no")).toThrow("it is not JSON");
     expect(() => resultIn('{"format":0}')).toThrow("not a result of format 1");
     expect(() => resultIn("null")).toThrow("not a result");
   });
 });
 
-describe("the report", () => {
+describe("the benchmark's report", () => {
   it("divides each figure by that of the baseline, if the run has one", () => {
     const ours = seriesOf("raftally-main/plain", [300, 400]);
     const report = reportOf(resultOf(ours, seriesOf("baseline-main/plain", [100, 100])));
@@ -74,7 +74,7 @@ describe("the report", () => {
 describe("comparing with an earlier run", () => {
   const before = resultOf(seriesOf("a/x", [100, 110, 90]), seriesOf("b/y", [100, 110, 90]));
 
-  it("calls worse what is beyond noise and apart from all rounds before", () => {
+  it("reports a regression only if the change exceeds the noise and the rounds do not overlap", () => {
     const after = resultOf(seriesOf("a/x", [50, 60, 70]), seriesOf("b/y", [80, 120, 60]));
     const rates = changesOf(before, after).filter(({ figure }) => figure === "rate");
     expect(rates.map(({ series, verdict }) => [series, verdict])).toEqual([
@@ -83,7 +83,7 @@ describe("comparing with an earlier run", () => {
     ]);
   });
 
-  it("calls a higher rate and a lower latency better, and puts what changed first", () => {
+  it("reports a higher rate and a lower latency as better, and lists changed figures first", () => {
     const after = resultOf(
       seriesOf("b/y", [100, 100, 100]),
       seriesOf("a/x", [200, 210, 220]),

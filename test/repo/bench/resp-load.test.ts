@@ -28,7 +28,7 @@ async function serve(reply: string): Promise<{ port: number; requests: string[] 
   return { port: (server.address() as AddressInfo).port, requests };
 }
 
-it("counts each operation that was sent, but not the barriers", { timeout: 60_000 }, async (context) => {
+it("the Redis load generator counts each pipelined INCR, but not the WAITAOF after it", { timeout: 60_000 }, async (context) => {
   requires(context, "compiler");
   const { port, requests } = await serve(":1\r\n:-1\r\n*2\r\n:1\r\n:1\r\n");
   const { acknowledged } = await respLoad(port, WORK, TIMING);
@@ -37,7 +37,7 @@ it("counts each operation that was sent, but not the barriers", { timeout: 60_00
     expect(request).toMatch(/^(\*2\r\n\$4\r\nINCR\r\n\$14\r\nk:0{11}[012]\r\n){2}\*1\r\n\$7\r\nWAITAOF\r\n$/);
 });
 
-it("fails at an error reply", { timeout: 60_000 }, async (context) => {
+it("the Redis load generator fails on an error reply", { timeout: 60_000 }, async (context) => {
   requires(context, "compiler");
   const { port } = await serve(":100\r\n-ERR no\r\n");
   await expect(respLoad(port, WORK, TIMING)).rejects.toThrow("ERR no");

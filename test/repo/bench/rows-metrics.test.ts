@@ -1,4 +1,4 @@
-/** What the rows of the benchmark read from nodes and disks, and what they make of it. */
+/** The figures that the benchmark derives from metrics and disk use. */
 
 import { appendFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,7 +11,7 @@ import { median, megabytes } from "../../../bench/rows/numbers.ts";
 
 const LOOP = "raftally_event_loop_delay_seconds";
 
-describe("what a node says at /metrics", () => {
+describe("the benchmark's parser of /metrics", () => {
   const text = [
     "# HELP raftally_reads_total Reads.",
     "# TYPE raftally_reads_total counter",
@@ -23,7 +23,7 @@ describe("what a node says at /metrics", () => {
     "",
   ].join("\n");
 
-  it("is read by name and labels, and summed where no labels are asked for", () => {
+  it("finds a sample by name and labels, and sums all samples of a name without labels", () => {
     const metrics = parseMetrics(text);
     expect(sampleOf(metrics, "raftally_raft_term")).toBe(4);
     expect(sampleOf(metrics, 'raftally_reads_total{outcome="done"}')).toBe(7);
@@ -32,11 +32,11 @@ describe("what a node says at /metrics", () => {
     expect(sampleOf(metrics, 'raftally_counter{key="a b"}')).toBe(5);
   });
 
-  it("is missed where it is not there, instead of counting as 0", () => {
+  it("throws on a missing metric instead of returning 0", () => {
     expect(() => sampleOf(parseMetrics(text), "raftally_reads")).toThrow("gives no raftally_reads");
   });
 
-  it("only grows: whoever was started anew in between has measured nothing", () => {
+  it("throws if a counter fell between two scrapes, because the node has restarted", () => {
     const later = parseMetrics(text.replace("} 7", "} 1"));
     expect(growth(parseMetrics(text), parseMetrics(text.replace("} 7", "} 9")), "raftally_reads_total")).toBe(
       2,
@@ -53,10 +53,10 @@ function histogram(counts: Readonly<Record<string, number>>, total: number): Map
   return new Map([...buckets, [`${LOOP}_bucket{le="+Inf"}`, total], [`${LOOP}_count`, total]]);
 }
 
-describe("a share of what happened between two scrapes", () => {
+describe("a histogram percentile between two scrapes", () => {
   const before = histogram({ "0.001": 100, "0.01": 100, "0.1": 100 }, 100);
 
-  it("is told by the upper end of the bucket that holds it, and what came before does not count", () => {
+  it("is the upper limit of its bucket, and ignores values from before the first scrape", () => {
     // 1,000 values: 990 up to 1 ms, 9 up to 10 ms, 1 up to 100 ms.
     const after = histogram({ "0.001": 1_090, "0.01": 1_099, "0.1": 1_100 }, 1_100);
     expect(boundBetween(before, after, LOOP, 0.5)).toBe(0.001);
@@ -66,12 +66,12 @@ describe("a share of what happened between two scrapes", () => {
     expect(boundBetween(before, after, LOOP, 1)).toBe(0.1);
   });
 
-  it("is not made smaller by the order in which buckets come", () => {
+  it("does not depend on the order of the buckets", () => {
     const after = new Map([...histogram({ "0.001": 100, "0.01": 100, "0.1": 200 }, 200)].reverse());
     expect(boundBetween(before, after, LOOP, 0.999)).toBe(0.1);
   });
 
-  it("beyond the last bound is that, and of nothing is no number", () => {
+  it("is the last finite limit if it lies beyond all buckets, and NaN without new values", () => {
     const after = histogram({ "0.001": 100, "0.01": 100, "0.1": 100 }, 150);
     expect(boundBetween(before, after, LOOP, 0.999)).toBe(0.1);
     expect(boundBetween(before, before, LOOP, 0.999)).toBeNaN();
@@ -103,7 +103,7 @@ function node(used: {
   ]);
 }
 
-it("an increment's costs are those of the leader, the delays those of each, and the CPU that of the busiest", () => {
+it("derives the cost per increment from the leader's metrics, and follower figures from the worst follower", () => {
   const idle = { cpu: 1, changes: 0, writes: 10, log: 1_000, peers: [500, 500], late: 0.002 };
   const fresh = new Map([...histogram({}, 0), ...[...node(idle)].filter(([name]) => !name.startsWith(LOOP))]);
   const before = new Map([
@@ -135,14 +135,14 @@ it("an increment's costs are those of the leader, the delays those of each, and 
   expect(() => costs(before, after, { leader: "n4", seconds: 10 })).toThrow("n4 was not asked");
 });
 
-describe("what a directory occupies", () => {
+describe("the benchmark's measurement of disk use", () => {
   function directory(): string {
     const path = mkdtempSync(join(tmpdir(), "raftally-"));
     onTestFinished(() => rmSync(path, { recursive: true, force: true }));
     return path;
   }
 
-  it("is the blocks of all files below it, and nothing if it is not there", async () => {
+  it("sums all files below a directory, and returns 0 for a missing directory", async () => {
     const path = directory();
     const empty = await occupied(path);
     mkdirSync(join(path, "log/deep"), { recursive: true });
@@ -154,7 +154,7 @@ describe("what a directory occupies", () => {
     expect(await occupied(join(path, "nowhere"))).toBe(0);
   });
 
-  it("is watched for the most that it ever was, of the largest of several", async () => {
+  it("reports the peak and the final size of the largest of several directories", async () => {
     const [small, large] = [directory(), directory()];
     const watch = new DiskWatch([small, large], 5);
     writeFileSync(join(small, "file"), Buffer.alloc(100_000, 1));
@@ -170,7 +170,7 @@ describe("what a directory occupies", () => {
   });
 });
 
-it("the middle of several numbers is one of them, or the mean of the two", () => {
+it("the median is the middle value, or the mean of the two middle values", () => {
   expect(median([3, 1, 2])).toBe(2);
   expect(median([10, 1, 2, 4])).toBe(3);
   expect(median([7])).toBe(7);

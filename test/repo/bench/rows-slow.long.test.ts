@@ -1,4 +1,4 @@
-/** The slow worlds of the benchmark: they are as slow as they are said to be, and nothing else is. */
+/** The benchmark's simulated disk and network delays. */
 
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -13,12 +13,12 @@ import { FAST_WORLD, slowDisk, slowed, slowWorldLacks } from "../../../bench/slo
 import { Cluster } from "../../../chaos/index.ts";
 import { requires } from "../../support/capability.ts";
 
-it("has nothing to do where nothing is to be slow", async () => {
+it("needs no cluster options or tools if neither a disk delay nor a network delay is set", async () => {
   expect(await slowed(FAST_WORLD)).toEqual({});
   expect(await slowWorldLacks(FAST_WORLD)).toBeUndefined();
 });
 
-describe("a slow disk", () => {
+describe("the benchmark's slow disk", () => {
   /** Times of one of each, ms: the least of several, so that a busy machine does not look like a slow disk. */
   const SCRIPT = `
     const fs = require("node:fs");
@@ -47,7 +47,7 @@ describe("a slow disk", () => {
     };
     void print();`;
 
-  it("takes so much longer for each sync, also for what is written through", async (context) => {
+  it("adds its delay to fsync, fdatasync and O_DSYNC writes", async (context) => {
     requires(context, "compiler");
     const cwd = mkdtempSync(join(tmpdir(), "raftally-"));
     onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
@@ -59,7 +59,7 @@ describe("a slow disk", () => {
   });
 });
 
-describe("a far network", () => {
+describe("the benchmark's proxy that delays network traffic", () => {
   let network: FarNetwork;
   let server: Server;
 
@@ -89,7 +89,7 @@ describe("a far network", () => {
 
   beforeEach((context) => requires(context, "compiler"));
 
-  it("lets an answer come a whole round trip later", async () => {
+  it("delays each echo by at least the configured round-trip time", async () => {
     const socket = await open(60, (one) => void one.pipe(one));
     const trips: number[] = [];
     for (let trip = 0; trip < 5; trip++) {
@@ -102,7 +102,7 @@ describe("a far network", () => {
     expect(Math.min(...trips)).toBeGreaterThanOrEqual(59.5);
   });
 
-  it("passes on much at a time, whole and in order, and the end of it", async () => {
+  it("forwards 100 MB complete and in order, followed by the end of the stream", async () => {
     const MEGABYTES = 100;
     const chunk = Buffer.alloc(1_000_000);
     const received = new Promise<number>((resolve, reject) => {
@@ -125,7 +125,7 @@ describe("a far network", () => {
     expect(await received).toBe(MEGABYTES * 1_000_000);
   });
 
-  it("says that nobody is there, and that somebody has gone", async () => {
+  it("closes the client's connection if the server resets it or does not listen", async () => {
     const socket = await open(4, (one) => {
       one.on("error", () => undefined);
       one.once("data", () => one.resetAndDestroy());
@@ -139,7 +139,7 @@ describe("a far network", () => {
     await gone(await dial(peer));
   });
 
-  it("refuses a port that is taken, and serves others after that", async () => {
+  it("reports a port that is in use, and can still open other ports", async () => {
     const socket = await open(0, (one) => void one.pipe(one));
     const taken = socket.remotePort ?? 0;
     await expect(network.serve(taken, 1)).rejects.toThrow(/cannot listen .*Address already in use/);
@@ -147,7 +147,7 @@ describe("a far network", () => {
   });
 });
 
-it("makes a cluster as slow as it says, and it counts", { timeout: 180_000 }, async (context) => {
+it("an increment takes at least 50 ms on a cluster with 20 ms syncs and 30 ms round trips", { timeout: 180_000 }, async (context) => {
   requires(context, "compiler");
   const cluster = await Cluster.start(await slowed({ fsyncMs: 20, rttMs: 30 }));
   onTestFinished(() => cluster.stop());

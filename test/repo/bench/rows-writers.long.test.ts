@@ -1,4 +1,4 @@
-/** The callers of the rows: what they count as acknowledged, and what they ask for. */
+/** The benchmark's clients: which requests they send, and which responses they count as acknowledged. */
 
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server } from "node:http";
@@ -9,8 +9,8 @@ import { inBatches } from "../../../bench/rows/batches.ts";
 import { keyOf } from "../../../bench/rows/many-keys.ts";
 import { Writers } from "../../../bench/rows/writers.ts";
 
-/** A cluster of one that answers when it is told to. */
-class Desk {
+/** A single node that holds each request until the test responds to it. */
+class StubNode {
   readonly #waiting: ((answer: Response | Error) => void)[] = [];
   #asked = 0;
 
@@ -41,44 +41,44 @@ const refused = (): Response =>
     { status: 409 },
   );
 
-function writersAt(authenticator: Desk, loops: number): { writers: Writers; stop: AbortController } {
+function writersAt(node: StubNode, loops: number): { writers: Writers; stop: AbortController } {
   const stop = new AbortController();
   const writers = new Writers(
     { urls: ["http://127.0.0.1:1"], clients: 1, loops, key: "k", signal: stop.signal },
-    { fetch: authenticator.fetch, discoverMs: 0, timeoutMs: 600_000, attemptTimeoutMs: 600_000 },
+    { fetch: node.fetch, discoverMs: 0, timeoutMs: 600_000, attemptTimeoutMs: 600_000 },
   );
   onTestFinished(() => stop.abort());
   return { writers, stop };
 }
 
-describe("writers", () => {
-  it("tell the first acknowledgement of a write that was begun after a moment, not one from before", async () => {
-    const authenticator = new Desk();
-    const { writers, stop } = writersAt(authenticator, 1);
+describe("the benchmark's writers", () => {
+  it("report the first acknowledged write that began after a timestamp, and ignore earlier writes", async () => {
+    const node = new StubNode();
+    const { writers, stop } = writersAt(node, 1);
     writers.start();
-    await expect.poll(() => authenticator.asked, { interval: 1 }).toBe(1);
+    await expect.poll(() => node.asked, { interval: 1 }).toBe(1);
     const momentMs = performance.now();
     let first: { readonly begunMs: number } | undefined;
     const heard = writers.firstBegunFrom(momentMs, stop.signal).then((one) => {
       first = one;
     });
-    await authenticator.answer(done);
-    await expect.poll(() => authenticator.asked, { interval: 1 }).toBe(2);
+    await node.answer(done);
+    await expect.poll(() => node.asked, { interval: 1 }).toBe(2);
     expect(writers.acknowledged).toBe(1);
     expect(first).toBeUndefined();
-    await authenticator.answer(done);
+    await node.answer(done);
     await heard;
     expect(first?.begunMs).toBeGreaterThanOrEqual(momentMs);
   });
 
-  it("know what was acknowledged, what was refused, and of what nobody knows", async () => {
-    const authenticator = new Desk();
-    const { writers, stop } = writersAt(authenticator, 1);
+  it("count acknowledged writes, refused writes and writes with an unknown outcome separately", async () => {
+    const node = new StubNode();
+    const { writers, stop } = writersAt(node, 1);
     writers.start();
-    await authenticator.answer(done);
-    await authenticator.answer(refused);
-    await authenticator.answer(done);
-    await expect.poll(() => authenticator.asked, { interval: 1 }).toBe(4);
+    await node.answer(done);
+    await node.answer(refused);
+    await node.answer(done);
+    await expect.poll(() => node.asked, { interval: 1 }).toBe(4);
     expect([writers.acknowledged, writers.refused, writers.unknown]).toEqual([2, 1, 0]);
     // The fourth is out and will not be answered: it may count or not.
     stop.abort();
@@ -86,11 +86,11 @@ describe("writers", () => {
     expect([writers.acknowledged, writers.refused, writers.unknown]).toEqual([2, 1, 1]);
   });
 
-  it("tell the longest time without an acknowledgement, also while it goes on", async () => {
-    const authenticator = new Desk();
-    const { writers } = writersAt(authenticator, 1);
+  it("report the longest gap between acknowledgements, including a gap that is still open", async () => {
+    const node = new StubNode();
+    const { writers } = writersAt(node, 1);
     writers.start();
-    await authenticator.answer(done);
+    await node.answer(done);
     await expect.poll(() => writers.acknowledged, { interval: 1 }).toBe(1);
     const fromMs = performance.now();
     await expect.poll(() => performance.now() - fromMs, { interval: 5 }).toBeGreaterThan(60);
@@ -98,9 +98,9 @@ describe("writers", () => {
     expect(writers.lap()).toBeLessThan(50);
   });
 
-  it("wait no longer than they are allowed to", async () => {
-    const authenticator = new Desk();
-    const { writers, stop } = writersAt(authenticator, 1);
+  it("stop waiting for an acknowledgement when their signal is aborted", async () => {
+    const node = new StubNode();
+    const { writers, stop } = writersAt(node, 1);
     const waiting = writers.progress(1, stop.signal);
     stop.abort(new Error("enough"));
     await expect(waiting).rejects.toThrow("enough");
@@ -137,10 +137,10 @@ async function listening(
   return `http://127.0.0.1:${typeof address === "object" ? address?.port : ""}`;
 }
 
-describe("batches", () => {
+describe("the benchmark's batch loader", () => {
   const { signal } = new AbortController();
 
-  it("increment every key equally often, exactly as often as they are to", async () => {
+  it("sends the requested number of increments, spread evenly over the keys", async () => {
     const counted = new Map<string, number>();
     const url = await listening((keys, { url: path, method }) => {
       expect([method, path]).toEqual(["POST", "/v1/batch"]);
@@ -159,7 +159,7 @@ describe("batches", () => {
     expect(told).toEqual([20_000, 40_000]);
   });
 
-  it("go round fewer keys than a batch has operations", async () => {
+  it("repeats keys if there are fewer keys than operations in a batch", async () => {
     const keys = new Set<string>();
     const url = await listening((some) => {
       for (const key of some) keys.add(key);
@@ -170,7 +170,7 @@ describe("batches", () => {
     expect([...keys].sort()).toEqual(["k0", "k1", "k2"]);
   });
 
-  it("end with the first that is not carried out", async () => {
+  it("fails on a response other than 200, and on a total that is no multiple of 1,000", async () => {
     let batches = 0;
     const url = await listening(() => (++batches < 3 ? 200 : 307));
     const all = inBatches({ url, keys: 1_000, increments: 100_000, nameOf: keyOf, signal });
@@ -181,7 +181,7 @@ describe("batches", () => {
   });
 });
 
-describe("callers of any key", () => {
+describe("HTTP callers with random keys", () => {
   const KEY =
     /^POST \/v1\/counters\/many:(\d{12})\/increment HTTP\/1\.1\r\nHost: [^\r]+\r\nContent-Length: 0\r\n\r\n$/;
   const WORK = {
@@ -195,7 +195,7 @@ describe("callers of any key", () => {
   const asked = (caller: HttpCaller): number =>
     Number(KEY.exec(Buffer.from(caller.request()).toString("latin1"))?.[1] ?? "not a request");
 
-  it("ask for each key about as often as for any other, and for no other", () => {
+  it("pick keys uniformly from the configured range", () => {
     const caller = callerOf(1_000, 5);
     const counts = new Array<number>(1_000).fill(0);
     for (let n = 0; n < 200_000; n++) {
@@ -208,7 +208,7 @@ describe("callers of any key", () => {
     expect(Math.max(...counts)).toBeLessThan(285);
   });
 
-  it("go different ways, each the same every time", () => {
+  it("pick the same keys for the same seed, and different keys for another seed", () => {
     const way = (seed: number): readonly number[] => {
       const caller = callerOf(1_000_000, seed);
       return Array.from({ length: 20 }, () => asked(caller));
@@ -230,7 +230,7 @@ describe("callers of any key", () => {
     for (const body of bodies) expect(body).toHaveLength(ID_MARK.length);
   });
 
-  it("take nothing but a 200 for an acknowledgement", () => {
+  it("count only a 200 as an acknowledgement, and throw on 307 and 503", () => {
     const caller = callerOf(10, 0);
     const head = (status: string): Buffer => Buffer.from(`HTTP/1.1 ${status}\r\nContent-Length: 2\r\n\r\n{}`);
     expect(caller.hear(head("200 OK"))).toBe("done");

@@ -1,4 +1,4 @@
-/** The rows of the benchmark that concern the product alone: what they are, and that each does what it says. */
+/** Runs each of the benchmark's workloads for Raftally briefly, and checks its counts. */
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -20,7 +20,7 @@ import { requires } from "../../support/capability.ts";
 
 const SLOW_WORLD = { fsyncMs: 5, rttMs: 1 };
 
-describe("the rows", () => {
+describe("the benchmark's workloads", () => {
   const all = withBaseline(selected(CONTENDERS, { only: [], quick: false }), {
     commit: "HEAD",
     secondsMax: 3,
@@ -29,11 +29,11 @@ describe("the rows", () => {
     workloads.map((workload) => `${id}/${workload.id}`),
   );
 
-  it("have names of their own", () => {
+  it("have unique names, including their copies for the baseline commit", () => {
     expect(new Set(series).size).toBe(series.length);
   });
 
-  it("of Raftally alone are repeated for the baseline, right after them and no longer than its limit", () => {
+  it("run on the baseline commit right after the current commit, within the baseline's time limit", () => {
     const ids = all.map(({ contender: { id } }) => id);
     expect(ids.slice(1, 6)).toEqual([
       "redis-durable",
@@ -46,7 +46,7 @@ describe("the rows", () => {
     expect([ours?.seconds, baseline?.seconds]).toEqual([10, 3]);
   });
 
-  it("leave out what says nothing new where disks and networks are slow, and the other way round", async (context) => {
+  it("are available either with or without disk and network delays, never in both cases", async (context) => {
     requires(context, "compiler");
     for (const { id, probe } of ROW_CONTENDERS) {
       const [fast, slow] = [await probe(FAST_WORLD), await probe(SLOW_WORLD)];
@@ -97,7 +97,7 @@ function expectCounted(samples: ReadonlyMap<string, Sample>): void {
   }
 }
 
-describe("the application", { timeout: 120_000 }, () => {
+describe("the application benchmark", { timeout: 120_000 }, () => {
   it("counts every call, and reports its own and the servers' CPU time", async (context) => {
     requires(context, "compiler");
     const samples = await perform(raftallyApplication(1_000));
@@ -109,7 +109,7 @@ describe("the application", { timeout: 120_000 }, () => {
   });
 });
 
-describe("the state machine alone", { timeout: 60_000 }, () => {
+describe("the state machine benchmark", { timeout: 60_000 }, () => {
   it("stores every increment of each kind, and reports the CPU time of applies and flushes", async () => {
     const samples = await perform(applyCost(1_000));
     expectCounted(samples);
@@ -122,8 +122,8 @@ describe("the state machine alone", { timeout: 60_000 }, () => {
 });
 
 // Where leadership changes under a load, on a busy machine, nothing is measured, and it has to be done again.
-describe("real nodes", { timeout: 180_000, retry: 2 }, () => {
-  it("serve again after their leader was killed, and after it handed over", async () => {
+describe("benchmarks on real nodes", { timeout: 180_000, retry: 2 }, () => {
+  it("measure the write stall after a leader kill and after a leadership transfer, and lose no count", async () => {
     const samples = await perform(rowOf("raftally-failover"));
     expectCounted(samples);
     const { p50 = 0, max = 0 } = samples.get("leader-killed")?.figures ?? {};
@@ -133,7 +133,7 @@ describe("real nodes", { timeout: 180_000, retry: 2 }, () => {
     expect(samples.get("transfer")?.figures.stall).toBeGreaterThan(0);
   });
 
-  it("start, alone and together, with what they had", async () => {
+  it("measure the restart time of a single node and of a cluster, and lose no count", async () => {
     for (const id of ["raftally-start", "raftally-start-alone"]) {
       const samples = await perform(rowOf(id));
       expectCounted(samples);
@@ -149,7 +149,7 @@ describe("real nodes", { timeout: 180_000, retry: 2 }, () => {
     expect(samples.get("restart")?.figures.ready).toBeGreaterThan(0);
   });
 
-  it("do not count the unfinished increments of the warm-up toward the first row", async (context) => {
+  it("do not count the unfinished increments of the warm-up toward the first workload", async (context) => {
     requires(context, "redis-tools", "compiler");
     expectCounted(await perform(mainRows(1_000), { fsyncMs: 200, rttMs: 0 }, ["incr-pipelined"]));
   });
@@ -185,7 +185,7 @@ describe("real nodes", { timeout: 180_000, retry: 2 }, () => {
     }
   });
 
-  it("say what they occupy and what an increment costs", async () => {
+  it("report memory use, disk use, and the log and network bytes per increment", async () => {
     const samples = await perform(rowOf("raftally-endurance"));
     expectCounted(samples);
     expect(samples.get("idle")?.figures.memoryIdle).toBeGreaterThan(30);
@@ -203,7 +203,7 @@ describe("real nodes", { timeout: 180_000, retry: 2 }, () => {
     expect(samples.get("ten-million")?.figures.diskMost).toBeGreaterThan(0.1);
   });
 
-  it("count on a slow disk and a slow network", async (context) => {
+  it("count every increment with a slow disk and a slow network, and show the delay in the latency", async (context) => {
     requires(context, "compiler");
     const samples = await perform(rowOf("raftally-slow"), SLOW_WORLD, [
       "hot-key-1",

@@ -12,7 +12,7 @@ const SAMPLE: Sample = {
   check: { about: "the sum", acknowledged: 7n, found: 7n, underway: 0 },
 };
 
-/** A contender that only writes down what is asked of it. */
+/** A contender that only records its calls. */
 function scribe(id: string, diary: string[], over: Partial<ContenderOf<string>> = {}): Contender {
   const note = (what: string): void => {
     diary.push(`${id} ${what}`);
@@ -65,8 +65,8 @@ async function run(contenders: readonly Contender[], signal = new AbortControlle
   }
 }
 
-describe("the rounds", () => {
-  it("let one after the other do all its work, and begin again", async () => {
+describe("the benchmark runner", () => {
+  it("starts one system at a time, runs all its workloads, and repeats this in each round", async () => {
     const diary: string[] = [];
     const { measured } = await run([scribe("a", diary), scribe("b", diary)]);
     const once = ["a starts", "a x", "a y", "a stops", "b starts", "b x", "b y", "b stops"];
@@ -79,13 +79,13 @@ describe("the rounds", () => {
     ]);
   });
 
-  it("let those that take long take part in as few as they ask for", async () => {
+  it("runs a system only in as many rounds as that system allows", async () => {
     const diary: string[] = [];
     await run([scribe("a", diary, { rounds: 1 }), scribe("b", diary)]);
     expect(diary.filter((line) => line.endsWith("starts"))).toEqual(["a starts", "b starts", "b starts"]);
   });
 
-  it("skip whom this machine has not, and say why", async () => {
+  it("skips a system that is not installed, and prints the reason", async () => {
     const diary: string[] = [];
     const absent = { available: false, reason: "it is not installed" } as const;
     const { measured, lines } = await run([
@@ -101,7 +101,7 @@ describe("the rounds", () => {
     expect(measured.series.map(({ series }) => series)).toEqual(["b/x", "b/y"]);
   });
 
-  it("go on when a workload fails, and stop its system", async () => {
+  it("records a failed workload, runs the next workload, and still stops the system", async () => {
     const diary: string[] = [];
     const [x, y] = scribe("a", diary).workloads;
     const broken = async (): Promise<Sample> => Promise.reject(new Error("the disk is full"));
@@ -119,7 +119,7 @@ describe("the rounds", () => {
     expect(diary.filter((line) => line === "a stops")).toHaveLength(2);
   });
 
-  it("say that all workloads failed when a system does not start", async () => {
+  it("marks the workloads of a system that does not start as failed, and runs the next system", async () => {
     const diary: string[] = [];
     const start = async (): Promise<string> => Promise.reject(new Error("no port is free"));
     const { measured } = await run([scribe("a", diary, { start }), scribe("b", diary)]);
@@ -129,14 +129,14 @@ describe("the rounds", () => {
   });
 
   it.each([
-    ["one too few", { acknowledged: 7n, found: 6n, underway: 0 }, "COUNTED WRONG"],
-    ["one too many", { acknowledged: 7n, found: 8n, underway: 0 }, "COUNTED WRONG"],
+    ["one count too few", { acknowledged: 7n, found: 6n, underway: 0 }, "COUNTED WRONG"],
+    ["one count too many", { acknowledged: 7n, found: 8n, underway: 0 }, "COUNTED WRONG"],
     [
-      "nothing at all where there is a rate",
+      "a rate but no acknowledged write",
       { acknowledged: 0n, found: 0n, underway: 0 },
       "nothing was acknowledged",
     ],
-  ])("do not pass over %s", async (_, counts, text) => {
+  ])("rejects a measurement that finds %s", async (_, counts, text) => {
     const check = { about: "the sum", ...counts };
     const workload = { id: "x", about: "", connections: 1, keys: 1, run: async () => ({ ...SAMPLE, check }) };
     const { measured, lines } = await run([scribe("a", [], { workloads: [workload] })]);
@@ -144,14 +144,14 @@ describe("the rounds", () => {
     expect(lines[0]).toContain(text);
   });
 
-  it("do not take a rate of nothing for a measurement", async () => {
+  it("marks a round with a rate of 0 as failed", async () => {
     const still = async (): Promise<Sample> => ({ ...SAMPLE, figures: { rate: 0 } });
     const workload = { id: "x", about: "", connections: 1, keys: 1, run: still };
     const { measured } = await run([scribe("a", [], { workloads: [workload] })]);
     expect(measured.series[0]?.rounds[0]?.outcome).toBe("failed");
   });
 
-  it("end with the signal, after what runs has been stopped", async () => {
+  it("stops the running system and starts no other when its signal is aborted", async () => {
     const diary: string[] = [];
     const controller = new AbortController();
     const workload = {
@@ -167,8 +167,8 @@ describe("the rounds", () => {
   });
 });
 
-describe("counting", () => {
-  it("is right if all that was acknowledged is there, and no more than was on its way", () => {
+describe("the benchmark's check of the final count", () => {
+  it("accepts only a count between the acknowledged writes and those plus the writes in flight", () => {
     const check = { about: "", acknowledged: 10n, underway: 2 };
     expect([9n, 10n, 12n, 13n].map((found) => isRight({ ...check, found }))).toEqual([
       false,
@@ -179,25 +179,25 @@ describe("counting", () => {
   });
 });
 
-describe("the selection", () => {
+describe("the selection of benchmarks", () => {
   const all = [scribe("a", []), scribe("b", [], { fullOnly: true })];
   const names = (only: readonly string[], quick: boolean): readonly string[] =>
     selected(all, { only, quick }).flatMap(({ contender: { id }, workloads }) =>
       workloads.map((workload) => `${id}/${workload.id}`),
     );
 
-  it("is everybody, or who is named", () => {
+  it("includes all workloads by default, and only the named systems or workloads with --only", () => {
     expect(names([], false)).toEqual(["a/x", "a/y", "b/x", "b/y"]);
     expect(names(["a"], false)).toEqual(["a/x", "a/y"]);
     expect(names(["b/y", "a/x"], false)).toEqual(["a/x", "b/y"]);
   });
 
-  it("leaves out what takes long from the short form, unless it is named", () => {
+  it("omits a long-running system from --quick, unless --only names that system", () => {
     expect(names([], true)).toEqual(["a/x", "a/y"]);
     expect(names(["b"], true)).toEqual(["b/x", "b/y"]);
   });
 
-  it("takes from a contender that is named no work that is too long, unless the work is named", () => {
+  it("omits a long workload from --quick, unless --only names the workload itself", () => {
     const [x, y] = scribe("c", []).workloads.map((workload) => ({ ...workload, run: async () => SAMPLE }));
     if (x === undefined || y === undefined) throw new Error("there are two");
     const long = [scribe("c", [], { workloads: [x, { ...y, fullOnly: true }] })];
@@ -207,13 +207,13 @@ describe("the selection", () => {
     expect(of("c/y")).toEqual(["y"]);
   });
 
-  it("knows which names there are not", () => {
+  it("lists the unknown names among those given to --only", () => {
     expect(unknownNames(all, ["a", "b/x", "c", "a/z"])).toEqual(["c", "a/z"]);
   });
 });
 
-describe("everybody who is measured", () => {
-  it("has a name of its own, and so has each workload", () => {
+describe("the list of benchmarked systems", () => {
+  it("has no duplicate system or workload names", () => {
     const names = CONTENDERS.flatMap((one) => one.workloads.map((workload) => seriesName(one, workload)));
     expect(new Set(names).size).toBe(names.length);
     expect(new Set(CONTENDERS.map(({ id }) => id)).size).toBe(CONTENDERS.length);

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { playWatchers } from "../../../bench/scale/watchers.ts";
 
-it("tells fifty watchers of a real cluster every one of a thousand increments, in ranges that tile", {
+it("50 watchers of a real cluster each receive all 1,050 increments, without gaps or overlaps", {
   timeout: 180_000,
 }, async () => {
   const { total, events, memory } = await playWatchers({ seconds: 3, watchers: 50, rate: 350 });

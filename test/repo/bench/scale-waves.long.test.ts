@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { playWaves } from "../../../bench/scale/waves.ts";
 
-it("keeps its leader when 4,000 connections send at the same moment, and answers them all", {
+it("a cluster keeps its leader and serves every request when 4,000 connections send at once", {
   timeout: 180_000,
 }, async () => {
   const { statuses, counted, elections } = await playWaves({ connections: 4_000, waves: 3 });

@@ -26,7 +26,7 @@ function interruptedRun() {
   return new Journal(journal.path, "second");
 }
 
-it("resumes with the same selection, or repeats only the failures", () => {
+it("an interrupted CI run resumes its unfinished and failed jobs, or repeats only the failed jobs", () => {
   const journal = interruptedRun();
   expect(journal.readSelection()).toEqual({ part: 3, seed: "7", jobs: JOBS });
   expect(journal.selectPending(JOBS, "resume")).toEqual(["fails", "interrupted"]);
@@ -35,7 +35,7 @@ it("resumes with the same selection, or repeats only the failures", () => {
   expect(journal.selectPending(JOBS, "resume")).toEqual(JOBS);
 });
 
-it("passes only once every job has passed, and keeps the commit of each result", () => {
+it("a resumed CI run passes only once every job has passed, and keeps the commit of each result", () => {
   const journal = interruptedRun();
   expect(summarize(JOBS, journal.readResults()).failed).toBe(2);
   journal.record({ ...PASSED, job: "fails" });
@@ -49,7 +49,7 @@ it("passes only once every job has passed, and keeps the commit of each result",
   ]);
 });
 
-it("records each way in which a test file can fail", () => {
+it("the journal records a throw, a load error, a failed hook, an unexplained skip and a rejection as failures", () => {
   const journal = startJournal();
   const root = dirname(journal.path);
   const files = {

@@ -7,7 +7,7 @@ import { mutants, NPM_TEST, SEED_COVERAGE } from "./jobs.ts";
 import { parseOptions } from "./options.ts";
 import { balance, LONGEST_JOBS, PARTS, planAll, planPart, selectShare } from "./plan.ts";
 
-describe("the plan", () => {
+describe("the CI plan", () => {
   it("has each test file in exactly one tier", () => {
     const files = readdirSync("test", { recursive: true, encoding: "utf8" })
       .filter((name) => name.endsWith(".test.ts") && !name.includes("node_modules"))
@@ -15,7 +15,7 @@ describe("the plan", () => {
     expect(TIERS.flatMap(listTestFiles).sort()).toEqual(files.sort());
   });
 
-  it("runs every job in one rotation, except the longest and the tests of tools", () => {
+  it("runs every job in one of its parts, except the longest jobs and the tests of test tools", () => {
     const parts = Array.from({ length: PARTS }, (_, at) => planPart(at + 1));
     const always = [NPM_TEST, ...listTestFiles("slow")];
     for (const part of parts) expect(part).toEqual(expect.arrayContaining(always));
@@ -38,14 +38,14 @@ describe("the plan", () => {
   });
 
   it.each(["--part 0", "--shard 3/2", "--all --since HEAD", "--resume --failed", "--quick"])(
-    "refuses %s",
+    "rejects the options %s",
     (line) => {
       expect(() => parseOptions(line.split(" "))).toThrow(line.split(" ")[0]);
     },
   );
 });
 
-describe("the jobs for changed files", () => {
+describe("the CI jobs for changed files", () => {
   it("are listed for every source folder", () => {
     const folders = globSync("src/*/**/{index.ts,main.tsx}").map((file) => dirname(file));
     expect(folders).toContain("src/raft");
@@ -60,7 +60,7 @@ describe("the jobs for changed files", () => {
     expect(planAll()).toEqual(expect.arrayContaining(rows.flatMap(({ commands = [] }) => commands)));
   });
 
-  it("include a folder's own long tests, its row and its mutants", () => {
+  it("include the long tests and mutants of a changed source folder, and the tests listed for it", () => {
     const jobs = findAffectedJobs(["src/cli/serve/front-end/thread.ts"]);
     expect(jobs).toEqual(
       expect.arrayContaining([

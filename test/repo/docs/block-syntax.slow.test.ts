@@ -10,7 +10,7 @@ import { ENDLESS, isPlayed, LOOKED_AT, PLAYED } from "./exceptions.ts";
 import { BLOCKS, DATA, isElsewhere, isRunnable, programFile, programText, where } from "./runnable-blocks.ts";
 import { PROGRAMS } from "./scene.ts";
 
-describe("the code blocks", () => {
+describe("the manual's code blocks", () => {
   it("in TypeScript are accepted by the compiler", { timeout: 180_000 }, () => {
     const programs = BLOCKS.filter((block) => block.language === "ts" && !block.isExcepted);
     expect(programs.length).toBeGreaterThan(0);
@@ -61,7 +61,7 @@ describe("the code blocks", () => {
     }
   });
 
-  it("are all run, parsed, or marked with the reason why not", () => {
+  it("are each run, parsed, or marked with a reason for not running", () => {
     const left = BLOCKS.filter((block) => {
       const isShown = block.language in LOOKED_AT || DATA.includes(block.language);
       return !isRunnable(block) && !isShown && !block.isExcepted && !isElsewhere(block);
@@ -69,12 +69,12 @@ describe("the code blocks", () => {
     expect(left.map((block) => `${where(block)} ${block.text.split("\n", 1)[0]}`)).toEqual([]);
   });
 
-  it("that are run connect to no other machine", () => {
+  it("name no 10.x.x.x address if the tests run them", () => {
     const remote = BLOCKS.filter(isRunnable).filter(({ text }) => /\b10(?:\.\d+){3}\b/.test(text));
     expect(remote.map(where)).toEqual([]);
   });
 
-  it("that are listed are there", () => {
+  it("still exist for every entry in the lists of exceptions", () => {
     const gone = ENDLESS.filter(({ begins }) => !BLOCKS.some(({ text }) => text.startsWith(begins)));
     expect(gone.map(({ begins }) => begins)).toEqual([]);
     // Each played block is named by a text that no other block has.

@@ -57,7 +57,7 @@ const NEEDS_CLUSTER =
 
 describe("the code blocks", () => {
   const files = [...ALL].filter(([, blocks]) => blocks.some(isRunnable)).map(([file]) => file);
-  it.for(files)("of %s do and print what the document says", { timeout: 180_000 }, async (file, context) => {
+  it.for(files)("of %s run against a local cluster, and print the documented output", { timeout: 180_000 }, async (file, context) => {
     requires(context, "curl", "jq", "redis-tools");
     const blocks = (ALL.get(file) ?? []).filter(isRunnable);
     const text = blocks.map((block) => `${block.text}\n${block.answer ?? ""}`).join("\n");

@@ -93,8 +93,8 @@ async function listed(pattern: RegExp): Promise<void> {
   await until(async () => pattern.test((await operator("raftally member list")).out), `${pattern} is listed`);
 }
 
-describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () => {
-  it("looks at a cluster that is well, and asks a node that passes a write on", async (context) => {
+describe("the runbook's commands on several machines", { timeout: PATIENT_MS }, () => {
+  it("print the documented status of a healthy cluster, and the response to a write through a follower", async (context) => {
     requires(context, "curl");
     await Promise.all(FOUNDERS.map((id) => machines.bootUntil(founderLine(id), id, /ready/)));
     await operator("raftally member transfer n1");
@@ -108,7 +108,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     await transcript("$ raftally status\n", operator, { again: true });
   });
 
-  it("asks the doctor", async () => {
+  it("report no fault with doctor on a healthy cluster, and the documented findings after a node is killed", async () => {
     const [cluster = "", directory = ""] = block("raftally doctor --url http://10.0.0.1:4000\n").split("\n");
     // The doctor may warn about a slow disk, because other tests use it too.
     for (const line of [cluster, directory]) {
@@ -124,7 +124,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     await machines.bootUntil(founderLine("n1"), "n1", /ready/);
   });
 
-  it("adds two nodes", async () => {
+  it("add two nodes, so that the cluster has five voters", async () => {
     const line = block("raftally serve --id n4 --join 10.0.0.1:4100");
     const waits = line.replace("--join-as voter", "--join-as wait");
     const n4 = await machines.bootUntil(waits, "n4", /raftally member add/);
@@ -139,7 +139,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     await transcript("5 voters, 2 may fail.", operator, { again: true });
   });
 
-  it("removes nodes, for good, and none that would be missed", async () => {
+  it("remove nodes permanently, and refuse a removal that would lose the majority", async () => {
     await operator("raftally member transfer n1");
     const n5 = machines.running("n5");
     await transcript("$ raftally member remove n5", operator);
@@ -156,7 +156,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     await transcript("$ raftally member remove n3", operator);
   });
 
-  it("replaces a lost disk, and refuses those that forgot", async () => {
+  it("replace a node with a damaged log, and refuse to start a wiped node under its old ID", async () => {
     damageLog("n2");
     const damaged = machines.boot(founderLine("n2"), "n2");
     expect(await damaged.ended).toBeGreaterThan(0);
@@ -187,7 +187,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     heard("raftally: the data directory /var/lib/raftally holds no node", founder);
   });
 
-  it("moves a node to another address", async () => {
+  it("move a node to another address", async () => {
     await machines.end("n3", "SIGTERM");
     const members = /--members (\S+)/.exec(founderLine("n3"))?.[1] ?? "";
     const line = block("raftally serve --id n3 --cluster-id shop").replace(
@@ -198,7 +198,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     await transcript("n3      voter         yes         25", operator, { again: true });
   });
 
-  it("backs up and restores", async () => {
+  it("back up 40,000 counters, reject a damaged backup, and restore the intact backup", async () => {
     const { exitCode } = await operator(block("\nraftally backup counts-$(date +%F).backup"));
     expect(exitCode).toBe(0);
     const file = join(machines.directory, "desk", `counts-${TODAY}.backup`);
@@ -224,7 +224,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     await machines.end("r2", "SIGTERM");
   });
 
-  it("goes on from one survivor when a majority is lost for good", async () => {
+  it("recover all counters from one surviving node after the majority is lost permanently", async () => {
     await Promise.all(["n1", "n6"].map((id) => machines.end(id, "SIGKILL")));
     await transcript("$ raftally status --url http://10.0.9.3:4000", operator, { again: true });
     await machines.end("n3", "SIGTERM");
@@ -269,8 +269,8 @@ Break: raftally local kill leader
 Stop:  Ctrl-C
 `;
 
-describe("the runbook, played on a local cluster", { timeout: PATIENT_MS }, () => {
-  it("restarts nodes in turn, hands leadership over, and breaks them on purpose", async () => {
+describe("the runbook's commands on a local cluster", { timeout: PATIENT_MS }, () => {
+  it("print the documented output for a rolling restart, a leadership transfer and injected faults", async () => {
     const scene = await Scene.open(3, "--chaos");
     const shell = (command: string): Promise<Printed> => scene.shell(command);
     // The first line goes to standard error, so its place differs.
@@ -305,7 +305,7 @@ function patient(shell: (command: string) => Promise<Printed>): (command: string
   };
 }
 
-it("has played everything that is listed as played", (context) => {
+it("the runbook tests have run every code block that is listed as theirs", (context) => {
   requires(context, "curl");
   expect(PLAYED.filter((part) => !played.has(part))).toEqual([]);
 });

@@ -30,8 +30,8 @@ function countByBatches(lines: readonly string[]): Totals {
   return new Map([...table.counters()].map(({ key, value }) => [key, value]));
 }
 
-describe("counting a line", () => {
-  it("adds to the path without its query, the status, the hour, the bytes and the visitors", () => {
+describe("counting a line of an access log", () => {
+  it("increments the counters for its path, status, hour, bytes and unique visitors", () => {
     expect(operationsOf(LINE)).toEqual([
       { key: "path:/a" },
       { key: "status:200" },
@@ -41,11 +41,11 @@ describe("counting a line", () => {
     ]);
   });
 
-  it("counts a line that is no request as unreadable, so that none is dropped silently", () => {
+  it("counts an unparsable line as unreadable instead of dropping it", () => {
     expect(operationsOf("what?")).toEqual([{ key: "unreadable" }]);
   });
 
-  it("makes a key that a counter may have of any name", () => {
+  it("turns any path into a valid counter key", () => {
     fc.assert(
       fc.property(anyText({ maxLength: 700 }), (text) => {
         const name = Buffer.from(text).toString("latin1");
@@ -54,24 +54,24 @@ describe("counting a line", () => {
     );
   });
 
-  it("keeps two long names apart that begin alike", () => {
+  it("gives different keys to two overlong paths with the same prefix", () => {
     const long = `/${"x".repeat(600)}`;
     expect(counterKey("path", `${long}a`)).not.toBe(counterKey("path", `${long}b`));
     expect(counterKey("path", long)).toHaveLength(512);
     expect(counterKey("path", "/".padEnd(507, "y"))).toBe(`path:${"/".padEnd(507, "y")}`);
   });
 
-  it("percent-encodes what cannot be printed, as a browser would", () => {
+  it("percent-encodes unprintable characters in a key", () => {
     expect(counterKey("path", "/a\x00\x7f\xe9 ")).toBe("path:/a%00%7F%E9%20");
   });
 
-  it("gives each line an idempotency key of its own, the same every time", () => {
+  it("gives each line a unique idempotency key that depends only on its line number", () => {
     const keys = readLog().map((_, at) => idempotencyKeyOf(at + 1));
     expect(new Set(keys).size).toBe(keys.length);
     expect(idempotencyKeyOf(7)).toBe("access.log:7");
   });
 
-  it("makes valid keys and members of the whole real log", () => {
+  it("produces valid keys and IDs for the lines of the sample log", () => {
     const operations = some(readLog()).flatMap(operationsOf);
     const problems = operations.flatMap((operation) => [
       keyProblem(operation.key),
@@ -81,11 +81,11 @@ describe("counting a line", () => {
   });
 });
 
-describe("the totals counted directly", () => {
+describe("the expected totals of the log replay", () => {
   const lines = readLog();
   const expected = countDirectly(lines);
 
-  it("are those of the real log", () => {
+  it("match the figures that awk computes from the sample log", () => {
     // From `awk '{print $9}' | sort | uniq -c` and the like.
     expect(expected.get("status:200")).toBe(9_126n);
     expect(expected.get("path:/favicon.ico")).toBe(807n);
@@ -95,24 +95,24 @@ describe("the totals counted directly", () => {
     expect(expected.size).toBe(2_829);
   });
 
-  it("are what the batches of all lines come to", () => {
+  it("equal the counters after the state machine has applied each line's batch", () => {
     const tried = some(lines);
     expect(differences(countDirectly(tried), countByBatches(tried))).toEqual([]);
   });
 
-  it("count what is no request as the batches do", () => {
+  it("count unparsable lines as the batches do", () => {
     const odd = [LINE, "", LINE, "what?"];
     expect(countDirectly(odd).get("unreadable")).toBe(2n);
     expect(differences(countDirectly(odd), countByBatches(odd))).toEqual([]);
   });
 
-  it("refuse two names that would share a counter", () => {
+  it("throw if two different paths would share a counter", () => {
     const plain = LINE.replace("/a?b=1", "/%E9");
     const raw = LINE.replace("/a?b=1", "/\xe9");
     expect(() => countDirectly([plain, raw])).toThrow("two names share the counter path:/%E9");
   });
 
-  it("show a line that was lost, counted twice, or counted by halves", () => {
+  it("differ from the counters if a line was lost, counted twice or counted in part", () => {
     const few = lines.slice(0, 500);
     const right = countDirectly(few);
     expect(differences(right, countByBatches(few.slice(1))).length).toBeGreaterThan(0);
@@ -122,7 +122,7 @@ describe("the totals counted directly", () => {
     expect(differences(right, halves)).toEqual([{ key: "bytes", expected: right.get("bytes"), found: 0n }]);
   });
 
-  it("show a counter that is missing, and one that must not be there", () => {
+  it("reveal a missing counter and an unexpected counter", () => {
     const found = new Map(expected).set("path:/never", 1n);
     found.delete("status:416");
     expect(differences(expected, found)).toEqual([

@@ -52,7 +52,7 @@ async function startApi(urls: readonly string[], token: string): Promise<string>
   return url;
 }
 
-it("passes the tests of the package and of the example", async () => {
+it("the Python package and the FastAPI example pass their tests on a recent Python", async () => {
   for (const folder of [python.tests, python.example])
     expect(await python.run(folder, ["-m", "pytest", "-q", "--tb=short"])).toMatch(/^\d+ passed/m);
 });

@@ -26,7 +26,7 @@ it("gives the wheel the version of the npm package", async () => {
   expect((await python.run(python.tests, ["-c", code])).trim()).toBe(version.replace("-rc.", "rc"));
 });
 
-it("finds no lint, format or type error", async () => {
+it("ruff and mypy find no lint, format or type error in the Python code", async () => {
   const ruff = join(dirname(OLDEST_PYTHON), "ruff");
   for (const folder of [PACKAGE, python.example]) {
     await python.run(folder, ["check", "--no-cache"], ruff);
@@ -36,11 +36,11 @@ it("finds no lint, format or type error", async () => {
   expect(await python.run(python.example, [...MYPY, "."])).toMatch(/^Success/);
 });
 
-it("passes the package's tests", async () => {
+it("the Python package passes its tests on the oldest supported Python", async () => {
   expect(await python.run(python.tests, PYTEST)).toMatch(/^\d+ passed/m);
 });
 
-it("passes the example's tests, and runs the manual's code", async () => {
+it("the FastAPI example passes its tests, and the manual's Python code runs", async () => {
   const blocks = blocksOf("docs/how-to/python.md")
     .filter(({ language }) => language === "python")
     .map(({ text }) => text.trim());

@@ -108,7 +108,7 @@ const OUTAGES: Readonly<Record<string, () => Promise<readonly number[]>>> = {
 describe.each<Gateway>(["nginx", "caddy", "traefik"])("%s", (gateway) => {
   beforeEach((context) => requires(context, gateway));
 
-  it("passes requests on up to the limit of their address, and then responds with 429 and the headers", async () => {
+  it("forwards requests up to the limit of their client address, and then responds with 429 and rate limit headers", async () => {
     const { site } = await startSite(gateway, 3);
     for (const remaining of [2, 1, 0]) {
       const allowed = await site.send("/page");
@@ -123,7 +123,7 @@ describe.each<Gateway>(["nginx", "caddy", "traefik"])("%s", (gateway) => {
     expect((await site.send("/page", { localAddress: "127.0.0.2" })).status).toBe(200);
   });
 
-  it("counts each request once for its real address, and passes it on unchanged", async () => {
+  it("counts each request once for its real address despite forged headers, and forwards it unchanged", async () => {
     const { site, service } = await startSite(gateway, 100);
     const own = { authorization: "Bearer user", origin: "https://shop.example", "idempotency-key": "same" };
     const forged = { "X-Real-IP": "203.0.113.7", "X-Forwarded-For": "203.0.113.7" };
@@ -143,7 +143,7 @@ describe.each<Gateway>(["nginx", "caddy", "traefik"])("%s", (gateway) => {
     expect(service.counter("api:127.0.0.2:window")?.value).toBe(4n);
   });
 
-  it("leaves the application's own errors alone, even if it fails open", async () => {
+  it("returns the application's own errors unchanged, even if configured to fail open", async () => {
     const { site } = await startSite(gateway, 100, { failsOpen: true });
     for (const status of [403, 500, 503])
       expect(await site.send(`/status/${status}`)).toMatchObject({ status, body: "application" });
@@ -151,7 +151,7 @@ describe.each<Gateway>(["nginx", "caddy", "traefik"])("%s", (gateway) => {
     expect(site.received).toHaveLength(4);
   });
 
-  it("lets no blocked client through by failing open", async () => {
+  it("does not let a blocked client trigger fail-open with malformed or oversized requests", async () => {
     const { site } = await startSite(gateway, 0, { failsOpen: true });
     const long = "x".repeat(20_000);
     // Go's HTTP client refuses to send this request, which must not make the nodes look unhealthy.
@@ -176,13 +176,13 @@ describe.each<Gateway>(["nginx", "caddy", "traefik"])("%s", (gateway) => {
   });
 
   describe.each(Object.entries(OUTAGES))("if all nodes %s", (_, outage) => {
-    it("fails closed", async () => {
+    it("rejects requests by default (fails closed)", async () => {
       const site = await Site.start(gateway, { nodes: await outage(), timesOut: true });
       expect((await site.send("/page")).status).toBeOneOf(gateway === "traefik" ? [502, 503, 504] : [503]);
       expect(site.received).toEqual([]);
     });
 
-    it("fails open on request", async () => {
+    it("forwards requests if configured to fail open", async () => {
       const site = await Site.start(gateway, { nodes: await outage(), timesOut: true, failsOpen: true });
       for (const method of ["POST", "GET"])
         expect(await site.send("/page", { method })).toMatchObject({ status: 200, body: "application" });

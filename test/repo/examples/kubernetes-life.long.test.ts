@@ -115,7 +115,7 @@ async function voters(): Promise<readonly string[]> {
 }
 
 it(
-  "grows, shrinks, and takes back a pod that lost its volume, as the manual says",
+  "the manual's steps add a pod, replace a pod that lost its volume, and remove a pod, without losing a count",
   async () => {
     for (const ordinal of [0, 1, 2]) startPod(ordinal);
     await ready(0, 1, 2);
@@ -165,7 +165,7 @@ it(
 );
 
 it(
-  "goes on from one volume after the others were lost, with new ids for their pods",
+  "recovers the cluster from one volume after the other two are lost, with new IDs for their pods",
   async () => {
     for (const ordinal of [0, 1, 2]) startPod(ordinal);
     await ready(0, 1, 2);

@@ -1,4 +1,4 @@
-/** No Kubernetes is needed: the files are read and held against the program's own tables and against each other. */
+/** Checks the manifests against the program's options and against each other, without Kubernetes. */
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -103,7 +103,7 @@ function configOf(name: string, ids: Readonly<Record<string, string>> = {}): Ser
 describe("the nodes of examples/kubernetes", () => {
   const founders = Array.from({ length: set.spec.replicas }, (_, at) => podName(at));
 
-  it("make a cluster of the first pods, under the names that the headless service gives them", () => {
+  it("bootstrap a cluster from the first three pods, addressed through the headless service", () => {
     expect(founders.length).toBe(3);
     for (const name of founders) {
       const { id, members, join, clusterId, listen, listenPeer } = configOf(name);
@@ -118,7 +118,7 @@ describe("the nodes of examples/kubernetes", () => {
     }
   });
 
-  it("join that cluster as voters if the list does not name them, through the same service", () => {
+  it("join as voters through the headless service if they are not among the initial members", () => {
     const name = podName(3);
     const { values } = parsedOf(name);
     const { id, members, join } = configOf(name);
@@ -136,7 +136,7 @@ describe("the nodes of examples/kubernetes", () => {
     expect(values.advertiseRedis).toEqual({ host: `raftally-1.${peers.metadata.name}.billing`, port: 4300 });
   });
 
-  it("join under another id, at the same address, where the ConfigMap says so for a pod that lost its volume", () => {
+  it("join under a new ID at the same address if the ConfigMap assigns that ID to their pod", () => {
     const { id, join, members } = configOf("raftally-1", { "raftally-1": "raftally-1b" });
     expect(id).toBe("raftally-1b");
     expect(join).toBeDefined();
@@ -147,7 +147,7 @@ describe("the nodes of examples/kubernetes", () => {
     });
   });
 
-  it("find only variables set that the program knows, and that are its own", () => {
+  it("get only RAFTALLY_ variables that the program knows, and no service links", () => {
     const environment = environmentOf(podName(0));
     expect(strayVariables(environment)).toEqual([]);
     const set = Object.keys(environment).filter((name) => name.startsWith("RAFTALLY_"));
@@ -157,7 +157,7 @@ describe("the nodes of examples/kubernetes", () => {
     expect(pod.enableServiceLinks).toBe(false);
   });
 
-  it("get their secret from the Secret, and do not start with the one that lies in the file", () => {
+  it("read their secret from the Secret, and refuse to start with the manifest's placeholder", () => {
     const volume = pod.volumes.find((each) => each.secret !== undefined);
     expect(volume?.secret).toEqual({ secretName: secret?.metadata.name, defaultMode: 0o440 });
     // Kubernetes would not update a mount with subPath.
@@ -179,7 +179,7 @@ describe("the nodes of examples/kubernetes", () => {
 });
 
 describe("the objects of examples/kubernetes", () => {
-  it("lead to the ports on which a node listens", () => {
+  it("declare container and service ports that match the ports on which a node listens", () => {
     const { listen, listenPeer, listenProbes, listenRedis } = parsedOf(podName(0)).values;
     const named = Object.fromEntries(container.ports.map(({ name, containerPort }) => [name, containerPort]));
     expect(named).toEqual({
@@ -199,7 +199,7 @@ describe("the objects of examples/kubernetes", () => {
     expect(parsedOf(podName(0)).values.writes).toBe("forward");
   });
 
-  it("mount a volume of its own where a node keeps its data, and the ConfigMap where its id is looked up", () => {
+  it("mount a volume claim at the data directory, and the ConfigMap where the node ID is read", () => {
     const mounts = Object.fromEntries(container.volumeMounts.map(({ name, mountPath }) => [name, mountPath]));
     const claims = set.spec.volumeClaimTemplates.map(({ metadata }) => metadata.name);
     expect(claims.map((name) => mounts[name])).toEqual([parsedOf(podName(0)).values.data]);
@@ -210,8 +210,8 @@ describe("the objects of examples/kubernetes", () => {
   });
 });
 
-describe("the life of a pod", () => {
-  it("is watched by probes that a node answers, each for what it is there for", async () => {
+describe("the lifecycle of a pod", () => {
+  it("uses /livez for the startup and liveness probes and /readyz for readiness, on the probe port", async () => {
     const { startupProbe, livenessProbe, readinessProbe } = container;
     const { listenProbes } = parsedOf(podName(0)).values;
     expect(container.ports.find(({ name }) => name === "probes")?.containerPort).toBe(listenProbes?.port);
@@ -235,7 +235,7 @@ describe("the life of a pod", () => {
 
   const preStop = container.lifecycle.preStop.exec.command;
 
-  it("ends, for a leader, with handing over, and for everybody with a while in which it still answers", () => {
+  it("transfers leadership in preStop only on the leader, and then sleeps on every node", () => {
     const leader = runShell(preStop, { answers: { node: [0, 0] } });
     expect(leader).toMatchObject({ exitCode: 0, error: "" });
     expect(leader.calls.map(([name]) => name)).toEqual(["node", "node", "sleep"]);
@@ -256,7 +256,7 @@ describe("the life of a pod", () => {
     expect(failed).toMatchObject({ exitCode: 0, error: "" });
   });
 
-  it("lasts as long as all of that may take", () => {
+  it("has a grace period longer than the preStop hook plus the node's stop timeout", () => {
     const { calls } = runShell(preStop, { answers: { node: [0, 0] } });
     const sleepMs = Number(calls.at(-1)?.[1]) * 1_000;
     const request = parseCommandLine(calls[1]?.slice(2) ?? [], {});
@@ -268,7 +268,7 @@ describe("the life of a pod", () => {
     expect(neededMs + 5_000).toBeLessThan(pod.terminationGracePeriodSeconds * 1_000);
   });
 
-  it("asks the node itself whether it leads", async () => {
+  it("detects the leader in preStop by the status of /readyz?leader on the local node", async () => {
     const { calls } = runShell(preStop, { answers: { node: [1] } });
     const [, flag = "", script = ""] = calls[0] ?? [];
     const port = container.ports.find(({ name }) => name === "api")?.containerPort;
@@ -298,7 +298,7 @@ describe("the life of a pod", () => {
 describe("docs/operations/kubernetes.md", () => {
   const text = readFileSync(`${ROOT}/docs/operations/kubernetes.md`, "utf8");
 
-  it("gives only command lines that the program takes, in pods that are there", () => {
+  it("shows only kubectl exec commands that the CLI accepts, in pods that the manifests define", () => {
     const lines = [...text.replaceAll(/ \\\n +/g, " ").matchAll(/^kubectl exec (?:-it )?(\S+) -- (.+)$/gm)];
     expect(lines.length).toBeGreaterThan(6);
     for (const [, name = "", line = ""] of lines) {

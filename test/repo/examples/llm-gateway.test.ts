@@ -51,7 +51,7 @@ async function start() {
   return { client, service, directory, post, idle, complete, invoiceMarch };
 }
 
-it("limits the streams by the plan, and frees them after a disconnect", async () => {
+it("limits a customer's concurrent streams by its plan, and frees a stream after a disconnect", async () => {
   const { client, post, idle } = await start();
   const wait = (): Promise<Response> => post({ prompt: "wait" });
   const responses = [await wait(), await wait(), await wait()];
@@ -62,7 +62,7 @@ it("limits the streams by the plan, and frees them after a disconnect", async ()
   await idle();
 });
 
-it("takes two writes for a request", async () => {
+it("appends exactly two log entries for each completion request", async () => {
   const { service, complete } = await start();
   await complete("small", 1);
   const { index } = service;

@@ -1,4 +1,4 @@
-/** The configurations of examples/load-balancer in the real nginx and HAProxy: what they may send twice, and what not. */
+/** Runs the configurations of examples/load-balancer in the real nginx and HAProxy. */
 
 import { readFileSync } from "node:fs";
 import { afterEach, describe, expect, it } from "vitest";
@@ -85,7 +85,7 @@ const WRITES = [
 ] as const;
 
 describe.each(EXAMPLES)("$file", (example) => {
-  it("repeats what lost its answer if it reads or has a key, and nothing else", async (context) => {
+  it("retries a request whose response was lost only if it is a read or has an idempotency key or session", async (context) => {
     requires(context, example.program);
     const nodes = await fakes();
     const balancer = await balance(
@@ -113,7 +113,7 @@ describe.each(EXAMPLES)("$file", (example) => {
     expect(await lost("GET", "/v1/counters/a")).toEqual([200, 2]);
   });
 
-  it("lets no request fail for a node that does not listen", async (context) => {
+  it("serves every request while one node refuses connections", async (context) => {
     requires(context, example.program);
     const nodes = await fakes();
     const balancer = await balance(
@@ -129,7 +129,7 @@ describe.each(EXAMPLES)("$file", (example) => {
     }
   });
 
-  it("passes targets on as they were sent, and keeps what is for operators to itself", async (context) => {
+  it("forwards encoded URLs unchanged, and blocks the membership, transfer and backup routes with 403", async (context) => {
     requires(context, example.program);
     const nodes = await fakes();
     const balancer = await balance(
@@ -149,7 +149,7 @@ describe.each(EXAMPLES)("$file", (example) => {
   });
 
   it(
-    "serves a client that tries again without a failure, while nodes behind it are killed and added",
+    "lets a retrying client see no failure while nodes are killed and added",
     async (context) => {
       requires(context, example.program);
       const cluster = await Cluster.start({ flags: example.flags });
@@ -202,7 +202,7 @@ describe.each(EXAMPLES)("$file", (example) => {
 describe.each(EXAMPLES.filter(({ program }) => program === "haproxy"))(
   "health checks of $file",
   (example) => {
-    it("forgive one that takes long, and leave a leader that is dead or hangs", async (context) => {
+    it("tolerate one slow check, and move writes away from a leader that is dead or hangs", async (context) => {
       requires(context, "haproxy");
       const [first, second, third] = await fakes();
       if (first === undefined || second === undefined || third === undefined)
@@ -242,7 +242,7 @@ describe.each(EXAMPLES.filter(({ program }) => program === "haproxy"))(
   },
 );
 
-describe("redirects to nodes that have names", () => {
+describe("nginx with redirects to a leader's host name", () => {
   const example = EXAMPLES.find(({ file }) => file === "nginx-redirect.conf");
 
   /** Both others send every write to the first node, by this name of its host. */
@@ -275,7 +275,7 @@ describe("redirects to nodes that have names", () => {
     }
   }
 
-  it("are followed if the names are in /etc/hosts", async (context) => {
+  it("follows the redirect if the name is in /etc/hosts", async (context) => {
     requires(context, "nginx");
     await counted("localhost", (text, port) =>
       text.replace(`/leader/1 { internal; proxy_pass http://127.0.0.1:${port};`, (line) =>
@@ -284,7 +284,7 @@ describe("redirects to nodes that have names", () => {
     );
   });
 
-  it("are followed if a DNS server knows the names", async (context) => {
+  it("follows the redirect if a DNS server resolves the name", async (context) => {
     requires(context, "nginx");
     const server = await serveNames({ "n1.raftally.test": "127.0.0.1" });
     cleanups.push(() => server.close());
@@ -303,13 +303,13 @@ const USUAL_SILENCE_MS = {
 
 describe("an idle watch", () => {
   it.each(Object.entries(USUAL_SILENCE_MS))(
-    "lasts behind %s, even if two heartbeats are late",
+    "stays open within the idle timeout of %s, even if two heartbeats are late",
     (_, silenceMs) => {
       expect(3 * HEARTBEAT_MS).toBeLessThan(silenceMs);
     },
   );
 
-  it.each(EXAMPLES)("lasts behind $file, even if two heartbeats are late", ({ file, program }) => {
+  it.each(EXAMPLES)("stays open within the idle timeout of $file, even if two heartbeats are late", ({ file, program }) => {
     const text = configuration(file, "127.0.0.1:1", ["127.0.0.1:2"]);
     const times =
       program === "nginx"
@@ -319,15 +319,15 @@ describe("an idle watch", () => {
   });
 });
 
-describe("the examples' texts", () => {
-  it.each(EXAMPLES)("$file is for the three nodes that raftally cluster starts", ({ file }) => {
+describe("the example configuration", () => {
+  it.each(EXAMPLES)("$file lists the three addresses that `raftally cluster` uses by default", ({ file }) => {
     const nodes = ["127.0.0.1:4000", "127.0.0.1:4001", "127.0.0.1:4002"];
     const text = readFileSync(new URL(`../../../examples/load-balancer/${file}`, import.meta.url), "utf8");
     expect(configuration(file, "127.0.0.1:8080", nodes)).toBe(text);
   });
 
   it.each(EXAMPLES.filter(({ program }) => program === "nginx"))(
-    "$file lets go of an idle connection before a node does",
+    "$file has a shorter keep-alive timeout than a node",
     ({ file }) => {
       const text = configuration(file, "127.0.0.1:1", ["127.0.0.1:2"]);
       const seconds = Number(/keepalive_timeout (\d+)s;/.exec(text)?.[1]);

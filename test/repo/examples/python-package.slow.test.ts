@@ -32,7 +32,7 @@ async function expectBuild(expected: string): Promise<void> {
   ]);
 }
 
-it("keeps its version below another project's package.json", async () => {
+it("the Python package keeps its own version when built below another project's package.json", async () => {
   writeFileSync(join(python.directory, "package.json"), '{ "version": "99.0.0" }');
   await expectBuild(PYTHON_VERSION);
 });

@@ -184,7 +184,7 @@ describe("the proxies", PATIENT, () => {
 });
 
 describe("HAProxy", PATIENT, () => {
-  it("refuses what it cannot route, and nothing changes", async () => {
+  it("refuses requests that are not for a single key, and changes no counter", async () => {
     const { url, owner } = await shards();
     const client = new RaftallyClient({ urls: [url] });
     const calls = [

@@ -40,7 +40,7 @@ async function start() {
   return { client, service, stripe, outbox, deliver, buy, goTo, read, use };
 }
 
-it("rejects a webhook with another signature", async () => {
+it("rejects a webhook that is signed with the wrong secret", async () => {
   const { outbox, deliver, buy, read } = await start();
   buy();
   await expect(deliver(outbox, "whsec_other")).rejects.toThrow(
@@ -86,7 +86,7 @@ it.for([
   expect(await read()).toMatchObject({ plan, resetAt: "05-10T12:15" });
 });
 
-it("ends with the last change of a second, in any order of delivery", async () => {
+it("applies the later of two plan changes within one second, even if their webhooks arrive in reverse", async () => {
   const { stripe, outbox, deliver, buy, goTo, read } = await start();
   const subscription = buy("price_free");
   goTo("03-10T12:15:00.700");

@@ -1,4 +1,4 @@
-/** The unit of examples/systemd, as systemd reads it, and its settings, as the program does. */
+/** Checks the unit of examples/systemd with systemd, and its settings with the program's parser. */
 
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -30,7 +30,7 @@ function variablesIn(lines: readonly string[]): Readonly<Record<string, string>>
   );
 }
 
-it("is a unit in which systemd finds nothing wrong", (context) => {
+it("the example unit passes systemd-analyze verify", (context) => {
   requires(context, "systemd");
   const directory = mkdtempSync(join(tmpdir(), "raftally-unit-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
@@ -43,7 +43,7 @@ it("is a unit in which systemd finds nothing wrong", (context) => {
   expect(said.split("\n").filter((line) => line.includes("raftally"))).toEqual([]);
 });
 
-it("starts a node with the settings beside it, and gives it the time to stop", () => {
+it("the example unit and its environment file give valid node settings, and a long enough stop timeout", () => {
   const file = readFileSync(join(FOLDER, "raftally.env"), "utf8").split("\n");
   const environment = { ...variablesIn(file), ...variablesIn(setting("Environment").split(" ")) };
   expect(strayVariables(environment)).toEqual([]);

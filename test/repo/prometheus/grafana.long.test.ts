@@ -1,4 +1,4 @@
-/** The dashboard in examples/grafana: as Grafana's own types describe one, made of expressions that have an answer. */
+/** Checks the dashboard in examples/grafana against Grafana's types and a node's metrics. */
 
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -58,7 +58,7 @@ ${declared.join("\n")}
   return stdout;
 }
 
-it("is what Grafana's types describe", () => {
+it("the dashboard type-checks against Grafana's schema", () => {
   expect(complaints(TEXT)).toBe("");
   for (const [right, wrong] of [
     ['"mode": "absolute"', '"mode": "absolutely"'],
@@ -69,7 +69,7 @@ it("is what Grafana's types describe", () => {
   }
 });
 
-it("asks only for what a node gives", async () => {
+it("the dashboard queries only metrics that a node exports", async () => {
   const known = await seriesNames();
   for (const expression of EXPRESSIONS) {
     const names = namesIn(expression);
@@ -78,7 +78,7 @@ it("asks only for what a node gives", async () => {
   }
 });
 
-it("asks in a way that Prometheus understands", (context) => {
+it("promtool accepts every query of the dashboard", (context) => {
   requires(context, "promtool");
   const rules = EXPRESSIONS.map((expression, index) => ({
     record: `panel:${index}`,
@@ -94,7 +94,7 @@ it("asks in a way that Prometheus understands", (context) => {
   expect([status, stderr]).toEqual([0, ""]);
 });
 
-it("has a place for each panel, and no two in one", () => {
+it("the dashboard's panels fit the grid, do not overlap and have unique IDs", () => {
   const taken = new Set<string>();
   for (const { title, gridPos } of PANELS) {
     expect(gridPos.x + gridPos.w, title).toBeLessThanOrEqual(24);

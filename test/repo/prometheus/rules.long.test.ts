@@ -1,4 +1,4 @@
-/** The alerts in examples/prometheus: accepted by Prometheus, raised by what they are for, made of metrics that exist. */
+/** Checks the alerts in examples/prometheus with promtool, and against a node's metrics. */
 
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -43,27 +43,27 @@ function promtool(...args: readonly string[]): string {
   return status === 0 ? "" : `${stdout}${stderr}`;
 }
 
-describe("the alerts", () => {
-  it("and the configuration that loads them are accepted by Prometheus", (context) => {
+describe("the Prometheus alert rules", () => {
+  it("pass promtool's check, as does the example configuration", (context) => {
     requires(context, "promtool");
     expect(promtool("check", "rules", "raftally.rules.yaml")).toBe("");
     expect(promtool("check", "config", "prometheus.yaml")).toBe("");
   });
 
-  it("are raised by what they are for, after their time, and by nothing else", (context) => {
+  it("fire only on their condition and after their delay in promtool's unit tests", (context) => {
     requires(context, "promtool");
     expect(promtool("test", "rules", "raftally.rules.test.yaml")).toBe("");
   });
 
   it.each(RULES.map(({ alert }) => alert))(
-    "%s is tested on what raises it, before, and on a healthy cluster",
+    "test %s on a healthy cluster, before its delay and when it fires",
     (name) => {
       const tests = TESTS.filter(({ alertname }) => alertname === name);
       expect(tests.map(({ exp_alerts: raised }) => raised.length > 0)).toEqual([false, false, true]);
     },
   );
 
-  it("are made of metrics that a node gives", async () => {
+  it("use only metrics that a node exports", async () => {
     const known = await seriesNames();
     for (const { alert, expr } of RULES) {
       const names = namesIn(expr);
@@ -72,7 +72,7 @@ describe("the alerts", () => {
     }
   });
 
-  it("are all explained: how bad, what it means, what to do", () => {
+  it("are each documented with their severity, meaning and remedy", () => {
     const explained = [
       ...ALERTS.matchAll(
         /^##+ (Raftally\w+)\n\n[^\n]*?\b(critical|warning|info)\b(?:(?!^#)[\s\S])+?\n\n\*\*[^*\n]+\*\* /gm,
@@ -84,8 +84,8 @@ describe("the alerts", () => {
   });
 });
 
-describe("the list of metrics", () => {
-  it("is what a node gives, both ways", async () => {
+describe("the metrics reference", () => {
+  it("lists exactly the metrics that a node exports, with their types, labels and help texts", async () => {
     const families = [...(await realFamilies()).values()].filter(({ name }) => name.startsWith("raftally_"));
     const listed = [...METRICS.matchAll(/^\| `(raftally_\w+)` \| (\w+) \| (.*?) \| (.*) \|$/gm)];
     expect(listed.map(([, name, type]) => `${name} ${type}`).sort()).toEqual(
@@ -101,7 +101,7 @@ describe("the list of metrics", () => {
     }
   });
 
-  it("leads from etcd's names only to metrics that a node gives", async () => {
+  it("maps etcd's metric names only to metrics that a node exports", async () => {
     const names = new Set([...(await realFamilies()).keys()]);
     const targets = [...METRICS.matchAll(/\| `etcd_\w+`.*? \| .*?`(raftally_\w+)/g)].map(
       ([, name = ""]) => name,
@@ -110,7 +110,7 @@ describe("the list of metrics", () => {
     for (const name of targets) expect(names).toContain(name);
   });
 
-  it("follows Prometheus' own rules for names", async (context) => {
+  it("has names that pass promtool's lint, except for raftally_counter", async (context) => {
     requires(context, "promtool");
     const text = await realOutput();
     const own = text

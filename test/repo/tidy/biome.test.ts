@@ -62,7 +62,7 @@ beforeAll(() => {
   ({ diagnostics } = JSON.parse(stdout) as { diagnostics: Diagnostic[] });
 });
 
-it.each(OFFENDERS)("reports %s", (path, _, rule) => {
+it.each(OFFENDERS)("Biome reports the rule violation planted in %s", (path, _, rule) => {
   const found = diagnostics.filter(({ location }) => location.path === path);
   expect(found.map(({ category, message }) => `${category}: ${message}`).join("\n")).toContain(rule);
 });

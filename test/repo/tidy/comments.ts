@@ -53,7 +53,7 @@ export const silencers: Rule = ban({
 });
 
 export const leftovers: Rule = ban({
-  holds: "nothing is left for later",
+  holds: "no comment marks unfinished work",
   where: isScript,
   within: "comments",
   patterns: [/\b(?:TODO|FIXME|XXX|HACK)\b/g],

@@ -28,7 +28,7 @@ function checkTitle(file: SourceFile): Violation[] {
 }
 
 export const titles: Rule = {
-  holds: "a document begins with its one title",
+  holds: "a document begins with a title, and has only one",
   check: (tree) => tree.files.filter(({ path }) => isDocument(path)).flatMap(checkTitle),
   offenders: {
     "no title": { "docs/a.md": "Some words.\n" },
@@ -84,7 +84,7 @@ function checkLinks(tree: Tree): Violation[] {
 }
 
 export const links: Rule = {
-  holds: "a document's links point to files and headings that are there",
+  holds: "a document's links point to files and headings that exist",
   check: checkLinks,
   offenders: {
     "a missing file": { "docs/a.md": "See [b](b.md)." },
@@ -122,7 +122,7 @@ const PAGE_IN_WORDS = /(?<![\w-])docs\/[\w/-]+\.md(?:#[\w-]+)?/g;
 const OTHER_PAGES = /^(?:test\/repo\/tidy\/|test\/api\/reference\/docs\.slow\.test\.ts$|CHANGELOG\.md$)/;
 
 export const pages: Rule = {
-  holds: "a page of the manual that any file names is there",
+  holds: "every manual page that a file refers to exists",
   check: (tree) =>
     tree.files
       .filter(({ path }) => !OTHER_PAGES.test(path))
@@ -142,7 +142,7 @@ export const pages: Rule = {
 const PATH_IN_WORDS = /`((?:src|test|chaos|bench|examples|docs|bin|\.ci|\.github)\/[\w./-]+)`/g;
 
 export const paths: Rule = {
-  holds: "a path that a document mentions is there",
+  holds: "every path that a document mentions exists",
   check: (tree) =>
     tree.files
       .filter(({ path }) => isDocument(path))
@@ -169,7 +169,7 @@ function wordsOf({ path, text, comments }: SourceFile): readonly { start: number
 }
 
 export const files: Rule = {
-  holds: "a source file that a comment or a document names is there",
+  holds: "every source file that a comment or a document names exists",
   check: (tree) => {
     const names = new Set(tree.files.map(({ path }) => posix.basename(path)));
     return tree.files.flatMap((file) =>
@@ -195,7 +195,7 @@ const ARCHITECTURE = "docs/internals/architecture.md";
 const NAME_IN_WORDS = /`(#?[A-Za-z]\w*(?:\.#?\w+)*)`/g;
 
 export const names: Rule = {
-  holds: "what the architecture and the design pages name in code is in the code",
+  holds: "every identifier in the architecture and design pages exists in the code",
   check: (tree) => {
     const code = tree.files.filter(({ path }) => isScript(path)).map((file) => file.text);
     const isThere = (name: string): boolean => code.some((text) => new RegExp(`\\b${name}\\b`).test(text));

@@ -12,7 +12,7 @@ function packagesIn(path: string): Packages {
   return (JSON.parse(readFileSync(join(ROOT, path), "utf8")) as { readonly packages: Packages }).packages;
 }
 
-it("has a lock file that says of each package what npm found in it, so that installing does not change the file", () => {
+it("the lock file matches npm's record of the installed packages, so that npm install does not change it", () => {
   const locked = packagesIn("package-lock.json");
   // npm writes down here what it has installed, in the form in which it would write the lock file.
   const installed = Object.entries(packagesIn("node_modules/.package-lock.json"));

@@ -1,4 +1,4 @@
-/** What cannot import src/base/node-flags.ts says the same. */
+/** Files that cannot import src/base/node-flags.ts must repeat its flags. */
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,6 +15,6 @@ it.each([
   ["Dockerfile", `ENTRYPOINT ["node", ${LISTED}, "bin/raftally.js"]\n`],
   ["examples/kubernetes/raftally.yaml", `exec node ${FLAGS} bin/raftally.js serve `],
   ["package.json", `"raftally": "node ${FLAGS} bin/raftally.js"`],
-])("%s starts a node with the flags of every node", (file, line) => {
+])("%s starts Node.js with the flags in NODE_FLAGS", (file, line) => {
   expect(readFileSync(join(ROOT, file), "utf8")).toContain(line);
 });

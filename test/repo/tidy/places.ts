@@ -25,7 +25,7 @@ function at(...parts: readonly string[]): string {
 }
 
 export const machinePaths: Rule = ban({
-  holds: "no file names a path of one machine",
+  holds: "no file contains a machine-specific absolute path",
   where: (path) => path !== LOCKFILE,
   within: "text",
   patterns: [PRIVATE_PATH],
@@ -57,7 +57,7 @@ function checkRegistry(tree: Tree): ReturnType<Rule["check"]> {
 }
 
 export const registries: Rule = {
-  holds: "the lockfile carries no download addresses: packages come from wherever the user's own npm looks",
+  holds: "no lock file or .npmrc names a registry, so that npm uses the user's own",
   check: checkRegistry,
   offenders: {
     "a lockfile bound to a mirror": { [LOCKFILE]: '{ "resolved": "https://mirror.example/hono.tgz" }' },

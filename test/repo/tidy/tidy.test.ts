@@ -37,22 +37,22 @@ const RULES: readonly Rule[] = [
 const tree = readTree(join(import.meta.dirname, "../../.."));
 
 describe.each(RULES.map((rule) => ({ title: rule.holds, rule })))("$title", ({ rule }) => {
-  it.each(Object.entries(rule.offenders))("catches %s", (_, files) => {
+  it.each(Object.entries(rule.offenders))("reports the violation: %s", (_, files) => {
     const [blamed] = Object.keys(files);
     expect(rule.check(treeOf(files)).map(({ path }) => path)).toContain(blamed);
   });
 
-  it("lets pass what only resembles an offender", () => {
+  it("accepts a valid example that resembles a violation", () => {
     expect(rule.check(treeOf(rule.clean)).map(format)).toEqual([]);
   });
 
-  it("is kept by the repository", () => {
+  it("holds in the repository", () => {
     expect(rule.check(tree).map(format)).toEqual([]);
   });
 });
 
-describe("tidy", () => {
-  it("reads the whole repository", () => {
+describe("the file tree that the rules check", () => {
+  it("includes sources, tests and dotfiles, but not node_modules or .git", () => {
     for (const path of [
       "package.json",
       "src/raft/types.ts",
