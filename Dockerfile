@@ -3,14 +3,17 @@
 FROM node:24-slim AS dependencies
 WORKDIR /app
 COPY package.json package-lock.json ./
+COPY scripts/prepare.js ./scripts/
 RUN npm ci --omit=dev
 
 # Bundles the program. The build tools stay out of the final image.
 FROM node:24-slim AS packed
 WORKDIR /app
 COPY package.json package-lock.json ./
+COPY scripts/prepare.js ./scripts/
 RUN npm ci
 COPY rolldown.config.ts vite.config.ts tsconfig.base.json tsconfig.dist.json ./
+COPY scripts/prepack.js ./scripts/
 COPY src ./src
 RUN npm run prepack
 

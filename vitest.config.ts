@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { TestProjectInlineConfiguration, ViteUserConfig } from "vitest/config";
-import { Journal } from "./test/repo/ci/journal.ts";
-import { JournalReporter } from "./test/repo/ci/journal-reporter.ts";
+import { Journal } from "./scripts/ci/journal.ts";
+import { JournalReporter } from "./scripts/ci/journal-reporter.ts";
 import { IS_QUICK } from "./test/support/cases.ts";
 import { LongFirst } from "./test/support/long-first.ts";
 import { SkipReporter } from "./test/support/skip-reporter.ts";

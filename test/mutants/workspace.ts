@@ -6,7 +6,7 @@ import { basename, join } from "node:path";
 import { type Mutant, plant, type Sources, sourcesOf } from "./catalogue.ts";
 
 /** What tests and simulator need of the repository; vitest reads every project that tsconfig.json names. */
-const FOLDERS = ["src", "test", "chaos", "bench", "examples", "bin"];
+const FOLDERS = ["src", "test", "chaos", "bench", "examples", "bin", "scripts"];
 const FILES = ["package.json", "tsconfig.json", "tsconfig.base.json", "vitest.config.ts"];
 
 export class Workspace {

@@ -2,7 +2,7 @@
 
 import { relative } from "node:path";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
-import { readDurations } from "../repo/ci/durations.ts";
+import { readDurations } from "../../scripts/ci/durations.ts";
 
 const SLOW_SECONDS = 5;
 

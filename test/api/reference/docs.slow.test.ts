@@ -3,6 +3,14 @@
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
+import { diagramSources } from "../../../scripts/docs/diagrams.ts";
+import {
+  API_FILE,
+  generatedApi,
+  generatedRedis,
+  OTHER_API_FILE,
+  REDIS_FILE,
+} from "../../../scripts/docs/write.ts";
 import { ERRORS_PATH, problemType } from "../../../src/api/http/problem.ts";
 import type { Api } from "../../../src/api/index.ts";
 import { escapeHtml, renderMarkdown } from "../../../src/api/reference/docs-html.ts";
@@ -16,8 +24,6 @@ import { pathTemplate } from "../../../src/api/route.ts";
 import { SCHEME } from "../../../src/api/steps/forward.ts";
 import { ERRORS, type ErrorCode } from "../../../src/base/index.ts";
 import { findManualProblems, idsOf, manualPages, RELEASED_ANCHORS } from "../../repo/docs/crawl.ts";
-import { diagramSources } from "../../repo/docs/diagrams.ts";
-import { API_FILE, generatedApi, generatedRedis, OTHER_API_FILE, REDIS_FILE } from "../../repo/docs/write.ts";
 import { DOCUMENT } from "../kits/contract.ts";
 import { expectRefusal, get, makeBench } from "../kits/kit.ts";
 import { OPERATIONS } from "../kits/operations-list.ts";

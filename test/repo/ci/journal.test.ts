@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { ROOT } from "../../support/build-once.ts";
-import { Journal } from "./journal.ts";
-import { summarize } from "./summary.ts";
+import { Journal } from "../../../scripts/ci/journal.ts";
+import { summarize } from "../../../scripts/ci/summary.ts";
 
 const JOBS = ["passes", "fails", "interrupted"];
 const PASSED = { passed: 2, failures: [], seconds: 1, cpuSeconds: 1 };
@@ -63,8 +63,8 @@ it("the journal records a throw, a load error, a failed hook, an unexplained ski
   for (const [name, text] of Object.entries(files)) writeFileSync(join(root, `${name}.test.mjs`), text);
   const program = `
     import { startVitest } from "vitest/node";
-    import { Journal } from "./test/repo/ci/journal.ts";
-    import { JournalReporter } from "./test/repo/ci/journal-reporter.ts";
+    import { Journal } from "./scripts/ci/journal.ts";
+    import { JournalReporter } from "./scripts/ci/journal-reporter.ts";
     const [, root, path] = process.argv;
     const reporters = [new JournalReporter(new Journal(path, "first"))];
     await startVitest("test", [], { root, config: false, watch: false, globals: true, reporters });`;

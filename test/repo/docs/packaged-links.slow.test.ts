@@ -8,7 +8,7 @@ import { resolveLink } from "../../../src/api/reference/manual-files.ts";
 import { ROOT } from "./blocks.ts";
 
 /** The project's own code is not packaged. A node's `/docs` rewrites a link to it as a path in the repository. */
-const SOURCES = /^(?:src|test|bench|chaos|\.biome|\.github|\.ci|Dockerfile)(?:\/|$)/;
+const SOURCES = /^(?:src|test|bench|chaos|scripts|\.biome|\.github|\.ci|Dockerfile)(?:\/|$)/;
 
 it("packages every page, image and example that a packaged page links to", () => {
   const args = ["pack", "--dry-run", "--ignore-scripts", "--json"];

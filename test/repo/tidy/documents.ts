@@ -139,7 +139,7 @@ export const pages: Rule = {
   clean: { "examples/a.yaml": "# See docs/a.md#one.", "docs/a.md": "# One" },
 };
 
-const PATH_IN_WORDS = /`((?:src|test|chaos|bench|examples|docs|bin|\.ci|\.github)\/[\w./-]+)`/g;
+const PATH_IN_WORDS = /`((?:src|test|chaos|bench|examples|docs|bin|scripts|\.ci|\.github)\/[\w./-]+)`/g;
 
 export const paths: Rule = {
   holds: "every path that a document mentions exists",

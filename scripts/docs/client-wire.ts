@@ -2,15 +2,15 @@
 
 import { fileURLToPath } from "node:url";
 import { z } from "zod";
-import { ERRORS } from "../../../src/base/index.ts";
+import { ERRORS } from "../../src/base/index.ts";
 import {
   EVENT_SCHEMAS as EVENTS,
   RESPONSE_SCHEMAS as RESPONSES,
   tally,
-} from "../../../src/node/schemas/index.ts";
+} from "../../src/node/schemas/index.ts";
 
 export const WIRE_FILE: string = fileURLToPath(
-  new URL("../../../src/client/encoding/wire.ts", import.meta.url),
+  new URL("../../src/client/encoding/wire.ts", import.meta.url),
 );
 
 /**

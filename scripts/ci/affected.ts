@@ -2,8 +2,8 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import { matchesGlob } from "node:path";
-import { MUTANTS, parseCatalogue, plant, sourcesOf, testOf } from "../../mutants/catalogue.ts";
-import { listTestFiles } from "../../support/tiers.ts";
+import { MUTANTS, parseCatalogue, plant, sourcesOf, testOf } from "../../test/mutants/catalogue.ts";
+import { listTestFiles } from "../../test/support/tiers.ts";
 import { CONTAINERS, chaos, EXAMPLE, FUZZ, type Job, MORE_CHAOS, MORE_SEEDS, mutants } from "./jobs.ts";
 
 interface Row {
@@ -123,6 +123,8 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     tests: ["repo/examples/*", "api/journeys/*", "repo/prometheus/*", "repo/docs/code-blocks"],
     commands: [EXAMPLE],
   },
+  "scripts/prepack.js": { tests: [...PACKAGES, "cli/docker-stages"] },
+  "scripts/prepare.js": { tests: [...PACKAGES, "cli/docker-stages"] },
   "test/repo/containers": { commands: [CONTAINERS] },
   "test/fuzz": { commands: [FUZZ] },
   "test/mutants": { tests: ["chaos/broken-products"] },

@@ -12,7 +12,7 @@ Runs npm test, the slow tests, 50 seeds, two chaos scenarios, and the part of th
   --resume          continues the last run with the same options, and skips the jobs that have passed
   --failed          repeats only the jobs that failed in the last run with the same options
   --list            prints the jobs without running them
-  --save-durations  updates test/repo/ci/durations.tsv, by which the parts are balanced`;
+  --save-durations  updates scripts/ci/durations.tsv, by which the parts are balanced`;
 
 export interface Options {
   readonly all: boolean;

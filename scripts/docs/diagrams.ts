@@ -5,17 +5,18 @@
 
 import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { lexer, walkTokens } from "marked";
-import { DIAGRAMS_FILE, loadManual } from "../../../src/api/reference/manual-files.ts";
-import { launch } from "../../support/chromium.ts";
-import { ROOT } from "./blocks.ts";
+import { DIAGRAMS_FILE, loadManual } from "../../src/api/reference/manual-files.ts";
+import { ROOT } from "../../test/support/build-once.ts";
+import { launch } from "../../test/support/chromium.ts";
 
 /** Returns the source of every Mermaid block in the pages that a node serves. */
 export function diagramSources(): readonly string[] {
   const sources: string[] = [];
   for (const file of [...loadManual().paths.keys()].filter((name) => name.endsWith(".md")).sort()) {
-    const markdown = readFileSync(ROOT + file, "utf8");
+    const markdown = readFileSync(join(ROOT, file), "utf8");
     if (!markdown.includes("mermaid")) continue;
     void walkTokens(lexer(markdown), (token) => {
       if (token.type === "code" && token.lang === "mermaid") sources.push(token.text);
@@ -109,5 +110,5 @@ export async function writeDiagrams(): Promise<void> {
   const { diagrams } = loadManual();
   const rendered: Record<string, string> = {};
   for (const source of diagramSources()) rendered[source] = diagrams.get(source) ?? (await render(source));
-  writeFileSync(ROOT + DIAGRAMS_FILE, `${JSON.stringify(rendered, null, 2)}\n`);
+  writeFileSync(join(ROOT, DIAGRAMS_FILE), `${JSON.stringify(rendered, null, 2)}\n`);
 }

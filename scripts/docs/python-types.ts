@@ -1,9 +1,9 @@
 /** Generates the Python package's types from the OpenAPI document, and its tables of error codes. */
 
 import { fileURLToPath } from "node:url";
-import { openApiDocument } from "../../../src/api/reference/openapi.ts";
-import { ROUTES } from "../../../src/api/routes/all.ts";
-import { ERRORS, type ErrorInfo } from "../../../src/base/index.ts";
+import { openApiDocument } from "../../src/api/reference/openapi.ts";
+import { ROUTES } from "../../src/api/routes/all.ts";
+import { ERRORS, type ErrorInfo } from "../../src/base/index.ts";
 
 /** The ID of each operation that the package calls, with the fields that its method takes by position. */
 const OPERATIONS: Readonly<Record<string, readonly string[]>> = {
@@ -310,7 +310,7 @@ ${keyed.join("")}]
 /** The expected content of each generated file, by its path. */
 export function generatedPython(): ReadonlyMap<string, string> {
   const path = (name: string): string =>
-    fileURLToPath(new URL(`../../../clients/python/src/raftally/${name}`, import.meta.url));
+    fileURLToPath(new URL(`../../clients/python/src/raftally/${name}`, import.meta.url));
   const document = openApiDocument("", ROUTES) as unknown as Document;
   return new Map([
     [path("types.py"), generateTypes(document)],

@@ -1,10 +1,10 @@
 /** Generates the API reference in docs/reference: the Markdown of /docs with GitHub's anchors, and a list of the errors. */
 
-import { EXPLANATIONS } from "../../../src/api/reference/docs-errors.ts";
-import { headingAnchor } from "../../../src/api/reference/docs-html.ts";
-import { apiMarkdown, movedSection } from "../../../src/api/reference/docs-markdown.ts";
-import type { OpenApiDocument } from "../../../src/api/reference/openapi-document.ts";
-import { ERRORS, type ErrorCode, type ErrorInfo } from "../../../src/base/index.ts";
+import { EXPLANATIONS } from "../../src/api/reference/docs-errors.ts";
+import { headingAnchor } from "../../src/api/reference/docs-html.ts";
+import { apiMarkdown, movedSection } from "../../src/api/reference/docs-markdown.ts";
+import type { OpenApiDocument } from "../../src/api/reference/openapi-document.ts";
+import { ERRORS, type ErrorCode, type ErrorInfo } from "../../src/base/index.ts";
 
 /** The first node of the local cluster that `npm start` runs. */
 const BASE = "http://127.0.0.1:4000";

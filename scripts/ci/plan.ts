@@ -1,6 +1,6 @@
 /** Decides which jobs a run of `.ci/run` has. */
 
-import { listTestFiles } from "../../support/tiers.ts";
+import { listTestFiles } from "../../test/support/tiers.ts";
 import { findAffectedJobs } from "./affected.ts";
 import { readDurations } from "./durations.ts";
 import {
