@@ -5,7 +5,7 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 
 const COMMANDS = ["tsc -p tsconfig.dist.json", "rolldown --config --log-level warn", "npm run build:dashboard"];
 
-// The dashboard stays until its own build replaces it, because a running node may be serving it.
+// Running nodes may be serving dist/dashboard, or building it in dist/.dashboard-*.
 for (const name of existsSync("dist") ? readdirSync("dist") : []) {
   if (!/^\.?dashboard/.test(name)) rmSync(`dist/${name}`, { recursive: true });
 }
