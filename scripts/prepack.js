@@ -3,7 +3,11 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, rmSync } from "node:fs";
 
-const COMMANDS = ["tsc -p tsconfig.dist.json", "rolldown --config --log-level warn", "npm run build:dashboard"];
+const COMMANDS = [
+  "tsc -p tsconfig.dist.json",
+  "rolldown --config --log-level warn",
+  "npm run build:dashboard",
+];
 
 // Running nodes may be serving dist/dashboard, or building it in dist/.dashboard-*.
 for (const name of existsSync("dist") ? readdirSync("dist") : []) {

@@ -13,11 +13,11 @@ import type { Browser, Page } from "playwright-core";
 import type { LocalCluster } from "../chaos/index.ts";
 import { Prng } from "../src/base/index.ts";
 import { startTestNode } from "../src/testing/index.ts";
+import { LAPTOP, open, verdict } from "../test/dashboard/browser.ts";
+import { npmStart } from "../test/dashboard/stage.ts";
 import { buildPage } from "../test/support/bundle.ts";
 import { launch } from "../test/support/chromium.ts";
 import { CUSTOMER_NOW, createCustomer } from "../test/support/customer.ts";
-import { LAPTOP, open, verdict } from "../test/dashboard/browser.ts";
-import { npmStart } from "../test/dashboard/stage.ts";
 
 const IMAGES = fileURLToPath(new URL("../docs/images", import.meta.url));
 const WELL = /3 of 3 nodes, \w+ leads term \d+, can lose 1 more/;

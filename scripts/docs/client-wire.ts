@@ -9,9 +9,7 @@ import {
   tally,
 } from "../../src/node/schemas/index.ts";
 
-export const WIRE_FILE: string = fileURLToPath(
-  new URL("../../src/client/encoding/wire.ts", import.meta.url),
-);
+export const WIRE_FILE: string = fileURLToPath(new URL("../../src/client/encoding/wire.ts", import.meta.url));
 
 /**
  * The client decodes these, so each gets a type and a table of readers. A table must follow the tables that it uses.

@@ -37,10 +37,13 @@ describe("the protocols of the overload benchmark", () => {
     [redis, "-OVERLOADED retry\r\n", "refused", false],
     [redis, "-ERR max number of clients reached\r\n", "refused", true],
     [redis, "-ERR other\r\n", "failed", false],
-  ])("classify sample reply %# as served, refused or failed only once its last byte has arrived", (protocol, text, outcome, closesConnection) => {
-    const replies = [...text].map((byte) => protocol.read(Buffer.from(byte)));
-    const last = replies.pop();
-    expect(replies.filter(Boolean)).toEqual([]);
-    expect({ closesConnection: false, ...last }).toEqual({ outcome, closesConnection });
-  });
+  ])(
+    "classify sample reply %# as served, refused or failed only once its last byte has arrived",
+    (protocol, text, outcome, closesConnection) => {
+      const replies = [...text].map((byte) => protocol.read(Buffer.from(byte)));
+      const last = replies.pop();
+      expect(replies.filter(Boolean)).toEqual([]);
+      expect({ closesConnection: false, ...last }).toEqual({ outcome, closesConnection });
+    },
+  );
 });

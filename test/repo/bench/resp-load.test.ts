@@ -28,7 +28,9 @@ async function serve(reply: string): Promise<{ port: number; requests: string[] 
   return { port: (server.address() as AddressInfo).port, requests };
 }
 
-it("the Redis load generator counts each pipelined INCR, but not the WAITAOF after it", { timeout: 60_000 }, async (context) => {
+it("the Redis load generator counts each pipelined INCR, but not the WAITAOF after it", {
+  timeout: 60_000,
+}, async (context) => {
   requires(context, "compiler");
   const { port, requests } = await serve(":1\r\n:-1\r\n*2\r\n:1\r\n:1\r\n");
   const { acknowledged } = await respLoad(port, WORK, TIMING);

@@ -147,7 +147,9 @@ describe("the benchmark's proxy that delays network traffic", () => {
   });
 });
 
-it("an increment takes at least 50 ms on a cluster with 20 ms syncs and 30 ms round trips", { timeout: 180_000 }, async (context) => {
+it("an increment takes at least 50 ms on a cluster with 20 ms syncs and 30 ms round trips", {
+  timeout: 180_000,
+}, async (context) => {
   requires(context, "compiler");
   const cluster = await Cluster.start(await slowed({ fsyncMs: 20, rttMs: 30 }));
   onTestFinished(() => cluster.stop());

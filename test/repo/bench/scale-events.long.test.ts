@@ -4,7 +4,9 @@ import { output } from "../../../bench/child.ts";
 
 const PROGRAM = fileURLToPath(new URL("../../../bench/scale/events.ts", import.meta.url));
 
-it("the events benchmark reports each step, and finds every event after its injected faults", { timeout: 300_000 }, async () => {
+it("the events benchmark reports each step, and finds every event after its injected faults", {
+  timeout: 300_000,
+}, async () => {
   const args = "--events 2500 --step 1000 --subjects 50 --connections 1 --batch 10 --faults".split(" ");
   const printed = await output(process.execPath, [PROGRAM, ...args]);
   expect(printed.match(/(?<=^\| +)[\d,]+/gm)).toEqual(["1,000", "2,000", "2,500"]);

@@ -3,9 +3,9 @@ import { appendFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { ROOT } from "../../support/build-once.ts";
 import { Journal } from "../../../scripts/ci/journal.ts";
 import { summarize } from "../../../scripts/ci/summary.ts";
+import { ROOT } from "../../support/build-once.ts";
 
 const JOBS = ["passes", "fails", "interrupted"];
 const PASSED = { passed: 2, failures: [], seconds: 1, cpuSeconds: 1 };

@@ -1,11 +1,11 @@
 import { existsSync, globSync, readdirSync } from "node:fs";
 import { dirname } from "node:path";
 import { describe, expect, it } from "vitest";
-import { listTestFiles, TIERS } from "../../support/tiers.ts";
 import { AFFECTED, findAffectedJobs, matchLongTests } from "../../../scripts/ci/affected.ts";
 import { mutants, NPM_TEST, SEED_COVERAGE } from "../../../scripts/ci/jobs.ts";
 import { parseOptions } from "../../../scripts/ci/options.ts";
 import { balance, LONGEST_JOBS, PARTS, planAll, planPart, selectShare } from "../../../scripts/ci/plan.ts";
+import { listTestFiles, TIERS } from "../../support/tiers.ts";
 
 describe("the CI plan", () => {
   it("has each test file in exactly one tier", () => {

@@ -57,17 +57,21 @@ const NEEDS_CLUSTER =
 
 describe("the code blocks", () => {
   const files = [...ALL].filter(([, blocks]) => blocks.some(isRunnable)).map(([file]) => file);
-  it.for(files)("of %s run against a local cluster, and print the documented output", { timeout: 180_000 }, async (file, context) => {
-    requires(context, "curl", "jq", "redis-tools");
-    const blocks = (ALL.get(file) ?? []).filter(isRunnable);
-    const text = blocks.map((block) => `${block.text}\n${block.answer ?? ""}`).join("\n");
-    const flags = /raftally local /.test(text) ? ["--chaos"] : [];
-    const scene = await Scene.open(NEEDS_CLUSTER.test(text) ? 3 : 1, ...flags);
-    const wrong: string[] = [];
-    for (const block of blocks) {
-      const complaint = await runBlock(scene, block);
-      if (complaint !== undefined) wrong.push(`${where(block)} ${complaint}`);
-    }
-    expect(wrong.join("\n\n")).toBe("");
-  });
+  it.for(files)(
+    "of %s run against a local cluster, and print the documented output",
+    { timeout: 180_000 },
+    async (file, context) => {
+      requires(context, "curl", "jq", "redis-tools");
+      const blocks = (ALL.get(file) ?? []).filter(isRunnable);
+      const text = blocks.map((block) => `${block.text}\n${block.answer ?? ""}`).join("\n");
+      const flags = /raftally local /.test(text) ? ["--chaos"] : [];
+      const scene = await Scene.open(NEEDS_CLUSTER.test(text) ? 3 : 1, ...flags);
+      const wrong: string[] = [];
+      for (const block of blocks) {
+        const complaint = await runBlock(scene, block);
+        if (complaint !== undefined) wrong.push(`${where(block)} ${complaint}`);
+      }
+      expect(wrong.join("\n\n")).toBe("");
+    },
+  );
 });

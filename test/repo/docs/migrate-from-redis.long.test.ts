@@ -12,7 +12,9 @@ import { blocksOf } from "./blocks.ts";
 
 const BLOCKS = blocksOf("docs/how-to/migrate-from-redis.md");
 
-it("the guide's commands migrate counters from a real Redis, verify them and roll back", { timeout: 120_000 }, async (context) => {
+it("the guide's commands migrate counters from a real Redis, verify them and roll back", {
+  timeout: 120_000,
+}, async (context) => {
   requires(context, "redis-server");
   const cluster = await Cluster.start({ flags: LONG_TIMEOUTS });
   onTestFinished(() => cluster.stop());

@@ -309,14 +309,17 @@ describe("an idle watch", () => {
     },
   );
 
-  it.each(EXAMPLES)("stays open within the idle timeout of $file, even if two heartbeats are late", ({ file, program }) => {
-    const text = configuration(file, "127.0.0.1:1", ["127.0.0.1:2"]);
-    const times =
-      program === "nginx"
-        ? [/location = \/v1\/watch \{[^}]* proxy_read_timeout (\d+)s;/]
-        : [/set-timeout server (\d+)s if \{ path \/v1\/watch \}/, /timeout client (\d+)s/];
-    for (const time of times) expect(3 * HEARTBEAT_MS).toBeLessThan(Number(time.exec(text)?.[1]) * 1_000);
-  });
+  it.each(EXAMPLES)(
+    "stays open within the idle timeout of $file, even if two heartbeats are late",
+    ({ file, program }) => {
+      const text = configuration(file, "127.0.0.1:1", ["127.0.0.1:2"]);
+      const times =
+        program === "nginx"
+          ? [/location = \/v1\/watch \{[^}]* proxy_read_timeout (\d+)s;/]
+          : [/set-timeout server (\d+)s if \{ path \/v1\/watch \}/, /timeout client (\d+)s/];
+      for (const time of times) expect(3 * HEARTBEAT_MS).toBeLessThan(Number(time.exec(text)?.[1]) * 1_000);
+    },
+  );
 });
 
 describe("the example configuration", () => {

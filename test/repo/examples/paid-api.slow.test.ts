@@ -7,7 +7,9 @@ import { RaftallyClient } from "../../../src/client/index.ts";
 import { startTestNode } from "../../../src/testing/index.ts";
 import { until } from "../../support/until.ts";
 
-it("the paid API example refuses a customer over quota with 429, and sends a warning email and an invoice", { timeout: 120_000 }, async () => {
+it("the paid API example refuses a customer over quota with 429, and sends a warning email and an invoice", {
+  timeout: 120_000,
+}, async () => {
   const node = await startTestNode({ now: "2030-01-10T00:00:00Z" });
   onTestFinished(() => node.stop());
   const client = new RaftallyClient({ urls: [node.url], token: node.token, timeoutMs: 60_000 });
