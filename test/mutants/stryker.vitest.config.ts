@@ -8,6 +8,7 @@ const config: ViteUserConfig = {
       "test/raft/{change-problem,configuration,counting,durability,late-messages,log,log-model,progress,quorum}.*test.ts",
       "test/state-machine/*/{apply,batch,change,combiner,digest,idempotency,model,run,sessions}.*test.ts",
     ],
+    setupFiles: ["test/support/setup.ts"],
     testTimeout: 20_000,
   },
 };
