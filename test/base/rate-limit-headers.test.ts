@@ -29,7 +29,7 @@ it.each([
     '"api";r=37;t=4',
   ],
   [
-    "omits the retry delay if the cost can never fit the limit",
+    "omits the retry delay for a cost above the whole limit",
     { ...REFUSED, retryAfterMs: null },
     MINUTE,
     '"api";r=0',

@@ -256,7 +256,7 @@ describe("a failure of the state store", () => {
     ["a broken hash chain", (log) => ({ ...log.next(), chain: 7 }), "entry breaks chain"],
     ["an entry of an earlier term", (log) => ({ ...log.next(), term: term(0) }), "entry of earlier term"],
     [
-      "a payload that does not match its checksum",
+      "a payload with a wrong checksum",
       (log) => flipped(log.adds("x", 0, 2)),
       "entry payload damaged",
     ],

@@ -1,4 +1,4 @@
-/** Short histories with raises, for late-raises.test.ts and the comparison with the releases. The policy allows 100 a month. */
+/** Short histories with raises, for late-raises.slow.test.ts and the comparison with the releases. The policy allows 100 a month. */
 
 import { expect } from "vitest";
 import { ACME, CreditBench } from "../kits/credit-kit.ts";

@@ -420,7 +420,7 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   "GET / 200 with etag": "page.test.ts",
   "POST /v1/counters/{key}/increment 409 with retry-after": "expiry.test.ts",
   "POST /v1/counters/{key}/allocate 409 with retry-after": "expiry.test.ts",
-  "POST /v1/counters/{key}/resize 409 with retry-after": "retry-after.test.ts",
+  "POST /v1/counters/{key}/resize 409 with retry-after": "retry-after.slow.test.ts",
   "POST /v1/batch 409 with retry-after": "expiry.test.ts",
   "GET / 304": "page.test.ts",
   "GET /counters 200": "page.test.ts",

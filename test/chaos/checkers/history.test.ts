@@ -168,7 +168,7 @@ describe("the history file reader", () => {
       lines: [{ ...INVOKE, extra: 1 }],
       error: 'line 1: Unrecognized key: "extra"',
     },
-    "a value that is not a string": {
+    "a non-string value": {
       lines: [INVOKE, { ...OK, value: 5 }],
       error: "line 2: value: Invalid input",
     },

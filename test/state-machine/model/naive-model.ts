@@ -145,7 +145,7 @@ export function bare(outcome: Outcome): Bare {
     return outcome.encoded ? { ...outcome, encoded: Uint8Array.from(outcome.encoded) } : outcome;
   const { detail: _, ...rest } = outcome;
   if (rest.limit === undefined) return rest;
-  // test/api/steps/retry-after.test.ts checks the required ranges by their effect.
+  // test/api/steps/retry-after.slow.test.ts checks the required ranges by their effect.
   const { required: __, ...limit } = rest.limit;
   return { ...rest, limit };
 }

@@ -1,4 +1,4 @@
-/** The cases of plans, grants, slots and labels that the random histories of limiter-model.test.ts seldom or never reach. */
+/** The cases of plans, grants, slots and labels that the random histories of limiter-model.slow.test.ts seldom or never reach. */
 
 import { describe, expect, it, vi } from "vitest";
 import { putNotice } from "../../../src/state-machine/credits/notices.ts";

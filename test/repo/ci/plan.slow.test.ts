@@ -73,7 +73,7 @@ describe("the CI jobs for changed files", () => {
 
   it("include the mutants of a changed killing test, or of a changed part of the catalogue", () => {
     for (const path of [
-      "test/state-machine/limiter/limiter-model.test.ts",
+      "test/state-machine/limiter/limiter-model.slow.test.ts",
       "test/mutants/catalogue/limits.md",
     ]) {
       expect(findAffectedJobs([path]).join()).toContain("--only limit-refuses-the-last-unit");
