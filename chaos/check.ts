@@ -1,42 +1,42 @@
 /**
- * `node chaos/check.ts FILE`: judges a recorded history again, with every checker.
+ * `node chaos/check.ts FILE`: runs every checker on a recorded history.
  *
- * The exit code is 0 if every verdict is right, and 1 if one is wrong or unknown. It is 2 if the file is not a history
+ * The exit code is 0 if every checker passes, and 1 if one fails or gives up. It is 2 if the file is not a history
  * or has too few operations to prove anything (INCONCLUSIVE).
  */
 
 import { parseArgs } from "node:util";
+import { runCheckers } from "./checkers/all.ts";
 import { explain } from "./checkers/explain.ts";
-import { judge } from "./checkers/judge.ts";
 import { BUDGET } from "./checkers/linearizable.ts";
-import { DEMANDS, insufficiencies } from "./checkers/sufficiency.ts";
-import { readHistory } from "./history-reader.ts";
-import { HistoryError } from "./history-schema.ts";
+import { insufficiencies, MINIMUMS } from "./checkers/sufficiency.ts";
+import { readHistory } from "./history/reader.ts";
+import { HistoryError } from "./history/schema.ts";
 
 const USAGE = `usage: node chaos/check.ts FILE [options]
   --budget N    configurations that the search may look at for one counter (${BUDGET})
-  --rate N      operations that must have been answered a second (${DEMANDS.rate})
-  --faults N    faults that must have begun (${DEMANDS.faults})
-  --leaders N   leaders that must have been seen (${DEMANDS.leaders})
+  --rate N      operations that must have been answered a second (${MINIMUMS.rate})
+  --faults N    faults that must have begun (${MINIMUMS.faults})
+  --leaders N   leaders that must have been seen (${MINIMUMS.leaders})
   --json        prints the verdicts as JSON`;
 
 const OPTIONS = {
   budget: { type: "string", default: String(BUDGET) },
-  rate: { type: "string", default: String(DEMANDS.rate) },
-  faults: { type: "string", default: String(DEMANDS.faults) },
-  leaders: { type: "string", default: String(DEMANDS.leaders) },
+  rate: { type: "string", default: String(MINIMUMS.rate) },
+  faults: { type: "string", default: String(MINIMUMS.faults) },
+  leaders: { type: "string", default: String(MINIMUMS.leaders) },
   json: { type: "boolean", default: false },
   help: { type: "boolean", short: "h", default: false },
 } as const;
 
-function say(line: string): void {
+function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
 function main(): number {
   const { values, positionals } = parseArgs({ options: OPTIONS, allowPositionals: true });
   if (values.help) {
-    say(USAGE);
+    print(USAGE);
     return 0;
   }
   const [file, ...others] = positionals;
@@ -47,16 +47,16 @@ function main(): number {
     return 2;
   }
   const history = readHistory(file);
-  const lacks = insufficiencies(history, { ...DEMANDS, rate, faults, leaders });
-  const verdicts = judge(history, { budget });
-  const isRight = verdicts.every(({ valid }) => valid === true);
-  if (values.json) say(JSON.stringify({ lacks, verdicts }));
+  const lacks = insufficiencies(history, { ...MINIMUMS, rate, faults, leaders });
+  const verdicts = runCheckers(history, { budget });
+  const isValid = verdicts.every(({ valid }) => valid === true);
+  if (values.json) print(JSON.stringify({ lacks, verdicts }));
   else {
-    say(`${history.calls.length} operations in ${(history.durationNs / 1e9).toFixed(1)} s`);
-    for (const verdict of verdicts) for (const line of explain(verdict)) say(line);
-    for (const lack of lacks) say(`INCONCLUSIVE  ${lack}`);
+    print(`${history.calls.length} operations in ${(history.durationNs / 1e9).toFixed(1)} s`);
+    for (const verdict of verdicts) for (const line of explain(verdict)) print(line);
+    for (const lack of lacks) print(`INCONCLUSIVE  ${lack}`);
   }
-  if (!isRight) return 1;
+  if (!isValid) return 1;
   return lacks.length > 0 ? 2 : 0;
 }
 

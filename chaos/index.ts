@@ -1,21 +1,13 @@
 /**
- * Fault injection with real processes. `npm run chaos` runs the scenarios. This entry point gives examples and tests
- * their local cluster. The folder knows only the command line and the client of the product.
+ * Fault injection with real processes. `npm run chaos` runs the scenarios. Tests, benchmarks and examples import their
+ * clusters from here. README.md describes the folders.
  */
-export { SICKNESSES, SickMachines, type Sickness } from "./broken/sick-machines.ts";
-export { clocksIn } from "./clock.ts";
-export { Cluster, type ClusterOptions } from "./cluster.ts";
-export type { Operation as HistoryOperation } from "./history.ts";
-export type { Call } from "./history-reader.ts";
-export { HistoryRecorder } from "./history-recorder.ts";
-export { Load } from "./load.ts";
-export { LocalCluster } from "./local-cluster.ts";
-export { NamespaceNetwork } from "./network/namespaces.ts";
-export type { Network, Place } from "./network/types.ts";
-export type { Launch } from "./node-process.ts";
-export { mergedLaunch } from "./node-process.ts";
-export type { Played } from "./play.ts";
-export { freePortRange, freePorts, PEER_PORT_OFFSET, REDIS_PORT_OFFSET } from "./ports.ts";
+export { DEGRADATIONS, DegradableMachines, type Degradation } from "./cluster/degradable-machines.ts";
+export { LocalCluster } from "./cluster/local-cluster.ts";
+export type { Launch } from "./cluster/node-process.ts";
+export { mergedLaunch } from "./cluster/node-process.ts";
+export { freePortRange, freePorts, PEER_PORT_OFFSET, REDIS_PORT_OFFSET } from "./cluster/ports.ts";
+export { type ClusterOptions, ProcessCluster } from "./cluster/process-cluster.ts";
 export {
   type Ended,
   EXECUTABLE,
@@ -25,6 +17,14 @@ export {
   SOURCE_EXECUTABLE,
   type StartOptions,
   startProgram,
-} from "./program.ts";
-export { RedisConnection } from "./redis-connection.ts";
-export type { Target } from "./target.ts";
+} from "./cluster/program.ts";
+export type { Target } from "./cluster/target.ts";
+export type { Operation as HistoryOperation } from "./history/format.ts";
+export type { Call } from "./history/reader.ts";
+export { HistoryRecorder } from "./history/recorder.ts";
+export { NamespaceNetwork } from "./network/namespaces.ts";
+export type { Network, NodeAddresses } from "./network/types.ts";
+export type { ScenarioRun } from "./runner.ts";
+export { clocksIn } from "./scenarios/clock-jump.ts";
+export { Load } from "./workload/load.ts";
+export { RedisConnection } from "./workload/redis-connection.ts";

@@ -1,16 +1,16 @@
-/** Runs scenarios with real processes and real faults, and judges the histories: `npm run chaos -- --help`. */
+/** Runs scenarios with real processes and real faults, and checks the histories: `npm run chaos -- --help`. */
 
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { pageOf, type Unplayed } from "./page/page.ts";
-import { play } from "./play.ts";
-import { Progress } from "./progress.ts";
-import { conclude, formatOverview, reportOf } from "./report.ts";
-import type { Scenario } from "./scenario.ts";
-import { SCENARIOS } from "./scenarios.ts";
-import { type Judged, judgeInThread } from "./verdict.ts";
+import { type Evaluation, evaluateInThread } from "./checkers/evaluation.ts";
+import { type NotRun, renderReport } from "./report/html.ts";
+import { Progress } from "./report/progress.ts";
+import { conclude, formatOverview, formatReport } from "./report/terminal.ts";
+import { runScenario } from "./runner.ts";
+import { SCENARIOS } from "./scenarios/all.ts";
+import type { Scenario } from "./scenarios/scenario.ts";
 
 const EXIT = { kept: 0, broken: 1, inconclusive: 2, interrupted: 130 } as const;
 const DEFAULT_MINUTES = 1;
@@ -48,7 +48,7 @@ interface Command {
 
 const CLEAR_LINE = process.stdout.isTTY ? "\r\u001b[K" : "";
 
-function say(line: string): void {
+function print(line: string): void {
   process.stdout.write(`${CLEAR_LINE}${line}\n`);
 }
 
@@ -56,12 +56,12 @@ function say(line: string): void {
 function printStatus(line: string): void {
   const { isTTY, columns } = process.stdout;
   if (isTTY) process.stdout.write(`${CLEAR_LINE}  ${line.slice(0, (columns || 80) - 3)}`);
-  else say(`  ${line}`);
+  else print(`  ${line}`);
 }
 
 function list(): void {
   const width = Math.max(...SCENARIOS.map(({ name }) => name.length)) + 2;
-  for (const { name, about } of SCENARIOS) say(`${name.padEnd(width)}${about}`);
+  for (const { name, about } of SCENARIOS) print(`${name.padEnd(width)}${about}`);
 }
 
 const OPTIONS = {
@@ -92,12 +92,12 @@ function parse(argv: readonly string[]): Parsed | string {
 }
 
 /** @returns the exit code if there is nothing to run, or a sentence that says what is wrong with the command line. */
-function commandOf(argv: readonly string[]): Command | number | string {
+function parseCommand(argv: readonly string[]): Command | number | string {
   const parsed = parse(argv);
   if (typeof parsed === "string") return parsed;
   const { values, positionals } = parsed;
   if (values.help === true) {
-    say(HELP);
+    print(HELP);
     return 0;
   }
   if (values.list === true) {
@@ -112,46 +112,46 @@ function commandOf(argv: readonly string[]): Command | number | string {
   const names = positionals.length === 0 && values.minutes !== undefined ? ["mixed"] : positionals;
   const scenarios = SCENARIOS.filter(({ name }) => names.length === 0 || names.includes(name));
   const keepData = values.keep !== undefined;
-  return { scenarios, durationMs: minutes * 60_000, seed, directory: directoryFor(values.keep), keepData };
+  return { scenarios, durationMs: minutes * 60_000, seed, directory: createDirectory(values.keep), keepData };
 }
 
-function directoryFor(keep: string | undefined): string {
+function createDirectory(keep: string | undefined): string {
   if (keep === undefined) return mkdtempSync(join(tmpdir(), "raftally-chaos-"));
   const directory = join(resolve(keep), new Date().toISOString().replace(/[:.]/g, "-"));
   mkdirSync(directory, { recursive: true });
   return directory;
 }
 
-async function playOne(
+async function runOne(
   scenario: Scenario,
   command: Command,
   signal: AbortSignal,
-): Promise<Judged | Unplayed> {
+): Promise<Evaluation | NotRun> {
   const { seed, durationMs, directory, keepData, scenarios } = command;
   const { name } = scenario;
   const position = scenarios.length > 1 ? ` (${scenarios.indexOf(scenario) + 1} of ${scenarios.length})` : "";
-  say(`\n${name}${position}: ${scenario.about}`);
-  const lack = await scenario.lacks?.();
-  if (lack !== undefined) {
-    say(`  SKIPPED: ${lack}`);
-    return { name, outcome: "skipped", why: lack };
+  print(`\n${name}${position}: ${scenario.about}`);
+  const skipReason = await scenario.skipReason?.();
+  if (skipReason !== undefined) {
+    print(`  SKIPPED: ${skipReason}`);
+    return { name, outcome: "skipped", why: skipReason };
   }
-  const progress = new Progress((line) => say(`  ${line}`), printStatus);
+  const progress = new Progress((line) => print(`  ${line}`), printStatus);
   try {
-    const played = await play(scenario, {
+    const run = await runScenario(scenario, {
       ...{ seed, durationMs, keepData, signal, progress },
       directory: join(directory, name),
-      say: (line) => progress.print(line),
+      log: (line) => progress.print(line),
     });
     progress.phase("checking the history");
-    const result = await judgeInThread(played, signal);
-    say("");
-    for (const line of reportOf(result)) say(`  ${line}`);
+    const result = await evaluateInThread(run, signal);
+    print("");
+    for (const line of formatReport(result)) print(`  ${line}`);
     return result;
   } catch (error) {
     if (signal.aborted) return { name, outcome: "skipped", why: "interrupted" };
     const why = error instanceof Error ? error.message : String(error);
-    say(`  BROKEN: ${why}`);
+    print(`  BROKEN: ${why}`);
     return { name, outcome: "broken", why };
   } finally {
     progress.stop();
@@ -159,33 +159,33 @@ async function playOne(
 }
 
 async function main(argv: readonly string[]): Promise<number> {
-  const command = commandOf(argv);
+  const command = parseCommand(argv);
   if (typeof command === "number") return command;
   if (typeof command === "string") {
-    say(`chaos: ${command}\nSee npm run chaos -- --help`);
+    print(`chaos: ${command}\nSee npm run chaos -- --help`);
     return EXIT.inconclusive;
   }
   const controller = new AbortController();
   process.once("SIGINT", () => controller.abort());
-  const judgements: Judged[] = [];
-  const unplayed: Unplayed[] = [];
-  say(`Seed ${command.seed}. Histories and logs: ${command.directory}`);
+  const evaluations: Evaluation[] = [];
+  const notRun: NotRun[] = [];
+  print(`Seed ${command.seed}. Histories and logs: ${command.directory}`);
   for (const scenario of command.scenarios) {
     if (controller.signal.aborted) break;
-    const result = await playOne(scenario, command, controller.signal);
-    if ("why" in result) unplayed.push(result);
-    else judgements.push(result);
+    const result = await runOne(scenario, command, controller.signal);
+    if ("why" in result) notRun.push(result);
+    else evaluations.push(result);
   }
   const page = join(command.directory, "report.html");
-  writeFileSync(page, pageOf(judgements, unplayed, new Date()));
-  if (command.scenarios.length > 1) say(`\n${formatOverview(judgements, unplayed).join("\n")}`);
-  say(`\nReport with a timeline: ${page}`);
+  writeFileSync(page, renderReport(evaluations, notRun, new Date()));
+  if (command.scenarios.length > 1) print(`\n${formatOverview(evaluations, notRun).join("\n")}`);
+  print(`\nReport with a timeline: ${page}`);
   if (controller.signal.aborted) {
-    say("INTERRUPTED: the run did not finish");
+    print("INTERRUPTED: the run did not finish");
     return EXIT.interrupted;
   }
-  const { outcome, line } = conclude([...judgements, ...unplayed]);
-  say(line);
+  const { outcome, line } = conclude([...evaluations, ...notRun]);
+  print(line);
   return EXIT[outcome];
 }
 

@@ -2,9 +2,9 @@
 
 import { once } from "node:events";
 import { parseArgs } from "node:util";
-import { toEdn } from "./edn.ts";
-import { linesOf } from "./history-reader.ts";
-import { HistoryError, parseLine } from "./history-schema.ts";
+import { toEdn } from "./history/edn.ts";
+import { readLines } from "./history/reader.ts";
+import { HistoryError, parseLine } from "./history/schema.ts";
 
 const USAGE = "usage: node chaos/to-edn.ts FILE [--key KEY] > history.edn";
 
@@ -16,7 +16,7 @@ async function main(): Promise<number> {
     return 2;
   }
   let at = 0;
-  for (const line of linesOf(file)) {
+  for (const line of readLines(file)) {
     const edn = toEdn(parseLine(line, at++), values.key);
     if (edn !== undefined && !process.stdout.write(`${edn}\n`)) await once(process.stdout, "drain");
   }

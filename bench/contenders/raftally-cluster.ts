@@ -2,7 +2,7 @@
 
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { type Cluster, type ClusterOptions, Cluster as Clusters, mergedLaunch } from "../../chaos/index.ts";
+import { type ClusterOptions, mergedLaunch, ProcessCluster } from "../../chaos/index.ts";
 import { type RaftallyClient, Refused } from "../../src/client/index.ts";
 import type { LoadResult } from "../load/closed-loop.ts";
 import { slowed } from "../slow/world.ts";
@@ -15,12 +15,12 @@ const SUM_MS = 30_000;
 
 /** A running cluster, and a directory for the generator. */
 export interface Raftally {
-  readonly cluster: Cluster;
+  readonly cluster: ProcessCluster;
   readonly directory: string;
 }
 
 /** All started clusters. Their nodes are killed if this process dies without stopping them. */
-const clusters: Set<Cluster> = new Set();
+const clusters: Set<ProcessCluster> = new Set();
 
 process.on("exit", () => {
   for (const cluster of clusters) {
@@ -47,7 +47,7 @@ export async function startRaftally(
   const { memoryMb } = context.world;
   const env = memoryMb === undefined ? {} : { RAFTALLY_MEMORY_MB: `${memoryMb}` };
   const own = { program, env, node: nodeFlags(program) };
-  const cluster = await Clusters.start({
+  const cluster = await ProcessCluster.start({
     size,
     ...slow,
     ...options,

@@ -1,7 +1,7 @@
 /** Reads how much of the due work each node has left. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import { NodeClient, type RaftallyClient } from "../../src/client/index.ts";
 import { CHECK_SUBJECTS } from "../events/checks.ts";
 import { scrape } from "../rows/metrics.ts";
@@ -27,7 +27,7 @@ export async function hasWork(client: RaftallyClient, url: string): Promise<bool
 
 /** Returns the Unix ms at which `isLeft` was false at the last node, or infinity if `until` has passed first. */
 export async function waitUntilGone(
-  cluster: Cluster,
+  cluster: ProcessCluster,
   isLeft: typeof hasWork,
   { pollMs, until }: { readonly pollMs: number; readonly until: number },
 ): Promise<number> {

@@ -1,7 +1,7 @@
 /** The cases of scale/deadlines.ts. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import { NodeClient } from "../../src/client/index.ts";
 import { TIMEOUT_MS } from "../events/cluster.ts";
 import { numberText } from "../report/format.ts";
@@ -14,7 +14,7 @@ import { DEADLINE, type Fill, fillHolds } from "./rows.ts";
 const BEFORE_MS = 5_000;
 
 interface Run {
-  readonly cluster: Cluster;
+  readonly cluster: ProcessCluster;
   readonly clock: NodeClock;
   readonly leaderUrl: string;
   /** The longest wait for a backlog. */

@@ -3,7 +3,7 @@
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import { NodeClient } from "../../src/client/index.ts";
 import { sourceOf } from "../contenders/installed.ts";
 import { startRaftally } from "../contenders/raftally-cluster.ts";
@@ -45,7 +45,7 @@ export interface Setup {
 }
 
 /** Waits until all nodes are voters at their current addresses, and have applied all committed entries. */
-async function settle(cluster: Cluster): Promise<void> {
+async function settle(cluster: ProcessCluster): Promise<void> {
   await poll("the cluster to settle", async () => {
     if (cluster.crashes.length > 0) throw new Error(cluster.crashes.join("; "));
     const views = await cluster.views();
@@ -65,7 +65,7 @@ async function settle(cluster: Cluster): Promise<void> {
 export async function withCluster<Result>(
   { scratch, source, nodes }: Setup,
   data: string | undefined,
-  use: (cluster: Cluster, clock: NodeClock) => Promise<Result>,
+  use: (cluster: ProcessCluster, clock: NodeClock) => Promise<Result>,
 ): Promise<Result> {
   const directory = mkdtempSync(join(scratch, "cluster-"));
   if (data !== undefined) cpSync(data, directory, { recursive: true });

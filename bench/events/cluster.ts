@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import Database from "better-sqlite3";
 import { request } from "undici";
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import type { RaftallyClient } from "../../src/client/index.ts";
 import { peakMb } from "../contenders/memory-limit.ts";
 import { numberText } from "../report/format.ts";
@@ -37,12 +37,12 @@ async function post(url: string, body: string): Promise<{ status: number; text: 
 }
 
 export class EventCluster {
-  readonly cluster: Cluster;
+  readonly cluster: ProcessCluster;
   readonly load: EventLoad;
   retries = 0;
   #leaderUrl: string | undefined;
 
-  constructor(cluster: Cluster, plan: LoadPlan) {
+  constructor(cluster: ProcessCluster, plan: LoadPlan) {
     this.cluster = cluster;
     this.load = new EventLoad(plan, (events) => this.#send(events));
   }
@@ -51,7 +51,7 @@ export class EventCluster {
     return this.cluster.client(0, PATIENT);
   }
 
-  /** Unlike `Cluster.leader`, this gives up eventually. */
+  /** Unlike `ProcessCluster.leader`, this gives up eventually. */
   leader(): Promise<string> {
     const find = async (): Promise<string | undefined> =>
       (await this.cluster.views()).find(({ role }) => role === "leader")?.id;

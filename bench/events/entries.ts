@@ -4,7 +4,7 @@ import { readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "undici";
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import { peakMb } from "../contenders/memory-limit.ts";
 import { numberText } from "../report/format.ts";
 import { sampleOf, scrape } from "../rows/metrics.ts";
@@ -13,7 +13,7 @@ import { AT, POLICY } from "./load.ts";
 import type { Print } from "./steps.ts";
 
 export interface LoneNode {
-  readonly cluster: Cluster;
+  readonly cluster: ProcessCluster;
   readonly id: string;
   readonly data: string;
   /** Resolves when the node is ready. */

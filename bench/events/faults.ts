@@ -2,7 +2,7 @@
 
 import { statSync } from "node:fs";
 import { join } from "node:path";
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import type { RaftallyClient } from "../../src/client/index.ts";
 import { output } from "../child.ts";
 import { numberText } from "../report/format.ts";
@@ -18,7 +18,11 @@ const FRESH = "fresh";
 const RESTORED = "restored";
 
 /** Keeps waiting for a running node after `starting` has timed out. */
-async function waitUntilReady(cluster: Cluster, id: string, starting: Promise<unknown>): Promise<void> {
+async function waitUntilReady(
+  cluster: ProcessCluster,
+  id: string,
+  starting: Promise<unknown>,
+): Promise<void> {
   await starting.catch(() => undefined);
   await poll(`${id} to be ready`, async () => {
     try {
@@ -65,7 +69,7 @@ async function replace(system: EventCluster): Promise<string> {
       return undefined;
     });
   });
-  await cluster.gone(old);
+  await cluster.waitForRemoval(old);
   return `an empty node has replaced ${old}`;
 }
 
@@ -110,7 +114,7 @@ export async function runFaults(system: EventCluster, phases: Phases, directory:
     if (cluster.isRunning(RESTORED)) await cluster.kill(RESTORED);
   };
   const start = (): Promise<void> =>
-    waitUntilReady(cluster, RESTORED, cluster.startStranger(RESTORED, RESTORED, data));
+    waitUntilReady(cluster, RESTORED, cluster.startForeignNode(RESTORED, RESTORED, data));
   process.once("exit", killRestored);
   await phases.underLoad("restore", async () => {
     await raftally("restore", file, "--data", data, "--id", RESTORED, "--cluster-id", RESTORED);

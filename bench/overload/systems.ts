@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { connect as connectTls, createSecureContext } from "node:tls";
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import type { RaftallyError } from "../../src/client/index.ts";
 import { importClient } from "../application/libraries.ts";
 import { type Child, output } from "../child.ts";
@@ -106,7 +106,7 @@ async function createCertificate(
 /** The node that the callers use. */
 interface Entrance {
   readonly context: StartContext;
-  readonly cluster: Cluster;
+  readonly cluster: ProcessCluster;
   readonly open: () => Socket;
   readonly redisPort: number;
 }

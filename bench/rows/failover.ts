@@ -1,7 +1,7 @@
 /** Measures how long no write succeeds when the leader dies, and when it hands over. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import { type Raftally, startRaftally } from "../contenders/raftally-cluster.ts";
 import { type Contender, contender, type Sample, type Timing } from "../types.ts";
 import { fastOnly } from "./nodes.ts";
@@ -36,7 +36,7 @@ async function leaderKilled({ cluster }: Raftally, timing: Timing): Promise<Samp
 }
 
 /** @returns ms until a write succeeds again. The node is back when it resolves. */
-async function killOnce(cluster: Cluster, writers: Writers, signal: AbortSignal): Promise<number> {
+async function killOnce(cluster: ProcessCluster, writers: Writers, signal: AbortSignal): Promise<number> {
   const leader = await cluster.leader();
   const killedMs = performance.now();
   const dead = cluster.kill(leader);
@@ -75,7 +75,7 @@ async function transferred({ cluster }: Raftally, timing: Timing): Promise<Sampl
 }
 
 async function underLoad(
-  cluster: Cluster,
+  cluster: ProcessCluster,
   key: string,
   signal: AbortSignal,
   work: (writers: Writers) => Promise<Sample["figures"]>,

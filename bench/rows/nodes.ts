@@ -1,7 +1,7 @@
 /** Starts and stops nodes, and measures how long that takes. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import { probeRaftally } from "../contenders/raftally.ts";
 import type { Availability, World } from "../types.ts";
 
@@ -21,7 +21,7 @@ export async function fastOnly(world: World): Promise<Availability> {
  * @returns the time of each from the start of its process until it was ready, ms, in the order of the nodes
  * @throws {Error} if one ends or takes too long; the signal's reason
  */
-export async function timedStart(cluster: Cluster, signal: AbortSignal): Promise<readonly number[]> {
+export async function timedStart(cluster: ProcessCluster, signal: AbortSignal): Promise<readonly number[]> {
   signal.throwIfAborted();
   const starting = cluster.nodes.filter(({ id }) => !cluster.isRunning(id));
   const began = starting.map(({ id }) => {
@@ -34,7 +34,7 @@ export async function timedStart(cluster: Cluster, signal: AbortSignal): Promise
   );
 }
 
-async function readyAtMs(cluster: Cluster, id: string, signal: AbortSignal): Promise<number> {
+async function readyAtMs(cluster: ProcessCluster, id: string, signal: AbortSignal): Promise<number> {
   const { url } = cluster.node(id);
   const until = performance.now() + READY_MS;
   while (performance.now() < until) {
@@ -49,7 +49,7 @@ async function readyAtMs(cluster: Cluster, id: string, signal: AbortSignal): Pro
 }
 
 /** Stops every node without losing data: with SIGTERM, or with SIGKILL all at once. */
-export async function stopAll(cluster: Cluster, how: "gracefully" | "killed"): Promise<void> {
+export async function stopAll(cluster: ProcessCluster, how: "gracefully" | "killed"): Promise<void> {
   const ids = cluster.nodes.map(({ id }) => id);
   if (how === "killed") return await cluster.kill(...ids);
   await Promise.all(ids.map((id) => cluster.terminate(id)));

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import { checkOut, findCommit, installMissingPackages } from "../contenders/installed.ts";
 import { CASES, type Case, type Timeline } from "../deadlines/cases.ts";
 import type { NodeClock } from "../deadlines/clock.ts";
@@ -48,7 +48,7 @@ function print(...cells: readonly string[]): void {
   process.stdout.write(`| ${cells.join(" | ")} |\n`);
 }
 
-async function measure({ fill, run }: Case, cluster: Cluster, clock: NodeClock): Promise<Measured> {
+async function measure({ fill, run }: Case, cluster: ProcessCluster, clock: NodeClock): Promise<Measured> {
   const leaderUrl = cluster.node(await cluster.leader()).url;
   const readTerm = async (): Promise<number> => Math.max(...(await cluster.views()).map(({ term }) => term));
   await fill?.(leaderUrl, Number(values.scale));

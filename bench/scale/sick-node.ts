@@ -12,7 +12,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { Redis } from "ioredis";
 import { createSentinel } from "redis";
-import { SICKNESSES, SickMachines, type Sickness } from "../../chaos/index.ts";
+import { DEGRADATIONS, DegradableMachines, type Degradation } from "../../chaos/index.ts";
 import { fetchRateLimit, RaftallyClient } from "../../src/client/index.ts";
 
 const { values } = parseArgs({
@@ -160,8 +160,8 @@ function print(...cells: readonly string[]): void {
   process.stdout.write(`| ${cells.join(" | ")} |\n`);
 }
 
-async function measure(sickness: Sickness, isFirst: boolean): Promise<void> {
-  const machines = await SickMachines.start();
+async function measure(sickness: Degradation, isFirst: boolean): Promise<void> {
+  const machines = await DegradableMachines.start();
   const { cluster } = machines;
   const callers: Caller[] = [];
   try {
@@ -189,11 +189,11 @@ async function measure(sickness: Sickness, isFirst: boolean): Promise<void> {
   } finally {
     machines.heal();
     await Promise.allSettled(callers.map(({ close }) => close()));
-    await machines.staged.stop();
+    await machines.scenarioCluster.stop();
   }
 }
 
-const selected = SICKNESSES.filter(({ name }) => values.only?.split(",").includes(name) ?? true);
+const selected = DEGRADATIONS.filter(({ name }) => values.only?.split(",").includes(name) ?? true);
 for (const [at, { name }] of selected.entries()) await measure(name, at === 0);
 // A Sentinel client that was closed while it reconnected keeps its timers.
 process.exit();

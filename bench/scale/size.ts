@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { parseArgs } from "node:util";
-import { Cluster, startProgram } from "../../chaos/index.ts";
+import { ProcessCluster, startProgram } from "../../chaos/index.ts";
 import { peakMb } from "../contenders/memory-limit.ts";
 import { closedLoop } from "../load/closed-loop.ts";
 import { HttpCaller } from "../load/http-caller.ts";
@@ -79,7 +79,7 @@ async function secondsOf(action: () => Promise<unknown>): Promise<number> {
 }
 
 /** Increments random counters over HTTP, each time with a TTL and a new idempotency key. */
-async function underLoad(cluster: Cluster, { counters, seconds }: Plan): Promise<Loaded> {
+async function underLoad(cluster: ProcessCluster, { counters, seconds }: Plan): Promise<Loaded> {
   const { url } = cluster.node(await cluster.leader());
   const work: HttpWork = {
     urls: [url],
@@ -110,7 +110,7 @@ async function underLoad(cluster: Cluster, { counters, seconds }: Plan): Promise
 export async function measureSize(plan: Plan): Promise<Report> {
   if (plan.counters % STEP === 0) throw new Error(`a multiple of ${STEP} would repeat keys`);
   const flags = plan.nodes === 1 ? ["--new-cluster"] : [];
-  const cluster = await Cluster.start({ size: plan.nodes, flags });
+  const cluster = await ProcessCluster.start({ size: plan.nodes, flags });
   try {
     const [given, taken] = [join(cluster.directory, "in.csv"), join(cluster.directory, "out.csv")];
     await pipeline(Readable.from(fileOf(plan)), createWriteStream(given));

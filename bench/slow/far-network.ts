@@ -6,7 +6,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface, type Interface } from "node:readline";
-import { freePorts, type Launch, type Network, type Place } from "../../chaos/index.ts";
+import { freePorts, type Launch, type Network, type NodeAddresses } from "../../chaos/index.ts";
 import { compiledProgram } from "../programs.ts";
 
 export class FarNetwork implements Network {
@@ -31,7 +31,7 @@ export class FarNetwork implements Network {
     return new FarNetwork(child, createInterface({ input: child.stdout }));
   }
 
-  async place(_id: string): Promise<Place> {
+  async allocate(_id: string): Promise<NodeAddresses> {
     const [port = 0, peerPort = 0, proxyPort = 0] = await freePorts(3);
     await this.serve(proxyPort, peerPort);
     return {

@@ -3,9 +3,9 @@
  * unknown outcome. This check ignores order, indexes and revisions, so it is easy to understand.
  */
 
-import type { Call } from "../history-reader.ts";
-import { type Answered, byKey, isAnswered, isUnknown, operationsOf } from "./calls.ts";
-import { type Complaint, type Finding, gravest, type Verdict, verdictOf } from "./verdict.ts";
+import type { Call } from "../history/reader.ts";
+import { type Answered, byKey, isAnswered, isUnknown, mergeRepeats } from "./calls.ts";
+import { type Anomaly, type Finding, mostSevere, runChecker, type Verdict } from "./verdict.ts";
 
 /**
  * Maximum number of different sums of unknown adds to enumerate. Beyond it, only the range and the common divisor are
@@ -13,14 +13,14 @@ import { type Complaint, type Finding, gravest, type Verdict, verdictOf } from "
  */
 const SUMS_MAX = 100_000;
 
-/** Judges every counter that was never set, by the reads that began after all of its writes had ended. */
+/** Checks every counter that was never set, by the reads that began after all of its writes had ended. */
 export function checkArithmetic(calls: readonly Call[]): Verdict {
-  return verdictOf("arithmetic", () => judge(operationsOf(calls)));
+  return runChecker("arithmetic", () => check(mergeRepeats(calls)));
 }
 
-function judge(operations: readonly Call[]): Finding {
-  const complaints: Complaint[] = [];
-  let judged = 0;
+function check(operations: readonly Call[]): Finding {
+  const anomalies: Anomaly[] = [];
+  let checked = 0;
   let keys = 0;
   for (const [key, calls] of byKey(operations)) {
     const writes = calls.filter(({ op, outcome }) => op.f !== "read" && outcome.type !== "fail");
@@ -29,12 +29,12 @@ function judge(operations: readonly Call[]): Finding {
     if (writes.length === 0 && finals.length === 0) continue;
     if (writes.some(({ op }) => op.f === "set")) continue;
     keys++;
-    judged += writes.length;
-    const complaint = checkSum(key, writes, finals);
-    if (complaint !== undefined) complaints.push(complaint);
+    checked += writes.length;
+    const anomaly = checkSum(key, writes, finals);
+    if (anomaly !== undefined) anomalies.push(anomaly);
   }
   const shown = `${keys} counters are the sum of what was acknowledged and some of what is unknown`;
-  return { operations: judged, complaint: gravest(complaints), shown };
+  return { operations: checked, anomaly: mostSevere(anomalies), shown };
 }
 
 /** Reads that began after all writes had ended, except writes with an unknown outcome. */
@@ -49,7 +49,7 @@ function isCurrentRead(op: Call["op"]): boolean {
   return op.f === "read" && op.stale !== true;
 }
 
-function checkSum(key: string, writes: readonly Call[], finals: readonly Answered[]): Complaint | undefined {
+function checkSum(key: string, writes: readonly Call[], finals: readonly Answered[]): Anomaly | undefined {
   if (finals.length === 0) {
     return { detail: `${key} was not read when all its writes were over`, offenders: [], gaveUp: true };
   }
@@ -58,7 +58,7 @@ function checkSum(key: string, writes: readonly Call[], finals: readonly Answere
   for (const final of finals) {
     const over = BigInt(final.outcome.value) - acknowledged;
     // An unknown write that began after the read ended cannot be included in it.
-    const begun = unknown.filter(({ invoked }) => invoked < final.ended).map(byOf);
+    const begun = unknown.filter(({ invoked }) => invoked < final.ended).map(amountOf);
     if (isSumOfSome(over, begun)) continue;
     const what = `${key} was ${final.outcome.value} in the end, and ${acknowledged} were acknowledged`;
     const detail = `${what}; some of ${begun.length} unknown adds, ${begun.reduce((a, b) => a + b, 0n)} in all, do not make up for it`;
@@ -81,11 +81,11 @@ export interface Miscounts {
  */
 export function countMiscounts(calls: readonly Call[]): Miscounts {
   let [lost, doubled] = [0, 0];
-  for (const counter of byKey(operationsOf(calls)).values()) {
+  for (const counter of byKey(mergeRepeats(calls)).values()) {
     const writes = counter.filter(({ op }) => op.f !== "read");
-    if (writes.some((call) => call.op.f === "set" || byOf(call) < 0n)) continue;
+    if (writes.some((call) => call.op.f === "set" || amountOf(call) < 0n)) continue;
     const finals = finalReads(counter).map(({ outcome }) => BigInt(outcome.value));
-    const largestAdd = largest(writes.map(byOf));
+    const largestAdd = largest(writes.map(amountOf));
     if (finals.length === 0 || largestAdd === 0n) continue;
     // A lower final read may be stale, which does not prove a loss.
     const final = largest(finals);
@@ -101,12 +101,12 @@ function largest(values: readonly bigint[]): bigint {
   return values.reduce((a, b) => (a > b ? a : b), 0n);
 }
 
-function byOf({ op }: Call): bigint {
+function amountOf({ op }: Call): bigint {
   return op.f === "add" ? BigInt(op.by) : 0n;
 }
 
 function sum(calls: readonly Call[]): bigint {
-  return calls.reduce((total, call) => total + byOf(call), 0n);
+  return calls.reduce((total, call) => total + amountOf(call), 0n);
 }
 
 /**

@@ -1,9 +1,9 @@
 /** Sorts the calls of a history for the checkers. */
 
-import { type Call, NEVER, type RecordedOutcome, textOf } from "../history-reader.ts";
+import { type Call, formatOperation, NEVER, type RecordedOutcome } from "../history/reader.ts";
 
 /** Error codes which say that the operation ran and the counter refused it. */
-const DECIDED: ReadonlySet<string> = new Set(["LIMIT_REACHED", "COUNTER_OVERFLOW"]);
+const REFUSALS: ReadonlySet<string> = new Set(["LIMIT_REACHED", "COUNTER_OVERFLOW"]);
 
 type OkOutcome = Extract<RecordedOutcome, { type: "ok" }>;
 
@@ -20,8 +20,8 @@ export function isUnknown(call: Call): boolean {
 }
 
 /** Whether the operation ran and the counter refused it. */
-export function isDecided(call: Call): boolean {
-  return call.outcome.type === "fail" && DECIDED.has(call.outcome.error);
+export function isRefused(call: Call): boolean {
+  return call.outcome.type === "fail" && REFUSALS.has(call.outcome.error);
 }
 
 /** The earliest line at which the operation may have taken effect. A stale read may return any earlier state. */
@@ -48,7 +48,7 @@ export function repeats(calls: readonly Call[]): readonly (readonly Call[])[] {
   const groups = new Map<string, Call[]>();
   for (const call of calls) {
     if (call.id === undefined || call.op.f === "read") continue;
-    const name = `${call.id} ${textOf(call.op)}`;
+    const name = `${call.id} ${formatOperation(call.op)}`;
     const group = groups.get(name);
     if (group === undefined) groups.set(name, [call]);
     else group.push(call);
@@ -59,7 +59,7 @@ export function repeats(calls: readonly Call[]): readonly (readonly Call[])[] {
 /**
  * Merges the calls that repeat one write into one operation, which lasts from the first invocation to the first answer.
  */
-export function operationsOf(calls: readonly Call[]): readonly Call[] {
+export function mergeRepeats(calls: readonly Call[]): readonly Call[] {
   const groups = repeats(calls);
   if (groups.length === 0) return calls;
   const instead = new Map<Call, Call | undefined>();
@@ -77,7 +77,7 @@ export function operationsOf(calls: readonly Call[]): readonly Call[] {
 function merged(first: Call, group: readonly Call[]): Call {
   const attempts = group.reduce((sum, call) => sum + call.attempts, 0);
   const answers = group.filter(isAnswered);
-  const known = answers.length > 0 ? answers : group.filter(isDecided);
+  const known = answers.length > 0 ? answers : group.filter(isRefused);
   const [earliestKnown] = [...known].sort((a, b) => a.ended - b.ended);
   if (earliestKnown !== undefined) {
     // Only the original answer has the index of the entry that made the change. Repeated answers have that of the

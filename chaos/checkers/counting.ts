@@ -14,15 +14,15 @@
  * docs/internals/testing/checkers.md has the proof.
  */
 
-import type { Call } from "../history-reader.ts";
+import type { Call } from "../history/reader.ts";
 import { isSumOfSome } from "./arithmetic.ts";
-import { type Answered, byKey, earliest, isAnswered, isUnknown, operationsOf } from "./calls.ts";
+import { type Answered, byKey, earliest, isAnswered, isUnknown, mergeRepeats } from "./calls.ts";
 import { type Exact, minus, parserFor, sortedUnique } from "./exact.ts";
-import { type Complaint, type Finding, gravest, type Verdict, verdictOf } from "./verdict.ts";
+import { type Anomaly, type Finding, mostSevere, runChecker, type Verdict } from "./verdict.ts";
 
-/** Judges every counter that only counts up: positive adds without bounds, adds of 0, and reads. */
+/** Checks every counter that only counts up: positive adds without bounds, adds of 0, and reads. */
 export function checkCounting(calls: readonly Call[]): Verdict {
-  return verdictOf("counting", () => judge(operationsOf(calls)));
+  return runChecker("counting", () => check(mergeRepeats(calls)));
 }
 
 /** Whether this checker supports every operation on this counter. */
@@ -33,23 +33,23 @@ export function countsUp(calls: readonly Call[]): boolean {
   });
 }
 
-function judge(operations: readonly Call[]): Finding {
-  const complaints: Complaint[] = [];
-  let judged = 0;
+function check(operations: readonly Call[]): Finding {
+  const anomalies: Anomaly[] = [];
+  let checked = 0;
   let keys = 0;
   for (const calls of byKey(operations).values()) {
     if (!countsUp(calls)) continue;
     keys++;
-    judged += calls.length;
-    const complaint = checkCounter(calls);
-    if (complaint !== undefined) complaints.push(complaint);
+    checked += calls.length;
+    const anomaly = checkCounter(calls);
+    if (anomaly !== undefined) anomalies.push(anomaly);
   }
   const shown = `${keys} counters that only count up are linearizable`;
-  return { operations: judged, complaint: gravest(complaints), shown };
+  return { operations: checked, anomaly: mostSevere(anomalies), shown };
 }
 
 /** Checks one counter that only counts up. @param calls in the order of their invocations. */
-export function checkCounter(calls: readonly Call[]): Complaint | undefined {
+export function checkCounter(calls: readonly Call[]): Anomaly | undefined {
   const steps = Steps.of(calls.filter(isAnswered));
   if (!(steps instanceof Steps)) return steps;
   const unknown = calls.filter((call) => isUnknown(call) && call.op.f === "add" && call.op.by !== "0");
@@ -57,7 +57,7 @@ export function checkCounter(calls: readonly Call[]): Complaint | undefined {
 }
 
 /** Goes from the highest value down. No operation may have ended before one that precedes it in value order began. */
-function checkOrder(steps: Steps): Complaint | undefined {
+function checkOrder(steps: Steps): Anomaly | undefined {
   let first: Call | undefined;
   for (let rank = steps.points.length - 1; rank >= 0; rank--) {
     const behind = first;
@@ -76,27 +76,27 @@ function checkOrder(steps: Steps): Complaint | undefined {
   return undefined;
 }
 
-function backwards(front: Call, behind: Call): Complaint {
+function backwards(front: Call, behind: Call): Anomaly {
   return {
-    detail: `${say(behind)} was over before ${say(front)} began, though it must stand behind it`,
+    detail: `${describeCall(behind)} was over before ${describeCall(front)} began, though it must stand behind it`,
     offenders: [behind, front],
   };
 }
 
-function say({ op, outcome }: Call): string {
+function describeCall({ op, outcome }: Call): string {
   const what = op.f === "add" ? `the add of ${op.by}` : "the read";
   return `${what} on ${op.key} that answered ${outcome.type === "ok" ? outcome.value : outcome.type}`;
 }
 
 /** An acknowledged add as a step between two values. */
-interface Made {
+interface AddStep {
   readonly call: Answered;
   readonly from: Exact;
   readonly to: Exact;
 }
 
 /** A read, or an add of 0, with the value that it returned. */
-interface Seen {
+interface ReadStep {
   readonly call: Answered;
   readonly value: Exact;
 }
@@ -122,10 +122,10 @@ class Steps {
   }
 
   /** Derives the steps from the answers, or returns the reason why they contradict each other. */
-  static of(answered: readonly Answered[]): Steps | Complaint {
-    const parse = parserFor(textsOf(answered));
-    const made: Made[] = [];
-    const reads: Seen[] = [];
+  static of(answered: readonly Answered[]): Steps | Anomaly {
+    const parse = parserFor(numberTexts(answered));
+    const made: AddStep[] = [];
+    const reads: ReadStep[] = [];
     const values: Exact[] = [parse("0")];
     for (const call of answered) {
       const to = parse(call.outcome.value);
@@ -159,7 +159,7 @@ class Steps {
     else list.push(read);
   }
 
-  #placeAdds(made: readonly Made[], ranks: ReadonlyMap<Exact, number>): Complaint | undefined {
+  #placeAdds(made: readonly AddStep[], ranks: ReadonlyMap<Exact, number>): Anomaly | undefined {
     for (const { call, from, to } of made) {
       const rank = ranks.get(to) ?? 0;
       const other = this.#adds[rank];
@@ -168,31 +168,32 @@ class Steps {
         return { detail, offenders: [other, call] };
       }
       this.#adds[rank] = call;
-      if (this.points[rank - 1] !== from) return this.#leaptOver(call, rank - 1, made);
+      if (this.points[rank - 1] !== from) return this.#skippedValue(call, rank - 1, made);
     }
     return undefined;
   }
 
   /** An add skipped a value that another answer shows. */
-  #leaptOver(call: Answered, rank: number, made: readonly Made[]): Complaint {
+  #skippedValue(call: Answered, rank: number, made: readonly AddStep[]): Anomaly {
     const point = this.points[rank];
-    const seer = this.readsAt(rank)[0] ?? made.find(({ from, to }) => from === point || to === point)?.call;
+    const observer =
+      this.readsAt(rank)[0] ?? made.find(({ from, to }) => from === point || to === point)?.call;
     const step = call.op.f === "add" ? call.op.by : "";
     const detail = `the add of ${step} that made ${call.op.key} ${call.outcome.value} leapt over ${point}, which it was`;
-    return { detail, offenders: seer === undefined ? [call] : [seer, call] };
+    return { detail, offenders: observer === undefined ? [call] : [observer, call] };
   }
 }
 
 const NONE: readonly Answered[] = [];
 
-function* textsOf(answered: readonly Answered[]): Generator<string> {
+function* numberTexts(answered: readonly Answered[]): Generator<string> {
   for (const { op, outcome } of answered) {
     yield outcome.value;
     if (op.f === "add") yield op.by;
   }
 }
 
-function unreachable(call: Answered): Complaint {
+function unreachable(call: Answered): Anomaly {
   const { op, outcome } = call;
   const what = op.f === "add" ? `an add of ${op.by} is said to have made ${op.key}` : `${op.key} was read as`;
   return { detail: `${what} ${outcome.value}, and it only counts up from 0`, offenders: [call] };
@@ -220,7 +221,7 @@ interface Kind {
  * must be filled exactly, and each add must have begun before any operation behind the hole ended.
  * @param unknown positive adds, in the order of their invocations.
  */
-function fillHoles(steps: Steps, unknown: readonly Call[]): Complaint | undefined {
+function fillHoles(steps: Steps, unknown: readonly Call[]): Anomaly | undefined {
   const holes = holesOf(steps);
   if (holes.length === 0) return undefined;
   const kinds = kindsOf(unknown);
@@ -391,7 +392,7 @@ function begunBefore(invoked: readonly number[], deadline: number): number {
   return low;
 }
 
-function unfillable(steps: Steps, { rank, deadline, size }: Hole, unknown: readonly Call[]): Complaint {
+function unfillable(steps: Steps, { rank, deadline, size }: Hole, unknown: readonly Call[]): Anomaly {
   const witness = steps.deadlines[rank];
   const key = witness?.op.key ?? "";
   const [from, to] = [steps.points[rank - 1] ?? 0, steps.points[rank] ?? 0];

@@ -1,6 +1,6 @@
 /** Formats verdicts for the terminal. */
 
-import { type Call, textOf } from "../history-reader.ts";
+import { type Call, formatOperation } from "../history/reader.ts";
 import type { Verdict } from "./verdict.ts";
 
 /** A verdict on one line, followed by the operations that contradict each other. */
@@ -9,18 +9,18 @@ export function explain({ checker, valid, operations, detail, offenders, ms }: V
   const cost = `${operations} operations, ${ms} ms`;
   return [
     `${mark.padEnd(8)} ${checker.padEnd(13)} ${detail} (${cost})`,
-    ...offenders.map((call) => `  ${tell(call)}`),
+    ...offenders.map((call) => `  ${formatCall(call)}`),
   ];
 }
 
 /** One call: when it ran, its process, the operation and the outcome. */
-function tell(call: Call): string {
+function formatCall(call: Call): string {
   const { op, process, invoked, ended, invokedAt, endedAt, outcome } = call;
   const lines = Number.isFinite(ended) ? `lines ${invoked + 1} and ${ended + 1}` : `line ${invoked + 1}`;
-  return `${secondsOf(invokedAt)} to ${secondsOf(endedAt)}, process ${process}, ${lines}: ${textOf(op)} -> ${told(outcome)}`;
+  return `${formatSeconds(invokedAt)} to ${formatSeconds(endedAt)}, process ${process}, ${lines}: ${formatOperation(op)} -> ${formatOutcome(outcome)}`;
 }
 
-function told(outcome: Call["outcome"]): string {
+function formatOutcome(outcome: Call["outcome"]): string {
   switch (outcome.type) {
     case "ok": {
       const { value, revision, index, term, node, replayed } = outcome;
@@ -35,6 +35,6 @@ function told(outcome: Call["outcome"]): string {
   }
 }
 
-function secondsOf(ns: number): string {
+function formatSeconds(ns: number): string {
   return Number.isFinite(ns) ? `${(ns / 1e9).toFixed(3)} s` : "the end";
 }

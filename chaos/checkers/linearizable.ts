@@ -1,15 +1,15 @@
 /**
  * Checks by search whether a counter was linearizable. It supports adds, bounded adds, sets, reads, refusals at a
- * bound, stale reads and unknown outcomes in any mixture. Linearizability is local, so each counter is judged alone.
+ * bound, stale reads and unknown outcomes in any mixture. Linearizability is local, so each counter is checked alone.
  *
  * The search may take long if many outcomes are unknown. If a counter exceeds the budget of configurations, its verdict
  * is `unknown`, which counts as a failure.
  */
 
-import { type Call, textOf } from "../history-reader.ts";
-import { byKey, isAnswered, isDecided, isUnknown, operationsOf } from "./calls.ts";
+import { type Call, formatOperation } from "../history/reader.ts";
+import { byKey, isAnswered, isRefused, isUnknown, mergeRepeats } from "./calls.ts";
 import { type Exact, minus, parserFor, plus } from "./exact.ts";
-import { type Complaint, type Finding, gravest, type Verdict, verdictOf } from "./verdict.ts";
+import { type Anomaly, type Finding, mostSevere, runChecker, type Verdict } from "./verdict.ts";
 
 /**
  * Maximum number of configurations to examine at the end of one operation. The total for a counter may exceed this by
@@ -26,31 +26,31 @@ const BUDGET_PER_OPERATION = 500;
 const SLACKS: readonly number[] = [0, 1, 2, Number.POSITIVE_INFINITY];
 
 interface LinearizableOptions {
-  /** Selects the counters to judge; all by default. */
-  readonly claims?: (calls: readonly Call[]) => boolean;
+  /** Selects the counters to check; all by default. */
+  readonly selects?: (calls: readonly Call[]) => boolean;
   /** See {@link BUDGET}. */
   readonly budget?: number;
 }
 
 export function checkLinearizable(calls: readonly Call[], options: LinearizableOptions = {}): Verdict {
-  return verdictOf("linearizable", () => judge(operationsOf(calls), options));
+  return runChecker("linearizable", () => check(mergeRepeats(calls), options));
 }
 
-function judge(
+function check(
   operations: readonly Call[],
-  { claims = () => true, budget = BUDGET }: LinearizableOptions,
+  { selects = () => true, budget = BUDGET }: LinearizableOptions,
 ): Finding {
-  const complaints: Complaint[] = [];
-  let judged = 0;
+  const anomalies: Anomaly[] = [];
+  let checked = 0;
   let keys = 0;
   for (const calls of byKey(operations).values()) {
-    if (!claims(calls)) continue;
+    if (!selects(calls)) continue;
     keys++;
-    judged += calls.length;
-    const complaint = searchCounter(calls, budget);
-    if (complaint !== undefined) complaints.push(complaint);
+    checked += calls.length;
+    const anomaly = searchCounter(calls, budget);
+    if (anomaly !== undefined) anomalies.push(anomaly);
   }
-  return { operations: judged, complaint: gravest(complaints), shown: `${keys} counters are linearizable` };
+  return { operations: checked, anomaly: mostSevere(anomalies), shown: `${keys} counters are linearizable` };
 }
 
 /** The beginning or the end of an operation. */
@@ -63,19 +63,19 @@ interface Event {
 }
 
 /** Checks one counter. */
-export function searchCounter(calls: readonly Call[], budget: number = BUDGET): Complaint | undefined {
+export function searchCounter(calls: readonly Call[], budget: number = BUDGET): Anomaly | undefined {
   const parse = parserOf(calls);
   const events = eventsOf(calls, parse);
   const total = budget + BUDGET_PER_OPERATION * calls.length;
   const slacks = calls.some(isUnknown) ? SLACKS : SLACKS.slice(-1);
-  let narrow: Complaint | undefined;
+  let narrow: Anomaly | undefined;
   for (const slack of slacks) {
-    const complaint = search(events, parse, { budget, total, slack });
-    if (complaint === undefined) return undefined;
-    if (slack === Number.POSITIVE_INFINITY && complaint.gaveUp !== true) return complaint;
+    const anomaly = search(events, parse, { budget, total, slack });
+    if (anomaly === undefined) return undefined;
+    if (slack === Number.POSITIVE_INFINITY && anomaly.gaveUp !== true) return anomaly;
     // A wider search would examine even more configurations.
-    if (complaint.gaveUp === true) break;
-    narrow ??= complaint;
+    if (anomaly.gaveUp === true) break;
+    narrow ??= anomaly;
   }
   const where = narrow === undefined ? "" : `; what was found in vain begins thus: ${narrow.detail}`;
   const detail = `${calls[0]?.op.key ?? ""}: there are more configurations than a budget of ${budget} allows${where}`;
@@ -86,20 +86,20 @@ function search(
   events: readonly Event[],
   parse: (text: string) => Exact,
   limits: Limits,
-): Complaint | undefined {
+): Anomaly | undefined {
   const awaited = events.filter(({ call, isEnd }) => isEnd && isStale(call));
   const answers = awaited.map(({ call }) => answerOf(call, parse));
   const frontier = new Frontier(parse("0"), answers, limits);
   let last: Call | undefined;
   for (const { slot, call, move, isEnd } of events) {
     if (!isEnd) {
-      if (isUnknown(call)) frontier.beginUnknown(textOf(call.op), move);
+      if (isUnknown(call)) frontier.beginUnknown(formatOperation(call.op), move);
       else frontier.begin(slot, move);
       continue;
     }
     const isPossible = isStale(call) ? frontier.endStale(answerOf(call, parse)) : frontier.end(slot);
     if (frontier.isExhausted) return { detail: "", offenders: [call], gaveUp: true };
-    if (!isPossible) return contradiction(call, frontier.values, { last, underWay: frontier.underWay });
+    if (!isPossible) return contradiction(call, frontier.values, { last, inProgress: frontier.inProgress });
     if (!isStale(call)) last = call;
   }
   return undefined;
@@ -129,17 +129,17 @@ const NAMED_MAX = 4;
 function contradiction(
   call: Call,
   values: readonly Exact[],
-  { last, underWay }: { readonly last: Call | undefined; readonly underWay: readonly Move[] },
-): Complaint {
-  const told = call.outcome.type === "ok" ? `answered ${call.outcome.value}` : `was refused`;
+  { last, inProgress }: { readonly last: Call | undefined; readonly inProgress: readonly Move[] },
+): Anomaly {
+  const result = call.outcome.type === "ok" ? `answered ${call.outcome.value}` : `was refused`;
   const stands = isStale(call)
     ? "is of no time before it"
     : "cannot have taken effect at any time while it ran";
   const could = `${values.slice(0, NAMED_MAX).join(" or ")}${values.length > NAMED_MAX ? " or more" : ""}`;
-  const since = last === undefined ? "at the beginning" : `after "${textOf(last.op)}" ended`;
-  const others = underWay.map((move) => move.call).filter((other) => other !== call);
+  const since = last === undefined ? "at the beginning" : `after "${formatOperation(last.op)}" ended`;
+  const others = inProgress.map((move) => move.call).filter((other) => other !== call);
   return {
-    detail: `"${textOf(call.op)}" ${told}, which ${stands}: ${since} the counter was ${could}, and the others under way do not lead there`,
+    detail: `"${formatOperation(call.op)}" ${result}, which ${stands}: ${since} the counter was ${could}, and the others under way do not lead there`,
     offenders: [...(last === undefined ? [] : [last]), ...others.slice(0, NAMED_MAX), call],
   };
 }
@@ -193,7 +193,7 @@ class Frontier {
   readonly #total: number;
   readonly #slack: number;
   /** Operations in progress, by slot. */
-  readonly #underWay: Map<number, Move> = new Map();
+  readonly #inProgress: Map<number, Move> = new Map();
   /** The kinds that have unused operations. */
   readonly #kinds: Map<number, Kind> = new Map();
   readonly #kindOf: Map<string, number> = new Map();
@@ -229,19 +229,19 @@ class Frontier {
   }
 
   /** Operations in progress. */
-  get underWay(): readonly Move[] {
-    return [...this.#underWay.values()];
+  get inProgress(): readonly Move[] {
+    return [...this.#inProgress.values()];
   }
 
   /** Begins an operation with a known answer. */
   begin(slot: number, move: Move): void {
-    this.#underWay.set(slot, move);
-    if (move.isStill) this.#configurations = this.#configurations.map((one) => this.#settled(one));
+    this.#inProgress.set(slot, move);
+    if (move.isReadOnly) this.#configurations = this.#configurations.map((one) => this.#settled(one));
   }
 
   /** Begins an operation with an unknown outcome. @param identity equal for operations with the same effect. */
   beginUnknown(identity: string, move: Move): void {
-    if (move.isStill) return;
+    if (move.isReadOnly) return;
     const number = this.#kindOf.get(identity) ?? this.#kindOf.size;
     this.#kindOf.set(identity, number);
     const kind = this.#kinds.get(number);
@@ -255,7 +255,7 @@ class Frontier {
   end(slot: number): boolean {
     const remaining = this.#reach(({ done }) => done.includes(slot));
     if (remaining.length === 0) return false;
-    this.#underWay.delete(slot);
+    this.#inProgress.delete(slot);
     this.#keep(remaining.map((one) => ({ ...one, done: one.done.filter((other) => other !== slot) })));
     return true;
   }
@@ -303,8 +303,8 @@ class Frontier {
 
   /** Finds every configuration that one more operation can lead to. */
   #expand({ value, done, used, had }: Configuration, found: (one: Configuration) => void): void {
-    for (const [slot, { effect, isStill }] of this.#underWay) {
-      if (isStill || done.includes(slot)) continue;
+    for (const [slot, { effect, isReadOnly }] of this.#inProgress) {
+      if (isReadOnly || done.includes(slot)) continue;
       const after = effect(value);
       if (after !== undefined) found(this.#settled({ value: after, done: inserted(done, slot), used, had }));
     }
@@ -319,8 +319,8 @@ class Frontier {
   /** Applies operations that do not change the value, and records the value if a stale read awaits it. */
   #settled({ value, done, used, had }: Configuration): Configuration {
     let all = done;
-    for (const [slot, { effect, isStill }] of this.#underWay) {
-      if (isStill && !all.includes(slot) && effect(value) !== undefined) all = inserted(all, slot);
+    for (const [slot, { effect, isReadOnly }] of this.#inProgress) {
+      if (isReadOnly && !all.includes(slot) && effect(value) !== undefined) all = inserted(all, slot);
     }
     const isAwaited =
       (this.#awaited.get(value) ?? 0) > 0 && !this.#certain.has(value) && !had.includes(value);
@@ -420,7 +420,7 @@ interface Move {
   readonly call: Call;
   readonly effect: Effect;
   /** Whether the operation never changes the value. */
-  readonly isStill: boolean;
+  readonly isReadOnly: boolean;
 }
 
 /** Chooses how to parse the numbers of one counter. */
@@ -448,26 +448,26 @@ function moveOf(call: Call, parse: (text: string) => Exact): Move | undefined {
   if (isAnswered(call)) {
     const after = parse(call.outcome.value);
     if (op.f === "read")
-      return { call, effect: (value) => (value === after ? value : undefined), isStill: true };
+      return { call, effect: (value) => (value === after ? value : undefined), isReadOnly: true };
     if (op.f === "set")
-      return { call, effect: () => (parse(op.value) === after ? after : undefined), isStill: false };
+      return { call, effect: () => (parse(op.value) === after ? after : undefined), isReadOnly: false };
     const before = minus(after, parse(op.by));
     const isWithin = liesWithin(after, boundsOf(op, parse));
     const effect: Effect = (value) => (isWithin && value === before ? after : undefined);
-    return { call, effect, isStill: before === after };
+    return { call, effect, isReadOnly: before === after };
   }
-  if (op.f === "read" || !(isUnknown(call) || isDecided(call))) return undefined;
-  if (isDecided(call)) return { call, effect: refusalOf(call, parse), isStill: true };
+  if (op.f === "read" || !(isUnknown(call) || isRefused(call))) return undefined;
+  if (isRefused(call)) return { call, effect: refusalOf(call, parse), isReadOnly: true };
   if (op.f === "set") {
     const to = parse(op.value);
-    return { call, effect: () => to, isStill: false };
+    return { call, effect: () => to, isReadOnly: false };
   }
   const [by, bounds] = [parse(op.by), boundsOf(op, parse)];
   const effect: Effect = (value) => {
     const sum = plus(value, by);
     return liesWithin(sum, bounds) && isInt64(sum) ? sum : undefined;
   };
-  return { call, effect, isStill: by === parse("0") };
+  return { call, effect, isReadOnly: by === parse("0") };
 }
 
 interface Bounds {
@@ -475,7 +475,7 @@ interface Bounds {
   readonly max: Exact | undefined;
 }
 
-/** An add has to keep the bound that it moves towards. One of 0 tests the value against both. */
+/** A positive add is limited only by `max`, and a negative add only by `min`. An add of 0 checks both. */
 function boundsOf(
   { by, min, max }: { readonly by: string; readonly min?: string; readonly max?: string },
   parse: (text: string) => Exact,

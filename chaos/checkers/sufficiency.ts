@@ -1,9 +1,9 @@
 /** Checks whether a history has enough events for a verdict. Otherwise the result is inconclusive and not a pass. */
 
-import type { History } from "../history-reader.ts";
+import type { History } from "../history/reader.ts";
 import { isAnswered } from "./calls.ts";
 
-export interface Demands {
+export interface Minimums {
   /** Answered operations per second, on average. */
   readonly rate: number;
   /** Faults that began. */
@@ -14,10 +14,10 @@ export interface Demands {
   readonly answered: number;
 }
 
-export const DEMANDS: Demands = { rate: 50, faults: 1, leaders: 1, answered: 0.5 };
+export const MINIMUMS: Minimums = { rate: 50, faults: 1, leaders: 1, answered: 0.5 };
 
-/** What the history has too little of, one sentence each. Empty if it is sufficient. */
-export function insufficiencies(history: History, demands: Demands = DEMANDS): readonly string[] {
+/** One sentence for each minimum that the history misses. Empty if it is sufficient. */
+export function insufficiencies(history: History, minimums: Minimums = MINIMUMS): readonly string[] {
   const { calls, notes, durationNs } = history;
   const seconds = durationNs / 1e9;
   const answered = calls.filter(isAnswered).length;
@@ -26,16 +26,16 @@ export function insufficiencies(history: History, demands: Demands = DEMANDS): r
   const leaders = notes.filter(({ f }) => f === "leader").length;
   const faults = notes.filter(({ f, phase }) => f !== "leader" && phase !== "end").length;
   const found: string[] = [];
-  if (rate < demands.rate) {
+  if (rate < minimums.rate) {
     found.push(
-      `${answered} operations were answered in ${seconds.toFixed(1)} s, fewer than ${demands.rate} a second`,
+      `${answered} operations were answered in ${seconds.toFixed(1)} s, fewer than ${minimums.rate} a second`,
     );
   }
-  if (share < demands.answered) {
-    found.push(`${percent(share)} of the operations were answered, less than ${percent(demands.answered)}`);
+  if (share < minimums.answered) {
+    found.push(`${percent(share)} of the operations were answered, less than ${percent(minimums.answered)}`);
   }
-  if (faults < demands.faults) found.push(`there were ${faults} faults, fewer than ${demands.faults}`);
-  if (leaders < demands.leaders) found.push(`${leaders} leaders were seen, fewer than ${demands.leaders}`);
+  if (faults < minimums.faults) found.push(`there were ${faults} faults, fewer than ${minimums.faults}`);
+  if (leaders < minimums.leaders) found.push(`${leaders} leaders were seen, fewer than ${minimums.leaders}`);
   return found;
 }
 

@@ -1,6 +1,6 @@
 /** The result of a checker. */
 
-import type { Call } from "../history-reader.ts";
+import type { Call } from "../history/reader.ts";
 
 /** `unknown` means that the checker gave up. It counts as a failure. */
 type Validity = true | false | "unknown";
@@ -8,7 +8,7 @@ type Validity = true | false | "unknown";
 export interface Verdict {
   readonly checker: string;
   readonly valid: Validity;
-  /** The number of operations judged. It excludes those that the checker does not support. */
+  /** The number of operations checked. It excludes those that the checker does not support. */
   readonly operations: number;
   /** One sentence that says what was shown or what is wrong. */
   readonly detail: string;
@@ -19,7 +19,7 @@ export interface Verdict {
 }
 
 /** A contradiction, and the operations that show it. */
-export interface Complaint {
+export interface Anomaly {
   readonly detail: string;
   readonly offenders: readonly Call[];
   /** The checker gave up without finding a contradiction. */
@@ -29,22 +29,22 @@ export interface Complaint {
 export interface Finding {
   readonly operations: number;
   /** Undefined if nothing is wrong. */
-  readonly complaint: Complaint | undefined;
+  readonly anomaly: Anomaly | undefined;
   /** What the check has shown if nothing is wrong. */
   readonly shown: string;
 }
 
 /** Runs a checker and measures its duration. */
-export function verdictOf(checker: string, check: () => Finding): Verdict {
+export function runChecker(checker: string, check: () => Finding): Verdict {
   const began = performance.now();
-  const { operations, complaint, shown } = check();
+  const { operations, anomaly, shown } = check();
   const ms = Math.round(performance.now() - began);
-  if (complaint === undefined) return { checker, valid: true, operations, detail: shown, offenders: [], ms };
-  const { detail, offenders, gaveUp } = complaint;
+  if (anomaly === undefined) return { checker, valid: true, operations, detail: shown, offenders: [], ms };
+  const { detail, offenders, gaveUp } = anomaly;
   return { checker, valid: gaveUp === true ? "unknown" : false, operations, detail, offenders, ms };
 }
 
-/** The most serious complaint: a contradiction comes before a check that gave up. */
-export function gravest(complaints: readonly Complaint[]): Complaint | undefined {
-  return complaints.find(({ gaveUp }) => gaveUp !== true) ?? complaints[0];
+/** The most severe anomaly: a contradiction comes before a check that gave up. */
+export function mostSevere(anomalies: readonly Anomaly[]): Anomaly | undefined {
+  return anomalies.find(({ gaveUp }) => gaveUp !== true) ?? anomalies[0];
 }

@@ -12,32 +12,32 @@
  * - Each value follows from the previous one, by the write itself or by writes without a known position.
  */
 
-import type { Call } from "../history-reader.ts";
+import type { Call } from "../history/reader.ts";
 import { isSumOfSome } from "./arithmetic.ts";
-import { type Answered, byKey, isAnswered, isUnknown, operationsOf } from "./calls.ts";
-import { type Complaint, type Finding, gravest, type Verdict, verdictOf } from "./verdict.ts";
+import { type Answered, byKey, isAnswered, isUnknown, mergeRepeats } from "./calls.ts";
+import { type Anomaly, type Finding, mostSevere, runChecker, type Verdict } from "./verdict.ts";
 
-/** Judges all answers that have an index. */
+/** Checks all answers that have an index. */
 export function checkWitness(calls: readonly Call[]): Verdict {
-  return verdictOf("witness", () => judge(operationsOf(calls)));
+  return runChecker("witness", () => check(mergeRepeats(calls)));
 }
 
-function judge(operations: readonly Call[]): Finding {
+function check(operations: readonly Call[]): Finding {
   const answered = operations.filter(isAnswered).filter(({ outcome }) => outcome.index > 0);
-  const complaints: (Complaint | undefined)[] = [checkOrder(answered), checkRevisions(answered)];
+  const anomalies: (Anomaly | undefined)[] = [checkOrder(answered), checkRevisions(answered)];
   const answers = byKey(answered);
   for (const [key, calls] of byKey(operations)) {
     const known = (answers.get(key) ?? []).filter(isAnswered);
-    complaints.push(checkPlaces(known), checkChains(known, calls));
+    anomalies.push(checkReadIndexes(known), checkChains(known, calls));
   }
-  const found = complaints.filter((complaint) => complaint !== undefined);
+  const found = anomalies.filter((anomaly) => anomaly !== undefined);
   const shown = `${answered.length} answers agree with one committed order`;
-  return { operations: answered.length, complaint: gravest(found), shown };
+  return { operations: answered.length, anomaly: mostSevere(found), shown };
 }
 
 /** Two changes never share a revision, and all answers with a revision show the same counter and value. */
-function checkRevisions(answered: readonly Answered[]): Complaint | undefined {
-  const known = new Map<number, { seen: Answered; maker: Answered | undefined }>();
+function checkRevisions(answered: readonly Answered[]): Anomaly | undefined {
+  const known = new Map<number, { seen: Answered; writer: Answered | undefined }>();
   for (const call of answered) {
     const { revision, value } = call.outcome;
     if (revision === 0 && value !== "0") {
@@ -48,18 +48,18 @@ function checkRevisions(answered: readonly Answered[]): Complaint | undefined {
     const makes = namesItsChange(call);
     const other = known.get(revision);
     if (other === undefined) {
-      known.set(revision, { seen: call, maker: makes ? call : undefined });
+      known.set(revision, { seen: call, writer: makes ? call : undefined });
       continue;
     }
-    const { seen, maker } = other;
+    const { seen, writer } = other;
     if (seen.op.key !== call.op.key || seen.outcome.value !== value) {
       const detail = `revision ${revision} is ${seen.op.key} at ${seen.outcome.value}, and ${call.op.key} at ${value}`;
       return { detail, offenders: [seen, call] };
     }
-    if (makes && maker !== undefined) {
-      return { detail: `two writes both made revision ${revision}`, offenders: [maker, call] };
+    if (makes && writer !== undefined) {
+      return { detail: `two writes both made revision ${revision}`, offenders: [writer, call] };
     }
-    if (makes) other.maker = call;
+    if (makes) other.writer = call;
   }
   return undefined;
 }
@@ -68,12 +68,12 @@ function checkRevisions(answered: readonly Answered[]): Complaint | undefined {
  * Whether indexes, terms, revisions and real time agree over all counters.
  * @param answered in the order of their invocations, each with an index.
  */
-function checkOrder(answered: readonly Answered[]): Complaint | undefined {
+function checkOrder(answered: readonly Answered[]): Anomaly | undefined {
   return checkTerms(answered) ?? checkChanges(answered) ?? checkRealTime(answered);
 }
 
 /** Terms never fall as indexes rise, and an index has one term. */
-function checkTerms(answered: readonly Answered[]): Complaint | undefined {
+function checkTerms(answered: readonly Answered[]): Anomaly | undefined {
   const ascending = [...answered]
     .filter(({ outcome }) => outcome.term > 0)
     .sort((a, b) => a.outcome.index - b.outcome.index);
@@ -104,7 +104,7 @@ function namesItsEntry(call: Answered): boolean {
 }
 
 /** Indexes never fall as revisions rise. */
-function checkChanges(answered: readonly Answered[]): Complaint | undefined {
+function checkChanges(answered: readonly Answered[]): Anomaly | undefined {
   const ascending = answered.filter(namesItsEntry).sort((a, b) => a.outcome.revision - b.outcome.revision);
   let before: Answered | undefined;
   for (const call of ascending) {
@@ -129,7 +129,7 @@ interface Known {
  * An operation that began after an answer has a later position: writes have higher indexes and revisions, and reads
  * show at least the same state.
  */
-function checkRealTime(answered: readonly Answered[]): Complaint | undefined {
+function checkRealTime(answered: readonly Answered[]): Anomaly | undefined {
   const ends = [...answered].sort((a, b) => a.ended - b.ended);
   const everywhere: Known = { index: undefined, revision: undefined };
   const revisionOf = new Map<string, Answered>();
@@ -142,8 +142,8 @@ function checkRealTime(answered: readonly Answered[]): Complaint | undefined {
       if (isMore(end.outcome.revision, here?.outcome.revision)) revisionOf.set(end.op.key, end);
     }
     if (call.op.f === "read" && call.op.stale === true) continue;
-    const complaint = checkBehind(call, everywhere, revisionOf.get(call.op.key));
-    if (complaint !== undefined) return complaint;
+    const anomaly = checkBehind(call, everywhere, revisionOf.get(call.op.key));
+    if (anomaly !== undefined) return anomaly;
   }
   return undefined;
 }
@@ -152,7 +152,7 @@ function isMore(one: number, other: number | undefined): boolean {
   return other === undefined || one > other;
 }
 
-function checkBehind(call: Answered, known: Known, here: Answered | undefined): Complaint | undefined {
+function checkBehind(call: Answered, known: Known, here: Answered | undefined): Anomaly | undefined {
   const { index, revision } = call.outcome;
   const isWrite = call.op.f !== "read";
   if (
@@ -179,9 +179,9 @@ interface State {
   readonly revision: number;
   readonly value: bigint;
   /** An answer that shows this state. */
-  readonly seer: Answered;
+  readonly observer: Answered;
   /** The write that made it, if it was acknowledged. */
-  readonly maker: Answered | undefined;
+  readonly writer: Answered | undefined;
   /** The line of the first answer that shows this revision or a later one. Every write up to here began before it. */
   readonly deadline: number;
 }
@@ -204,23 +204,23 @@ interface Gap {
  * @param answered of one counter, each with an index. Answers with the same revision have the same value.
  * @param calls all calls of that counter, in the order of their invocations.
  */
-function checkChains(answered: readonly Answered[], calls: readonly Call[]): Complaint | undefined {
-  const supply = new Supply(calls.filter((call) => isPlaceless(call) && call.op.f !== "read"));
+function checkChains(answered: readonly Answered[], calls: readonly Call[]): Anomaly | undefined {
+  const unplaced = new UnplacedWrites(calls.filter((call) => hasNoPosition(call) && call.op.f !== "read"));
   let [value, revision] = [0n, 0];
   for (const state of statesOf(answered)) {
-    const { maker } = state;
+    const { writer } = state;
     const room = state.revision - revision;
-    const by = maker?.op.f === "add" ? BigInt(maker.op.by) : 0n;
-    const [least, most] = maker === undefined ? [1, room] : [0, room - 1];
+    const by = writer?.op.f === "add" ? BigInt(writer.op.by) : 0n;
+    const [least, most] = writer === undefined ? [1, room] : [0, room - 1];
     const gap: Gap = { from: value, to: state, missing: state.value - by - value, least, most };
-    if (maker?.op.f !== "set" && !supply.fills(gap)) return complain(gap, supply);
+    if (writer?.op.f !== "set" && !unplaced.fills(gap)) return describeAnomaly(gap, unplaced);
     ({ value, revision } = state);
   }
   return undefined;
 }
 
-/** Whether it may have happened anywhere: its outcome is unknown, or came without a position, as from the Redis port. */
-function isPlaceless(call: Call): boolean {
+/** Whether the log index of a call is unknown: it has no response, or the response has no index, as on the Redis port. */
+function hasNoPosition(call: Call): boolean {
   return isUnknown(call) || (isAnswered(call) && call.outcome.index === 0);
 }
 
@@ -231,21 +231,21 @@ function statesOf(answered: readonly Answered[]): readonly State[] {
   const states: State[] = [];
   let deadline = Number.POSITIVE_INFINITY;
   for (let at = seen.length - 1; at >= 0; ) {
-    const seer = seen[at];
-    if (seer === undefined) break;
-    const { revision, value } = seer.outcome;
-    let maker: Answered | undefined;
+    const observer = seen[at];
+    if (observer === undefined) break;
+    const { revision, value } = observer.outcome;
+    let writer: Answered | undefined;
     for (let call = seen[at]; call?.outcome.revision === revision; call = seen[--at]) {
       deadline = Math.min(deadline, call.ended);
-      if (namesItsChange(call)) maker = call;
+      if (namesItsChange(call)) writer = call;
     }
-    states.push({ revision, value: BigInt(value), seer, maker, deadline });
+    states.push({ revision, value: BigInt(value), observer, writer, deadline });
   }
   return states.reverse();
 }
 
 /** Writes without a known position, which fill the gaps in order. */
-class Supply {
+class UnplacedWrites {
   readonly #unknown: readonly Call[];
   readonly #hasSets: boolean;
   /** The amount of all unknown adds, if it is the same. */
@@ -256,7 +256,7 @@ class Supply {
   constructor(unknown: readonly Call[]) {
     this.#unknown = unknown;
     this.#hasSets = unknown.some(({ op }) => op.f === "set");
-    const amounts = new Set(unknown.map(byOf));
+    const amounts = new Set(unknown.map(amountOf));
     const [only] = amounts;
     this.#only = amounts.size === 1 && !this.#hasSets ? only : undefined;
   }
@@ -276,7 +276,7 @@ class Supply {
     if (this.#only !== undefined) return this.#fillsWith(this.#only, gap);
     const begun = this.#unknown.filter(({ invoked }) => invoked < to.deadline);
     if (begun.length < least || most === 0) return false;
-    return this.#hasSets ? begun.length > 0 : isSumOfSome(missing, begun.map(byOf));
+    return this.#hasSets ? begun.length > 0 : isSumOfSome(missing, begun.map(amountOf));
   }
 
   #fillsWith(by: bigint, { from, missing, least, most, to }: Gap): boolean {
@@ -297,26 +297,26 @@ class Supply {
   }
 }
 
-function byOf({ op }: Call): bigint {
+function amountOf({ op }: Call): bigint {
   return op.f === "add" ? BigInt(op.by) : 0n;
 }
 
-function complain({ from, to, missing, most }: Gap, supply: Supply): Complaint {
-  const { seer, maker, revision, value, deadline } = to;
-  const key = seer.op.key;
-  const begun = supply.begunBefore(deadline);
-  const made = maker === undefined ? "by nobody who was told" : `by an add of ${byOf(maker)}`;
+function describeAnomaly({ from, to, missing, most }: Gap, unplaced: UnplacedWrites): Anomaly {
+  const { observer, writer, revision, value, deadline } = to;
+  const key = observer.op.key;
+  const begun = unplaced.begunBefore(deadline);
+  const made = writer === undefined ? "by nobody who was told" : `by an add of ${amountOf(writer)}`;
   const detail =
     `${key} came to ${value} at revision ${revision} ${made}, and was ${from} at the revision seen before: ` +
     `${missing} is missing, with room for ${most} changes and ${begun} writes without a known position begun by then`;
-  return { detail, offenders: [maker ?? seer] };
+  return { detail, offenders: [writer ?? observer] };
 }
 
 /**
  * Whether each read of one counter shows exactly the changes up to its index.
  * @param answered of one counter, each with an index.
  */
-function checkPlaces(answered: readonly Answered[]): Complaint | undefined {
+function checkReadIndexes(answered: readonly Answered[]): Anomaly | undefined {
   const changes = answered.filter(namesItsEntry).sort((a, b) => a.outcome.revision - b.outcome.revision);
   for (const read of answered) {
     if (read.op.f !== "read") continue;

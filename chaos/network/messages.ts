@@ -1,13 +1,13 @@
 /**
- * Splits the traffic between nodes into messages, so that one can be lost without damaging the next. If they are encrypted, the
- * loss of one ends the link.
+ * Splits the traffic between nodes into messages, so that one can be lost without damaging the next. On an encrypted link, a
+ * lost message ends the connection.
  */
 
 /** The length and the checksum before each message. */
 const HEADER_BYTES = 8;
 /** Before each TLS record: its type, a version, and its length (RFC 8446, 5.1). */
 const RECORD_HEADER_BYTES = 5;
-/** The first type of record. No message is so long that its length begins like this. */
+/** The lowest TLS record type. The first byte of a plain message, the top byte of its length, is always lower. */
 const RECORD_TYPE_MIN = 20;
 const HEAD_END = Buffer.from("\r\n\r\n");
 /** Longer headers and messages are forwarded without splitting. */
@@ -79,7 +79,7 @@ function isUpgrade(head: string): boolean {
 /**
  * The id of the node that sent this first message of a link, which follows its proof. Undefined if it cannot be found.
  */
-export function speakerOf(message: Buffer): string | undefined {
+export function parseSender(message: Buffer): string | undefined {
   const text = message.toString("latin1");
   return /"from":"([a-z0-9-]+)"/.exec(text)?.[1];
 }

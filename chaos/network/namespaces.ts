@@ -6,8 +6,8 @@
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { promisify } from "node:util";
-import type { Launch } from "../node-process.ts";
-import type { Links, Passed, Place, Trouble, TroubledNetwork } from "./types.ts";
+import type { Launch } from "../cluster/node-process.ts";
+import type { FaultableNetwork, LinkFault, Links, LinkTraffic, NodeAddresses } from "./types.ts";
 
 const run = promisify(execFile);
 const PORT = 4000;
@@ -22,23 +22,23 @@ interface Counter {
   readonly bytes: number;
 }
 
-export class NamespaceNetwork implements TroubledNetwork {
+export class NamespaceNetwork implements FaultableNetwork {
   readonly links: Links;
-  readonly doubts: readonly string[] = [];
+  readonly inconclusiveReasons: readonly string[] = [];
   readonly #bridge: string;
   /** The first three numbers of each address. */
   readonly #subnet: string;
   readonly #secret: string = randomBytes(16).toString("hex");
   /** The last number of each node's address. */
   readonly #numbers: Map<string, number> = new Map();
-  readonly #troubles: Map<string, Map<string, Trouble>> = new Map();
+  readonly #linkFaults: Map<string, Map<string, LinkFault>> = new Map();
 
   private constructor(name: string, subnet: string) {
     this.#bridge = name;
     this.#subnet = subnet;
     this.links = {
-      trouble: (from, to, trouble) => this.#trouble(from, to, trouble),
-      passed: (from, to) => this.#passed(from, to),
+      setFault: (from, to, linkFault) => this.#setFault(from, to, linkFault),
+      traffic: (from, to) => this.#traffic(from, to),
       reset: async () => {
         throw new Error("connections between namespaces are not reset");
       },
@@ -56,8 +56,8 @@ export class NamespaceNetwork implements TroubledNetwork {
     return network;
   }
 
-  /** What this machine lacks; undefined if nothing. The only way to know is to try. */
-  static async lack(): Promise<string | undefined> {
+  /** Why this machine cannot create the network, or undefined if it can. Finds out by creating a namespace. */
+  static async skipReason(): Promise<string | undefined> {
     if (process.getuid?.() !== 0) return "needs root, for network namespaces";
     const name = `rf${randomBytes(4).toString("hex")}`;
     try {
@@ -75,7 +75,7 @@ export class NamespaceNetwork implements TroubledNetwork {
     }
   }
 
-  async place(id: string): Promise<Place> {
+  async allocate(id: string): Promise<NodeAddresses> {
     const number = this.#numbers.size + 1;
     this.#numbers.set(id, number);
     const namespace = this.namespace(id);
@@ -123,13 +123,13 @@ export class NamespaceNetwork implements TroubledNetwork {
     return `${this.#subnet}.${this.#numbers.get(id)}`;
   }
 
-  async #trouble(from: string, to: string, trouble: Trouble): Promise<void> {
-    const { cut, loss, ...others } = trouble;
+  async #setFault(from: string, to: string, linkFault: LinkFault): Promise<void> {
+    const { cut, loss, ...others } = linkFault;
     if (Object.keys(others).length > 0)
       throw new Error("between namespaces ways are only cut, or lose packets");
-    const troubles = this.#troubles.get(to) ?? new Map<string, Trouble>();
-    this.#troubles.set(to, troubles);
-    troubles.set(from, { ...(cut === undefined ? {} : { cut }), ...(loss === undefined ? {} : { loss }) });
+    const linkFaults = this.#linkFaults.get(to) ?? new Map<string, LinkFault>();
+    this.#linkFaults.set(to, linkFaults);
+    linkFaults.set(from, { ...(cut === undefined ? {} : { cut }), ...(loss === undefined ? {} : { loss }) });
     await this.#rule(to);
   }
 
@@ -140,7 +140,7 @@ export class NamespaceNetwork implements TroubledNetwork {
       if (from === to) continue;
       for (const count of ["passed", "held", "lost"])
         lines.unshift(`add counter inet chaos ${count}-${from}`);
-      const { cut, loss = 0 } = this.#troubles.get(to)?.get(from) ?? {};
+      const { cut, loss = 0 } = this.#linkFaults.get(to)?.get(from) ?? {};
       const rule = `add rule inet chaos incoming ip saddr ${this.#address(from)}`;
       if (cut === true) lines.push(`${rule} counter name "held-${from}" drop`);
       const share = Math.round(loss * 1_000);
@@ -154,7 +154,7 @@ export class NamespaceNetwork implements TroubledNetwork {
     await run("ip", ["netns", "exec", this.namespace(id), "nft", commands]);
   }
 
-  async #passed(from: string, to: string): Promise<Passed> {
+  async #traffic(from: string, to: string): Promise<LinkTraffic> {
     const args = ["netns", "exec", this.namespace(to), "nft", "--json", "list", "counters"];
     const { stdout } = await run("ip", args);
     const listed = JSON.parse(stdout) as { readonly nftables: readonly { readonly counter?: Counter }[] };

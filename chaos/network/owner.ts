@@ -5,7 +5,7 @@ import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 const TABLE = "/proc/net/tcp";
 
 /** Whether this machine supports it. */
-export function canTellOwners(): boolean {
+export function canFindOwners(): boolean {
   return existsSync(TABLE) && existsSync("/proc/self/fd");
 }
 

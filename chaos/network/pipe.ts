@@ -1,15 +1,15 @@
 /** One direction of one connection: forwards bytes from one socket to another, subject to the faults of the link. */
 
 import type { Socket } from "node:net";
+import type { Link } from "./link.ts";
 import { type Part, Splitter } from "./messages.ts";
-import type { Way } from "./way.ts";
 
 /** With more bytes waiting, the sender is paused, as by a full socket buffer. */
 const HELD_BYTES_MAX = 512 * 1024;
 /**
  * The first messages of a connection are the handshake. They always pass, because without them there would be no link.
  */
-const INTRODUCTION = 2;
+const HANDSHAKE_MESSAGES = 2;
 
 interface Due {
   readonly bytes: Buffer;
@@ -20,7 +20,7 @@ interface Due {
 export interface PipeOptions {
   readonly source: Socket;
   readonly target: Socket;
-  readonly way: Way;
+  readonly link: Link;
   /** Returns a number from 0 to less than 1. */
   readonly random: () => number;
   /** Called with each message before any fault applies to it. */
@@ -39,7 +39,7 @@ export class Pipe {
 
   constructor(options: PipeOptions) {
     this.#options = options;
-    const { source, target, way } = options;
+    const { source, target, link } = options;
     source.on("data", (chunk: Buffer) => this.#take(chunk));
     source.on("end", () => this.#end());
     source.on("close", () => this.#end());
@@ -47,7 +47,7 @@ export class Pipe {
       this.#isFull = false;
       this.#pump();
     });
-    this.#unlisten = way.onChange(() => this.#pump());
+    this.#unlisten = link.onChange(() => this.#pump());
   }
 
   /** Drops everything that waits, and forwards nothing more. */
@@ -58,11 +58,11 @@ export class Pipe {
   }
 
   #take(chunk: Buffer): void {
-    const { way, source, onMessage } = this.#options;
+    const { link, source, onMessage } = this.#options;
     for (const part of this.#splitter.push(chunk)) {
       if (part.message !== undefined) onMessage?.(part.bytes, part.message);
-      for (const bytes of this.#fates(part)) {
-        if (way.trouble.cut === true) way.passed.held += bytes.length;
+      for (const bytes of this.#applyFaults(part)) {
+        if (link.linkFault.cut === true) link.traffic.held += bytes.length;
         this.#queue.push({ bytes, atMs: this.#due(bytes.length), isMessage: part.message !== undefined });
         this.#heldBytes += bytes.length;
       }
@@ -72,23 +72,23 @@ export class Pipe {
   }
 
   /** Applies loss, damage and duplication to a part, and returns what arrives. */
-  #fates({ bytes, message }: Part): readonly Buffer[] {
-    const { way, random } = this.#options;
-    if (message === undefined || message < INTRODUCTION) return [bytes];
-    const { loss = 0, duplication = 0, damage = 0 } = way.trouble;
+  #applyFaults({ bytes, message }: Part): readonly Buffer[] {
+    const { link, random } = this.#options;
+    if (message === undefined || message < HANDSHAKE_MESSAGES) return [bytes];
+    const { loss = 0, duplication = 0, damage = 0 } = link.linkFault;
     if (loss > 0 && random() < loss) {
-      way.passed.lost++;
+      link.traffic.lost++;
       return [];
     }
     if (damage > 0 && random() < damage) {
-      way.passed.damaged++;
+      link.traffic.damaged++;
       const copy = Buffer.from(bytes);
       const at = 8 + Math.floor(random() * (copy.length - 8));
       copy[at] = (copy[at] ?? 0) ^ (1 << Math.floor(random() * 8));
       return [copy];
     }
     if (duplication > 0 && random() < duplication) {
-      way.passed.doubled++;
+      link.traffic.doubled++;
       return [bytes, bytes];
     }
     return [bytes];
@@ -96,23 +96,23 @@ export class Pipe {
 
   /** The arrival time of these bytes. It is never before that of earlier bytes. */
   #due(count: number): number {
-    const { way, random } = this.#options;
-    const { delayMs = 0, jitterMs = 0, bytesPerSecond } = way.trouble;
+    const { link, random } = this.#options;
+    const { delayMs = 0, jitterMs = 0, bytesPerSecond } = link.linkFault;
     const nowMs = performance.now();
     let atMs = Math.max(nowMs + delayMs + jitterMs * random(), this.#queue.at(-1)?.atMs ?? 0);
     if (bytesPerSecond !== undefined) {
-      atMs = Math.max(atMs, way.freeAtMs + delayMs);
-      way.freeAtMs = Math.max(way.freeAtMs, nowMs) + (count / bytesPerSecond) * 1_000;
-      atMs = Math.max(atMs, way.freeAtMs + delayMs);
+      atMs = Math.max(atMs, link.freeAtMs + delayMs);
+      link.freeAtMs = Math.max(link.freeAtMs, nowMs) + (count / bytesPerSecond) * 1_000;
+      atMs = Math.max(atMs, link.freeAtMs + delayMs);
     }
     return atMs;
   }
 
   /** Forwards everything that is due. */
   #pump(): void {
-    const { way, source, target } = this.#options;
+    const { link, source, target } = this.#options;
     clearTimeout(this.#timer);
-    if (way.trouble.cut === true || this.#isFull) return;
+    if (link.linkFault.cut === true || this.#isFull) return;
     const nowMs = performance.now();
     for (let [next] = this.#queue; next !== undefined; [next] = this.#queue) {
       if (next.atMs > nowMs) {
@@ -122,8 +122,8 @@ export class Pipe {
       this.#queue.shift();
       this.#heldBytes -= next.bytes.length;
       if (target.destroyed) continue;
-      way.passed.bytes += next.bytes.length;
-      if (next.isMessage) way.passed.messages++;
+      link.traffic.bytes += next.bytes.length;
+      if (next.isMessage) link.traffic.messages++;
       this.#isFull = !target.write(next.bytes);
       if (this.#isFull) break;
     }

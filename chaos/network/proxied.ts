@@ -3,11 +3,11 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
-import type { Launch } from "../node-process.ts";
-import { freePorts } from "../ports.ts";
-import { canTellOwners } from "./owner.ts";
-import type { Answer, Ask, Numbered } from "./proxy-words.ts";
-import type { Links, Passed, Place, Trouble, TroubledNetwork } from "./types.ts";
+import type { Launch } from "../cluster/node-process.ts";
+import { freePorts } from "../cluster/ports.ts";
+import { canFindOwners } from "./owner.ts";
+import type { NumberedRequest, ProxyRequest, ProxyResponse } from "./proxy-protocol.ts";
+import type { FaultableNetwork, LinkFault, Links, LinkTraffic, NodeAddresses } from "./types.ts";
 
 const PROGRAM = fileURLToPath(new URL("./proxy-process.ts", import.meta.url));
 
@@ -16,36 +16,36 @@ interface Waiting {
   reject(error: Error): void;
 }
 
-export class ProxiedNetwork implements TroubledNetwork {
+export class ProxiedNetwork implements FaultableNetwork {
   readonly links: Links;
   readonly #process: ChildProcess;
   readonly #waiting: Map<number, Waiting> = new Map();
-  readonly #faults: string[] = [];
-  #asked = 0;
+  readonly #inconclusiveReasons: string[] = [];
+  #requests = 0;
   #dead: Error | undefined;
 
   constructor(seed: number) {
     this.#process = fork(PROGRAM, [String(seed)]);
-    this.#process.on("message", (answer: Answer) => this.#hear(answer));
+    this.#process.on("message", (response: ProxyResponse) => this.#onResponse(response));
     this.#process.on("error", (error) => this.#fail(error));
     this.#process.on("exit", () => this.#fail(new Error("the process of the proxies has ended")));
     this.links = {
-      trouble: async (from, to, trouble) => this.#trouble(from, to, trouble),
-      passed: async (from, to) => (await this.#ask({ kind: "passed", from, to })) as Passed,
-      reset: async (a, b) => Number(await this.#ask({ kind: "reset", a, b })),
+      setFault: async (from, to, linkFault) => this.#setFault(from, to, linkFault),
+      traffic: async (from, to) => (await this.#request({ kind: "traffic", from, to })) as LinkTraffic,
+      reset: async (a, b) => Number(await this.#request({ kind: "reset", a, b })),
     };
   }
 
-  /** What this machine lacks; undefined if nothing. */
-  static lack(): string | undefined {
-    return canTellOwners() ? undefined : "needs Linux, where /proc tells who has connected to a proxy";
+  /** Why this machine cannot run the proxies, or undefined if it can. */
+  static skipReason(): string | undefined {
+    return canFindOwners() ? undefined : "needs Linux, where /proc tells who has connected to a proxy";
   }
 
-  async place(id: string): Promise<Place> {
+  async allocate(id: string): Promise<NodeAddresses> {
     const [port, peerPort, proxyPort] = await freePorts(3);
     if (port === undefined || peerPort === undefined || proxyPort === undefined)
       throw new Error("three ports were asked for");
-    await this.#ask({ kind: "serve", to: id, port: proxyPort, target: peerPort });
+    await this.#request({ kind: "serve", to: id, port: proxyPort, target: peerPort });
     return {
       listen: `127.0.0.1:${port}`,
       listenPeer: `127.0.0.1:${peerPort}`,
@@ -53,8 +53,8 @@ export class ProxiedNetwork implements TroubledNetwork {
     };
   }
 
-  get doubts(): readonly string[] {
-    return this.#faults;
+  get inconclusiveReasons(): readonly string[] {
+    return this.#inconclusiveReasons;
   }
 
   launch(): Launch {
@@ -63,7 +63,7 @@ export class ProxiedNetwork implements TroubledNetwork {
 
   started(id: string, pid: number): void {
     // If the proxies are gone, the next request reports it.
-    this.#ask({ kind: "started", id, pid }).catch(() => undefined);
+    this.#request({ kind: "started", id, pid }).catch(() => undefined);
   }
 
   async close(): Promise<void> {
@@ -74,28 +74,28 @@ export class ProxiedNetwork implements TroubledNetwork {
     }
   }
 
-  async #trouble(from: string, to: string, trouble: Trouble): Promise<void> {
-    await this.#ask({ kind: "trouble", from, to, trouble });
+  async #setFault(from: string, to: string, linkFault: LinkFault): Promise<void> {
+    await this.#request({ kind: "setFault", from, to, linkFault });
   }
 
-  #ask(ask: Ask): Promise<unknown> {
+  #request(request: ProxyRequest): Promise<unknown> {
     if (this.#dead !== undefined) return Promise.reject(this.#dead);
-    const number = ++this.#asked;
+    const number = ++this.#requests;
     return new Promise((resolve, reject) => {
       this.#waiting.set(number, { resolve, reject });
-      this.#process.send({ number, ask } satisfies Numbered);
+      this.#process.send({ number, request } satisfies NumberedRequest);
     });
   }
 
-  #hear(answer: Answer): void {
-    if (answer.kind === "fault") {
-      this.#faults.push(answer.sentence);
+  #onResponse(response: ProxyResponse): void {
+    if (response.kind === "unreliable") {
+      this.#inconclusiveReasons.push(response.sentence);
       return;
     }
-    const waiting = this.#waiting.get(answer.number);
-    this.#waiting.delete(answer.number);
-    if (answer.kind === "done") waiting?.resolve(answer.value);
-    else waiting?.reject(new Error(answer.reason));
+    const waiting = this.#waiting.get(response.number);
+    this.#waiting.delete(response.number);
+    if (response.kind === "done") waiting?.resolve(response.value);
+    else waiting?.reject(new Error(response.reason));
   }
 
   #fail(error: Error): void {

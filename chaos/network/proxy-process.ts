@@ -4,32 +4,34 @@
  */
 
 import { Proxies } from "./proxies.ts";
-import type { Answer, Ask, Numbered } from "./proxy-words.ts";
+import type { NumberedRequest, ProxyRequest, ProxyResponse } from "./proxy-protocol.ts";
 
-const tell = (answer: Answer): void => {
-  process.send?.(answer);
+const respond = (response: ProxyResponse): void => {
+  process.send?.(response);
 };
-const proxies = new Proxies(Number(process.argv[2] ?? 1), (sentence) => tell({ kind: "fault", sentence }));
+const proxies = new Proxies(Number(process.argv[2] ?? 1), (sentence) =>
+  respond({ kind: "unreliable", sentence }),
+);
 
-async function carryOut(ask: Ask): Promise<unknown> {
-  switch (ask.kind) {
+async function handle(request: ProxyRequest): Promise<unknown> {
+  switch (request.kind) {
     case "serve":
-      return await proxies.serve(ask.to, ask.port, ask.target);
+      return await proxies.serve(request.to, request.port, request.target);
     case "started":
-      return proxies.started(ask.id, ask.pid);
-    case "trouble":
-      return proxies.trouble(ask.from, ask.to, ask.trouble);
-    case "passed":
-      return proxies.passed(ask.from, ask.to);
+      return proxies.started(request.id, request.pid);
+    case "setFault":
+      return proxies.setFault(request.from, request.to, request.linkFault);
+    case "traffic":
+      return proxies.traffic(request.from, request.to);
     case "reset":
-      return proxies.reset(ask.a, ask.b);
+      return proxies.reset(request.a, request.b);
   }
 }
 
-process.on("message", ({ number, ask }: Numbered) => {
-  void carryOut(ask).then(
-    (value) => tell({ kind: "done", number, value }),
-    (error: unknown) => tell({ kind: "failed", number, reason: String(error) }),
+process.on("message", ({ number, request }: NumberedRequest) => {
+  void handle(request).then(
+    (value) => respond({ kind: "done", number, value }),
+    (error: unknown) => respond({ kind: "failed", number, reason: String(error) }),
   );
 });
 process.once("disconnect", () => process.exit(0));

@@ -1,9 +1,9 @@
 /** The network between the nodes, and the faults that it can have. */
 
-import type { Launch } from "../node-process.ts";
+import type { Launch } from "../cluster/node-process.ts";
 
 /** The addresses of one node. */
-export interface Place {
+export interface NodeAddresses {
   /** host:port for clients. */
   readonly listen: string;
   /** host:port on which the node listens for other nodes. */
@@ -15,7 +15,7 @@ export interface Place {
 /** The network that a cluster runs on. */
 export interface Network {
   /** Reserves addresses for a new node. */
-  place(id: string): Promise<Place>;
+  allocate(id: string): Promise<NodeAddresses>;
   /** The launch options that the node's process needs. */
   launch(id: string): Launch;
   /** Reports the process id of a node that was started. */
@@ -24,7 +24,7 @@ export interface Network {
 }
 
 /** The faults of the link from one node to another. Anything left out works normally. */
-export interface Trouble {
+export interface LinkFault {
   /** Nothing arrives. As with TCP, sent data waits until the link is restored. */
   readonly cut?: boolean;
   /** Added latency, ms. */
@@ -41,7 +41,7 @@ export interface Trouble {
 }
 
 /** The traffic from one node to another since the network was created. */
-export interface Passed {
+export interface LinkTraffic {
   /** Bytes that arrived. */
   readonly bytes: number;
   /** Whole messages that arrived. 0 if the network does not look into the traffic. */
@@ -57,15 +57,15 @@ export interface Passed {
 /** The links between the nodes, one for each ordered pair. */
 export interface Links {
   /** Sets the faults of the link from `from` to `to`; `{}` repairs it. They are in force when it resolves. */
-  trouble(from: string, to: string, trouble: Trouble): Promise<void>;
-  passed(from: string, to: string): Promise<Passed>;
+  setFault(from: string, to: string, linkFault: LinkFault): Promise<void>;
+  traffic(from: string, to: string): Promise<LinkTraffic>;
   /** Resets every connection between the two nodes, and returns their number. */
   reset(a: string, b: string): Promise<number>;
 }
 
 /** A network with links that can be disturbed. */
-export interface TroubledNetwork extends Network {
+export interface FaultableNetwork extends Network {
   readonly links: Links;
   /** Reasons why its counts are unreliable. Empty if there are none. */
-  readonly doubts: readonly string[];
+  readonly inconclusiveReasons: readonly string[];
 }

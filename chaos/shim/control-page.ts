@@ -93,7 +93,7 @@ export class ControlPage {
   }
 
   /** Limits the total growth of all files to this many bytes, after which the disk is full. Undefined for no limit. */
-  limitRoom(bytes: number | undefined): void {
+  limitSpace(bytes: number | undefined): void {
     this.#set(SETTINGS.room, bytes === undefined ? 0 : bytes + 1);
   }
 

@@ -10,8 +10,8 @@ import { promisify } from "node:util";
 const SOURCES = ["shim.c", "names.c", "journal.c", "tracked.c"];
 const FLAGS = ["-shared", "-fPIC", "-O2", "-Wall", "-Wextra", "-Werror", "-pthread"];
 
-/** What this machine lacks to compile the shim, to complete "needs"; undefined if nothing. */
-export function shimLack(): string | undefined {
+/** The missing requirement for compiling the shim, worded to follow "needs". Undefined if nothing is missing. */
+export function missingForShim(): string | undefined {
   if (process.platform !== "linux") return "Linux: the shim stands between a program and glibc";
   const { error, status } = spawnSync("gcc", ["--version"], { stdio: "ignore" });
   return error === undefined && status === 0 ? undefined : "a C compiler (gcc) to build chaos/shim";

@@ -19,7 +19,7 @@ import {
 import { join } from "node:path";
 import type { Random } from "../random.ts";
 import { readJournals, SECTOR } from "./journal.ts";
-import { type DataChange, type NameChange, type Unsynced, unsyncedOf } from "./unsynced.ts";
+import { type DataChange, findUnsynced, type NameChange, type Unsynced } from "./unsynced.ts";
 
 /**
  * How much is lost. `all`: everything that is not known to be durable. `order`: everything after one moment, and the
@@ -36,11 +36,11 @@ export interface PowerLoss {
   /** Writes and truncations that were not durable. */
   readonly unsynced: number;
   /** How many of them were undone, at least in part. */
-  readonly takenBack: number;
+  readonly undoneWrites: number;
   /** How many of them were undone in part only. */
   readonly torn: number;
   /** Changes of names that were undone. */
-  readonly namesTakenBack: number;
+  readonly undoneNames: number;
 }
 
 interface PowerLossOptions {
@@ -60,13 +60,13 @@ export function losePower({
   random,
   mode = random.pick(LOSS_MODES),
 }: PowerLossOptions): PowerLoss {
-  const unsynced = unsyncedOf(readJournals(journal));
+  const unsynced = findUnsynced(readJournals(journal));
   const block = random.chance(0.5) ? SECTOR : 8 * SECTOR;
   const chosen = new Cuts(unsynced, mode, random);
   const keep = join(journal, "inodes");
-  const namesTakenBack = applyNames(root, keep, chosen.names());
+  const undoneNames = applyNames(root, keep, chosen.names());
   const paths = pathsByInode(root);
-  const outcome = { takenBack: 0, torn: 0 };
+  const outcome = { undoneWrites: 0, torn: 0 };
   for (const [inode, changes] of byInode(unsynced.data)) {
     const path = paths.get(inode);
     if (path === undefined) continue;
@@ -79,12 +79,12 @@ export function losePower({
       tears: mode !== "all",
       garbage: random.chance(0.25),
     };
-    const { takenBack, torn } = applySectors(path, plan);
-    outcome.takenBack += takenBack;
+    const { undoneWrites, torn } = applySectors(path, plan);
+    outcome.undoneWrites += undoneWrites;
     outcome.torn += torn;
   }
   clear(journal);
-  return { mode, block, unsynced: unsynced.data.length, ...outcome, namesTakenBack };
+  return { mode, block, unsynced: unsynced.data.length, ...outcome, undoneNames };
 }
 
 /** Clears the journals. Everything that is now on disk counts as durable. */
@@ -108,7 +108,7 @@ class Cuts {
   readonly #mode: LossMode;
   readonly #random: Random;
   /** The cut of mode `order`. */
-  readonly #moment: number;
+  readonly #orderCut: number;
 
   constructor(unsynced: Unsynced, mode: LossMode, random: Random) {
     this.#unsynced = unsynced;
@@ -116,7 +116,7 @@ class Cuts {
     this.#random = random;
     const { data, names } = unsynced;
     const all = [...data, ...names].map(({ at }) => at);
-    this.#moment = all.length === 0 ? 0 : random.pick(all);
+    this.#orderCut = all.length === 0 ? 0 : random.pick(all);
   }
 
   /** The cut of a block that these changes have touched. */
@@ -138,7 +138,7 @@ class Cuts {
   names(): readonly NameChange[] {
     const { names } = this.#unsynced;
     const ordered = this.#random.chance(0.5);
-    const groups = ordered ? [names] : tied(names);
+    const groups = ordered ? [names] : groupByName(names);
     return groups.flatMap((group) => {
       const cut = this.#cut(group.map(({ at }) => at));
       return group.filter(({ at }) => at >= cut);
@@ -146,22 +146,22 @@ class Cuts {
   }
 
   /** One of these positions, or infinity to keep everything. */
-  #cut(places: readonly number[]): number {
+  #cut(positions: readonly number[]): number {
     switch (this.#mode) {
       case "all":
         return 0;
       case "order":
-        return this.#moment;
+        return this.#orderCut;
       case "some":
-        return this.#random.pick([...places, Infinity]);
+        return this.#random.pick([...positions, Infinity]);
       case "little":
-        return this.#random.chance(0.1) ? this.#random.pick([...places, Infinity]) : Infinity;
+        return this.#random.chance(0.1) ? this.#random.pick([...positions, Infinity]) : Infinity;
     }
   }
 }
 
 /** Groups changes so that no two groups have a name in common. */
-function tied(names: readonly NameChange[]): readonly (readonly NameChange[])[] {
+function groupByName(names: readonly NameChange[]): readonly (readonly NameChange[])[] {
   let groups: { readonly paths: ReadonlySet<string>; readonly changes: readonly NameChange[] }[] = [];
   for (const change of names) {
     const touched = [change.path, ...(change.path2 === "" ? [] : [change.path2])];
@@ -248,7 +248,7 @@ interface SectorPlan {
 }
 
 interface SectorOutcome {
-  readonly takenBack: number;
+  readonly undoneWrites: number;
   readonly torn: number;
 }
 
@@ -269,7 +269,7 @@ function applySectors(path: string, plan: SectorPlan): SectorOutcome {
           const count = undone.get(change);
           if (count !== undefined) count[change.at >= cut ? "lost" : "kept"] += 1;
         }
-        takeBack(fd, plan, { at, lost: touching.filter((change) => change.at >= cut) });
+        undoSector(fd, plan, { at, lost: touching.filter((change) => change.at >= cut) });
       }
     }
     const wanted = plan.length ?? length;
@@ -277,7 +277,7 @@ function applySectors(path: string, plan: SectorPlan): SectorOutcome {
     const counts = [...undone.values()].filter(({ lost }) => lost > 0);
     const shortened = wanted === length ? 0 : 1;
     return {
-      takenBack: Math.max(counts.length, shortened),
+      undoneWrites: Math.max(counts.length, shortened),
       torn: counts.filter(({ kept }) => kept > 0).length,
     };
   } finally {
@@ -313,7 +313,7 @@ function blocksOf({ changes, block }: SectorPlan): readonly (readonly Sector[])[
   return [...blocks.values()];
 }
 
-function takeBack(
+function undoSector(
   fd: number,
   plan: SectorPlan,
   { at, lost }: { readonly at: number; readonly lost: readonly DataChange[] },

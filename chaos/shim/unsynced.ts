@@ -17,7 +17,7 @@ export interface DataChange {
   /** Whether the previous length of the file may still return. */
   lengthInDoubt: boolean;
   /** A sync after this change has failed. Its pages count as clean, so later syncs do not write them. */
-  doomed: boolean;
+  syncFailed: boolean;
 }
 
 /** A change of names. It is durable once all of its folders have been synced. */
@@ -51,16 +51,16 @@ interface Sync {
 }
 
 /** Reads the journals of a data directory. The oldest comes first. */
-export function unsyncedOf(journals: readonly (readonly JournalRecord[])[]): Unsynced {
-  const ledger = new Ledger();
+export function findUnsynced(journals: readonly (readonly JournalRecord[])[]): Unsynced {
+  const tracker = new DurabilityTracker();
   for (const records of journals) {
     const syncs = new Map<number, Sync>();
-    for (const record of records) ledger.take(record, syncs);
+    for (const record of records) tracker.take(record, syncs);
   }
-  return ledger.result();
+  return tracker.result();
 }
 
-class Ledger {
+class DurabilityTracker {
   readonly #files: Map<number, DataChange[]> = new Map();
   #names: NameChange[] = [];
   #changes = 0;
@@ -88,7 +88,9 @@ class Ledger {
         const sync = syncs.get(record.other);
         if (sync === undefined) return;
         if (record.kind === "syncFailed") return this.#fail(sync);
-        return sync.folder === undefined ? this.#settle(sync) : this.#settleFolder(sync, sync.folder);
+        return sync.folder === undefined
+          ? this.#markDurable(sync)
+          : this.#markFolderDurable(sync, sync.folder);
       }
     }
   }
@@ -102,7 +104,7 @@ class Ledger {
     const from = Math.floor(offset / SECTOR) * SECTOR;
     const to = kind === "write" ? offset + length : Math.max(from, oldLength);
     const ranges = to > from ? [rounded({ from, to }, SECTOR)] : [];
-    const rest = { offset: from, data, oldLength, ranges, lengthInDoubt: true, doomed: false };
+    const rest = { offset: from, data, oldLength, ranges, lengthInDoubt: true, syncFailed: false };
     const changes = this.#files.get(inode) ?? [];
     changes.push({ at: this.#changes++, kind, inode, ...rest });
     this.#files.set(inode, changes);
@@ -117,18 +119,18 @@ class Ledger {
    * Marks everything written before the sync began as durable. Changes after which an earlier sync failed are an
    * exception: their pages count as clean, so they stay uncertain until the sector is written again.
    */
-  #settle({ inode, range, began }: Sync): void {
+  #markDurable({ inode, range, began }: Sync): void {
     const changes = this.#files.get(inode) ?? [];
     const before = changes.filter(({ at }) => at < began);
-    const dirty = before.filter(({ doomed }) => !doomed);
+    const dirty = before.filter(({ syncFailed }) => !syncFailed);
     const written = dirty.flatMap(({ ranges }) => ranges);
     const settled = range === undefined ? written : written.flatMap((each) => common(each, range));
     const all = range === undefined && dirty.length === before.length;
     for (const change of before) {
       change.ranges = all ? [] : settled.reduce((left, gone) => without(left, gone), change.ranges);
-      if (!change.doomed || dirty.length > 0) change.lengthInDoubt = false;
+      if (!change.syncFailed || dirty.length > 0) change.lengthInDoubt = false;
       // Once the length is durable, the truncated content cannot return.
-      if (change.kind === "truncate" && !change.doomed) change.ranges = [];
+      if (change.kind === "truncate" && !change.syncFailed) change.ranges = [];
     }
     const left = changes.filter(({ ranges, lengthInDoubt }) => ranges.length > 0 || lengthInDoubt);
     if (left.length > 0) this.#files.set(inode, left);
@@ -137,10 +139,10 @@ class Ledger {
 
   #fail({ inode, began, folder }: Sync): void {
     if (folder !== undefined) return;
-    for (const change of this.#files.get(inode) ?? []) if (change.at < began) change.doomed = true;
+    for (const change of this.#files.get(inode) ?? []) if (change.at < began) change.syncFailed = true;
   }
 
-  #settleFolder({ began }: Sync, folder: string): void {
+  #markFolderDurable({ began }: Sync, folder: string): void {
     for (const name of this.#names) if (name.at < began) name.folders.delete(folder);
     this.#names = this.#names.filter(({ folders }) => folders.size > 0);
   }

@@ -7,7 +7,7 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { OutcomeUnknown, RaftallyClient, Unavailable } from "../../src/client/index.ts";
 import { readLog } from "./access-log.ts";
 import { idempotencyKeyOf, operationsOf } from "./counting.ts";
@@ -30,7 +30,7 @@ const INTERRUPTED = 130;
 const screen = new Screen(process.stdout);
 
 class Replay {
-  readonly #cluster: Cluster;
+  readonly #cluster: ProcessCluster;
   readonly #lines: readonly string[];
   readonly #stop: AbortSignal;
   readonly #stalls = new Stalls("nothing is killed");
@@ -40,7 +40,7 @@ class Replay {
   #replayed = 0;
   #note = "";
 
-  constructor(cluster: Cluster, lines: readonly string[], stop: AbortSignal) {
+  constructor(cluster: ProcessCluster, lines: readonly string[], stop: AbortSignal) {
     this.#cluster = cluster;
     this.#lines = lines;
     this.#stop = stop;
@@ -161,7 +161,7 @@ class Replay {
 }
 
 /** Every counter as one node reports it. */
-async function readAll(cluster: Cluster, id: string, signal: AbortSignal): Promise<Totals> {
+async function readAll(cluster: ProcessCluster, id: string, signal: AbortSignal): Promise<Totals> {
   const found = new Map<string, bigint>();
   const options = { limit: 1_000, consistency: "linearizable", signal } as const;
   for await (const { key, value } of cluster.clientOf(id).counters(options)) found.set(key, value);
@@ -179,7 +179,7 @@ function showTop(counters: Totals): void {
 }
 
 /** Compares every counter of every node with the totals of the file. Returns the number of differences. */
-async function verify(cluster: Cluster, expected: Totals, signal: AbortSignal): Promise<number> {
+async function verify(cluster: ProcessCluster, expected: Totals, signal: AbortSignal): Promise<number> {
   let wrong = 0;
   for (const [at, { id }] of cluster.nodes.entries()) {
     const found = await readAll(cluster, id, signal);
@@ -199,7 +199,7 @@ async function verify(cluster: Cluster, expected: Totals, signal: AbortSignal): 
   return wrong;
 }
 
-async function play(cluster: Cluster, signal: AbortSignal): Promise<number> {
+async function play(cluster: ProcessCluster, signal: AbortSignal): Promise<number> {
   const lines = readLog();
   screen.line(`Replaying ${grouped(lines.length)} requests through ${cluster.urls.join(", ")}`);
   screen.line();
@@ -214,7 +214,7 @@ async function play(cluster: Cluster, signal: AbortSignal): Promise<number> {
 /** Runs to the end, or until an interruption or a failure. All nodes are stopped in any case. */
 async function main(): Promise<number> {
   const stop = new AbortController();
-  let cluster: Cluster | undefined;
+  let cluster: ProcessCluster | undefined;
   let failure: unknown;
   const end = (why: string): void => {
     if (stop.signal.aborted) return;
@@ -232,7 +232,7 @@ async function main(): Promise<number> {
   });
   try {
     screen.line("Starting three nodes …");
-    cluster = await Cluster.start();
+    cluster = await ProcessCluster.start();
     stop.signal.throwIfAborted();
     return await play(cluster, stop.signal);
   } catch (error) {

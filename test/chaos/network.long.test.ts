@@ -118,34 +118,37 @@ describe("the fault-injecting proxy between two nodes", () => {
     far.sockets[0]?.write(Buffer.concat([Buffer.from(ANSWER), message("pong")]));
     await until(() => textsOf(back).length === 1, "the answer has arrived");
     expect(textsOf(back)).toEqual(["pong"]);
-    expect(proxies.passed("a", "b")).toMatchObject({ bytes: far.arrived.length, messages: 52, held: 0 });
-    expect(proxies.passed("b", "a")).toMatchObject({ bytes: back.length, messages: 1, held: 0 });
+    expect(proxies.traffic("a", "b")).toMatchObject({ bytes: far.arrived.length, messages: 52, held: 0 });
+    expect(proxies.traffic("b", "a")).toMatchObject({ bytes: back.length, messages: 1, held: 0 });
     expect(faults).toEqual([]);
   });
 
   it("passes no byte during a partition, and delivers all messages in order after it heals", async () => {
     await link();
-    proxies.trouble("a", "b", { cut: true });
-    const { bytes } = proxies.passed("a", "b");
+    proxies.setFault("a", "b", { cut: true });
+    const { bytes } = proxies.traffic("a", "b");
     send(20);
-    await until(() => proxies.passed("a", "b").held >= 20 * message("m00").length - 10, "they are held back");
+    await until(
+      () => proxies.traffic("a", "b").held >= 20 * message("m00").length - 10,
+      "they are held back",
+    );
     // The other direction shows that the proxy is at work, and passes what comes.
     far.sockets[0]?.write(ANSWER);
     await once(near, "data");
-    expect(proxies.passed("a", "b").bytes).toBe(bytes);
+    expect(proxies.traffic("a", "b").bytes).toBe(bytes);
     expect(later()).toEqual([]);
-    proxies.trouble("a", "b", {});
+    proxies.setFault("a", "b", {});
     await until(() => later().length === 20, "all have arrived");
     expect(later()).toEqual(names(20));
   });
 
   it("delays a new connection until the partition heals", async () => {
-    proxies.trouble("a", "b", { cut: true });
+    proxies.setFault("a", "b", { cut: true });
     await dial();
     near.write(HEAD);
-    await until(() => proxies.passed("a", "b").held > 0, "the attempt is seen");
+    await until(() => proxies.traffic("a", "b").held > 0, "the attempt is seen");
     expect(far.sockets).toEqual([]);
-    proxies.trouble("a", "b", {});
+    proxies.setFault("a", "b", {});
     await until(() => far.arrived.length === HEAD.length, "the head has arrived");
   });
 
@@ -156,36 +159,36 @@ describe("the fault-injecting proxy between two nodes", () => {
     void ended.then(() => {
       hasEnded = true;
     });
-    proxies.trouble("a", "b", { cut: true });
+    proxies.setFault("a", "b", { cut: true });
     send(1);
     near.end();
-    await until(() => proxies.passed("a", "b").held > 0, "the message is held back");
+    await until(() => proxies.traffic("a", "b").held > 0, "the message is held back");
     expect(hasEnded).toBe(false);
-    proxies.trouble("a", "b", {});
+    proxies.setFault("a", "b", {});
     await ended;
     expect(later()).toEqual(["m0"]);
   });
 
   it("drops, duplicates and corrupts only whole messages, and counts each kind of fault", async () => {
     await link();
-    proxies.trouble("a", "b", { loss: 0.3, duplication: 0.3 });
+    proxies.setFault("a", "b", { loss: 0.3, duplication: 0.3 });
     send(400);
     await until(() => {
-      const { messages, lost, doubled } = proxies.passed("a", "b");
+      const { messages, lost, doubled } = proxies.traffic("a", "b");
       return messages + lost - doubled === 402;
     }, "all have been seen");
-    proxies.trouble("a", "b", {});
+    proxies.setFault("a", "b", {});
     near.write(message("last"));
     await until(() => later().at(-1) === "last", "all that will arrive have arrived");
-    const { lost, doubled } = proxies.passed("a", "b");
+    const { lost, doubled } = proxies.traffic("a", "b");
     const texts = later().slice(0, -1);
     expect(lost).toBeGreaterThan(0);
     expect(doubled).toBeGreaterThan(0);
     expect(texts.length).toBe(400 - lost + doubled);
     expect([...texts]).toEqual([...texts].sort((a, b) => Number(a.slice(1)) - Number(b.slice(1))));
-    proxies.trouble("a", "b", { damage: 1 });
+    proxies.setFault("a", "b", { damage: 1 });
     near.write(message("intact"));
-    await until(() => proxies.passed("a", "b").damaged === 1, "it has been damaged");
+    await until(() => proxies.traffic("a", "b").damaged === 1, "it has been damaged");
     await until(() => far.texts().at(-1) !== "last", "it has arrived");
     expect(far.texts().at(-1)).not.toBe("intact");
     expect(far.texts().at(-1)?.length).toBeGreaterThan(0);
@@ -193,13 +196,13 @@ describe("the fault-injecting proxy between two nodes", () => {
 
   it("applies the configured delay and bandwidth limit without reordering messages", async () => {
     await link();
-    proxies.trouble("a", "b", { delayMs: 80, jitterMs: 40 });
+    proxies.setFault("a", "b", { delayMs: 80, jitterMs: 40 });
     const began = performance.now();
     send(10);
     await until(() => later().length === 10, "all have arrived");
     expect(performance.now() - began).toBeGreaterThan(75);
     expect(later()).toEqual(names(10));
-    proxies.trouble("a", "b", { bytesPerSecond: 20_000 });
+    proxies.setFault("a", "b", { bytesPerSecond: 20_000 });
     const narrowed = performance.now();
     near.write(message("x".repeat(4_000)));
     near.write(message("end"));

@@ -4,7 +4,7 @@
  *     node test/chaos/outages.ts SYNC_MS DEATHS      prints the duration and the number of terms of each outage
  */
 
-import { Machines } from "../../chaos/broken/machines.ts";
+import { Machines } from "../../chaos/cluster/machines.ts";
 
 export interface RealOutage {
   readonly ms: number;
@@ -58,6 +58,6 @@ if (import.meta.main) {
       process.stdout.write(`${Math.round(ms)} ms, ${terms} term${terms === 1 ? "" : "s"}\n`);
     }
   } finally {
-    await machines.staged.stop();
+    await machines.scenarioCluster.stop();
   }
 }

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from "vitest";
-import { formatTimeLeft, PROGRESS_INTERVAL_MS, Progress } from "../../chaos/progress.ts";
+import { formatTimeLeft, PROGRESS_INTERVAL_MS, Progress } from "../../chaos/report/progress.ts";
 
 it("prints the current phase at each interval, and a fault as soon as it begins", () => {
   vi.useFakeTimers();
@@ -50,6 +50,6 @@ it.for([
       toMs: (at + 1) * 10_000,
     }));
     const time = { elapsedMs, durationMs: 120_000 };
-    expect(formatTimeLeft({ isTimed, needs: { kill: 5 } }, spans, time)).toBe(text);
+    expect(formatTimeLeft({ isTimed, requiredFaults: { kill: 5 } }, spans, time)).toBe(text);
   },
 );

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { Machines } from "../../chaos/broken/machines.ts";
+import { Machines } from "../../chaos/cluster/machines.ts";
 import { requires } from "../support/capability.ts";
 import { realOutages } from "./outages.ts";
 
@@ -13,6 +13,6 @@ it("elects a leader and serves writes again after a leader's death, on disks slo
     // test/sim/failover.long.test.ts limits the duration of the outage, in virtual time.
     expect(outage?.terms).toBeGreaterThanOrEqual(1);
   } finally {
-    await machines.staged.stop();
+    await machines.scenarioCluster.stop();
   }
 });

@@ -3,7 +3,7 @@
 import { cpSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { Cluster, freePortRange } from "../../chaos/index.ts";
+import { freePortRange, ProcessCluster } from "../../chaos/index.ts";
 import { until } from "../support/until.ts";
 import { run, start } from "./processes.ts";
 import { raftally } from "./terminal.ts";
@@ -11,14 +11,14 @@ import { raftally } from "./terminal.ts";
 const PATIENT_MS = 180_000;
 const env = { RAFTALLY_LISTEN_REDIS: "off" };
 
-let cluster: Cluster;
+let cluster: ProcessCluster;
 let leader: string;
 let follower: string;
 /** A copy of the follower's directory, in which `hits` is 1. */
 let copy: string;
 
 beforeEach(async () => {
-  cluster = await Cluster.start({ flags: ["--election-timeout", "1s"] });
+  cluster = await ProcessCluster.start({ flags: ["--election-timeout", "1s"] });
   await cluster.client().increment("hits");
   leader = await cluster.leader();
   follower = leader === "n1" ? "n2" : "n1";

@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster, freePorts, type Network, type Place } from "../../chaos/index.ts";
+import { freePorts, type Network, type NodeAddresses, ProcessCluster } from "../../chaos/index.ts";
 import { until } from "../support/until.ts";
 import { raftally } from "./terminal.ts";
 
@@ -12,7 +12,7 @@ class DelayingNetwork implements Network {
   oneWayMs = 0;
   readonly #proxies: Server[] = [];
 
-  async place(): Promise<Place> {
+  async allocate(): Promise<NodeAddresses> {
     const [port, peerPort = 0] = await freePorts(2);
     const proxy = createServer({ noDelay: true }, (near) => {
       const far = connect({ host: "127.0.0.1", port: peerPort, noDelay: true });
@@ -46,7 +46,7 @@ it("raftally doctor recommends a longer election timeout than 600 ms if a round 
   timeout: 180_000,
 }, async () => {
   const network = new DelayingNetwork();
-  const cluster = await Cluster.start({ network, flags: ["--election-timeout", "600ms"] });
+  const cluster = await ProcessCluster.start({ network, flags: ["--election-timeout", "600ms"] });
   onTestFinished(() => cluster.stop());
   network.oneWayMs = 125;
   const finding = await until(async () => {

@@ -5,7 +5,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, write
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Cluster, type Ended } from "../../chaos/index.ts";
+import { type Ended, ProcessCluster } from "../../chaos/index.ts";
 import { clusterCommand } from "../../src/cli/cluster/nodes.ts";
 import { planCluster } from "../../src/cli/local/plan.ts";
 import { savePlan } from "../../src/cli/shared/cluster-file.ts";
@@ -17,10 +17,10 @@ import { raftally } from "./terminal.ts";
 const PATIENT_MS = 180_000;
 
 let directory = "";
-let cluster: Cluster;
+let cluster: ProcessCluster;
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), "raftally-doctor-"));
-  cluster = await Cluster.start();
+  cluster = await ProcessCluster.start();
   const client = cluster.client();
   await Promise.all(Array.from({ length: 50 }, () => client.increment("visits")));
 }, PATIENT_MS);
@@ -230,7 +230,7 @@ function copyOfStopped(): string {
   return copyOf(stopped);
 }
 
-async function backupOf({ urls }: Cluster): Promise<string> {
+async function backupOf({ urls }: ProcessCluster): Promise<string> {
   const file = join(directory, "whole.backup");
   const { exitCode } = await raftally(["backup", file, "--url", urls.join(","), "--timeout", "30s"]);
   expect(exitCode).toBe(0);

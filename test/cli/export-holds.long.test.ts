@@ -1,11 +1,11 @@
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { raftally } from "./terminal.ts";
 
 it("raftally export warns that it omits holds and deduplication IDs, only for the exported counters", {
   timeout: 60_000,
 }, async () => {
-  const cluster = await Cluster.start();
+  const cluster = await ProcessCluster.start();
   onTestFinished(() => cluster.stop());
   const client = cluster.client();
   const warnings = async (prefix: string): Promise<string> => {

@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Cluster, RedisConnection } from "../../chaos/index.ts";
+import { ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { FORMATS } from "../../src/cli/shared/formats.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { raftally } from "./terminal.ts";
@@ -11,10 +11,10 @@ import { raftally } from "./terminal.ts";
 const LAST = "9999-12-31T23:59:59.999Z";
 const NEAR = "2999-01-31T12:00:00.000Z";
 
-let cluster: Cluster;
+let cluster: ProcessCluster;
 
 beforeAll(async () => {
-  cluster = await Cluster.start({ flags: LONG_TIMEOUTS });
+  cluster = await ProcessCluster.start({ flags: LONG_TIMEOUTS });
   const redis = new RedisConnection(cluster.node("n1").redisPort);
   expect(await redis.ask("SET", "c:longest", "1", "PX", "4000000000000000")).toBe("+OK\r\n");
   redis.socket.destroy();

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
 import { Receiver } from "../support/webhook-receiver.ts";
 import { raftally } from "./terminal.ts";
@@ -11,7 +11,7 @@ it("a webhook loses no message through a URL update, a retry, a secret rotation,
   timeout: 300_000,
 }, async () => {
   const launch = () => ({ env: { RAFTALLY_SECRET: SECRET } });
-  const cluster = await Cluster.start({ size: 1, flags: ["--new-cluster"], launch });
+  const cluster = await ProcessCluster.start({ size: 1, flags: ["--new-cluster"], launch });
   onTestFinished(() => cluster.stop());
   const token = operatorToken(SECRET);
   const client = cluster.client(0, { token, timeoutMs: 60_000 });

@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
 import { Receiver } from "../support/webhook-receiver.ts";
 import { raftally } from "./terminal.ts";
@@ -12,7 +12,7 @@ const POLLING = { timeout: 300_000, interval: 200 };
 it("a webhook delivers every closed billing period through leader kills and an outage of the receiver", {
   timeout: 900_000,
 }, async () => {
-  const cluster = await Cluster.start({
+  const cluster = await ProcessCluster.start({
     flags: ["--election-timeout", "3s"],
     launch: () => ({ env: { RAFTALLY_SECRET: SECRET } }),
   });

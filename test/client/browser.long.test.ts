@@ -5,18 +5,18 @@ import { stripTypeScriptTypes } from "node:module";
 import { fileURLToPath } from "node:url";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { CHROMIUM, requires } from "../support/capability.ts";
 import { launch } from "../support/chromium.ts";
 
 const PATIENT_MS = 180_000;
 const SOURCES = new URL("../../src/", import.meta.url);
 
-let cluster: Cluster | undefined;
+let cluster: ProcessCluster | undefined;
 let browser: Browser | undefined;
 beforeAll(async () => {
   if (!existsSync(CHROMIUM)) return;
-  [cluster, browser] = await Promise.all([Cluster.start(), launch()]);
+  [cluster, browser] = await Promise.all([ProcessCluster.start(), launch()]);
 }, PATIENT_MS);
 afterAll(async () => {
   await browser?.close();

@@ -1,7 +1,7 @@
 /** Combining against real nodes: the counters equal the acknowledged increments, even while leaders are killed. */
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { type CombiningFailure, OutcomeUnknown } from "../../src/client/index.ts";
 import { advanceClock } from "../support/clock.ts";
 import { until } from "../support/until.ts";
@@ -11,9 +11,9 @@ import { failure } from "./kit.ts";
 const PATIENT_MS = 180_000;
 
 // A cluster of its own takes long to start; real-node.long.test.ts asks the first of these things of the one that it has.
-let cluster: Cluster;
+let cluster: ProcessCluster;
 beforeAll(async () => {
-  cluster = await Cluster.start();
+  cluster = await ProcessCluster.start();
 }, PATIENT_MS);
 afterAll(() => cluster?.stop(), PATIENT_MS);
 

@@ -2,7 +2,7 @@
 
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { freePorts } from "../../chaos/ports.ts";
+import { freePorts } from "../../chaos/cluster/ports.ts";
 import { ERRORS, type ErrorCode } from "../../src/base/index.ts";
 import { atFileEnd } from "../support/file-end.ts";
 

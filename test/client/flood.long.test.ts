@@ -5,14 +5,14 @@ import { Agent, get } from "node:http";
 import type { AddressInfo } from "node:net";
 import express from "express";
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { nodeRateLimit, RaftallyClient } from "../../src/client/index.ts";
 
 const CONNECTIONS = 2_000;
 const REQUESTS_PER_CONNECTION = 5;
 
 it("the middleware serves a flood from 2,000 connections at most its limit, and still checks other subjects", async () => {
-  const cluster = await Cluster.start({ flags: ["--election-timeout", "3s"] });
+  const cluster = await ProcessCluster.start({ flags: ["--election-timeout", "3s"] });
   onTestFinished(() => cluster.stop());
   const operator = cluster.client();
   await operator.policies.put("api", { max: 100, window: "1h" });

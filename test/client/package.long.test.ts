@@ -19,7 +19,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { build } from "vite";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { serveApi } from "../../src/api/index.ts";
 import * as source from "../../src/client/index.ts";
 import { makeBench } from "../api/kits/kit.ts";
@@ -32,7 +32,7 @@ const RUNTIMES = [process.execPath, "/usr/bin/node"].filter((path) => existsSync
 
 let directory: string;
 let project: string;
-let cluster: Cluster;
+let cluster: ProcessCluster;
 
 /** Returns the standard output. @throws {Error} with all output if the program fails. */
 async function run(cwd: string, command: string, ...args: readonly string[]): Promise<string> {
@@ -61,7 +61,7 @@ beforeAll(async () => {
   const tarball = join(directory, `raftally-client-${readVersion(ROOT)}.tgz`);
   const cache = join(directory, "empty-cache");
   await run(project, "npm", "install", "--offline", "--cache", cache, "--no-audit", "--no-fund", tarball);
-  cluster = await Cluster.start();
+  cluster = await ProcessCluster.start();
 });
 
 afterAll(async () => {

@@ -1,7 +1,7 @@
 /** The client against real nodes: they accept its requests, and a watch survives the loss of its node. */
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { escapeGlob, RaftallyClient, type WatchChange, type WatchEvent } from "../../src/client/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
 import { openAccess } from "../support/open-access.ts";
@@ -12,9 +12,9 @@ const PATIENT_MS = 180_000;
 
 const SECRET = "a-secret-for-this-test";
 
-let cluster: Cluster;
+let cluster: ProcessCluster;
 beforeAll(async () => {
-  cluster = await Cluster.start({ flags: ["--secret", SECRET] });
+  cluster = await ProcessCluster.start({ flags: ["--secret", SECRET] });
 }, PATIENT_MS);
 afterAll(() => cluster.stop(), PATIENT_MS);
 

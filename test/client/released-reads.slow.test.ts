@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Cluster, RedisConnection } from "../../chaos/index.ts";
+import { ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import type * as Library from "../../src/client/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
 import { checkOutRelease, FOURTH_RELEASE, RELEASES } from "../support/released.ts";
@@ -15,7 +15,7 @@ const ALL = [""];
 const subject = "acme";
 const TOKENS = { policy: "tokens", subject };
 
-let cluster: Cluster;
+let cluster: ProcessCluster;
 let policies: readonly Library.Policy[];
 let keys: readonly string[];
 
@@ -244,7 +244,7 @@ const options = (): Library.ClientOptions => ({
 });
 
 beforeAll(async () => {
-  cluster = await Cluster.start({ launch: () => ({ env: { RAFTALLY_SECRET: SECRET } }) });
+  cluster = await ProcessCluster.start({ launch: () => ({ env: { RAFTALLY_SECRET: SECRET } }) });
   const client = cluster.client(0, options());
   for (const use of FEATURES) await use(client);
   await client.increment("last");

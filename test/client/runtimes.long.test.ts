@@ -6,7 +6,7 @@ import { connect } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { brotliCompressSync, brotliDecompressSync, deflateSync, gzipSync, zstdCompressSync } from "node:zlib";
 import { afterAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { serveApi } from "../../src/api/index.ts";
 import { certificateProblem } from "../../src/base/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
@@ -47,7 +47,7 @@ const ENCODED: Readonly<Record<string, Buffer>> = {
 /** Shorter than the TTL of a slot, so that an expiry cannot pass for a release. */
 const BEFORE_EXPIRY = { timeout: 45_000, interval: 10 };
 
-let real: Cluster;
+let real: ProcessCluster;
 let operator: RaftallyClient;
 let project: Project;
 let setup: Promise<void> | undefined;
@@ -55,7 +55,7 @@ let subjects = 0;
 
 async function setUp(): Promise<void> {
   const flags = ["--new-cluster"];
-  real = await Cluster.start({ size: 1, launch: () => ({ flags }) });
+  real = await ProcessCluster.start({ size: 1, launch: () => ({ flags }) });
   // A restart must not form a new cluster.
   flags.pop();
   atFileEnd(() => real.stop());

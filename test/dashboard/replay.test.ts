@@ -9,7 +9,7 @@ import { ElectionRecord } from "../../src/dashboard/replay/record.ts";
 import { buildReplayScene } from "../../src/dashboard/replay/scene.ts";
 import { buildSteps, type Step } from "../../src/dashboard/replay/steps.ts";
 import { LocalService, type NodeEvent, type Telemetry } from "../../src/node/index.ts";
-import { add, Cluster, type Member } from "../node/cluster.ts";
+import { add, type Member, ReducerCluster } from "../node/cluster.ts";
 import { configurationOf, type Scene, sceneView } from "./status-snapshots.ts";
 
 const telemetries = new Map<Member, Telemetry>();
@@ -20,7 +20,7 @@ afterEach(() => {
 });
 
 /** n1 leads term 1. */
-class ReportingCluster extends Cluster {
+class ReportingCluster extends ReducerCluster {
   drops: (message: { kind: string; from: string; to: string; term: number }) => boolean = () => false;
 
   constructor(size: number) {

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { operator, SECRET, untilVersion } from "./mixed-cluster.ts";
 
@@ -9,7 +9,7 @@ const WRITES = 10;
 it("counts each retried write once while an operator changes the anonymous permissions", {
   timeout: 300_000,
 }, async () => {
-  const cluster = await Cluster.start({ size: 1, flags: ["--new-cluster", "--secret", SECRET] });
+  const cluster = await ProcessCluster.start({ size: 1, flags: ["--new-cluster", "--secret", SECRET] });
   onTestFinished(() => cluster.stop());
   const admin = operator(cluster);
   await untilVersion(cluster, NEWEST_VERSION, ["n1"]);

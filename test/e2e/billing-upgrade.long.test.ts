@@ -1,7 +1,7 @@
 /** A cluster of the second release is upgraded under load, and gains quotas, events, reservations and tenants. */
 
 import { expect, it } from "vitest";
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { requires } from "../support/capability.ts";
 import { SECOND_RELEASE } from "../support/released.ts";
@@ -28,7 +28,7 @@ interface Reply {
 type Post = (path: string, body: object, headers?: Record<string, string>) => Promise<Reply>;
 
 /** Posts to one node. It follows redirects itself, because `fetch` would drop the token. */
-function postTo(cluster: Cluster, id: string, token: string = OPERATOR): Post {
+function postTo(cluster: ProcessCluster, id: string, token: string = OPERATOR): Post {
   return async (path, body, more = {}) => {
     const headers = { Authorization: `Bearer ${token}`, "Content-Type": "application/json", ...more };
     const sent = path === "/v1/sessions" ? {} : { body: JSON.stringify(body) };
@@ -80,7 +80,7 @@ async function useRelease(post: Post): Promise<readonly (readonly [Parameters<Po
   return remembered;
 }
 
-async function expectOldRules(cluster: Cluster, upgraded: string): Promise<void> {
+async function expectOldRules(cluster: ProcessCluster, upgraded: string): Promise<void> {
   const post = postTo(cluster, upgraded);
   await makeLeader(cluster, upgraded);
   for (const [path, body] of NEW_REQUESTS)
@@ -95,7 +95,10 @@ async function expectOldRules(cluster: Cluster, upgraded: string): Promise<void>
 }
 
 /** The key and the session of the release belong to no tenant. */
-async function expectPrivateKeys(cluster: Cluster, requests: readonly Parameters<Post>[]): Promise<void> {
+async function expectPrivateKeys(
+  cluster: ProcessCluster,
+  requests: readonly Parameters<Post>[],
+): Promise<void> {
   const [[, , keyed] = [], [, , inSession] = []] = requests;
   for (const [at, tenant] of ["acme", "globex"].entries()) {
     const created = await postTo(cluster, "n2")("/v1/tokens", { name: tenant, tenant, may: { count: [""] } });

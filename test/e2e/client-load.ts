@@ -1,7 +1,7 @@
 /** TypeScript clients that keep writing to a cluster while its nodes are upgraded. */
 
 import { expect, onTestFinished } from "vitest";
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import type { RaftallyClient } from "../../src/client/index.ts";
 import { until } from "../support/until.ts";
 import { OPERATOR } from "./mixed-cluster.ts";
@@ -21,7 +21,7 @@ const STEPS: Readonly<Record<string, (client: RaftallyClient, key: string, id: s
 
 /** Repeats each step with idempotency keys and in a session, until `stop` checks the counts. */
 export function startClientLoad(
-  cluster: Cluster,
+  cluster: ProcessCluster,
   token: string = OPERATOR,
 ): { advance(): Promise<void>; stop(): Promise<void> } {
   const writers = (["keys", "sessions"] as const).flatMap((exactlyOnce) =>
@@ -59,7 +59,7 @@ export function startClientLoad(
 }
 
 /** The sum includes all periods, so the test may run across midnight. */
-export async function sumOf(cluster: Cluster, prefix: string): Promise<number> {
+export async function sumOf(cluster: ProcessCluster, prefix: string): Promise<number> {
   const headers = { Authorization: `Bearer ${OPERATOR}` };
   const response = await fetch(`${cluster.node("n1").url}/v1/sum?prefix=${prefix}`, { headers });
   return ((await response.json()) as { sum: number }).sum;

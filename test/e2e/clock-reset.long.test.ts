@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster, clocksIn, RedisConnection } from "../../chaos/index.ts";
+import { clocksIn, ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { run } from "../cli/processes.ts";
 import { requires } from "../support/capability.ts";
 import { THIRD_RELEASE } from "../support/released.ts";
@@ -18,7 +18,7 @@ const PATH = "/v1/cluster/clock/reset";
 /** Starts three nodes whose clocks are ahead by `aheadS` seconds. `setClocks` also applies to later starts. */
 async function startAhead(aheadS: Record<string, number>, flags: readonly string[] = []) {
   let offsets = aheadS;
-  const cluster = await Cluster.start({
+  const cluster = await ProcessCluster.start({
     flags: ["--election-timeout", "2s", ...flags],
     launch: (id, directory) => {
       const clocks = clocksIn(directory);
@@ -35,11 +35,11 @@ async function startAhead(aheadS: Record<string, number>, flags: readonly string
   return { cluster, setClocks };
 }
 
-async function cli(cluster: Cluster, ...args: readonly string[]): Promise<string> {
+async function cli(cluster: ProcessCluster, ...args: readonly string[]): Promise<string> {
   return (await run([...args, "--url", cluster.urls.join(), "--secret", SECRET])).out;
 }
 
-async function findings(cluster: Cluster): Promise<string[]> {
+async function findings(cluster: ProcessCluster): Promise<string[]> {
   const report = JSON.parse(await cli(cluster, "doctor", "--json")) as { findings: { code: string }[] };
   return report.findings.map(({ code }) => code).filter((code) => /clock|time-/.test(code));
 }
@@ -52,7 +52,7 @@ async function countEvent(url: string): Promise<unknown> {
   return response.ok ? "counted" : ((await response.json()) as { code: string }).code;
 }
 
-async function untilAhead(cluster: Cluster, id: string, seconds: number): Promise<void> {
+async function untilAhead(cluster: ProcessCluster, id: string, seconds: number): Promise<void> {
   await until(async () => {
     const response = await fetch(`${cluster.node(id).url}/v1/cluster`);
     const { clockAheadMs = Number.NaN } = (await response.json()) as { clockAheadMs?: number };
@@ -111,7 +111,7 @@ it(
     expect(await cluster.run("restore", backup, ...flags)).toMatchObject({
       clockReset: { next: [{ key: "late" }] },
     });
-    const restored = await cluster.startStranger("r1", "again", data);
+    const restored = await cluster.startForeignNode("r1", "again", data);
     expect(await countEvent(restored.url)).toBe("counted");
   },
 );

@@ -3,14 +3,14 @@
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Cluster, Load } from "../../chaos/index.ts";
+import { Load, ProcessCluster } from "../../chaos/index.ts";
 import { run, start } from "../cli/processes.ts";
 import { ask, PATIENT_MS, probe } from "../node/machines.ts";
 import { until } from "../support/until.ts";
 
-let cluster: Cluster;
+let cluster: ProcessCluster;
 beforeAll(async () => {
-  cluster = await Cluster.start();
+  cluster = await ProcessCluster.start();
 }, PATIENT_MS);
 afterAll(() => cluster.stop(), PATIENT_MS);
 

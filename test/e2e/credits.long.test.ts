@@ -1,14 +1,14 @@
 /** Plans, grants and notices on three real nodes. */
 
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 
 const CALL = { policy: "tokens", subject: "acme" };
 
 it("a credit grant unblocks the next limit check at every node, and grants and notices survive a full crash", {
   timeout: 300_000,
 }, async () => {
-  const cluster = await Cluster.start();
+  const cluster = await ProcessCluster.start();
   onTestFinished(() => cluster.stop());
   const ids = cluster.nodes.map(({ id }) => id);
   const connect = (id: string) => cluster.clientOf(id, { timeoutMs: 60_000 });

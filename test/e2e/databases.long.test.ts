@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster, EXECUTABLE, RedisConnection } from "../../chaos/index.ts";
+import { EXECUTABLE, ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease, SECOND_RELEASE } from "../support/released.ts";
@@ -22,7 +22,7 @@ it("an upgraded cluster refuses Redis SELECT 1 until the operator enables databa
   const env = { RAFTALLY_SECRET: SECRET };
   const old = new Set(["n2"]);
   const program = join(release, "bin/raftally.js");
-  const cluster = await Cluster.start({
+  const cluster = await ProcessCluster.start({
     flags: LONG_TIMEOUTS,
     launch: (id) => (old.has(id) ? { env, program } : { env }),
   });

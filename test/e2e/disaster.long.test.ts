@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { start } from "../cli/processes.ts";
 import { PATIENT_MS } from "../node/machines.ts";
 
@@ -15,7 +15,7 @@ it("after all nodes are lost, the latest scheduled backup restores every earlier
 }, async () => {
   const elsewhere = mkdtempSync(join(tmpdir(), "raftally-elsewhere-"));
   onTestFinished(() => rmSync(elsewhere, { recursive: true, force: true }));
-  const cluster = await Cluster.start();
+  const cluster = await ProcessCluster.start();
   onTestFinished(() => cluster.stop(), PATIENT_MS);
   const client = cluster.client();
   const backups = start(["backup", elsewhere, "--every", "2s", "--keep", "2", "--url", cluster.urls.join()]);
@@ -41,7 +41,7 @@ it("after all nodes are lost, the latest scheduled backup restores every earlier
   const data = join(cluster.directory, "again");
   const flags = ["--data", data, "--id", "r1", "--cluster-id", "again"];
   await cluster.run("restore", join(elsewhere, latest), ...flags);
-  await cluster.startStranger("r1", "again", data);
+  await cluster.startForeignNode("r1", "again", data);
   const restored = cluster.clientOf("r1");
   const value = Number((await restored.get("orders"))?.value);
   const before = acknowledgedAt.filter((at) => at < Date.parse(`${hour}:${minute}:${second}Z`)).length;

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from "vitest";
-import { Machines } from "../../chaos/broken/machines.ts";
+import { Machines } from "../../chaos/cluster/machines.ts";
 import { Random } from "../../chaos/random.ts";
 import type { UsageEvent } from "../../src/client/index.ts";
 import { requires } from "../support/capability.ts";
@@ -7,7 +7,7 @@ import { requires } from "../support/capability.ts";
 it("counts each usage event once through power failures, while events are flushed to disk and deleted", async (context) => {
   requires(context, "compiler");
   const machines = await Machines.start();
-  onTestFinished(() => machines.staged.stop());
+  onTestFinished(() => machines.scenarioCluster.stop());
   const [{ cluster }, random, at] = [machines, new Random(1), new Date()];
   const client = cluster.client(0, { timeoutMs: 120_000 });
   await client.policies.put("tokens", { max: 1, per: "year" });
@@ -31,7 +31,7 @@ it("counts each usage event once through power failures, while events are flushe
     for (const endMs = performance.now() + random.between(500, 3_500); performance.now() < endMs; )
       await record();
     const underway = record();
-    for (const loss of await machines.losePower(random)) takenBack += loss.takenBack;
+    for (const loss of await machines.losePower(random)) takenBack += loss.undoneWrites;
     await cluster.startAll();
     await underway;
   }

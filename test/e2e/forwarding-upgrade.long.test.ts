@@ -1,7 +1,7 @@
 /** A cluster of the third release is upgraded node by node, while every node forwards HTTP writes, Redis writes and scripts. */
 
 import { expect, it, onTestFinished } from "vitest";
-import { type Cluster, RedisConnection } from "../../chaos/index.ts";
+import { type ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { type Load, startLoad } from "../redis/load.ts";
 import { requires } from "../support/capability.ts";
@@ -64,11 +64,11 @@ class NodeLoads {
   /** The possible values of each key whose last scripts have an unknown outcome. */
   readonly unanswered = new Map<string, readonly number[]>();
   readonly #running = new Map<string, readonly [http: Load, redis: Load]>();
-  readonly #cluster: Cluster;
+  readonly #cluster: ProcessCluster;
   readonly #token: string;
   #started = 0;
 
-  constructor(cluster: Cluster, token: string) {
+  constructor(cluster: ProcessCluster, token: string) {
     this.#cluster = cluster;
     this.#token = token;
     onTestFinished(() => {
@@ -106,7 +106,7 @@ class NodeLoads {
 }
 
 /** Changes the access rules under load, and checks that every node enforces them. */
-async function expectTokensEnforced(cluster: Cluster, name: string): Promise<void> {
+async function expectTokensEnforced(cluster: ProcessCluster, name: string): Promise<void> {
   const { token } = await operator(cluster).createToken(name, { count: ["probe"] });
   const untilStatus = async (status: number): Promise<void> => {
     for (const url of cluster.urls) {
@@ -132,7 +132,7 @@ async function expectTokensEnforced(cluster: Cluster, name: string): Promise<voi
 const SEATS = "seats";
 
 /** Reads and settles holds that the release has made. */
-async function expectOldHolds(cluster: Cluster): Promise<void> {
+async function expectOldHolds(cluster: ProcessCluster): Promise<void> {
   const client = operator(cluster);
   for (const id of NODES) {
     const reader = cluster.clientOf(id, { token: OPERATOR });

@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Cluster, freePorts } from "../../chaos/index.ts";
+import { freePorts, ProcessCluster } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
 import { until } from "../support/until.ts";
@@ -11,7 +11,7 @@ const LONG = { timeout: 120_000 };
 const SECRET = "the secret of a cluster in containers";
 const OPERATOR = operatorToken(SECRET);
 
-let cluster: Cluster;
+let cluster: ProcessCluster;
 
 interface Status {
   readonly role: string;
@@ -51,7 +51,7 @@ async function findRoles(): Promise<{ leader: string; follower: string; third: s
 
 beforeAll(async () => {
   const urls = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
-  cluster = await Cluster.start({
+  cluster = await ProcessCluster.start({
     launch: (id) => ({
       env: { RAFTALLY_SECRET: SECRET },
       flags: ["--advertise", urls[Number(id.slice(1)) - 1] ?? ""],

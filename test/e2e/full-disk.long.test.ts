@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, it, onTestFinished, type TestContext } from "vitest";
-import { Cluster, RedisConnection } from "../../chaos/index.ts";
+import { ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { type RaftallyClient, Refused } from "../../src/client/index.ts";
 import { requires } from "../support/capability.ts";
@@ -20,7 +20,7 @@ const LEVELS = { ok: 0, low: 1, full: 2 } as const;
 const DISK_FULL = { name: "Refused", code: "DISK_FULL", outcome: "not-applied" };
 
 interface SmallCluster {
-  readonly cluster: Cluster;
+  readonly cluster: ProcessCluster;
   readonly client: RaftallyClient;
   /** Takes up space with a file until only `freeBytes` are left. Without `freeBytes`, removes the file. */
   fill(id: string, freeBytes?: number): void;
@@ -41,7 +41,7 @@ async function startSmall(
     mkdirSync(join(root, id));
     execFileSync("mount", ["-t", "tmpfs", "-o", `size=${sizeMib}m`, "tmpfs", join(root, id)]);
   }
-  const cluster = await Cluster.start({
+  const cluster = await ProcessCluster.start({
     flags: options.flags ?? [],
     launch: (id) => {
       const program = options.programs?.[id];
@@ -59,18 +59,18 @@ async function startSmall(
   return { cluster, client: operator(cluster), fill };
 }
 
-async function metric(cluster: Cluster, id: string, name: string): Promise<number> {
+async function metric(cluster: ProcessCluster, id: string, name: string): Promise<number> {
   const headers = { Authorization: `Bearer ${OPERATOR}` };
   const text = await (await fetch(`${cluster.node(id).url}/metrics`, { headers })).text();
   return Number(new RegExp(`^raftally_${name}(?:\\{[^}]*\\})? (\\S+)$`, "m").exec(text)?.[1]);
 }
 
-async function untilLevel(cluster: Cluster, level: keyof typeof LEVELS, ids = NODES): Promise<void> {
+async function untilLevel(cluster: ProcessCluster, level: keyof typeof LEVELS, ids = NODES): Promise<void> {
   for (const id of ids)
     await until(async () => (await metric(cluster, id, "disk_level")) === LEVELS[level], `${id} is ${level}`);
 }
 
-async function readiness(cluster: Cluster, id: string): Promise<number> {
+async function readiness(cluster: ProcessCluster, id: string): Promise<number> {
   const response = await fetch(`${cluster.node(id).url}/readyz`);
   await response.body?.cancel();
   return response.status;
@@ -88,7 +88,11 @@ async function isAccepted(write: Promise<unknown>): Promise<boolean> {
 }
 
 /** Sends the commands in one pipeline, and returns the first word of each reply. */
-async function pipeline(cluster: Cluster, id: string, ...commands: (readonly string[])[]): Promise<string[]> {
+async function pipeline(
+  cluster: ProcessCluster,
+  id: string,
+  ...commands: (readonly string[])[]
+): Promise<string[]> {
   const connection = new RedisConnection(cluster.node(id).redisPort);
   try {
     await connection.ask("AUTH", OPERATOR);
@@ -149,7 +153,7 @@ it(
     expect((await new Response(backup.stream).arrayBuffer()).byteLength).toBe(backup.bytes);
     await cluster.addNode("n4", "learner");
     await client.removeMember("n4");
-    await cluster.gone("n4");
+    await cluster.waitForRemoval("n4");
 
     const release = pathToFileURL(join(programOf(THIRD_RELEASE), "../../src/client/index.ts"));
     const released = (await import(release.href)) as { RaftallyClient: typeof RaftallyClient };

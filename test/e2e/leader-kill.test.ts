@@ -1,14 +1,14 @@
 /** The smoke test of `npm test`. Unlike other tests of processes, it runs the sources, as `npm start` does. */
 
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster, SOURCE_EXECUTABLE } from "../../chaos/index.ts";
+import { ProcessCluster, SOURCE_EXECUTABLE } from "../../chaos/index.ts";
 
 const CALLERS = 8;
 const CALLS = 75;
 const TOTAL = CALLERS * CALLS;
 
 it("counts each increment once on three nodes while their leader is killed", async () => {
-  const cluster = await Cluster.start({ launch: () => ({ program: SOURCE_EXECUTABLE }) });
+  const cluster = await ProcessCluster.start({ launch: () => ({ program: SOURCE_EXECUTABLE }) });
   onTestFinished(() => cluster.stop());
   const client = cluster.client(0, { timeoutMs: 60_000 });
   const leader = await cluster.leader();

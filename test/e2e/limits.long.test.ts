@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { type CheckLimits, LIMITS, type Operation, type Outcome } from "../../src/state-machine/index.ts";
 import { item } from "../state-machine/generators/commands.ts";
 import { check, putPolicy, WINDOW_ALGORITHMS } from "../state-machine/generators/limiter-commands.ts";
@@ -140,7 +140,7 @@ function expectModel({ policy, allowed, refused }: Load): void {
 it("each rate-limit algorithm allows the same calls as the reference model, through a leader kill", {
   timeout: 600_000,
 }, async () => {
-  const cluster = await Cluster.start();
+  const cluster = await ProcessCluster.start();
   onTestFinished(() => cluster.stop());
   for (const algorithm of WINDOW_ALGORITHMS) {
     const body = { max: MAX, window: `${WINDOW_MS}ms`, algorithm };

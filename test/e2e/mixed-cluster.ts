@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import type { RaftallyClient } from "../../src/client/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
 import { checkOutRelease, type Release } from "../support/released.ts";
@@ -21,9 +21,9 @@ export function programOf({ commit }: Release): string {
 export async function startMixed(
   programs: ReadonlyMap<string, string>,
   flags: readonly string[] = [],
-): Promise<Cluster> {
+): Promise<ProcessCluster> {
   const env = { RAFTALLY_SECRET: SECRET };
-  const cluster = await Cluster.start({
+  const cluster = await ProcessCluster.start({
     flags,
     launch: (id) => {
       const program = programs.get(id);
@@ -34,11 +34,11 @@ export async function startMixed(
   return cluster;
 }
 
-export function operator(cluster: Cluster): RaftallyClient {
+export function operator(cluster: ProcessCluster): RaftallyClient {
   return cluster.client(0, { token: OPERATOR, timeoutMs: 60_000 });
 }
 
-async function statusOf(cluster: Cluster, id: string) {
+async function statusOf(cluster: ProcessCluster, id: string) {
   const headers = { Authorization: `Bearer ${OPERATOR}` };
   const response = await fetch(`${cluster.node(id).url}/v1/cluster`, { headers });
   return (await response.json()) as {
@@ -49,7 +49,7 @@ async function statusOf(cluster: Cluster, id: string) {
   };
 }
 
-export async function makeLeader(cluster: Cluster, id: string): Promise<void> {
+export async function makeLeader(cluster: ProcessCluster, id: string): Promise<void> {
   await until(async () => {
     if ((await statusOf(cluster, id)).role === "leader") return true;
     await operator(cluster)
@@ -60,7 +60,7 @@ export async function makeLeader(cluster: Cluster, id: string): Promise<void> {
 }
 
 export async function untilVersion(
-  cluster: Cluster,
+  cluster: ProcessCluster,
   version: number,
   nodes: readonly string[] = NODES,
 ): Promise<void> {
@@ -71,7 +71,7 @@ export async function untilVersion(
   }
 }
 
-export async function expectEqualStates(cluster: Cluster): Promise<void> {
+export async function expectEqualStates(cluster: ProcessCluster): Promise<void> {
   await until(async () => {
     const statuses = await Promise.all(NODES.map((id) => statusOf(cluster, id)));
     if (new Set(statuses.map(({ applied }) => applied)).size > 1) return false;

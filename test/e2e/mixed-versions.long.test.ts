@@ -1,7 +1,7 @@
 /** Clusters in which nodes of this program work beside nodes of the releases. */
 
 import { expect, it } from "vitest";
-import { type Cluster, RedisConnection } from "../../chaos/index.ts";
+import { type ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { startLoad } from "../redis/load.ts";
 import { requires } from "../support/capability.ts";
@@ -21,7 +21,11 @@ import {
 
 const LONG = { timeout: 300_000 };
 
-async function redis(cluster: Cluster, id: string, ...commands: (readonly string[])[]): Promise<string[]> {
+async function redis(
+  cluster: ProcessCluster,
+  id: string,
+  ...commands: (readonly string[])[]
+): Promise<string[]> {
   const connection = new RedisConnection(cluster.node(id).redisPort);
   try {
     const replies = [];
@@ -33,7 +37,7 @@ async function redis(cluster: Cluster, id: string, ...commands: (readonly string
 }
 
 /** Uses TTLs, periods, Redis transactions and a new token at every node. */
-async function useEverything(cluster: Cluster, round: string): Promise<void> {
+async function useEverything(cluster: ProcessCluster, round: string): Promise<void> {
   const { token } = await operator(cluster).createToken(round, {
     count: [round],
     read: [round],

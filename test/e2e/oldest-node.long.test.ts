@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { Redis } from "ioredis";
 import { Agent, request } from "undici";
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster, type Launch, SOURCE_EXECUTABLE } from "../../chaos/index.ts";
+import { type Launch, ProcessCluster, SOURCE_EXECUTABLE } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { OLDEST_NODE, requires } from "../support/capability.ts";
 import { Authority } from "../support/certificates.ts";
@@ -39,7 +39,7 @@ it("the oldest tested Node.js is the minimum version in package.json", (context)
 
 it("a cluster on the oldest supported Node.js serves HTTP, Redis, TLS, scripts, scans, backups and the CLI", async (context) => {
   requires(context, "oldest-node");
-  const cluster = await Cluster.start({ launch, flags: LONG_TIMEOUTS });
+  const cluster = await ProcessCluster.start({ launch, flags: LONG_TIMEOUTS });
   onTestFinished(() => cluster.stop());
   const dispatcher = new Agent({ connect: { ca: AUTHORITY.cert } });
   onTestFinished(() => dispatcher.close());

@@ -1,7 +1,7 @@
 /** A cluster of release 0.4.0 is upgraded under load, and begins to store the periods of its subjects. */
 
 import { expect, it, onTestFinished } from "vitest";
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import { NEWEST_VERSION, Prng } from "../../src/base/index.ts";
 import { DAY_MS } from "../state-machine/generators/limiter-commands.ts";
 import { requires } from "../support/capability.ts";
@@ -59,7 +59,7 @@ const NEW_REQUESTS: readonly (readonly [Request, response: object])[] = [
 
 /** Tries the nodes in turn. The token makes a follower forward a write. */
 async function send(
-  cluster: Cluster,
+  cluster: ProcessCluster,
   ids: readonly string[],
   [method, path, body, key]: Request,
 ): Promise<Reply> {
@@ -86,12 +86,12 @@ async function send(
 class Load {
   /** Each event has the amount 1, and follows one check. */
   readonly events: { readonly body: object; readonly key: string | undefined }[] = [];
-  readonly #cluster: Cluster;
+  readonly #cluster: ProcessCluster;
   readonly #steps = NODES.map(() => 0);
   readonly #finished: Promise<unknown>;
   #isStopped = false;
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: ProcessCluster) {
     this.#cluster = cluster;
     this.#finished = Promise.all(NODES.map((id, at) => this.#run([id, ...NODES], at)));
     const halt = (): void => {
@@ -137,7 +137,7 @@ class Load {
 }
 
 /** Redelivers every event, closes the periods that have ended, and compares their invoices with the first responses. */
-async function expectBilledOnce(cluster: Cluster, { events }: Load): Promise<void> {
+async function expectBilledOnce(cluster: ProcessCluster, { events }: Load): Promise<void> {
   const ask = (...request: Request): Promise<Reply> => send(cluster, NODES, request);
   for (let from = 0; from < events.length; from += 200) {
     const some = events.slice(from, from + 200);

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import Sqlite from "better-sqlite3";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { Cluster, freePorts, type StartOptions } from "../../chaos/index.ts";
+import { freePorts, ProcessCluster, type StartOptions } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
 import { run, start } from "../cli/processes.ts";
@@ -18,10 +18,10 @@ const LONG = { timeout: 300_000 };
 const TOKENS = { policy: "tokens", subject: "acme" };
 const env = { RAFTALLY_SECRET: SECRET };
 
-let cluster: Cluster;
+let cluster: ProcessCluster;
 
 beforeAll(async () => {
-  cluster = await Cluster.start({ size: 1, flags: ["--new-cluster"], launch: () => ({ env }) });
+  cluster = await ProcessCluster.start({ size: 1, flags: ["--new-cluster"], launch: () => ({ env }) });
   await until(async () => {
     const response = await fetch(`${cluster.node("n1").url}/v1/cluster`);
     const { configuration } = (await response.json()) as { configuration: { version?: number } };

@@ -1,7 +1,7 @@
 /** A revoked token at real nodes that were paused or killed. */
 
 import { expect, it, onTestFinished } from "vitest";
-import { type Cluster, RedisConnection } from "../../chaos/index.ts";
+import { type ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { until } from "../support/until.ts";
 import { makeLeader, NODES, OPERATOR, operator, startMixed, untilVersion } from "./mixed-cluster.ts";
@@ -10,7 +10,7 @@ const LONG = { timeout: 300_000 };
 /** Longer than any cache of the tokens is trusted, ms. */
 const PAUSE_MS = 1_500;
 
-function send(cluster: Cluster, id: string, token: string, request: string): Promise<Response> {
+function send(cluster: ProcessCluster, id: string, token: string, request: string): Promise<Response> {
   const [method = "", path = "", body = null] = request.split(" ");
   const headers = { Authorization: `Bearer ${token}`, "Content-Type": "application/json" };
   return fetch(cluster.node(id).url + path, { method, headers, body });
@@ -23,7 +23,7 @@ async function statusOf(response: Promise<Response>): Promise<number> {
 }
 
 /** A cluster that n1 leads, and a token with all permissions that every node has accepted. */
-async function start(): Promise<{ cluster: Cluster; token: string }> {
+async function start(): Promise<{ cluster: ProcessCluster; token: string }> {
   const cluster = await startMixed(new Map());
   await untilVersion(cluster, NEWEST_VERSION);
   const { token } = await operator(cluster).createToken("leaked", { read: [""], write: [""], operate: [""] });
@@ -45,7 +45,7 @@ const REQUESTS = [
   "GET /v1/backup",
 ];
 
-async function expectNothingStolen(cluster: Cluster): Promise<void> {
+async function expectNothingStolen(cluster: ProcessCluster): Promise<void> {
   expect((await operator(cluster).list()).counters.map(({ key }) => key)).not.toContain("stolen");
   expect((await operator(cluster).tokens()).tokens).toEqual([]);
 }

@@ -4,7 +4,13 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { Cluster, type Ended, type Launch, SOURCE_EXECUTABLE, type StartOptions } from "../../chaos/index.ts";
+import {
+  type Ended,
+  type Launch,
+  ProcessCluster,
+  SOURCE_EXECUTABLE,
+  type StartOptions,
+} from "../../chaos/index.ts";
 import { run } from "../cli/processes.ts";
 import { ask, PATIENT_MS } from "../node/machines.ts";
 import { until } from "../support/until.ts";
@@ -21,22 +27,25 @@ function bugIn(part: string): Launch & StartOptions {
   };
 }
 
-async function startCluster(launch: (id: string) => Launch, size = 3): Promise<Cluster> {
+async function startCluster(launch: (id: string) => Launch, size = 3): Promise<ProcessCluster> {
   const flags = size === 1 ? ["--new-cluster"] : [];
-  const cluster = await Cluster.start({ size, launch, flags });
+  const cluster = await ProcessCluster.start({ size, launch, flags });
   onTestFinished(() => cluster.stop(), PATIENT_MS);
   await cluster.client().increment("hits", { by: 600 });
   return cluster;
 }
 
 /** Sends the increment that triggers the bug, without retries. Returns the status, or undefined without a response. */
-async function trigger(cluster: Cluster, headers: Record<string, string> = {}): Promise<number | undefined> {
+async function trigger(
+  cluster: ProcessCluster,
+  headers: Record<string, string> = {},
+): Promise<number | undefined> {
   const url = `${cluster.node(await cluster.leader()).url}/v1/counters/hits/increment`;
   return (await ask(url, { headers, body: { by: 66 } }).catch(() => undefined))?.status;
 }
 
 /** Waits until the cluster has lost its majority, and kills the rest. Returns the nodes that exited, and then the others. */
-async function awaitCrash(cluster: Cluster): Promise<readonly [string, string, string]> {
+async function awaitCrash(cluster: ProcessCluster): Promise<readonly [string, string, string]> {
   const exited = (): string[] => IDS.filter((id) => !cluster.isRunning(id));
   await until(() => exited().length >= 2, "a majority has stopped");
   const [first = "", second = "", third = ""] = new Set([...exited(), ...IDS]);
@@ -45,13 +54,13 @@ async function awaitCrash(cluster: Cluster): Promise<readonly [string, string, s
 }
 
 /** The last line of a node's log, which says why the node exited. */
-function exitMessage(cluster: Cluster, id: string): string {
+function exitMessage(cluster: ProcessCluster, id: string): string {
   const line = readFileSync(cluster.log(id), "utf8").trimEnd().split("\n").at(-1) ?? "";
   return (JSON.parse(line) as { msg: string }).msg;
 }
 
 /** Asks the doctor, and returns the command that it prints, without `--data`. */
-async function diagnose(cluster: Cluster, id: string, part = "apply"): Promise<readonly string[]> {
+async function diagnose(cluster: ProcessCluster, id: string, part = "apply"): Promise<readonly string[]> {
   const { out, exitCode } = await run(["doctor", "--data", cluster.data(id)], bugIn(part));
   expect(exitCode).toBe(1);
   const command = /^ {2}run: raftally skip-entry --data (\S+) (.*)$/m.exec(out);
@@ -59,20 +68,29 @@ async function diagnose(cluster: Cluster, id: string, part = "apply"): Promise<r
   return ["skip-entry", ...(command?.[2] ?? "").split(" ")];
 }
 
-function skip(cluster: Cluster, id: string, command: readonly string[], part = "apply"): Promise<Ended> {
+function skip(
+  cluster: ProcessCluster,
+  id: string,
+  command: readonly string[],
+  part = "apply",
+): Promise<Ended> {
   return run([...command, "--data", cluster.data(id)], bugIn(part));
 }
 
 const NUMBERS = [/\b\d+\b/, /\b\d+\b/];
 
 /** The last node of a crashing cluster may not have received the entry. */
-async function skipIfReceived(cluster: Cluster, id: string, command: readonly string[]): Promise<void> {
+async function skipIfReceived(
+  cluster: ProcessCluster,
+  id: string,
+  command: readonly string[],
+): Promise<void> {
   const { exitCode, error } = await skip(cluster, id, command);
   if (exitCode !== 0) expect(error).toBeMessage("skip-entry: entry not received", ...NUMBERS);
 }
 
 /** The value in the node's own state, once the node has caught up. */
-async function hitsAt(cluster: Cluster, id: string): Promise<bigint | undefined> {
+async function hitsAt(cluster: ProcessCluster, id: string): Promise<bigint | undefined> {
   return (await cluster.clientOf(id).get("hits"))?.value;
 }
 
@@ -116,7 +134,7 @@ describe("a log entry that crashes every node", { timeout: PATIENT_MS }, () => {
     const [backup, data] = [join(cluster.directory, "backup"), join(cluster.directory, "restored")];
     await cluster.run("backup", backup, "--url", cluster.urls.join());
     await cluster.run("restore", backup, "--data", data, "--id", "r1", "--cluster-id", "restored");
-    await cluster.startStranger("r1", "restored", data);
+    await cluster.startForeignNode("r1", "restored", data);
     expect(await hitsAt(cluster, "r1")).toBe(667n);
   });
 

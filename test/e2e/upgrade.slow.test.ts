@@ -8,7 +8,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
 import { requires } from "../support/capability.ts";
@@ -27,7 +27,7 @@ interface Status {
   readonly upgradeAwaits?: readonly string[];
 }
 
-async function statuses(cluster: Cluster): Promise<readonly Status[]> {
+async function statuses(cluster: ProcessCluster): Promise<readonly Status[]> {
   return await Promise.all(
     cluster.urls.map(async (url) => (await (await fetch(`${url}/v1/cluster`)).json()) as Status),
   );
@@ -42,7 +42,7 @@ it("an upgrade from 0.1.0 and a secret rotation count each increment once, and n
   const isOld = new Set(["n1", "n2", "n3"]);
   let folder = "";
   const place = (name: string): string => join(folder, name);
-  const cluster = await Cluster.start({
+  const cluster = await ProcessCluster.start({
     launch: (id, directory) => {
       if (folder === "") writeFileSync(join(directory, "secret"), SECRET);
       folder = directory;
@@ -99,7 +99,7 @@ it("an upgrade from 0.1.0 and a secret rotation count each increment once, and n
   );
   expect(await towards()).toBe("done");
 
-  const operator = (secret: string): ReturnType<Cluster["client"]> =>
+  const operator = (secret: string): ReturnType<ProcessCluster["client"]> =>
     cluster.client(0, { token: operatorToken(secret) });
   const countsOn = async (): Promise<void> => {
     const before = acknowledged;

@@ -3,7 +3,7 @@ import { ClockAlarm } from "../../src/node/clock-alarm.ts";
 import { ClusterClock } from "../../src/node/decide/clock.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import { type Command, perOf } from "../../src/state-machine/index.ts";
-import { Cluster } from "./cluster.ts";
+import { ReducerCluster } from "./cluster.ts";
 
 const YEAR = 365 * 86_400_000;
 const PER = perOf("year", "UTC");
@@ -13,8 +13,8 @@ const READ = { kind: "get", key: "visits", per: PER } as const;
 const THIS_YEAR = { outcome: { results: [{ key: "visits:2027" }] } };
 
 /** A cluster led by n1, which has counted a visit in 2028. Its clocks are back in 2027. */
-function corrected(): Cluster {
-  const cluster = new Cluster(3);
+function corrected(): ReducerCluster {
+  const cluster = new ReducerCluster(3);
   cluster.aheadMs = YEAR;
   cluster.elect(cluster.at(1));
   cluster.write(cluster.at(1), VISIT);

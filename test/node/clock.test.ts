@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ClusterClock } from "../../src/node/decide/clock.ts";
 import { nodeId } from "../../src/raft/index.ts";
-import { Cluster } from "./cluster.ts";
+import { ReducerCluster } from "./cluster.ts";
 
 const VOTERS = ["n1", "n2", "n3"].map((id) => nodeId(id));
 const [N1, N2, N3] = VOTERS as [
@@ -24,7 +24,7 @@ function tell(clock: ClusterClock, nowMs: number, aheadMs: readonly (number | un
 
 describe("a counter with a TTL", () => {
   it("is removed on all nodes without a client write when the wall clocks jump past its expiry", () => {
-    const cluster = new Cluster(3);
+    const cluster = new ReducerCluster(3);
     const leader = cluster.at(1);
     cluster.elect(leader);
     const expiry = { afterMs: 3_600_000 };

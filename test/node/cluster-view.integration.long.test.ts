@@ -1,11 +1,11 @@
 import { expect, it, onTestFinished } from "vitest";
 import type { ClusterView } from "../../src/node/service/index.ts";
-import { Cluster, PATIENT_MS } from "./machines.ts";
+import { InProcessCluster, PATIENT_MS } from "./machines.ts";
 
 it("notifies cluster view subscribers of a changed setting before the write's response, and not of increments", {
   timeout: PATIENT_MS,
 }, async () => {
-  const cluster = await Cluster.formed(undefined, 1);
+  const cluster = await InProcessCluster.formed(undefined, 1);
   onTestFinished(() => cluster.end());
   const { service } = await cluster.leader();
   await cluster.write({ kind: "setting", name: "first", value: "1" });

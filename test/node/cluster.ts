@@ -161,7 +161,7 @@ export class Member {
   }
 }
 
-export class Cluster {
+export class ReducerCluster {
   readonly members: Member[];
   nowMs = 0;
   /** How far all wall clocks are ahead of the monotonic ones, as after a day in which the cluster was down. */

@@ -3,7 +3,7 @@ import { DiskGuard } from "../../src/node/decide/disk-guard.ts";
 import { nodeId, type Raft, term } from "../../src/raft/index.ts";
 import { Combiner, type Command, encodeBundle, type Operation } from "../../src/state-machine/index.ts";
 import type { StoreSpace } from "../../src/store/index.ts";
-import { add, Cluster, type Member, type Setup } from "./cluster.ts";
+import { add, type Member, ReducerCluster, type Setup } from "./cluster.ts";
 
 const MIB = 1_048_576;
 /** The default reserve is 84 MiB. */
@@ -21,7 +21,7 @@ const FREE = { ok: 1_000 * MIB, low: 50 * MIB, full: 300_000 } as const;
 const DELETE: Command = { operation: { kind: "delete", key: "a" } };
 
 /** Gives a member a measurement, and reports its level to the others. */
-function measure(cluster: Cluster, member: Member, space: Partial<StoreSpace>): void {
+function measure(cluster: ReducerCluster, member: Member, space: Partial<StoreSpace>): void {
   cluster.step(member, {
     kind: "diskSpace",
     space: { ...SPACE, storedIndex: member.position.index, ...space },
@@ -32,8 +32,8 @@ function measure(cluster: Cluster, member: Member, space: Partial<StoreSpace>): 
 }
 
 /** n1 is elected before the disks get these levels. */
-function start(levels: readonly (keyof typeof FREE)[], setup: Setup = {}): Cluster {
-  const cluster = new Cluster(levels.length, setup);
+function start(levels: readonly (keyof typeof FREE)[], setup: Setup = {}): ReducerCluster {
+  const cluster = new ReducerCluster(levels.length, setup);
   cluster.elect(cluster.at(1));
   for (const [at, level] of levels.entries())
     measure(cluster, cluster.at(at + 1), { freeBytes: FREE[level] });
@@ -41,14 +41,18 @@ function start(levels: readonly (keyof typeof FREE)[], setup: Setup = {}): Clust
 }
 
 /** Returns "applied", an error code, or undefined if the write has no result. */
-function write(cluster: Cluster, command: Command, member: Member = cluster.at(1)): string | undefined {
+function write(
+  cluster: ReducerCluster,
+  command: Command,
+  member: Member = cluster.at(1),
+): string | undefined {
   const id = cluster.write(member, command);
   cluster.tick(2);
   const result = member.answer(id);
   return result?.kind === "failed" ? result.code : result?.kind;
 }
 
-function leaders(cluster: Cluster): readonly string[] {
+function leaders(cluster: ReducerCluster): readonly string[] {
   return cluster.members.filter(({ reducer }) => reducer.isLeader).map(({ id }) => id);
 }
 

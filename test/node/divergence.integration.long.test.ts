@@ -5,9 +5,9 @@ import { COUNTERS } from "../../src/state-machine/index.ts";
 import { RowReader } from "../../src/store/state/sqlite-rows.ts";
 import { MetaWriter, openToWrite, readMeta } from "../../src/store/state/sqlite-schema.ts";
 import { until } from "../support/until.ts";
-import { ask, Cluster, type Machine, PATIENT_MS, probe } from "./machines.ts";
+import { ask, InProcessCluster, type Machine, PATIENT_MS, probe } from "./machines.ts";
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 afterEach(() => cluster.end());
 
 /** Adds 1 to a counter of a stopped node's state, with every hash as it should be: no damage can be seen. */
@@ -62,7 +62,7 @@ const SMALL_ENTRIES = { node: { entryBytesMax: 1 } };
 
 describe("a node whose state has silently diverged", { timeout: PATIENT_MS }, () => {
   it("raises an alarm while only two nodes compare digests, and stops serving once a majority disagrees with it", async () => {
-    cluster = await Cluster.formed(SMALL_ENTRIES);
+    cluster = await InProcessCluster.formed(SMALL_ENTRIES);
     await cluster.write({ kind: "add", key: "hits", by: 5n });
     await cluster.digests();
     const [wrong, third] = await cluster.followers();
@@ -109,7 +109,7 @@ describe("a node whose state has silently diverged", { timeout: PATIENT_MS }, ()
   });
 
   it("stops serving even if it was down when the other nodes compared their digests", async () => {
-    cluster = await Cluster.formed(SMALL_ENTRIES);
+    cluster = await InProcessCluster.formed(SMALL_ENTRIES);
     await cluster.write({ kind: "add", key: "hits", by: 5n });
     await cluster.digests();
     const [wrong] = await cluster.followers();

@@ -1,11 +1,11 @@
 import { expect, it } from "vitest";
 import { defined, NEWEST_VERSION } from "../../src/base/index.ts";
-import { Cluster, type Member } from "./cluster.ts";
+import { type Member, ReducerCluster } from "./cluster.ts";
 
 const ELECTION_TICKS = 30;
 
 /** Each of these knows of a link to each other one. */
-function link(cluster: Cluster, members: readonly Member[]): void {
+function link(cluster: ReducerCluster, members: readonly Member[]): void {
   for (const member of members) {
     for (const { id } of members)
       if (id !== member.id) cluster.step(member, { kind: "linked", peer: id, version: NEWEST_VERSION });
@@ -13,7 +13,7 @@ function link(cluster: Cluster, members: readonly Member[]): void {
 }
 
 it("a new cluster elects a leader as soon as a majority is connected, before a full election timeout", () => {
-  const cluster = new Cluster(5, { raft: { electionTicks: ELECTION_TICKS } });
+  const cluster = new ReducerCluster(5, { raft: { electionTicks: ELECTION_TICKS } });
   const [first, second, third] = cluster.members;
   const here = [first, second, third].map((member) => defined(member, "test: there are five"));
   for (const { id } of cluster.members.slice(2)) cluster.cut.add(id);

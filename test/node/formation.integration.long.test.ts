@@ -3,11 +3,11 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { startNode } from "../../src/node/index.ts";
 import { until } from "../support/until.ts";
-import { ask, Cluster, type Machine, PATIENT_MS, probe } from "./machines.ts";
+import { ask, InProcessCluster, type Machine, PATIENT_MS, probe } from "./machines.ts";
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 beforeEach(async () => {
-  cluster = await Cluster.lay();
+  cluster = await InProcessCluster.lay();
 });
 afterEach(() => cluster.end());
 

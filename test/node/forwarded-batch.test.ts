@@ -10,7 +10,7 @@ import { add, saidOnce } from "../state-machine/generators/commands.ts";
 import type { MemoryTable } from "../state-machine/kits/memory-table.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease, THIRD_RELEASE } from "../support/released.ts";
-import { Cluster } from "./cluster.ts";
+import { ReducerCluster } from "./cluster.ts";
 
 type Released = typeof counter & {
   MemoryTable: typeof MemoryTable;
@@ -32,8 +32,8 @@ async function load(context: TestContext): Promise<Released> {
 }
 
 /** n1 leads, and n2 can forward to it. */
-function start(): Cluster {
-  const cluster = new Cluster(3, { version: THIRD_RELEASE.clusterVersion });
+function start(): ReducerCluster {
+  const cluster = new ReducerCluster(3, { version: THIRD_RELEASE.clusterVersion });
   cluster.step(cluster.at(2), { kind: "requestConnection", peer: cluster.at(1).id, isUp: true });
   cluster.elect(cluster.at(1));
   return cluster;

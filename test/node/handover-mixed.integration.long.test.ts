@@ -9,7 +9,7 @@ import { periodAt } from "../../src/node/service/index.ts";
 import { decodePayload, joinBundles } from "../../src/state-machine/index.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease, SECOND_RELEASE } from "../support/released.ts";
-import { add, Cluster, RAFT, TICK_MS } from "./cluster.ts";
+import { add, RAFT, ReducerCluster, TICK_MS } from "./cluster.ts";
 
 const STALL_TICKS = NODE_SETTINGS.applyStallMs / TICK_MS;
 
@@ -44,9 +44,9 @@ function withDecodedBundles(released: typeof NodeReducer): typeof NodeReducer {
 }
 
 /** Three members led by n1. The members in `old` run the release. */
-function mixed(old: readonly string[]): Cluster {
+function mixed(old: readonly string[]): ReducerCluster {
   const Reducer = defined(Released, "test: the release is loaded");
-  const cluster = new Cluster(3, { version: SECOND_RELEASE.clusterVersion });
+  const cluster = new ReducerCluster(3, { version: SECOND_RELEASE.clusterVersion });
   for (const [seed, member] of cluster.members.entries()) {
     if (!old.includes(member.id)) continue;
     const { id: self, position: base } = member;

@@ -3,16 +3,16 @@
 import { describe, expect, it } from "vitest";
 import { NODE_SETTINGS } from "../../src/node/index.ts";
 import { index } from "../../src/raft/index.ts";
-import { add, type Cluster, type Member, TICK_MS } from "./cluster.ts";
+import { add, type Member, type ReducerCluster, TICK_MS } from "./cluster.ts";
 import { led } from "./membership-kit.ts";
 
 const STALL_TICKS = NODE_SETTINGS.applyStallMs / TICK_MS;
 
-function leaderOf(cluster: Cluster): string | undefined {
+function leaderOf(cluster: ReducerCluster): string | undefined {
   return cluster.members.find(({ reducer }) => reducer.status().role === "leader")?.id;
 }
 
-function highestTerm(cluster: Cluster): number {
+function highestTerm(cluster: ReducerCluster): number {
   return Math.max(...cluster.members.map(({ reducer }) => reducer.status().term));
 }
 
@@ -21,19 +21,19 @@ function attempts(member: Member): number {
 }
 
 /** Commits an entry that the state machines of `members` do not finish. */
-function stall(cluster: Cluster, leader: Member, members: readonly Member[]): void {
+function stall(cluster: ReducerCluster, leader: Member, members: readonly Member[]): void {
   for (const member of members) member.holdMachine = true;
   cluster.write(leader, add("a"));
   cluster.settle();
 }
 
-function resume(cluster: Cluster): void {
+function resume(cluster: ReducerCluster): void {
   for (const member of cluster.members) member.holdMachine = false;
   cluster.settle();
 }
 
 /** The number of ticks until `member` starts its next hand-over. */
-function ticksToAttempt(cluster: Cluster, member: Member): number {
+function ticksToAttempt(cluster: ReducerCluster, member: Member): number {
   const before = attempts(member);
   let ticks = 0;
   for (; attempts(member) === before && ticks < 20 * STALL_TICKS; ticks++) cluster.tick(1);

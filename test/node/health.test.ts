@@ -7,13 +7,13 @@ import { SICK } from "../../src/node/decide/refusals.ts";
 import { NODE_SETTINGS } from "../../src/node/index.ts";
 import { checkReadiness } from "../../src/node/readiness.ts";
 import { nodeId } from "../../src/raft/index.ts";
-import { add, Cluster, type Member, type Setup, TICK_MS } from "./cluster.ts";
+import { add, type Member, ReducerCluster, type Setup, TICK_MS } from "./cluster.ts";
 
 const FORWARD = { forward: true } as const;
 const DONE = { id: 0, allowanceMs: 0, isDone: true };
 
 function start(size = 3, setup: Setup = {}) {
-  const cluster = new Cluster(size, setup);
+  const cluster = new ReducerCluster(size, setup);
   for (const member of cluster.members)
     for (const { id } of cluster.members)
       if (id !== member.id) cluster.step(member, { kind: "requestConnection", peer: id, isUp: true });

@@ -5,9 +5,9 @@ import type { NodeSettings } from "../../src/node/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import { until } from "../support/until.ts";
 import { Brake } from "./brake.ts";
-import { Cluster, PATIENT_MS } from "./machines.ts";
+import { InProcessCluster, PATIENT_MS } from "./machines.ts";
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 const closing: (() => Promise<void>)[] = [];
 afterEach(async () => {
   await cluster.end();
@@ -16,7 +16,7 @@ afterEach(async () => {
 
 describe("a node that joins", { timeout: PATIENT_MS }, () => {
   it("waits until an operator adds it, and keeps its identity across a restart while it waits", async () => {
-    cluster = await Cluster.plan({ initial: 1, spare: 1 });
+    cluster = await InProcessCluster.plan({ initial: 1, spare: 1 });
     await cluster.startAll();
     const first = await cluster.join("n2", "wait");
     await first.noticed("joining", /raftally member add/);
@@ -37,7 +37,7 @@ describe("a node that joins", { timeout: PATIENT_MS }, () => {
   });
 
   it("fails to start if its ID is taken, if it tries to bootstrap, or if it names another cluster", async () => {
-    cluster = await Cluster.plan({ initial: 1, spare: 1 });
+    cluster = await InProcessCluster.plan({ initial: 1, spare: 1 });
     await cluster.startAll();
     const taken = { id: "n1", members: [{ ...cluster.site("n2").member, id: "n1" }] };
     const twice = await cluster.join("n2", "learner", taken);
@@ -60,7 +60,7 @@ describe("a node that joins", { timeout: PATIENT_MS }, () => {
   it("catches up from a snapshot while the leader reports its progress and refuses to promote it", async () => {
     const node: Partial<NodeSettings> = { snapshotEntries: 8 };
     const settings = { node, raft: { trailingEntriesMax: 2, retainedBytesMax: 0 } };
-    cluster = await Cluster.plan({ settings, initial: 1, spare: 1 });
+    cluster = await InProcessCluster.plan({ settings, initial: 1, spare: 1 });
     const behind = await freePortRange(1);
     const brake = await Brake.open(Number(cluster.site("n1").member.peer.split(":")[1]), behind);
     closing.push(() => brake.close());
@@ -104,7 +104,7 @@ describe("a node that joins", { timeout: PATIENT_MS }, () => {
 
 describe("a node that restarts at new addresses", { timeout: PATIENT_MS }, () => {
   it("announces the addresses, and its peers reconnect to it", async () => {
-    cluster = await Cluster.plan({ initial: 3, spare: 1 });
+    cluster = await InProcessCluster.plan({ initial: 3, spare: 1 });
     await cluster.startAll();
     const [moved, other] = await cluster.followers();
     await cluster.crash(moved.id);
@@ -134,7 +134,7 @@ describe("a node that restarts at new addresses", { timeout: PATIENT_MS }, () =>
 
 describe("a cluster that restarts at new addresses", { timeout: PATIENT_MS }, () => {
   it("recovers after all nodes moved at once, if each is given the new member list", async () => {
-    cluster = await Cluster.plan({ initial: 3, spare: 3 });
+    cluster = await InProcessCluster.plan({ initial: 3, spare: 3 });
     await cluster.startAll();
     await cluster.write({ kind: "add", key: "hits", by: 1n });
     await cluster.crashAll();
@@ -165,7 +165,7 @@ describe("a cluster that restarts at new addresses", { timeout: PATIENT_MS }, ()
   it("lets a node join that replays the old addresses long before the new ones", async () => {
     // With one small append at a time, a short log arrives in many steps.
     const settings = { raft: { messageBytesMax: 64, inflightMessagesMax: 1 } };
-    cluster = await Cluster.plan({ settings, initial: 1, spare: 2 });
+    cluster = await InProcessCluster.plan({ settings, initial: 1, spare: 2 });
     await cluster.startAll();
     await cluster.join("n2", "learner").then(({ started }) => started);
     for (let count = 0; count < 30; count++) await cluster.write({ kind: "add", key: "hits", by: 1n });

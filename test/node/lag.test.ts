@@ -4,12 +4,12 @@ import { describe, expect, it } from "vitest";
 import { NODE_SETTINGS } from "../../src/node/index.ts";
 import { type LagSample, LagTrend, TREND_MS } from "../../src/node/lag-trend.ts";
 import { index } from "../../src/raft/index.ts";
-import { Cluster } from "./cluster.ts";
+import { ReducerCluster } from "./cluster.ts";
 
 describe("the lag of a follower that gets heartbeats but no entries", () => {
   /** Returns the lag after the leader has reported `entries` more committed entries for `forMs`. */
   function lagAfter(entries: number, forMs: number): { entries: number; isBehind: boolean } {
-    const cluster = new Cluster(3);
+    const cluster = new ReducerCluster(3);
     const [leader, follower] = [cluster.at(1), cluster.at(2)];
     cluster.elect(leader);
     const { term, committed: commit } = follower.reducer.status();

@@ -125,7 +125,7 @@ export interface Plan {
 }
 
 /** Reserves ports and directories for nodes. Nodes run only after they are started. */
-export class Cluster {
+export class InProcessCluster {
   readonly directory: string;
   readonly sites: readonly Site[];
   readonly #initial: number;
@@ -140,11 +140,15 @@ export class Cluster {
     this.#settings = plan.settings;
   }
 
-  static lay(settings?: NodeOptions["settings"], nodes: number = 3): Promise<Cluster> {
-    return Cluster.plan({ ...(settings === undefined ? {} : { settings }), initial: nodes, spare: 0 });
+  static lay(settings?: NodeOptions["settings"], nodes: number = 3): Promise<InProcessCluster> {
+    return InProcessCluster.plan({
+      ...(settings === undefined ? {} : { settings }),
+      initial: nodes,
+      spare: 0,
+    });
   }
 
-  static async plan(plan: Plan): Promise<Cluster> {
+  static async plan(plan: Plan): Promise<InProcessCluster> {
     const nodes = plan.initial + plan.spare;
     const directory = mkdtempSync(join(tmpdir(), "raftally-node-"));
     const port = await freePortRange(nodes);
@@ -156,12 +160,12 @@ export class Cluster {
       },
       directory: join(directory, `n${at + 1}`),
     }));
-    return new Cluster(directory, sites, plan);
+    return new InProcessCluster(directory, sites, plan);
   }
 
   /** A new cluster with a leader. */
-  static async formed(settings?: NodeOptions["settings"], nodes: number = 3): Promise<Cluster> {
-    const cluster = await Cluster.lay(settings, nodes);
+  static async formed(settings?: NodeOptions["settings"], nodes: number = 3): Promise<InProcessCluster> {
+    const cluster = await InProcessCluster.lay(settings, nodes);
     await cluster.startAll();
     return cluster;
   }

@@ -2,9 +2,9 @@ import { rmSync } from "node:fs";
 import { afterEach, describe, expect, it } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
 import { until } from "../support/until.ts";
-import { Cluster, PATIENT_MS } from "./machines.ts";
+import { InProcessCluster, PATIENT_MS } from "./machines.ts";
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 afterEach(() => cluster.end());
 
 /** Adds 1 to `hits` without a pause until it is told to stop; gives how often that was acknowledged. */
@@ -30,7 +30,7 @@ function count(): { stop(): Promise<number> } {
 
 describe("a running cluster whose membership changes", { timeout: PATIENT_MS }, () => {
   it("grows from one node to three and five by joining, and shrinks to three, without losing a count", async () => {
-    cluster = await Cluster.plan({ initial: 1, spare: 4 });
+    cluster = await InProcessCluster.plan({ initial: 1, spare: 4 });
     await cluster.startAll();
     const counting = count();
     for (const id of ["n2", "n3"]) await (await cluster.join(id, "voter")).started;
@@ -68,7 +68,7 @@ describe("a running cluster whose membership changes", { timeout: PATIENT_MS }, 
   });
 
   it("replaces a node that lost its disk with a node that has a new ID and the same address", async () => {
-    cluster = await Cluster.plan({ initial: 3, spare: 1 });
+    cluster = await InProcessCluster.plan({ initial: 3, spare: 1 });
     await cluster.startAll();
     await cluster.write({ kind: "add", key: "hits", by: 1n });
     const [lost] = await cluster.followers();
@@ -95,7 +95,7 @@ describe("a running cluster whose membership changes", { timeout: PATIENT_MS }, 
   });
 
   it("removes its leader, which responds and then exits, and a new leader serves writes", async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     const leader = await cluster.leader();
     const result = await leader.service.changeMembership({ kind: "remove", id: nodeId(leader.id) });
     expect(result).toMatchObject({ kind: "changed", configuration: { removed: [{ id: leader.id }] } });
@@ -110,7 +110,7 @@ describe("a running cluster whose membership changes", { timeout: PATIENT_MS }, 
 
 describe("a crashed learner", { timeout: PATIENT_MS }, () => {
   it("is removed and logged by a leader that has automatic removal enabled", async () => {
-    cluster = await Cluster.plan({ initial: 1, spare: 1 });
+    cluster = await InProcessCluster.plan({ initial: 1, spare: 1 });
     const leader = await cluster.start("n1", { autoremoveMs: 500, wantedVoters: 1 });
     await leader.started;
     await cluster.leader();
@@ -123,7 +123,7 @@ describe("a crashed learner", { timeout: PATIENT_MS }, () => {
 
 describe("leadership transfer and backup", { timeout: PATIENT_MS }, () => {
   it("the named follower becomes the leader, and the old leader's backup matches its applied state", async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();
     expect(await leader.service.transferLeadership(nodeId(follower.id))).toEqual({

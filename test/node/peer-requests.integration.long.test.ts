@@ -2,12 +2,12 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { NodeClient } from "../../src/client/index.ts";
 import { type NodeId, nodeId } from "../../src/raft/index.ts";
 import { until } from "../support/until.ts";
-import { ask, Cluster, type Machine, PATIENT_MS } from "./machines.ts";
+import { ask, InProcessCluster, type Machine, PATIENT_MS } from "./machines.ts";
 
 const FORWARD = { forward: true };
 const NEW_MEMBER = { id: nodeId("n9"), incarnation: "9".repeat(32), peer: "127.0.0.1:1", api: "http://n9" };
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 
 function idOf({ id }: Machine): NodeId {
   return nodeId(id);
@@ -16,7 +16,10 @@ function idOf({ id }: Machine): NodeId {
 /** Forms a cluster, and waits until all its request connections are up. */
 async function formCluster(): Promise<void> {
   // The long election timeout keeps the leader in place on a busy machine.
-  cluster = await Cluster.formed({ raft: { electionTicks: 150 }, node: { holdMs: 30_000, writeMs: 30_000 } });
+  cluster = await InProcessCluster.formed({
+    raft: { electionTicks: 150 },
+    node: { holdMs: 30_000, writeMs: 30_000 },
+  });
   for (const { service } of cluster.machines) {
     for (const other of cluster.machines) {
       await until(

@@ -4,21 +4,21 @@ import type { Command } from "../../src/state-machine/index.ts";
 import type { Query } from "../../src/store/index.ts";
 import { command, entry, payload } from "../sim/fakes.ts";
 import { setting } from "../state-machine/generators/commands.ts";
-import { add, Cluster, type Member } from "./cluster.ts";
+import { add, type Member, ReducerCluster } from "./cluster.ts";
 
 const REVOKE: Command = { operation: setting("token:shop", undefined) };
 const GET = { kind: "get", key: "a" } as const;
 const REFUSED = { kind: "failed", isAccessChanged: true };
 
 /** A cluster that n1 leads, and the version of its access rules. */
-function start(): { cluster: Cluster; leader: Member; follower: Member; accessVersion: number } {
-  const cluster = new Cluster(3);
+function start(): { cluster: ReducerCluster; leader: Member; follower: Member; accessVersion: number } {
+  const cluster = new ReducerCluster(3);
   const [leader, follower] = [cluster.at(1), cluster.at(2)];
   cluster.elect(leader);
   return { cluster, leader, follower, accessVersion: leader.position.index };
 }
 
-function commit(cluster: Cluster, leader: Member, command: Command): void {
+function commit(cluster: ReducerCluster, leader: Member, command: Command): void {
   cluster.write(leader, command);
   cluster.tick(2);
 }
@@ -91,7 +91,7 @@ describe("a read that was authorized before a revocation", () => {
 
 describe("a restarted node that is cut off", () => {
   function readStale(logged: Command, query: Query = GET): unknown {
-    const cluster = new Cluster(3);
+    const cluster = new ReducerCluster(3);
     const log = [entry({ ...cluster.at(2).position, kind: "noop" }, 1, payload([command(logged)]))];
     const restarted = cluster.another(2, 9, log);
     cluster.members[1] = restarted;

@@ -1,13 +1,13 @@
 import { describe, expect, it } from "vitest";
 import { DivergenceCheck } from "../../src/node/decide/divergence.ts";
 import { type Configuration, index, type NodeId, nodeId } from "../../src/raft/index.ts";
-import { add, Cluster, type Member } from "./cluster.ts";
+import { add, type Member, ReducerCluster } from "./cluster.ts";
 
 const GET = { kind: "get", key: "a" } as const;
 const AT = index(1_024);
 
 /** Tells `member` the digests of nodes at one index; its own among them comes from its state machine. */
-function tell(cluster: Cluster, member: Member, digests: Readonly<Record<string, number>>): void {
+function tell(cluster: ReducerCluster, member: Member, digests: Readonly<Record<string, number>>): void {
   for (const [from, digest] of Object.entries(digests)) {
     if (from !== member.id)
       cluster.step(member, { kind: "digest", from: nodeId(from), digest: { index: AT, digest } });
@@ -26,8 +26,8 @@ function tell(cluster: Cluster, member: Member, digests: Readonly<Record<string,
   cluster.settle();
 }
 
-function led(): { cluster: Cluster; leader: Member } {
-  const cluster = new Cluster(3);
+function led(): { cluster: ReducerCluster; leader: Member } {
+  const cluster = new ReducerCluster(3);
   cluster.elect(cluster.at(1));
   return { cluster, leader: cluster.at(1) };
 }

@@ -6,13 +6,13 @@ import { ForwardedWrites } from "../../src/node/decide/forwarded-writes.ts";
 import { unknown } from "../../src/node/decide/refusals.ts";
 import { type Entry, index, nodeId, term } from "../../src/raft/index.ts";
 import { type BundleTag, decodePayload, encodeBundle, joinBundles } from "../../src/state-machine/index.ts";
-import { add, Cluster, type Member, type Setup, TICK_MS } from "./cluster.ts";
+import { add, type Member, ReducerCluster, type Setup, TICK_MS } from "./cluster.ts";
 
 const FORWARD = { forward: true } as const;
 
 /** n1 leads, and all request connections are up. */
 function started(setup: Setup = {}) {
-  const cluster = new Cluster(3, setup);
+  const cluster = new ReducerCluster(3, setup);
   for (const member of cluster.members)
     for (const { id } of cluster.members)
       if (id !== member.id) cluster.step(member, { kind: "requestConnection", peer: id, isUp: true });
@@ -21,7 +21,7 @@ function started(setup: Setup = {}) {
 }
 
 /** Delivers a member's forwarded bundles. The returned function delivers the responses that exist by then. */
-function deliver(cluster: Cluster, from: Member): () => void {
+function deliver(cluster: ReducerCluster, from: Member): () => void {
   cluster.act(from);
   const requests = from.forwards.splice(0).map(({ to, origin, bundle: { forward, failFast, ...bundle } }) => {
     const leader = defined(
@@ -41,12 +41,12 @@ function deliver(cluster: Cluster, from: Member): () => void {
   };
 }
 
-function reconnect(cluster: Cluster, member: Member, peer: Member): void {
+function reconnect(cluster: ReducerCluster, member: Member, peer: Member): void {
   for (const isUp of [false, true]) cluster.step(member, { kind: "requestConnection", peer: peer.id, isUp });
 }
 
 /** Cuts n1 off, and lets the others elect `next`. */
-function failOver(cluster: Cluster, next: Member): void {
+function failOver(cluster: ReducerCluster, next: Member): void {
   cluster.cut.add(cluster.at(1).id);
   for (const member of [cluster.at(2), cluster.at(3)])
     cluster.step(member, { kind: "unreachable", peer: cluster.at(1).id });

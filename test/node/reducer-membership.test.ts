@@ -2,11 +2,11 @@ import { describe, expect, it } from "vitest";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import type { MembershipRequest } from "../../src/node/service/index.ts";
 import { nodeId as id } from "../../src/raft/index.ts";
-import { add, Cluster, type Member } from "./cluster.ts";
+import { add, type Member, ReducerCluster } from "./cluster.ts";
 import { ask, learner, led, memberNamed } from "./membership-kit.ts";
 
 /** The one that leads after `gone` has fallen silent for all others. */
-function successor(cluster: Cluster, gone: Member): Member {
+function successor(cluster: ReducerCluster, gone: Member): Member {
   cluster.cut.add(gone.id);
   const others = cluster.members.filter((member) => member !== gone);
   const leads = ({ reducer }: Member): boolean => reducer.status().role === "leader";
@@ -119,7 +119,7 @@ describe("a membership change", () => {
       leader: "n1",
       url: "http://n1",
     });
-    const alone = new Cluster(3, { node: { holdMs: 200 } });
+    const alone = new ReducerCluster(3, { node: { holdMs: 200 } });
     for (const member of alone.members) alone.cut.add(member.id);
     const asked = alone.change(alone.at(1), request);
     alone.tick(19);
@@ -130,7 +130,7 @@ describe("a membership change", () => {
   });
 
   it("that arrives before the election is applied once the new leader may change the configuration", () => {
-    const cluster = new Cluster(3);
+    const cluster = new ReducerCluster(3);
     const leader = cluster.at(1);
     leader.holdDisk = false;
     cluster.settle();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { nodeId as id } from "../../src/raft/index.ts";
-import { add, type Cluster } from "./cluster.ts";
+import { add, type ReducerCluster } from "./cluster.ts";
 import { ask, learner, led, memberNamed } from "./membership-kit.ts";
 
 describe("a member that announces its addresses to the leader", () => {
@@ -53,7 +53,7 @@ describe("the automatic removal of silent members", () => {
   const LONG = { node: { autoremoveMs: 2_000, wantedVoters: 3 } };
 
   /** Cuts a member off for so many ticks. */
-  function silence(cluster: Cluster, name: string, ticks: number): void {
+  function silence(cluster: ReducerCluster, name: string, ticks: number): void {
     cluster.cut.add(id(name));
     cluster.tick(
       ticks,

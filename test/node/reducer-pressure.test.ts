@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
-import { add, Cluster, type Member, type Setup } from "./cluster.ts";
+import { add, type Member, ReducerCluster, type Setup } from "./cluster.ts";
 
 const GET = { kind: "get", key: "a" } as const;
 
 /** A cluster led by n1, whose state machine has stopped answering. */
-function slow(setup: Setup): { cluster: Cluster; leader: Member } {
-  const cluster = new Cluster(3, setup);
+function slow(setup: Setup): { cluster: ReducerCluster; leader: Member } {
+  const cluster = new ReducerCluster(3, setup);
   cluster.elect(cluster.at(1));
   const leader = cluster.at(1);
   leader.holdMachine = true;
@@ -13,7 +13,7 @@ function slow(setup: Setup): { cluster: Cluster; leader: Member } {
 }
 
 /** Writes one entry for each of `count` writes. */
-function writeEach(cluster: Cluster, member: Member, count: number): number[] {
+function writeEach(cluster: ReducerCluster, member: Member, count: number): number[] {
   return Array.from({ length: count }, () => {
     const id = cluster.write(member, add("a"));
     cluster.settle();
@@ -53,7 +53,7 @@ describe("a state machine that is slower than the log", () => {
   });
 
   it("makes a follower take no further entries when its memory is full, and catch up afterwards", () => {
-    const cluster = new Cluster(3, { node: { unappliedBytesMax: 600 } });
+    const cluster = new ReducerCluster(3, { node: { unappliedBytesMax: 600 } });
     cluster.elect(cluster.at(1));
     const follower = cluster.at(3);
     follower.holdMachine = true;
@@ -97,7 +97,7 @@ describe("pending reads", () => {
 
 describe("a follower's state machine", () => {
   it("gets committed entries in batches, but at once when a read waits for them", () => {
-    const cluster = new Cluster(3);
+    const cluster = new ReducerCluster(3);
     cluster.elect(cluster.at(1));
     const follower = cluster.at(2);
     cluster.tick(20);

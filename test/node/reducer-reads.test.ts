@@ -1,15 +1,15 @@
 import { describe, expect, it } from "vitest";
 import { NODE_SETTINGS } from "../../src/node/index.ts";
 import { index } from "../../src/raft/index.ts";
-import { add, Cluster, type Member } from "./cluster.ts";
+import { add, type Member, ReducerCluster } from "./cluster.ts";
 
 const GET = { kind: "get", key: "a" } as const;
 
 function led(
   size: number,
-  setup: ConstructorParameters<typeof Cluster>[1] = {},
-): { cluster: Cluster; leader: Member } {
-  const cluster = new Cluster(size, setup);
+  setup: ConstructorParameters<typeof ReducerCluster>[1] = {},
+): { cluster: ReducerCluster; leader: Member } {
+  const cluster = new ReducerCluster(size, setup);
   const leader = cluster.at(1);
   cluster.elect(leader);
   cluster.write(leader, add("a"));
@@ -215,7 +215,7 @@ describe("a stale read", () => {
   });
 
   it("has no age on a node that has heard of no leader since it started", () => {
-    const cluster = new Cluster(3);
+    const cluster = new ReducerCluster(3);
     const read = cluster.read(cluster.at(1), GET, "stale");
     cluster.settle();
     expect(cluster.at(1).answer(read)).toMatchObject({ kind: "answer", ageMs: undefined });
@@ -231,7 +231,7 @@ describe("a stale read", () => {
 });
 
 describe("a read with a minimum index", () => {
-  function behind(): { cluster: Cluster; follower: Member } {
+  function behind(): { cluster: ReducerCluster; follower: Member } {
     const { cluster, leader } = led(3);
     const follower = cluster.at(2);
     cluster.tick(1 + NODE_SETTINGS.applyBatchTicks);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { type Entry, entryBytes, index, term } from "../../src/raft/index.ts";
 import { decodePayload } from "../../src/state-machine/index.ts";
-import { add, Cluster, type Member } from "./cluster.ts";
+import { add, type Member, ReducerCluster } from "./cluster.ts";
 
 function elapsedOf(entry: Entry | undefined): number | undefined {
   return entry?.kind === "command" ? decodePayload(entry.data).elapsed : undefined;
@@ -9,9 +9,9 @@ function elapsedOf(entry: Entry | undefined): number | undefined {
 
 function led(
   size: number,
-  setup: ConstructorParameters<typeof Cluster>[1] = {},
-): { cluster: Cluster; leader: Member } {
-  const cluster = new Cluster(size, setup);
+  setup: ConstructorParameters<typeof ReducerCluster>[1] = {},
+): { cluster: ReducerCluster; leader: Member } {
+  const cluster = new ReducerCluster(size, setup);
   const leader = cluster.at(1);
   cluster.elect(leader);
   expect(leader.reducer.status()).toMatchObject({ role: "leader", opened: true });
@@ -58,7 +58,7 @@ describe("group commit", () => {
   });
 
   it("counts all per-hour adds of an entry in the period of the entry's timestamp", () => {
-    const cluster = new Cluster(3);
+    const cluster = new ReducerCluster(3);
     cluster.elect(cluster.at(1));
     const operation = { kind: "add", key: "a", by: 1n, per: "hour asia/kathmandu" } as const;
     const writes = [1, 2].map(() => cluster.write(cluster.at(1), { operation }));
@@ -91,7 +91,7 @@ describe("a write", () => {
   });
 
   it("is held while no leader is known, and redirected when there is one", () => {
-    const cluster = new Cluster(3);
+    const cluster = new ReducerCluster(3);
     const id = cluster.write(cluster.at(2), add("a"));
     cluster.settle();
     expect(cluster.at(2).answer(id)).toBeUndefined();
@@ -100,14 +100,14 @@ describe("a write", () => {
   });
 
   it("is held while no leader is known, and done when this node becomes the leader", () => {
-    const cluster = new Cluster(3);
+    const cluster = new ReducerCluster(3);
     const id = cluster.write(cluster.at(1), add("a"));
     cluster.elect(cluster.at(1));
     expect(cluster.at(1).answer(id)).toMatchObject({ kind: "applied" });
   });
 
   it("fails with NO_LEADER if no leader is found in time", () => {
-    const cluster = new Cluster(3, { node: { holdMs: 300 } });
+    const cluster = new ReducerCluster(3, { node: { holdMs: 300 } });
     const alone = cluster.at(2);
     cluster.cut.add(alone.id);
     const id = cluster.write(alone, add("a"));
@@ -322,7 +322,7 @@ describe("a graceful stop", () => {
 });
 
 describe("snapshots", () => {
-  function grow(cluster: Cluster, leader: Member, writes: number): void {
+  function grow(cluster: ReducerCluster, leader: Member, writes: number): void {
     for (let at = 0; at < writes; at++) {
       cluster.write(leader, add("a"));
       cluster.settle();
@@ -381,7 +381,7 @@ describe("snapshots", () => {
   });
 
   /** A leader whose latest snapshot is as large as 120 entries. */
-  function withLargeSnapshot(): { cluster: Cluster; leader: Member; bytes: number } {
+  function withLargeSnapshot(): { cluster: ReducerCluster; leader: Member; bytes: number } {
     const { cluster, leader } = led(1, {
       node: { snapshotEntries: 2, snapshotBytes: 400, snapshotBytesMax: 800 },
     });
@@ -470,7 +470,7 @@ describe("the next timer wake-up of a node", () => {
 });
 
 it("applies the entries of several ticks together on a follower, unless a read waits", () => {
-  const cluster = new Cluster(3);
+  const cluster = new ReducerCluster(3);
   const [leader, follower] = [cluster.at(1), cluster.at(2)];
   cluster.elect(leader);
   cluster.tick(20);

@@ -1,14 +1,14 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { WriteResult } from "../../src/node/service/index.ts";
 import { until } from "../support/until.ts";
-import { type Answer, ask, Cluster, type Machine, PATIENT_MS } from "./machines.ts";
+import { type Answer, ask, InProcessCluster, type Machine, PATIENT_MS } from "./machines.ts";
 
 /** Of commands that wait: enough for the tests, and soon reached. A waiting increment counts as a little over 200. */
 const PENDING_BYTES_MAX = 100_000;
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 beforeAll(async () => {
-  cluster = await Cluster.formed({ node: { pendingBytesMax: PENDING_BYTES_MAX } });
+  cluster = await InProcessCluster.formed({ node: { pendingBytesMax: PENDING_BYTES_MAX } });
 }, PATIENT_MS);
 afterAll(() => cluster.end());
 

@@ -8,9 +8,9 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
 import type { JobResult, ScriptEngine, ScriptRound } from "../../src/node/service/index.ts";
 import { until } from "../support/until.ts";
-import { Cluster, type Machine, PATIENT_MS } from "./machines.ts";
+import { InProcessCluster, type Machine, PATIENT_MS } from "./machines.ts";
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 let rounds: ScriptRound[];
 /** Runs between the read of a round and its proposal. */
 let duringRound: (round: ScriptRound) => unknown;
@@ -40,7 +40,7 @@ const engine: ScriptEngine = {
 
 beforeEach(async () => {
   [rounds, duringRound] = [[], () => undefined];
-  cluster = await Cluster.formed();
+  cluster = await InProcessCluster.formed();
   for (const { service } of cluster.machines) service.scriptEngine = engine;
   await Promise.all(cluster.machines.map((machine) => run(machine, `warm-${machine.id}`)));
   rounds = [];

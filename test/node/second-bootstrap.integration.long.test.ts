@@ -3,14 +3,14 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
 import { openTransport, type Transport } from "../../src/transport/index.ts";
 import { until } from "../support/until.ts";
-import { Cluster, PATIENT_MS } from "./machines.ts";
+import { InProcessCluster, PATIENT_MS } from "./machines.ts";
 
 const lost = (): unknown => expect.toBeMessage("wiped", cluster.site("n1").directory, "n2", "n1");
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 let member: Transport | undefined;
 beforeEach(async () => {
-  cluster = await Cluster.plan({ initial: 1, spare: 2 });
+  cluster = await InProcessCluster.plan({ initial: 1, spare: 2 });
 });
 afterEach(async () => {
   await member?.close();
@@ -97,9 +97,9 @@ describe("a node that is not the only voter", { timeout: PATIENT_MS }, () => {
 });
 
 describe("initial members whose disks were all wiped", { timeout: PATIENT_MS }, () => {
-  let cluster: Cluster;
+  let cluster: InProcessCluster;
   beforeEach(async () => {
-    cluster = await Cluster.plan({ initial: 2, spare: 1 });
+    cluster = await InProcessCluster.plan({ initial: 2, spare: 1 });
   });
   afterEach(() => cluster.end());
 

@@ -6,7 +6,7 @@ import { type NodeSettings, REAL_PARTS } from "../../src/node/index.ts";
 import type { Batch } from "../../src/state-machine/index.ts";
 import { until } from "../support/until.ts";
 import { Brake } from "./brake.ts";
-import { ask, Cluster, type Machine, PATIENT_MS, probe } from "./machines.ts";
+import { ask, InProcessCluster, type Machine, PATIENT_MS, probe } from "./machines.ts";
 
 /** A snapshot every few entries, and hardly any log kept behind it. */
 const SNAPSHOT_ENTRIES = 8;
@@ -20,7 +20,7 @@ const PATIENT_PARTS: typeof REAL_PARTS = {
     REAL_PARTS.openTransport({ ...options, settings: { snapshotIdleMsMax: PATIENT_MS } }),
 };
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 let brakes = new Map<string, Brake>();
 afterEach(async () => {
   await cluster.end();
@@ -92,7 +92,7 @@ describe("a follower that lacks entries which its peers have evicted from memory
   timeout: PATIENT_MS,
 }, () => {
   async function lagBehind(): Promise<Machine> {
-    cluster = await Cluster.formed({ raft: { cachedBytesMax: 2_000 } });
+    cluster = await InProcessCluster.formed({ raft: { cachedBytesMax: 2_000 } });
     const [lagging] = await cluster.followers();
     await cluster.crash(lagging.id);
     await grow(30, 5);
@@ -139,7 +139,7 @@ describe("a node that skipped old log segments at startup", { timeout: PATIENT_M
   }
 
   it("sends a follower the entries of those segments", async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     await cluster.crash("n3");
     await restart("n1", "n2");
     await grow(30, 5);
@@ -151,7 +151,7 @@ describe("a node that skipped old log segments at startup", { timeout: PATIENT_M
   });
 
   it("replaces a damaged segment with a snapshot, from which it can rebuild its state", async () => {
-    cluster = await Cluster.formed(undefined, 1);
+    cluster = await InProcessCluster.formed(undefined, 1);
     await restart("n1");
     await cluster.write({ kind: "add", key: "early", by: 7n });
     await grow(30, 5);
@@ -170,7 +170,7 @@ describe("a node that skipped old log segments at startup", { timeout: PATIENT_M
 
 describe("a lagging follower", { timeout: PATIENT_MS }, () => {
   it("catches up from a snapshot and the log, and still deduplicates earlier writes when it becomes the leader", async () => {
-    cluster = await Cluster.formed({ node: EAGER, raft: SHORT_LOG });
+    cluster = await InProcessCluster.formed({ node: EAGER, raft: SHORT_LOG });
     const [lagging, other] = await cluster.followers();
     const at = lagging.service.status().last;
     await cluster.crash(lagging.id);
@@ -211,7 +211,7 @@ describe("a lagging follower", { timeout: PATIENT_MS }, () => {
   it("needs one snapshot only, although the leader compacts its log during the transfer", async () => {
     // A change of leader on a busy machine would end the transfer.
     const raft = { trailingEntriesMax: 2, electionTicks: 200 };
-    cluster = await Cluster.lay({ node: EAGER, raft });
+    cluster = await InProcessCluster.lay({ node: EAGER, raft });
     await brakeAll();
     for (const { member } of cluster.sites) await cluster.start(member.id, { parts: PATIENT_PARTS });
     // The next leader never hears from this node, and so retains no log for it before it returns.
@@ -242,7 +242,7 @@ describe("a lagging follower", { timeout: PATIENT_MS }, () => {
   });
 
   it("is not ready while it lacks committed entries, even if it has applied its whole log", async () => {
-    cluster = await Cluster.formed({ node: { readMs: 500 } });
+    cluster = await InProcessCluster.formed({ node: { readMs: 500 } });
     const [{ id }] = await cluster.followers();
     let dropsAppends = false;
     const openTransport: typeof REAL_PARTS.openTransport = ({ handlers, ...options }) => {
@@ -267,7 +267,7 @@ describe("a lagging follower", { timeout: PATIENT_MS }, () => {
   });
 
   it("resumes an interrupted snapshot transfer, even after its own crash and while newer snapshots appear", async () => {
-    cluster = await Cluster.lay({ node: EAGER, raft: SHORT_LOG });
+    cluster = await InProcessCluster.lay({ node: EAGER, raft: SHORT_LOG });
     await brakeAll();
     await cluster.startAll();
     const [lagging] = await cluster.followers();
@@ -313,7 +313,7 @@ describe("a lagging follower", { timeout: PATIENT_MS }, () => {
   });
 
   it("switches to the new leader's snapshot at once if the old leader dies during a transfer", async () => {
-    cluster = await Cluster.lay({ node: EAGER, raft: SHORT_LOG });
+    cluster = await InProcessCluster.lay({ node: EAGER, raft: SHORT_LOG });
     await brakeAll();
     await cluster.startAll();
     const [lagging] = await cluster.followers();

@@ -4,9 +4,9 @@ import { NEWEST_VERSION } from "../../src/base/index.ts";
 import type { WriteResult } from "../../src/node/service/index.ts";
 import { versionOf } from "../../src/raft/index.ts";
 import { until } from "../support/until.ts";
-import { ask, Cluster, PATIENT_MS, probe } from "./machines.ts";
+import { ask, InProcessCluster, PATIENT_MS, probe } from "./machines.ts";
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 afterEach(() => cluster.end());
 
 function nameOf(result: WriteResult): string {
@@ -18,7 +18,7 @@ const NO_DEADLINE_MS = 3_600_000;
 
 describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
   it("transfers leadership, completes the requests in flight, and redirects new writes", async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     const leader = await cluster.leader();
     const { term } = leader.service.status();
     const node = await leader.started;
@@ -65,7 +65,7 @@ describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
   });
 
   it("fails an uncommitted write with OUTCOME_UNKNOWN if it has no quorum", async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     const leader = await cluster.leader();
     // The last entry that a new cluster writes by itself.
     await until(() => versionOf(leader.service.status().configuration) === NEWEST_VERSION, "it is upgraded");
@@ -90,7 +90,7 @@ describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
   });
 
   it("fails pending requests with SHUTTING_DOWN if it is closed without draining", async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     const leader = await cluster.leader();
     const write = leader.increment("hits");
     const read = leader.service.read({ kind: "get", key: "hits" }, "linearizable");
@@ -102,7 +102,7 @@ describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
   });
 
   it("stops at once in a single-node cluster, and keeps exactly the acknowledged writes", async () => {
-    cluster = await Cluster.formed(undefined, 1);
+    cluster = await InProcessCluster.formed(undefined, 1);
     const alone = await cluster.leader();
     const writes = Array.from({ length: 50 }, () => alone.increment("hits"));
     const node = await alone.started;

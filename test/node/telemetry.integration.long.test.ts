@@ -6,9 +6,9 @@ import type { ClusterEvent, StatusSnapshot } from "../../src/node/service/index.
 import { runTask } from "../../src/store/state/state-task.ts";
 import { type Family, parseExposition } from "../api/kits/exposition.ts";
 import { until } from "../support/until.ts";
-import { Cluster, type Machine, PATIENT_MS } from "./machines.ts";
+import { InProcessCluster, type Machine, PATIENT_MS } from "./machines.ts";
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 afterEach(async () => {
   await cluster.end();
 });
@@ -53,7 +53,7 @@ function metricBecomes(
 
 describe("the state machine", { timeout: PATIENT_MS }, () => {
   it("exports its apply wait as a metric on every node, and a stalled task is logged", async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     await increment(3);
     const leader = await cluster.leader();
     for (const machine of [leader, ...(await cluster.followers())])
@@ -69,7 +69,7 @@ describe("the state machine", { timeout: PATIENT_MS }, () => {
 
 describe("status snapshots", { timeout: PATIENT_MS }, () => {
   it("count several changes of one key in a batch once, while the metrics count each change", async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     const leader = await cluster.leader();
     const hits = { kind: "add", key: "hits", by: 1n } as const;
     const set = { kind: "set", key: "hits", value: 9n } as const;
@@ -82,7 +82,7 @@ describe("status snapshots", { timeout: PATIENT_MS }, () => {
   });
 
   it("show the log tail, request counts and latencies on the leader and on a follower", async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();
     const views = [leader, follower].map(({ service }) => ({
@@ -131,7 +131,7 @@ describe("status snapshots", { timeout: PATIENT_MS }, () => {
   });
 
   it("come with events for the election's winner and votes, a lost link and a stopping node", async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     const old = await cluster.leader();
     await cluster.stop(old.id);
     const leader = await cluster.leader();
@@ -159,7 +159,7 @@ describe("status snapshots", { timeout: PATIENT_MS }, () => {
 
 describe("metrics", { timeout: PATIENT_MS }, () => {
   it("count a leader change after a crash, and show no leader while there is no quorum", async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     await increment(3);
     const first = await cluster.leader();
     const [survivor] = await cluster.followers();
@@ -188,7 +188,7 @@ describe("metrics", { timeout: PATIENT_MS }, () => {
   });
 
   it("show the lag of a crashed follower, and no lag once it has caught up", async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     await increment(2);
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();

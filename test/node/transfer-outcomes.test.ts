@@ -4,13 +4,13 @@ import { describe, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
 import { NODE_SETTINGS } from "../../src/node/index.ts";
 import type { Message } from "../../src/raft/index.ts";
-import { add, type Cluster, type Member, RAFT, type Setup, TICK_MS } from "./cluster.ts";
+import { add, type Member, RAFT, type ReducerCluster, type Setup, TICK_MS } from "./cluster.ts";
 import { led } from "./membership-kit.ts";
 
 const WRITE_TICKS = NODE_SETTINGS.writeMs / TICK_MS;
 
 interface Delayed {
-  readonly cluster: Cluster;
+  readonly cluster: ReducerCluster;
   readonly leader: Member;
   readonly request: number;
   readonly timeoutNow: Message;
@@ -63,7 +63,7 @@ describe("a leadership transfer whose TimeoutNow message has been sent", () => {
 });
 
 describe("a leadership transfer whose successor is still catching up", () => {
-  function lagging(setup: Setup = {}): { cluster: Cluster; leader: Member; request: number } {
+  function lagging(setup: Setup = {}): { cluster: ReducerCluster; leader: Member; request: number } {
     const [cluster, leader] = led(3, setup);
     cluster.at(3).holdDisk = true;
     cluster.write(leader, add("a"));

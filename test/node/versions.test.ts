@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { FIRST_VERSION, NEWEST_VERSION } from "../../src/base/index.ts";
 import { nodeId, versionOf } from "../../src/raft/index.ts";
-import { add, Cluster, type Member } from "./cluster.ts";
+import { add, type Member, ReducerCluster } from "./cluster.ts";
 
 /** Each of these has links to each other one, which speak this version. */
-function link(cluster: Cluster, members: readonly Member[], version = NEWEST_VERSION): void {
+function link(cluster: ReducerCluster, members: readonly Member[], version = NEWEST_VERSION): void {
   for (const member of members) {
     for (const { id } of members) {
       if (id !== member.id) cluster.step(member, { kind: "linked", peer: id, version });
@@ -13,14 +13,14 @@ function link(cluster: Cluster, members: readonly Member[], version = NEWEST_VER
 }
 
 /** Three nodes of this program in a cluster of the first version; n1 leads. */
-function upgraded(): { readonly cluster: Cluster; readonly leader: Member } {
-  const cluster = new Cluster(3, { version: FIRST_VERSION });
+function upgraded(): { readonly cluster: ReducerCluster; readonly leader: Member } {
+  const cluster = new ReducerCluster(3, { version: FIRST_VERSION });
   const leader = cluster.at(1);
   cluster.elect(leader);
   return { cluster, leader };
 }
 
-function versionsIn({ members }: Cluster): readonly number[] {
+function versionsIn({ members }: ReducerCluster): readonly number[] {
   return members.map(({ reducer }) => versionOf(reducer.committedConfiguration));
 }
 

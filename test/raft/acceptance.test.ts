@@ -7,12 +7,12 @@ import { expect, it } from "vitest";
 import { Prng } from "../../src/base/index.ts";
 import { type Index, index, type Message, nodeId, Raft, type Ready, term } from "../../src/raft/index.ts";
 import { cases, least } from "../support/cases.ts";
+import { buildConfiguration, buildLog, message } from "./builders.ts";
 import { Disk } from "./disk.ts";
 import { initialMeta } from "./initial-meta.ts";
 import { SETTINGS } from "./kit.ts";
-import { buildLog, configurationOf, message } from "./words.ts";
 
-const BASE = initialMeta(configurationOf(["a", "b", "c"]));
+const BASE = initialMeta(buildConfiguration(["a", "b", "c"]));
 
 /** Terms that never go back, all even or all odd: two logs that part do not meet again. */
 function termsFrom(prng: Prng, first: number, count: number): readonly number[] {

@@ -5,8 +5,8 @@
 
 import { describe, expect, it } from "vitest";
 import { hasQuorum } from "../sim/checkers/configurations.ts";
-import { Cluster } from "./kit.ts";
-import { type Change, message } from "./words.ts";
+import { type Change, message } from "./builders.ts";
+import { RaftCluster } from "./kit.ts";
 
 const ALL = ["a", "b", "c", "d", "e"] as const;
 const OTHERS = ALL.slice(1);
@@ -16,7 +16,7 @@ const ANSWERING = Array.from({ length: 2 ** OTHERS.length }, (_, set) =>
 );
 
 /** Whether a and those that answer decide, counted by code that the product does not use. */
-function decide(cluster: Cluster, answering: readonly string[]): boolean {
+function decide(cluster: RaftCluster, answering: readonly string[]): boolean {
   return hasQuorum(cluster.raft("a").configuration, ({ id }) => id === "a" || answering.includes(id));
 }
 
@@ -30,8 +30,8 @@ describe.each([
   "a joint configuration whose leader %s",
   (_, change) => {
     /** a leads a, b and c, and has just appended a change that nobody has heard of. */
-    function changing(): { cluster: Cluster; changed: number } {
-      const cluster = new Cluster({ voters: ["a", "b", "c"], learners: ["d", "e"] });
+    function changing(): { cluster: RaftCluster; changed: number } {
+      const cluster = new RaftCluster({ voters: ["a", "b", "c"], learners: ["d", "e"] });
       cluster.elect("a");
       cluster.heartbeat("a");
       const changed = cluster.configure("a", change);
@@ -70,12 +70,12 @@ describe.each([
   it.each(ANSWERING.map((answering) => [answering.join(" ") || "nobody", answering] as const))(
     "wins a pre-vote or an election only with both the old and the new majority (responding peers: %s)",
     (_who, answering) => {
-      const cluster = new Cluster(shape);
+      const cluster = new RaftCluster(shape);
       const decided = decide(cluster, answering);
       cluster.campaign("a");
       cluster.settle(silent(answering));
       expect(cluster.status("a").term).toBe(decided ? 1 : 0);
-      const ordered = new Cluster(shape);
+      const ordered = new RaftCluster(shape);
       ordered.receive(message("timeoutNow", { from: "b", to: "a", term: 0 }, {}));
       ordered.settle(silent(answering));
       const led = ordered.node("a").trace.some((event) => event.kind === "role" && event.role === "leader");

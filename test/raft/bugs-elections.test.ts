@@ -1,13 +1,13 @@
 /** Real bugs of other implementations around elections and votes; bugs.ts lists them all. */
 
 import { describe, expect, it } from "vitest";
-import { Cluster, SETTINGS } from "./kit.ts";
-import { entryId, message } from "./words.ts";
+import { entryId, message } from "./builders.ts";
+import { RaftCluster, SETTINGS } from "./kit.ts";
 
 const THREE = { voters: ["a", "b", "c"] };
 const ZERO = entryId(0, 0);
 
-function granted(cluster: Cluster, kind: "voteResponse" | "preVoteResponse"): readonly boolean[] {
+function granted(cluster: RaftCluster, kind: "voteResponse" | "preVoteResponse"): readonly boolean[] {
   return cluster.packets({ kind }).map(({ message: one }) => "granted" in one && one.granted);
 }
 
@@ -22,7 +22,7 @@ function requestVote(
 
 describe("elections and votes", () => {
   it("T01: a candidate requests no votes before its own vote is durable, so a crash cannot make it lead a term twice", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.campaign("a");
     cluster.deliverAll({ kind: "requestPreVote" });
     cluster.deliverAll({ kind: "preVoteResponse" });
@@ -38,7 +38,7 @@ describe("elections and votes", () => {
   });
 
   it("T01: a candidate does not count its own vote before it is durable, so that it cannot lead without it", () => {
-    const cluster = new Cluster({ voters: ["a", "b"] });
+    const cluster = new RaftCluster({ voters: ["a", "b"] });
     cluster.checks.trustMessages();
     cluster.campaign("a");
     cluster.deliverAll();
@@ -50,7 +50,7 @@ describe("elections and votes", () => {
   });
 
   it("T02: term and vote reach the disk in one write, and a repeated request is checked against the log again", () => {
-    const cluster = new Cluster({ ...THREE, nodes: { b: { log: [1, 1], term: 3, vote: "c" } } });
+    const cluster = new RaftCluster({ ...THREE, nodes: { b: { log: [1, 1], term: 3, vote: "c" } } });
     cluster.receive(requestVote("a", "b", 4, [2, 1]));
     expect(cluster.node("b").writes).toMatchObject([{ hardState: { term: 4, vote: "a" } }]);
     cluster.persist("b");
@@ -61,7 +61,7 @@ describe("elections and votes", () => {
   });
 
   it("T03: a vote response is sent only after the vote and all earlier entries are durable", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     cluster.propose("a", "x");
     cluster.deliverAll({ to: "b" });
@@ -82,7 +82,7 @@ describe("elections and votes", () => {
   });
 
   it("T04: a node that rejects a candidate of a higher term can still vote for another candidate in that term", () => {
-    const cluster = new Cluster({ ...THREE, nodes: { b: { log: [1, 1, 1] } } });
+    const cluster = new RaftCluster({ ...THREE, nodes: { b: { log: [1, 1, 1] } } });
     cluster.receive(requestVote("a", "b", 5, [1, 1]));
     cluster.persist("b");
     expect(cluster.node("b").disk.hardState).toMatchObject({ term: 5, vote: undefined });
@@ -93,7 +93,7 @@ describe("elections and votes", () => {
   });
 
   it("T05: stepping down within a term keeps the vote", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.stand("a");
     cluster.receive(
       message(
@@ -103,7 +103,7 @@ describe("elections and votes", () => {
       ),
     );
     expect(cluster.status("a")).toMatchObject({ role: "follower", term: 1, vote: "a" });
-    const leader = new Cluster(THREE);
+    const leader = new RaftCluster(THREE);
     leader.elect("a");
     leader.tick("a", 2 * SETTINGS.electionTicks);
     expect(leader.status("a")).toMatchObject({ role: "follower", term: 1, vote: "a", leader: undefined });
@@ -112,7 +112,7 @@ describe("elections and votes", () => {
   });
 
   it("T06: a follower that knows the leader of a term grants no vote in that term", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.receive(
       message(
         "heartbeat",
@@ -127,7 +127,7 @@ describe("elections and votes", () => {
   });
 
   it("T07: a node with a higher term and a shorter log does not lock the cluster up", () => {
-    const cluster = new Cluster({
+    const cluster = new RaftCluster({
       ...THREE,
       nodes: { a: { log: [1, 1] }, b: { log: [1, 1] }, c: { log: [1], term: 9 } },
     });
@@ -140,7 +140,7 @@ describe("elections and votes", () => {
   });
 
   it("T07: a pre-candidate forgets its leader and the rejections of its previous pre-vote round", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     cluster.campaign("b");
     expect(cluster.status("b").leader).toBeUndefined();
@@ -152,7 +152,7 @@ describe("elections and votes", () => {
   });
 
   it("T08: a pre-candidate adopts the higher term of a node that rejects its pre-vote", () => {
-    const cluster = new Cluster({ voters: ["a", "b"], nodes: { a: { term: 3 }, b: { term: 7 } } });
+    const cluster = new RaftCluster({ voters: ["a", "b"], nodes: { a: { term: 3 }, b: { term: 7 } } });
     cluster.campaign("a");
     cluster.settle();
     expect(cluster.status("a").term).toBe(7);
@@ -160,12 +160,12 @@ describe("elections and votes", () => {
   });
 
   it("T09: a pre-vote is granted to the current leader, resets no election timer, and does not count as a vote", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     cluster.receive(message("requestPreVote", { from: "a", to: "b", term: 2 }, { last: entryId(1, 1) }));
     expect(granted(cluster, "preVoteResponse")).toEqual([true]);
-    const free = new Cluster(THREE);
-    const alone = new Cluster(THREE);
+    const free = new RaftCluster(THREE);
+    const alone = new RaftCluster(THREE);
     for (let tick = 0; tick < 2 * SETTINGS.electionTicks; tick++) {
       alone.tick("b");
       free.tick("b");
@@ -173,7 +173,7 @@ describe("elections and votes", () => {
       expect(free.status("b").role, `tick ${tick}`).toBe(alone.status("b").role);
     }
     expect(free.node("b").writes).toEqual([]);
-    const candidate = new Cluster(THREE);
+    const candidate = new RaftCluster(THREE);
     candidate.stand("a");
     candidate.receive(message("preVoteResponse", { from: "c", to: "a", term: 1 }, { granted: true }));
     candidate.receive(message("preVoteResponse", { from: "b", to: "a", term: 1 }, { granted: true }));
@@ -181,18 +181,18 @@ describe("elections and votes", () => {
   });
 
   it("T10: an unreachable peer does not count as a granted vote or pre-vote", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.campaign("a");
     for (const peer of cluster.peers("a")) cluster.step("a", { kind: "unreachable", peer });
     expect(cluster.status("a")).toMatchObject({ role: "preCandidate", term: 0 });
-    const candidate = new Cluster(THREE);
+    const candidate = new RaftCluster(THREE);
     candidate.stand("a");
     for (const peer of candidate.peers("a")) candidate.step("a", { kind: "unreachable", peer });
     expect(candidate.status("a").role).toBe("candidate");
   });
 
   it("T11: during a leadership transfer, the old leader's heartbeat does not make the successor step down", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     cluster.step("a", { kind: "transfer", to: cluster.node("b").id });
     cluster.deliverAll({ kind: "timeoutNow" });
@@ -206,7 +206,7 @@ describe("elections and votes", () => {
   });
 
   it("T12: a leadership transfer goes only to a caught-up voter, and writes are rejected meanwhile", () => {
-    const cluster = new Cluster({ voters: ["a", "b"], learners: ["d"] });
+    const cluster = new RaftCluster({ voters: ["a", "b"], learners: ["d"] });
     cluster.elect("a");
     for (const to of ["d", "a"]) {
       cluster.step("a", { kind: "transfer", to: cluster.node(to).id });
@@ -228,7 +228,7 @@ describe("elections and votes", () => {
 
   it("T13: election timeouts are randomized again in each round, so that split votes end", () => {
     for (let seed = 1; seed <= 20; seed++) {
-      const cluster = new Cluster({ voters: ["a", "b"], seed });
+      const cluster = new RaftCluster({ voters: ["a", "b"], seed });
       let ticks = 0;
       for (; cluster.leader === undefined && ticks < 600; ticks++) {
         for (const id of ["a", "b"]) cluster.tick(id);
@@ -236,7 +236,7 @@ describe("elections and votes", () => {
       }
       expect(ticks, `seed ${seed}`).toBeLessThan(300);
     }
-    const cluster = new Cluster({ voters: ["a", "b"] });
+    const cluster = new RaftCluster({ voters: ["a", "b"] });
     const timeouts = new Set<number | undefined>();
     for (let round = 0; round < 20; round++) {
       cluster.campaign("a");
@@ -246,7 +246,7 @@ describe("elections and votes", () => {
   });
 
   it("T14: learners grant votes and unknown candidates get them, but only the votes of voters count", () => {
-    const cluster = new Cluster({ voters: ["a", "b"], learners: ["d"] });
+    const cluster = new RaftCluster({ voters: ["a", "b"], learners: ["d"] });
     cluster.receive(requestVote("stranger", "b", 3, [0, 0]));
     cluster.receive(requestVote("a", "d", 3, [0, 0]));
     cluster.persist("b");

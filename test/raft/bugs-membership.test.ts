@@ -2,21 +2,21 @@
 
 import { describe, expect, it } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
-import { Cluster, SETTINGS } from "./kit.ts";
-import { entryId, message } from "./words.ts";
+import { entryId, message } from "./builders.ts";
+import { RaftCluster, SETTINGS } from "./kit.ts";
 
 const THREE = { voters: ["a", "b", "c"] };
 
 /** `leader` leads a quiet cluster of these nodes. */
-function led(setup: ConstructorParameters<typeof Cluster>[0] = THREE, leader: string = "a"): Cluster {
-  const cluster = new Cluster(setup);
+function led(setup: ConstructorParameters<typeof RaftCluster>[0] = THREE, leader: string = "a"): RaftCluster {
+  const cluster = new RaftCluster(setup);
   cluster.elect(leader);
   cluster.heartbeat(leader);
   return cluster;
 }
 
 /** Disks answer and messages arrive, but no state machine applies anything. */
-function settleUnapplied(cluster: Cluster): void {
+function settleUnapplied(cluster: RaftCluster): void {
   for (let round = 0; round < 50; round++) {
     for (const id of cluster.nodes.keys()) if (cluster.isUp(id)) cluster.persist(id);
     cluster.deliverAll();
@@ -24,12 +24,12 @@ function settleUnapplied(cluster: Cluster): void {
 }
 
 /** Where the configurations stand in the log on a node's disk. */
-function configurations(cluster: Cluster, id: string): readonly number[] {
+function configurations(cluster: RaftCluster, id: string): readonly number[] {
   const { entries } = cluster.node(id).disk;
   return entries.filter(({ kind }) => kind === "configuration").map(({ index }) => index);
 }
 
-function votersOf(cluster: Cluster, id: string): string {
+function votersOf(cluster: RaftCluster, id: string): string {
   const { voters, outgoing } = cluster.status(id).configuration;
   return outgoing.length === 0 ? voters.join(" ") : `${voters.join(" ")} and ${outgoing.join(" ")}`;
 }
@@ -346,7 +346,7 @@ describe("changes of the configuration", () => {
     const cluster = led({ ...THREE, learners: ["d"] });
     cluster.configure("a", { remove: ["d", "c"] });
     cluster.settle();
-    const refused = (change: Parameters<Cluster["configure"]>[1]): unknown => {
+    const refused = (change: Parameters<RaftCluster["configure"]>[1]): unknown => {
       cluster.configure("a", change);
       return cluster.node("a").outcomes.at(-1);
     };

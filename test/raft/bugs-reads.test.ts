@@ -1,14 +1,14 @@
 /** Real bugs of other implementations around linearizable reads; bugs.ts lists them all. */
 
 import { describe, expect, it } from "vitest";
-import { Cluster, SETTINGS } from "./kit.ts";
-import { message } from "./words.ts";
+import { message } from "./builders.ts";
+import { RaftCluster, SETTINGS } from "./kit.ts";
 
 const THREE = { voters: ["a", "b", "c"] };
 
 /** c has just won term 2 and has not committed anything of it. */
-function fresh(): Cluster {
-  const cluster = new Cluster(THREE);
+function fresh(): RaftCluster {
+  const cluster = new RaftCluster(THREE);
   cluster.elect("a");
   cluster.loseLeader("b", "c");
   cluster.stand("c");
@@ -35,7 +35,7 @@ describe("reads", () => {
   });
 
   it("T29: a restarted single node serves no read before it has committed an entry of its new term", () => {
-    const cluster = new Cluster({ voters: ["a"] });
+    const cluster = new RaftCluster({ voters: ["a"] });
     cluster.elect("a");
     cluster.propose("a", "x");
     cluster.settle();
@@ -52,7 +52,7 @@ describe("reads", () => {
   });
 
   it("T30: a late response to an earlier heartbeat round does not confirm a later read", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     const first = cluster.read("a");
     const round = cluster.packets({ kind: "heartbeat", to: "b" })[0]?.message;
@@ -69,7 +69,7 @@ describe("reads", () => {
   });
 
   it("T30: a read that arrives during a heartbeat round waits for the next round", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     cluster.read("a");
     cluster.deliverAll({ kind: "heartbeat" });
@@ -81,7 +81,7 @@ describe("reads", () => {
   });
 
   it("T33: a learner's read is answered, also by a leader that is the only voter", () => {
-    const cluster = new Cluster({ voters: ["a"], learners: ["d"] });
+    const cluster = new RaftCluster({ voters: ["a"], learners: ["d"] });
     cluster.elect("a");
     cluster.heartbeat("a");
     const read = cluster.read("d");
@@ -90,7 +90,7 @@ describe("reads", () => {
   });
 
   it("T33: pending local and forwarded reads fail when the leader steps down", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     const own = cluster.read("a");
     const forwarded = cluster.read("b");
@@ -105,7 +105,7 @@ describe("reads", () => {
   });
 
   it("T33: a forwarded read whose request is lost fails exactly once, and a late response is ignored", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     const read = cluster.read("b");
     const [request] = cluster.drop({ kind: "readIndex" });

@@ -2,14 +2,14 @@
 
 import { describe, expect, it } from "vitest";
 import { LostEntries } from "../../src/raft/index.ts";
-import { Cluster, SETTINGS } from "./kit.ts";
-import { entryAfter, entryId, message, termsOf } from "./words.ts";
+import { entryAfter, entryId, message, termsOf } from "./builders.ts";
+import { RaftCluster, SETTINGS } from "./kit.ts";
 
 const THREE = { voters: ["a", "b", "c"] };
 
 /** a leads, everyone holds its opening entry, nothing is on the wire. */
-function led(settings: Partial<typeof SETTINGS> = {}): Cluster {
-  const cluster = new Cluster({ ...THREE, settings });
+function led(settings: Partial<typeof SETTINGS> = {}): RaftCluster {
+  const cluster = new RaftCluster({ ...THREE, settings });
   cluster.elect("a");
   cluster.heartbeat("a");
   return cluster;
@@ -17,7 +17,7 @@ function led(settings: Partial<typeof SETTINGS> = {}): Cluster {
 
 describe("replication and commitment", () => {
   it("T16: a follower with a longer log acknowledges only up to the last entry of the append request", () => {
-    const cluster = new Cluster({ ...THREE, nodes: { b: { log: [1, 1, 1, 1] } } });
+    const cluster = new RaftCluster({ ...THREE, nodes: { b: { log: [1, 1, 1, 1] } } });
     const [first, second] = cluster.node("b").disk.entries;
     const body = { previous: entryId(1, 1), previousChain: first?.chain ?? 0, commit: entryId(0, 0).index };
     for (const entries of [[], second === undefined ? [] : [second]]) {
@@ -51,13 +51,13 @@ describe("replication and commitment", () => {
     );
     expect(() => cluster.receive(beyond)).toThrow(expect.toBeMessage("commit beyond the log"));
     expect(() => led().receive(beyond)).toThrow(LostEntries);
-    const lost = new Cluster(THREE);
+    const lost = new RaftCluster(THREE);
     lost.node("b").disk.hardState = { ...lost.node("b").disk.hardState, commit: entryId(3, 1).index };
     expect(() => lost.restart("b")).toThrow(expect.toBeMessage("commit beyond the log"));
   });
 
   it("T18: a candidate with enough votes becomes leader only when its whole log is durable", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.checks.trustMessages();
     cluster.elect("a");
     cluster.propose("a", "x");
@@ -121,7 +121,7 @@ describe("replication and commitment", () => {
   });
 
   it("T22: a truncation and the replacing entries are one write, so that a crash leaves no gap in the log", () => {
-    const cluster = new Cluster({
+    const cluster = new RaftCluster({
       ...THREE,
       nodes: { b: { log: [1, 1, 1, 1] }, a: { log: [1, 2] }, c: { log: [1] } },
     });

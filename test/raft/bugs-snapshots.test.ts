@@ -1,15 +1,18 @@
 /** Real bugs of other implementations around snapshots, and around how proposals end; bugs.ts lists them all. */
 
 import { describe, expect, it } from "vitest";
+import { entryId, message } from "./builders.ts";
 import type { SnapshotFile } from "./disk.ts";
-import { Cluster, SETTINGS } from "./kit.ts";
-import { entryId, message } from "./words.ts";
+import { RaftCluster, SETTINGS } from "./kit.ts";
 
 const THREE = { voters: ["a", "b", "c"] };
 
 /** a leads and has compacted `count` commands; c has been away since the beginning. */
-function compacted(count: number, nodes: ConstructorParameters<typeof Cluster>[0]["nodes"] = {}): Cluster {
-  const cluster = new Cluster({ ...THREE, nodes });
+function compacted(
+  count: number,
+  nodes: ConstructorParameters<typeof RaftCluster>[0]["nodes"] = {},
+): RaftCluster {
+  const cluster = new RaftCluster({ ...THREE, nodes });
   cluster.elect("a", ["c"]);
   for (let at = 0; at < count; at++) cluster.propose("a", `x${at}`);
   cluster.settle(["c"]);
@@ -18,7 +21,7 @@ function compacted(count: number, nodes: ConstructorParameters<typeof Cluster>[0
   return cluster;
 }
 
-function file(cluster: Cluster, at: number): SnapshotFile {
+function file(cluster: RaftCluster, at: number): SnapshotFile {
   const found = cluster.node("a").disk.files.get(at);
   if (found === undefined) throw new Error("the snapshot is there");
   return found;
@@ -105,7 +108,7 @@ describe("snapshots", () => {
   });
 
   it("T49: a snapshot of another history is recognised by its chain hash and stops the node", () => {
-    const cluster = new Cluster({ ...THREE, nodes: { b: { log: [1, 1, 1] } } });
+    const cluster = new RaftCluster({ ...THREE, nodes: { b: { log: [1, 1, 1] } } });
     const meta = { ...cluster.metaAt("b", 2), chain: 4_711 };
     const foreign = { meta, machine: { applied: meta.index, history: ["other", "other"] } };
     expect(() => cluster.receiveSnapshot("b", foreign)).toThrow(expect.toBeMessage("foreign snapshot"));
@@ -156,7 +159,7 @@ describe("snapshots", () => {
 
 describe("the outcome of a proposal", () => {
   it("T55: each proposal ends exactly once: committed, rejected or unknown", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     cluster.heartbeat("a");
     const kept = cluster.propose("a", "kept");
@@ -180,7 +183,7 @@ describe("the outcome of a proposal", () => {
   });
 
   it("T55: a deposed leader reports its proposal as committed when the next leader commits it", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     cluster.heartbeat("a");
     const id = cluster.propose("a", "x");
@@ -193,7 +196,7 @@ describe("the outcome of a proposal", () => {
   });
 
   it("T55: a pending proposal whose index an installed snapshot covers has the outcome unknown", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("c");
     cluster.heartbeat("c");
     const id = cluster.propose("c", "x");

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { index } from "../../src/raft/index.ts";
 import { BUGS } from "./bugs.ts";
-import { Cluster } from "./kit.ts";
+import { RaftCluster } from "./kit.ts";
 
 const TESTS = new URL("../", import.meta.url);
 
@@ -39,7 +39,7 @@ describe("the list of known bugs of other Raft implementations", () => {
 
 describe("starting the Raft core", () => {
   it("T53: throws if the state machine is older than the log's first entry", () => {
-    const cluster = new Cluster({ voters: ["a"] });
+    const cluster = new RaftCluster({ voters: ["a"] });
     cluster.elect("a");
     cluster.propose("a", "x");
     cluster.settle();

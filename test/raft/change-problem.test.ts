@@ -9,10 +9,10 @@ import {
   memberOf,
   nodeId,
 } from "../../src/raft/index.ts";
-import { type Change, changeOf, configurationOf, memberNamed } from "./words.ts";
+import { buildChange, buildConfiguration, type Change, memberNamed } from "./builders.ts";
 
 /** Voters a and b, learner z; g and h have left. */
-const PRESENT = { ...configurationOf(["a", "b"], ["z"]), removed: [memberNamed("g"), memberNamed("h")] };
+const PRESENT = { ...buildConfiguration(["a", "b"], ["z"]), removed: [memberNamed("g"), memberNamed("h")] };
 
 describe("a change of the configuration", () => {
   it.each<[string, Change]>([
@@ -23,7 +23,7 @@ describe("a change of the configuration", () => {
     ["moves a member", { move: [{ ...memberNamed("a"), peer: "elsewhere.test:1" }] }],
     ["replaces all voters", { promote: ["z"], remove: ["a", "b"] }],
   ])("is valid if it %s", (_what, change) => {
-    expect(changeProblem(PRESENT, changeOf(change))).toBeUndefined();
+    expect(changeProblem(PRESENT, buildChange(change))).toBeUndefined();
   });
 
   it.each<[name: string, Change, ...values: string[]]>([
@@ -42,33 +42,35 @@ describe("a change of the configuration", () => {
     ["wrong incarnation", { move: [{ ...memberNamed("a"), incarnation: "0".repeat(32) }] }, "a"],
     ["removes all voters", { remove: ["a", "b"] }],
   ])("is rejected as invalid: %s", (name, change, ...values) => {
-    expect(changeProblem(PRESENT, changeOf(change))).toBeMessage(`change: ${name}`, ...values);
+    expect(changeProblem(PRESENT, buildChange(change))).toBeMessage(`change: ${name}`, ...values);
   });
 
   it("is rejected if an added node has the data directory of a current, removed or other added node", () => {
     for (const id of ["a", "z", "g"]) {
       const add = [{ ...memberNamed("x"), incarnation: memberNamed(id).incarnation }];
-      expect(changeProblem(PRESENT, { ...changeOf({}), add })).toBeMessage("change: used directory", id);
+      expect(changeProblem(PRESENT, { ...buildChange({}), add })).toBeMessage("change: used directory", id);
     }
     const twins = ["x", "y"].map((id) => ({ ...memberNamed(id), incarnation: "1".repeat(32) }));
-    expect(changeProblem(PRESENT, { ...changeOf({}), add: twins })).toBeMessage("change: shared directory");
+    expect(changeProblem(PRESENT, { ...buildChange({}), add: twins })).toBeMessage(
+      "change: shared directory",
+    );
   });
 
   it("needs a joint configuration if and only if it changes the voters", () => {
     const joint: readonly Change[] = [{ promote: ["z"] }, { remove: ["a"] }, { remove: ["z", "b"] }];
     const single: readonly Change[] = [{ add: ["x"] }, { remove: ["z"] }, { move: [memberNamed("a")] }];
     for (const change of joint) {
-      expect(changesVoters(PRESENT, changeOf(change))).toBe(true);
-      expect(configurationAfter(PRESENT, changeOf(change)).outgoing).toEqual(["a", "b"]);
+      expect(changesVoters(PRESENT, buildChange(change))).toBe(true);
+      expect(configurationAfter(PRESENT, buildChange(change)).outgoing).toEqual(["a", "b"]);
     }
     for (const change of single) {
-      expect(changesVoters(PRESENT, changeOf(change))).toBe(false);
-      expect(configurationAfter(PRESENT, changeOf(change)).outgoing).toEqual([]);
+      expect(changesVoters(PRESENT, buildChange(change))).toBe(false);
+      expect(configurationAfter(PRESENT, buildChange(change)).outgoing).toEqual([]);
     }
   });
 
   it("keeps a removed voter as a member during the joint configuration, then records it as removed", () => {
-    const joint = configurationAfter(PRESENT, changeOf({ add: ["c"], promote: ["z"], remove: ["a"] }));
+    const joint = configurationAfter(PRESENT, buildChange({ add: ["c"], promote: ["z"], remove: ["a"] }));
     expect(joint).toMatchObject({ voters: ["b", "z"], outgoing: ["a", "b"], learners: ["c"] });
     expect(joint.members.map(({ id }) => id)).toEqual(["a", "b", "c", "z"]);
     expect(joint.removed.map(({ id }) => id)).toEqual(["g", "h"]);

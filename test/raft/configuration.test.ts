@@ -15,7 +15,7 @@ import {
   nodeId,
 } from "../../src/raft/index.ts";
 import { cases } from "../support/cases.ts";
-import { changeOf, configurationOf, memberNamed } from "./words.ts";
+import { buildChange, buildConfiguration, memberNamed } from "./builders.ts";
 
 const IDS = ["a", "b", "c", "d", "e", "f", "g"];
 
@@ -31,7 +31,7 @@ const anyConfiguration: fc.Arbitrary<Configuration> = fc
       id: nodeId(id),
       incarnation: memberNamed(id).incarnation,
     }));
-    return { ...configurationOf(of("voter"), of("learner")), removed };
+    return { ...buildConfiguration(of("voter"), of("learner")), removed };
   })
   .filter(({ voters }) => voters.length > 0);
 
@@ -48,7 +48,7 @@ function anyChange({ voters, learners, members, removed }: Configuration): fc.Ar
     const gone = of("remove");
     const spared = voters.every((id) => gone.includes(id)) && promote.length === 0 ? gone.slice(1) : gone;
     const move = of("move").map((id) => ({ ...memberNamed(id), peer: `moved-${id}.test:1` }));
-    return changeOf({ add, promote, remove: spared, move });
+    return buildChange({ add, promote, remove: spared, move });
   });
 }
 
@@ -107,8 +107,8 @@ describe("the configurations of a random membership change", () => {
   });
 
   it("can have disjoint quorums if the joint configuration is skipped", () => {
-    const current = configurationOf(["a", "b", "c"], ["d", "e"]);
-    const change = changeOf({ promote: ["d", "e"], remove: ["a", "b"] });
+    const current = buildConfiguration(["a", "b", "c"], ["d", "e"]);
+    const change = buildChange({ promote: ["d", "e"], remove: ["a", "b"] });
     const last = leaveJoint(configurationAfter(current, change));
     const apart = quorums(current).some((one) =>
       quorums(last).some((other) => !one.some((id) => other.includes(id))),

@@ -29,15 +29,15 @@ import {
 import { Proposals } from "../../src/raft/proposals.ts";
 import { ReadRounds } from "../../src/raft/reads.ts";
 import { cases } from "../support/cases.ts";
+import { buildConfiguration, entryId } from "./builders.ts";
 import { initialMeta } from "./initial-meta.ts";
-import { configurationOf, entryId } from "./words.ts";
 
 const IDS = ["a", "b", "c", "d", "e", "f"].map(nodeId);
 
 const anyConfiguration: fc.Arbitrary<Configuration> = fc
   .tuple(fc.subarray(IDS, { minLength: 1 }), fc.oneof(fc.constant<NodeId[]>([]), fc.subarray(IDS)))
   .map(([voters, outgoing]) =>
-    configurationOf(
+    buildConfiguration(
       voters,
       IDS.filter((id) => !voters.includes(id) && !outgoing.includes(id)).slice(0, 1),
       outgoing,
@@ -194,7 +194,7 @@ describe("the durability tracker", () => {
     });
     fc.assert(
       fc.property(fc.array(move, { maxLength: 60 }), (moves) => {
-        const meta = initialMeta(configurationOf(["a"]));
+        const meta = initialMeta(buildConfiguration(["a"]));
         const log = new RaftLog(meta, [], { committed: index(0), applied: index(0) });
         const durability = new DurabilityTracker(
           { term: term(0), vote: undefined, commit: index(0) },
@@ -262,7 +262,7 @@ describe("proposals", () => {
     const round = fc.record({ lose: fc.nat(3), win: fc.nat(3), commit: fc.nat(6) });
     fc.assert(
       fc.property(fc.array(round, { minLength: 1, maxLength: 12 }), (rounds) => {
-        const meta = initialMeta(configurationOf(["a"]));
+        const meta = initialMeta(buildConfiguration(["a"]));
         const log = new RaftLog(meta, [], { committed: index(0), applied: index(0) });
         const proposals = new Proposals();
         const places = new Map<number, { index: number; term: number }>();

@@ -2,10 +2,10 @@
 
 import { expect, it } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
-import { Cluster, SETTINGS } from "./kit.ts";
+import { RaftCluster, SETTINGS } from "./kit.ts";
 
 /** Stalls the disk of the leader a until it steps down, then gives it leadership back. Returns the election timeouts. */
-function stallLeader(cluster: Cluster): number {
+function stallLeader(cluster: RaftCluster): number {
   cluster.propose("a", "x");
   let ticks = 0;
   for (; cluster.status("a").role === "leader"; ticks++) {
@@ -24,7 +24,7 @@ function stallLeader(cluster: Cluster): number {
 }
 
 it("a leader with a stalled disk waits twice as long before each further step-down, until a quiet period resets it", () => {
-  const cluster = new Cluster({ voters: ["a", "b", "c"] });
+  const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.elect("a");
   cluster.heartbeat("a");
   expect(Array.from({ length: 5 }, () => stallLeader(cluster))).toEqual([1, 2, 4, 8, 8]);

@@ -4,10 +4,10 @@ import { describe, expect, it } from "vitest";
 import { DurabilityTracker } from "../../src/raft/durability.ts";
 import { index, type LogWrite, nodeId, term } from "../../src/raft/index.ts";
 import { RaftLog } from "../../src/raft/log.ts";
+import { buildConfiguration, buildLog } from "./builders.ts";
 import { initialMeta } from "./initial-meta.ts";
-import { buildLog, configurationOf } from "./words.ts";
 
-const BASE = initialMeta(configurationOf(["a", "b", "c"]));
+const BASE = initialMeta(buildConfiguration(["a", "b", "c"]));
 
 /** A node in term 1 with this log, all of it durable. */
 function node(terms: readonly number[]): {

@@ -1,10 +1,10 @@
 /** When a node campaigns, and what it shows of its election timer. */
 
 import { expect, it } from "vitest";
-import { Cluster, SETTINGS } from "./kit.ts";
+import { RaftCluster, SETTINGS } from "./kit.ts";
 
 it("an isolated node repeats pre-votes without raising its term or requesting votes", () => {
-  const cluster = new Cluster({ voters: ["a", "b", "c"] });
+  const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.elect("a");
   cluster.heartbeat("a");
   for (let tick = 0; tick < 8 * SETTINGS.electionTicks; tick++) {
@@ -17,7 +17,7 @@ it("an isolated node repeats pre-votes without raising its term or requesting vo
 });
 
 it("a voter that does not lead reports its election timer; a leader and a learner do not", () => {
-  const cluster = new Cluster({ voters: ["a", "b", "c"], learners: ["d"] });
+  const cluster = new RaftCluster({ voters: ["a", "b", "c"], learners: ["d"] });
   cluster.elect("a");
   cluster.heartbeat("a");
   expect(cluster.status("a").election).toBeUndefined();
@@ -33,7 +33,7 @@ it("a voter that does not lead reports its election timer; a leader and a learne
 });
 
 it("a candidate's status reports its running election timer", () => {
-  const cluster = new Cluster({ voters: ["a", "b", "c"] });
+  const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.loseLeader("a", "b", "c");
   cluster.stand("b");
   expect(cluster.status("b").role).toBe("candidate");
@@ -44,7 +44,7 @@ it("a candidate's status reports its running election timer", () => {
 it("a new link makes a node without a leader campaign soon, after a random time", () => {
   const waits = new Set<number>();
   for (let seed = 1; seed <= 50; seed++) {
-    const cluster = new Cluster({ voters: ["a", "b", "c"], seed });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c"], seed });
     cluster.step("a", { kind: "reachable" });
     waits.add(ticksUntilAsked(cluster));
     // The first answer was late, or its own link was not there: the next link that stands is another chance.
@@ -56,7 +56,7 @@ it("a new link makes a node without a leader campaign soon, after a random time"
 });
 
 it("a second link does not change the time at which a node campaigns", () => {
-  const cluster = new Cluster({ voters: ["a", "b", "c"] });
+  const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.step("a", { kind: "reachable" });
   const drawn = cluster.status("a").election;
   for (let link = 0; link < 20; link++) cluster.step("a", { kind: "reachable" });
@@ -64,7 +64,7 @@ it("a second link does not change the time at which a node campaigns", () => {
 });
 
 it("a new peer connection does not shorten the election timer of a node that has just voted", () => {
-  const cluster = new Cluster({ voters: ["a", "b", "c"] });
+  const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.stand("a");
   cluster.deliverAll({ from: "a", to: "b", kind: "requestVote" });
   const waiting = cluster.status("b").election;
@@ -79,7 +79,7 @@ it("a new peer connection does not shorten the election timer of a node that has
 });
 
 it("a new link does not affect leaders, candidates, and nodes with a leader", () => {
-  const cluster = new Cluster({ voters: ["a", "b", "c"] });
+  const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.elect("a");
   cluster.heartbeat("a");
   // This one has given its vote to nobody since it started.
@@ -98,7 +98,7 @@ it("a new link does not affect leaders, candidates, and nodes with a leader", ()
 });
 
 it("a node that campaigns because of a new link does not disturb a live leader", () => {
-  const cluster = new Cluster({ voters: ["a", "b", "c"] });
+  const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.elect("a");
   cluster.heartbeat("a");
   cluster.restart("c");
@@ -111,7 +111,7 @@ it("a node that campaigns because of a new link does not disturb a live leader",
 });
 
 /** Ticks until `a` asks for votes. */
-function ticksUntilAsked(cluster: Cluster): number {
+function ticksUntilAsked(cluster: RaftCluster): number {
   const asked = (): number => cluster.node("a").trace.filter((event) => event.kind === "role").length;
   const before = asked();
   for (let ticks = 1; ; ticks++) {

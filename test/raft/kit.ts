@@ -26,9 +26,9 @@ import {
   type SnapshotMeta,
   type TraceEvent,
 } from "../../src/raft/index.ts";
+import { buildChange, buildConfiguration, buildHardState, buildLog, type Change } from "./builders.ts";
 import { Checks } from "./checks.ts";
 import { type Disk, emptyDisk } from "./disk.ts";
-import { buildLog, type Change, changeOf, configurationOf, metaOf } from "./words.ts";
 
 export const SETTINGS: RaftSettings = {
   electionTicks: 10,
@@ -46,7 +46,7 @@ export const SETTINGS: RaftSettings = {
   snapshotTicks: 20,
 };
 
-export class Cluster {
+export class RaftCluster {
   readonly settings: RaftSettings;
   readonly configuration: Configuration;
   readonly nodes: Map<string, Node> = new Map<string, Node>();
@@ -64,7 +64,7 @@ export class Cluster {
   constructor(setup: ClusterSetup) {
     this.settings = { ...SETTINGS, ...setup.settings };
     this.#seed = setup.seed ?? 1;
-    this.configuration = configurationOf(setup.voters, setup.learners ?? [], setup.outgoing ?? []);
+    this.configuration = buildConfiguration(setup.voters, setup.learners ?? [], setup.outgoing ?? []);
     this.checks = new Checks(this);
     for (const { id } of this.configuration.members) {
       this.#addNode(id, setup.nodes?.[id] ?? {}, this.configuration);
@@ -81,7 +81,7 @@ export class Cluster {
   #addNode(id: NodeId, setup: NodeSetup, configuration: Configuration): void {
     const disk = emptyDisk(configuration);
     disk.entries = [...buildLog(disk.base, setup.log ?? [])];
-    disk.hardState = metaOf(setup, disk.last);
+    disk.hardState = buildHardState(setup, disk.last);
     const fresh = { raft: undefined, starts: 0, writes: [], work: [], trace: [] };
     this.nodes.set(id, { id, disk, ...fresh, outcomes: [], reads: [], readsFailed: [] });
   }
@@ -283,7 +283,7 @@ export class Cluster {
 
   /** Proposes a change of the configuration. Returns the id of the proposal. */
   configure(id: string, change: Change): number {
-    this.step(id, { kind: "proposeConfiguration", id: ++this.#ids, change: changeOf(change) });
+    this.step(id, { kind: "proposeConfiguration", id: ++this.#ids, change: buildChange(change) });
     return this.#ids;
   }
 

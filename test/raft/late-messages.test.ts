@@ -1,15 +1,15 @@
 /** Messages and disk completions that arrive late: from an earlier term, or for a log that was replaced since. */
 
 import { describe, expect, it } from "vitest";
+import { entryAfter, entryId, message } from "./builders.ts";
 import type { SnapshotFile } from "./disk.ts";
-import { Cluster } from "./kit.ts";
-import { entryAfter, entryId, message } from "./words.ts";
+import { RaftCluster } from "./kit.ts";
 
 const THREE = { voters: ["a", "b", "c"] };
 
 /** a led term 1, b led term 2, and a leads term 3; everyone holds everything. */
-function again(): Cluster {
-  const cluster = new Cluster(THREE);
+function again(): RaftCluster {
+  const cluster = new RaftCluster(THREE);
   cluster.elect("a");
   cluster.elect("b");
   cluster.elect("a");
@@ -116,7 +116,7 @@ describe("a read that was forwarded", () => {
 
 describe("a write to a log that a snapshot has replaced", () => {
   it("does not advance the durable index when it completes, even if it ends at the snapshot's index", () => {
-    const cluster = new Cluster({ ...THREE, nodes: { a: { log: [2, 2] }, b: { log: [2, 2] } } });
+    const cluster = new RaftCluster({ ...THREE, nodes: { a: { log: [2, 2] }, b: { log: [2, 2] } } });
     cluster.elect("a", ["c"]);
     cluster.snapshot("a");
     const file = cluster.node("a").disk.files.get(3) as SnapshotFile;

@@ -2,12 +2,12 @@
 
 import { describe, expect, it } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
-import { Cluster, SETTINGS } from "./kit.ts";
-import { entryId, message } from "./words.ts";
+import { entryId, message } from "./builders.ts";
+import { RaftCluster, SETTINGS } from "./kit.ts";
 
 describe("a leader", () => {
   it("counts itself towards the commit quorum only once the entry is on its disk (P6)", () => {
-    const cluster = new Cluster({ voters: ["a", "b"] });
+    const cluster = new RaftCluster({ voters: ["a", "b"] });
     cluster.elect("a");
     cluster.checks.trustMessages();
     cluster.propose("a", "x");
@@ -19,7 +19,7 @@ describe("a leader", () => {
   });
 
   it("does not commit sent entries before a follower acknowledges them", () => {
-    const cluster = new Cluster({ voters: ["a", "b", "c"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     cluster.heartbeat("a");
     cluster.propose("a", "x");
@@ -31,7 +31,7 @@ describe("a leader", () => {
   });
 
   it("probes a newly added node with match index 0, and does not count it as caught up", () => {
-    const cluster = new Cluster({ voters: ["a", "b", "c"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     for (const text of ["x", "y"]) cluster.propose("a", text);
     cluster.settle();
@@ -45,7 +45,7 @@ describe("a leader", () => {
   });
 
   it("hands over and steps down if its disk does not answer for an election timeout", () => {
-    const cluster = new Cluster({ voters: ["a", "b", "c"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     cluster.heartbeat("a");
     cluster.propose("a", "x");
@@ -73,7 +73,7 @@ describe("a leader", () => {
 
 describe("a learner", () => {
   it("does not count towards the quorum that confirms a read", () => {
-    const cluster = new Cluster({ voters: ["a", "b"], learners: ["z"] });
+    const cluster = new RaftCluster({ voters: ["a", "b"], learners: ["z"] });
     cluster.elect("a");
     const read = cluster.read("a");
     cluster.deliverAll({ to: "z", kind: "heartbeat" });
@@ -85,7 +85,7 @@ describe("a learner", () => {
   });
 
   it("does not count for check-quorum", () => {
-    const cluster = new Cluster({ voters: ["a", "b"], learners: ["y", "z"] });
+    const cluster = new RaftCluster({ voters: ["a", "b"], learners: ["y", "z"] });
     cluster.elect("a");
     for (let tick = 0; tick <= 2 * SETTINGS.electionTicks; tick++) {
       cluster.tick("a");

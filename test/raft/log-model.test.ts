@@ -12,13 +12,13 @@ import {
 } from "../../src/raft/index.ts";
 import { RaftLog } from "../../src/raft/log.ts";
 import { cases } from "../support/cases.ts";
+import { buildConfiguration, entryId } from "./builders.ts";
 import { initialMeta } from "./initial-meta.ts";
-import { configurationOf, entryId } from "./words.ts";
 
 const CONFIGURATIONS = [
-  configurationOf(["a", "b", "c"]),
-  configurationOf(["a", "b"]),
-  configurationOf(["b"], ["a"], ["c"]),
+  buildConfiguration(["a", "b", "c"]),
+  buildConfiguration(["a", "b"]),
+  buildConfiguration(["b"], ["a"], ["c"]),
 ];
 
 /** All entries ever, from index 1 on: nothing is forgotten, only the places where things begin and end move. */
@@ -58,7 +58,7 @@ function body(kind: number): EntryBody {
   if (kind < 6) return { kind: "noop" };
   return {
     kind: "configuration",
-    configuration: CONFIGURATIONS[1] ?? CONFIGURATIONS[0] ?? configurationOf(["a"]),
+    configuration: CONFIGURATIONS[1] ?? CONFIGURATIONS[0] ?? buildConfiguration(["a"]),
   };
 }
 
@@ -130,7 +130,7 @@ function play(log: RaftLog, model: Model, step: Step): void {
         model.committed + step.ahead,
         (model.entries.at(-1)?.term ?? model.base.term) + 1,
       );
-      const configuration = CONFIGURATIONS[step.configuration] ?? configurationOf(["a"]);
+      const configuration = CONFIGURATIONS[step.configuration] ?? buildConfiguration(["a"]);
       model.base = { ...place, chain: 7, configuration, configurationIndex: place.index };
       model.entries = [];
       model.committed = place.index;
@@ -167,7 +167,7 @@ function conflict(model: Model, from: number, limit: number): number {
 }
 
 function begin(): [RaftLog, Model] {
-  const base = initialMeta(CONFIGURATIONS[0] ?? configurationOf(["a"]));
+  const base = initialMeta(CONFIGURATIONS[0] ?? buildConfiguration(["a"]));
   const log = new RaftLog(base, [], { committed: base.index, applied: base.index });
   return [log, { base, entries: [], committed: 0, applied: 0 }];
 }

@@ -3,10 +3,10 @@
 import { describe, expect, it } from "vitest";
 import { type Configuration, type Entry, entryBytes, index, isUpToDate, term } from "../../src/raft/index.ts";
 import { RaftLog } from "../../src/raft/log.ts";
+import { buildConfiguration, buildLog, entryId } from "./builders.ts";
 import { initialMeta } from "./initial-meta.ts";
-import { buildLog, configurationOf, entryId } from "./words.ts";
 
-const FIRST = configurationOf(["a"]);
+const FIRST = buildConfiguration(["a"]);
 const BASE = initialMeta(FIRST);
 const NOTHING = { committed: index(0), applied: index(0) };
 
@@ -21,7 +21,7 @@ function configured(): {
   readonly second: Configuration;
   readonly third: Configuration;
 } {
-  const [second, third] = [configurationOf(["a", "b"]), configurationOf(["a", "b", "c"])];
+  const [second, third] = [buildConfiguration(["a", "b"]), buildConfiguration(["a", "b", "c"])];
   const log = new RaftLog(BASE, [], NOTHING);
   log.extend(term(1), { kind: "noop" });
   log.extend(term(1), { kind: "configuration", configuration: second });

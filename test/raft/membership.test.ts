@@ -2,19 +2,19 @@
 
 import { describe, expect, it } from "vitest";
 import { index, nodeId } from "../../src/raft/index.ts";
-import { Cluster, SETTINGS } from "./kit.ts";
-import { memberNamed } from "./words.ts";
+import { memberNamed } from "./builders.ts";
+import { RaftCluster, SETTINGS } from "./kit.ts";
 
 const THREE = { voters: ["a", "b", "c"] };
 
-function led(setup: ConstructorParameters<typeof Cluster>[0] = THREE): Cluster {
-  const cluster = new Cluster(setup);
+function led(setup: ConstructorParameters<typeof RaftCluster>[0] = THREE): RaftCluster {
+  const cluster = new RaftCluster(setup);
   cluster.elect("a");
   cluster.heartbeat("a");
   return cluster;
 }
 
-function halves(cluster: Cluster, id: string): readonly (readonly string[])[] {
+function halves(cluster: RaftCluster, id: string): readonly (readonly string[])[] {
   const { voters, outgoing } = cluster.status(id).configuration;
   return [voters, outgoing];
 }

@@ -4,10 +4,10 @@ import { describe, expect, it } from "vitest";
 import { DurabilityTracker, Outbox } from "../../src/raft/durability.ts";
 import { index, type Message, term } from "../../src/raft/index.ts";
 import { RaftLog } from "../../src/raft/log.ts";
+import { buildConfiguration, buildLog, entryId, message } from "./builders.ts";
 import { initialMeta } from "./initial-meta.ts";
-import { buildLog, configurationOf, entryId, message } from "./words.ts";
 
-const BASE = initialMeta(configurationOf(["a", "b"]));
+const BASE = initialMeta(buildConfiguration(["a", "b"]));
 const TO = { from: "a", to: "b", term: 2 };
 const AT_ONCE = 0;
 const AFTER_THE_TERM = 1;

@@ -15,7 +15,7 @@ import {
   quorumIndex,
   tally,
 } from "../../src/raft/index.ts";
-import { configurationOf, memberNamed } from "./words.ts";
+import { buildConfiguration, memberNamed } from "./builders.ts";
 
 const NAMES = ["a", "b", "c", "d", "e", "f", "g"] as const;
 
@@ -32,14 +32,14 @@ describe("a majority", () => {
   ])("of %i voters is %i", (size, needed) => {
     expect(majority(size)).toBe(needed);
     if (size === 0) return;
-    const configuration = configurationOf(NAMES.slice(0, size));
+    const configuration = buildConfiguration(NAMES.slice(0, size));
     const holding = (count: number) => (id: string) => NAMES.slice(0, count).some((name) => name === id);
     expect(isQuorum(configuration, holding(needed))).toBe(true);
     expect(isQuorum(configuration, holding(needed - 1))).toBe(false);
   });
 
   it("of both the old and the new voters is needed in a joint configuration; an empty configuration has no quorum", () => {
-    const joint = configurationOf(["a", "b", "c"], ["z"], ["c", "d", "e"]);
+    const joint = buildConfiguration(["a", "b", "c"], ["z"], ["c", "d", "e"]);
     const among =
       (...ids: readonly string[]) =>
       (id: string) =>
@@ -54,11 +54,11 @@ describe("a majority", () => {
   it("index is the lower of the old and the new voters' majority indexes, and ignores learners", () => {
     const at: Readonly<Record<string, number>> = { a: 9, b: 8, c: 3, d: 5, e: 2, z: 20 };
     const matchOf = (id: string): ReturnType<typeof index> => index(at[id] ?? 0);
-    expect(quorumIndex(configurationOf(["a", "b", "c"], ["z"]), matchOf)).toBe(8);
-    expect(quorumIndex(configurationOf(["a", "b", "c"], [], ["c", "d", "e"]), matchOf)).toBe(3);
-    expect(quorumIndex(configurationOf(["c", "d", "e"], [], ["a", "b", "c"]), matchOf)).toBe(3);
-    expect(quorumIndex(configurationOf(["a", "b"]), matchOf)).toBe(8);
-    expect(quorumIndex(configurationOf(["a", "b"], ["z"]), matchOf)).toBe(8);
+    expect(quorumIndex(buildConfiguration(["a", "b", "c"], ["z"]), matchOf)).toBe(8);
+    expect(quorumIndex(buildConfiguration(["a", "b", "c"], [], ["c", "d", "e"]), matchOf)).toBe(3);
+    expect(quorumIndex(buildConfiguration(["c", "d", "e"], [], ["a", "b", "c"]), matchOf)).toBe(3);
+    expect(quorumIndex(buildConfiguration(["a", "b"]), matchOf)).toBe(8);
+    expect(quorumIndex(buildConfiguration(["a", "b"], ["z"]), matchOf)).toBe(8);
     expect(quorumIndex(NO_CONFIGURATION, matchOf)).toBe(0);
   });
 });
@@ -68,23 +68,23 @@ describe("an election", () => {
     new Map(Object.entries(said).map(([id, granted]) => [nodeId(id), granted]));
 
   it("in a joint configuration is won with both majorities, lost if either is impossible, and otherwise pending", () => {
-    const joint = configurationOf(["a", "b", "c"], [], ["c", "d", "e"]);
+    const joint = buildConfiguration(["a", "b", "c"], [], ["c", "d", "e"]);
     expect(tally(joint, votes({ a: true, b: true }))).toBe("pending");
     expect(tally(joint, votes({ a: true, b: true, d: true, e: true }))).toBe("won");
     expect(tally(joint, votes({ a: true, b: true, d: false, e: false }))).toBe("lost");
     expect(tally(joint, votes({ a: false, b: false, d: true, e: true }))).toBe("lost");
-    expect(tally(configurationOf(["a", "b"]), votes({ a: true, b: false }))).toBe("lost");
+    expect(tally(buildConfiguration(["a", "b"]), votes({ a: true, b: false }))).toBe("lost");
   });
 
   it("ignores the votes of learners and unknown nodes", () => {
-    const configuration = configurationOf(["a", "b", "c"], ["z"]);
+    const configuration = buildConfiguration(["a", "b", "c"], ["z"]);
     expect(tally(configuration, votes({ a: true, z: true, x: true }))).toBe("pending");
     expect(tally(configuration, votes({ z: false, x: false, y: false }))).toBe("pending");
   });
 });
 
 describe("the nodes of a configuration", () => {
-  const joint = configurationOf(["a", "b"], ["z"], ["b", "c"]);
+  const joint = buildConfiguration(["a", "b"], ["z"], ["b", "c"]);
 
   it("are voters if they are among the old or the new voters, but not if they are learners", () => {
     expect(["a", "b", "c", "z", "x"].filter((id) => isVoter(joint, nodeId(id)))).toEqual(["a", "b", "c"]);
@@ -106,7 +106,7 @@ describe("the nodes of a configuration", () => {
 });
 
 describe("a configuration", () => {
-  const sound = configurationOf(["a", "b"], ["z"], ["b", "c"]);
+  const sound = buildConfiguration(["a", "b"], ["z"], ["b", "c"]);
   const ids = (...names: readonly string[]): Configuration["voters"] => names.map(nodeId);
 
   it("is valid if each node is in one set and has one member record", () => {

@@ -6,9 +6,9 @@
 import { describe, expect, it } from "vitest";
 import { assert, Prng } from "../../src/base/index.ts";
 import { cases, least } from "../support/cases.ts";
+import type { Change } from "./builders.ts";
 import type { ClusterSetup } from "./kit.ts";
-import { Cluster } from "./kit.ts";
-import type { Change } from "./words.ts";
+import { RaftCluster } from "./kit.ts";
 
 const SHAPES: readonly Pick<ClusterSetup, "voters" | "learners" | "outgoing">[] = [
   { voters: ["a", "b", "c"] },
@@ -32,7 +32,7 @@ interface Rates {
 const JOINERS_MAX = 5;
 
 class World {
-  readonly cluster: Cluster;
+  readonly cluster: RaftCluster;
   readonly prng: Prng;
   readonly #rates: Rates;
   readonly asked: Map<number, string> = new Map<number, string>();
@@ -55,7 +55,7 @@ class World {
       messageBytesMax: this.prng.pick([1, 200, 4_096]),
       inflightMessagesMax: this.prng.pick([1, 4, 100]),
     };
-    this.cluster = new Cluster({ ...shape, seed, settings });
+    this.cluster = new RaftCluster({ ...shape, seed, settings });
     const { prng } = this;
     const rate = (max: number): number => prng.pick([0, max / 4, max]);
     this.#rates = {

@@ -16,8 +16,8 @@ import {
   type Ready,
   type TraceEvent,
 } from "../../src/raft/index.ts";
-import { Cluster, type Filter, type Node, type NodeSetup } from "./kit.ts";
-import { termsOf } from "./words.ts";
+import { termsOf } from "./builders.ts";
+import { type Filter, type Node, type NodeSetup, RaftCluster } from "./kit.ts";
 
 type Command = (words: readonly string[], script: Script) => void;
 
@@ -133,12 +133,12 @@ const COMMANDS: Readonly<Record<string, Command>> = {
 };
 
 export class Script {
-  #cluster: Cluster | undefined;
+  #cluster: RaftCluster | undefined;
   #lines: string[] = [];
   #detail: Detail = "all";
-  #held: Cluster["wire"] = [];
+  #held: RaftCluster["wire"] = [];
 
-  get cluster(): Cluster {
+  get cluster(): RaftCluster {
     if (this.#cluster === undefined) throw new Error("a scenario begins with a cluster");
     return this.#cluster;
   }
@@ -204,7 +204,7 @@ export class Script {
       const [, id = "", ...rest] = line.trim().split(/\s+/);
       nodes[id] = nodeSetup(optionsOf(rest));
     }
-    this.#cluster = new Cluster({
+    this.#cluster = new RaftCluster({
       voters: list(options.get("voters") ?? ""),
       learners: list(options.get("learners") ?? ""),
       outgoing: list(options.get("outgoing") ?? ""),

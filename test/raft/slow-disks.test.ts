@@ -1,13 +1,13 @@
 /** Elections and leaders on disks whose syncs take longer than an election timeout. */
 
 import { describe, expect, it } from "vitest";
-import { Cluster, SETTINGS } from "./kit.ts";
+import { RaftCluster, SETTINGS } from "./kit.ts";
 
 const LONG = 5 * SETTINGS.electionTicks;
 
 /** a led and is dead; b and c have noticed. */
-function bereaved(voters: readonly string[] = ["a", "b", "c"]): Cluster {
-  const cluster = new Cluster({ voters });
+function bereaved(voters: readonly string[] = ["a", "b", "c"]): RaftCluster {
+  const cluster = new RaftCluster({ voters });
   cluster.elect("a");
   cluster.heartbeat("a");
   cluster.crash("a");
@@ -15,7 +15,7 @@ function bereaved(voters: readonly string[] = ["a", "b", "c"]): Cluster {
   return cluster;
 }
 
-function kinds(cluster: Cluster, from: string): readonly string[] {
+function kinds(cluster: RaftCluster, from: string): readonly string[] {
   return cluster.packets({ from }).map(({ message }) => message.kind);
 }
 
@@ -34,7 +34,7 @@ describe("if two followers start a pre-vote at the same time", () => {
   });
 
   it("the node with the longer log wins without a split vote", () => {
-    const cluster = new Cluster({ voters: ["a", "b", "c"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     cluster.propose("a", "x");
     cluster.deliverAll({ to: "c" });
@@ -65,7 +65,7 @@ describe("if two followers start a pre-vote at the same time", () => {
   });
 
   it("the node with precedence repeats a request that its rival ignored while it still had a leader", () => {
-    const cluster = new Cluster({ voters: ["a", "b", "c"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     cluster.heartbeat("a");
     cluster.crash("a");
@@ -112,7 +112,7 @@ describe("while a vote is being written", () => {
   });
 
   it("two candidates that have refused each other do not wait for a dead third node for ever", () => {
-    const cluster = new Cluster({ voters: ["a", "b", "c"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.stand("a", "b");
     cluster.crash("c");
     cluster.deliverAll({ kind: "requestVote" });
@@ -174,7 +174,7 @@ describe("a leader", () => {
 
   it("keeps leading if all disks are slow, and steps down if a follower's disk is much faster", () => {
     for (const voterTicks of [1, 8]) {
-      const cluster = new Cluster({ voters: ["a", "b", "c"] });
+      const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
       cluster.elect("a");
       cluster.heartbeat("a");
       cluster.propose("a", "x");
@@ -189,7 +189,7 @@ describe("a leader", () => {
   });
 
   it("steps down when its disk has not answered for ten election timeouts, although no other is faster", () => {
-    const cluster = new Cluster({ voters: ["a", "b", "c"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     cluster.heartbeat("a");
     cluster.propose("a", "x");

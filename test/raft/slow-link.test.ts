@@ -20,8 +20,8 @@ import {
   type SnapshotMeta,
   term,
 } from "../../src/raft/index.ts";
+import { buildConfiguration } from "./builders.ts";
 import { initialMeta } from "./initial-meta.ts";
-import { configurationOf } from "./words.ts";
 
 const MB = 1_000_000;
 const MIB = 1_048_576;
@@ -34,7 +34,7 @@ const SEGMENT_BYTES = 8 * MIB;
 const QUEUE_BYTES_MAX = 32 * MIB;
 
 const [A, B, C] = [nodeId("a"), nodeId("b"), nodeId("c")];
-const INITIAL = initialMeta(configurationOf(["a", "b", "c"], [], []));
+const INITIAL = initialMeta(buildConfiguration(["a", "b", "c"], [], []));
 
 function bytesOf(entries: readonly Entry[]): number {
   return entries.reduce((sum, entry) => sum + entryBytes(entry), 0);

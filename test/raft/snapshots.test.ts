@@ -2,25 +2,25 @@
 
 import { describe, expect, it } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
-import { Cluster, SETTINGS } from "./kit.ts";
-import { entryId, message } from "./words.ts";
+import { entryId, message } from "./builders.ts";
+import { RaftCluster, SETTINGS } from "./kit.ts";
 
 const THREE = { voters: ["a", "b", "c"] };
 
 /** One tick of the leader, and everything that is said because of it, but for transfers of snapshots. */
-function talk(cluster: Cluster): void {
+function talk(cluster: RaftCluster): void {
   cluster.tick("a");
   for (const id of THREE.voters) cluster.persist(id);
   cluster.deliverAll();
 }
 
-function stateOf(cluster: Cluster, id: string): string | undefined {
+function stateOf(cluster: RaftCluster, id: string): string | undefined {
   return cluster.status("a").progress.get(nodeId(id))?.state;
 }
 
 /** a leads, c is being sent the first snapshot of a; then more is written and a second snapshot taken. */
-function secondSnapshot(retainedBytesMax: number): Cluster {
-  const cluster = new Cluster({
+function secondSnapshot(retainedBytesMax: number): RaftCluster {
+  const cluster = new RaftCluster({
     ...THREE,
     settings: { ...SETTINGS, trailingEntriesMax: 0, trailingBytesMax: 0, retainedBytesMax },
   });
@@ -39,19 +39,19 @@ function secondSnapshot(retainedBytesMax: number): Cluster {
 }
 
 /** The number of snapshots that a has begun to send. */
-function snapshotsSent(cluster: Cluster): number {
+function snapshotsSent(cluster: RaftCluster): number {
   return cluster.node("a").trace.filter((one) => one.kind === "progress" && one.state === "snapshot").length;
 }
 
 /** Heartbeats and everything that follows from them, until c has had time to catch up. */
-function converge(cluster: Cluster): void {
+function converge(cluster: RaftCluster): void {
   cluster.settle();
   for (let round = 0; round < 3; round++) cluster.heartbeat("a");
   expect(cluster.node("c").disk.machine).toEqual(cluster.node("a").disk.machine);
 }
 
 /** c has received the snapshot at 5, and a has asked its disk for the entries after it. */
-function loading(): Cluster {
+function loading(): RaftCluster {
   const cluster = secondSnapshot(1_000_000);
   cluster.transfer(true);
   cluster.until(() => cluster.loads.length > 0);
@@ -76,7 +76,7 @@ describe("compaction on a leader (P14)", () => {
   });
 
   it("retains entries that a live peer has not acknowledged", () => {
-    const cluster = new Cluster({ ...THREE, settings: { retainedBytesMax: 1_000_000 } });
+    const cluster = new RaftCluster({ ...THREE, settings: { retainedBytesMax: 1_000_000 } });
     cluster.elect("a");
     for (let at = 0; at < 4; at++) cluster.propose("a", `x${at}`);
     cluster.settle(["c"]);
@@ -149,8 +149,8 @@ describe("a transfer of a snapshot", () => {
 });
 
 /** Leader a with everything compacted; c has been cut off since the beginning. */
-function behind(): Cluster {
-  const cluster = new Cluster({ voters: ["a", "b", "c"] });
+function behind(): RaftCluster {
+  const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.elect("a", ["c"]);
   for (const text of ["one", "two", "three"]) cluster.propose("a", text);
   cluster.settle(["c"]);
@@ -195,8 +195,8 @@ describe("the install of a snapshot", () => {
 });
 
 /** a leads with a log that begins after 4; c has been away and waits for the snapshot. */
-function sending(): Cluster {
-  const cluster = new Cluster({ voters: ["a", "b", "c"] });
+function sending(): RaftCluster {
+  const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.elect("a", ["c"]);
   for (const text of ["x", "y", "z"]) cluster.propose("a", text);
   cluster.settle(["c"]);
@@ -249,7 +249,7 @@ describe("a peer that waits for a snapshot", () => {
     const cluster = sending();
     const file = cluster.node("a").disk.files.get(4);
     if (file === undefined) throw new Error("the snapshot is there");
-    const late = new Cluster({ voters: ["a", "b", "c"] });
+    const late = new RaftCluster({ voters: ["a", "b", "c"] });
     late.elect("a");
     for (const text of ["x", "y", "z"]) late.propose("a", text);
     // b holds all of it and has not heard that it is committed.

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
-import { Cluster, SETTINGS } from "./kit.ts";
-import { entryId, message } from "./words.ts";
+import { entryId, message } from "./builders.ts";
+import { RaftCluster, SETTINGS } from "./kit.ts";
 
 const { electionTicks } = SETTINGS;
 const FIRST = { from: "a", to: "b" } as const;
@@ -34,7 +34,7 @@ const NOISE = {
 
 describe("a node without contact to a leader", () => {
   it.each(Object.entries(NOISE))("keeps campaigning although another node %s", (_, noise) => {
-    const cluster = new Cluster({ voters: ["a", "b", "c"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("c");
     cluster.elect("a");
     const { trace } = cluster.node("b");
@@ -54,7 +54,7 @@ describe("a node without contact to a leader", () => {
 
 describe("a leader that is busy all the time", () => {
   it("steps down when no majority answers", () => {
-    const cluster = new Cluster({ voters: ["a", "b", "c", "d", "e"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c", "d", "e"] });
     cluster.elect("a");
     for (let at = 0; at < 2 * electionTicks; at++) {
       cluster.propose("a", `v${at}`);
@@ -66,7 +66,7 @@ describe("a leader that is busy all the time", () => {
   });
 
   it("steps down when its disk does not answer", () => {
-    const cluster = new Cluster({ voters: ["a", "b", "c"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     for (let at = 0; at <= electionTicks; at++) {
       cluster.propose("a", `v${at}`);
@@ -81,7 +81,7 @@ describe("a leader that is busy all the time", () => {
   });
 
   it("aborts a leadership transfer if the successor responds but never catches up", () => {
-    const cluster = new Cluster({ voters: ["a", "b", "c"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     cluster.propose("a", "v");
     cluster.drop({ to: "b", kind: "append" });

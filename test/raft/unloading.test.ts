@@ -2,12 +2,12 @@
 
 import { describe, expect, it } from "vitest";
 import { entryBytes, index, nodeId } from "../../src/raft/index.ts";
-import { Cluster } from "./kit.ts";
+import { RaftCluster } from "./kit.ts";
 
 const CACHED = 4;
 
-function led(settings = {}): Cluster {
-  const cluster = new Cluster({
+function led(settings = {}): RaftCluster {
+  const cluster = new RaftCluster({
     voters: ["a", "b", "c"],
     settings: { cachedEntriesMax: CACHED, ...settings },
   });
@@ -15,29 +15,29 @@ function led(settings = {}): Cluster {
   return cluster;
 }
 
-function write(cluster: Cluster, count: number, without: string[] = []): void {
+function write(cluster: RaftCluster, count: number, without: string[] = []): void {
   for (let made = 0; made < count; made++) {
     cluster.propose("a", "x");
     cluster.settle(without);
   }
 }
 
-function inMemory(cluster: Cluster, id: string) {
+function inMemory(cluster: RaftCluster, id: string) {
   const raft = cluster.raft(id);
   return Array.from({ length: raft.last }, (_, at) => raft.entry(index(at + 1)) ?? []).flat();
 }
 
-function converge(cluster: Cluster, leader = "a"): void {
+function converge(cluster: RaftCluster, leader = "a"): void {
   for (let round = 0; round < 4; round++) cluster.heartbeat(leader);
   expect(cluster.node("c").disk.machine).toEqual(cluster.node(leader).disk.machine);
 }
 
-function snapshotsSent(cluster: Cluster): number {
+function snapshotsSent(cluster: RaftCluster): number {
   return cluster.node("a").trace.filter((one) => one.kind === "progress" && one.state === "snapshot").length;
 }
 
 /** Heartbeats and their responses, until the leader asks its disk for entries. */
-function untilLoading(cluster: Cluster, leader = "a"): void {
+function untilLoading(cluster: RaftCluster, leader = "a"): void {
   for (let round = 0; round < 30 && cluster.loads.length === 0; round++) {
     cluster.tick(leader);
     cluster.persist("c");

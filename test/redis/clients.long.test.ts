@@ -6,7 +6,7 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type Cluster, RedisConnection } from "../../chaos/index.ts";
+import { type ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { type Capability, requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
 import { balance, type TcpBalancer } from "./balancer.ts";
@@ -50,7 +50,7 @@ const CLIENTS: readonly Client[] = [
 const typedOf = (name: string): string =>
   `6 16 10 9 9 1,2 100 50 10,10,11 12,12,13 1 1 nil ${name}:b,${name}:c,${name}:d`;
 
-let cluster: Cluster;
+let cluster: ProcessCluster;
 let balancer: TcpBalancer;
 const running = new Map<string, Running>();
 

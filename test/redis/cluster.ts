@@ -1,13 +1,15 @@
 /** A cluster of real processes that can reach each other only at their peer addresses, as in containers. */
 
-import { Cluster, freePorts, type Launch } from "../../chaos/index.ts";
+import { freePorts, type Launch, ProcessCluster } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { until } from "../support/until.ts";
 
 /** Each node advertises an API URL on a port where nothing listens. */
-export async function startWithDeadUrls(launch: (id: string) => Launch = () => ({})): Promise<Cluster> {
+export async function startWithDeadUrls(
+  launch: (id: string) => Launch = () => ({}),
+): Promise<ProcessCluster> {
   const urls = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
-  const cluster = await Cluster.start({
+  const cluster = await ProcessCluster.start({
     launch: (id) => ({ ...launch(id), flags: ["--advertise", urls[Number(id.slice(1)) - 1] ?? ""] }),
   });
   await until(async () => {
@@ -32,7 +34,7 @@ async function readStatus(url: string): Promise<Status> {
 }
 
 /** Uses `/readyz`, which needs no token. */
-export async function findRoles(cluster: Cluster): Promise<{ leader: string; follower: string }> {
+export async function findRoles(cluster: ProcessCluster): Promise<{ leader: string; follower: string }> {
   const leader = await until(async () => {
     for (const { id, url } of cluster.nodes) {
       const response = await fetch(`${url}/readyz?leader`);
@@ -44,7 +46,7 @@ export async function findRoles(cluster: Cluster): Promise<{ leader: string; fol
   return { leader, follower: cluster.nodes.find(({ id }) => id !== leader)?.id ?? "" };
 }
 
-export async function makeLeader(cluster: Cluster, id: string, token?: string): Promise<void> {
+export async function makeLeader(cluster: ProcessCluster, id: string, token?: string): Promise<void> {
   await until(async () => {
     const { leader } = await findRoles(cluster);
     if (leader === id) return true;

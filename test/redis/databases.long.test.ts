@@ -2,7 +2,7 @@
 
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { Cluster, RedisConnection } from "../../chaos/index.ts";
+import { ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { Authenticator, operatorToken } from "../../src/node/access/index.ts";
 import { MemoryService } from "../api/kits/memory-service.ts";
 import { openAccess } from "../support/open-access.ts";
@@ -11,10 +11,10 @@ import { findRoles } from "./cluster.ts";
 import { serveMemory } from "./service.ts";
 
 const SECRET = "the secret of the cluster";
-let cluster: Cluster;
+let cluster: ProcessCluster;
 
 beforeAll(async () => {
-  cluster = await Cluster.start({
+  cluster = await ProcessCluster.start({
     flags: LONG_TIMEOUTS,
     launch: () => ({ env: { RAFTALLY_SECRET: SECRET } }),
   });

@@ -1,14 +1,14 @@
 /** A follower replies as the leader does, whether it forwards a command or serves it locally. */
 
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Cluster, RedisConnection } from "../../chaos/index.ts";
+import { ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { cases } from "../support/cases.ts";
 import { findRoles, startWithDeadUrls } from "./cluster.ts";
 import { compare } from "./compare.ts";
 import { COMMON_CASES, expectSameReplies, LARGE_TRANSACTION } from "./same-replies.ts";
 import { serveMemory } from "./service.ts";
 
-let cluster: Cluster;
+let cluster: ProcessCluster;
 
 beforeAll(async () => {
   cluster = await startWithDeadUrls();
@@ -45,7 +45,7 @@ it("has the same limits and errors at a follower as at the leader", { timeout: 1
 });
 
 it("refuses the 201st command under --rate-limit 200/1h", { timeout: 60_000 }, async () => {
-  const limited = await Cluster.start({ flags: ["--rate-limit", "200/1h"] });
+  const limited = await ProcessCluster.start({ flags: ["--rate-limit", "200/1h"] });
   const client = new RedisConnection(limited.nodes[0]?.redisPort ?? 0);
   client.send(...Array.from({ length: 201 }, () => ["PING"]));
   const replies = [];

@@ -4,14 +4,14 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { type Cluster, type Launch, RedisConnection } from "../../chaos/index.ts";
+import { type Launch, type ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
 import { findRoles, makeLeader, startWithDeadUrls } from "./cluster.ts";
 import { type Load, startLoad } from "./load.ts";
 
 const LONG = { timeout: 300_000 };
 
-async function start(launch?: (id: string) => Launch): Promise<Cluster> {
+async function start(launch?: (id: string) => Launch): Promise<ProcessCluster> {
   const cluster = await startWithDeadUrls(launch);
   onTestFinished(() => cluster.stop());
   return cluster;
@@ -26,9 +26,9 @@ async function expectCountedOnce(load: Load, port: number): Promise<void> {
 }
 
 it.for([
-  ["is killed", (cluster: Cluster, id: string) => cluster.kill(id)],
-  ["is paused", (cluster: Cluster, id: string) => cluster.pause(id)],
-  ["stops gracefully", (cluster: Cluster, id: string) => cluster.terminate(id)],
+  ["is killed", (cluster: ProcessCluster, id: string) => cluster.kill(id)],
+  ["is paused", (cluster: ProcessCluster, id: string) => cluster.pause(id)],
+  ["stops gracefully", (cluster: ProcessCluster, id: string) => cluster.terminate(id)],
 ] as const)("counts each write once and in order when the leader %s", LONG, async ([, fault]) => {
   const cluster = await start();
   const { leader, follower } = await findRoles(cluster);

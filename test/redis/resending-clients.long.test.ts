@@ -10,7 +10,7 @@
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { CAPABILITIES, type Capability, CONDA_PYTHON, requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
 import { balance } from "./balancer.ts";
@@ -77,7 +77,7 @@ const CLIENTS = LIBRARIES.flatMap(({ name, resends, ...library }) =>
   })),
 );
 
-let cluster: Cluster;
+let cluster: ProcessCluster;
 const cleanups: (() => unknown)[] = [];
 const outputs = new Map<string, readonly string[]>();
 
@@ -100,7 +100,7 @@ beforeAll(async () => {
   const proxy = await loseReplies(() => cluster.node("n1").redisPort);
   cleanups.push(proxy.close);
   const flags = ["--advertise-redis", `127.0.0.1:${proxy.port}`];
-  cluster = await Cluster.start({
+  cluster = await ProcessCluster.start({
     flags: ["--election-timeout", "2s"],
     launch: (id) => (id === "n1" ? { flags } : {}),
   });

@@ -2,7 +2,7 @@
 
 import { createHash } from "node:crypto";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { type Cluster, RedisConnection } from "../../chaos/index.ts";
+import { type ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
 import { openAccess } from "../support/open-access.ts";
 import { until } from "../support/until.ts";
@@ -14,7 +14,7 @@ const SECRET = "the secret of the test cluster";
 const ADD = "local n = (redis.call('GET', KEYS[1]) or 0) + 1; redis.call('SET', KEYS[1], n); return n";
 const SHA = createHash("sha1").update(ADD).digest("hex");
 
-let cluster: Cluster;
+let cluster: ProcessCluster;
 beforeAll(async () => {
   cluster = await startWithDeadUrls(() => ({ env: { RAFTALLY_SECRET: SECRET } }));
 }, LONG.timeout);

@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster, RedisConnection, SickMachines } from "../../chaos/index.ts";
+import { DegradableMachines, ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { ProxiedNetwork } from "../../chaos/network/proxied.ts";
 import { requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
@@ -16,7 +16,7 @@ const PROGRAMS = {
 } as const;
 
 /** Each client asks the leader first, which is the worst case. */
-async function startClients(cluster: Cluster) {
+async function startClients(cluster: ProcessCluster) {
   const { leader } = await findRoles(cluster);
   const nodes = cluster.nodes.toSorted((a, b) => Number(b.id === leader) - Number(a.id === leader));
   const clients = Object.entries(PROGRAMS).map(([name, [program, file]]) => {
@@ -40,8 +40,10 @@ async function startClients(cluster: Cluster) {
   return { leader, clients, progress };
 }
 
-async function startCluster(options: Parameters<typeof Cluster.start>[0] = {}): Promise<Cluster> {
-  const cluster = await Cluster.start(options);
+async function startCluster(
+  options: Parameters<typeof ProcessCluster.start>[0] = {},
+): Promise<ProcessCluster> {
+  const cluster = await ProcessCluster.start(options);
   onTestFinished(() => cluster.stop());
   return cluster;
 }
@@ -80,8 +82,8 @@ it("clients fail over when the leader is cut off from its peers", async (context
   const cluster = await startCluster({ network });
   const running = await startClients(cluster);
   for (const { id } of cluster.nodes.filter((node) => node.id !== running.leader)) {
-    await network.links.trouble(id, running.leader, { cut: true });
-    await network.links.trouble(running.leader, id, { cut: true });
+    await network.links.setFault(id, running.leader, { cut: true });
+    await network.links.setFault(running.leader, id, { cut: true });
   }
   await running.progress();
   expectCountedOnce(running);
@@ -90,10 +92,10 @@ it("clients fail over when the leader is cut off from its peers", async (context
 it("clients leave a leader whose disk hangs, and no command counts twice", async (context) => {
   requires(context, "redis-py");
   requires(context, "compiler");
-  const machines = await SickMachines.start();
+  const machines = await DegradableMachines.start();
   onTestFinished(() => {
     machines.heal();
-    return machines.staged.stop();
+    return machines.scenarioCluster.stop();
   });
   const running = await startClients(machines.cluster);
   machines.inject("hung-disk", running.leader);

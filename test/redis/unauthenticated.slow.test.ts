@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect as connectSecurely } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { encode } from "../../chaos/redis-connection.ts";
+import { encode } from "../../chaos/workload/redis-connection.ts";
 import { COMMANDS } from "../../src/redis/commands.ts";
 import { requires } from "../support/capability.ts";
 import { Authority } from "../support/certificates.ts";

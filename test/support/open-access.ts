@@ -1,11 +1,11 @@
 /** Turns authentication off in a cluster of real nodes. */
 
-import type { Cluster } from "../../chaos/index.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
 import type { RaftallyClient } from "../../src/client/index.ts";
 import { until } from "./until.ts";
 
 /** Resolves when every node serves anonymous clients. A follower refuses them until it has applied the change. */
-export async function openAccess(cluster: Cluster, operator: RaftallyClient): Promise<void> {
+export async function openAccess(cluster: ProcessCluster, operator: RaftallyClient): Promise<void> {
   await operator.setAccess("everything");
   for (const { id, url } of cluster.nodes) {
     const isOpen = async (): Promise<boolean> => {

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from "vitest";
 import { type ApiServer, createApi, serveApi } from "../../../src/api/index.ts";
 import { RaftallyClient } from "../../../src/client/index.ts";
 import { readBackup } from "../../../src/store/index.ts";
-import { Cluster, PATIENT_MS } from "../../node/machines.ts";
+import { InProcessCluster, PATIENT_MS } from "../../node/machines.ts";
 
 interface Allocated {
   readonly from: number;
@@ -14,7 +14,7 @@ interface Allocated {
   readonly index: number;
 }
 
-let cluster: Cluster | undefined;
+let cluster: InProcessCluster | undefined;
 let balancer: ApiServer | undefined;
 afterEach(async () => {
   await balancer?.close(0);
@@ -27,7 +27,7 @@ describe("the HTTP API of a real cluster", () => {
   it("serves a backup that passes verification and has the node's counters", {
     timeout: PATIENT_MS,
   }, async () => {
-    cluster = await Cluster.formed(undefined, 1);
+    cluster = await InProcessCluster.formed(undefined, 1);
     const node = cluster.machine("n1");
     const client = new RaftallyClient({ urls: [node.url] });
     for (let i = 0; i < 20; i++) await client.increment(`k${i % 3}`);
@@ -51,7 +51,7 @@ describe("the HTTP API of a real cluster", () => {
   it("applies every forwarded write exactly once, even if the leader stops meanwhile", {
     timeout: PATIENT_MS,
   }, async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();
     const api = createApi(follower.service, { writes: "forward", onFatal: () => undefined });
@@ -79,7 +79,7 @@ describe("the HTTP API of a real cluster", () => {
   it("allocates concurrent ranges without gap or overlap, and lets each caller read its write from another node", {
     timeout: PATIENT_MS,
   }, async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     const leader = await cluster.leader();
     const followers = await cluster.followers();
     const urls = [leader, ...followers].map(({ url }) => url);
@@ -109,7 +109,7 @@ describe("the HTTP API of a real cluster", () => {
   it("applies writes to the compatibility routes /items and /metrics atomically through a follower", {
     timeout: PATIENT_MS,
   }, async () => {
-    cluster = await Cluster.formed();
+    cluster = await InProcessCluster.formed();
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();
     const post = async (path: string, body: unknown): Promise<unknown> => {
@@ -142,7 +142,7 @@ describe("the HTTP API of a real cluster", () => {
   it("reports the fault tolerance in a dry run, and replaces a voter with a learner", {
     timeout: PATIENT_MS,
   }, async () => {
-    cluster = await Cluster.plan({ initial: 3, spare: 1 });
+    cluster = await InProcessCluster.plan({ initial: 3, spare: 1 });
     await cluster.startAll();
     const [first] = await cluster.followers();
     // It is only told of one node, which follows: the others it finds out.

@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, expect, it } from "vitest";
 import type { Change } from "../../../src/state-machine/index.ts";
-import { Cluster, PATIENT_MS } from "../../node/machines.ts";
+import { InProcessCluster, PATIENT_MS } from "../../node/machines.ts";
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 
 beforeEach(async () => {
-  cluster = await Cluster.formed();
+  cluster = await InProcessCluster.formed();
 }, PATIENT_MS);
 
 afterEach(() => cluster.end(), PATIENT_MS);

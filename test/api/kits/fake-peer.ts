@@ -3,7 +3,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { onTestFinished } from "vitest";
-import { freePorts } from "../../../chaos/ports.ts";
+import { freePorts } from "../../../chaos/cluster/ports.ts";
 import { ERRORS, type ErrorCode } from "../../../src/base/index.ts";
 
 export type Answer = (incoming: IncomingMessage, outgoing: ServerResponse) => void;

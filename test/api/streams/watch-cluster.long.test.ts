@@ -1,13 +1,13 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { Cluster, PATIENT_MS } from "../../node/machines.ts";
+import { InProcessCluster, PATIENT_MS } from "../../node/machines.ts";
 import { until } from "../../support/until.ts";
 import { type Told, WatchReader } from "../kits/watching.ts";
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 const watchers: WatchReader[] = [];
 
 beforeEach(async () => {
-  cluster = await Cluster.formed();
+  cluster = await InProcessCluster.formed();
 }, PATIENT_MS);
 
 afterEach(async () => {

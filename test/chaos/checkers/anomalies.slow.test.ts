@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
+import { runCheckers } from "../../../chaos/checkers/all.ts";
 import { countsUp } from "../../../chaos/checkers/counting.ts";
-import { judge } from "../../../chaos/checkers/judge.ts";
 import { checkLinearizable } from "../../../chaos/checkers/linearizable.ts";
-import type { Operation } from "../../../chaos/history.ts";
-import type { Call } from "../../../chaos/history-reader.ts";
+import type { Operation } from "../../../chaos/history/format.ts";
+import type { Call } from "../../../chaos/history/reader.ts";
 import { Prng } from "../../../src/base/index.ts";
 import { cases, least } from "../../support/cases.ts";
 import { ANOMALIES } from "./anomalies.ts";
@@ -27,7 +27,7 @@ function mixed(prng: Prng, key: string): Operation {
 /** Every checker on one history, the search on all counters. */
 function verdicts(calls: readonly Call[]): Readonly<Record<string, boolean | "unknown">> {
   const history = { calls, notes: [], lines: 0, durationNs: 0 };
-  const all = [...judge(history), checkLinearizable(calls)];
+  const all = [...runCheckers(history), checkLinearizable(calls)];
   return Object.fromEntries(all.map(({ checker, valid }) => [checker, valid]));
 }
 

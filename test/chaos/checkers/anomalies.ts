@@ -4,7 +4,7 @@
  */
 
 import { type Answered, isAnswered } from "../../../chaos/checkers/calls.ts";
-import type { Call } from "../../../chaos/history-reader.ts";
+import type { Call } from "../../../chaos/history/reader.ts";
 import type { Prng } from "../../../src/base/index.ts";
 
 export interface Anomaly {

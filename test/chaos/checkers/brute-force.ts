@@ -1,6 +1,6 @@
 /** The definition of linearizability as a program. It tries every order, so it is only for small histories. */
 
-import type { Call } from "../../../chaos/history-reader.ts";
+import type { Call } from "../../../chaos/history/reader.ts";
 import { isBeyond } from "./bounds.ts";
 
 /** The value after `call` if the counter was at `value`. Undefined if its answer is impossible there. */

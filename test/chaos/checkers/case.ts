@@ -2,7 +2,7 @@
 
 import { expect } from "vitest";
 import type { Verdict } from "../../../chaos/checkers/verdict.ts";
-import type { Call } from "../../../chaos/history-reader.ts";
+import type { Call } from "../../../chaos/history/reader.ts";
 
 export interface Case {
   readonly calls: readonly Call[];

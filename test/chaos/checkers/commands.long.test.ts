@@ -4,11 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { DEMANDS, insufficiencies } from "../../../chaos/checkers/sufficiency.ts";
-import { toEdn } from "../../../chaos/edn.ts";
-import type { HistoryLine, Operation } from "../../../chaos/history.ts";
-import { assemble } from "../../../chaos/history-reader.ts";
-import { HistoryRecorder } from "../../../chaos/history-recorder.ts";
+import { insufficiencies, MINIMUMS } from "../../../chaos/checkers/sufficiency.ts";
+import { toEdn } from "../../../chaos/history/edn.ts";
+import type { HistoryLine, Operation } from "../../../chaos/history/format.ts";
+import { assemble } from "../../../chaos/history/reader.ts";
+import { HistoryRecorder } from "../../../chaos/history/recorder.ts";
 
 const ADD: Operation = { f: "add", key: "visits", by: "1" };
 const READ: Operation = { f: "read", key: "visits" };
@@ -147,7 +147,7 @@ describe("a history without successful operations, faults or leaders", () => {
       "0 leaders were seen, fewer than 1",
     ]);
     expect(
-      insufficiencies(assemble([]), { ...DEMANDS, rate: 0, faults: 0, leaders: 0, answered: 0 }),
+      insufficiencies(assemble([]), { ...MINIMUMS, rate: 0, faults: 0, leaders: 0, answered: 0 }),
     ).toEqual([]);
   });
 });

@@ -2,11 +2,11 @@
 
 import { checkCounter, countsUp } from "../../../chaos/checkers/counting.ts";
 import { searchCounter } from "../../../chaos/checkers/linearizable.ts";
-import type { Operation } from "../../../chaos/history.ts";
-import type { Call } from "../../../chaos/history-reader.ts";
+import type { Operation } from "../../../chaos/history/format.ts";
+import type { Call } from "../../../chaos/history/reader.ts";
 import { Prng } from "../../../src/base/index.ts";
 import { isLinearizable } from "./brute-force.ts";
-import { draw, play, type Shape } from "./small-histories.ts";
+import { draw, generateHistory, type Shape } from "./small-histories.ts";
 
 const KEY = "k";
 const read: Operation = { f: "read", key: KEY };
@@ -51,7 +51,7 @@ export interface Tally {
  */
 export function compare(kind: string, seed: number, tally: Tally): string | undefined {
   const prng = new Prng(seed);
-  const calls = play(prng, {
+  const calls = generateHistory(prng, {
     operations: prng.between(1, 9),
     concurrency: prng.between(1, 5),
     unknown: prng.pick([0, 0.1, 0.4]),
@@ -64,7 +64,7 @@ export function compare(kind: string, seed: number, tally: Tally): string | unde
   const verdicts: Record<string, boolean> = { search: searchCounter(calls) === undefined };
   if (countsUp(calls)) verdicts["counting"] = checkCounter(calls) === undefined;
   for (const [name, verdict] of Object.entries(verdicts)) {
-    if (verdict !== truth) return say({ kind, seed, name, truth }, calls);
+    if (verdict !== truth) return formatDisagreement({ kind, seed, name, truth }, calls);
   }
   return undefined;
 }
@@ -76,7 +76,7 @@ interface Disagreement {
   readonly truth: boolean;
 }
 
-function say({ kind, seed, name, truth }: Disagreement, calls: readonly Call[]): string {
+function formatDisagreement({ kind, seed, name, truth }: Disagreement, calls: readonly Call[]): string {
   return `${kind}, seed ${seed}: ${name} says ${!truth}, brute force ${truth}\n${draw(calls)}`;
 }
 

@@ -2,9 +2,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import type { Operation } from "../../../chaos/history.ts";
-import { NEVER, readHistory } from "../../../chaos/history-reader.ts";
-import { HistoryRecorder } from "../../../chaos/history-recorder.ts";
+import type { Operation } from "../../../chaos/history/format.ts";
+import { NEVER, readHistory } from "../../../chaos/history/reader.ts";
+import { HistoryRecorder } from "../../../chaos/history/recorder.ts";
 import { OutcomeUnknown, Refused, Unavailable } from "../../../src/client/index.ts";
 
 const ADD: Operation = { f: "add", key: "visits", by: "1" };
@@ -43,7 +43,7 @@ describe("the history recorder", () => {
     two.invoke({ f: "set", key: "visits", value: "-3" }, "key-3");
     recorder.close();
 
-    expect(recorder.tally).toEqual({ invoke: 4, ok: 1, fail: 1, info: 1, notes: 1 });
+    expect(recorder.counts).toEqual({ invoke: 4, ok: 1, fail: 1, info: 1, notes: 1 });
     const { calls, notes, lines, durationNs } = readHistory(file);
     expect(lines).toBe(8);
     expect(durationNs).toBe(80);

@@ -3,8 +3,8 @@
  * are repeated. The recorded history is correct, with indexes, terms and revisions.
  */
 
-import type { Operation } from "../../../chaos/history.ts";
-import { type Call, NEVER, type RecordedOutcome } from "../../../chaos/history-reader.ts";
+import type { Operation } from "../../../chaos/history/format.ts";
+import { type Call, NEVER, type RecordedOutcome } from "../../../chaos/history/reader.ts";
 import type { Prng } from "../../../src/base/index.ts";
 import { isBeyond } from "./bounds.ts";
 
@@ -173,8 +173,8 @@ class Service {
 
   #end({ op, id, process, invoked, isLost, outcome }: Request): void {
     const lost: RecordedOutcome = { type: op.f === "read" ? "fail" : "info", error: "NO_ANSWER" };
-    const told = isLost || outcome === undefined ? lost : outcome;
-    const ended = told.type === "info" ? NEVER : this.#line++;
+    const observed = isLost || outcome === undefined ? lost : outcome;
+    const ended = observed.type === "info" ? NEVER : this.#line++;
     this.#calls.push({
       op,
       process,
@@ -184,7 +184,7 @@ class Service {
       invokedAt: invoked,
       endedAt: ended,
       attempts: 1,
-      outcome: told,
+      outcome: observed,
     });
   }
 }

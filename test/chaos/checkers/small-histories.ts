@@ -2,8 +2,8 @@
  * Random histories of one counter, small enough for brute force. Some of the counters work correctly, and some do not.
  */
 
-import type { Operation } from "../../../chaos/history.ts";
-import { type Call, NEVER, type RecordedOutcome } from "../../../chaos/history-reader.ts";
+import type { Operation } from "../../../chaos/history/format.ts";
+import { type Call, NEVER, type RecordedOutcome } from "../../../chaos/history/reader.ts";
 import type { Prng } from "../../../src/base/index.ts";
 import { isBeyond } from "./bounds.ts";
 
@@ -30,7 +30,7 @@ interface Running {
  * Runs operations on a simulated counter. Each takes effect at some time while it is in progress. If its answer is
  * lost, it may take effect later or never. With probability `wrong`, an answer is changed.
  */
-export function play(prng: Prng, shape: Shape): readonly Call[] {
+export function generateHistory(prng: Prng, shape: Shape): readonly Call[] {
   const { operations, concurrency, unknown, wrong, draw } = shape;
   const running: Running[] = [];
   const calls: Call[] = [];

@@ -8,7 +8,7 @@ import { checkCounting } from "../../../chaos/checkers/counting.ts";
 import { checkLinearizable } from "../../../chaos/checkers/linearizable.ts";
 import { checkReplays } from "../../../chaos/checkers/replays.ts";
 import { checkWitness } from "../../../chaos/checkers/witness.ts";
-import type { Operation } from "../../../chaos/history.ts";
+import type { Operation } from "../../../chaos/history/format.ts";
 import { Prng } from "../../../src/base/index.ts";
 import { serve } from "./service.ts";
 

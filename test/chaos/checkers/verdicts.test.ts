@@ -1,15 +1,15 @@
 import { describe, expect, it } from "vitest";
 import { checkArithmetic, isSumOfSome } from "../../../chaos/checkers/arithmetic.ts";
-import { operationsOf } from "../../../chaos/checkers/calls.ts";
+import { mergeRepeats } from "../../../chaos/checkers/calls.ts";
 import { checkCounting } from "../../../chaos/checkers/counting.ts";
 import { checkLinearizable } from "../../../chaos/checkers/linearizable.ts";
 import { checkReplays } from "../../../chaos/checkers/replays.ts";
-import type { Operation } from "../../../chaos/history.ts";
-import { NEVER } from "../../../chaos/history-reader.ts";
+import type { Operation } from "../../../chaos/history/format.ts";
+import { NEVER } from "../../../chaos/history/reader.ts";
 import { Prng } from "../../../src/base/index.ts";
 import { IS_QUICK } from "../../support/cases.ts";
+import { add, failed, keyed, ok, READ, STALE, set, unknown } from "./call-builders.ts";
 import { type Cases, expectVerdict } from "./case.ts";
-import { add, failed, keyed, ok, READ, STALE, set, unknown } from "./told.ts";
 
 const NEAR_THE_END: Operation = { f: "set", key: "k", value: String(2n ** 63n - 2n) };
 
@@ -264,17 +264,17 @@ describe("the checker of retries with an idempotency key", () => {
   it("merges all attempts with one key into a single operation for the other checkers", () => {
     const lost = keyed(unknown(add(1), 0), "a");
     const found = keyed(ok(add(1), [4, 5], 1, { replayed: true }), "a");
-    expect(operationsOf([lost, ok(READ, [2, 3], 1), found])).toMatchObject([
+    expect(mergeRepeats([lost, ok(READ, [2, 3], 1), found])).toMatchObject([
       { invoked: 0, ended: 5, outcome: { type: "ok", value: "1" } },
       { invoked: 2 },
     ]);
     const refused = [keyed(unknown(add(1), 0), "a"), keyed(failed(add(1), [1, 2]), "a")];
-    expect(operationsOf(refused)).toMatchObject([
+    expect(mergeRepeats(refused)).toMatchObject([
       { invoked: 0, ended: 2, outcome: { error: "LIMIT_REACHED" } },
     ]);
     const open = [keyed(failed(add(1), [0, 1], "NO_LEADER"), "a"), keyed(unknown(add(1), 2), "a")];
-    expect(operationsOf(open)).toMatchObject([{ invoked: 0, ended: NEVER, outcome: { type: "info" } }]);
+    expect(mergeRepeats(open)).toMatchObject([{ invoked: 0, ended: NEVER, outcome: { type: "info" } }]);
     const never = [0, 2].map((from) => keyed(failed(add(1), [from, from + 1], "NO_LEADER"), "a"));
-    expect(operationsOf(never)).toMatchObject([{ invoked: 0, ended: 3, outcome: { type: "fail" } }]);
+    expect(mergeRepeats(never)).toMatchObject([{ invoked: 0, ended: 3, outcome: { type: "fail" } }]);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { checkWitness } from "../../../chaos/checkers/witness.ts";
+import { add, ok, READ, STALE, set, unknown } from "./call-builders.ts";
 import { type Cases, expectVerdict } from "./case.ts";
-import { add, ok, READ, STALE, set, unknown } from "./told.ts";
 
 const SCRIPT = { ...add(1), script: "declared" } as const;
 

@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { Cluster } from "../../../chaos/cluster.ts";
+import { ProcessCluster } from "../../../chaos/cluster/process-cluster.ts";
 import { ShimmedDisk } from "../../../chaos/shim/disk.ts";
 import { shimLibrary } from "../../../chaos/shim/library.ts";
 import { requires } from "../../support/capability.ts";
@@ -19,7 +19,7 @@ describe("the disk fault shim under a real node", { timeout: 120_000 }, () => {
     const trace = join(directory, "trace.txt");
     const disk = new ShimmedDisk(join(directory, "n1"), await shimLibrary());
     const under = ["strace", "-D", "-f", "-y", "-qq", "--seccomp-bpf", "-o", trace, "-e", `trace=${CHANGES}`];
-    const cluster = await Cluster.start({
+    const cluster = await ProcessCluster.start({
       size: 1,
       flags: ["--new-cluster"],
       launch: () => ({ data: disk.root, env: disk.env, under }),

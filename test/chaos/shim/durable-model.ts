@@ -3,7 +3,7 @@
  * shim's rules.
  */
 
-import type { Step } from "./scribe.ts";
+import type { Step } from "./file-steps.ts";
 
 interface Inode {
   now: Buffer;

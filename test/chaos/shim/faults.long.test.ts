@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { Random } from "../../../chaos/random.ts";
 import { requires } from "../../support/capability.ts";
-import { withDesk } from "./kit.ts";
-import type { Step } from "./scribe.ts";
+import type { Step } from "./file-steps.ts";
+import { withShimFixture } from "./kit.ts";
 
 const write = (text: string, at = 0): Step => ({ do: "write", file: "f", at, text });
 const durably = (text: string, at = 0): Step => ({ do: "writeDurably", file: "f", at, text });
@@ -12,7 +12,7 @@ const folder: Step = { do: "syncFolder", file: "." };
 describe("the disk fault shim", () => {
   it("fails the nth fsync with EIO, and a later fsync does not make the affected data durable", async (context) => {
     requires(context, "compiler");
-    await withDesk(({ disk, run, read }) => {
+    await withShimFixture(({ disk, run, read }) => {
       run([write("a"), sync, folder]);
       disk.control.failSync(2, "/f");
       expect(run([sync, write("b"), sync, sync, sync])).toEqual(["ok", "1", "EIO", "ok", "ok"]);
@@ -25,7 +25,7 @@ describe("the disk fault shim", () => {
 
   it("keeps data that was rewritten and synced after a failed fsync through a power loss", async (context) => {
     requires(context, "compiler");
-    await withDesk(({ disk, run, read }) => {
+    await withShimFixture(({ disk, run, read }) => {
       run([write("a"), sync, folder]);
       disk.control.failSync(1);
       expect(run([durably("b"), durably("c")])).toEqual(["EIO", "1"]);
@@ -36,9 +36,9 @@ describe("the disk fault shim", () => {
 
   it("simulates a full disk with a short write and then ENOSPC, but still allows overwrites", async (context) => {
     requires(context, "compiler");
-    await withDesk(({ disk, run, read }) => {
+    await withShimFixture(({ disk, run, read }) => {
       run([write("a"), sync]);
-      disk.control.limitRoom(3);
+      disk.control.limitSpace(3);
       expect(run([write("bcdef", 1), write("g", 4), write("x"), durably("g", 4)])).toEqual([
         "3",
         "ENOSPC",
@@ -46,7 +46,7 @@ describe("the disk fault shim", () => {
         "ENOSPC",
       ]);
       expect(read("f")).toBe("xbcd");
-      disk.control.limitRoom(undefined);
+      disk.control.limitSpace(undefined);
       expect(run([write("efg", 4)])).toEqual(["3"]);
       // libuv asks at once for the rest of a short write.
       expect(disk.control.counts().writesRefused).toBe(4);
@@ -55,7 +55,7 @@ describe("the disk fault shim", () => {
 
   it("can skip fsyncs while reporting success, so that a power loss drops the synced data", async (context) => {
     requires(context, "compiler");
-    await withDesk(({ disk, run, read }) => {
+    await withShimFixture(({ disk, run, read }) => {
       run([write("a"), sync, folder]);
       disk.control.skipSyncs(true);
       expect(run([durably("b"), write("c"), sync])).toEqual(["1", "1", "ok"]);
@@ -67,7 +67,7 @@ describe("the disk fault shim", () => {
 
   it("delays fsync only for the files that match a pattern", async (context) => {
     requires(context, "compiler");
-    await withDesk(({ disk, run }) => {
+    await withShimFixture(({ disk, run }) => {
       const timed = (): number => {
         const began = performance.now();
         run([write("a"), sync, sync]);
@@ -85,22 +85,22 @@ describe("the disk fault shim", () => {
     requires(context, "compiler");
     const steps = [durably("b"), { do: "rename", file: "f", to: "g" }, durably("c")] as const;
     const cases = [
-      { point: "beforeWrite", said: [], lost: undefined },
-      { point: "afterWrite", said: [], lost: 1 },
-      { point: "afterSync", said: [], lost: 0 },
-      { point: "beforeName", said: ["1"], lost: 0 },
-      { point: "afterName", said: ["1"], lost: 0 },
+      { point: "beforeWrite", output: [], lost: undefined },
+      { point: "afterWrite", output: [], lost: 1 },
+      { point: "afterSync", output: [], lost: 0 },
+      { point: "beforeName", output: ["1"], lost: 0 },
+      { point: "afterName", output: ["1"], lost: 0 },
     ] as const;
-    for (const { point, said, lost } of cases) {
-      await withDesk(({ disk, run, read }) => {
+    for (const { point, output, lost } of cases) {
+      await withShimFixture(({ disk, run, read }) => {
         run([write("a"), sync, folder]);
         const pattern = point.endsWith("Name") ? "/g" : "/f";
         disk.control.killAt(point, { pattern });
-        expect(run(steps)).toEqual(said);
+        expect(run(steps)).toEqual(output);
         expect(disk.control.killIsArmed).toBe(false);
         if (point === "beforeWrite") expect(read("f")).toBe("a");
         if (point === "afterWrite") expect(read("f")).toBe("b");
-        if (lost !== undefined) expect(disk.losePower(new Random(1), "all").takenBack).toBe(lost);
+        if (lost !== undefined) expect(disk.losePower(new Random(1), "all").undoneWrites).toBe(lost);
         expect(read("f")).toBe(point === "afterSync" || point.endsWith("Name") ? "b" : "a");
       });
     }
@@ -108,7 +108,7 @@ describe("the disk fault shim", () => {
 
   it("counts a hard link as an operation that a simulated power loss cannot undo", async (context) => {
     requires(context, "compiler");
-    await withDesk(({ disk, run }) => {
+    await withShimFixture(({ disk, run }) => {
       run([write("a"), { do: "link", file: "f", to: "g" }]);
       expect(disk.control.counts().notModelled).toBeGreaterThan(0);
     });

@@ -6,9 +6,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ShimmedDisk } from "../../../chaos/shim/disk.ts";
 import { shimLibrary } from "../../../chaos/shim/library.ts";
-import type { Step } from "./scribe.ts";
+import type { Step } from "./file-steps.ts";
 
-export interface Desk {
+export interface ShimFixture {
   readonly disk: ShimmedDisk;
   /** Returns the output of each step. */
   run(steps: readonly Step[]): readonly string[];
@@ -16,7 +16,7 @@ export interface Desk {
 }
 
 /** Creates a folder under the shim for `use`, and removes it afterwards. */
-export async function withDesk(use: (fixture: Desk) => void): Promise<void> {
+export async function withShimFixture(use: (fixture: ShimFixture) => void): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "raftally-shim-test-"));
   try {
     const disk = new ShimmedDisk(join(directory, "root"), await shimLibrary());
@@ -25,12 +25,12 @@ export async function withDesk(use: (fixture: Desk) => void): Promise<void> {
       disk,
       run: (steps) => {
         writeFileSync(list, JSON.stringify(steps));
-        const program = join(import.meta.dirname, "scribe.ts");
+        const program = join(import.meta.dirname, "file-steps.ts");
         const { stdout, stderr, signal } = spawnSync(process.execPath, [program, list, disk.root], {
           env: { ...process.env, ...disk.env },
           encoding: "utf8",
         });
-        if (signal !== "SIGKILL" || stderr !== "") throw new Error(`the scribe failed: ${stderr}`);
+        if (signal !== "SIGKILL" || stderr !== "") throw new Error(`file-steps.ts failed: ${stderr}`);
         return stdout.split("\n").slice(0, -1);
       },
       read: (file) => readFileSync(join(disk.root, file), "utf8"),

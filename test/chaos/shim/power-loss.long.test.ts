@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { Random } from "../../../chaos/random.ts";
 import { requires } from "../../support/capability.ts";
-import { type Desk, forEach, withDesk } from "./kit.ts";
-import type { Step } from "./scribe.ts";
+import type { Step } from "./file-steps.ts";
+import { forEach, type ShimFixture, withShimFixture } from "./kit.ts";
 
 const FILES = 40;
 const NAMES = Array.from({ length: FILES }, (_, at) => `f${at}`);
@@ -21,7 +21,7 @@ function onDurable(steps: (name: string) => readonly Step[]): readonly Step[] {
   return [...first, folder, ...forEach(FILES, steps)];
 }
 
-function contents({ read, disk }: Desk): readonly string[] {
+function contents({ read, disk }: ShimFixture): readonly string[] {
   return readdirSync(disk.root).map(read);
 }
 
@@ -29,7 +29,7 @@ describe("a simulated power loss", () => {
   it("keeps all synced writes, renames and deletes in every loss mode", async (context) => {
     requires(context, "compiler");
     for (const mode of ["all", "order", "some", "little"] as const) {
-      await withDesk((fixture) => {
+      await withShimFixture((fixture) => {
         const steps = onDurable((file) => [
           { do: "write", file, at: 100, text: "c".repeat(1_000) },
           { do: file.endsWith("1") ? "fsync" : "fdatasync", file },
@@ -37,7 +37,7 @@ describe("a simulated power loss", () => {
         ]);
         fixture.run([...steps, { do: "rename", file: "f0", to: "g0" }, { do: "unlink", file: "f1" }, folder]);
         const lost = fixture.disk.losePower(new Random(1), mode);
-        expect(lost).toMatchObject({ unsynced: 0, takenBack: 0, namesTakenBack: 0 });
+        expect(lost).toMatchObject({ unsynced: 0, undoneWrites: 0, undoneNames: 0 });
         const wanted = `${"a".repeat(100)}${"c".repeat(1_000)}${"a".repeat(7_092)}${"d".repeat(700)}`;
         expect(contents(fixture)).toEqual(Array(FILES - 1).fill(wanted));
         expect(readdirSync(fixture.disk.root)).toContain("g0");
@@ -47,7 +47,7 @@ describe("a simulated power loss", () => {
 
   it("drops all, some or none of the blocks of an unsynced write, and may tear a sector", async (context) => {
     requires(context, "compiler");
-    await withDesk((fixture) => {
+    await withShimFixture((fixture) => {
       fixture.run(onDurable((file) => [{ do: "write", file, at: 0, text: fresh }]));
       const lost = fixture.disk.losePower(new Random(3), "some");
       const found = contents(fixture);
@@ -55,7 +55,7 @@ describe("a simulated power loss", () => {
       expect(found).toContain(fresh);
       expect(found.some((text) => /ab/.test(text))).toBe(true);
       const taken = found.filter((text) => text !== fresh).length;
-      expect(lost.takenBack).toBeGreaterThanOrEqual(taken);
+      expect(lost.undoneWrites).toBeGreaterThanOrEqual(taken);
       expect(taken).toBeGreaterThan(FILES / 4);
       expect(lost.torn).toBeGreaterThan(0);
       const borders = found.flatMap((text) => [...text.matchAll(/ab|ba/g)].map(({ index }) => index + 1));
@@ -66,7 +66,7 @@ describe("a simulated power loss", () => {
 
   it("keeps only a prefix of the unsynced writes in the ordered mode", async (context) => {
     requires(context, "compiler");
-    await withDesk((fixture) => {
+    await withShimFixture((fixture) => {
       fixture.run(onDurable((file) => [{ do: "write", file, at: 0, text: "b".repeat(512) }]));
       fixture.disk.losePower(new Random(5), "order");
       const kept = NAMES.map((name) => fixture.read(name).slice(0, 512) === "b".repeat(512));
@@ -78,7 +78,7 @@ describe("a simulated power loss", () => {
 
   it("undoes unsynced truncations and extensions, and restores the truncated data", async (context) => {
     requires(context, "compiler");
-    await withDesk((fixture) => {
+    await withShimFixture((fixture) => {
       fixture.run(
         onDurable((file) => [
           file.endsWith("1")
@@ -93,7 +93,7 @@ describe("a simulated power loss", () => {
 
   it("undoes the creation and renaming of files whose directory was not synced", async (context) => {
     requires(context, "compiler");
-    await withDesk((fixture) => {
+    await withShimFixture((fixture) => {
       fixture.run(
         onDurable((file) => [
           { do: "write", file: `new-${file}`, at: 0, text: "n" },
@@ -104,7 +104,7 @@ describe("a simulated power loss", () => {
         ]),
       );
       const lost = fixture.disk.losePower(new Random(4), "all");
-      expect(lost.namesTakenBack).toBe(2 * FILES);
+      expect(lost.undoneNames).toBe(2 * FILES);
       expect(readdirSync(fixture.disk.root).sort()).toEqual([...NAMES].sort());
       expect(contents(fixture)).toEqual(Array(FILES).fill(old));
     });
@@ -114,7 +114,7 @@ describe("a simulated power loss", () => {
     requires(context, "compiler");
     const seen = new Set<string>();
     for (const seed of [1, 2, 3, 4]) {
-      await withDesk((fixture) => {
+      await withShimFixture((fixture) => {
         fixture.run(
           onDurable((file) => [
             { do: "write", file: `${file}.tmp`, at: 0, text: "t" },
@@ -131,7 +131,7 @@ describe("a simulated power loss", () => {
 
   it("undoes an unsynced unlink and an unsynced mkdir", async (context) => {
     requires(context, "compiler");
-    await withDesk((fixture) => {
+    await withShimFixture((fixture) => {
       const inside: Step = { do: "write", file: "folder/inside", at: 0, text: "i" };
       fixture.run([
         ...onDurable((file) => [{ do: "unlink", file }]),
@@ -146,7 +146,7 @@ describe("a simulated power loss", () => {
 
   it("undoes unsynced writes of earlier processes too, and a second power loss keeps the surviving data", async (context) => {
     requires(context, "compiler");
-    await withDesk((fixture) => {
+    await withShimFixture((fixture) => {
       fixture.run(onDurable(() => []));
       for (const text of ["b", "c"])
         fixture.run(forEach(FILES, (file) => [{ do: "write", file, at: 0, text }]));

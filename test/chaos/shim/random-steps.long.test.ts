@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import { Random } from "../../../chaos/random.ts";
 import { requires } from "../../support/capability.ts";
 import { DurableModel } from "./durable-model.ts";
-import { withDesk } from "./kit.ts";
-import type { Step } from "./scribe.ts";
+import type { Step } from "./file-steps.ts";
+import { withShimFixture } from "./kit.ts";
 
 const STEPS = 1_000;
 
@@ -29,7 +29,7 @@ describe("the disk fault shim after 1,000 random file operations", () => {
   for (const seed of [1, 2, 3]) {
     it(`leaves exactly the synced data after a power loss that drops all unsynced data (seed ${seed})`, async (context) => {
       requires(context, "compiler");
-      await withDesk(({ disk, run, read }) => {
+      await withShimFixture(({ disk, run, read }) => {
         const random = new Random(seed);
         const model = new DurableModel();
         const steps: Step[] = [];
@@ -38,10 +38,10 @@ describe("the disk fault shim after 1,000 random file operations", () => {
           model.take(step);
           steps.push(step);
         }
-        const said = run(steps);
-        expect(said.filter((line) => !/^(?:ok|\d+)$/.test(line))).toEqual([]);
+        const output = run(steps);
+        expect(output.filter((line) => !/^(?:ok|\d+)$/.test(line))).toEqual([]);
         const lost = disk.losePower(random, "all");
-        expect(lost.takenBack + lost.namesTakenBack).toBeGreaterThan(0);
+        expect(lost.undoneWrites + lost.undoneNames).toBeGreaterThan(0);
         const left = readdirSync(disk.root).sort();
         expect(left.map((name) => [name, read(name)])).toEqual(model.left());
       });

@@ -198,7 +198,7 @@ describe("a local cluster with --chaos", () => {
     "serves its HTTP control API with a token from control.json or /v1/control, and streams node states",
     async () => {
       const launcher = await launch("--chaos", "--nodes", "2");
-      const { url, token } = cluster.door();
+      const { url, token } = cluster.controlEndpoint();
       expect(statSync(join(cluster.data, "control.json")).mode & 0o777).toBe(0o600);
       const headers = { Authorization: `Bearer ${token}` };
       const ask = (path: string, init: RequestInit = {}): Promise<Response> =>

@@ -32,7 +32,7 @@ import { encodePacket } from "../../transport/encode-packet.ts";
 import { mutateBytes } from "../bytes.ts";
 import { json, msgpack, Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
-import { HELLO, REQUEST } from "./handshake-words.ts";
+import { HELLO, REQUEST } from "./handshake-messages.ts";
 import { drawnPackets } from "./peer-packets.ts";
 
 const SECRET = "a secret of the fuzzer";

@@ -1,7 +1,7 @@
 /** Requests with extreme values, through both ports, the codec and the state machine, into SQLite. */
 
 import Sqlite from "better-sqlite3";
-import { RedisConnection } from "../../../chaos/redis-connection.ts";
+import { RedisConnection } from "../../../chaos/workload/redis-connection.ts";
 import { createApi } from "../../../src/api/index.ts";
 import type { Prng } from "../../../src/base/index.ts";
 import { Authenticator, operatorToken } from "../../../src/node/access/index.ts";

@@ -6,7 +6,7 @@ import { clusterFile, commandLine } from "./cli.ts";
 import { clientEvents } from "./client-events.ts";
 import { conversations } from "./conversations.ts";
 import { extremeValues } from "./extreme-values.ts";
-import { handshakeWords } from "./handshake-words.ts";
+import { handshakeMessages } from "./handshake-messages.ts";
 import { headerValues } from "./header-values.ts";
 import { http } from "./http.ts";
 import { httpWire } from "./http-wire.ts";
@@ -51,7 +51,7 @@ export const TARGETS: readonly Target[] = [
   backupHeader,
   headerValues,
   logRecords,
-  handshakeWords,
+  handshakeMessages,
   peerPackets,
 ];
 

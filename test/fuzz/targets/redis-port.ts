@@ -2,7 +2,7 @@
 
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
-import { replyEnd } from "../../../chaos/redis-connection.ts";
+import { replyEnd } from "../../../chaos/workload/redis-connection.ts";
 import type { Prng } from "../../../src/base/index.ts";
 import { Authenticator } from "../../../src/node/access/index.ts";
 import { CallerTurns, Shedding } from "../../../src/node/service/index.ts";

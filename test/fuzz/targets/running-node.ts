@@ -14,7 +14,7 @@ import { mutateBytes, randomBytes } from "../bytes.ts";
 import { GROWTH_BYTES_MAX } from "../fuzz.ts";
 import { json, msgpack, Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
-import { REQUEST } from "./handshake-words.ts";
+import { REQUEST } from "./handshake-messages.ts";
 import { draw as drawHttp } from "./http-wire.ts";
 import { NODE_SECRET, NodeProcess } from "./node-process.ts";
 import { drawnPackets } from "./peer-packets.ts";

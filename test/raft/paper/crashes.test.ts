@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
-import { Cluster, SETTINGS } from "../kit.ts";
-import { entryId } from "../words.ts";
+import { entryId } from "../builders.ts";
+import { RaftCluster, SETTINGS } from "../kit.ts";
 import { applied, logOf, onWire } from "./views.ts";
 
 const THREE = { voters: ["a", "b", "c"] };
 
-function led(): Cluster {
-  const cluster = new Cluster(THREE);
+function led(): RaftCluster {
+  const cluster = new RaftCluster(THREE);
   cluster.elect("a");
   cluster.heartbeat("a");
   return cluster;

@@ -1,14 +1,14 @@
 import { describe, expect, it } from "vitest";
-import { Cluster, SETTINGS } from "../kit.ts";
-import { entryAfter, entryId, message } from "../words.ts";
+import { entryAfter, entryId, message } from "../builders.ts";
+import { RaftCluster, SETTINGS } from "../kit.ts";
 import { onWire } from "./views.ts";
 
 const THREE = { voters: ["a", "b", "c"] };
 const FIVE = { voters: ["a", "b", "c", "d", "e"] };
 
 /** a leads term 1 and everyone has heard of it. */
-function led(): Cluster {
-  const cluster = new Cluster(THREE);
+function led(): RaftCluster {
+  const cluster = new RaftCluster(THREE);
   cluster.elect("a");
   cluster.heartbeat("a");
   cluster.checks.trustMessages();
@@ -16,7 +16,7 @@ function led(): Cluster {
 }
 
 /** Whether b grants its vote to `from`. */
-function askFor(cluster: Cluster, from: string, term: number, last = entryId(1, 1)): readonly boolean[] {
+function askFor(cluster: RaftCluster, from: string, term: number, last = entryId(1, 1)): readonly boolean[] {
   cluster.wire = [];
   cluster.receive(message("requestVote", { from, to: "b", term }, { last, transfer: true }));
   cluster.persist("b");
@@ -25,7 +25,7 @@ function askFor(cluster: Cluster, from: string, term: number, last = entryId(1, 
 
 describe("terms", () => {
   it("§5.1: Each server stores a current term number, which increases monotonically over time.", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     const seen = [0];
     for (const id of ["a", "b", "c", "a"]) {
       cluster.elect(id);
@@ -38,7 +38,7 @@ describe("terms", () => {
 
   it("§5.1: If one server's current term is smaller than the other's, then it updates its current term to the larger value.", () => {
     for (const kind of ["append", "heartbeat", "requestVote", "voteResponse", "appendResponse"] as const) {
-      const cluster = new Cluster(THREE);
+      const cluster = new RaftCluster(THREE);
       const last = entryId(0, 0);
       const envelope = { from: "b", to: "a", term: 7 };
       const bodies = {
@@ -63,7 +63,7 @@ describe("terms", () => {
   });
 
   it("§5.1: If a candidate or leader discovers that its term is out of date, it immediately reverts to follower state.", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.stand("a");
     expect(cluster.status("a").role).toBe("candidate");
     cluster.receive(message("voteResponse", { from: "b", to: "a", term: 9 }, { granted: false }));
@@ -80,7 +80,7 @@ describe("terms", () => {
   });
 
   it("§5.1: If a server receives a request with a stale term number, it rejects the request.", () => {
-    const cluster = new Cluster({ ...THREE, nodes: { a: { term: 5 } } });
+    const cluster = new RaftCluster({ ...THREE, nodes: { a: { term: 5 } } });
     const last = entryId(9, 4);
     cluster.receive(message("requestVote", { from: "b", to: "a", term: 4 }, { last, transfer: false }));
     cluster.receive(message("requestPreVote", { from: "b", to: "a", term: 4 }, { last }));
@@ -96,7 +96,7 @@ describe("terms", () => {
     expect(onWire(cluster, "appendResponse")).toMatchObject([{ ok: false, term: 5 }]);
     expect(cluster.status("a")).toMatchObject({ vote: undefined, leader: undefined, committed: 0 });
     // Nor are the entries of a leader that has been replaced taken in.
-    const again = new Cluster(THREE);
+    const again = new RaftCluster(THREE);
     for (const id of ["a", "b", "a"]) again.elect(id);
     again.checks.trustMessages();
     const end = again.node("b").disk.entries.at(-1);
@@ -114,13 +114,13 @@ describe("terms", () => {
 
 describe("followers and the election timeout", () => {
   it("§5.2: When servers start up, they begin as followers.", () => {
-    const cluster = new Cluster({ ...THREE, nodes: { a: { term: 3, vote: "a" } } });
+    const cluster = new RaftCluster({ ...THREE, nodes: { a: { term: 3, vote: "a" } } });
     for (const id of THREE.voters)
       expect(cluster.status(id)).toMatchObject({ role: "follower", leader: undefined });
   });
 
   it("§5.2: A server remains in follower state as long as it receives valid RPCs from a leader or candidate.", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     for (let round = 0; round < 10; round++) {
       cluster.tick("b", SETTINGS.electionTicks - 1);
@@ -128,7 +128,7 @@ describe("followers and the election timeout", () => {
     }
     expect(cluster.status("b")).toMatchObject({ role: "follower", leader: "a", term: 1 });
     // A vote that is granted begins the wait anew, too.
-    const other = new Cluster(THREE);
+    const other = new RaftCluster(THREE);
     other.tick("b", SETTINGS.electionTicks - 1);
     other.stand("a");
     other.deliverAll({ to: "b", kind: "requestVote" });
@@ -138,7 +138,7 @@ describe("followers and the election timeout", () => {
 
   it("§5.2: Leaders send periodic heartbeats […] to all followers in order to maintain their authority.", () => {
     // Also while appends and their answers keep it busy.
-    const cluster = new Cluster({ voters: ["a", "b", "c"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     const told: string[] = [];
     cluster.observer = (_node, { send }) => {
@@ -153,7 +153,7 @@ describe("followers and the election timeout", () => {
   });
 
   it("§5.2: If a follower receives no communication over a period of time called the election timeout, then it assumes there is no viable leader and begins an election to choose a new leader.", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     cluster.tick("b", 2 * SETTINGS.electionTicks);
     expect(cluster.status("b")).toMatchObject({ role: "preCandidate", leader: undefined });
@@ -176,7 +176,7 @@ describe("elections", () => {
   });
 
   it("§5.2: It then votes for itself and issues RequestVote RPCs in parallel to each of the other servers in the cluster.", () => {
-    const cluster = new Cluster({ ...FIVE, nodes: { a: { log: [1, 1, 3] } } });
+    const cluster = new RaftCluster({ ...FIVE, nodes: { a: { log: [1, 1, 3] } } });
     cluster.stand("a");
     expect(cluster.node("a").disk.hardState).toMatchObject({ term: 4, vote: "a" });
     const asked = onWire(cluster, "requestVote");
@@ -185,7 +185,7 @@ describe("elections", () => {
   });
 
   it("§5.2: A candidate wins an election if it receives votes from a majority of the servers in the full cluster for the same term.", () => {
-    const cluster = new Cluster(FIVE);
+    const cluster = new RaftCluster(FIVE);
     cluster.checks.trustMessages();
     cluster.stand("a");
     const vote = (from: string, term: number, granted: boolean): void =>
@@ -220,7 +220,7 @@ describe("elections", () => {
   });
 
   it("§5.2: Once a candidate wins an election, it becomes leader. It then sends heartbeat messages to all of the other servers to establish its authority and prevent new elections.", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.stand("a");
     cluster.deliverAll({ kind: "requestVote" });
     cluster.persist("b");
@@ -233,7 +233,7 @@ describe("elections", () => {
 
   it("§5.2: If the leader's term […] is at least as large as the candidate's current term, then the candidate recognizes the leader as legitimate and returns to follower state.", () => {
     for (const term of [1, 2]) {
-      const cluster = new Cluster(THREE);
+      const cluster = new RaftCluster(THREE);
       cluster.stand("a");
       cluster.receive(
         message(
@@ -249,7 +249,7 @@ describe("elections", () => {
   });
 
   it("§5.2: If the term in the RPC is smaller than the candidate's current term, then the candidate rejects the RPC and continues in candidate state.", () => {
-    const cluster = new Cluster({ ...THREE, nodes: { a: { term: 4 } } });
+    const cluster = new RaftCluster({ ...THREE, nodes: { a: { term: 4 } } });
     cluster.stand("a");
     cluster.receive(
       message(
@@ -263,7 +263,7 @@ describe("elections", () => {
   });
 
   it("§5.2: [After a split vote,] each candidate will time out and start a new election by incrementing its term and initiating another round of RequestVote RPCs.", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.stand("a", "b");
     cluster.crash("c");
     cluster.deliverAll({ kind: "requestVote" });
@@ -286,7 +286,7 @@ describe("elections", () => {
   it("§5.2: Election timeouts are chosen randomly from a fixed interval.", () => {
     const timeouts = new Set<number>();
     for (let seed = 1; seed <= 200; seed++) {
-      const cluster = new Cluster({ ...THREE, seed });
+      const cluster = new RaftCluster({ ...THREE, seed });
       let ticks = 0;
       for (; cluster.status("a").role === "follower"; ticks++) cluster.tick("a");
       timeouts.add(ticks);

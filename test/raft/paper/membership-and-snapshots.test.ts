@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { Cluster, SETTINGS } from "../kit.ts";
-import { entryId, message } from "../words.ts";
+import { entryId, message } from "../builders.ts";
+import { RaftCluster, SETTINGS } from "../kit.ts";
 import { applied, logOf, onWire } from "./views.ts";
 
 const THREE = { voters: ["a", "b", "c"] };
@@ -9,7 +9,7 @@ const JOINT = { voters: ["a", "b", "c"], outgoing: ["c", "d", "e"] };
 describe("configurations", () => {
   it("§6: Any server from either configuration may serve as leader.", () => {
     for (const id of ["a", "c", "d"]) {
-      const cluster = new Cluster(JOINT);
+      const cluster = new RaftCluster(JOINT);
       // Of those that elect, everyone else may be of the other half.
       cluster.campaign(id);
       cluster.settle();
@@ -21,7 +21,7 @@ describe("configurations", () => {
   });
 
   it("§6: Log entries are replicated to all servers in both configurations.", () => {
-    const cluster = new Cluster(JOINT);
+    const cluster = new RaftCluster(JOINT);
     cluster.stand("a");
     cluster.deliverAll({ kind: "requestVote" });
     for (const id of ["b", "c", "d", "e"]) cluster.persist(id);
@@ -44,7 +44,7 @@ describe("configurations", () => {
   });
 
   it("§6: New servers join the cluster as non-voting members (the leader replicates log entries to them, but they are not considered for majorities).", () => {
-    const cluster = new Cluster({ voters: ["a", "b"], learners: ["c"] });
+    const cluster = new RaftCluster({ voters: ["a", "b"], learners: ["c"] });
     cluster.elect("a");
     cluster.propose("a", "x");
     cluster.settle(["b"]);
@@ -58,7 +58,7 @@ describe("configurations", () => {
   });
 
   it("§6: Servers disregard RequestVote RPCs when they believe a current leader exists.", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     for (const to of ["a", "b"]) {
       cluster.receive(
@@ -74,7 +74,7 @@ describe("configurations", () => {
     );
     expect(cluster.status("b")).toMatchObject({ term: 7, vote: "c" });
     // Unless the leader itself asked for the election.
-    const ordered = new Cluster(THREE);
+    const ordered = new RaftCluster(THREE);
     ordered.elect("a");
     const order = { last: entryId(9, 6), transfer: true };
     ordered.receive(message("requestVote", { from: "c", to: "b", term: 7 }, order));
@@ -83,8 +83,8 @@ describe("configurations", () => {
 });
 
 /** Leader a has compacted everything; c was down meanwhile. */
-function compacted(): Cluster {
-  const cluster = new Cluster(THREE);
+function compacted(): RaftCluster {
+  const cluster = new RaftCluster(THREE);
   cluster.elect("a");
   cluster.heartbeat("a");
   cluster.crash("c");
@@ -152,7 +152,7 @@ describe("log compaction", () => {
     expect(logOf(cluster, "b").slice(-1)).toEqual([1]);
     expect(cluster.status("b").last).toBe(5);
     // Also where nothing of it was known to be committed yet: what the snapshot covers is.
-    const other = new Cluster({
+    const other = new RaftCluster({
       ...THREE,
       nodes: { b: { log: [1, 1, 1] }, a: { log: [1, 1], commit: 2 } },
     });
@@ -165,7 +165,7 @@ describe("log compaction", () => {
 
 describe("clients", () => {
   it("§8: If the client's first choice is not the leader, that server will reject the client's request and supply information about the most recent leader it has heard from.", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     const id = cluster.propose("b", "x");
     expect(cluster.node("b").outcomes).toEqual([{ id, kind: "rejected", reason: "notLeader" }]);
@@ -174,7 +174,7 @@ describe("clients", () => {
   });
 
   it("§8: A leader must have the latest information on which entries are committed. […] Raft handles this by having each leader commit a blank no-op entry into the log at the start of its term.", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     for (const [at, id] of ["a", "b", "c"].entries()) {
       cluster.elect(id);
       expect(cluster.node(id).disk.entries.at(-1)).toMatchObject({ kind: "noop", term: at + 1 });
@@ -182,7 +182,7 @@ describe("clients", () => {
   });
 
   it("§8: A leader must check whether it has been deposed before processing a read-only request […] by having the leader exchange heartbeat messages with a majority of the cluster before responding to read-only requests.", () => {
-    const cluster = new Cluster(THREE);
+    const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     const read = cluster.read("a");
     expect(cluster.node("a").reads).toEqual([]);

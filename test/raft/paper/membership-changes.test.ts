@@ -1,27 +1,27 @@
 import { describe, expect, it } from "vitest";
-import { Cluster } from "../kit.ts";
-import { entryId } from "../words.ts";
+import { entryId } from "../builders.ts";
+import { RaftCluster } from "../kit.ts";
 import { applied } from "./views.ts";
 
 /** a, b and c are to become a, d and e. */
 const OLD = { voters: ["a", "b", "c"], learners: ["d", "e"] };
 const TO_NEW = { promote: ["d", "e"], remove: ["b", "c"] };
 
-function led(setup: ConstructorParameters<typeof Cluster>[0] = OLD): Cluster {
-  const cluster = new Cluster(setup);
+function led(setup: ConstructorParameters<typeof RaftCluster>[0] = OLD): RaftCluster {
+  const cluster = new RaftCluster(setup);
   cluster.elect("a");
   cluster.heartbeat("a");
   return cluster;
 }
 
 /** The halves in force on a node: one, or the new and the old. */
-function halves(cluster: Cluster, id: string): string {
+function halves(cluster: RaftCluster, id: string): string {
   const { voters, outgoing } = cluster.status(id).configuration;
   return [voters, outgoing].map((half) => half.join(" ")).join(" | ");
 }
 
 /** Messages arrive and disks answer at these nodes and between them, once. */
-function round(cluster: Cluster, ...ids: readonly string[]): void {
+function round(cluster: RaftCluster, ...ids: readonly string[]): void {
   for (const id of ids) cluster.persist(id);
   for (const from of ids) for (const to of ids) cluster.deliverAll({ from, to });
   for (const id of ids) cluster.persist(id);
@@ -51,7 +51,7 @@ describe("changing the configuration", () => {
   });
 
   it("§6: Once a given server adds the new configuration entry to its log, it uses that configuration for all future decisions.", () => {
-    const cluster = new Cluster({ voters: ["a", "b", "c"], learners: ["d"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c"], learners: ["d"] });
     cluster.elect("a");
     cluster.heartbeat("a");
     // b alone has heard that d is to vote: three of a, b, c and d have to agree, and two of a, b and c.

@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
-import { Cluster, SETTINGS } from "../kit.ts";
-import { entryAfter, entryId, message } from "../words.ts";
+import { entryAfter, entryId, message } from "../builders.ts";
+import { RaftCluster, SETTINGS } from "../kit.ts";
 import { applied, logOf, onWire } from "./views.ts";
 
 const THREE = { voters: ["a", "b", "c"] };
 
-function led(): Cluster {
-  const cluster = new Cluster(THREE);
+function led(): RaftCluster {
+  const cluster = new RaftCluster(THREE);
   cluster.elect("a");
   cluster.heartbeat("a");
   return cluster;
@@ -50,7 +50,7 @@ describe("replicating a command", () => {
   });
 
   it("§5.3: A log entry is committed once the leader that created the entry has replicated it on a majority of the servers.", () => {
-    const cluster = new Cluster({ voters: ["a", "b", "c", "d", "e"] });
+    const cluster = new RaftCluster({ voters: ["a", "b", "c", "d", "e"] });
     cluster.elect("a");
     cluster.propose("a", "x");
     cluster.persist("a");
@@ -64,7 +64,7 @@ describe("replicating a command", () => {
   });
 
   it("§5.3: This also commits all preceding entries in the leader's log, including entries created by previous leaders.", () => {
-    const cluster = new Cluster({ ...THREE, nodes: { a: { log: [1, 1, 2] }, b: { log: [1] }, c: {} } });
+    const cluster = new RaftCluster({ ...THREE, nodes: { a: { log: [1, 1, 2] }, b: { log: [1] }, c: {} } });
     cluster.elect("a");
     cluster.heartbeat("a");
     expect(cluster.status("a").committed).toBe(4);
@@ -124,7 +124,7 @@ describe("the log matching property", () => {
   });
 
   it("§5.3: If the follower does not find an entry in its log with the same index and term, then it refuses the new entries.", () => {
-    const cluster = new Cluster({ ...THREE, nodes: { b: { log: [1, 1, 2] } } });
+    const cluster = new RaftCluster({ ...THREE, nodes: { b: { log: [1, 1, 2] } } });
     for (const previous of [entryId(4, 2), entryId(3, 1), entryId(9, 9)]) {
       cluster.receive(
         message(
@@ -148,7 +148,7 @@ describe("the log matching property", () => {
 
 describe("the repair of logs", () => {
   it("§5.3: When a leader first comes to power, it initializes all nextIndex values to the index just after the last one in its log.", () => {
-    const cluster = new Cluster({ ...THREE, nodes: { a: { log: [1, 1, 1, 1] } } });
+    const cluster = new RaftCluster({ ...THREE, nodes: { a: { log: [1, 1, 1, 1] } } });
     cluster.stand("a");
     cluster.deliverAll({ kind: "requestVote" });
     for (const id of ["b", "c"]) cluster.persist(id);
@@ -157,7 +157,7 @@ describe("the repair of logs", () => {
   });
 
   it("§5.3: After a rejection, the leader decrements nextIndex and retries the AppendEntries RPC.", () => {
-    const cluster = new Cluster({ voters: ["a", "b"], nodes: { a: { log: [1, 2] }, b: { log: [1] } } });
+    const cluster = new RaftCluster({ voters: ["a", "b"], nodes: { a: { log: [1, 2] }, b: { log: [1] } } });
     cluster.stand("a");
     cluster.deliverAll({ kind: "requestVote" });
     cluster.persist("b");
@@ -170,7 +170,7 @@ describe("the repair of logs", () => {
   });
 
   it("§5.3: If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry).", () => {
-    const cluster = new Cluster({ ...THREE, nodes: { b: { log: [1, 1, 1, 1, 1] } } });
+    const cluster = new RaftCluster({ ...THREE, nodes: { b: { log: [1, 1, 1, 1, 1] } } });
     const base = cluster.node("b").disk.entries[1];
     const append = (commit: number): void =>
       cluster.receive(
@@ -192,7 +192,7 @@ describe("the repair of logs", () => {
     append(2);
     expect(cluster.status("b").committed).toBe(3);
     // A message without entries covers only what precedes it.
-    const other = new Cluster({ ...THREE, nodes: { b: { log: [1, 1, 1, 1] } } });
+    const other = new RaftCluster({ ...THREE, nodes: { b: { log: [1, 1, 1, 1] } } });
     const [first] = other.node("b").disk.entries;
     const previousChain = first?.chain ?? 0;
     const nothing = { previous: entryId(1, 1), previousChain, entries: [], commit: entryId(4, 1).index };

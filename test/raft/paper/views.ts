@@ -1,12 +1,12 @@
 /** Ways to inspect a cluster that the tests of several sections of the paper share. */
 
 import type { MessageKind, MessageOf } from "../../../src/raft/index.ts";
-import type { Cluster, Filter } from "../kit.ts";
-import { termsOf } from "../words.ts";
+import { termsOf } from "../builders.ts";
+import type { Filter, RaftCluster } from "../kit.ts";
 
 /** The messages of one kind on the wire. */
 export function onWire<K extends MessageKind>(
-  cluster: Cluster,
+  cluster: RaftCluster,
   kind: K,
   filter: Filter = {},
 ): MessageOf<K>[] {
@@ -14,11 +14,11 @@ export function onWire<K extends MessageKind>(
 }
 
 /** The terms of the entries on a node's disk. */
-export function logOf(cluster: Cluster, id: string): readonly number[] {
+export function logOf(cluster: RaftCluster, id: string): readonly number[] {
   return termsOf(cluster.node(id).disk.entries);
 }
 
 /** The commands that a node's state machine has applied. */
-export function applied(cluster: Cluster, id: string): readonly string[] {
+export function applied(cluster: RaftCluster, id: string): readonly string[] {
   return cluster.node(id).disk.machine.history.map((line) => line.split(" ")[1] ?? "");
 }

@@ -10,7 +10,7 @@ import { promisify } from "node:util";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { FarNetwork } from "../../../bench/slow/far-network.ts";
 import { FAST_WORLD, slowDisk, slowed, slowWorldLacks } from "../../../bench/slow/world.ts";
-import { Cluster } from "../../../chaos/index.ts";
+import { ProcessCluster } from "../../../chaos/index.ts";
 import { requires } from "../../support/capability.ts";
 
 it("needs no cluster options or tools if neither a disk delay nor a network delay is set", async () => {
@@ -66,7 +66,7 @@ describe("the benchmark's proxy that delays network traffic", () => {
   async function open(rttMs: number, onConnection: (socket: Socket) => void): Promise<Socket> {
     network = await FarNetwork.open(rttMs);
     onTestFinished(() => network.close());
-    const { listenPeer, peer } = await network.place("n1");
+    const { listenPeer, peer } = await network.allocate("n1");
     server = createServer({ allowHalfOpen: true, noDelay: true }, onConnection);
     server.listen(Number(listenPeer.split(":")[1]), "127.0.0.1");
     onTestFinished(() => void server.close());
@@ -135,7 +135,7 @@ describe("the benchmark's proxy that delays network traffic", () => {
     };
     socket.write("hello");
     await gone(socket);
-    const { peer } = await network.place("n2");
+    const { peer } = await network.allocate("n2");
     await gone(await dial(peer));
   });
 
@@ -143,7 +143,7 @@ describe("the benchmark's proxy that delays network traffic", () => {
     const socket = await open(0, (one) => void one.pipe(one));
     const taken = socket.remotePort ?? 0;
     await expect(network.serve(taken, 1)).rejects.toThrow(/cannot listen .*Address already in use/);
-    await network.place("n2");
+    await network.allocate("n2");
   });
 });
 
@@ -151,7 +151,7 @@ it("an increment takes at least 50 ms on a cluster with 20 ms syncs and 30 ms ro
   timeout: 180_000,
 }, async (context) => {
   requires(context, "compiler");
-  const cluster = await Cluster.start(await slowed({ fsyncMs: 20, rttMs: 30 }));
+  const cluster = await ProcessCluster.start(await slowed({ fsyncMs: 20, rttMs: 30 }));
   onTestFinished(() => cluster.stop());
   const client = cluster.client();
   const tookMs: number[] = [];

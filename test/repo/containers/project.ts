@@ -144,7 +144,7 @@ async function createContainer(
   const root = await buildah("mount", id);
   const inspected = await buildah("inspect", "--type", "image", service.image);
   const image = (JSON.parse(inspected) as { Docker: { config: ImageConfig } }).Docker.config;
-  const [address = ""] = (await network.place(name)).listen.split(":");
+  const [address = ""] = (await network.allocate(name)).listen.split(":");
   for (const volume of service.volumes ?? []) {
     // Docker initializes a named volume from the image, including its owner.
     const [directory = "", mountPoint = ""] = volumePath(volume).split(":");

@@ -4,7 +4,7 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { Redis } from "ioredis";
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster, EXECUTABLE } from "../../../chaos/index.ts";
+import { EXECUTABLE, ProcessCluster } from "../../../chaos/index.ts";
 import { startRedis } from "../../redis/redis-server.ts";
 import { requires } from "../../support/capability.ts";
 import { LONG_TIMEOUTS } from "../../support/timeouts.ts";
@@ -16,7 +16,7 @@ it("the guide's commands migrate counters from a real Redis, verify them and rol
   timeout: 120_000,
 }, async (context) => {
   requires(context, "redis-server");
-  const cluster = await Cluster.start({ flags: LONG_TIMEOUTS });
+  const cluster = await ProcessCluster.start({ flags: LONG_TIMEOUTS });
   onTestFinished(() => cluster.stop());
   const server = await startRedis(cluster.directory);
   onTestFinished(() => server.stop());

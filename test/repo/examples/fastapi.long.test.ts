@@ -4,7 +4,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { afterAll, beforeEach, expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../../chaos/index.ts";
+import { ProcessCluster } from "../../../chaos/index.ts";
 import { reservePort } from "../../../src/cli/shared/index.ts";
 import { operatorToken } from "../../../src/node/access/index.ts";
 import { RECENT_PYTHON, requires } from "../../support/capability.ts";
@@ -25,7 +25,7 @@ beforeEach(async (context) => {
 afterAll(() => python.remove());
 
 /** Relays to the leader until it has billed a third of the calls. Then it kills the leader, whose last responses are lost. */
-async function startFatalProxy(cluster: Cluster, leader: string): Promise<string> {
+async function startFatalProxy(cluster: ProcessCluster, leader: string): Promise<string> {
   let billed = 0;
   const proxy = createServer((caller) => {
     const node = connect(Number(new URL(cluster.node(leader).url).port), "127.0.0.1");
@@ -58,7 +58,7 @@ it("the Python package and the FastAPI example pass their tests on a recent Pyth
 });
 
 it("bills every call once although the leader is killed", async () => {
-  const cluster = await Cluster.start({ flags: ["--secret", SECRET, "--election-timeout", "2s"] });
+  const cluster = await ProcessCluster.start({ flags: ["--secret", SECRET, "--election-timeout", "2s"] });
   onTestFinished(() => cluster.stop());
   const operator = cluster.client(0, { token: operatorToken(SECRET), timeoutMs: 120_000 });
   await operator.policies.put("words", { max: 10_000, per: "month" });

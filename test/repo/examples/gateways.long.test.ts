@@ -5,7 +5,7 @@ import { createServer, type IncomingHttpHeaders, type RequestListener, request }
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { Cluster, freePorts } from "../../../chaos/index.ts";
+import { freePorts, ProcessCluster } from "../../../chaos/index.ts";
 import { serveApi } from "../../../src/api/index.ts";
 import { hashOfToken } from "../../../src/node/access/index.ts";
 import { type Headers, OPERATOR } from "../../api/kits/kit.ts";
@@ -206,7 +206,7 @@ describe.each<Gateway>(["nginx", "caddy", "traefik"])("%s", (gateway) => {
   });
 
   it("enforces the limit through a follower", async () => {
-    const cluster = await Cluster.start();
+    const cluster = await ProcessCluster.start();
     onTestFinished(() => cluster.stop());
     const leader = await cluster.leader();
     const follower = cluster.nodes.find(({ id }) => id !== leader)?.url ?? "";

@@ -7,7 +7,7 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { Cluster, type Running, startProgram } from "../../../chaos/index.ts";
+import { ProcessCluster, type Running, startProgram } from "../../../chaos/index.ts";
 import { createGateway } from "../../../examples/llm-gateway/gateway.ts";
 import { type InvoiceRun, writeInvoices } from "../../../examples/llm-gateway/invoices.ts";
 import { type Completion, fakeModel } from "../../../examples/llm-gateway/model.ts";
@@ -73,11 +73,11 @@ class Shop {
   url = "";
   lostResponses = 0;
   readonly errors: string[] = [];
-  readonly #cluster: Cluster;
+  readonly #cluster: ProcessCluster;
   readonly #byPrompt = new Map<string, Call>();
   #deliveries = 0;
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: ProcessCluster) {
     this.#cluster = cluster;
     this.client = cluster.client(0, PATIENT);
     this.directory = join(cluster.directory, "gateway");
@@ -229,7 +229,7 @@ class Shop {
 }
 
 /** Kills the leader while `work` runs, and restarts it afterwards. */
-async function withLeaderKill<T>(cluster: Cluster, work: () => Promise<T>): Promise<T> {
+async function withLeaderKill<T>(cluster: ProcessCluster, work: () => Promise<T>): Promise<T> {
   const leader = await cluster.leader();
   const working = work();
   // The kill follows a commit, so that it meets requests on their way.
@@ -240,7 +240,7 @@ async function withLeaderKill<T>(cluster: Cluster, work: () => Promise<T>): Prom
 }
 
 /** Streams end while the cluster has no majority. They are settled when it is back. */
-async function surviveOutage(cluster: Cluster, shop: Shop): Promise<void> {
+async function surviveOutage(cluster: ProcessCluster, shop: Shop): Promise<void> {
   const calls = await Promise.all(CUSTOMERS.map((customer) => shop.start(customer, "pause")));
   const leader = await cluster.leader();
   await cluster.kill(leader, leader === "n1" ? "n2" : "n1");
@@ -288,7 +288,7 @@ it("invoices each period once, with the tokens that the model counted, through k
   timeout: 1_800_000,
 }, async () => {
   // On a busy machine, the default timeouts would cause further elections.
-  const cluster = await Cluster.start({ flags: LONG_TIMEOUTS });
+  const cluster = await ProcessCluster.start({ flags: LONG_TIMEOUTS });
   onTestFinished(() => cluster.stop());
   const shop = new Shop(cluster);
   await setUp(shop.client, "minute");
@@ -334,7 +334,7 @@ it("invoices each period once, with the tokens that the model counted, through k
 });
 
 it("delivers the settlement of a running stream before it stops", { timeout: 300_000 }, async () => {
-  const cluster = await Cluster.start({ flags: LONG_TIMEOUTS });
+  const cluster = await ProcessCluster.start({ flags: LONG_TIMEOUTS });
   onTestFinished(() => cluster.stop());
   const shop = new Shop(cluster);
   for (const command of ["setup month", "subscribe acme free", "credit acme order-7 5"])

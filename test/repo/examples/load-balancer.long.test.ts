@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { afterEach, describe, expect, it } from "vitest";
-import { Cluster, Load, type Target } from "../../../chaos/index.ts";
+import { Load, ProcessCluster, type Target } from "../../../chaos/index.ts";
 import { HEARTBEAT_MS } from "../../../src/api/streams/sse.ts";
 import { RaftallyClient } from "../../../src/client/index.ts";
 import { requires } from "../../support/capability.ts";
@@ -152,7 +152,7 @@ describe.each(EXAMPLES)("$file", (example) => {
     "lets a retrying client see no failure while nodes are killed and added",
     async (context) => {
       requires(context, example.program);
-      const cluster = await Cluster.start({ flags: example.flags });
+      const cluster = await ProcessCluster.start({ flags: example.flags });
       cleanups.push(() => cluster.stop());
       const addresses = (): readonly string[] => cluster.nodes.map(({ url }) => new URL(url).host);
       const balancer = await balance(example, addresses());

@@ -1,7 +1,7 @@
 /** Real Redis clients behind the Redis listeners of examples/load-balancer, while their node is cut off. */
 
 import { expect, it, onTestFinished } from "vitest";
-import { Cluster, RedisConnection } from "../../../chaos/index.ts";
+import { ProcessCluster, RedisConnection } from "../../../chaos/index.ts";
 import { ProxiedNetwork } from "../../../chaos/network/proxied.ts";
 import { Running } from "../../redis/running-client.ts";
 import { requires } from "../../support/capability.ts";
@@ -30,7 +30,7 @@ it.for([
     requires(context, example.needs, "redis-py");
     const network = new ProxiedNetwork(1);
     // The long election timeout keeps the leader in place on a busy machine.
-    const cluster = await Cluster.start({ network, flags: ["--election-timeout", "1s"] });
+    const cluster = await ProcessCluster.start({ network, flags: ["--election-timeout", "1s"] });
     onTestFinished(() => cluster.stop());
     const balancer = await Balancer.start(
       { ...example, redisNodes: cluster.nodes.map(({ redisPort }) => `127.0.0.1:${redisPort}`) },
@@ -51,8 +51,8 @@ it.for([
     };
     const setCut = async (id: string, cut: boolean): Promise<void> => {
       for (const other of cluster.nodes.filter((node) => node.id !== id)) {
-        await network.links.trouble(id, other.id, { cut });
-        await network.links.trouble(other.id, id, { cut });
+        await network.links.setFault(id, other.id, { cut });
+        await network.links.setFault(other.id, id, { cut });
       }
     };
 

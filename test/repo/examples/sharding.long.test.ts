@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 import { Redis } from "ioredis";
 import { createClient } from "redis";
 import { afterAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { Cluster, startProgram } from "../../../chaos/index.ts";
+import { ProcessCluster, startProgram } from "../../../chaos/index.ts";
 import { httpSlot, redisSlot } from "../../../examples/sharding/slots.ts";
 import { type PeriodOptions, RaftallyClient, Refused } from "../../../src/client/index.ts";
 import { PERIOD_UNITS } from "../../../src/state-machine/index.ts";
@@ -47,7 +47,7 @@ interface Shards extends ShardProxies {
   /** Returns a client for the cluster that owns `slot`. */
   owner(slot: number): RaftallyClient;
   readonly urls: readonly [string, string];
-  readonly cluster: Cluster;
+  readonly cluster: ProcessCluster;
 }
 
 const cleanups: (() => Promise<void>)[] = [];
@@ -58,7 +58,7 @@ beforeEach((context) => requires(context, "haproxy", "nutcracker"));
 
 /** Fills one cluster, and splits it as docs/how-to/sharding.md describes, except for the pruning. */
 async function split(): Promise<Shards> {
-  const cluster = await Cluster.start({
+  const cluster = await ProcessCluster.start({
     flags: LONG_TIMEOUTS,
     launch: () => ({ env: { RAFTALLY_BADGES: "1" } }),
   });
@@ -74,7 +74,7 @@ async function split(): Promise<Shards> {
   const [file, data] = [join(cluster.directory, "a.backup"), join(cluster.directory, "b")];
   await cluster.run("backup", file, "--url", cluster.urls.join(","));
   await cluster.run("restore", file, "--data", data, "--id", "b1", "--cluster-id", "b");
-  await cluster.startStranger("b1", "b", data);
+  await cluster.startForeignNode("b1", "b", data);
   const proxies = await startProxies(a, [cluster.node("b1")]);
   cleanups.push(proxies.stop);
   const b = cluster.clientOf("b1");

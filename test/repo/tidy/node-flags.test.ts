@@ -11,7 +11,7 @@ const LISTED = NODE_FLAGS.map((flag) => JSON.stringify(flag)).join(", ");
 
 it.each([
   ["bin/raftally.js", `const FLAGS = [${LISTED}];\n`],
-  ["chaos/node-process.ts", `const NODE_FLAGS: readonly string[] = [${LISTED}];\n`],
+  ["chaos/cluster/node-process.ts", `const NODE_FLAGS: readonly string[] = [${LISTED}];\n`],
   ["Dockerfile", `ENTRYPOINT ["node", ${LISTED}, "bin/raftally.js"]\n`],
   ["examples/kubernetes/raftally.yaml", `exec node ${FLAGS} bin/raftally.js serve `],
   ["package.json", `"raftally": "node ${FLAGS} bin/raftally.js"`],

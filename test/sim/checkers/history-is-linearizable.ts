@@ -79,7 +79,7 @@ function judge(calls: readonly Call[]): readonly Verdict[] {
   return [
     checkArithmetic(calls),
     checkCounting(calls),
-    checkLinearizable(calls, { claims: isSearched, budget: SEARCH.budget }),
+    checkLinearizable(calls, { selects: isSearched, budget: SEARCH.budget }),
     checkWitness(calls),
     checkReplays(calls),
   ];

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { DAY_MS } from "../../../src/node/service/time-zones.ts";
 import type { PolicySettings, RulePatch } from "../../../src/state-machine/index.ts";
-import { Cluster, type Program, type Report, type Usage } from "./cluster.ts";
+import { type Program, type Report, StateMachineCluster, type Usage } from "./cluster.ts";
 
 export const MONTHLY: PolicySettings = {
   algorithm: "fixed",
@@ -33,7 +33,7 @@ export function formatRows({ rows }: Report): string[] {
     );
 }
 
-export class Account extends Cluster {
+export class Account extends StateMachineCluster {
   constructor(settings: Partial<PolicySettings> = {}, program?: Program) {
     super(parseTime("01-01"), program);
     assert(this.changePolicy({ settings: { ...MONTHLY, ...settings } }));

@@ -10,7 +10,7 @@
 
 import assert from "node:assert/strict";
 import type { UsageRow } from "../../../src/node/service/limiter/usage-report.ts";
-import type { Cluster, Receipt, Reply, Usage } from "./cluster.ts";
+import type { Receipt, Reply, StateMachineCluster, Usage } from "./cluster.ts";
 import type { Span, Timeline } from "./timeline.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -39,7 +39,7 @@ function contains({ from, until }: Pick<Span, "from" | "until">, time: number): 
 }
 
 export class Auditor {
-  readonly #cluster: Cluster;
+  readonly #cluster: StateMachineCluster;
   readonly #timeline: Timeline;
   readonly #saw: (name: string) => void;
   readonly #periods: Period[] = [];
@@ -48,7 +48,7 @@ export class Auditor {
   readonly #holds = new Map<string | undefined, Period>();
 
   /** @param saw - is called with the name of each case that occurs. */
-  constructor(cluster: Cluster, timeline: Timeline, saw: (name: string) => void) {
+  constructor(cluster: StateMachineCluster, timeline: Timeline, saw: (name: string) => void) {
     this.#cluster = cluster;
     this.#timeline = timeline;
     this.#saw = saw;

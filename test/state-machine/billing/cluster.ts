@@ -69,7 +69,7 @@ const POSITION = { index: 1, term: 1 };
 const MEMORY = { bytesMax: Number.POSITIVE_INFINITY, seed: 1 };
 const PAGE_ROWS = 3;
 
-export class Cluster {
+export class StateMachineCluster {
   time: number;
   /** The front end that takes the requests. The other keeps its cached rules. */
   frontEnd: 0 | 1 = 0;

@@ -3,7 +3,7 @@
 import { Prng } from "../../../src/base/index.ts";
 import { DAY_MS, HOUR_MS, MINUTE_MS } from "../../../src/node/service/time-zones.ts";
 import { type OverrideSettings, type PolicySettings, takesAnchor } from "../../../src/state-machine/index.ts";
-import { Cluster, type Program, type Reply, type Usage } from "./cluster.ts";
+import { type Program, type Reply, StateMachineCluster, type Usage } from "./cluster.ts";
 import { Timeline } from "./timeline.ts";
 
 const PERIOD_MS = { month: 30 * DAY_MS, week: 7 * DAY_MS, day: DAY_MS, hour: HOUR_MS };
@@ -15,7 +15,7 @@ const MIDDLES = ["2030-03-31T01:00Z", "2030-10-27T01:00Z"];
 
 export class Customers {
   readonly prng: Prng;
-  readonly cluster: Cluster;
+  readonly cluster: StateMachineCluster;
   readonly timeline: Timeline;
   readonly periodMs: number;
   /** The events that can be delivered again. */
@@ -34,7 +34,7 @@ export class Customers {
     this.#unit = UNITS[seed % UNITS.length] ?? "month";
     this.periodMs = PERIOD_MS[this.#unit];
     this.isReleased = release !== undefined;
-    this.cluster = new Cluster(Date.parse(this.prng.pick(MIDDLES)) - 3 * this.periodMs, release);
+    this.cluster = new StateMachineCluster(Date.parse(this.prng.pick(MIDDLES)) - 3 * this.periodMs, release);
     const shape = { algorithm: "fixed", unit: this.#unit, enforce: true } as const;
     const settings = { ...shape, max: 30n, lateMs: this.periodMs / 10, keepMs: this.#drawKeep() };
     this.cluster.changePolicy({ settings });
