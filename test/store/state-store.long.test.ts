@@ -255,11 +255,7 @@ describe("a failure of the state store", () => {
     ["a gap in the entry indexes", (log) => log.many(2)[1] as Entry, "entry out of sequence"],
     ["a broken hash chain", (log) => ({ ...log.next(), chain: 7 }), "entry breaks chain"],
     ["an entry of an earlier term", (log) => ({ ...log.next(), term: term(0) }), "entry of earlier term"],
-    [
-      "a payload with a wrong checksum",
-      (log) => flipped(log.adds("x", 0, 2)),
-      "entry payload damaged",
-    ],
+    ["a payload with a wrong checksum", (log) => flipped(log.adds("x", 0, 2)), "entry payload damaged"],
   ])("is permanent after %s, and nothing of that apply is stored", async (_name, spoil, message) => {
     const log = new LogMaker(8);
     const failures: Error[] = [];

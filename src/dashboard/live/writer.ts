@@ -51,8 +51,17 @@ const RETRIES_MAX = 4;
  * because such responses would arrive close together.
  */
 const REVISIONS_MAX = 20_000;
-/** A repetition that takes longer than this many ms proves nothing, because its idempotency key may have expired. */
-const REPEAT_MS_MAX = 5_000;
+/** A click that is older than this many ms is not repeated, because its idempotency key may have expired. */
+const REPEAT_AGE_MS_MAX = 60_000;
+
+interface Click {
+  readonly key: string;
+  readonly by: bigint;
+  readonly idempotencyKey: string;
+  readonly clusterId: string | undefined;
+  /** By the wall clock, because `performance.now` stops while the computer sleeps. */
+  readonly sentAt: number;
+}
 
 interface Attempts {
   /** The number of requests sent, not counting redirected requests. */
@@ -131,6 +140,7 @@ export class Writer {
     this.#waiting += 1;
     this.#totals = { ...this.#totals, sent: this.#totals.sent + 1 };
     const startMs = performance.now();
+    const sentAt = Date.now();
     const finish = this.#onSend?.();
     const clusterId = currentClusterId(this.#store.get());
     let result: ClickResult;
@@ -140,9 +150,7 @@ export class Writer {
       await this.#checkRevision(done.revision, clusterId);
       result = this.#recordSuccess(done, { key, by, ms, attempts });
       if (attempts.count > 1 || done.replayed)
-        void this.#checkRepeat(done, clusterId, () =>
-          this.client().increment(key, { by }, { idempotencyKey }),
-        );
+        void this.#checkRepeat(done, { key, by, idempotencyKey, clusterId, sentAt });
     } catch (error) {
       result = this.#recordFailure(error, key);
     }
@@ -180,16 +188,15 @@ export class Writer {
   /** The page cannot see whether a lost attempt has counted, so it sends a retried click once more, and expects the same response. */
   async #checkRepeat(
     done: Incremented,
-    clusterId: string | undefined,
-    repeat: () => Promise<Incremented>,
+    { key, by, idempotencyKey, clusterId, sentAt }: Click,
   ): Promise<void> {
-    if (this.#isRepeating) return;
+    const isOld = (): boolean => Date.now() - sentAt > REPEAT_AGE_MS_MAX;
+    if (this.#isRepeating || isOld()) return;
     this.#isRepeating = true;
-    // `performance.now` stops while the computer sleeps.
-    const startMs = Date.now();
-    const { revision } = await repeat().catch(() => done);
+    const repeating = this.client().increment(key, { by }, { idempotencyKey });
+    const { revision } = await repeating.catch(() => done);
     this.#isRepeating = false;
-    if (revision === done.revision || Date.now() - startMs > REPEAT_MS_MAX) return;
+    if (revision === done.revision || isOld()) return;
     if (await this.#isSameCluster(clusterId))
       this.#totals = { ...this.#totals, countedTwice: this.#totals.countedTwice + 1 };
   }
