@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { durationMs, isAmbiguousDuration } from "../../src/base/index.ts";
 
-describe("a duration", () => {
+describe("a duration string", () => {
   it.each([
     ["250ms", 250],
     ["90s", 90_000],

@@ -20,7 +20,7 @@ describe("a fair queue", () => {
     expect([queue.size, queue.shift()]).toEqual([0, undefined]);
   });
 
-  it("serves a new caller before the caller that was served last", () => {
+  it("serves a new caller's first item before the next item of the caller that it has just served", () => {
     const queue = queueWith("a1 a2");
     queue.shift();
     queue.push("b", "b1");
@@ -33,7 +33,7 @@ describe("a fair queue", () => {
     expect(shiftAll(queue)).toBe("b1 a1 c1 b2 a2 c2");
   });
 
-  it("evicts nothing for a caller that has its share", () => {
+  it("evicts nothing to make room for a caller unless another caller has at least two more items queued", () => {
     const queue = queueWith("a1 a2 b1");
     expect([queue.evictFor("a"), queue.evictFor("b"), queue.size]).toEqual([undefined, undefined, 3]);
     expect(queueWith("a1 b1").evictFor("c")).toBeUndefined();

@@ -32,7 +32,7 @@ function judged(
 }
 
 describe("the health of a cluster", () => {
-  it("is good while a leader reaches a majority", () => {
+  it('is "led" while a leader reaches a majority, even if one node is down', () => {
     const misses = ["n3"];
     expect(judged({ n1: { role: "leader", misses }, n2: { misses } })).toMatchObject({
       state: "led",
@@ -41,11 +41,11 @@ describe("the health of a cluster", () => {
     });
   });
 
-  it("trusts a follower's report of a leader that only the observer cannot reach", () => {
+  it('is "led" if a follower reports a leader that the health check itself cannot reach', () => {
     expect(judged({ n1: { leader: "n2" } })).toMatchObject({ state: "led", leader: "n2" });
   });
 
-  it("is noQuorum if all nodes respond to the observer but cannot reach each other", () => {
+  it('is "noQuorum" if all nodes respond to the health check but cannot reach each other', () => {
     const alone = (id: string): Sketch => ({ misses: IDS.filter((other) => other !== id) });
     expect(judged({ n1: alone("n1"), n2: alone("n2"), n3: alone("n3") }).state).toBe("noQuorum");
   });
@@ -59,7 +59,7 @@ describe("the health of a cluster", () => {
     expect(judged({ n1: { role: "leader" }, n2: {}, n3: {} }, ["n3", "n4", "n5"]).state).toBe("noQuorum");
   });
 
-  it("is silent if no node responds, and forming while a node is bootstrapping", () => {
+  it('is "silent" if no node responds, and "forming" while a node is bootstrapping', () => {
     expect(judged({}).state).toBe("silent");
     expect(judged({ n1: { state: "forming" } }).state).toBe("forming");
   });

@@ -8,7 +8,10 @@ describe("parsing a cluster member record", () => {
     expect(readMember({ ...n1, role: "voter" })).toEqual(n1);
   });
 
-  it.each([undefined, null, "n1", [], { ...n1, api: undefined }, { ...n1, id: 1 }])("refuses %j", (value) => {
-    expect(readMember(value)).toBeUndefined();
-  });
+  it.each([undefined, null, "n1", [], { ...n1, api: undefined }, { ...n1, id: 1 }])(
+    "refuses a value that is not an object with the strings id, incarnation, peer and api: %j",
+    (value) => {
+      expect(readMember(value)).toBeUndefined();
+    },
+  );
 });

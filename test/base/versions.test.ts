@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { FIRST_VERSION, isKnownFormat, NEWEST_VERSION, versionFormats } from "../../src/base/index.ts";
 
-describe("the formats of a cluster version", () => {
+describe("the format numbers of log payloads and identity.json", () => {
   it.each([
     [2, { payload: 1, identity: 1 }],
     [3, { payload: 2, identity: 2 }],
@@ -10,11 +10,11 @@ describe("the formats of a cluster version", () => {
     [6, { payload: 5, identity: 5 }],
     [7, { payload: 6, identity: 6 }],
     [8, { payload: 7, identity: 7 }],
-  ])("stay as they were released for version %i", (version, formats) => {
+  ])("stay as they were released for cluster version %i", (version, formats) => {
     expect(versionFormats(version)).toEqual(formats);
   });
 
-  it("include an identity format that every earlier release refuses", () => {
+  it("rise for identity.json with each cluster version, so that earlier releases refuse the data directory", () => {
     for (let version = FIRST_VERSION; version < NEWEST_VERSION; version++)
       expect(versionFormats(version + 1).identity).toBeGreaterThan(versionFormats(version).identity);
   });

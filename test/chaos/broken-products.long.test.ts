@@ -42,7 +42,7 @@ interface BrokenProduct {
 
 const PRODUCTS: readonly BrokenProduct[] = [
   {
-    without: "ReadIndex: every node reads what it has",
+    without: "ReadIndex, so that every node serves reads from its local state",
     mutants: ["reads-are-local"],
     scenario: "naps",
     violations: /^stale read|^counting: |^witness: /,

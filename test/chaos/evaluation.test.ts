@@ -153,7 +153,7 @@ describe("the verdict on a chaos run", () => {
     ]);
   });
 
-  it("is broken if a read misses an acknowledged increment", () => {
+  it('is "broken" (a violation) if a read misses an acknowledged increment', () => {
     traffic(100);
     const client = recorder.process();
     client.invoke({ f: "read", key: "k" }).ok({ value: "99", revision: 99, index: 101, term: 1 });
@@ -163,7 +163,7 @@ describe("the verdict on a chaos run", () => {
     expect(formatReport(result)).toContainEqual(expect.stringMatching(/^failed checks +arithmetic: /));
   });
 
-  it("is broken instead of inconclusive if a node exited unexpectedly in a run without traffic", () => {
+  it('is "broken" instead of "inconclusive" if a node exited unexpectedly in a run without traffic', () => {
     expect(evaluate(buildRun({ violations: ["n2 ended by itself, with exit code 1"] })).outcome).toBe(
       "broken",
     );
@@ -205,7 +205,7 @@ describe("the figures in the chaos report", () => {
     ["has a stale final read", "+1=1 +1=2 =1 =2", "unknown", "unknown", "no"],
     ["has no final read", "+1=1 +1=2", "unknown", "unknown", "yes"],
   ] as const)(
-    "of a history that %s (%s) are: lost %s, counted twice %s, linearizable %s",
+    "for a history that %s (steps: %s) show lost counts: %s, double counts: %s, linearizable: %s",
     ([, steps, lost, twice, linearizable]) => {
       record(steps);
       const result = evaluate(buildRun());
@@ -237,7 +237,7 @@ describe("the figures in the chaos report", () => {
     expect(figureValues({ ...result, verdicts })).toMatchObject({ lost: "unknown", linearizable: "unknown" });
   });
 
-  it('say "the leader" only if every kill hit the leader, and mention faults without an effect', () => {
+  it('describe kills as "killed the leader" only if every kill hit the leader, and mention faults without an effect', () => {
     const [leader, follower] = [span("kill", 0, 1, true), span("kill", 2, 3, false)];
     expect(describeFaults([leader, leader])).toEqual(["killed the leader 2 times"]);
     expect(describeFaults([leader, { ...follower, effective: false }])).toEqual([

@@ -42,7 +42,7 @@ it.for([
   [false, 2, 90_000, "2 of 5 required faults, about 0:20 left"],
   [false, 7, 20_000, "5 of 5 required faults"],
 ] as const)(
-  "formats the time or faults left in a scenario (timed: %s, %i faults, %i ms elapsed)",
+  "the progress line shows the time left in a timed scenario, else the faults so far (timed: %s, %i faults, %i ms elapsed)",
   ([isTimed, effective, elapsedMs, text]) => {
     const spans = Array.from({ length: 9 }, (_, at) => ({
       kind: "kill",

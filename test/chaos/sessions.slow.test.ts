@@ -69,14 +69,14 @@ async function runLoad(
   return { violations: [...problems, ...(await load.verify())], inSessions, replayed: replayedInSessions };
 }
 
-it("the workload reports no error if the service deduplicates session writes whose responses were lost", async () => {
+it("the workload reports no error if the service deduplicates retries by client session and sequence number", async () => {
   const { violations, inSessions, replayed } = await runLoad("remembers");
   expect(violations).toEqual([]);
   expect(inSessions).toBeGreaterThan(ENOUGH / 8);
   expect(replayed).toBeGreaterThan(ENOUGH / 80);
 });
 
-it("the workload detects double counts if the service does not deduplicate session writes", async () => {
+it("the workload detects double counts if the service does not deduplicate retries by client session and sequence number", async () => {
   const { violations } = await runLoad("forgets sessions");
   expect(violations.join("\n")).toMatch(/after \d+ increments|more than was ever sent/);
 });

@@ -80,15 +80,18 @@ describe("raftally token create", () => {
       ["--may", "counts"],
       [],
     ].map((words) => [words]),
-  )("refuses the permission flags %j with exit code 2, without a request", async (words) => {
-    const node = await fakeNode(made({ may: {} }));
-    const ran = await raftally(["token", "create", "shop", ...words, "--url", node.url]);
-    expect([ran.exitCode, ran.error, node.asked]).toEqual([
-      2,
-      expect.toBeMessage(["token create shop", ...words].join(" ")),
-      [],
-    ]);
-  });
+  )(
+    "refuses the missing, unknown or wrongly prefixed permissions %j with exit code 2, without a request",
+    async (words) => {
+      const node = await fakeNode(made({ may: {} }));
+      const ran = await raftally(["token", "create", "shop", ...words, "--url", node.url]);
+      expect([ran.exitCode, ran.error, node.asked]).toEqual([
+        2,
+        expect.toBeMessage(["token create shop", ...words].join(" ")),
+        [],
+      ]);
+    },
+  );
 
   it("exits with 3 and advises revoking the token if the response with the new token is lost", async () => {
     const node = await fakeNode(hangUp, problem("TOKEN_EXISTS"));
@@ -219,7 +222,7 @@ describe("the credentials of a command", () => {
     expect([none.exitCode, none.error]).toEqual([2, expect.toBeMessage("no local cluster in --data")]);
   });
 
-  it("are named in the advice after TOKEN_REQUIRED: missing, a short or wrong secret, or a wrong token", async () => {
+  it("determine the advice after TOKEN_REQUIRED, which differs for none, a short secret, a wrong secret and a wrong token", async () => {
     const node = await fakeNode(problem("TOKEN_REQUIRED"));
     const line = ["incr", "k", "--url", node.url];
     const tried = async (environment: Record<string, string>, ...more: readonly string[]): Promise<string> =>

@@ -7,7 +7,7 @@ import { startTestNode } from "../../src/testing/index.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 import { raftally } from "./terminal.ts";
 
-it("raftally doctor warns of a missed backup until --end-schedule, and only notes it after a one-off backup", {
+it("raftally doctor warns of a missed scheduled backup until --end-schedule, but gives only a note after a one-off backup", {
   timeout: 300_000,
 }, async () => {
   const [node, directory] = [await startTestNode(), temporaryDirectory()];

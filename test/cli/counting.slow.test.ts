@@ -130,7 +130,7 @@ describe("the period options --per, --zone, --anchor and --at", () => {
     expect(sent).toMatchObject(SENT);
   });
 
-  it("make get name the period in its error if the counter does not exist", async () => {
+  it("make raftally get name the period in its error if the counter does not exist", async () => {
     const node = await fakeNode(problem("COUNTER_NOT_FOUND"));
     const ran = await raftally(["get", "k", "--per", "week", "--url", node.url]);
     expect(ran.error).toBeMessage("get: no counter in the period", '"k"', "week");
@@ -334,7 +334,7 @@ describe("a key with an invisible character", () => {
   const answers = routes({ "GET /v1/counters": json(200, page), "GET /v1/sum": json(200, sum) });
 
   it.each([["list"], ["sum", "--depth", "1"], ["top", "--once", "--interval", "100ms"]])(
-    "is escaped on a terminal, and printed unchanged to a pipe: %s %s",
+    "is escaped on a terminal, and printed unchanged to a pipe, by the command %s (flag: %s)",
     async (...line) => {
       const node = await fakeNode(answers);
       const argv = [...line, "--url", node.url];

@@ -110,7 +110,7 @@ it("asks for confirmation at a terminal, but not in a script, before --late-even
   expect(await change("policy update tokens --late-events 2d --json", "no")).toBe("2d");
 });
 
-it("bills usage that a voided grant has paid for, after a refund and a new event", async () => {
+it("usage that a voided credit grant has paid for becomes overage once it is refunded and recorded again as a new event", async () => {
   const { usage } = cluster.client;
   const record = (event: string, by: number) => usage.record({ policy: "tokens", subject: "ada", event, by });
   const read = async () => (await usage.page({ policy: "tokens" })).usage;

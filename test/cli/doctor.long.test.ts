@@ -332,7 +332,7 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     await Promise.all(judged);
   });
 
-  it("names the tokens that fill the table of idempotency keys, over all nodes", async () => {
+  it("names the API tokens whose writes fill the table of idempotency keys, over all nodes", async () => {
     const metrics = (counts: Readonly<Record<string, number>>): string =>
       Object.entries(counts)
         .map(([token, keys]) => `raftally_idempotency_keys_recent{token="${token}"} ${keys}\n`)
@@ -551,12 +551,15 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
   });
 
   it.each([
-    ["the nodes have the recommended ones", distant(1_000, 253), {}],
+    ["the nodes already use the recommended timeouts", distant(1_000, 253), {}],
     ["only some pings were slow", distant(300, 253, 2), {}],
     ["the distant node has no vote", distant(300, 253), { voters: ["n1", "n2"], learners: ["n3"] }],
-  ])("recommends no longer timeouts for a distant node if %s", async (_why, plan, configuration) => {
-    expect((await doctor(await cluster(plan, configuration))).codes).not.toContain("short-timeout");
-  });
+  ])(
+    "does not recommend longer Raft timeouts for a distant node if %s",
+    async (_why, plan, configuration) => {
+      expect((await doctor(await cluster(plan, configuration))).codes).not.toContain("short-timeout");
+    },
+  );
 
   it("reports a duplicate node, not a network fault, if one node ID appears at two addresses", async () => {
     const peers = [
@@ -620,15 +623,15 @@ describe("raftally doctor and status, with a slow node", { timeout: 60_000 }, ()
     expect(ENTRIES).toContain(report.sections[0]);
   });
 
-  it("still reports a failed readiness check that the slow part does not explain", async () => {
+  it("reports both faults if a node applies entries slowly and also fails an unrelated readiness check", async () => {
     const plan = with_("n2", { status: { ...slow("apply"), sick: true }, readyz: "[-]serving failed: x\n" });
     expect((await doctor(await cluster(plan))).codes).toEqual(["sick-node", "not-ready"]);
   });
 
   it.each([
-    ["is ready", "[+]all ok\n", "WARNING"],
-    ["hangs", "[-]health failed: x\n", "FAULT"],
-  ])("reports a slow single node that %s, with the matching severity", async (_state, readyz, severity) => {
+    ["is still ready as a warning", "[+]all ok\n", "WARNING"],
+    ["fails its readiness check as a fault", "[-]health failed: x\n", "FAULT"],
+  ])("reports a slow single node that %s", async (_state, readyz, severity) => {
     const report = await doctor(await cluster([{ id: "n1", status: slow("apply"), readyz }]));
     expect([report.codes, severities(report)]).toEqual([["slow-node", "one-voter"], [severity]]);
   });

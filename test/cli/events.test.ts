@@ -28,8 +28,8 @@ function makeFolder(): string {
   return folder;
 }
 
-describe("--event", () => {
-  it("reserves and settles an increment, ignores a duplicate, and lists the event in raftally events", async () => {
+describe("the --event option, which gives a write an event ID", () => {
+  it("lets incr hold an estimate and then record the actual amount once, and raftally events lists the event", async () => {
     expect((await run("incr k 40 --event a --hold 5m")).error).toBeMessage("event: reserved", NOW);
     expect(await run(`incr k 12 --event a --at ${NOW}`)).toEqual({ exitCode: 0, out: "12", error: "" });
     expect(await run("incr k 12 --event a")).toMatchObject({
@@ -51,7 +51,7 @@ describe("--event", () => {
     expect(JSON.parse(await out("events k --event b --json"))).toMatchObject({ state: "held", events: [] });
   });
 
-  it("makes raftally events report a missing counter instead of printing a statement", async () => {
+  it("raftally events reports that the counter does not exist, instead of listing its events", async () => {
     expect(await out("events k --per month")).toBeMessage("events: no counter", "k:2030-03");
   });
 
@@ -142,7 +142,7 @@ describe("the amount that holds have reserved in a counter", () => {
   });
 });
 
-it("top --per month reports how many counters it omits because their periods have another anchor", async () => {
+it("top --per month reports how many counters it omits because their months start on an --anchor date", async () => {
   await run("incr k --per month --anchor 2030-01-05");
   expect((await run("top --per month --last 1")).error).toBeMessage("top: left out", "1 counter");
 });

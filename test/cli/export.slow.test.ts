@@ -114,7 +114,7 @@ describe("raftally export", () => {
   });
 
   it.each(["x.xlsx", "x.XLS", "x.ods", "x.parquet", "x.csv.zip", "x.xml.gz", "x.backup"])(
-    "refuses to write %s, even with --format",
+    "refuses the file name %s, whose extension is an unsupported format, even with --format",
     async (name) => {
       const target = join(directory.path, name);
       for (const flags of [[], ["--format", "csv"]]) {
@@ -125,10 +125,13 @@ describe("raftally export", () => {
     },
   );
 
-  it.each(["plain", "plain.txt", "plain.2030-01-31"])("writes CSV to %s", async (name) => {
-    await raftally(["export", join(directory.path, name), "--from-backup", file]);
-    expect(readFileSync(join(directory.path, name), "utf8")).toMatch(/^key,value,expires\n/);
-  });
+  it.each(["plain", "plain.txt", "plain.2030-01-31"])(
+    "defaults to CSV for the file name %s, which names no format",
+    async (name) => {
+      await raftally(["export", join(directory.path, name), "--from-backup", file]);
+      expect(readFileSync(join(directory.path, name), "utf8")).toMatch(/^key,value,expires\n/);
+    },
+  );
 
   it("compresses a .gz file, in the format of the inner extension", async () => {
     const target = join(directory.path, "counts.jsonl.gz");

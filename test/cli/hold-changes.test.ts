@@ -5,7 +5,7 @@ import { raftally } from "./terminal.ts";
 const HOLD = '"hold":{"by":-1,"expiresAt":"2030-01-01T00:00:00.000Z"}';
 const UNCHANGED = `{"key":"k","value":1,"revision":3,"changed":false,${HOLD},"index":7,"term":2}`;
 
-describe("the commands for holds", () => {
+describe("the commands that create, confirm, release and resize holds", () => {
   it.each([
     ["confirm k a --by -4 --per day", "confirm", { once: "a", by: -4, per: "day" }],
     ["release k a --per day --zone UTC", "release", { once: "a", per: "day", zone: "UTC" }],

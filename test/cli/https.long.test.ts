@@ -99,7 +99,7 @@ it("a rolling switch from HTTP to HTTPS loses no increment, and --tls-only then 
   expect((await run(["doctor", "--url", urlOf("n1", "https"), ...ca])).out).toContain("Asked 3 nodes");
 });
 
-it("responds with 401 after a redirect to https, unless the client keeps its token", {
+it("a node responds with 401 after a redirect from http to https, unless the client resends its API token", {
   timeout: 120_000,
 }, async (context) => {
   requires(context, "curl");

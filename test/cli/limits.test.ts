@@ -32,7 +32,7 @@ async function json(line: string): Promise<readonly unknown[]> {
 }
 
 describe("raftally limit", () => {
-  it("prints when a --block-for block ends, as do policy get and subject", async () => {
+  it("prints until when --block-for blocks a subject that exceeded its limit, as do policy get and subject", async () => {
     await run("policy set login --max 1 --window 1m --block-for 15m");
     await run("limit login ada");
     for (const line of ["limit login ada", "policy get login ada", "subject ada"])
@@ -339,7 +339,7 @@ describe("raftally policy apply", () => {
     ]);
   });
 
-  it("writes concurrently in a session, and sends no request for an unchanged override", async () => {
+  it("writes overrides concurrently without idempotency keys, and sends no request for an unchanged override", async () => {
     const overrides = Object.fromEntries(
       Array.from({ length: 40 }, (_, at) => [`s${at}`, { enforce: true, max: at }]),
     );
@@ -368,7 +368,7 @@ describe("raftally policy apply", () => {
     ]);
   });
 
-  it("works with a token that may not open a session", async () => {
+  it("works with a token that has only the policies permission, and so cannot open a client session", async () => {
     const { token } = await cluster.client.createToken("ci", { policies: ["api:"] });
     await cluster.client.setAccess({});
     const path = file({ api: { ...API, overrides: { a: { max: 1 } } } });

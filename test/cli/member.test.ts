@@ -86,14 +86,17 @@ describe.concurrent("raftally member add", () => {
     [{ state: "forming" }, "forming"],
     [{ state: "running", clusterId: "other" }, "other cluster"],
     [{ incarnation: "" }, "no identity"],
-  ])("refuses to add a node whose status has %o", async (extra, why) => {
-    const fresh = await fakeNode(nodeView(extra));
-    const { url, asked } = await fakeNode(cluster([THREE]));
-    const ran = await raftally(["member", "add", fresh.url, "--url", url]);
-    expect(ran.exitCode).toBe(1);
-    expect(ran.error).toBeMessage(`member add: ${why}`, fresh.url, "n4");
-    expect(asked.filter(({ method }) => method === "POST")).toEqual([]);
-  });
+  ])(
+    "refuses to add a node that is bootstrapping, in another cluster or without an identity: %o",
+    async (extra, why) => {
+      const fresh = await fakeNode(nodeView(extra));
+      const { url, asked } = await fakeNode(cluster([THREE]));
+      const ran = await raftally(["member", "add", fresh.url, "--url", url]);
+      expect(ran.exitCode).toBe(1);
+      expect(ran.error).toBeMessage(`member add: ${why}`, fresh.url, "n4");
+      expect(asked.filter(({ method }) => method === "POST")).toEqual([]);
+    },
+  );
 
   it("prints an error if the argument is not a URL", async () => {
     const ran = await raftally(["member", "add", "n4", "--url", await deadUrl()]);
@@ -175,7 +178,7 @@ describe.concurrent("raftally member replace", () => {
     expect(ran.exitCode).toBe(0);
   });
 
-  it("sends the same replace request if the new node is already a voter", async () => {
+  it("sends one replace request and no other change if the new node is already a voter", async () => {
     const routes = { "POST /v1/cluster/members/n3/replace": changed };
     const both = [...THREE, member("n4")];
     const { url, asked } = await fakeNode(cluster([both, both, after], routes));

@@ -276,7 +276,7 @@ describe("a command line in the style of another tool, or with a typo", () => {
     "set visits 5 --max 9",
     "allocate id 5 --if-absent",
     "delete visits --min 0",
-  ])("gets no suggestion that would change the meaning of the write: %s", (line) => {
+  ])("gets no suggested command if dropping the unsupported option would change its meaning: %s", (line) => {
     expect(correction(line)).toBeUndefined();
   });
 

@@ -78,7 +78,7 @@ describe("a cross-origin retry in a browser whose probe request fails", () => {
     },
   );
 
-  it("carries no Raftally-Retry header if the node's version is 0.4.0", async () => {
+  it("carries no Raftally-Retry header if the node's version is 0.4.0, which predates that header", async () => {
     expect(await retryIncrement("0.4.0", "everything")).toEqual([1n, null]);
   });
 });

@@ -35,7 +35,7 @@ const MISTAKES: readonly [string, (client: RaftallyClient) => Promise<unknown>, 
   ],
 ];
 
-describe("a call from JavaScript", () => {
+describe("a client call from untyped JavaScript", () => {
   it.each(MISTAKES)("with %s is refused, and nothing is sent", async (_, call, code) => {
     const node = await fakeNode(counted("1"));
     const error = await failure(call(clientOf(node)));
@@ -121,22 +121,25 @@ const METHODS: Readonly<Record<string, readonly unknown[]>> = {
 describe("the options of every method", () => {
   const methods = Object.getOwnPropertyNames(Client.prototype).filter((name) => name !== "constructor");
 
-  it.each(methods)("are refused by %s if they are misspelt or not an object", async (method) => {
-    const before = METHODS[method];
-    if (before === undefined) throw new Error(`add ${method} to METHODS`);
-    const misspelt = await errorOf(method, ...before, { singal: AbortSignal.abort() });
-    expect(misspelt).toBeInstanceOf(method === "combining" ? RangeError : Refused);
-    expect(String(misspelt)).toMatch(/unknown field "singal" .*; did you mean "signal"\?$/);
-    for (const options of ["stale", 5, true, null, [], new Map(), AbortSignal.abort(), () => undefined]) {
-      expect(await errorOf(method, ...before, options)).toBeMessage(
-        "options of another type",
-        /\w+\(\)|this \w+/,
-        /(?<=, not ).+$/,
-      );
-    }
-    const controller = await errorOf(method, ...before, { signal: new AbortController() });
-    expect(String(controller)).toContain("must be an AbortSignal; got AbortController");
-  });
+  it.each(methods)(
+    "are validated: %s() refuses a misspelt option, and options that are not an object",
+    async (method) => {
+      const before = METHODS[method];
+      if (before === undefined) throw new Error(`add ${method} to METHODS`);
+      const misspelt = await errorOf(method, ...before, { singal: AbortSignal.abort() });
+      expect(misspelt).toBeInstanceOf(method === "combining" ? RangeError : Refused);
+      expect(String(misspelt)).toMatch(/unknown field "singal" .*; did you mean "signal"\?$/);
+      for (const options of ["stale", 5, true, null, [], new Map(), AbortSignal.abort(), () => undefined]) {
+        expect(await errorOf(method, ...before, options)).toBeMessage(
+          "options of another type",
+          /\w+\(\)|this \w+/,
+          /(?<=, not ).+$/,
+        );
+      }
+      const controller = await errorOf(method, ...before, { signal: new AbortController() });
+      expect(String(controller)).toContain("must be an AbortSignal; got AbortController");
+    },
+  );
 });
 
 describe("the amount of an increment", () => {
@@ -147,7 +150,7 @@ describe("the amount of an increment", () => {
   });
 
   it.each([["5"], [1.5], [Number.NaN], [2 ** 53], [2n ** 63n], [true], [null], [[]], [Promise.resolve(5)]])(
-    "may not be %o",
+    "is refused if it is neither a safe integer nor a 64-bit bigint: %o",
     async (amount) => {
       expect(await errorOf("increment", "k", amount)).toMatchObject({
         name: "Refused",
@@ -222,12 +225,18 @@ describe("the error message for invalid arguments", () => {
   });
 });
 
-describe("the client accepts as arguments", () => {
+describe("the client accepts as an argument", () => {
   it.each<[string, object]>([
-    ["read options on a write", { consistency: "stale", minIndex: 3, timeoutMs: 5_000 }],
-    ["an AbortController, which has a signal", new AbortController()],
-    ["null for no signal and no idempotency key", { signal: null, idempotencyKey: null }],
-    ["an object without a prototype", Object.create(null)],
+    [
+      "options that only apply to reads, passed to a write",
+      { consistency: "stale", minIndex: 3, timeoutMs: 5_000 },
+    ],
+    [
+      "an AbortController in place of the options object, because it has a `signal` field",
+      new AbortController(),
+    ],
+    ["null as the value of the options signal and idempotencyKey", { signal: null, idempotencyKey: null }],
+    ["an options object without a prototype", Object.create(null)],
   ])("%s", async (_, options) => {
     const node = await fakeNode(counted("1"));
     expect(await clientOf(node).increment("k", {}, options)).toMatchObject({ value: 1n });
@@ -281,7 +290,7 @@ describe("an idempotency key", () => {
   });
 
   it.each(["", " a", "a ", "é", "a\n", "a".repeat(256)])(
-    "that nodes would reject is refused before anything is sent: %j",
+    "that is empty, too long, not printable ASCII or padded with spaces is refused before anything is sent: %j",
     async (key) => {
       const node = await fakeNode(counted("1"));
       const error = await failure(clientOf(node).increment("k", {}, { idempotencyKey: key }));

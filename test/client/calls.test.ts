@@ -7,7 +7,7 @@ import { clientOf, failure, keysOf } from "./kit.ts";
 
 const HUGE = 2n ** 80n;
 
-describe("a set", () => {
+describe("setting a counter", () => {
   it.each([
     [{}, undefined, undefined],
     [{ ifRevision: 12 }, '"12"', undefined],
@@ -70,7 +70,7 @@ describe("the result of an increment", () => {
     expect(result.applied).toBe(9007199254740993n);
   });
 
-  it("has no field `applied` without onLimit", async () => {
+  it("has no field `applied` if the increment had no onLimit option", async () => {
     const node = await fakeNode(counted("1"));
     expect("applied" in (await clientOf(node).increment("k"))).toBe(false);
   });

@@ -61,10 +61,18 @@ it("refuses a cart with `ttl` in place of `hold`, and leaves the stock unchanged
 
 it.each([
   ["a period", { per: "day" }, 'unknown field "per"'],
-  ["an option of the call", { idempotencyKey: "edit-1" }, "second argument"],
+  [
+    "an idempotencyKey field, which belongs in the call's options",
+    { idempotencyKey: "edit-1" },
+    "second argument",
+  ],
   ["no items", { items: undefined }, "a cart needs"],
-  ["no TTL", { hold: undefined }, "a cart needs"],
-  ["a Map of items", { items: new Map([["pears", 2]]) }, "items in the cart must be an object"],
+  ["no `hold` duration", { hold: undefined }, "a cart needs"],
+  [
+    "items given as a Map instead of an object",
+    { items: new Map([["pears", 2]]) },
+    "items in the cart must be an object",
+  ],
 ])("refuses a cart with %s", async (_, fields, message) => {
   const { client, stock } = await openShop();
   const cart = { event: "order-1", items: { pears: 2 }, hold: "15m", ...fields };

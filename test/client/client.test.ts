@@ -58,7 +58,7 @@ describe.concurrent("an increment", () => {
   });
 
   it.each([[""], ["."], [".."], ["x".repeat(513)], ["\ud800"]])(
-    "refuses the key %j before anything is sent",
+    "refuses a key that is empty, a dot segment, too long or invalid Unicode before anything is sent: %j",
     async (key) => {
       const node = await fakeNode(counted("1"));
       expect(await failure(clientOf(node).increment(key))).toMatchObject({ code: "INVALID_KEY" });
@@ -67,7 +67,7 @@ describe.concurrent("an increment", () => {
   );
 
   it.each([[1.5], [2 ** 53], [2n ** 63n], [Number.NaN]])(
-    "refuses to add %s before anything is sent",
+    "refuses an amount that is neither a safe integer nor a 64-bit bigint before anything is sent: %s",
     async (by) => {
       const node = await fakeNode(counted("1"));
       expect(await failure(clientOf(node).increment("k", { by }))).toBeInstanceOf(Refused);
@@ -297,7 +297,7 @@ describe.concurrent("a failed write", () => {
     expect(await failure(clientOf(node).increment("k"))).toBeInstanceOf(Refused);
   });
 
-  it("is OutcomeUnknown when a response is lost and the retry gets INVALID_BODY, which proves nothing", async () => {
+  it("is OutcomeUnknown when a response is lost and the retry gets INVALID_BODY, which says nothing about the first attempt", async () => {
     const node = await fakeNode(hangUp, problem("INVALID_BODY"));
     expect(await failure(clientOf(node).increment("k"))).toBeInstanceOf(OutcomeUnknown);
   });

@@ -18,7 +18,7 @@ const PATIENT = { timeout: 60_000 };
 const POLL = { timeout: 20_000, interval: 1 };
 const SAFE = Number.MAX_SAFE_INTEGER;
 
-describe("a refusal in combining mode", PATIENT, () => {
+describe("when the client combines increments into batches, a refusal", PATIENT, () => {
   it("of one counter fails only that counter's callers, and the rest is resent with a new idempotency key", async () => {
     const node = await batchNode();
     node.values.set("full", INT64_MAX - 1n);
@@ -80,7 +80,7 @@ describe("a refusal in combining mode", PATIENT, () => {
   });
 });
 
-describe.concurrent("a combined request whose response is lost", PATIENT, () => {
+describe.concurrent("a request of client-side combined increments whose response is lost", PATIENT, () => {
   it("is resent with the same idempotency key and body, and counts once", async () => {
     const node = await batchNode({ instead: (at) => (at === 0 ? hangUp : undefined) });
     const counting = patientClient(node).combining();
@@ -172,7 +172,7 @@ describe.concurrent("a combined request whose response is lost", PATIENT, () => 
   });
 });
 
-describe("combining while the cluster has no leader", PATIENT, () => {
+describe("client-side combining of increments while the cluster has no leader", PATIENT, () => {
   it("fails all callers with Unavailable, counts nothing, and succeeds once a leader is back", async () => {
     let isUp = false;
     const later = { retryAfterMs: 60_000 };
@@ -241,7 +241,7 @@ describe("combining while the cluster has no leader", PATIENT, () => {
   });
 });
 
-describe("backpressure in combining mode", PATIENT, () => {
+describe("backpressure when the client combines increments into batches", PATIENT, () => {
   it("fails calls beyond maxPending with OVERLOADED, even for one counter, until the pending calls finish", async () => {
     const node = await batchNode({ hold: true });
     const told: CombiningFailure[] = [];
@@ -261,7 +261,7 @@ describe("backpressure in combining mode", PATIENT, () => {
     expect(await counting.increment("k")).toMatchObject({ value: 5n });
   });
 
-  it("fails calls for new keys beyond maxPendingBytes, but accepts calls that join a pending sum", async () => {
+  it("fails calls for new keys beyond maxPendingBytes, but accepts calls for a key that is already buffered", async () => {
     const node = await batchNode({ hold: true });
     const counting = patientClient(node).combining({ maxPendingBytes: 5_000 });
     const calls: Promise<Combined>[] = [];

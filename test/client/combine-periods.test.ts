@@ -9,8 +9,8 @@ function results(...keys: string[]): string {
   return JSON.stringify({ results: rows, index: 1, term: 1 });
 }
 
-describe("combined increments with a period", () => {
-  it("share a sum only if they are certain to share a counter, and report that counter's key", async () => {
+describe("client-side combined increments of per-period counters", () => {
+  it("are added up only if they certainly fall into the same period, and each result has the key of that period's counter", async () => {
     const node = await fakeNode(json(200, results("k", "k:1", "k:2", "k:3", "k:4", "k:5")));
     const counting = patientClient(node).combining();
     const billed = { per: "month", anchor: "2026-01-31T09:30:15Z" } as const;
@@ -36,7 +36,7 @@ describe("combined increments with a period", () => {
     expect(done.map(({ key }) => key)).toEqual(["k", "k", "k:1", "k:1", "k:2", "k:2", "k:3", "k:4", "k:5"]);
   });
 
-  it("report the options of a failed sum, so that it can be sent again", async () => {
+  it("that fail are passed to onFailure with their period options, so that the program can send them again", async () => {
     const node = await fakeNode(problem("INVALID_BODY"));
     const failures: CombiningFailure[] = [];
     const counting = patientClient(node).combining({ onFailure: (failed) => failures.push(failed) });
@@ -45,7 +45,7 @@ describe("combined increments with a period", () => {
   });
 
   it.each([[{ per: "day", at: 5 }], [{ per: "day", at: new Date(Number.NaN) }], [null], ["day"]])(
-    "are refused with the options %j",
+    "are refused if the options are not an object or `at` is not a valid time: %j",
     async (options) => {
       const counting = patientClient(await fakeNode(json(200, results("k")))).combining();
       expect(await failure(counting.increment("k", 1, options as never))).toMatchObject({

@@ -24,7 +24,7 @@ import { clientOf, failure, keysOf } from "./kit.ts";
 const PATIENT = { timeout: 60_000 };
 const SAFE = Number.MAX_SAFE_INTEGER;
 
-describe("combining", PATIENT, () => {
+describe("client-side combining of increments into batches", PATIENT, () => {
   it("adds up the increments of one event loop turn, and gives each caller the result of its counter's sum", async () => {
     const node = await batchNode();
     node.values.set("hot", 100n);
@@ -135,7 +135,7 @@ describe("combining", PATIENT, () => {
     expect(told).toEqual(["b1", "b2", "a1", "c1", "c2", "a2"]);
   });
 
-  it("uses the session instead of idempotency keys if the client is configured for sessions", async () => {
+  it("deduplicates by session and sequence number instead of idempotency keys if the client is configured for sessions", async () => {
     const places: unknown[] = [];
     const node = await batchNode();
     const client = new RaftallyClient({
@@ -176,7 +176,7 @@ describe("combining", PATIENT, () => {
   });
 });
 
-describe("combined sums", PATIENT, () => {
+describe("the per-counter sums of client-side combined increments", PATIENT, () => {
   it("are exact beyond 2^53, from a mix of numbers and bigints", async () => {
     const node = await batchNode();
     const counting = patientClient(node).combining();
@@ -221,7 +221,7 @@ describe("combined sums", PATIENT, () => {
   });
 });
 
-describe("flush", PATIENT, () => {
+describe("flush() of combined increments", PATIENT, () => {
   it("sends the buffered increments without waiting for lingerMs, and resolves after the response", async () => {
     const node = await batchNode();
     const counting = patientClient(node).combining({ lingerMs: 3_600_000 });
@@ -258,7 +258,7 @@ describe("flush", PATIENT, () => {
   });
 });
 
-describe("close", PATIENT, () => {
+describe("close() of combined increments", PATIENT, () => {
   it("sends the buffered increments, waits for all responses, and rejects new calls", async () => {
     const node = await batchNode({ hold: true });
     const counting = patientClient(node).combining({ lingerMs: 3_600_000, maxKeys: 2 });
@@ -299,7 +299,7 @@ describe("close", PATIENT, () => {
   });
 });
 
-describe("aborting the signal of combining mode", PATIENT, () => {
+describe("aborting the signal that was passed to combining()", PATIENT, () => {
   it("rejects unsent and later calls with the reason, and calls in flight with OutcomeUnknown", async () => {
     const node = await batchNode({ instead: () => silence });
     const stop = new AbortController();
@@ -325,7 +325,7 @@ describe("aborting the signal of combining mode", PATIENT, () => {
     expect(node.asked.length).toBe(1);
   });
 
-  it("sends nothing if it happens before the first call, and has no effect after close", async () => {
+  it("sends nothing if the abort precedes the first increment, and has no effect after close()", async () => {
     const node = await batchNode();
     const gone = patientClient(node).combining({ signal: AbortSignal.abort(new Error("before")) });
     expect(await failure(gone.increment("k"))).toMatchObject({ message: "before" });

@@ -37,14 +37,17 @@ it.each([
   ["two codings", "gzip, br", zlib.brotliCompressSync(GZIP), TEXT],
   ["an unknown coding", "gzip, other", Buffer.from("plain"), "plain"],
   ["an empty body", "gzip", Buffer.alloc(0), ""],
-])("decodes a response with %s as fetch does", async (_, coding, bytes, text) => {
-  const node = await fakeNode(encoded(coding, bytes));
-  for (const transport of [fetchTransport(fetch), globalTransport()])
-    expect((await transport(node.url, REQUEST, new Abort())).body).toBe(text);
-  const [reference, own] = node.asked.map(({ headers }) => headers);
-  expect(own).not.toHaveProperty("sec-fetch-mode");
-  expect(own?.["accept-encoding"]).toBe(reference?.["accept-encoding"]);
-});
+])(
+  "decodes a response's Content-Encoding to the same body as fetch does (case: %s)",
+  async (_, coding, bytes, text) => {
+    const node = await fakeNode(encoded(coding, bytes));
+    for (const transport of [fetchTransport(fetch), globalTransport()])
+      expect((await transport(node.url, REQUEST, new Abort())).body).toBe(text);
+    const [reference, own] = node.asked.map(({ headers }) => headers);
+    expect(own).not.toHaveProperty("sec-fetch-mode");
+    expect(own?.["accept-encoding"]).toBe(reference?.["accept-encoding"]);
+  },
+);
 
 it("returns a compressed result and a compressed refusal without a retry", async () => {
   const result = { key: "k", value: 5, revision: 3, changed: true, index: 7, term: 2 };

@@ -46,7 +46,7 @@ describe("the client's list of nodes", () => {
     expect(nodes.candidates()).toEqual([B, C]);
   });
 
-  it("restores the configured URLs when no advertised member responds", () => {
+  it("brings back the configured URLs that it had dropped when no advertised member responds", () => {
     const nodes = new Nodes([A]);
     nodes.learn(A, members([B, C]));
     for (const url of [A, B, C]) nodes.failed(url, true);

@@ -19,7 +19,7 @@ async function start(): Promise<MemoryCluster> {
 
 describe("an increment with an event ID", () => {
   it.each([{}, { per: "day" }] as const)(
-    "settles its hold two days later when given the reservation's `at`, and counts once: %j",
+    "replaces its expired hold with the final amount two days later, given the hold's `at`, and counts once (period: %j)",
     async (period) => {
       const { client, service } = await start();
       const reserved = await client.increment("k", { by: 4_000, event: "a", hold: "5m", ...period });
@@ -51,7 +51,7 @@ describe("an increment with an event ID", () => {
     expect(await failure(client.release("k", { once: "a" } as never))).toMatchObject({ attempts: [] });
   });
 
-  it("gets the same range again when an allocation repeats the ID", async () => {
+  it("that allocates a range of numbers gets its original range back when it is repeated with that ID", async () => {
     const { client } = await start();
     const results = [];
     for (const event of "aba") results.push(await client.allocate("invoices", 1, { event }));
@@ -62,7 +62,7 @@ describe("an increment with an event ID", () => {
     ]);
   });
 
-  it("is refused in combining mode, and nothing is sent", async () => {
+  it("is refused when the client combines increments, and nothing is sent", async () => {
     const { client, sent } = await start();
     await using counting = client.combining();
     expect(await failure(counting.increment("k", 1, { event: "a" } as never))).toMatchObject({
@@ -122,7 +122,7 @@ describe("limit()", () => {
   });
 });
 
-it("every kind of read reports a counter's held amount, and top reports how many counters it leaves out", async () => {
+it("every kind of read reports a counter's held amount, and top() counts a counter with a billing anchor as left out", async () => {
   const { client } = await start();
   const { key } = await client.increment("k", { by: 5, event: "a", hold: "5m", per: "month" });
   await client.increment("other", { per: "month", anchor: "2030-01-05" });
@@ -141,7 +141,7 @@ it("every kind of read reports a counter's held amount, and top reports how many
   }
 });
 
-describe("usage", () => {
+describe("usage metering", () => {
   it("settles a reservation, and reports each event as counted, duplicate, conflict or tooLate", async () => {
     const { client } = await start();
     expect(await client.policies.get("tokens")).toMatchObject({ lateEvents: "3d" });

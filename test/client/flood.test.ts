@@ -90,7 +90,7 @@ function start(max: bigint, options: Partial<RateLimitOptions<[string], unknown>
   return { cluster, onError, send, run };
 }
 
-describe("a flood of requests from one subject", () => {
+describe("in the rate limit middleware, a flood of requests from one subject", () => {
   it("is served up to its rate limit with few checks at the cluster, and does not delay another subject", async () => {
     const { cluster, onError, send, run } = start(100n);
     const flood = send("flood", 2_000);
@@ -129,7 +129,7 @@ describe("a flood of requests from one subject", () => {
     ["local", 200],
     ["closed", 503],
   ] as const)(
-    "fails %s for all waiting requests once the circuit breaker confirms an outage",
+    "is handled by the setting fail: %s, for all waiting requests, once the circuit breaker confirms an outage",
     async (fail, status) => {
       const { cluster, run } = start(10n, { fail });
       cluster.latencyMs = Infinity;
@@ -200,7 +200,7 @@ it("reports a failed probe to onError, and reopens the circuit breaker at the fi
   expect(await run("a", 1, 0)).toEqual({ 503: 1 });
 });
 
-it("with fail: local, enforces the last known remainder, then the limit per window, and allows unknown subjects", async () => {
+it("in an outage, fail: local allows a subject its last known remaining quota, then its limit per window, and allows new subjects", async () => {
   const { cluster, run } = start(5n, { fail: "local" });
   await run("a", 2);
   cluster.latencyMs = Infinity;
@@ -213,7 +213,7 @@ it("with fail: local, enforces the last known remainder, then the limit per wind
   }
 });
 
-describe("limit checks that time out in an overload", () => {
+describe("requests whose limit checks time out in an overload", () => {
   async function overload(fail: "open" | "closed") {
     const started = start(5n, { fail });
     const { cluster, send, run } = started;
@@ -246,11 +246,11 @@ describe("limit checks that time out in an overload", () => {
     expect(await burst()).toEqual({ 200: 3, 429: 7 });
   });
 
-  it("allow their requests with fail: open if no other check succeeds either", async () => {
+  it("are served with fail: open if no other check succeeds either", async () => {
     expect(await (await overload("open")).burst()).toEqual({ 200: 10 });
   });
 
-  it("refuse their requests with 503 with fail: closed, even if another check succeeds", async () => {
+  it("are refused with 503 with fail: closed, even if another check succeeds", async () => {
     const { send, burst } = await overload("closed");
     const first = burst();
     send("fast", 1);
@@ -263,7 +263,7 @@ it.each([
   [20_000, 8, false],
   [500, 10_240, false],
 ])(
-  "after %i other subjects of %i characters, the local limit cache still has the first subject: %s",
+  "the size-limited local cache evicts old subjects: after %i more subjects of %i characters, it keeps the first: %s",
   (count, length, isKept) => {
     const [memory, allowance] = [new Allowances(), new Allowance(new SlowCluster(1n).count("a", 1n))];
     memory.set("a", allowance);
@@ -295,7 +295,7 @@ it("queues the checks of all addresses in an IPv6 /64 together if the policy cou
   expect(cluster.results).toHaveLength(1 + 32);
 });
 
-it("enforces a subject's last known remainder locally while the cluster responds with TOO_MANY_REQUESTS", async () => {
+it("enforces a subject's last known remaining quota locally while the cluster responds with TOO_MANY_REQUESTS", async () => {
   const { cluster, send } = start(5n);
   send("flood", 1);
   await vi.advanceTimersByTimeAsync(1_000);
@@ -306,8 +306,14 @@ it("enforces a subject's last known remainder locally while the cluster responds
 });
 
 it.each([
-  ["a full queue of the client", new Unavailable("OVERLOADED", "queue", [])],
-  ["a shed retry", new OutcomeUnknown("key", "lost", [{ url: "http://a", result: "OVERLOADED (shed)" }])],
+  [
+    "it has used up its limit, while checks fail because the client's queue is full",
+    new Unavailable("OVERLOADED", "queue", []),
+  ],
+  [
+    "it has used up its limit, while retried checks are shed with OVERLOADED",
+    new OutcomeUnknown("key", "lost", [{ url: "http://a", result: "OVERLOADED (shed)" }]),
+  ],
 ])("keeps refusing a subject after %s", async (_, error) => {
   const { cluster, run } = start(5n);
   await run("a", 6);
@@ -323,7 +329,7 @@ it("does not retry limit checks that the node has shed with OVERLOADED", async (
   expect(limit).toHaveBeenCalledTimes(33);
 });
 
-it("keeps limiting, instead of failing open, when the session has forgotten the outcome of a retried check", async () => {
+it("the middleware keeps limiting, instead of failing open, after one check fails because its session has dropped the result", async () => {
   const { cluster, send } = start(5n);
   const limit = cluster.limit.bind(cluster);
   const forgotten = new OutcomeUnknown(undefined, "forgotten", [], undefined, { session: 1, seq: 1 });
@@ -337,7 +343,7 @@ it("keeps limiting, instead of failing open, when the session has forgotten the 
   expect(statuses).toEqual({ 429: 100 });
 });
 
-it("frees the concurrency slot of a batched check only when the last of its requests ends", async () => {
+it("frees a concurrency slot that one limit check took for several HTTP requests only when the last of them ends", async () => {
   const slots = new Map<string, bigint>();
   const limit = async (target: { cost: bigint } | { event: string }[]): Promise<unknown> => {
     if (Array.isArray(target)) return slots.delete(target[0]?.event ?? "");

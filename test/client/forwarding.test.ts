@@ -80,7 +80,7 @@ function calls({ asked }: FakeNode): readonly string[] {
   return asked.map(({ path }) => path).filter((path) => path !== "/v1/cluster");
 }
 
-describe("a redirect", () => {
+describe("a follower's redirect of a write", () => {
   it("is followed once the target has identified itself, and later writes go there directly", async () => {
     const leader = await fakeNode(nodeAt("leader"));
     const follower = await followerOf(leader.url, { forwarded: "ignored" });
@@ -136,7 +136,7 @@ describe("a redirect", () => {
     await expect.poll(async () => (await client.increment("k")) && writes(leader).length).toBeGreaterThan(0);
   });
 
-  it("from an older node to another cluster fails, and the write is known not to be applied", async () => {
+  it("to another cluster, from an older node that cannot forward writes, fails the write as not applied", async () => {
     const stranger = await fakeNode(nodeAt("stranger"));
     const follower = await followerOf(stranger.url, { forwarded: "ignored" });
     const error = await failure(
@@ -162,11 +162,11 @@ async function discover(client: RaftallyClient, node: FakeNode): Promise<void> {
   await expect.poll(async () => (await client.get("k")) && refreshes(), { interval: 5 }).toBeGreaterThan(2);
 }
 
-describe("a discovered URL", () => {
+describe("a member URL that the client has discovered", () => {
   it.each<[string, Answer]>([
     ["never responds", silence],
     ["belongs to another cluster", nodeAt("stranger")],
-  ])("that %s gets no call when the configured node fails briefly", async (_, answer) => {
+  ])("that %s is not used as a fallback when the configured node fails briefly", async (_, answer) => {
     const other = await fakeNode(answer);
     let failures = 0;
     const read: Answer = (asked, response) => (failures-- > 0 ? hangUp : counted("1"))(asked, response);

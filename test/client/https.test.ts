@@ -40,7 +40,7 @@ describe("a client that is given the CA certificate", () => {
     ["has expired", { begins: new Date(0), ends: new Date(DAY_MS) }, "certificate expired"],
     ["is for another name", { names: ["n1.example"] }, "certificate for another name"],
     ["is not valid yet", { begins: new Date(Date.now() + DAY_MS) }, "certificate not valid yet"],
-  ])("fails with Unavailable and advice if the node's certificate %s", async (_, wishes, name) => {
+  ])("fails with Unavailable and an explanation if the node's certificate %s", async (_, wishes, name) => {
     const error = await failureOf(await node(wishes), AUTHORITY.cert);
     expect(error).toBeInstanceOf(Unavailable);
     expect(error).toBeMessage(name);
@@ -51,12 +51,15 @@ describe("a client that does not trust the node's CA", () => {
   it.each([
     ["none", undefined],
     ["another", new Authority("another").cert],
-  ])("fails with Unavailable and advice (configured CA: %s)", async (_, ca) => {
-    const error = await failureOf(await node(), ca);
-    // Nothing was sent, so it is certain that nothing has changed.
-    expect(error).toBeInstanceOf(Unavailable);
-    expect(error).toBeMessage("untrusted authority");
-  });
+  ])(
+    "fails with Unavailable and a message that explains the untrusted certificate (configured CA: %s)",
+    async (_, ca) => {
+      const error = await failureOf(await node(), ca);
+      // Nothing was sent, so it is certain that nothing has changed.
+      expect(error).toBeInstanceOf(Unavailable);
+      expect(error).toBeMessage("untrusted authority");
+    },
+  );
 });
 
 it("the constructor refuses a file name as `ca`, and `ca` together with a custom fetch", () => {

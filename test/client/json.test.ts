@@ -75,7 +75,7 @@ describe("exact JSON", () => {
   });
 
   it.each(["[0000000000000001]", "[-01234567890123456]", '"a,1234567890123456', "[1234567890123456 1]"])(
-    "throws a SyntaxError for %s",
+    "throws a SyntaxError for malformed JSON that contains a long integer: %s",
     (text) => {
       expect(() => parseExact(text)).toThrow(SyntaxError);
     },

@@ -30,7 +30,7 @@ function problem(code: ErrorCode, retryAfterMs?: number): Response {
   return Response.json({ code, retryAfterMs }, { status: ERRORS[code].status });
 }
 
-it("uses one session for limit checks, idempotency keys for other writes, and neither for a dry run", async () => {
+it("by default deduplicates limit checks with one session, other writes with idempotency keys, and dry runs not at all", async () => {
   const cluster = await start();
   const { client } = cluster;
   await client.limit({ ...API, dryRun: true });
@@ -41,7 +41,7 @@ it("uses one session for limit checks, idempotency keys for other writes, and ne
   expect(tokens(cluster)).toEqual(["none", "open", "session", "session", "key", "key", "key"]);
 });
 
-it("opens a session with a token that may only check limits", async () => {
+it("a token that may only check limits can open a deduplication session", async () => {
   const cluster = await start();
   const { token } = await cluster.client.createToken("web", { limit: ["api:"] });
   await cluster.client.setAccess({});
@@ -114,7 +114,7 @@ it("does not fall back to idempotency keys if the program has asked for sessions
   expect(await failure(client.limit(API))).toMatchObject({ code: "NOT_ALLOWED" });
 });
 
-it("opens its session without an idempotency key, for which the cluster may have no room", async () => {
+it("opens a deduplication session without an idempotency key, because the cluster's store of such keys may be full", async () => {
   const cluster = await start();
   await cluster.client.limit(API);
   expect(cluster.sent.map(({ headers }) => headers.has("idempotency-key"))).toEqual([false, false]);

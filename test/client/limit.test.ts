@@ -36,7 +36,7 @@ describe("limit() with one quota", () => {
     expect(await call()).toMatchObject(allowed(1n));
   });
 
-  it("is sent as an increment or a batch, and returns only the fields that this response provides", async () => {
+  it("is sent as an increment, or as a batch if given as a list, and omits result fields that the response cannot supply", async () => {
     const { client, sent } = memoryCluster();
     const window = { limit: 3n, used: 2n, resetAt: "2030-03-10T12:16:00.000Z", windowMs: MINUTE_MS };
     const call = (): Promise<unknown> => client.limit("k", { max: 3, window: "1m", cost: 2, dryRun: false });
@@ -131,7 +131,7 @@ describe("limit() with one quota", () => {
 });
 
 describe("several quotas in one limit() call", () => {
-  it("are charged together or not at all, and the result describes the tightest", async () => {
+  it("are charged together or not at all, and the result describes the quota with the least remaining", async () => {
     const { client, service } = memoryCluster();
     const call = (cost: number): Promise<unknown> =>
       client.limit([
@@ -259,7 +259,9 @@ describe("invalid quotas are refused before anything is sent", () => {
     [{ max: 1, window: "1m", algorithm: "sliding", once: "a" }, "once with an algorithm"],
     [{ max: 1, by: 2 }, "by for cost"],
     [{ max: 1, windowMs: 5 }, "windowMs for window"],
-  ])("%o", (quota, message) => expectRefusal((client) => client.limit("k", quota as Quota), message));
+  ])("the quota %o, which has a missing, invalid, unknown or conflicting field", (quota, message) =>
+    expectRefusal((client) => client.limit("k", quota as Quota), message),
+  );
 
   it.each([
     [[], "empty list"],
@@ -281,5 +283,7 @@ describe("invalid quotas are refused before anything is sent", () => {
       ],
       "repeated key",
     ],
-  ])("%j", (quotas, message) => expectRefusal((client) => client.limit(quotas as KeyedQuota[]), message));
+  ])("the list %j, which is empty, has a malformed entry or repeats a key", (quotas, message) =>
+    expectRefusal((client) => client.limit(quotas as KeyedQuota[]), message),
+  );
 });

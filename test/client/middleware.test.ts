@@ -109,7 +109,7 @@ describe.each(Object.entries(FRAMEWORKS))("the rate limit middleware in %s", (_,
     expect((await call("b")).status).toBe(200);
   });
 
-  it("limits the requests without a subject together, and warns once for each limiter", async () => {
+  it("counts all requests that have no subject against one shared limit, and warns once for each limiter", async () => {
     const warn = vi.spyOn(console, "warn").mockReturnValue();
     onTestFinished(() => warn.mockRestore());
     const { client } = await start();
@@ -157,7 +157,7 @@ describe.each(Object.entries(FRAMEWORKS))("the rate limit middleware in %s", (_,
   });
 });
 
-describe("a custom refusal, and two middlewares on one route", () => {
+describe("a custom 429 response, with two rate limit middlewares on one route,", () => {
   const BOTH = expect.stringMatching(/^(?=.*"api";q=1;w=60)(?=.*"site";q=9;w=60)/);
 
   async function expectCustom(call: Call, { client }: MemoryCluster): Promise<void> {
@@ -171,7 +171,7 @@ describe("a custom refusal, and two middlewares on one route", () => {
     });
   }
 
-  it("work in Express", async () => {
+  it("has the custom body and the headers of both policies in Express", async () => {
     const cluster = await start();
     const app = express();
     app.use(nodeRateLimit(cluster.client, { ...API, policy: "site", subject: (request) => request.ip }));
@@ -183,7 +183,7 @@ describe("a custom refusal, and two middlewares on one route", () => {
     await expectCustom(await listen(app.get("/", limit, (_, response) => void response.send("ok"))), cluster);
   });
 
-  it("work in Hono", async () => {
+  it("has the custom body and the headers of both policies in Hono", async () => {
     const cluster = await start();
     const app = new Hono().use(honoRateLimit(cluster.client, { ...API, policy: "site", subject: () => 7 }));
     const limit = honoRateLimit<Context>(cluster.client, {
@@ -355,10 +355,10 @@ describe("a middleware that fails open", () => {
   it.each<[string, Partial<ClientOptions>]>([
     ["a malformed token", { token: () => "not a token\n" }],
     ["a token function that throws", { token: () => Promise.reject(new Error("ENOENT")) }],
-    ["a missing package", failing(new CannotSend("no undici"))],
+    ["a missing undici package", failing(new CannotSend("no undici"))],
     ["an untrusted certificate", withCode("DEPTH_ZERO_SELF_SIGNED_CERT")],
     ["a proxy's 401", responding(401)],
-    ["a web page", responding(200)],
+    ["a URL that serves a web page instead of the API", responding(200)],
   ])("still throws for a configuration error such as %s", async (_, options) => {
     expect(await check(options)).toBe("Unavailable");
     expect(await check({ ...options, exactlyOnce: "keys" })).toMatch(/^(?:Unavailable|OutcomeUnknown)$/);
@@ -369,7 +369,7 @@ describe("a middleware that fails open", () => {
     ["a proxy's 404", responding(404)],
     ["a refused connection", withCode("ECONNREFUSED")],
     ["a slow token function", { token: () => new Promise(() => undefined), attemptTimeoutMs: 1 }],
-  ])("serves the request after %s", async (_, options) => {
+  ])("serves the request if the limit check fails because of %s", async (_, options) => {
     expect(await check(options)).toBe(200);
   });
 });
@@ -475,7 +475,7 @@ describe.each([
   });
 });
 
-it("passes onResult the same result for a single policy as limit() returns for a list", async () => {
+it("passes onResult a result for a single policy in the format that limit() returns for a list of policies", async () => {
   const onResult = vi.fn();
   const options = { ...API, subject: async () => "a", skip: async () => false, onResult };
   await fetchRateLimit((await start()).client, options, () => new Response("ok"))(new Request(URL));

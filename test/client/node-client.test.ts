@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import { BadResponse, NodeClient, NoResponse } from "../../src/client/index.ts";
 import { deadUrl, fakeNode, json, problem, redirect, silence } from "./fake-node.ts";
 
-describe("NodeClient", () => {
-  it("sends the token with a status request, but not with a probe", async () => {
+describe("NodeClient, the client for a single node,", () => {
+  it("sends the API token with a status request, but not with a health probe", async () => {
     const node = await fakeNode(json(200, '{"id":"n1","clusterId":"c"}'), json(503, "not ready"));
     const client = new NodeClient(node.url, { token: "t" });
     expect(Date.parse((await client.status()).date ?? "")).not.toBeNaN();
@@ -46,7 +46,7 @@ describe("NodeClient", () => {
     });
   });
 
-  it("follows a redirect only to announce a backup", async () => {
+  it("follows a redirect to the leader when it announces a backup, but not for other requests", async () => {
     const leader = await fakeNode(json(200, "{}"));
     const client = new NodeClient((await fakeNode(redirect(() => leader.url))).url);
     await expect(client.metrics()).rejects.toBeInstanceOf(NoResponse);

@@ -203,14 +203,17 @@ describe.concurrent("a membership change whose response was lost", () => {
     });
   });
 
-  it.each(NOT_MADE)("%j has an unknown outcome if the member list is %j", async (change, members) => {
-    const node = await fakeNode(
-      routes({ [LIST]: listing(...members), "": inTurn(hangUp, problem("INVALID_CHANGE")) }),
-    );
-    const error = await failure(clientOf(node).change(change));
-    expect(error).toBeInstanceOf(OutcomeUnknown);
-    expect(error).toMatchObject({ code: "OUTCOME_UNKNOWN", outcome: "unknown", idempotencyKey: undefined });
-  });
+  it.each(NOT_MADE)(
+    "%j fails with OutcomeUnknown if the member list does not prove that the change is complete: %j",
+    async (change, members) => {
+      const node = await fakeNode(
+        routes({ [LIST]: listing(...members), "": inTurn(hangUp, problem("INVALID_CHANGE")) }),
+      );
+      const error = await failure(clientOf(node).change(change));
+      expect(error).toBeInstanceOf(OutcomeUnknown);
+      expect(error).toMatchObject({ code: "OUTCOME_UNKNOWN", outcome: "unknown", idempotencyKey: undefined });
+    },
+  );
 
   it("is retried, and succeeds if the retry does", async () => {
     const node = await fakeNode(hangUp, done);

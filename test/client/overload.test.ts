@@ -37,7 +37,7 @@ function start(options: Partial<ClientOptions> = {}) {
   return { nodes, client, outcomes, send, offer };
 }
 
-describe("the requests in flight", () => {
+describe("the client's requests in flight", () => {
   it("stay limited while the only node pauses, and every call succeeds afterwards", async () => {
     const { nodes, outcomes, offer } = start();
     nodes.latencyMs = () => Math.max(1, 4_000 - performance.now());
@@ -130,9 +130,9 @@ describe("multiplexing calls into shared requests", () => {
   };
 
   it.each([
-    ["silence", { latencyMs: () => 60_000 }],
-    ["shed requests", { respond: () => refusal("TOO_MANY_REQUESTS") }],
-    ["reset connections", { respond: reset }],
+    ["a period in which the node does not respond", { latencyMs: () => 60_000 }],
+    ["a period of TOO_MANY_REQUESTS errors", { respond: () => refusal("TOO_MANY_REQUESTS") }],
+    ["a period of connection resets", { respond: reset }],
   ])("continues through %s", async (_, fault) => {
     const { nodes, offer, send } = await startSharing();
     const { latencyMs, respond } = nodes;
@@ -189,7 +189,7 @@ describe("multiplexing calls into shared requests", () => {
   });
 });
 
-describe("the retry budget", () => {
+describe("the client's limit on its total retries during an overload", () => {
   const urls = ["http://a", "http://b", "http://c"];
 
   it.each(["OVERLOADED", "TOO_MANY_REQUESTS"] as const)("limits the retries after %s", async (code) => {
@@ -246,7 +246,7 @@ describe("the retry budget", () => {
   it.each([
     ["an election", () => refusal("NO_LEADER")],
     ["a token's rate limit", () => refusal("TOO_MANY_REQUESTS", { ratelimit: '"default";r=0;t=1' })],
-  ])("does not delay the retries after %s", async (_, refuse) => {
+  ])("does not delay the retries of calls that were refused because of %s", async (_, refuse) => {
     const { nodes, outcomes, offer, send } = start({ urls });
     nodes.respond = () => (performance.now() < 900 ? refuse() : undefined);
     send(150);

@@ -23,7 +23,7 @@ it("sets, expires and deletes the counter of a period in one batch", async () =>
   expect(results).toMatchObject(Array(3).fill({ key: KEY, changed: true }));
 });
 
-it("gives a hold and its counter separate TTLs in one increment", async () => {
+it("an increment of a per-period counter can give its hold one TTL and the counter another", async () => {
   expect(
     await memoryCluster().client.increment("k", { once: "a", hold: "10s", expires: "1m" }),
   ).toMatchObject({

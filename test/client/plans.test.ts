@@ -28,7 +28,7 @@ it("stores a plan, assigns it, and deletes it once it is unused", async () => {
   expect(await plans.delete("pro")).toEqual({ changed: true });
 });
 
-it("refuses misspelt fields without a request", async () => {
+it("refuses a plan or a subject update with a misspelt or malformed field before anything is sent", async () => {
   const { client, sent } = memoryCluster();
   for (const call of [
     () => client.plans.put("pro", { limits: { api: { limit: 5 } } } as never),

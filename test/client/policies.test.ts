@@ -18,7 +18,7 @@ it("stores, reads, lists and deletes a policy, and changes nothing in a dry run"
   expect(await policies.list()).toEqual([]);
 });
 
-it("creates a policy over existing counters only with adopt", async () => {
+it("refuses to create a policy whose key prefix already has counters, unless the option adopt is set", async () => {
   const { client } = memoryCluster();
   await client.increment("api:old");
   expect(await failure(client.policies.put("api", RULE))).toMatchObject({ code: "POLICY_CONFLICT" });
@@ -90,7 +90,7 @@ it("updates and removes single fields of a policy or override, and accepts a res
   });
 });
 
-it("bills a late event with ifClosed, and reports an expired period in results, errors and lists", async () => {
+it("bills a late event to the current period with ifClosed, and flags an expired period in results, errors and usage lists", async () => {
   const { client, service } = memoryCluster();
   await client.policies.put("tokens", { max: 10, per: "day", lateEvents: "1h", expires: "2d" });
   const call = { policy: "tokens", subject: "acme", event: "a", at: "2030-03-09T12:00:00Z" };

@@ -36,7 +36,7 @@ describe.concurrent("a read", () => {
     expect(ages.map((answer) => answer?.ageMs)).toEqual([Infinity, Infinity, Infinity]);
   });
 
-  it("of a stale list returns the page's ageMs", async () => {
+  it("of a list with consistency=stale returns the page's staleness as ageMs", async () => {
     const node = await fakeNode(json(200, '{"counters":[],"index":9,"term":1,"ageMs":12}'));
     expect((await clientOf(node).list({ consistency: "stale" })).ageMs).toBe(12);
   });
@@ -90,9 +90,12 @@ describe("a batch", () => {
 });
 
 describe("the client's constructor", () => {
-  it.each([[[]], [["nowhere"]], [["ftp://host"]], [["http://host/?q=1"]]])("refuses the URLs %j", (urls) => {
-    expect(() => new RaftallyClient({ urls })).toThrow(RangeError);
-  });
+  it.each([[[]], [["nowhere"]], [["ftp://host"]], [["http://host/?q=1"]]])(
+    "refuses a list of URLs that is empty or has an entry that is not an http(s) base URL: %j",
+    (urls) => {
+      expect(() => new RaftallyClient({ urls })).toThrow(RangeError);
+    },
+  );
 
   it("refuses a timeoutMs of 0", () => {
     expect(() => new RaftallyClient({ urls: ["http://127.0.0.1:1"], timeoutMs: 0 })).toThrow(

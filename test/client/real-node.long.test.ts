@@ -21,7 +21,7 @@ afterAll(() => cluster.stop(), PATIENT_MS);
 describe.each(["keys", "sessions"] as const)("a client with %s", { timeout: PATIENT_MS }, (exactlyOnce) => {
   const p = `${exactlyOnce}:`;
 
-  it("sets, deletes and allocates under conditions", async () => {
+  it("sets and deletes counters conditionally, and allocates ranges of numbers", async () => {
     const client = cluster.client(0, { exactlyOnce });
     const first = await client.set(`${p}a`, 2n ** 63n - 1n, { ifAbsent: true });
     expect(first).toMatchObject({ value: 2n ** 63n - 1n, changed: true });

@@ -51,7 +51,7 @@ it.each([
   [["window"], {}, 90n],
   [["window", "jobs"], { window: 4 }, 96n],
 ])(
-  "charges a fixed window the settled or else the reserved amount: policies %o, settled with %o",
+  "settle charges a fixed window the given amount, or by default the reserved amount (policies %o, amounts %o)",
   async (names, amounts, left) => {
     const cluster = await start();
     await (await cluster.client.reserve(limits(...names))).settle(amounts);
@@ -60,7 +60,7 @@ it.each([
   },
 );
 
-it("renews in the reservation's period, and settles there with its label after the hold has expired", async () => {
+it("a reservation can be renewed until its hold expires, and a later settle still counts in its period and under its label", async () => {
   const cluster = await start();
   const call = await cluster.client.reserve(limits("tokens"), { hold: "3m", label: "large" });
   for (let round = 0; round < 2; round++) {
@@ -74,7 +74,7 @@ it("renews in the reservation's period, and settles there with its label after t
   expect(usage).toMatchObject([{ key: call.key, parts: [{ label: "large", used: 7n }] }]);
 });
 
-it("a token with only the limit permission renews and frees a slot, and only the reserve counts as a check", async () => {
+it("a token with only the limit permission renews and frees a concurrency slot, and policy activity counts just one check", async () => {
   const cluster = await start();
   const { token } = await cluster.client.createToken("web", { limit: [""] });
   await cluster.client.setAccess({});
@@ -89,7 +89,7 @@ it("a token with only the limit permission renews and frees a slot, and only the
 });
 
 it.for(Object.keys(POLICIES))(
-  "refuses to settle a negative amount for %s, and leaves the reservation open",
+  "refuses to settle a reservation with a negative amount for the policy named %s, and leaves the reservation open",
   async (policy) => {
     const cluster = await start();
     const call = await cluster.client.reserve(limits(...Object.keys(POLICIES)));

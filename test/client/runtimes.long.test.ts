@@ -122,32 +122,35 @@ describe.each(Object.entries(RUNTIMES))("the rate limit middleware in %s", (name
     expect(headers["ratelimit"]).toBe(`"rate";r=0;t=${headers["retry-after"]}`);
   });
 
-  it.for(["rate", "slots"])("passes responses through unchanged under the policy %s", async (policy) => {
-    const upstream = await fakeNode(({ path }, response) => {
-      const body = ENCODED[path.slice(1)] ?? "";
-      // Node.js keeps the encoded length of a body that it decodes, so there the handler's own response would be cut off.
-      if (/Bun|Deno/.test(name)) response.setHeader("content-length", body.length);
-      response.writeHead(203, { "content-type": "text/csv", "content-encoding": path.slice(1) }).end(body);
-    });
-    const queries: Query[] = [
-      ...["text", "json", "blob", "form", "empty", "cookies"].map((response) => ({ response })),
-      ...Object.keys(ENCODED).map((coding) => ({ response: "upstream", url: `${upstream.url}/${coding}` })),
-    ];
-    // A response that holds a slot is sent as a stream, so its length is not announced.
-    const framing = policy === "slots" ? ["content-length", "transfer-encoding"] : [];
-    for (const query of queries) {
-      subject = `visitor-${++subjects}`;
-      const [direct, limited] = [await visit(query), await visit({ ...query, policy })];
-      expect.soft(limited.headers["ratelimit"]).toContain(policy);
-      for (const { headers } of [direct, limited])
-        for (const header of ["date", "ratelimit", "ratelimit-policy", ...framing]) delete headers[header];
-      expect.soft(limited, JSON.stringify(query)).toEqual(direct);
-      await untilFreed();
-    }
-    // An edge route of Next.js cannot return this immutable response without the middleware.
-    const { status, headers } = await visit({ policy, response: "redirect" });
-    expect([status, headers.location]).toEqual([308, "http://localhost/elsewhere"]);
-  });
+  it.for(["rate", "slots"])(
+    "passes the handler's responses through unchanged, apart from the rate limit and framing headers (policy: %s)",
+    async (policy) => {
+      const upstream = await fakeNode(({ path }, response) => {
+        const body = ENCODED[path.slice(1)] ?? "";
+        // Node.js keeps the encoded length of a body that it decodes, so there the handler's own response would be cut off.
+        if (/Bun|Deno/.test(name)) response.setHeader("content-length", body.length);
+        response.writeHead(203, { "content-type": "text/csv", "content-encoding": path.slice(1) }).end(body);
+      });
+      const queries: Query[] = [
+        ...["text", "json", "blob", "form", "empty", "cookies"].map((response) => ({ response })),
+        ...Object.keys(ENCODED).map((coding) => ({ response: "upstream", url: `${upstream.url}/${coding}` })),
+      ];
+      // A response that holds a slot is sent as a stream, so its length is not announced.
+      const framing = policy === "slots" ? ["content-length", "transfer-encoding"] : [];
+      for (const query of queries) {
+        subject = `visitor-${++subjects}`;
+        const [direct, limited] = [await visit(query), await visit({ ...query, policy })];
+        expect.soft(limited.headers["ratelimit"]).toContain(policy);
+        for (const { headers } of [direct, limited])
+          for (const header of ["date", "ratelimit", "ratelimit-policy", ...framing]) delete headers[header];
+        expect.soft(limited, JSON.stringify(query)).toEqual(direct);
+        await untilFreed();
+      }
+      // An edge route of Next.js cannot return this immutable response without the middleware.
+      const { status, headers } = await visit({ policy, response: "redirect" });
+      expect([status, headers.location]).toEqual([308, "http://localhost/elsewhere"]);
+    },
+  );
 
   it.for([
     "the response ends",
@@ -197,43 +200,46 @@ it.for([
   'compatibilityDate = "2022-10-31", compatibilityFlags = ["no_global_navigator"]',
   'compatibilityDate = "2024-09-23", compatibilityFlags = ["nodejs_compat"]',
   'compatibilityDate = "2026-12-01"',
-])("keeps limiting in a Worker after visitors have disconnected: %s", async (compatibility) => {
-  const cluster = memoryCluster();
-  await cluster.client.policies.put("api", { max: 3, window: "1h" });
-  let heldPath: string | undefined;
-  const held: ServerResponse[] = [];
-  const node = await fakeNode((asked, response) => {
-    const { path, method, body, headers } = asked;
-    if (path === heldPath) held.push(response);
-    else if (path === "/token") response.end(OPERATOR);
-    else
-      void cluster
-        .fetch(`http://localhost${path}`, {
-          method,
-          headers: headers as Record<string, string>,
-          body: body || null,
-        })
-        .then(async (reply) => json(reply.status, await reply.text())(asked, response));
-  });
-  const outbound = `external = (address = "${new URL(node.url).host}", http = ())`;
-  const { url, stop } = await project.workerd("canceled-worker.mjs", compatibility, outbound);
-  onTestFinished(stop);
+])(
+  "keeps limiting in a Cloudflare Worker after visitors have disconnected, with the settings %s",
+  async (compatibility) => {
+    const cluster = memoryCluster();
+    await cluster.client.policies.put("api", { max: 3, window: "1h" });
+    let heldPath: string | undefined;
+    const held: ServerResponse[] = [];
+    const node = await fakeNode((asked, response) => {
+      const { path, method, body, headers } = asked;
+      if (path === heldPath) held.push(response);
+      else if (path === "/token") response.end(OPERATOR);
+      else
+        void cluster
+          .fetch(`http://localhost${path}`, {
+            method,
+            headers: headers as Record<string, string>,
+            body: body || null,
+          })
+          .then(async (reply) => json(reply.status, await reply.text())(asked, response));
+    });
+    const outbound = `external = (address = "${new URL(node.url).host}", http = ())`;
+    const { url, stop } = await project.workerd("canceled-worker.mjs", compatibility, outbound);
+    onTestFinished(stop);
 
-  for (heldPath of ["/token", ...Array(40).fill("/v1/limit")]) {
-    const visitor = connect(Number(new URL(url).port), "127.0.0.1");
-    visitor.write("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    const response = await until(() => held.pop(), `the worker requests ${heldPath}`);
-    // workerd does not cancel a request after an orderly close.
-    visitor.resetAndDestroy();
-    await once(response, "close");
-  }
-  heldPath = undefined;
-  const statuses: number[] = [];
-  for (let left = 260; left > 0; left--) statuses.push((await fetch(url, { method: "HEAD" })).status);
-  expect(statuses).toEqual([200, 200, 200, ...Array(257).fill(429)]);
-});
+    for (heldPath of ["/token", ...Array(40).fill("/v1/limit")]) {
+      const visitor = connect(Number(new URL(url).port), "127.0.0.1");
+      visitor.write("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
+      const response = await until(() => held.pop(), `the worker requests ${heldPath}`);
+      // workerd does not cancel a request after an orderly close.
+      visitor.resetAndDestroy();
+      await once(response, "close");
+    }
+    heldPath = undefined;
+    const statuses: number[] = [];
+    for (let left = 260; left > 0; left--) statuses.push((await fetch(url, { method: "HEAD" })).status);
+    expect(statuses).toEqual([200, 200, 200, ...Array(257).fill(429)]);
+  },
+);
 
-it("limits over TLS in Deno, and rejects after a certificate error", async () => {
+it("the middleware in Deno checks limits over TLS, and reports the reason for each kind of certificate error", async () => {
   const { api, service } = makeBench();
   service.time = Date.now();
   const trusted = new Authority();

@@ -61,7 +61,9 @@ function writesOf(node: FakeNode): readonly Asked[] {
   return node.asked.filter(({ path }) => path !== "/v1/sessions");
 }
 
-describe.concurrent("a client with sessions", { timeout: 180_000 }, () => {
+describe.concurrent("a client that deduplicates writes by session and sequence number", {
+  timeout: 180_000,
+}, () => {
   it("has the same limit on pending sequence numbers as the server", () => {
     expect(SESSION_PENDING_MAX).toBe(LIMITS.sessionPendingMax);
   });
@@ -80,7 +82,7 @@ describe.concurrent("a client with sessions", { timeout: 180_000 }, () => {
     expect(node.asked[0]).toMatchObject({ path: "/v1/sessions", idempotencyKey: undefined });
   });
 
-  it("acknowledges the latest responses in each retry, so that a full session frees capacity", async () => {
+  it("acknowledges the responses received so far in each retry, so that the server can free room in a full session", async () => {
     const node = await sessionNode((asked, response) => {
       const { seq, first } = placeOf(asked);
       (seq === first ? counted("1") : problem("IDEMPOTENCY_CAPACITY"))(asked, response);
@@ -184,7 +186,9 @@ describe.concurrent("a write that gets SESSION_EXPIRED", { timeout: 180_000 }, (
   });
 });
 
-describe.concurrent("an unknown outcome in a session", { timeout: 180_000 }, () => {
+describe.concurrent("a write with an unknown outcome in a deduplication session", {
+  timeout: 180_000,
+}, () => {
   it("can be resolved by repeating the write with the error's `place`, whose sequence number stays reserved", async () => {
     let isKnown = false;
     const node = await sessionNode((asked, response) => {
@@ -223,7 +227,7 @@ describe.concurrent("an unknown outcome in a session", { timeout: 180_000 }, () 
     expect((await client.increment("k", {}, { place })).value).toBe(20n);
   });
 
-  it("does not block later writes, and can no longer be resolved once they fill the session's window", async () => {
+  it("does not block later writes, but can no longer be resolved once they fill the session's window of sequence numbers", async () => {
     const node = await sessionNode((asked, response) => {
       (placeOf(asked).seq === 2 ? problem("OUTCOME_UNKNOWN") : counted("1"))(asked, response);
     });
@@ -252,7 +256,7 @@ describe.concurrent("an unknown outcome in a session", { timeout: 180_000 }, () 
   });
 });
 
-describe.concurrent("opening a session", { timeout: 180_000 }, () => {
+describe.concurrent("opening a deduplication session for a write", { timeout: 180_000 }, () => {
   /** A cluster that opens no session until it has a leader. */
   async function leaderless(): Promise<{ readonly client: RaftallyClient; readonly comeUp: () => void }> {
     let isUp = false;

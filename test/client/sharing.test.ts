@@ -79,7 +79,7 @@ it("splits 600 calls into three requests to /v1/calls, and sends oversized calls
   expect(takeLines()).toEqual([LIMIT, LIMIT]);
 });
 
-it("does not probe /v1/calls for sequential calls, or with shareRequests: false", async () => {
+it("does not probe for the multiplexing route /v1/calls if calls are sequential, or with shareRequests: false", async () => {
   const { cluster, client, takeLines } = await start({ shareRequests: false });
   for (let round = 0; round < 3; round++) await Promise.all([check(client, 5), check(cluster.client, 1)]);
   expect(takeLines()).not.toContain(CALLS);
@@ -207,7 +207,7 @@ it("does not send a call that is aborted before its shared request leaves", asyn
   expect([await aborted, used()]).toEqual(["gone", 2n]);
 });
 
-it("completes 300 later checks while one slow check of the same session is pending", async () => {
+it("completes 300 later limit checks while one slow check in the same deduplication session is pending", async () => {
   const { cluster, client, used } = await startSharing({ attemptTimeoutMs: 60_000 });
   const release = delaySlowWrites(cluster.service);
   const slow = check(client, 1, "slow");

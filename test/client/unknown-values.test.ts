@@ -60,9 +60,12 @@ describe("an unknown error code", () => {
 });
 
 it.each([
-  ["an unknown outcome", [problem("LIMIT_REACHED", { outcome: "new" })]],
-  ["an unknown code without an outcome", [json(403, '{"code":"FORBIDDEN"}')]],
-  ["a lost response, and then an unknown code", [hangUp, problem("LIMIT_REACHED", { code: "NEW" })]],
+  ["an error with an unrecognized `outcome` value", [problem("LIMIT_REACHED", { outcome: "new" })]],
+  ["an error with an unrecognized code and no `outcome` field", [json(403, '{"code":"FORBIDDEN"}')]],
+  [
+    "a lost response, and then an unrecognized error code",
+    [hangUp, problem("LIMIT_REACHED", { code: "NEW" })],
+  ],
 ])("reports that a write may have been applied after %s", async (_, answers) => {
   expect(await failure(clientOf(await fakeNode(...answers)).increment("k"))).toBeInstanceOf(OutcomeUnknown);
 });

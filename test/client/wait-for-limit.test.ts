@@ -41,7 +41,7 @@ async function start() {
   return { cluster, client, holder, random, times, pass };
 }
 
-it("sleeps for the retry time plus jitter, and counts once", async () => {
+it("waitForLimit sleeps for the refusal's retry time plus jitter, checks again, and counts the call once", async () => {
   const { client, random, times, pass } = await start();
   random.mockReturnValue(0.5);
   const result = client.waitForLimit(API);
@@ -50,7 +50,7 @@ it("sleeps for the retry time plus jitter, and counts once", async () => {
   expect(await result).toMatchObject({ allowed: true, used: 1n });
 });
 
-it("gives each check of a plain quota a new idempotency key", async () => {
+it("waitForLimit sends each repeated check of a quota without a policy with a new idempotency key", async () => {
   const { cluster, client, pass } = await start();
   const quota = { max: 1, window: "2s" };
   await client.limit("mails", quota);
@@ -64,12 +64,12 @@ it("gives each check of a plain quota a new idempotency key", async () => {
 });
 
 it.each([
-  ["the cost never fits", { ...API, cost: 2 }, Infinity],
-  ["the cost never fits, even without the holds", { ...TOKENS, cost: 2 }, 60_000],
-  ["the cost exceeds the slots", { ...JOBS, cost: 2 }, 60_000],
+  ["the cost exceeds the policy's maximum", { ...API, cost: 2 }, Infinity],
+  ["the cost would exceed the maximum even if all holds were released", { ...TOKENS, cost: 2 }, 60_000],
+  ["the cost exceeds the number of concurrency slots", { ...JOBS, cost: 2 }, 60_000],
   ["the limit resets after the deadline", API, 5_000],
   ["one limit of a list resets after the deadline", [TOKENS, API], 5_000],
-  ["the wait is 0", JOBS, 0],
+  ["waitMs is 0", JOBS, 0],
 ])("returns the refusal without waiting if %s", async (_, limits, waitMs) => {
   const { client, times } = await start();
   expect(await client.waitForLimit(limits, { waitMs })).toMatchObject({ allowed: false });
@@ -77,9 +77,9 @@ it.each([
 });
 
 it.each([
-  ["a slot", JOBS],
+  ["a concurrency slot", JOBS],
   ["a hold", TOKENS],
-  ["both", [JOBS, TOKENS]],
+  ["a concurrency slot and a hold", [JOBS, TOKENS]],
 ])("notices the early release of %s", async (_, limits) => {
   const { client, holder, pass } = await start();
   const result = client.waitForLimit(limits, { waitMs: 5_000, event: "next", hold: "1m" });
@@ -89,7 +89,7 @@ it.each([
   expect(await result).toMatchObject({ allowed: true, remaining: 0n });
 });
 
-it("checks a last time at the deadline, and returns the refusal", async () => {
+it("waitForLimit checks a last time at its deadline, and returns the refusal if the limit is still used up", async () => {
   const { client, times, pass } = await start();
   const result = client.waitForLimit(JOBS, { waitMs: 1_500 });
   await pass(3_000);
@@ -97,7 +97,7 @@ it("checks a last time at the deadline, and returns the refusal", async () => {
   expect(await result).toMatchObject({ allowed: false });
 });
 
-it("awaits a check that is in flight at the deadline", async () => {
+it("waitForLimit awaits the result of a limit check that is still in flight at its deadline", async () => {
   const { cluster, client, pass } = await start();
   cluster.intercept = (_, send) => pass(500).then(send);
   const result = await client.waitForLimit({ ...API, subject: "initech" }, { waitMs: 100 });

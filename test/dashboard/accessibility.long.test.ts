@@ -23,15 +23,18 @@ const VIEWS: readonly { readonly name: string; readonly options: PageOptions }[]
 const MANUAL = ["/docs", "/docs/project/readme", "/docs/reference/metrics", "/docs/how-to/rate-limits"];
 
 describe("the manual", { timeout: 180_000 }, () => {
-  it.for(VIEWS)("has no axe-core findings and fits the window in $name", async ({ options }, context) => {
-    const cluster = await stage.real(context);
-    for (const path of MANUAL) {
-      const { page } = await stage.open(new URL(path, cluster.home).href, options);
-      expect([path, await violations(page)]).toEqual([path, []]);
-      const overflow = await page.evaluate("document.documentElement.scrollWidth - window.innerWidth");
-      expect([path, overflow]).toEqual([path, 0]);
-    }
-  });
+  it.for(VIEWS)(
+    "has no axe-core accessibility findings and fits the window (display: $name)",
+    async ({ options }, context) => {
+      const cluster = await stage.real(context);
+      for (const path of MANUAL) {
+        const { page } = await stage.open(new URL(path, cluster.home).href, options);
+        expect([path, await violations(page)]).toEqual([path, []]);
+        const overflow = await page.evaluate("document.documentElement.scrollWidth - window.innerWidth");
+        expect([path, overflow]).toEqual([path, 0]);
+      }
+    },
+  );
 
   it("shows the index at /docs, and the API reference at the anchors that /docs used to have", async (context) => {
     const cluster = await stage.real(context);
@@ -46,7 +49,7 @@ describe("the manual", { timeout: 180_000 }, () => {
 });
 
 describe("axe-core finds no accessibility violation on the dashboard", { timeout: 180_000 }, () => {
-  it.for(VIEWS)("in $name, on a real cluster", async ({ options }, context) => {
+  it.for(VIEWS)("of a real cluster (display: $name)", async ({ options }, context) => {
     const cluster = await stage.real(context);
     const { page } = await stage.open(cluster.home, options);
     await verdict(page, /3 of 3 nodes/);

@@ -92,7 +92,7 @@ describe("the dashboard's cluster model", () => {
     });
   });
 
-  it("ignores reports that a node is reachable if they predate the loss of its stream", () => {
+  it("ignores peers' reports that a node is reachable if they predate the loss of that node's status stream", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     for (const id of ["n1", "n2", "n3"]) {
       model.addSnapshot(urlOf(id), pictureOf(id, THREE, id === "n2" ? LEADS : {}), START);

@@ -26,10 +26,13 @@ describe("the period chart of a counter", () => {
     ["2026-13", undefined],
     ["2026-W54", undefined],
     ["4711", undefined],
-  ])("parses the key a:b:%s as having the period %s", (name, per) => {
-    const { base, period } = splitKey(`a:b:${name}`);
-    expect([base, period?.per]).toEqual([per === undefined ? `a:b:${name}` : "a:b", per]);
-  });
+  ])(
+    "infers the period from the key's suffix, or none if the suffix is not a valid period name: a:b:%s gives %s",
+    (name, per) => {
+      const { base, period } = splitKey(`a:b:${name}`);
+      expect([base, period?.per]).toEqual([per === undefined ? `a:b:${name}` : "a:b", per]);
+    },
+  );
 
   it("ends its range at the present for a recent period, and centres the range on an old period", () => {
     const end = (key: string, query = ""): string | undefined =>
@@ -65,9 +68,12 @@ describe("the form that changes a counter", () => {
     ["expire", "3M", /minutes/],
     ["expire", "2030-01-01", /Enter a duration/],
     ["expire", "2026-12-24T12:30:00+01:00", /future/],
-  ] as const)("refuses the action %s with the input %s", (kind, text, message) => {
-    expect(parseChange(kind, text, { before, guard: "revision", nowMs })).toMatch(message);
-  });
+  ] as const)(
+    "explains why an input is malformed, would overflow 64 bits or lies in the past: %s %s",
+    (kind, text, message) => {
+      expect(parseChange(kind, text, { before, guard: "revision", nowMs })).toMatch(message);
+    },
+  );
 
   it("parses a 64-bit value with thousands separators exactly", () => {
     const change = parseChange("set", "-9,223,372,036,854,775,807", { before, guard: "revision", nowMs });
@@ -87,7 +93,7 @@ describe("the redis-cli snippet for a counter", () => {
   });
 
   it.each(["__db:0:a", "__db:16:a", "__db:01:a", "__db:1:", "__db:1:.."])(
-    "is not offered for the invalid database key %s",
+    "is not offered if the key has an invalid Redis database number or name after the __db: prefix: %s",
     (key) => {
       expect(redisSnippet({ kind: "add", key }, target).code).toBeUndefined();
     },

@@ -196,7 +196,7 @@ describe.each([
       {},
     ],
     [
-      "do not hide lost changes, or recognised retries",
+      "do not hide lost writes, or retries that a node recognised as duplicates",
       { restarts: false, lostChanges: 6 },
       { lost: 6, unseenReplays: 0 },
     ],

@@ -60,7 +60,7 @@ async function signIn(url: string, token: string): Promise<Page> {
   return page;
 }
 
-it("sums the refusals of all nodes and threads through one address, and names a node that is down", {
+it("the limits page sums the rate limit refusals of all nodes and threads through one address, and names a node that is down", {
   timeout: 300_000,
 }, async (context) => {
   await stage.begin(context);
@@ -125,7 +125,7 @@ it("explains how to create a first policy, then lists policies and refused subje
   expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
 });
 
-it("overrides and resets a subject, and offers only what the token allows", {
+it("the limits page overrides a subject's limit, resets its usage, and offers only the actions that the token allows", {
   timeout: 300_000,
 }, async (context) => {
   await stage.begin(context);

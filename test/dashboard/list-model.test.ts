@@ -64,9 +64,12 @@ describe("the query of the counter list", () => {
     ["*:1", ["a:", "b:"], ["a:", "b:"], "*:1"],
     ["b:?x", ["a:", "b:"], ["b:"], "b:?x"],
     [prefixSearch("a[0]:"), [""], ["a[0]:"], "a\\[0\\]:*"],
-  ] as const)("limits the search %j to the readable prefixes %j", ([search, readable, prefixes, match]) => {
-    expect(findScope(search, readable)).toEqual({ prefixes, match });
-  });
+  ] as const)(
+    "narrows the search %j to the keys that a token with the read prefixes %j may see",
+    ([search, readable, prefixes, match]) => {
+      expect(findScope(search, readable)).toEqual({ prefixes, match });
+    },
+  );
 });
 
 describe("paging through the counter list", () => {
@@ -108,7 +111,7 @@ describe("paging through the counter list", () => {
   });
 });
 
-describe("a key's period counters in the list", () => {
+describe("the per-period counters of one key in the counter list", () => {
   const periods = (base: string, count: number, stepMs: number, length: number): string[] =>
     Array.from({ length: count }, (_, at) => {
       const start = new Date(Date.UTC(2026, 0, 1) + at * stepMs).toISOString().replace(":", "");
@@ -130,7 +133,7 @@ describe("a key's period counters in the list", () => {
     return { client: { list } as unknown as Source["client"], signal: new AbortController().signal };
   }
 
-  it("collapse into one row with the latest period's value, unless they look like IDs or are searched for", async () => {
+  it("collapse into one row with the latest period's value, unless their suffixes look like IDs or the search names them", async () => {
     const others = ["user:2025", "user:2026", "v", "v:2026-01-01:home", "v:2026-W01"];
     const source = await fill([...others, ...days("v", 3)]);
     const listing = await new KeyPager(findScope("", [""])).read(source, 1);
@@ -155,7 +158,7 @@ describe("a key's period counters in the list", () => {
     }
   });
 
-  it("end a page early if they exceed the limit on merged counters", async () => {
+  it("are split across pages only if there are more than the hard limit of counters that one row may merge", async () => {
     const [many, tooMany] = [MERGED_COUNTERS_MAX + 1, MERGED_COUNTERS_HARD_MAX + 1];
     const source = listOnly([...minutes("a", many), ...minutes("b", tooMany + 9), "c"]);
     const pager = new KeyPager(findScope("", [""]));
@@ -193,7 +196,7 @@ describe("the tree of counters", () => {
   });
 });
 
-describe("the rate meter", () => {
+describe("the meter that ranks the busiest keys", () => {
   const record = (meter: RateMeter, key: string, ...values: readonly number[]): void => {
     for (const value of values) meter.record({ key, value: BigInt(value), deleted: false });
   };

@@ -59,57 +59,61 @@ async function makeBusy(page: Page, increment: () => Promise<unknown>, key: stri
   }, `${key} is the busiest key`);
 }
 
-it("searches, pages, sorts and exports, and keeps its state in the URL", LONG, async (context) => {
-  const cluster = await stage.real(context);
-  await fill(cluster);
-  const { page, complaints } = await stage.open(`${cluster.home}/counters?search=user:&page=3`);
-  await lists(page, USERS.slice(100));
-  await page.getByText("120 counters, sum 7,140").waitFor();
-  expect(await page.getByRole("button", { name: "Next" }).isDisabled()).toBe(true);
-  await press(page, "Previous");
-  await lists(page, USERS.slice(50, 100));
-  await press(page, "Largest");
-  await press(page, "Next");
-  await lists(page, USERS.slice(20, 70).reverse());
+it(
+  "the counter list searches, pages, sorts and exports, and keeps its state in the URL",
+  LONG,
+  async (context) => {
+    const cluster = await stage.real(context);
+    await fill(cluster);
+    const { page, complaints } = await stage.open(`${cluster.home}/counters?search=user:&page=3`);
+    await lists(page, USERS.slice(100));
+    await page.getByText("120 counters, sum 7,140").waitFor();
+    expect(await page.getByRole("button", { name: "Next" }).isDisabled()).toBe(true);
+    await press(page, "Previous");
+    await lists(page, USERS.slice(50, 100));
+    await press(page, "Largest");
+    await press(page, "Next");
+    await lists(page, USERS.slice(20, 70).reverse());
 
-  const field = page.getByRole("searchbox", { name: "Search counters" });
-  await page.keyboard.press("/");
-  await page.keyboard.type("*:11[0-1]");
-  await lists(page, ["user:111", "user:110"]);
-  await field.fill("items");
-  await lists(page, ["items<U+00A0>", "items:acme"]);
-  expect(await page.locator("#list-card .value").first().textContent()).toBe("9,223,372,036,854,775,807");
-  expect(await saveCsv(page)).toBe(
-    'key,value,expires,held\n"items\u00a0",9223372036854775807,,0\nitems:acme,1,,0\n',
-  );
-  await page.goBack();
-  await lists(page, USERS.slice(20, 70).reverse());
-  expect(await field.inputValue()).toBe("user:");
+    const field = page.getByRole("searchbox", { name: "Search counters" });
+    await page.keyboard.press("/");
+    await page.keyboard.type("*:11[0-1]");
+    await lists(page, ["user:111", "user:110"]);
+    await field.fill("items");
+    await lists(page, ["items<U+00A0>", "items:acme"]);
+    expect(await page.locator("#list-card .value").first().textContent()).toBe("9,223,372,036,854,775,807");
+    expect(await saveCsv(page)).toBe(
+      'key,value,expires,held\n"items\u00a0",9223372036854775807,,0\nitems:acme,1,,0\n',
+    );
+    await page.goBack();
+    await lists(page, USERS.slice(20, 70).reverse());
+    expect(await field.inputValue()).toBe("user:");
 
-  await field.fill("acme");
-  expect(await awaitText(page.locator("#list-card .list-status", { hasNotText: "…" }))).toBeMessage(
-    "no match",
-  );
-  const create = page.getByRole("link", { name: "Open or create “acme”" });
-  expect(await create.getAttribute("href")).toBe("./counters?key=acme");
-  await page.getByRole("link", { name: "Match anywhere in the key" }).click();
-  await lists(page, ["items:acme"]);
+    await field.fill("acme");
+    expect(await awaitText(page.locator("#list-card .list-status", { hasNotText: "…" }))).toBeMessage(
+      "no match",
+    );
+    const create = page.getByRole("link", { name: "Open or create “acme”" });
+    expect(await create.getAttribute("href")).toBe("./counters?key=acme");
+    await page.getByRole("link", { name: "Match anywhere in the key" }).click();
+    await lists(page, ["items:acme"]);
 
-  await field.fill("");
-  await press(page, "Tree");
-  await press(page, "items:");
-  const tree = [MARKUP, "items:", "acme", "items<U+00A0>", "user:", "visits"];
-  await lists(page, tree);
-  expect(await page.locator("#list-card tr", { hasText: "user:" }).textContent()).toBe(
-    "user:120 counters7,140",
-  );
-  expect(await violations(page)).toEqual([]);
-  expect(complaints).toEqual([]);
-  await page.getByRole("link", { name: MARKUP }).click();
-  expect(new URL(page.url()).searchParams.get("key")).toBe(MARKUP);
-  await page.goBack();
-  await lists(page, tree);
-});
+    await field.fill("");
+    await press(page, "Tree");
+    await press(page, "items:");
+    const tree = [MARKUP, "items:", "acme", "items<U+00A0>", "user:", "visits"];
+    await lists(page, tree);
+    expect(await page.locator("#list-card tr", { hasText: "user:" }).textContent()).toBe(
+      "user:120 counters7,140",
+    );
+    expect(await violations(page)).toEqual([]);
+    expect(complaints).toEqual([]);
+    await page.getByRole("link", { name: MARKUP }).click();
+    expect(new URL(page.url()).searchParams.get("key")).toBe(MARKUP);
+    await page.goBack();
+    await lists(page, tree);
+  },
+);
 
 it(
   "updates values, TTLs and the busiest keys live, at phone width in the dark theme",

@@ -26,7 +26,7 @@ async function showsAll(page: Page, size: number): Promise<void> {
 }
 
 it(
-  "shows five nodes in two tabs behind a balancer, and survives the node that serves it",
+  "shows five nodes in two tabs behind a load balancer, and keeps working when the node that serves the page goes down",
   LONG,
   async (context) => {
     await stage.begin(context);

@@ -21,14 +21,14 @@ function relayAll(model: ClusterModel = new ClusterModel(HOME, START), atMs: num
   return model;
 }
 
-it("reports a healthy cluster from relayed status snapshots, and sends requests only to the page's origin", () => {
+it("reports a healthy cluster from statuses that one node relays for its peers, and sends requests only to the page's origin", () => {
   const view = relayAll().view(START);
   expect(view.verdict).toMatchObject({ tone: "good", notes: [] });
   expect(view.nodes.map(({ route }) => route)).toEqual(["other", "relayed", "relayed"]);
   expect(rankUrls(view, "leader")).toEqual([HOME]);
 });
 
-it("warns that a node which the relaying node cannot reach may still run", () => {
+it("warns that a node may still be running if the node that relays its status to the page cannot reach it", () => {
   const model = new ClusterModel(HOME, START);
   model.addSnapshot(HOME, snapshot("n1", undefined, { misses: ["n2", "n3"] }), START + 5_000);
   const [caveat, , missing] = model.view(START + 5_000).verdict.notes;

@@ -139,7 +139,7 @@ describe("the election replay", () => {
     expect(replay([...reversed, ...events], watching(KILLED))).toEqual(steps);
   });
 
-  it("is not offered for the first leader, or for another cluster's election", () => {
+  it("is not offered for a cluster's very first election, and is discarded when the cluster ID changes", () => {
     const record = new ElectionRecord();
     for (const event of new ReportingCluster(3).events()) record.addEvent(event);
     expect(record.hasElection).toBe(false);
@@ -153,9 +153,9 @@ describe("the election replay", () => {
     ["a pause", [withoutLeader("silent", [])], "silent n1"],
     ["a cut", [ISOLATED], "isolated n1"],
     ["a restart", [KILLED, view({ n1: { term: 1, misses: ["n2", "n3"] } })], "down n1"],
-    ["a fault that the leader survived", [ISOLATED, view({})], "missing"],
-    ["a fault in a later term", [view({ n1: { term: 2, misses: ["n2", "n3"] } })], "missing"],
-    ["its own closed connection", [withoutLeader("connecting", [])], "missing"],
+    ["no cause for a fault that the leader survived", [ISOLATED, view({})], "missing"],
+    ["no cause for a fault in a later term", [view({ n1: { term: 2, misses: ["n2", "n3"] } })], "missing"],
+    ["no cause if only the page's own connection closed", [withoutLeader("connecting", [])], "missing"],
   ] as const)("names a cause for the leader's loss only if the page observed it: %s", ([, views, cause]) => {
     expect(outline(replay(failOver().events(), watching(...views)))[1]).toBe(cause);
   });

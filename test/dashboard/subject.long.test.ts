@@ -151,7 +151,7 @@ it(
 );
 
 it(
-  "changes a plan, grants credit once despite a double click, and shows a token only its prefixes",
+  "changes a customer's plan, grants credit once despite a double click, and shows a restricted token only its key prefixes",
   SLOW,
   async (context) => {
     await stage.begin(context);
@@ -191,24 +191,28 @@ it(
   },
 );
 
-it("keeps a dialog open when the request of an earlier dialog ends", SLOW, async (context) => {
-  await stage.begin(context);
-  const { node } = await startCustomer();
-  const { page } = await stage.open(`${node.url}/subjects?name=globex`);
-  let release = (): void => undefined;
-  const released = new Promise<void>((resolve) => {
-    release = resolve;
-  });
-  await page.route("**/grants/*", (route) => released.then(() => route.continue()));
-  await page.getByRole("button", { name: "Grant credit…" }).click();
-  await page.getByLabel("Amount").fill("100");
-  await page.keyboard.press("Enter");
-  await page.getByRole("button", { name: "Cancel" }).click();
-  await page.getByRole("button", { name: "Change plan…" }).click();
-  release();
-  await page.locator(".one-actions [role=status]", { hasText: "100" }).waitFor();
-  expect(await page.getByLabel("Plan", { exact: true }).count()).toBe(1);
-});
+it(
+  "keeps a newly opened dialog open when the request of an earlier, cancelled dialog completes",
+  SLOW,
+  async (context) => {
+    await stage.begin(context);
+    const { node } = await startCustomer();
+    const { page } = await stage.open(`${node.url}/subjects?name=globex`);
+    let release = (): void => undefined;
+    const released = new Promise<void>((resolve) => {
+      release = resolve;
+    });
+    await page.route("**/grants/*", (route) => released.then(() => route.continue()));
+    await page.getByRole("button", { name: "Grant credit…" }).click();
+    await page.getByLabel("Amount").fill("100");
+    await page.keyboard.press("Enter");
+    await page.getByRole("button", { name: "Cancel" }).click();
+    await page.getByRole("button", { name: "Change plan…" }).click();
+    release();
+    await page.locator(".one-actions [role=status]", { hasText: "100" }).waitFor();
+    expect(await page.getByLabel("Plan", { exact: true }).count()).toBe(1);
+  },
+);
 
 it(
   "grants credit only once if the user reloads and resubmits after a lost response",
@@ -333,25 +337,29 @@ it(
   },
 );
 
-it("releases a hold, and lists plans and webhooks", SLOW, async (context) => {
-  await stage.begin(context);
-  const { node, client } = await startCustomer();
-  await client.set("pears", 5);
-  await client.holdCart({ event: "order-1", items: { pears: 2 }, hold: "1h" });
-  await client.webhooks.add(`${node.url}/no-receiver`);
-  const { page } = await stage.open(`${node.url}/counters?key=pears`);
-  await page.getByRole("button", { name: "Release…" }).click();
-  await page.getByRole("dialog").getByRole("button", { name: "Release" }).click();
-  await page.getByRole("button", { name: "Release…" }).waitFor({ state: "detached" });
-  expect(await client.get("pears")).toMatchObject({ value: 5n });
-  await page.getByRole("link", { name: "Limits" }).click();
-  await page.getByRole("row", { name: "team 0 tokens: max 200,000" }).waitFor();
-  await page.getByRole("link", { name: "Operations" }).click();
-  await page.getByRole("button", { name: "Sign in" }).click();
-  await page.getByLabel("Token", { exact: true }).fill(node.token);
-  await page.keyboard.press("Enter");
-  await expectRows(page, "Webhooks", [["default", "active", "none", "0", "–", `${node.url}/no-receiver`]]);
-});
+it(
+  "releases a cart's hold from the counter's page, and lists plans under Limits and webhooks under Operations",
+  SLOW,
+  async (context) => {
+    await stage.begin(context);
+    const { node, client } = await startCustomer();
+    await client.set("pears", 5);
+    await client.holdCart({ event: "order-1", items: { pears: 2 }, hold: "1h" });
+    await client.webhooks.add(`${node.url}/no-receiver`);
+    const { page } = await stage.open(`${node.url}/counters?key=pears`);
+    await page.getByRole("button", { name: "Release…" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Release" }).click();
+    await page.getByRole("button", { name: "Release…" }).waitFor({ state: "detached" });
+    expect(await client.get("pears")).toMatchObject({ value: 5n });
+    await page.getByRole("link", { name: "Limits" }).click();
+    await page.getByRole("row", { name: "team 0 tokens: max 200,000" }).waitFor();
+    await page.getByRole("link", { name: "Operations" }).click();
+    await page.getByRole("button", { name: "Sign in" }).click();
+    await page.getByLabel("Token", { exact: true }).fill(node.token);
+    await page.keyboard.press("Enter");
+    await expectRows(page, "Webhooks", [["default", "active", "none", "0", "–", `${node.url}/no-receiver`]]);
+  },
+);
 
 it("tags periods as ended or closed after a customer's billing anchor changes", SLOW, async (context) => {
   await stage.begin(context);

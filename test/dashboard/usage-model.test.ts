@@ -48,7 +48,7 @@ describe("the lookup of a counter's quota", () => {
     },
   );
 
-  it("ends the chart with the current period if the token may not see the policy's zone", async () => {
+  it("makes the chart end with the subject's current period even if the token may not read the policy's time zone", async () => {
     const cluster = memoryCluster();
     setTime(cluster, "2030-03-10T12:15:00Z");
     await cluster.client.policies.put("tokens", { max: 100, per: "day", zone: AUCKLAND });
@@ -101,7 +101,7 @@ describe("the periods of a key without a policy", () => {
     // In 2024, the clocks skipped this time.
     ["year", "2028-03-31T02:30:00+02:00", "Europe/Berlin"],
   ] as const)(
-    "charts the counted period of a %s counter that is anchored at %s",
+    "charts the period that holds the increment, for a per-%s counter with the billing anchor %s",
     async (per, anchor, zone) => {
       const { client, service } = memoryCluster();
       const { key } = await client.increment("a", { per, anchor, zone, by: 3, at: new Date(service.time) });
@@ -116,7 +116,7 @@ describe("the periods of a key without a policy", () => {
   );
 });
 
-describe("the held amount in a bar chart", () => {
+describe("the amount that reservations hold, in a counter's bar chart,", () => {
   const layOutOne = (value: bigint, held: bigint) => layOut([{ period: "2030", value, held }]);
 
   it("is drawn as the top part of the bar", () => {
@@ -130,7 +130,7 @@ describe("the held amount in a bar chart", () => {
   });
 });
 
-describe("saving an override", () => {
+describe("saving a subject's policy override", () => {
   const target = { policy: "tokens", subject: "acme" };
 
   it("keeps a concurrent change to the fields that the user did not edit", async () => {

@@ -71,7 +71,9 @@ async function switchWithoutPolicy(page: Page, client: RaftallyClient, url: stri
   await expectText(page.locator("#one-statement-card tbody th"), ["first"]);
 }
 
-it("shows and changes the current period of a subject", { timeout: 300_000 }, async (context) => {
+it("a subject's counter page shows the current period's usage, holds and events, and lets the user add to the counter", {
+  timeout: 300_000,
+}, async (context) => {
   await stage.begin(context);
   const [node] = await startHiddenNodes({ size: 1, advertised: "own", writes: "redirect" });
   const url = node?.url ?? "";

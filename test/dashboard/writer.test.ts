@@ -81,14 +81,14 @@ describe("a click on the increment button", () => {
     expect(new Set(sent.map(({ key }) => key)).size).toBe(2);
   });
 
-  it("does not count as retried if it was only redirected", async () => {
+  it("is not reported as retried if it was only redirected", async () => {
     const redirect: Answer = (url) => from(url, new Response(null, { status: 200 }), "opaqueredirect");
     const { writer, sent } = writerFor(redirect, counted(3));
     expect(await writer.increment("visits", 1n)).toMatchObject({ kind: "counted", retries: 0 });
     expect(sent).toHaveLength(2);
   });
 
-  it("counts as retried if the node replays a stored result", async () => {
+  it("is reported as retried if the node replays a stored result", async () => {
     const { writer } = writerFor(counted(3, { replayed: true }));
     expect(await writer.increment("visits", 1n)).toMatchObject({ retries: 1, replayed: true });
   });

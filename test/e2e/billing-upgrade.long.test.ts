@@ -111,7 +111,7 @@ async function expectPrivateKeys(
   }
 }
 
-it("a rolling upgrade from 0.2.0 under load loses no count, and the new operations then work on old holds", {
+it("a rolling upgrade from 0.2.0 under load loses no count, and operations added since then work on holds created before it", {
   timeout: 300_000,
 }, async (context) => {
   requires(context, "history");

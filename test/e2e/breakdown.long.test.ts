@@ -114,7 +114,7 @@ describe("a node that fails under load", { timeout: PATIENT_MS }, () => {
   });
 
   it.each(["state", "http"])(
-    "because its thread raftally-%s dies exits with 1, and keeps every acknowledged write",
+    "exits with 1 if its thread raftally-%s dies, and keeps every acknowledged write",
     async (thread) => {
       const { load, text, exitCode } = await breakUnderLoad(`raftally-${thread}`);
       expect(exitCode).toBe(1);

@@ -61,7 +61,7 @@ async function untilAhead(cluster: ProcessCluster, id: string, seconds: number):
 }
 
 it(
-  "reports a cluster time that is a year ahead, and resets it on a running cluster and in a restore",
+  "a cluster time that is a year ahead is reported, and can be reset both on a running cluster and during a restore",
   LONG,
   async (context) => {
     requires(context, "faketime");

@@ -100,7 +100,7 @@ describe.each(releasesSince(SIXTH_RELEASE))(
       expect(await expectSuccess(atNode(...command.split(" ")), released)).toContain(value);
     });
 
-    it("exports the same counters as this version", LONG, async () => {
+    it("exports the same counters as the current CLI", LONG, async () => {
       const argv = atNode("export", "--format", "csv");
       const exported = await expectSuccess(argv, released);
       expect(exported).toMatch(/^stock,7\b/m);
@@ -120,7 +120,7 @@ describe.each(releasesSince(SIXTH_RELEASE))(
     });
 
     it(
-      "restores a backup with all its data into a directory that only the newest cluster version serves",
+      "restores a current node's backup with all its data, which a release with an older cluster version refuses to serve",
       LONG,
       async () => {
         const [file, data] = [join(folder, "manual.backup"), join(folder, "restored")];

@@ -85,7 +85,7 @@ it("a follower that was paused refuses a token that was revoked meanwhile", LONG
 });
 
 it(
-  "a revoked token stays refused after all nodes are killed and restart from a state that still has it",
+  "a revoked token stays refused after all nodes are killed and restart from a state.db that predates the revocation",
   LONG,
   async () => {
     const { cluster, token } = await start();

@@ -95,7 +95,7 @@ async function hitsAt(cluster: ProcessCluster, id: string): Promise<bigint | und
 }
 
 describe("a log entry that crashes every node", { timeout: PATIENT_MS }, () => {
-  it("is skipped with the doctor's command, and a node that joins later never applies it", async () => {
+  it("is skipped with the raftally skip-entry command that the doctor prints, and a node that joins later never applies it", async () => {
     const cluster = await startCluster(() => bugIn("apply"));
     const key = { "Idempotency-Key": "the-trigger" };
     expect(await trigger(cluster, key)).not.toBe(200);

@@ -33,7 +33,7 @@ async function statuses(cluster: ProcessCluster): Promise<readonly Status[]> {
   );
 }
 
-it("an upgrade from 0.1.0 and a secret rotation count each increment once, and new rules wait for the last node", {
+it("an upgrade from 0.1.0 and a secret rotation count each increment once, and new behavior starts only once all nodes are upgraded", {
   timeout: MINUTES,
 }, async (context) => {
   requires(context, "history");

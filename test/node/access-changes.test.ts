@@ -50,7 +50,7 @@ describe("a change of the access rules in the log", () => {
     expect(changes.isOutdatedInLog(1)).toBe(true);
   });
 
-  it("is assumed at the last index of a stored state or a restored snapshot", () => {
+  it("is assumed to be at the last index of a loaded state or snapshot, so that earlier authorizations are outdated", () => {
     const { changes } = start(2, ADD, ADD);
     expect([changes.isOutdatedInState(1), changes.isOutdatedInState(2)]).toEqual([true, false]);
     changes.restore(9);
@@ -58,8 +58,8 @@ describe("a change of the access rules in the log", () => {
   });
 });
 
-describe("the access rules of a restarted node count as outdated", () => {
-  it("until the node applies the revocation that was in its log at startup", () => {
+describe("a restarted node's access rules", () => {
+  it("count as outdated until the node applies the token revocation that was in its log at startup", () => {
     const { log, changes } = start(0, ADD, REVOCATION);
     changes.handOut(log.entries);
     log.applied = index(1);
@@ -68,13 +68,13 @@ describe("the access rules of a restarted node count as outdated", () => {
     expect(changes.isBehindOwnLog).toBe(false);
   });
 
-  it("until a new leader overwrites the unapplied revocation in the node's log", () => {
+  it("no longer count as outdated once a new leader overwrites the unapplied token revocation in the node's log", () => {
     const { log, changes } = start(0, ADD, REVOCATION);
     log.entries = append(log.entries.slice(0, 1), 2, ADD);
     expect(changes.isBehindOwnLog).toBe(false);
   });
 
-  it("neither for unapplied increments, nor for a revocation that arrives after startup", () => {
+  it("do not count as outdated because of unapplied increments, or of a revocation that arrives after startup", () => {
     const { log, changes } = start(1, REVOCATION, ADD);
     log.entries = append(log.entries, 1, REVOCATION);
     expect(changes.isBehindOwnLog).toBe(false);

@@ -22,7 +22,7 @@ it("measures a learner's progress against the initial end of the log, and estima
   expect(catchUp.progress(LEARNER)).toEqual({ percent: 25, msLeft: 3_400 });
 });
 
-it("counts a partly sent snapshot as the same share of the entries that the snapshot covers", () => {
+it("reports a learner's progress as 40% when half of a snapshot that covers 800 of 1,000 entries has been sent", () => {
   const catchUp = new CatchUp();
   catchUp.sample(at(0, 1_000, { index: 800, share: 0 }), 0);
   catchUp.sample(at(0, 1_000, { index: 800, share: 0.5 }), 2_000);

@@ -74,7 +74,7 @@ describe("a reset of a cluster time that ran a year ahead", () => {
       expect(member.answer(id)).toMatchObject({ answer: { key: "visits:2027" } });
   });
 
-  it("delays a read of the current period while the node applies it", () => {
+  it("makes a concurrent read of a per-period counter wait, so that the read uses the period of the corrected time", () => {
     const cluster = corrected();
     const leader = cluster.at(1);
     leader.holdMachine = true;

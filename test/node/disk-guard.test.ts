@@ -58,14 +58,34 @@ function leaders(cluster: ReducerCluster): readonly string[] {
 
 describe("the free-space level of a disk (ok, low or full)", () => {
   it.each<[string, Partial<StoreSpace>, string]>([
-    ["at the reserve", { freeBytes: 84 * MIB }, "ok"],
-    ["below the reserve", { freeBytes: 84 * MIB - 1 }, "low"],
-    ["with a larger database", { freeBytes: 100 * MIB, databaseBytes: 20 * MIB }, "low"],
-    ["with free pages", { freeBytes: 50 * MIB, reusableBytes: 34 * MIB }, "ok"],
-    ["with free pages but no room for a snapshot", { freeBytes: 41 * MIB, reusableBytes: 500 * MIB }, "low"],
-    ["before a checkpoint", { freeBytes: 90 * MIB, pendingCheckpointBytes: 7 * MIB }, "low"],
-    ["on a small volume", { freeBytes: 36 * MIB, totalBytes: 64 * MIB, databaseBytes: 2 * MIB }, "ok"],
-    ["below the floor", { freeBytes: MIB - 1, reusableBytes: 500 * MIB }, "full"],
+    ["when free space equals the disk reserve: ok", { freeBytes: 84 * MIB }, "ok"],
+    ["when free space is one byte below the disk reserve: low", { freeBytes: 84 * MIB - 1 }, "low"],
+    [
+      "when a larger database raises the disk reserve above the free space: low",
+      { freeBytes: 100 * MIB, databaseBytes: 20 * MIB },
+      "low",
+    ],
+    [
+      "when reusable SQLite pages make up the rest of the disk reserve: ok",
+      { freeBytes: 50 * MIB, reusableBytes: 34 * MIB },
+      "ok",
+    ],
+    [
+      "with reusable SQLite pages but no room for a snapshot: low",
+      { freeBytes: 41 * MIB, reusableBytes: 500 * MIB },
+      "low",
+    ],
+    [
+      "when a pending checkpoint will use part of the disk reserve: low",
+      { freeBytes: 90 * MIB, pendingCheckpointBytes: 7 * MIB },
+      "low",
+    ],
+    [
+      "on a small volume, whose disk reserve is smaller: ok",
+      { freeBytes: 36 * MIB, totalBytes: 64 * MIB, databaseBytes: 2 * MIB },
+      "ok",
+    ],
+    ["with less than 1 MiB free: full", { freeBytes: MIB - 1, reusableBytes: 500 * MIB }, "full"],
   ])("is right %s", (_title, space, level) => {
     const cluster = start(["ok"]);
     measure(cluster, cluster.at(1), space);
@@ -241,7 +261,7 @@ describe("a follower whose disk is full", () => {
     expect([leaders(cluster), cluster.at(3).answer(id)?.kind]).toEqual([["n2"], "answer"]);
   });
 
-  it("applies no entry whose result may not fit", () => {
+  it("does not apply a committed entry while only 4 KiB are free, and applies it once there is room", () => {
     const cluster = start(["ok", "ok", "ok"]);
     cluster.write(cluster.at(1), add("a"));
     cluster.act(cluster.at(1));

@@ -88,7 +88,7 @@ describe.for<readonly [string, counter.Batch]>([
     return { bundle, respond, expected: respond(applyInRelease(released, bundle)) };
   }
 
-  it("gets each result from a leader of release 0.3.0", async (context) => {
+  it("gets the same response from a leader of release 0.3.0 as in a cluster that runs only that release", async (context) => {
     const released = await load(context);
     const cluster = start();
     const follower = cluster.at(2);
@@ -106,7 +106,7 @@ describe.for<readonly [string, counter.Batch]>([
     expect(bodyOf(batchText, follower.answer(id))).toBe(releasedFollower(released).expected);
   });
 
-  it("gets each result at a follower of release 0.3.0", async (context) => {
+  it("gets the same response at a follower of release 0.3.0 with a current leader as in a cluster of only that release", async (context) => {
     const released = await load(context);
     const { bundle, respond, expected } = releasedFollower(released);
     const cluster = start();

@@ -83,7 +83,7 @@ describe("a follower that is unhealthy because it is slow", () => {
     expect([failing(follower), follower.reducer.isEvacuated]).toEqual([["health"], false]);
   });
 
-  it("is ready again soon after one long wait in an idle cluster", () => {
+  it("is ready again within 6.5 s after a single slow apply, even if no further writes arrive", () => {
     const { cluster, pass, failing } = start();
     const follower = cluster.at(2);
     follower.holdMachine = true;
@@ -218,7 +218,7 @@ describe("the detection of slow nodes", () => {
     expect(verdicts).toEqual([1, 1, 0]);
   });
 
-  it("a node that was a slow leader for the second time keeps reporting its delay for twice as long", () => {
+  it("a node reports its slowness as a leader for one minute after the first time, and for two minutes after the second", () => {
     const health = new Health(2_000);
     const reportAt = (nowMs: number) => {
       for (let seq = nowMs - 50; seq < nowMs; seq++) {

@@ -162,7 +162,7 @@ describe("a cluster that restarts at new addresses", { timeout: PATIENT_MS }, ()
     expect(await cluster.machine("n2").value("hits")).toBe(1n);
   });
 
-  it("lets a node join that replays the old addresses long before the new ones", async () => {
+  it("lets a new node join and catch up, although the early log entries name the members' old addresses", async () => {
     // With one small append at a time, a short log arrives in many steps.
     const settings = { raft: { messageBytesMax: 64, inflightMessagesMax: 1 } };
     cluster = await InProcessCluster.plan({ settings, initial: 1, spare: 2 });

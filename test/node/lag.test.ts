@@ -32,7 +32,7 @@ describe("the lag of a follower that gets heartbeats but no entries", () => {
     { entries: 5, forMs: NODE_SETTINGS.readMs + 1, isBehind: true },
     { entries: 0, forMs: NODE_SETTINGS.readMs + 1, isBehind: false },
   ])(
-    "counts as too large ($isBehind) with $entries entries missing for $forMs ms",
+    "counts as too large only above 1,000 entries or 3 s: $entries entries missing for $forMs ms gives $isBehind",
     ({ entries, forMs, isBehind }) => {
       expect(lagAfter(entries, forMs)).toMatchObject({ entries, isBehind });
     },

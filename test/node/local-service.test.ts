@@ -20,10 +20,13 @@ it.each([
   ["unknown", 0, undefined, true, []],
   ["room", 1_000, ROOM, true, ["46.6 GiB", "93.1 GiB"]],
   ["stalled", 2_340, ROOM, false, ["2.3 s"]],
-])("the disk check reports %s if a write has waited %d ms", (state, writeAgeMs, diskSpace, ok, values) => {
-  const detail = expect.toBeMessage(`disk check: ${state}`, ...values);
-  expect(diskCheck({ writeAgeMs, diskSpace })).toEqual({ name: "disk", ok, detail });
-});
+])(
+  "the disk health check describes the disk's state (%s), and fails only if a write stalls (pending for %d ms)",
+  (state, writeAgeMs, diskSpace, ok, values) => {
+    const detail = expect.toBeMessage(`disk check: ${state}`, ...values);
+    expect(diskCheck({ writeAgeMs, diskSpace })).toEqual({ name: "disk", ok, detail });
+  },
+);
 
 /** A node that takes part, and has not caught up until `ageMs` says something. */
 function runningNode(ageMs: () => number | undefined) {

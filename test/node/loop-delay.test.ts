@@ -46,7 +46,7 @@ describe("the histogram of event loop delay", () => {
     expect(delay.read().count).toBe(count + 5);
   });
 
-  it("samples every 20 ms on the same timer, whether or not the histogram is being filled", () => {
+  it("shares one timer with a listener that gets a sample every 20 ms, whether or not the histogram is being read", () => {
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "performance"] });
     const delay = new LoopDelay();
     const samples: number[] = [];

@@ -46,7 +46,7 @@ function follower(script: readonly (object | "down" | "lost" | "silent")[], link
   return { client, state, forward };
 }
 
-describe("a request for the leader", () => {
+describe("an operator request that a follower forwards to the leader", () => {
   it.each<[string, object | "down"]>([
     ["the connection is down", "down"],
     ["the receiver no longer leads", { kind: "redirect", leader: N3, url: "" }],
@@ -79,7 +79,7 @@ describe("a request for the leader", () => {
   });
 });
 
-describe("a query about a member", () => {
+describe("a status query to another member", () => {
   it.each([
     ["down", 4, "MEMBER_UNREACHABLE"],
     ["lost", 4, "MEMBER_UNREACHABLE"],
@@ -91,7 +91,7 @@ describe("a query about a member", () => {
     expect(await result).toMatchObject({ code });
   });
 
-  it("is refused while 32 queries wait for that member", async () => {
+  it("is refused with OVERLOADED while 32 earlier queries wait for that member", async () => {
     const { client } = follower([...Array(32).fill("silent"), DONE]);
     const query = (node: NodeId): Promise<unknown> => client.query(node, { kind: "report" });
     for (let count = 0; count < 32; count++) void query(N2);

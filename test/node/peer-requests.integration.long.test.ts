@@ -33,7 +33,7 @@ async function formCluster(): Promise<void> {
 describe("operator requests at a follower", { timeout: PATIENT_MS }, () => {
   afterEach(() => cluster.end());
 
-  it("are served by the leader only with the forward option", async () => {
+  it("are forwarded to the leader if the forward option is set, and redirected otherwise", async () => {
     await formCluster();
     const [leader, [follower, other]] = [await cluster.leader(), await cluster.followers()];
     const { service } = follower;
@@ -133,10 +133,14 @@ describe("a request with ?node=, which is relayed to that member", { timeout: PA
 
   const TARGETS = ["/v1/cluster", "/v1/cluster/events", "/readyz", "/metrics"];
 
-  it.each(TARGETS)("is refused at %s if it names no member", async (target) => {
-    const get = async (node: string): Promise<number> => (await fetch(`${url}${target}?node=${node}`)).status;
-    expect([await get("n9"), await get("N%202")]).toEqual([404, 400]);
-  });
+  it.each(TARGETS)(
+    "is refused at %s with 404 for an unknown node ID, and with 400 for a malformed one",
+    async (target) => {
+      const get = async (node: string): Promise<number> =>
+        (await fetch(`${url}${target}?node=${node}`)).status;
+      expect([await get("n9"), await get("N%202")]).toEqual([404, 400]);
+    },
+  );
 
   it("ends the stream of a member that goes down, and then reports the member as unreachable", async () => {
     const stream = await fetch(`${url}/v1/cluster/events?node=n3`);

@@ -12,7 +12,10 @@ it.each<[string, (per: string) => Operation]>([
   ["an add", (per) => ({ kind: "add", key: "a", by: 1n, per })],
   ["a release", (per) => ({ kind: "resolveHold", key: "a", id: "cart", confirms: false, per })],
   ["a resize", (per) => ({ kind: "resizeHold", key: "a", id: "cart", by: 2n, per })],
-])("refuses %s from a follower only if its time zone is unknown", (_, inPeriod) => {
-  const periods = ["day utc", "hour europe/berlin", "day mars/olympus"];
-  expect(periods.map((per) => refusalOf(inPeriod(per)))).toEqual([undefined, undefined, "UPGRADE_PENDING"]);
-});
+])(
+  "the leader refuses %s of a per-period counter, forwarded by a follower, only if it does not know the time zone",
+  (_, inPeriod) => {
+    const periods = ["day utc", "hour europe/berlin", "day mars/olympus"];
+    expect(periods.map((per) => refusalOf(inPeriod(per)))).toEqual([undefined, undefined, "UPGRADE_PENDING"]);
+  },
+);

@@ -68,7 +68,7 @@ describe("the peers of a node", () => {
     expect(world.subject.isRemoved).toBe(false);
   });
 
-  it("are dialed alternately at their configured and their hinted address until they are reached", () => {
+  it("are dialed alternately at the address in the log and at a different address hint, until they are reached", () => {
     const world = new World();
     const three = configuration(["n1", "n2", "n3"]);
     world.subject.alternateAddresses(new Set());
@@ -94,7 +94,7 @@ describe("the peers of a node", () => {
     expect(world.peers).toEqual([]);
   });
 
-  it("are given up only when a committed configuration removes this node's own incarnation", () => {
+  it("are dropped only when a committed configuration removes this node, and not another data directory with its ID", () => {
     const world = new World();
     const other = { id: OWN.id, incarnation: "f".repeat(32) };
     const without = configuration(["n2", "n3"]);

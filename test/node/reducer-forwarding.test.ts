@@ -56,7 +56,7 @@ function failOver(cluster: ReducerCluster, next: Member): void {
 
 const counted = (value: bigint) => ({ kind: "applied", outcome: { results: [{ value }] } });
 
-describe("a forwarded write", () => {
+describe("a write that a follower forwards to the leader", () => {
   it("gets the leader's response, even if the follower's state machine is stalled", () => {
     const { cluster, n2 } = started();
     n2.holdMachine = true;
@@ -157,7 +157,7 @@ describe("a forwarded write", () => {
     expect(n2.answer(id)).toMatchObject(counted(1n));
   });
 
-  it("is refused by a node that leads a later term, so that the retry does not count twice", () => {
+  it("counts once if a delayed copy from an earlier term reaches the same leader after its re-election", () => {
     const { cluster, n1, n2, n3 } = started();
     const id = cluster.write(n2, add("a"), FORWARD);
     cluster.act(n2);
@@ -215,7 +215,7 @@ describe("a forwarded write", () => {
     expect(n2.answer(id)).toMatchObject({ code: "OVERLOADED" });
   });
 
-  it("is refused by a leader that steps down before proposing it, because that node may lead again", () => {
+  it("fails with NO_LEADER if the leader steps down before proposing it", () => {
     const { cluster, n1, n2 } = started();
     n1.holdDisk = true;
     cluster.write(n1, add("b"));
@@ -230,7 +230,7 @@ describe("a forwarded write", () => {
     ]);
   });
 
-  it("is not reported as skipped by a later write if an installed snapshot may contain it", () => {
+  it("is not treated as lost when a later write commits, if an installed snapshot may contain it", () => {
     const { cluster, n1, n2 } = started();
     cluster.write(n2, add("a"), FORWARD);
     cluster.act(n2);
@@ -333,7 +333,7 @@ describe("a forwarded write", () => {
   });
 });
 
-describe("a forwarded script", () => {
+describe("a Lua script that a follower forwards to the leader", () => {
   const WRITE = encodeBundle({
     items: [{ kind: "run", key: "a", by: 1n, count: 1 }],
     commands: 1,
@@ -361,7 +361,7 @@ describe("a forwarded script", () => {
     });
   });
 
-  it("waits for the leader's response if that is too long for the log", () => {
+  it("waits for the leader's response if the script's reply is too long to be stored in the log entry", () => {
     expect(commit([SCRIPT], { seq: 1, note: "" })).toEqual({ found: [], skipped: [] });
   });
 

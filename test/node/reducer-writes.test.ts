@@ -354,7 +354,7 @@ describe("snapshots", () => {
 
   it.each([
     ["the latest", 900, 10_000],
-    ["a bound, where the latest is larger than that,", 10_000, 900],
+    ["a snapshot of the size limit snapshotBytesMax", 10_000, 900],
   ])("begin after as many bytes as %s has, if that is more", (_, bytes, snapshotBytesMax) => {
     const { cluster, leader } = led(3, { version: 6, node: { snapshotBytes: 400, snapshotBytesMax } });
     grow(cluster, leader, 7);

@@ -5,7 +5,7 @@ import { TextCache } from "../../src/node/service/index.ts";
 const CLUSTER = { publish: () => undefined };
 const never = (): Promise<never> => new Promise(() => undefined);
 
-it("evicts the least recently used scripts, by count and by size", () => {
+it("the Lua script cache evicts the least recently used scripts, by count and by size", () => {
   const cache = new TextCache(3, 20);
   const present = (): string[] => ["a", "b", "c", "d", "e"].filter((key) => cache.get(key) !== undefined);
   for (const key of ["a", "b", "c"]) cache.add(key, "1");
@@ -26,7 +26,7 @@ it("stores and finds scripts at one peer while another does not respond", async 
   expect(await connect().find(["a"])).toEqual({ a: "return 1" });
 });
 
-it("limits the lookups for a flood of unknown hashes, and shares identical lookups", async () => {
+it("limits the lookups at peers for a flood of unknown script hashes, and shares identical lookups", async () => {
   const askPeers = vi.fn(() => [Promise.resolve({ kind: "scripts" })]);
   const cache = new ScriptCache(CLUSTER, askPeers);
   await Promise.all(Array.from({ length: 100 }, () => cache.find(["a"])));
@@ -35,7 +35,7 @@ it("limits the lookups for a flood of unknown hashes, and shares identical looku
   expect(askPeers).toHaveBeenCalledTimes(1 + 12);
 });
 
-it("does not cache the result of a lookup that began before a flush", async () => {
+it("does not cache a script from a peer if the lookup began before SCRIPT FLUSH", async () => {
   const cache = new ScriptCache(CLUSTER, () => [
     Promise.resolve({ kind: "scripts", sources: { a: "return 1" } }),
   ]);

@@ -69,7 +69,7 @@ describe("the random seed of a script that is rerun", () => {
   });
 });
 
-describe("scripts that derive a key from a counter", () => {
+describe("Lua scripts that compute an undeclared key's name from a counter's value", () => {
   it.each([
     [20, 1],
     [200, 1],
@@ -100,7 +100,7 @@ describe("scripts that derive a key from a counter", () => {
     expect(runs).toBe(101);
   });
 
-  it("keep their lock while they load keys, and then release it", () => {
+  it("keep their key lock after repeated conflicts while they load the undeclared keys, and then release it", () => {
     interfere("id");
     const sent = run(order, { keys: ["id"] });
     expect(value(`item:${sent.result}`)).toBe(1n);
@@ -108,7 +108,7 @@ describe("scripts that derive a key from a counter", () => {
     expect(rig.locked).toBeUndefined();
   });
 
-  it("release their lock after four rounds if they keep needing new keys", () => {
+  it("release their key lock after four reruns if they keep needing new keys", () => {
     const locked: boolean[] = [];
     const unlocks = new Set<number>();
     rig.duringRound = () => void locked.push(rig.locked !== undefined);
@@ -299,7 +299,7 @@ describe("a read-only script", () => {
     },
   );
 
-  it("runs with a timestamp before the expiry of the counters that it reads", () => {
+  it("runs with a timestamp just before a counter's expiry if it reads a counter that is past its TTL but not yet removed", () => {
     rig.apply({ kind: "add", key: "a", by: 1n, expiry: { afterMs: 10 } });
     rig.queue.after(50, () => rig.send(get("a"), { keys: ["a"], isReadOnly: true }));
     rig.pass();

@@ -211,7 +211,7 @@ describe("failed snapshot transfers", () => {
     expect(said).toEqual([true, false]);
   });
 
-  it("release their tokens and files when the sender loses leadership", () => {
+  it("withdraw their download tokens and release their snapshot files when the sender loses leadership", () => {
     world.transfers.send(PEER, metaAt(5));
     world.transfers.send(OTHER, metaAt(5));
     world.transfers.endSending();

@@ -23,7 +23,7 @@ function told(
 
 const SEVEN = { term: term(7), why: "timeout" };
 
-describe("the event stream has a readable message for", () => {
+describe("the node's event stream has a human-readable message for the Raft event", () => {
   const configuration = {
     voters: [nodeId("n1"), nodeId("n2")],
     outgoing: [],
@@ -73,7 +73,7 @@ describe("the event stream has a readable message for", () => {
     expect(told(trace)).toEqual([kind, expect.toBeMessage(`event: ${name}`, ...values)]);
   });
 
-  it("a change of role, and a different message for a new term in the same role", () => {
+  it("of a role change, and a different message for a new term in the same role", () => {
     const trace = { kind: "role", role: "follower", ...SEVEN } as const;
     expect(told(trace, { role: "leader" })?.[1]).toBeMessage("event: new role", "follower", 7, "timeout");
     expect(told(trace)?.[1]).toBeMessage("event: new term", 7, "timeout");

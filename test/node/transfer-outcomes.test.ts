@@ -91,7 +91,7 @@ describe("a leadership transfer whose successor is still catching up", () => {
 });
 
 describe("a leadership transfer that names no successor", () => {
-  it("goes to another voter when it is retried", () => {
+  it("goes to another voter when it is retried after the first successor failed to take over", () => {
     const [cluster, leader] = led(3);
     cluster.step(cluster.at(2), { kind: "stop" });
     const first = cluster.transfer(leader);

@@ -49,7 +49,7 @@ describe("elections and votes", () => {
     expect(cluster.status("a").role).toBe("leader");
   });
 
-  it("T02: term and vote reach the disk in one write, and a repeated request is checked against the log again", () => {
+  it("T02: term and vote reach the disk in one write, and a candidate that asks again with a shorter log is refused", () => {
     const cluster = new RaftCluster({ ...THREE, nodes: { b: { log: [1, 1], term: 3, vote: "c" } } });
     cluster.receive(requestVote("a", "b", 4, [2, 1]));
     expect(cluster.node("b").writes).toMatchObject([{ hardState: { term: 4, vote: "a" } }]);
@@ -126,7 +126,7 @@ describe("elections and votes", () => {
     expect(granted(cluster, "voteResponse")).toEqual([false]);
   });
 
-  it("T07: a node with a higher term and a shorter log does not lock the cluster up", () => {
+  it("T07: a node with a higher term and a shorter log does not prevent the other nodes from electing a leader", () => {
     const cluster = new RaftCluster({
       ...THREE,
       nodes: { a: { log: [1, 1] }, b: { log: [1, 1] }, c: { log: [1], term: 9 } },

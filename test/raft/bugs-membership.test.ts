@@ -324,7 +324,7 @@ describe("changes of the configuration", () => {
     expect(votersOf(cluster, "a")).toBe("a b and a");
   });
 
-  it("T43: a learner that was added before its first start gets the snapshot and starts", () => {
+  it("T43: a learner that first starts after the leader has compacted its log catches up from the snapshot", () => {
     const cluster = led();
     for (const text of ["x", "y"]) cluster.propose("a", text);
     cluster.settle();

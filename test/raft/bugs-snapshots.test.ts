@@ -107,7 +107,7 @@ describe("snapshots", () => {
     cluster.checks.converged();
   });
 
-  it("T49: a snapshot of another history is recognised by its chain hash and stops the node", () => {
+  it("T49: a follower throws on a snapshot whose chain hash differs from that of its own log at the same index and term", () => {
     const cluster = new RaftCluster({ ...THREE, nodes: { b: { log: [1, 1, 1] } } });
     const meta = { ...cluster.metaAt("b", 2), chain: 4_711 };
     const foreign = { meta, machine: { applied: meta.index, history: ["other", "other"] } };

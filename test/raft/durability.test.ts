@@ -32,8 +32,8 @@ function node(terms: readonly number[]): {
   };
 }
 
-describe("the next log write of the durability tracker", () => {
-  it("contains each new entry, term or vote once, and is absent if nothing changed", () => {
+describe("the next disk write that the Raft core requests", () => {
+  it("contains each new entry, term or vote once, and is not requested if nothing changed", () => {
     const { take, extend } = node([1, 1]);
     expect(take()).toBeUndefined();
     extend(2);
@@ -64,7 +64,7 @@ describe("the next log write of the durability tracker", () => {
     expect(take()).toMatchObject({ truncateFrom: 2, append: [{ index: 2 }] });
   });
 
-  it("has a sequence number, which is remembered if the write changes the term or the vote", () => {
+  it("gets the next sequence number, and the number of the last write that changed the term or vote is tracked", () => {
     const { take, extend, durability } = node([1]);
     expect([durability.latestSeq, durability.hardStateSeq, durability.persistedSeq]).toEqual([0, 0, 0]);
     take(2);
@@ -74,7 +74,7 @@ describe("the next log write of the durability tracker", () => {
   });
 });
 
-describe("the durability tracker", () => {
+describe("tracking which log writes are durable", () => {
   it("does not lower the durable index when an earlier write is acknowledged late", () => {
     const { take, extend, durability } = node([1]);
     extend(1);
@@ -142,7 +142,7 @@ describe("the durability tracker", () => {
   });
 });
 
-describe("a snapshot in the durability tracker", () => {
+describe("a snapshot on its way to the Raft log on disk", () => {
   const meta = { ...BASE, index: index(3), term: term(1), chain: 7 };
 
   it("counts as installing until its write is durable, and is then reported as installed once", () => {

@@ -41,7 +41,7 @@ it("a candidate's status reports its running election timer", () => {
   expect(cluster.status("b").election?.ticks).toBe(2);
 });
 
-it("a new link makes a node without a leader campaign soon, after a random time", () => {
+it("a new peer connection makes a leaderless node campaign after a random delay of at most half an election timeout", () => {
   const waits = new Set<number>();
   for (let seed = 1; seed <= 50; seed++) {
     const cluster = new RaftCluster({ voters: ["a", "b", "c"], seed });
@@ -55,7 +55,7 @@ it("a new link makes a node without a leader campaign soon, after a random time"
   expect(Math.max(...waits)).toBe(Math.ceil(SETTINGS.electionTicks / 2));
 });
 
-it("a second link does not change the time at which a node campaigns", () => {
+it("further peer connections do not change the election timer that the first connection has shortened", () => {
   const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.step("a", { kind: "reachable" });
   const drawn = cluster.status("a").election;
@@ -78,7 +78,7 @@ it("a new peer connection does not shorten the election timer of a node that has
   expect(cluster.status("b").election?.ticks).toBeGreaterThan(drawn?.ticks ?? 0);
 });
 
-it("a new link does not affect leaders, candidates, and nodes with a leader", () => {
+it("a new peer connection neither deposes a leader nor changes the election timer of its follower or of a candidate", () => {
   const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.elect("a");
   cluster.heartbeat("a");
@@ -97,7 +97,7 @@ it("a new link does not affect leaders, candidates, and nodes with a leader", ()
   expect(cluster.status("b")).toMatchObject({ role: "candidate", election: standing });
 });
 
-it("a node that campaigns because of a new link does not disturb a live leader", () => {
+it("a node that campaigns early because of a new peer connection does not disturb a live leader", () => {
   const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.elect("a");
   cluster.heartbeat("a");

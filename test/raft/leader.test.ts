@@ -44,7 +44,7 @@ describe("a leader", () => {
     expect(cluster.status("a").caughtUp).toEqual([]);
   });
 
-  it("hands over and steps down if its disk does not answer for an election timeout", () => {
+  it("transfers leadership and steps down if its disk completes no write for an election timeout", () => {
     const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     cluster.heartbeat("a");

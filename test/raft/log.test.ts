@@ -52,7 +52,7 @@ describe("the more up-to-date of two logs (§5.4.1)", () => {
   );
 });
 
-describe("the conflict search by term", () => {
+describe("searching backwards for a conflict in a log with the terms 1, 1, 2, 2, 4, 4", () => {
   const log = logOf([1, 1, 2, 2, 4, 4]);
 
   it.each([

@@ -67,7 +67,7 @@ const MESSAGES: readonly (readonly [string, Message, number])[] = [
   ["a read index", message("readIndexResponse", TO, { id: 1, ok: true, index: index(1) }), AFTER_THE_TERM],
 ];
 
-describe("the outbox", () => {
+describe("the queue of outgoing Raft messages", () => {
   it.each(MESSAGES)(
     "holds a message only until the state that it depends on is durable: %s",
     (_what, one, seq) => {

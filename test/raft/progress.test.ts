@@ -29,8 +29,8 @@ function replicating(): Progress {
   return sent(sent(held, append(7), index(4)), append(9), index(4));
 }
 
-describe("a peer at the beginning of a term", () => {
-  it("is probed at the end of the leader's log, and counts as inactive", () => {
+describe("the leader's replication to a peer at the beginning of a term", () => {
+  it("starts with a probe at the end of the leader's log, and the peer counts as inactive", () => {
     expect(initialProgress(index(8))).toEqual({
       state: "probe",
       match: 0,
@@ -41,7 +41,7 @@ describe("a peer at the beginning of a term", () => {
     });
   });
 
-  it("is sent one append, and then nothing until it answers", () => {
+  it("sends one append, and then nothing until the peer responds", () => {
     const fresh = initialProgress(index(8));
     expect(isPaused(fresh, MAX)).toBe(false);
     const once = sent(fresh, append(9), index(3));
@@ -128,7 +128,7 @@ describe("the window of in-flight appends", () => {
     expect(toProbe(replicating())).toMatchObject({ next: 6, paused: false, match: 5, sentCommit: 4 });
   });
 
-  it("is closed during a snapshot transfer", () => {
+  it("admits no append while a snapshot is being sent to the peer", () => {
     const waiting = toSnapshot(replicating(), index(20));
     expect(waiting).toMatchObject({ state: "snapshot", pending: 20, ticks: 0, match: 5 });
     expect(isPaused(waiting, MAX)).toBe(true);

@@ -128,7 +128,10 @@ describe("a configuration", () => {
     ["member without a role", { members: [...sound.members, memberNamed("x")] }],
     ["duplicate removal", { removed: [memberNamed("g"), memberNamed("g")] }],
     ["removed member", { removed: [memberNamed("a")] }],
-  ])("is rejected as invalid: %s", (name, part) => {
-    expect(configurationProblem({ ...sound, ...part })).toBeMessage(`configuration: ${name}`);
-  });
+  ])(
+    'is rejected if its voters, learners, member records and removed nodes are inconsistent, with the error "%s"',
+    (name, part) => {
+      expect(configurationProblem({ ...sound, ...part })).toBeMessage(`configuration: ${name}`);
+    },
+  );
 });

@@ -48,7 +48,7 @@ describe("if two followers start a pre-vote at the same time", () => {
     expect(cluster.status("c")).toMatchObject({ role: "leader", term: 2 });
   });
 
-  it("the node that yielded ignores granted pre-votes until it campaigns again", () => {
+  it("the node that yielded to its rival ignores the pre-votes granted to it, and can win a later round if the rival crashes", () => {
     const cluster = bereaved(["a", "b", "c", "d", "e"]);
     cluster.campaign("b");
     cluster.campaign("c");
@@ -64,7 +64,7 @@ describe("if two followers start a pre-vote at the same time", () => {
     expect(cluster.leader).toBe("c");
   });
 
-  it("the node with precedence repeats a request that its rival ignored while it still had a leader", () => {
+  it("the node with the lower ID still wins if its rival ignored its first request because the rival still knew a leader", () => {
     const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     cluster.heartbeat("a");
@@ -80,7 +80,7 @@ describe("if two followers start a pre-vote at the same time", () => {
   });
 });
 
-describe("while a vote is being written", () => {
+describe("while a slow disk is still writing a vote", () => {
   it("neither the candidate nor the voter gives up the election", () => {
     const cluster = bereaved();
     cluster.campaign("b");
@@ -99,7 +99,7 @@ describe("while a vote is being written", () => {
     expect(cluster.status("b")).toMatchObject({ role: "leader", term: 2 });
   });
 
-  it("a candidate that was refused once waits for the voters that can still elect it", () => {
+  it("a candidate that one voter has rejected keeps waiting past its timeout for the voters that can still elect it", () => {
     const cluster = bereaved(["a", "b", "c", "d", "e"]);
     cluster.stand("b", "c");
     cluster.deliverAll({ from: "b", kind: "requestVote" });
@@ -138,7 +138,7 @@ describe("while a vote is being written", () => {
     expect(kinds(cluster, "e")).toEqual(["preVoteResponse"]);
   });
 
-  it("the voter grants no pre-vote for the next term to a third node", () => {
+  it("the voter ignores a third node's pre-vote request for the next term, and responds once its vote is durable", () => {
     const cluster = bereaved(["a", "b", "c", "d"]);
     cluster.stand("b");
     cluster.deliverAll({ from: "b" });

@@ -86,7 +86,7 @@ describe("compaction on a leader (P14)", () => {
     expect(snapshotsSent(cluster)).toBe(0);
   });
 
-  it("loads retained entries one batch at a time, and lets the store delete the loaded entries", () => {
+  it("reads the entries retained for a lagging peer from disk one batch at a time, and stops retaining each batch once read", () => {
     const cluster = loading();
     for (let tick = 0; tick < 4; tick++) talk(cluster);
     expect(cluster.loads).toMatchObject([{ to: "c", from: 6, through: 9 }]);
@@ -95,7 +95,7 @@ describe("compaction on a leader (P14)", () => {
     expect(cluster.raft("a").retention?.from).toBe(7);
   });
 
-  it("sends loaded entries again after the link broke", () => {
+  it("resends retained entries that were lost on a broken link, so that the lagging peer needs no second snapshot", () => {
     const cluster = loading();
     cluster.load(2);
     cluster.drop({ to: "c" });
@@ -111,7 +111,7 @@ describe("compaction on a leader (P14)", () => {
     expect(snapshotsSent(cluster)).toBe(2);
   });
 
-  it("ignores a duplicate batch of loaded entries, and the peer still catches up", () => {
+  it("ignores a batch of retained entries that the disk returns twice, and the lagging peer still catches up", () => {
     const cluster = loading();
     cluster.loads.push(...cluster.loads);
     cluster.load(1);

@@ -150,7 +150,7 @@ describe("a peer that lacks entries evicted from the leader's memory", () => {
     });
   });
 
-  it("needs no snapshot for trailing entries that were unloaded after the snapshot", () => {
+  it("needs no snapshot if they are among the trailing entries that compaction has kept on disk", () => {
     const cluster = led({ trailingEntriesMax: 3 });
     write(cluster, 10);
     write(cluster, 1, ["c"]);
@@ -169,7 +169,7 @@ describe("a peer that lacks entries evicted from the leader's memory", () => {
     expect(snapshotsSent(cluster)).toBe(1);
   });
 
-  it("waits for a new snapshot if the disk cannot return them", () => {
+  it("waits for a new snapshot if the leader cannot read those entries from its disk", () => {
     const cluster = led();
     write(cluster, 20, ["c"]);
     untilLoading(cluster);

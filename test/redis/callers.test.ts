@@ -114,7 +114,7 @@ it("splits a long pipeline into batches of 1,024 commands only while another cli
   expect(await largestBatch()).toBe(1_024);
 });
 
-it("charges pipelines and transactions by their number of operations when it schedules clients", async () => {
+it("weighs pipelines and transactions by their number of operations when clients take turns for fair scheduling", async () => {
   const turns = new CallerTurns(() => undefined);
   const run = vi.spyOn(turns, "run");
   const client = (await serveRestricted({ anonymous: { read: [""], write: [""] }, turns })).connect();

@@ -105,21 +105,24 @@ it.concurrent("retries writes that an overloaded node has refused until the node
   expect([await client.reply(), await client.reply()]).toEqual([":1\r\n", ":2\r\n"]);
 });
 
-describe.concurrent.each(["NO_LEADER", "OVERLOADED"] as const)("an internal retry after %s", (code) => {
-  it.each<[string, (by: string) => readonly string[]]>([
-    ["increments", (by) => ["INCRBY", "a", by]],
-    ["commands with idempotency keys", (by) => ["INCREX", "a", "BYINT", by, "IDMP", "shop", by]],
-  ])("keeps the order of pipelined %s", async (_, command) => {
-    const { service, client } = await start();
-    service.refusal = { ...NO_LEADER, code };
-    service.refusesOnce = true;
-    const amounts = Array.from({ length: 600 }, (__, at) => at + 1);
-    client.send(...amounts.map((by) => command(String(by))));
-    const values: number[] = [];
-    for (const __ of amounts) values.push(Number(/:(\d+)/.exec(await client.reply())?.[1]));
-    expect(values).toEqual(amounts.map((by) => (by * (by + 1)) / 2));
-  });
-});
+describe.concurrent.each(["NO_LEADER", "OVERLOADED"] as const)(
+  "the server's own retry of writes that were refused with %s",
+  (code) => {
+    it.each<[string, (by: string) => readonly string[]]>([
+      ["increments", (by) => ["INCRBY", "a", by]],
+      ["commands with idempotency keys", (by) => ["INCREX", "a", "BYINT", by, "IDMP", "shop", by]],
+    ])("keeps the order of pipelined %s", async (_, command) => {
+      const { service, client } = await start();
+      service.refusal = { ...NO_LEADER, code };
+      service.refusesOnce = true;
+      const amounts = Array.from({ length: 600 }, (__, at) => at + 1);
+      client.send(...amounts.map((by) => command(String(by))));
+      const values: number[] = [];
+      for (const __ of amounts) values.push(Number(/:(\d+)/.exec(await client.reply())?.[1]));
+      expect(values).toEqual(amounts.map((by) => (by * (by + 1)) / 2));
+    });
+  },
+);
 
 it.concurrent("runs pipelined commands with idempotency keys concurrently, and replies in order", async () => {
   const { service, client } = await start();

@@ -121,18 +121,21 @@ it("limits a token to one database if its permitted prefix names that database",
 it.each([
   [["EVAL", "return 1", "0"], ":1\r\n"],
   [["DBSIZE"], ":0\r\n"],
-])("lets %j wait for a node that is starting", async (request, reply) => {
-  const service = new MemoryService();
-  const read = service.read.bind(service);
-  let refusals = 3;
-  service.read = async (...query) =>
-    refusals-- > 0
-      ? { kind: "failed", code: "NO_LEADER", detail: "starting", retryAfterMs: 1 }
-      : read(...query);
-  const server = await serveMemory({ service, access: new Authenticator(new MemoryService(), []) });
-  onTestFinished(() => server.close(0));
-  expect(await new RedisConnection(server.port).ask(...request)).toBe(reply);
-});
+])(
+  "answers %j once a starting node has a leader, instead of failing with the first NO_LEADER",
+  async (request, reply) => {
+    const service = new MemoryService();
+    const read = service.read.bind(service);
+    let refusals = 3;
+    service.read = async (...query) =>
+      refusals-- > 0
+        ? { kind: "failed", code: "NO_LEADER", detail: "starting", retryAfterMs: 1 }
+        : read(...query);
+    const server = await serveMemory({ service, access: new Authenticator(new MemoryService(), []) });
+    onTestFinished(() => server.close(0));
+    expect(await new RedisConnection(server.port).ask(...request)).toBe(reply);
+  },
+);
 
 it("replies CLUSTERDOWN and closes the connection if SELECT cannot be validated without a leader", async () => {
   const service = new MemoryService();

@@ -46,7 +46,10 @@ it.for([
   ["caf\xc3\xa9:\t\xff", 2, "__db:2:café:%09%FF"],
   ["__db:1:a", 0, "%5F_db:1:a"],
   ["x".repeat(513), 0, "x".repeat(447)],
-] as const)("escapes the beginning of key %#, and appends its SHA-256", ([key, database, beginning]) => {
-  const hash = createHash("sha256").update(key, "latin1").digest("hex");
-  expect(parseKey(key, database)).toBe(`${beginning}~${hash}`);
-});
+] as const)(
+  "maps an empty, overlong, binary or reserved Redis key to its escaped beginning plus its SHA-256 (case %#)",
+  ([key, database, beginning]) => {
+    const hash = createHash("sha256").update(key, "latin1").digest("hex");
+    expect(parseKey(key, database)).toBe(`${beginning}~${hash}`);
+  },
+);

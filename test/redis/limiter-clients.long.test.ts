@@ -304,7 +304,7 @@ describe.for([
     },
   );
 
-  it("Django REST framework's history of 453 calls is the longest that fits into a value", async (context) => {
+  it("Django REST framework, which stores its call history in one value, admits 453 calls under Raftally's size limit, and 454 on Redis", async (context) => {
     check(context, PYTHON);
     requires(context, "rest-framework");
     const hit = { library: "Django REST framework", key: "largest", limit: 454 };
@@ -312,25 +312,31 @@ describe.for([
     expect(counts.admitted, JSON.stringify(counts)).toBe(name === "Redis" ? 454 : 453);
   });
 
-  it.for([PYTHON, CONDA])("django-redis from $name counts 8 × 50 increments", async (runtime, context) => {
-    check(context, runtime);
-    const hit = { library: "django-redis", key: "threads", limit: NO_LIMIT };
-    expect(await deployment.call(runtime, hit, 8, 50)).toEqual({ admitted: 400 });
-    expect(await deployment.read(runtime.database, "threads")).toEqual([400]);
-  });
+  it.for([PYTHON, CONDA])(
+    "django-redis from $name counts all 400 increments of 8 concurrent callers",
+    async (runtime, context) => {
+      check(context, runtime);
+      const hit = { library: "django-redis", key: "threads", limit: NO_LIMIT };
+      expect(await deployment.call(runtime, hit, 8, 50)).toEqual({ admitted: 400 });
+      expect(await deployment.read(runtime.database, "threads")).toEqual([400]);
+    },
+  );
 
   it.for([
     { title: "600 bytes", prefix: "long", rest: "x".repeat(595) },
     { title: "a tab", prefix: "tab", rest: "\t" },
-  ])("Rack::Attack limits keys with $title separately, in database 1", async ({ prefix, rest }, context) => {
-    check(context, RUBY);
-    for (const last of ["a", "b"]) {
-      const hit = { library: "Rack::Attack", key: prefix + rest + last, limit: 10 };
-      expect(await deployment.call(RUBY, hit, 6, 4)).toEqual({ admitted: 10, refused: 14 });
-    }
-    expect(await deployment.read(1, `user:${prefix}`)).toEqual([24, 24]);
-    expect(await deployment.read(0, `user:${prefix}`)).toEqual([]);
-  });
+  ])(
+    "Rack::Attack limits two keys with $title separately if only their last character differs, and stores them in database 1",
+    async ({ prefix, rest }, context) => {
+      check(context, RUBY);
+      for (const last of ["a", "b"]) {
+        const hit = { library: "Rack::Attack", key: prefix + rest + last, limit: 10 };
+        expect(await deployment.call(RUBY, hit, 6, 4)).toEqual({ admitted: 10, refused: 14 });
+      }
+      expect(await deployment.read(1, `user:${prefix}`)).toEqual([24, 24]);
+      expect(await deployment.read(0, `user:${prefix}`)).toEqual([]);
+    },
+  );
 
   describe("when the leader is killed", () => {
     let results: Map<Case, Failover>;

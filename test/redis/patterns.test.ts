@@ -18,22 +18,32 @@ function bulkStrings(reply: string): readonly string[] {
 
 const COMMANDS = [[["KEYS"]], [["SCAN", "0", "MATCH"]]];
 
-it.each(COMMANDS)("%j takes a pattern of 1,024 bytes, and refuses a longer one", async (command) => {
-  const { client } = await start();
-  await client.ask("SET", "a", "1");
-  const pattern = (bytes: number): string => `*[${"a".repeat(bytes - 3)}]`;
-  expect(await client.ask(...command, pattern(1_024))).toContain("$1\r\na\r\n");
-  for (const bytes of [1_025, 60_000])
-    expect(await client.ask(...command, pattern(bytes))).toBeMessage("long pattern", "-ERR", 1_024);
-});
+it.each(COMMANDS)(
+  "the command %j accepts a glob pattern of 1,024 bytes, and refuses a longer pattern",
+  async (command) => {
+    const { client } = await start();
+    await client.ask("SET", "a", "1");
+    const pattern = (bytes: number): string => `*[${"a".repeat(bytes - 3)}]`;
+    expect(await client.ask(...command, pattern(1_024))).toContain("$1\r\na\r\n");
+    for (const bytes of [1_025, 60_000])
+      expect(await client.ask(...command, pattern(bytes))).toBeMessage("long pattern", "-ERR", 1_024);
+  },
+);
 
-it.each(COMMANDS)("%j leaves matching to the scan worker, and reports its time limit", async (command) => {
-  const { service, client } = await start();
-  service.insteadOfAnswers = { kind: "scan", rows: [{ key: "worker", value: 1n, revision: 1 }], more: false };
-  expect(await client.ask(...command, "*[a-c]")).toContain("$6\r\nworker\r\n");
-  service.insteadOfAnswers = { kind: "tooMuch", detail: "out of time" };
-  expect(await client.ask(...command, "*[a-c]")).toBeMessage("slow pattern", "-ERR");
-});
+it.each(COMMANDS)(
+  "the command %j matches its pattern in the scan worker, and replies with an error if the worker runs out of time",
+  async (command) => {
+    const { service, client } = await start();
+    service.insteadOfAnswers = {
+      kind: "scan",
+      rows: [{ key: "worker", value: 1n, revision: 1 }],
+      more: false,
+    };
+    expect(await client.ask(...command, "*[a-c]")).toContain("$6\r\nworker\r\n");
+    service.insteadOfAnswers = { kind: "tooMuch", detail: "out of time" };
+    expect(await client.ask(...command, "*[a-c]")).toBeMessage("slow pattern", "-ERR");
+  },
+);
 
 it("KEYS retries while the scan worker is busy, and then succeeds", async () => {
   const { service, client } = await start();

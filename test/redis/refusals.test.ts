@@ -74,14 +74,17 @@ describe("the Redis port", () => {
     [["GETEX a EX soon"], []],
     [["INCR a", "GETEX a EX soon"], [["non_integer_value", "getex"]]],
     [["INCR a", "MULTI", "GETEX a EX soon", "EXEC"], [["non_integer_value", "exec"]]],
-  ] as const)("counts only the errors that the commands get, case %#", async ([commands, refusals]) => {
-    const { server, service } = await serveRestricted({ anonymous: EVERYTHING });
-    await exchange(server.port, lines(...commands));
-    await exchange(server.port, lines("AUTH reader", "INFO refusals"));
-    expect(service.status().redisRefusals?.map(({ kind, command }) => [kind, command]) ?? []).toEqual(
-      refusals,
-    );
-  });
+  ] as const)(
+    "records a refusal only under the command whose reply is the error, such as EXEC for a queued command (case %#)",
+    async ([commands, refusals]) => {
+      const { server, service } = await serveRestricted({ anonymous: EVERYTHING });
+      await exchange(server.port, lines(...commands));
+      await exchange(server.port, lines("AUTH reader", "INFO refusals"));
+      expect(service.status().redisRefusals?.map(({ kind, command }) => [kind, command]) ?? []).toEqual(
+        refusals,
+      );
+    },
+  );
 
   it("counts a wrong number of arguments as a rejected call", async () => {
     const { server } = await serveRestricted({ anonymous: EVERYTHING });

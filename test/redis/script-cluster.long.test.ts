@@ -143,27 +143,31 @@ it("stops an endless loop without any effect, and serves other clients", LONG, a
   expect(await looping.ask("EXISTS", "endless")).toBe(":0\r\n");
 });
 
-it("counts each script once when the leader, at which it was loaded, is killed", LONG, async () => {
-  const { leader } = await findRoles(cluster);
-  await connect(leader).ask("SCRIPT", "FLUSH");
-  await connect(leader).ask("SCRIPT", "LOAD", ADD);
-  const followers = cluster.nodes.map(({ id }) => id).filter((id) => id !== leader);
-  const load = repeat([...followers, ...followers].map(connect), ["EVALSHA", SHA, "1", "once"]);
-  await load.advance();
-  await cluster.kill(leader);
-  await load.advance();
-  const replies = await load.stop();
-  expect(replies.toSorted()).toEqual(replies.map((_, at) => `:${at + 1}\r\n`).toSorted());
-  // The restarted node has an empty cache, and fetches the script from a peer.
-  await cluster.startNode(leader);
-  const client = connect(leader);
-  await until(
-    async () => (await client.ask("SCRIPT", "EXISTS", SHA)) === "*1\r\n:1\r\n",
-    "the script is found",
-  );
-  expect(await client.ask("EVALSHA", SHA, "1", "once")).toBe(`:${replies.length + 1}\r\n`);
-  expect(cluster.crashes).toEqual([]);
-});
+it(
+  "counts each EVALSHA sent to followers once when the leader, which received the SCRIPT LOAD, is killed",
+  LONG,
+  async () => {
+    const { leader } = await findRoles(cluster);
+    await connect(leader).ask("SCRIPT", "FLUSH");
+    await connect(leader).ask("SCRIPT", "LOAD", ADD);
+    const followers = cluster.nodes.map(({ id }) => id).filter((id) => id !== leader);
+    const load = repeat([...followers, ...followers].map(connect), ["EVALSHA", SHA, "1", "once"]);
+    await load.advance();
+    await cluster.kill(leader);
+    await load.advance();
+    const replies = await load.stop();
+    expect(replies.toSorted()).toEqual(replies.map((_, at) => `:${at + 1}\r\n`).toSorted());
+    // The restarted node has an empty cache, and fetches the script from a peer.
+    await cluster.startNode(leader);
+    const client = connect(leader);
+    await until(
+      async () => (await client.ask("SCRIPT", "EXISTS", SHA)) === "*1\r\n:1\r\n",
+      "the script is found",
+    );
+    expect(await client.ask("EVALSHA", SHA, "1", "once")).toBe(`:${replies.length + 1}\r\n`);
+    expect(cluster.crashes).toEqual([]);
+  },
+);
 
 it("checks the client's permissions for each command inside a script", LONG, async () => {
   const { leader, follower } = await findRoles(cluster);

@@ -56,7 +56,7 @@ it.for([
   ["SCRIPT FLUSH NOW", "ERR SCRIPT FLUSH only support SYNC|ASYNC option"],
   ["SCRIPT KILL", "NOTBUSY No scripts in execution right now."],
 ])(
-  "refuses %s with Redis's error, without sending a script job to the leader",
+  "refuses the invalid or inapplicable command %s with the same error as Redis, without involving the leader",
   async ([line = "", message]) => {
     const { client, jobs } = await start();
     expect(await client.ask(...line.split(" "))).toBe(`-${message}\r\n`);
@@ -64,7 +64,7 @@ it.for([
   },
 );
 
-it("labels a script job with its client, and marks the job read-only if none of its scripts may write", async () => {
+it("sends scripts to the leader with the client's identity, and marks them read-only if none of them may write", async () => {
   const { service, pipeline, jobs } = await start();
   const [writing, reading] = [
     ["EVAL", TEXT, "0"],
@@ -83,7 +83,7 @@ it("labels a script job with its client, and marks the job read-only if none of 
 });
 
 describe("pipelined scripts", () => {
-  it("keep their random seeds when they are resubmitted in a later job", async () => {
+  it("keep their random seeds when they are sent to the leader again", async () => {
     const { pipeline, jobs } = await start(() => 2);
     await pipeline(...calls(5));
     expect(jobs.map(({ seed }) => seed - (jobs[0]?.seed ?? 0))).toEqual([0, 2, 4]);
@@ -113,7 +113,7 @@ describe("pipelined scripts", () => {
     expect(jobs.map(({ keys }) => keys[0])).toEqual(["k0", "k2", "k4"]);
   });
 
-  it("are split until only the script with too many keys fails", async () => {
+  it("are resent in smaller groups if the leader refuses their keys, until only the offending script fails", async () => {
     const { pipeline } = await start(({ keys }) => (keys.includes("k2") ? "INVALID_BODY" : undefined));
     expect(await pipeline(...calls(6))).toEqual(echoes(6).with(2, "-ERR no\r\n"));
   });
@@ -170,7 +170,7 @@ describe("the script cache", () => {
   });
 });
 
-describe("built-in scripts", () => {
+describe("built-in scripts (known rate limiter scripts)", () => {
   it("are refused under EVALSHA_RO if they write", async () => {
     const { pipeline } = await start();
     expect(await pipeline(["EVALSHA_RO", ADD, "1", "a", "1", "60"], ["EVALSHA_RO", GET, "1", "a"])).toEqual([
@@ -201,7 +201,7 @@ describe("built-in scripts", () => {
   });
 });
 
-it("sends the client's permissions with a script job, and leaves out the keys that the client may not access", async () => {
+it("sends the client's permissions to the leader with a script, and leaves out the keys that the client may not access", async () => {
   const { pipeline, service, jobs } = await start();
   await setSetting(service, "token:shop", { hash: hashOfToken("shop"), may: { count: ["shop:"] } });
   await setSetting(service, "access", { may: {} });

@@ -91,7 +91,7 @@ it("rolls back scripts that use undeclared keys, and reports all keys that they 
   expect(changes).toMatchObject([{ key: "a", value: 6n }]);
 });
 
-it("rolls back the scripts after one that uses an undeclared key, and reports the keys that each needs", async () => {
+it("rolls back a script that uses an undeclared key and the later scripts of its batch, and reports the keys that each needs", async () => {
   stopClock();
   const order = job(["redis.call('set', 'item:' .. redis.call('incr', 'a'), 1)"]);
   const { changes, jobs } = await run([order, job([INCR]), order]);
@@ -113,7 +113,7 @@ it("gives a script the same random numbers for the same seed, whichever batch it
   expect(await draw(2, 51)).toEqual(replies.slice(1));
 });
 
-it("refuses writes of read-only scripts, and forbidden keys before they are loaded", async () => {
+it("refuses a write in a read-only script, and answers NOPERM for a forbidden key without loading that key", async () => {
   stopClock();
   const caller = { token: "app", permissions: { read: ["a"] } };
   const { changes, jobs } = await run([
@@ -142,18 +142,21 @@ it.each([
   ["local function f(n) if n > 0 then string.gsub('a', 'a', function() f(n - 1) end) end end f(50)", /stack/],
   ["local t = {} t[1] = t return t", /reply/],
   ["return string.rep('x', 600000)", /reply/],
-])("fails only the script that exceeds a budget: %s", async (source, budget) => {
-  let waiting = [job([INCR]), job([`redis.call('incr', 'b') ${source}`]), job([INCR])];
-  const replies: string[] = [];
-  while (waiting.length > 0) {
-    const { changes, jobs } = await run(waiting);
-    expect(changes).not.toContainEqual(expect.objectContaining({ key: "b" }));
-    replies.push(...jobs.flatMap((result) => response(result)?.replies ?? []));
-    waiting = waiting.filter((_, at) => jobs[at]?.kind === "deferred");
-  }
-  expect(replies).toEqual([":6\r\n", expect.stringMatching(/^-ERR Script exceeded/), ":6\r\n"]);
-  expect(replies[1]).toMatch(budget);
-});
+])(
+  "fails a script that exceeds its CPU, memory, stack or reply limit, and runs the scripts around it: %s",
+  async (source, budget) => {
+    let waiting = [job([INCR]), job([`redis.call('incr', 'b') ${source}`]), job([INCR])];
+    const replies: string[] = [];
+    while (waiting.length > 0) {
+      const { changes, jobs } = await run(waiting);
+      expect(changes).not.toContainEqual(expect.objectContaining({ key: "b" }));
+      replies.push(...jobs.flatMap((result) => response(result)?.replies ?? []));
+      waiting = waiting.filter((_, at) => jobs[at]?.kind === "deferred");
+    }
+    expect(replies).toEqual([":6\r\n", expect.stringMatching(/^-ERR Script exceeded/), ":6\r\n"]);
+    expect(replies[1]).toMatch(budget);
+  },
+);
 
 it("keeps working when many different scripts have filled its cache", async () => {
   for (let n = 0; n < 80; n++) expect(await reply(`return ${n} --${"x".repeat(60_000)}`)).toBe(`:${n}\r\n`);

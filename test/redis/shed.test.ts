@@ -27,7 +27,7 @@ describe("the Redis port of an overloaded node", () => {
     expect(await new RedisConnection(port).ask("EXPIRE", "a", "60")).toBe(":1\r\n");
   });
 
-  it("counts a pipelined transaction as load, and runs it", async () => {
+  it("runs a pipelined transaction instead of refusing it, and counts it toward the client's load", async () => {
     const shedding = shedCallers([LOOPBACK]);
     const admit = vi.spyOn(shedding, "admit");
     const port = await serveOverloaded(shedding);

@@ -108,7 +108,7 @@ describe("the checkers of client responses", () => {
     expect(() => answered(fake(1), sumAttempt(), sumAnswer(2n, 0, 2))).toThrow("answers are true");
   });
 
-  it("allow later reads to overtake a sum, but detect a sum that is older than a read before its request", () => {
+  it("allow a prefix sum to be older than reads that began after it, but detect one older than a read that preceded it", () => {
     const checker = staleReadsGoForward();
     const [asked, answered] = [hook(checker, "asked"), hook(checker, "answered")];
     const [node, early, late] = [fake(1), sumAttempt(), sumAttempt()];

@@ -136,7 +136,7 @@ describe("the checker of expiries", () => {
     [1_000, false],
     [21_000, true],
   ])(
-    "accepts a timestamp backed by a former majority of voters only if it is recent (%i ms ago)",
+    "accepts a timestamp that only a former majority's clocks had reached if the voters changed recently, else rejects it (%i ms ago)",
     (agoMs, fires) => {
       const { pass, write, useVoters } = clocks(DAY, DAY, 0);
       pass(200);

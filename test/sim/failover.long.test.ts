@@ -26,7 +26,7 @@ describe("after the death of a leader", () => {
   });
 
   it.each([1, 300, 1_000])(
-    "that closes no connection, writes still resume within a few fsync times of %s ms",
+    "whose connections stay open, writes still resume within a few fsync times if an fsync takes %s ms",
     (syncMs) => {
       const { p50, p99 } = summary(outages({ syncMs, silent: true }));
       expect(p50).toBeLessThanOrEqual(500 + 4 * syncMs);

@@ -79,7 +79,7 @@ describe("a simulated cluster in which thousands of rows expire at once", { time
     expect(drainMs).toBeLessThan(2_000);
   });
 
-  it("keeps latency under 250 ms at a cluster version without a work budget per entry", () => {
+  it("keeps latency under 250 ms at an older cluster version that does not limit the expiry work per log entry", () => {
     const { waitsMs, drainMs } = simulate({ due: { counters: 7_000 }, clusterVersion: BUDGET_VERSION - 1 });
     expect(waitsMs.at(-1)).toBeLessThan(250);
     expect(drainMs).toBeLessThan(1_500);

@@ -49,7 +49,7 @@ describe.each([
     apply(2_000, UNFLUSHED.map(add));
   });
 
-  it("a list gives up after 1,500 expired rows, so that the scan thread takes over", () => {
+  it("a list query on the apply thread gives up after skipping 1,500 of these rows, so that the scan thread takes over", () => {
     const read = vi.spyOn(RowReader.prototype, "counter");
     expect(runQuery(state.table, { kind: "list", ...RANGE }).kind).toBe("tooMuch");
     expect(read).toHaveBeenCalledTimes(1_502);
@@ -123,7 +123,7 @@ it("a scan that meets only expired counters still stops at its time limit", () =
   expect(sum("late")).toEqual({ kind: "tooMuch", detail: "late" });
 });
 
-it("after 1,100 holds expire, a page of holds needs the scan thread until the next flush, but their total does not", () => {
+it("after 1,100 holds expire, listing a counter's holds needs the scan thread until the next flush, but summing them does not", () => {
   const hold = (id: string, at: number): Change => ({ ...add("h"), once: id, expiry: { at, holds: true } });
   apply(1_000, [...KEYS.slice(0, 1_100).map((id) => hold(id, 1_500)), hold("z", 9_000)]);
   state.flush();

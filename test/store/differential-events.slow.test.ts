@@ -277,7 +277,7 @@ function withDefaultTenants(history: readonly Payload[], seed: number): Payload[
 }
 
 describe.each(releasesSince(SEVENTH_RELEASE))(
-  "the state machine compared with release $version, with budgets",
+  "the state machine compared with that of release $version, on random command histories",
   ({ commit, clusterVersion }) => {
     it.for<Histories[number]>([
       ...FORMAT_6_HISTORIES,

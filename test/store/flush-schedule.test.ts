@@ -94,7 +94,7 @@ async function advance(ms: number): Promise<void> {
   await vi.advanceTimersByTimeAsync(ms);
 }
 
-describe("a background flush", () => {
+describe("a background flush of applied entries to state.db", () => {
   it("begins 500 ms after the first apply if few rows have changed, and not again while nothing is applied", async () => {
     await advance(100);
     fake.apply(2_000);
@@ -113,7 +113,7 @@ describe("a background flush", () => {
     expect([fake.beganMs, fake.flushed]).toEqual([[10_000, 20_000], 200]);
   });
 
-  it("follows a running flush if entries were applied in the meantime", async () => {
+  it("begins as soon as the previous flush ends, if entries were applied during that flush", async () => {
     fake.flushMs = 2_000;
     fake.apply();
     await advance(600);
@@ -145,7 +145,7 @@ describe("a background flush", () => {
     expect(fake.beganMs).toEqual([0]);
   });
 
-  it("blocks applies only if it is so slow that a replay would take 3 s", async () => {
+  it("blocks further applies only once the unflushed entries would take 3 s to replay after a crash", async () => {
     fake.flushMs = 60_000;
     fake.apply(1, 1_000);
     await advance(0);
@@ -240,8 +240,8 @@ describe("a flush requested by a scan or snapshot", () => {
   });
 });
 
-describe("a stopped schedule", () => {
-  it("begins no flush that was due later", async () => {
+describe("a stopped flush schedule", () => {
+  it("cancels the timer of the next flush, so that the flush never begins", async () => {
     fake.apply();
     fake.schedule.stop();
     expect(vi.getTimerCount()).toBe(0);

@@ -75,17 +75,20 @@ describe("the flush thread", { timeout: 60_000 }, () => {
     expect(sync).toHaveBeenCalledTimes(3);
   });
 
-  it.each(["", "-wal"])("does not time out while it keeps modifying state.db%s", (suffix) => {
-    state.apply([new LogMaker(1).adds("k", 0, 1)], false);
-    const wait = vi.spyOn(Atomics, "wait");
-    for (let poll = 0; poll < 500; poll++)
-      wait.mockImplementationOnce(() => {
-        if (poll % 50 === 0) utimesSync(options().path + suffix, poll, poll);
-        return "timed-out";
-      });
-    state.flush();
-    expect(state.flushed).toBe(1);
-  });
+  it.each(["", "-wal"])(
+    "is not timed out during a slow flush as long as the modification time of state.db%s keeps changing",
+    (suffix) => {
+      state.apply([new LogMaker(1).adds("k", 0, 1)], false);
+      const wait = vi.spyOn(Atomics, "wait");
+      for (let poll = 0; poll < 500; poll++)
+        wait.mockImplementationOnce(() => {
+          if (poll % 50 === 0) utimesSync(options().path + suffix, poll, poll);
+          return "timed-out";
+        });
+      state.flush();
+      expect(state.flushed).toBe(1);
+    },
+  );
 });
 
 it("a flush split into pieces is rejoined unchanged, and no piece copies a whole shared buffer", () => {

@@ -8,7 +8,7 @@ import { add, item } from "../state-machine/generators/commands.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 it.each(["a new file", "the file of a release"])(
-  "finds the first hold and the first expiry of %s through an index",
+  "the queries for the earliest hold and the earliest counter expiry use an SQLite index if state.db is %s",
   (file) => {
     const directory = makeDirectory();
     onTestFinished(() => removeDirectory(directory));

@@ -325,7 +325,7 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     writeFileSync(path, flip(readFileSync(path), 900));
   }
 
-  it("reads two segments at its start, and the others when a follower needs them", async () => {
+  it("reads only the last two log segments at startup, and older segments when a follower needs their entries", async () => {
     const entries = await fill();
     const { store, read } = await openCounting();
     expect([...read]).toEqual(segments().slice(-2));
@@ -348,7 +348,7 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     expect(await hits(store)).toBe(400n);
   });
 
-  it("rebuilds a missing state.db, and holds only the latest entries", async () => {
+  it("rebuilds a missing state.db from the log, and keeps only the latest entries in memory", async () => {
     await fill();
     rmSync(join(data, "state.db"));
     const { store } = await openCounting();
@@ -388,7 +388,7 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     expect(await hits(store)).toBe(400n);
   });
 
-  it("reports a lost first segment", async () => {
+  it("opens although its oldest log segments are missing, and the later log check reports the loss", async () => {
     await fill();
     for (const name of segments().slice(0, 2)) rmSync(join(data, "log", name));
     expect(await (await openCounting()).store.checkLog()).toBeDefined();

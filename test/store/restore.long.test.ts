@@ -60,7 +60,7 @@ describe("restoring a backup", { timeout: 120_000 }, () => {
     expect(await opened(data)).toMatchObject({ counters: 5 });
   });
 
-  it("restores the cluster settings except for omitted prefixes, and reports all their names", async () => {
+  it("restores the cluster settings except those under a prefix to omit, and reports the name of every setting in the backup", async () => {
     const settings = ["access", "token:a", "token:b"];
     const { file, manifest } = await oldBackup(directory.path, 4, { settings });
     expect(await restoreBackup(options(file))).toMatchObject({ settings, digest: manifest.digest });
@@ -126,7 +126,7 @@ describe("restoring a backup", { timeout: 120_000 }, () => {
     await store.close();
   });
 
-  it("skips the session IDs that the old cluster may have issued after the backup", async () => {
+  it("advances the next client session ID past any ID that the old cluster may have issued after the backup", async () => {
     const { file } = await oldBackup(directory.path, 40);
     await restoreBackup(options(file));
     expect((await opened(data)).sessionsOpened).toBeGreaterThanOrEqual(2 ** 32);
@@ -142,7 +142,7 @@ describe("restoring a backup", { timeout: 120_000 }, () => {
     });
   });
 
-  it("continues revisions and session IDs at the current time", async () => {
+  it("derives the next revision and client session ID from the clock, far above those in the backup", async () => {
     const { file } = await oldBackup(directory.path, 4);
     const clock = vi.spyOn(Date, "now").mockReturnValue(1.8e12);
     onTestFinished(() => clock.mockRestore());
@@ -156,30 +156,36 @@ describe("restoring a backup", { timeout: 120_000 }, () => {
   it.each([
     ["too low", 1_000, { revision: 4 + 2 ** 32, sessionsOpened: 2 ** 32 }],
     ["centuries ahead", 2e13, { revision: 2 ** 52, sessionsOpened: Math.floor(2 ** 52 / 10) }],
-  ])("twice gives different revisions and session IDs, even if the clock is %s", async (_, now, lowest) => {
-    const { file } = await oldBackup(directory.path, 4);
-    const clock = vi.spyOn(Date, "now").mockReturnValue(now);
-    onTestFinished(() => clock.mockRestore());
-    const other = join(directory.path, "other");
-    for (const path of [data, other]) await restoreBackup(options(file, { directory: path }));
-    const [first, second] = [await opened(data), await opened(other)];
-    for (const serial of ["revision", "sessionsOpened"] as const) {
-      expect(Math.abs(first[serial] - second[serial])).toBeGreaterThan(1_000);
-      expect(first[serial]).toBeGreaterThanOrEqual(lowest[serial]);
-      expect(first[serial]).toBeLessThan(lowest[serial] + 2 ** 40);
-    }
-  });
+  ])(
+    "into two directories gives each different next revisions and client session IDs, even if the clock is %s",
+    async (_, now, lowest) => {
+      const { file } = await oldBackup(directory.path, 4);
+      const clock = vi.spyOn(Date, "now").mockReturnValue(now);
+      onTestFinished(() => clock.mockRestore());
+      const other = join(directory.path, "other");
+      for (const path of [data, other]) await restoreBackup(options(file, { directory: path }));
+      const [first, second] = [await opened(data), await opened(other)];
+      for (const serial of ["revision", "sessionsOpened"] as const) {
+        expect(Math.abs(first[serial] - second[serial])).toBeGreaterThan(1_000);
+        expect(first[serial]).toBeGreaterThanOrEqual(lowest[serial]);
+        expect(first[serial]).toBeLessThan(lowest[serial] + 2 ** 40);
+      }
+    },
+  );
 
-  it.each([1, 150])("leaves no trace of %i omitted settings in any file", async (count) => {
-    const names = (prefix: string) => Array.from({ length: count }, (_, at) => `${prefix}:${1e15 + at}`);
-    const kept = [...names("token"), ...names("zone")];
-    const { file } = await oldBackup(directory.path, 4, { settings: [...names("omitted"), ...kept] });
-    expect(readFileSync(file).includes("omitted:")).toBe(true);
-    await restoreBackup(options(file, { withoutSettings: ["omitted:"] }));
-    const files = Object.keys(contentsOf(data));
-    expect(files.filter((name) => readFileSync(join(data, name)).includes("omitted:"))).toEqual([]);
-    expect((await opened(data)).settings).toEqual(kept);
-  });
+  it.each([1, 150])(
+    "with %i cluster settings excluded by prefix leaves their names in no file, and keeps the other settings",
+    async (count) => {
+      const names = (prefix: string) => Array.from({ length: count }, (_, at) => `${prefix}:${1e15 + at}`);
+      const kept = [...names("token"), ...names("zone")];
+      const { file } = await oldBackup(directory.path, 4, { settings: [...names("omitted"), ...kept] });
+      expect(readFileSync(file).includes("omitted:")).toBe(true);
+      await restoreBackup(options(file, { withoutSettings: ["omitted:"] }));
+      const files = Object.keys(contentsOf(data));
+      expect(files.filter((name) => readFileSync(join(data, name)).includes("omitted:"))).toEqual([]);
+      expect((await opened(data)).settings).toEqual(kept);
+    },
+  );
 
   it("sets the cluster time back on request, and first removes all counters that had expired", async () => {
     const time = Date.now() + 86_400_000;

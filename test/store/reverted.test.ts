@@ -31,7 +31,7 @@ describe("a data directory marked as reverted to an older copy", () => {
     expect((await inspectDirectory(directory)).damage).toMatchObject([REVERTED]);
   });
 
-  it("opens after a recovery, even by a release that leaves the mark behind", async () => {
+  it("opens again after a disaster recovery, even if the marker file is left behind, as an older release does", async () => {
     const mark = revertedMarkPath(directory, identity.incarnation);
     await recoverDirectory({ directory, clusterId: "c2" });
     expect(existsSync(mark)).toBe(false);

@@ -11,7 +11,7 @@ function begin(ms: number) {
   return { machine, whyStop: watchLimits({ ms, isConfigured: true }, environment) };
 }
 
-it("stops a scan at its time limit, and names the option", () => {
+it("stops a scan at its time limit, with a message that names --scan-timeout", () => {
   const { machine, whyStop } = begin(30_000);
   machine.now += 29_999;
   expect(whyStop()).toBeUndefined();

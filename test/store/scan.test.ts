@@ -111,7 +111,7 @@ describe("a scan", () => {
     ]);
   });
 
-  it("checks its time within a few dozen rows, because a pattern can take milliseconds for each", () => {
+  it("notices an exceeded time limit within 50 rows, because matching a glob can take milliseconds per row", () => {
     const rows = Array.from({ length: 50 }, (_, at) => row(`k${at}`, 1n));
     const query = {
       kind: "scan",

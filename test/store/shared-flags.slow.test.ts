@@ -21,7 +21,7 @@ async function open() {
 
 const SUM = { kind: "sum", prefix: "", depth: 0, limit: 1 } as const;
 
-it("a single increment updates the shared timestamp of the latest rate-limit check, but a batch does not", async () => {
+it("a single increment counts as a rate-limit check for the last-check timestamp in shared memory, but a batch does not", async () => {
   const { state, log } = await open();
   const operation = { kind: "batch", changes: [{ kind: "add", key: "a", by: 1n }] } as const;
   await state.apply([log.commands([{ kind: "command", command: { operation } }])], false);
@@ -54,7 +54,7 @@ it("the apply thread reports in shared memory that it is waiting for a flush, un
   expect(readTask(state.load)).toBeUndefined();
 });
 
-it("skips cancelled scans, and gives their room in the queue to others", async () => {
+it("cancelled scans are not run, and free their slots in a full scan queue for new scans", async () => {
   const { state } = await open();
   const cancelled = new Int32Array(new SharedArrayBuffer(4));
   const abandoned = state.query(Array(33).fill({ ...SUM, cancelled }));

@@ -113,8 +113,8 @@ function fingerprint(directory: string): readonly string[] {
   return files.toSorted().map((name) => `${name} ${hash(name)}`);
 }
 
-describe("doctor --data", { timeout: 60_000 }, () => {
-  it("prints a working command for each failing entry, and changes nothing", async () => {
+describe("raftally doctor --data, on a log with entries that cannot be applied", { timeout: 60_000 }, () => {
+  it("prints a working skip-entry command for each failing entry, and changes nothing", async () => {
     const node = await makeNode(["add", "bad", "bad", "add", "bad", "add"]);
     const before = fingerprint(node.directory);
     const found = await faults(node.directory);
@@ -131,7 +131,7 @@ describe("doctor --data", { timeout: 60_000 }, () => {
     );
   });
 
-  it("withholds the chain hash until the node has stopped at the entry, which proves it committed", async () => {
+  it("prints the --chain-hash for skip-entry only after the node has stopped at the entry, which proves it committed", async () => {
     const node = await makeNode(["add", "bad"], 1);
     const [unsure] = await faults(node.directory);
     expect(unsure?.code).toBe("failing-entry");
@@ -149,7 +149,7 @@ describe("doctor --data", { timeout: 60_000 }, () => {
     expect(await replay(node.directory)).toBe(2n);
   });
 
-  it("advises an upgrade if the cluster has a newer version, and the skip is refused", async () => {
+  it("advises an upgrade if the entry is from a newer cluster version, and raftally skip-entry refuses to skip it", async () => {
     const node = await makeNode(["add", "upgrade", "bad"]);
     const [found] = await faults(node.directory);
     expect(found).toMatchObject({
@@ -168,7 +168,7 @@ describe("doctor --data", { timeout: 60_000 }, () => {
   });
 });
 
-describe("skip-entry", { timeout: 60_000 }, () => {
+describe("raftally skip-entry", { timeout: 60_000 }, () => {
   it("rejects any entry but the first failing entry, a wrong hash and a running node, and stores nothing", async () => {
     const node = await makeNode(["add", "configuration", "noop", "add", "bad", "bad"]);
     await withStore(node.directory, (store) => store.apply(node.entries.slice(0, 1), false));
@@ -268,8 +268,8 @@ describe("skip-entry", { timeout: 60_000 }, () => {
   });
 });
 
-describe("recover", { timeout: 60_000 }, () => {
-  it("prints the skip-entry command for a failing entry, even if uncommitted, and succeeds after the skip", async () => {
+describe("raftally recover", { timeout: 60_000 }, () => {
+  it("prints the skip-entry command for an entry that cannot be applied, even if uncommitted, and succeeds once it is skipped", async () => {
     const node = await makeNode(["add", "bad", "add"], 1);
     const recover = (): Promise<Ran> => raftally(["recover", "--data", node.directory, "--yes-lose-data"]);
     const refused = await recover();

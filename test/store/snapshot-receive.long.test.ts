@@ -104,9 +104,9 @@ describe("receiving a snapshot", () => {
   it.each<[string, (bytes: Buffer) => Buffer]>([
     ["a flipped bit", (good) => flip(good, 5_000)],
     ["a flipped bit in the first chunk", (good) => flip(good, 30)],
-    ["a missing end", (good) => good.subarray(0, -1)],
+    ["its last byte missing", (good) => good.subarray(0, -1)],
     ["a byte too many", (good) => Buffer.concat([good, Buffer.of(0)])],
-    ["other bytes", (good) => Buffer.alloc(good.length, 1)],
+    ["the right length but wrong content", (good) => Buffer.alloc(good.length, 1)],
     ["no bytes", () => Buffer.alloc(0)],
   ])("rejects a transfer with %s, and restarts from offset 0", async (_name, spoil) => {
     const snapshots = await openSnapshots();
@@ -122,8 +122,8 @@ describe("receiving a snapshot", () => {
   });
 
   it.each<[string, Partial<SnapshotManifest>]>([
-    ["another digest", { digest: 1 }],
-    ["another position", { meta: { ...new LogMaker(1).position } }],
+    ["a different state digest", { digest: 1 }],
+    ["a different log position", { meta: { ...new LogMaker(1).position } }],
   ])("rejects a file that has %s than its manifest", async (_name, change) => {
     const snapshots = await openSnapshots();
     const incoming = await snapshots.receive({ ...manifest, ...change });

@@ -118,22 +118,25 @@ describe("a damaged state.db", () => {
   it.each([
     [100, "refused"],
     [20_000, "opened without verifying each row"],
-  ])("with %i long keys in SQLite's WAL is %s", (keys, fate) => {
-    const state = new StateDatabase({ path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: 1e9 });
-    state.apply([new LogMaker(20).adds("k".repeat(480), 0, keys)], false);
-    state.flush();
-    const row = "SELECT min(key) FROM counters";
-    tamper(`PRAGMA wal_autocheckpoint = 0; UPDATE counters SET value = value + 1 WHERE key = (${row})`);
-    // As a process leaves them that is killed.
-    const killed = join(directory, "killed.db");
-    for (const part of ["", "-wal"]) copyFileSync(path + part, killed + part);
-    expect(statSync(killed).size).toBeLessThan(1_048_576);
-    state.close();
-    path = killed;
-    const open = (): void => openHere().close();
-    if (fate === "refused") expect(failureOf(open).name).toBe("CorruptionError");
-    else open();
-  });
+  ])(
+    "after a kill that left %i long keys in SQLite's WAL (a large WAL skips the startup check) is %s",
+    (keys, fate) => {
+      const state = new StateDatabase({ path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: 1e9 });
+      state.apply([new LogMaker(20).adds("k".repeat(480), 0, keys)], false);
+      state.flush();
+      const row = "SELECT min(key) FROM counters";
+      tamper(`PRAGMA wal_autocheckpoint = 0; UPDATE counters SET value = value + 1 WHERE key = (${row})`);
+      // As a process leaves them that is killed.
+      const killed = join(directory, "killed.db");
+      for (const part of ["", "-wal"]) copyFileSync(path + part, killed + part);
+      expect(statSync(killed).size).toBeLessThan(1_048_576);
+      state.close();
+      path = killed;
+      const open = (): void => openHere().close();
+      if (fate === "refused") expect(failureOf(open).name).toBe("CorruptionError");
+      else open();
+    },
+  );
 
   it("is detected when the damaged row is read, if the damage happens while it is open", () => {
     fill();

@@ -148,7 +148,7 @@ describe("applied state", () => {
     expect(again.opened).toEqual(log.position);
   });
 
-  it("is in state.db as soon as shareFile, flush or close completes", async () => {
+  it("is in state.db when the file is handed out for a snapshot, and when flush() or close() completes", async () => {
     const state = await open();
     const log = new LogMaker(24);
     for (let round = 0; round < 5; round++) {

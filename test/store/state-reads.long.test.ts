@@ -162,33 +162,36 @@ describe("paging through a list with 100,000 unflushed new counters", () => {
     ["between the stored counters", (at: number) => `s${padded(at % 20_000)}-${at}`, 0],
     ["before the stored counters", (at: number) => `a${padded(at)}`, 0],
     ["before stored counters whose deletion is unflushed", (at: number) => `a${padded(at)}`, 19_000],
-  ])("reads at most two pages from the disk for each page, if they sort %s", (_name, newKey, deleted) => {
-    const { stored, table } = state;
-    applyEach(20_000, (at) => ({ kind: "add", key: `s${padded(at)}`, by: 1n }));
-    state.flush();
-    applyEach(deleted, (at) => ({ kind: "delete", key: `s${padded(at)}` }));
-    applyEach(100_000, (at) => ({ kind: "add", key: newKey(at), by: 1n }));
-    let reads = 0;
-    const counters = stored.counters.bind(stored);
-    stored.counters = function* counted(...args) {
-      for (const row of counters(...args)) {
-        reads++;
-        yield row;
+  ])(
+    "reads at most two pages of rows from disk per page returned, if the new keys sort %s",
+    (_name, newKey, deleted) => {
+      const { stored, table } = state;
+      applyEach(20_000, (at) => ({ kind: "add", key: `s${padded(at)}`, by: 1n }));
+      state.flush();
+      applyEach(deleted, (at) => ({ kind: "delete", key: `s${padded(at)}` }));
+      applyEach(100_000, (at) => ({ kind: "add", key: newKey(at), by: 1n }));
+      let reads = 0;
+      const counters = stored.counters.bind(stored);
+      stored.counters = function* counted(...args) {
+        for (const row of counters(...args)) {
+          reads++;
+          yield row;
+        }
+      };
+      const keys: string[] = [];
+      for (let isFull = true; isFull; ) {
+        const page = table.list("", keys.at(-1), PAGE_ROWS);
+        if (page === undefined) {
+          // The scan that takes over waits for a flush.
+          state.flush();
+          continue;
+        }
+        keys.push(...page.map(({ key }) => key));
+        isFull = page.length === PAGE_ROWS;
       }
-    };
-    const keys: string[] = [];
-    for (let isFull = true; isFull; ) {
-      const page = table.list("", keys.at(-1), PAGE_ROWS);
-      if (page === undefined) {
-        // The scan that takes over waits for a flush.
-        state.flush();
-        continue;
-      }
-      keys.push(...page.map(({ key }) => key));
-      isFull = page.length === PAGE_ROWS;
-    }
-    expect(keys).toHaveLength(120_000 - deleted);
-    expect(keys.findIndex((key, at) => key <= (keys[at - 1] ?? ""))).toBe(-1);
-    expect(reads).toBeLessThanOrEqual(2 * keys.length);
-  });
+      expect(keys).toHaveLength(120_000 - deleted);
+      expect(keys.findIndex((key, at) => key <= (keys[at - 1] ?? ""))).toBe(-1);
+      expect(reads).toBeLessThanOrEqual(2 * keys.length);
+    },
+  );
 });

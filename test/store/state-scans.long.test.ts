@@ -152,14 +152,17 @@ describe("a scan of state.db", () => {
   it.each([
     [3_000, { kind: "sum" }],
     [3_001, { kind: "tooMuch", busy: true }],
-  ])("waits %i ms behind another scan and returns %o", async (waitedMs, expected) => {
-    const state = await open({ scanWaitMs: undefined });
-    const now = vi.spyOn(performance, "now").mockReturnValue(0);
-    onTestFinished(() => now.mockRestore());
-    const querying = state.query([SUM, SUM]);
-    now.mockReturnValue(waitedMs);
-    expect((await querying).answers).toMatchObject([{ kind: "sum" }, expected]);
-  });
+  ])(
+    "may wait at most 3,000 ms behind another scan: after %i ms it returns %o",
+    async (waitedMs, expected) => {
+      const state = await open({ scanWaitMs: undefined });
+      const now = vi.spyOn(performance, "now").mockReturnValue(0);
+      onTestFinished(() => now.mockRestore());
+      const querying = state.query([SUM, SUM]);
+      now.mockReturnValue(waitedMs);
+      expect((await querying).answers).toMatchObject([{ kind: "sum" }, expected]);
+    },
+  );
 
   it("is rejected as busy if a few dozen scans are already queued", async () => {
     const log = new LogMaker(4);

@@ -9,7 +9,7 @@ const DAYS = ["2026-12-01", "2026-12-02", "2026-12-03"];
 const HOURS = ["2026-12-01T02", "2026-12-01T02b"];
 const KEYS = ["", "a", "a!", "a:", "a:b", "a:2026-12-01", "a:2026-12-02:b", "ab", "\uffff", "\u{1f600}"];
 
-it("ranks keys like a naive implementation, even if their counters interleave", () => {
+it("a top-keys query ranks keys by their period counters like a naive implementation, even if the keys' rows interleave", () => {
   for (let seed = 1; seed <= cases(300); seed++) {
     const random = new Prng(seed);
     const keys = KEYS.flatMap((key) => [...DAYS, ...HOURS, "2026-12"].map((name) => `${key}:${name}`));

@@ -95,7 +95,7 @@ describe("an append that is only in the page cache after a failed fsync", () => 
     }
   });
 
-  it("is not made durable by a further sync, so that the tests below can fail", () => {
+  it("can be lost in a power failure even after another fsync (control for the simulated disk)", () => {
     expect(syncedAgain).toBeLessThan(SEEDS.length);
   });
 

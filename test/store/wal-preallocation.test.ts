@@ -90,7 +90,7 @@ describe("the preallocated space of a log segment", () => {
     await wal.close();
   });
 
-  it("is not added after a large append", async () => {
+  it("is not extended by a large append that overruns it, so that the file ends with that append", async () => {
     const disk = await fresh();
     const wal = await open(disk);
     // The first write sets the term, and makes room.

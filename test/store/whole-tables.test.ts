@@ -70,7 +70,7 @@ describe("reading a whole table in pages", () => {
   });
 
   it.each([0, 1, 200, 401, ROWS - 1])(
-    "stops after one extra row if only %i rows are expected",
+    "stops after one extra row if the table has more than the expected %i rows",
     (expected) => {
       expect([...readTable(database, COUNTERS, expected)]).toHaveLength(expected + 1);
       expect([...readTable(database, OUTCOMES, expected)]).toHaveLength(expected + 1);

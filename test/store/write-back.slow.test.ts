@@ -60,7 +60,7 @@ describe("rows that change while a flush is running", () => {
     await changed;
   });
 
-  it("are included in the shared file", async () => {
+  it("are in state.db when the file is handed out for a snapshot", async () => {
     const changed = changeDuringFlush();
     expect(await state.shareFile(async (path) => contents(path))).toEqual({ index: 3, rows: ALL });
     await changed;

@@ -42,7 +42,7 @@ describe("raftally dev", () => {
     expect(readdirSync(TMPDIR)).toEqual([]);
   });
 
-  it("replaces serve if RAFTALLY_DEV is set, and leaves the data directory empty", async () => {
+  it("runs in place of raftally serve if RAFTALLY_DEV is set, and leaves the data directory empty", async () => {
     const [data, TMPDIR, port] = [temporaryDirectory(), temporaryDirectory(), await reservePort()];
     const env = { TMPDIR, RAFTALLY_DEV: "1", RAFTALLY_DATA: data, RAFTALLY_LISTEN_REDIS: "off" };
     const node = start(["serve", "--listen", `127.0.0.1:${port}`], { env });
@@ -163,7 +163,7 @@ describe("raftally dev --control-port", () => {
 });
 
 describe("the default secret of docker-compose.yml", () => {
-  it("causes a warning at startup and in raftally doctor, but is hidden from a restricted token", async () => {
+  it("causes a warning at startup and in raftally doctor, but a restricted API token cannot see that it is in use", async () => {
     const secret = readCompose().services["n1"]?.environment["RAFTALLY_SECRET"] ?? "";
     expect(secret).toBe(COMPOSE_SECRET);
     const { node, url, token } = await startDev({ TMPDIR: temporaryDirectory(), RAFTALLY_SECRET: secret });

@@ -31,7 +31,7 @@ function post(path: string, headers: Record<string, string> = {}, url: string = 
 }
 
 describe("advancing the clock of a test node", () => {
-  it("resolves only after all due counters and holds have expired, even if that takes several log entries", async () => {
+  it("resolves only after all counters and holds past their TTL have expired, even if that takes several log entries", async () => {
     await client.set("stock", 10);
     await client.increment("stock", { by: -4, once: "cart", hold: "2h" });
     for (let batch = 0; batch < 4; batch++) {
@@ -45,7 +45,7 @@ describe("advancing the clock of a test node", () => {
     expect((await client.get("stock", { consistency: "stale" }))?.value).toBe(10n);
   });
 
-  it("resolves only after all due plan changes are applied and expired idempotency keys are removed", async () => {
+  it("resolves only after plan changes scheduled up to the new time are applied and expired idempotency keys are removed", async () => {
     await client.policies.put("seats", { max: 1, per: "month" });
     await client.plans.put("trial", { limits: { seats: { max: 5 } } });
     await client.plans.put("paid", { limits: { seats: { max: 9 } } });
@@ -76,7 +76,7 @@ describe("advancing the clock of a test node", () => {
     expect([await check(), await check()]).toEqual([true, false]);
   });
 
-  it("expires idempotency keys and sessions", async () => {
+  it("expires idempotency keys and client sessions", async () => {
     const retry = async (): Promise<bigint> =>
       (await client.increment("keyed", 1, { idempotencyKey: "k" })).value;
     const { session } = (await (await post("/v1/sessions")).json()) as { session: number };
@@ -146,7 +146,7 @@ describe("resetting a test node", () => {
     expect((await operator.tokens()).tokens).toEqual([]);
   });
 
-  it("never reuses the ID of a session from before the reset", async () => {
+  it("never reuses the ID of a client session from before the reset", async () => {
     const open = async (): Promise<number> =>
       ((await (await post("/v1/sessions")).json()) as { session: number }).session;
     const old = connect({ exactlyOnce: "sessions" });
@@ -176,15 +176,18 @@ describe("a test node", () => {
     await expect(own.reset()).rejects.toThrow();
   });
 
-  it.each(["await node.stop()", ""])("leaves no process or data behind after `%s`", async (end) => {
-    const directory = mkdtempSync(join(tmpdir(), "raftally-testing-"));
-    onTestFinished(() => rmSync(directory, { recursive: true }));
-    const program = `import { startTestNode } from "${new URL("../../src/testing/index.ts", import.meta.url)}";
+  it.each(["await node.stop()", ""])(
+    "leaves no process or data behind when its program exits, with or without a stop call: `%s`",
+    async (end) => {
+      const directory = mkdtempSync(join(tmpdir(), "raftally-testing-"));
+      onTestFinished(() => rmSync(directory, { recursive: true }));
+      const program = `import { startTestNode } from "${new URL("../../src/testing/index.ts", import.meta.url)}";
       const node = await startTestNode(); await node.reset(); ${end}`;
-    // The node shares the program's standard error, so this also waits for the node to exit.
-    const { stderr } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], {
-      env: { ...process.env, TMPDIR: directory },
-    });
-    expect([stderr, readdirSync(directory)]).toEqual(["", []]);
-  });
+      // The node shares the program's standard error, so this also waits for the node to exit.
+      const { stderr } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], {
+        env: { ...process.env, TMPDIR: directory },
+      });
+      expect([stderr, readdirSync(directory)]).toEqual(["", []]);
+    },
+  );
 });

@@ -27,7 +27,7 @@ describe("detecting two nodes with the same identity", () => {
     expect([originsAfter(4_999), originsAfter(5_000)]).toEqual([["a", "b"], undefined]);
   });
 
-  it("reports no node that moves, restarts or redials", () => {
+  it("does not report a single node that changes its address, restarts or reconnects", () => {
     const cases = {
       "moves and moves back after power cuts": play(TURNS.slice(0, 2), 100),
       "moves rarely": play(TURNS, 5_000),
@@ -44,7 +44,7 @@ describe("detecting two nodes with the same identity", () => {
       expect([reports, originsAfter(0)], name).toEqual([[], undefined]);
   });
 
-  it("names both addresses of two transports with one identity", async () => {
+  it("logs one notice with both addresses when two running nodes connect with the same identity", async () => {
     const world = await World.of("n1", "n2");
     onTestFinished(() => world.close());
     const a = await world.open("n1");

@@ -185,7 +185,7 @@ describe("the codec", () => {
     expect(longer.map((packet) => decodePacket(packr.pack(packet)))).toEqual(plain);
   });
 
-  it("refuses a configuration without the removed nodes, which its hash covers", () => {
+  it("refuses a cluster configuration that lacks the list of removed nodes", () => {
     expect(why([5, [3, 1, 5, [["n1"], [], [], []], 0], true])).toBeMessage("field is not a list", "removed");
   });
 

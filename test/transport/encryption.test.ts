@@ -58,7 +58,7 @@ function hello(changes: Record<string, unknown> = {}): Record<string, unknown> {
   };
 }
 
-describe("a link of version 3", () => {
+describe("a peer link of protocol version 3", () => {
   it("hides its packets from an eavesdropper, unlike a link of version 2", async () => {
     const [a, b] = await pair();
     expect(await overheard(a, b)).not.toContain(COUNTER);

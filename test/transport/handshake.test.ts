@@ -40,7 +40,7 @@ async function firstNotice(
   return find()?.detail;
 }
 
-describe("the handshake, as the acceptor", () => {
+describe("the peer handshake, on the accepting node", () => {
   it("accepts a valid hello, and ignores its unknown fields", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2");
@@ -85,20 +85,23 @@ describe("the handshake, as the acceptor", () => {
     ["malformed", { fromIncarnation: "1234" }, "malformed"],
     ["malformed", { keepaliveMs: 0 }, "malformed"],
     ["malformed", { min: 2, max: 1 }, "malformed"],
-  ])("refuses a hello with the reason %s: %o", async (refusal, changes, message, ...values) => {
-    world = await World.of("n1", "n2");
-    const b = await world.open("n2", { pins: { n1: incarnationOf("n1") } });
-    const { peer, answer, proved } = await introduce(b.transport.port, hello(changes), SECRET);
-    expect(answer).toEqual({
-      kind: "refused",
-      refusal,
-      detail: expect.toBeMessage(`hello: ${message}`, ...values),
-    });
-    expect(proved).toBe(true);
-    await peer.end();
-    expect(b.heard.contacts).toEqual([]);
-    expect(b.heard.notices.map((notice) => notice.event)).toContain("handshakeRefused");
-  });
+  ])(
+    'refuses a hello with the reason "%s" if these fields are invalid or do not match the cluster: %o',
+    async (refusal, changes, message, ...values) => {
+      world = await World.of("n1", "n2");
+      const b = await world.open("n2", { pins: { n1: incarnationOf("n1") } });
+      const { peer, answer, proved } = await introduce(b.transport.port, hello(changes), SECRET);
+      expect(answer).toEqual({
+        kind: "refused",
+        refusal,
+        detail: expect.toBeMessage(`hello: ${message}`, ...values),
+      });
+      expect(proved).toBe(true);
+      await peer.end();
+      expect(b.heard.contacts).toEqual([]);
+      expect(b.heard.notices.map((notice) => notice.event)).toContain("handshakeRefused");
+    },
+  );
 
   it("reveals nothing but the refusal to a client without the secret", async () => {
     world = await World.of("n1", "n2");
@@ -162,25 +165,28 @@ describe("the handshake, as the acceptor", () => {
     expect(b.heard.notices.some((notice) => /longer than 60 ms/.test(notice.detail))).toBe(true);
   });
 
-  it.each([1, 2])("closes a connection on which packets come before the welcome (%i)", async (count) => {
-    world = await World.of("n1", "n2");
-    const gate = gateway();
-    const b = await world.open("n2", { onFirstContact: () => gate.passed });
-    const peer = await RawPeer.dial(b.transport.port);
-    peer.socket.write(UPGRADE);
-    await peer.head();
-    const challenge = await peer.payload();
-    const json = Buffer.from(JSON.stringify(hello()));
-    peer.socket.write(frame(Buffer.concat([macOf(SECRET, "hello", [challenge, json]), json])));
-    await until(() => b.heard.contacts.length === 1);
-    const ping = frame(Buffer.from([0x92, 0, 1]));
-    peer.socket.write(Buffer.concat(Array.from({ length: count }, () => ping)));
-    // A whole conversation on another connection: by then the node has read what came before on this one.
-    await introduce(b.transport.port, hello(), "guess");
-    gate.open();
-    await peer.end();
-    expect(await firstNotice(b, "handshakeFailed")).toBeMessage("data before the welcome");
-  });
+  it.each([1, 2])(
+    "closes a connection on which the dialler sends %i packet(s) before it has received the welcome",
+    async (count) => {
+      world = await World.of("n1", "n2");
+      const gate = gateway();
+      const b = await world.open("n2", { onFirstContact: () => gate.passed });
+      const peer = await RawPeer.dial(b.transport.port);
+      peer.socket.write(UPGRADE);
+      await peer.head();
+      const challenge = await peer.payload();
+      const json = Buffer.from(JSON.stringify(hello()));
+      peer.socket.write(frame(Buffer.concat([macOf(SECRET, "hello", [challenge, json]), json])));
+      await until(() => b.heard.contacts.length === 1);
+      const ping = frame(Buffer.from([0x92, 0, 1]));
+      peer.socket.write(Buffer.concat(Array.from({ length: count }, () => ping)));
+      // A whole conversation on another connection: by then the node has read what came before on this one.
+      await introduce(b.transport.port, hello(), "guess");
+      gate.open();
+      await peer.end();
+      expect(await firstNotice(b, "handshakeFailed")).toBeMessage("data before the welcome");
+    },
+  );
 });
 
 /** n1 with a bare socket where n2 should be. */
@@ -190,7 +196,7 @@ async function dialAt(raw: RawAcceptor, options: OpenOptions = {}) {
   return world.open("n1", options);
 }
 
-describe("the handshake, as the dialler", () => {
+describe("the peer handshake, on the dialling node", () => {
   const welcome = { kind: "welcome", version: 2, from: "n2", incarnation: incarnationOf("n2") };
 
   it("sends its hello, and accepts a welcome with a valid MAC", async () => {
@@ -220,7 +226,7 @@ describe("the handshake, as the dialler", () => {
     ],
     ["in another version", { ...welcome, version: 4 }, SECRET, 4],
     ["that is malformed", { kind: "welcome" }, SECRET],
-  ])("gives up on a welcome %s", async (title, fields, secret, ...values) => {
+  ])("fails the dial with a notice if it receives a welcome %s", async (title, fields, secret, ...values) => {
     acceptor = await RawAcceptor.open(sealedAnswer(secret, fields));
     const a = await dialAt(acceptor, { pins: { n2: incarnationOf("n2") } });
     expect(await firstNotice(a, "dialFailed")).toBeMessage(`welcome ${title}`, ...values);
@@ -279,7 +285,7 @@ describe("the handshake, between two nodes", () => {
     expect(isUp(a, "n2")).toBe(false);
   });
 
-  it("with different secrets establishes no link, and reports no authenticated refusal", async () => {
+  it("with different secrets establishes no link, and both log a notice but emit no refusal event, which needs a valid MAC", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2", { secret: "one" });
     const a = await world.open("n1", { secret: "two" });

@@ -64,7 +64,7 @@ describe("a member that receives a join request", () => {
     ["malformed", { api: "javascript:alert(1)" }, "URL", "javascript:alert(1)"],
     ["malformed", { api: `http://${"x".repeat(2100)}` }, "URL", /http:\/\/x+/],
   ])(
-    "refuses it with the code %s without calling the join handler: %o",
+    'refuses it with the code "%s", without calling the join handler, if these fields are invalid or do not match: %o',
     async (code, changes, message, ...values) => {
       const { node, asked } = await memberThat(world, MEMBER);
       const { peer, answer, proved } = await introduce(

@@ -48,7 +48,7 @@ function largePacket(a: TestNode, b: TestNode): Packet {
   return { kind: "raft", message: { ...message, entries: [entry], commit: index(0) } };
 }
 
-describe("a link", () => {
+describe("a link between two nodes", () => {
   it("carries packets of every kind, unchanged and in order, both ways", async () => {
     const [a, b] = await pair();
     const there = onePacketOfEachKind("n1", "n2");

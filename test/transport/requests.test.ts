@@ -60,7 +60,7 @@ async function roundTrip(node: TestNode): Promise<void> {
   }
 }
 
-describe("a request connection", () => {
+describe("a connection for requests forwarded between nodes", () => {
   it("delivers requests in order, and matches responses that come in another order", async () => {
     const [a] = await connect();
     const numbers = Array.from({ length: 500 }, (_, at) => at);
@@ -142,7 +142,7 @@ describe("a request connection", () => {
     expect([events, send(a, "more").cancel]).toEqual([["lost"], undefined]);
   });
 
-  it("is not dialled to a peer of version 3", async () => {
+  it("is not opened to a peer that speaks only protocol version 3 or older, so that the request is not sent", async () => {
     const b = await world.open("n2", { versions: { min: 2, max: 3 }, settings: PATIENT });
     const a = await world.open("n1", { onRequest: () => undefined, settings: PATIENT });
     await until(() => isUp(a, "n2") && isUp(b, "n1"));
@@ -162,7 +162,7 @@ describe("a request connection", () => {
   });
 });
 
-describe("the limits of a request connection", () => {
+describe("the limits of a connection for forwarded requests", () => {
   const SMALL = { settings: { ...PATIENT, queueBytesMax: 65_536, frameBytesMax: 32_768 } };
   const BLOCK = new Uint8Array(16_000);
 
@@ -208,10 +208,10 @@ describe("the limits of a request connection", () => {
   });
 });
 
-describe("the keepalive of a request connection", () => {
+describe("the keepalive of a connection for forwarded requests", () => {
   const QUICK = { settings: { keepaliveMs: 100 } };
 
-  it("replaces a connection that is silent while the link is alive", async () => {
+  it("replaces the connection if it goes silent while the Raft link stays up, and reports the pending request as lost", async () => {
     const [a] = await connect(QUICK, QUICK);
     const relay = world.relay("n2");
     const silent = relay.recorded.findLastIndex((chunks) => Buffer.concat(chunks).includes("/raft/requests"));
@@ -222,7 +222,7 @@ describe("the keepalive of a request connection", () => {
     expect([events, received]).toEqual([["lost"], []]);
   });
 
-  it("comes back with the new secret after a rotation", async () => {
+  it("reconnects with the new cluster secret after a rotation", async () => {
     let secrets = ["the old secret", "the new secret"];
     const options = { ...QUICK, secret: () => secrets };
     const [a] = await connect(options, options);
@@ -234,7 +234,7 @@ describe("the keepalive of a request connection", () => {
   });
 });
 
-describe("a request connection from a faulty peer", () => {
+describe("a connection for forwarded requests from a faulty peer", () => {
   const HELLO = {
     ...{ min: 2, max: 4, clusterId: "cluster-a", from: "n1", fromIncarnation: incarnationOf("n1") },
     ...{ to: "n2", toIncarnation: null, nonce: "0".repeat(32), keepaliveMs: 60_000 },
@@ -255,7 +255,7 @@ describe("a request connection from a faulty peer", () => {
     return { link, requests: (await introduce(transport.port, HELLO, SECRET, REQUESTS)).peer };
   }
 
-  it("is closed if the peer has no link", async () => {
+  it("is closed without delivering its request if the peer has no Raft link to this node", async () => {
     const { peer } = await introduce((await openAcceptor()).transport.port, HELLO, SECRET, REQUESTS);
     peer.socket.write(frame(pack([2, 1, "request"])));
     await peer.end();

@@ -104,7 +104,7 @@ describe("a snapshot download", () => {
     expect(sink.offset).toBe(BYTES);
   });
 
-  it("is served as a range over plain HTTP, and only as far as it was offered", async () => {
+  it("is served as HTTP byte ranges up to the offered length, and an invalid range or one beyond it gets 416", async () => {
     const token = a.transport.offer(path, 1000);
     const whole = await ask(`/raft/snapshots/${token}`);
     expect([whole.status, whole.range]).toEqual([206, "bytes 0-999/1000"]);

@@ -68,7 +68,7 @@ async function dialling(
   return { a, peer };
 }
 
-describe("a peer one version newer", () => {
+describe("a peer whose protocol version is one higher", () => {
   it("gets the newest common version, and its unknown packets are skipped with one notice", async () => {
     const { b, peer, version } = await dialledBy(NEWER);
     expect(version).toBe(VERSIONS.max);
@@ -107,7 +107,7 @@ describe("a peer one version newer", () => {
     expect(b.heard.packets).toEqual([]);
   });
 
-  it("is the only exception: unknown packets from a peer of the same version close the link", async () => {
+  it("may send unknown packets, whereas the same packets from a peer of the same version close the link", async () => {
     for (const garbage of [NEWER_KIND, NEWER_MESSAGE]) {
       const { b, peer } = await dialledBy(VERSIONS);
       peer.socket.write(raw(garbage));
@@ -123,7 +123,7 @@ describe("nodes of neighbouring versions", () => {
     [{ min: 2, max: 3 }, { min: 2, max: 2 }, 2],
     [{ min: 3, max: 4 }, { min: 2, max: 3 }, 3],
   ])(
-    "%o and %o negotiate the newest common version and exchange every kind of packet",
+    "with the protocol ranges %o and %o negotiate the newest common version and exchange every kind of packet",
     async (first, second, common) => {
       world = await World.of("n1", "n2");
       const a = await world.open("n1", { versions: first });

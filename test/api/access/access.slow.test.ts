@@ -225,7 +225,7 @@ describe("when authentication is required", () => {
     await expectRefusal(await get(bench, "/v1/cluster"), "TOKEN_REQUIRED");
   });
 
-  it("an anonymous client can neither open nor use a session", async () => {
+  it("an anonymous client can neither open a client session (numbered writes) nor send Raftally-Session", async () => {
     const bench = await closedBench({ count: [""] });
     const headers = { "Raftally-Session": "id=1, seq=9, first=9" };
     expect((await post(bench, "/v1/sessions", { headers: bearer("count") })).status).toBe(201);
@@ -316,7 +316,7 @@ describe("API tokens", () => {
   });
 
   it.each([[["a:"]], [["", "a:"]]])(
-    "cannot limit the operate permission to the prefixes %j, nor can anonymous permissions",
+    "cannot have the operate permission limited to the key prefixes %j, and neither can anonymous clients",
     async (operate) => {
       const bench = makeBench();
       const headers = { ...bearer(OPERATOR), "Content-Type": "application/json" };
@@ -337,7 +337,7 @@ describe("API tokens", () => {
     },
   );
 
-  it("keep working if they were stored with a prefix for operate", async () => {
+  it("keep working if they were stored with a key prefix on the operate permission, which new tokens cannot have", async () => {
     const bench = await closedBench();
     await setting(bench, "token:old", { hash: hashOfToken("old"), may: { operate: ["a:"] } });
     expect((await get(bench, "/v1/tokens", bearer("old"))).status).toBe(200);

@@ -72,7 +72,7 @@ it.each([
   expect(replayed).toEqual([false, false, false, true, true]);
 });
 
-it("lets another token of the same tenant continue a session, and gives other callers SESSION_EXPIRED", async () => {
+it("lets another token of the same tenant continue a client session, and gives other callers SESSION_EXPIRED", async () => {
   const first = await createToken("acme-1", "acme");
   const { session } = await bodyOf(await post(bench, "/v1/sessions", { headers: first }));
   const send = (as: Headers): Promise<Response> =>
@@ -98,7 +98,7 @@ it("below cluster version 4, refuses to create a token with a tenant, but create
   await createToken("shop");
 });
 
-it("exports the new idempotency keys of each token, but only to a caller who may read every counter", async () => {
+it("/metrics counts the new idempotency keys of each token, but only for a caller who may read every counter", async () => {
   const [shop, till] = [await createToken("shop", "acme"), await createToken("till")];
   await isReplayed({}, "a");
   for (const key of ["a", "b", "c", "a"]) await isReplayed(shop, key);

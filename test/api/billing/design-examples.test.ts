@@ -30,7 +30,7 @@ async function start({ onTestFinished }: TestContext) {
   };
 }
 
-it("a late payment webhook moves the usage since the payment to the paid period's allowance", async (context) => {
+it("a late payment webhook moves the usage since the payment into the paid period's included quota", async (context) => {
   const { api, use, grant, webhook, check, rows } = await start(context);
   await use(100, "01-12T00:00");
   await grant("welcome", 50);
@@ -61,7 +61,7 @@ describe.for(["prompt", "late"] as const)(
       return { ...customer, deliver: (time: string) => customer.webhook(paidAt, time) };
     }
 
-    it("the paid plan covers overage only back to the previous usage reset", async (context) => {
+    it("after two usage resets, a late webhook's plan covers overage only back to the previous reset, and a prompt one covers all", async (context) => {
       const { api, use, deliver, overage } = await pay(context);
       for (const time of ["01-28T10:01", "01-28T10:02"]) {
         await use(300, time);

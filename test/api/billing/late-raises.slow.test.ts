@@ -33,7 +33,7 @@ it("a credit top-up that arrives before a late subscription webhook pays the ear
   expect(await runStory(story, "late")).toEqual({ spent: [40], overage: 0, remaining: 180 });
 });
 
-it("a refund that precedes a late upgrade webhook frees allowance instead of credit spent earlier", async () => {
+it("a refund that precedes a late upgrade webhook frees plan quota, and does not return the credit that was spent earlier", async () => {
   const story = "grant 900, use 140, plan 180, use 80, use -10";
   expect(await runStory(story, "prompt")).toEqual({ spent: [30], overage: 0, remaining: 870 });
   expect(await runStory(story, "late")).toEqual({ spent: [40], overage: 0, remaining: 870 });

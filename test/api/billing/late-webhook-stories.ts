@@ -138,13 +138,16 @@ for (const delivery of ["prompt", "late"]) {
     expect(await billed()).toEqual({ granted: 0, overage: 899 });
   });
 
-  story("remembers the usage since the payment while the customer is idle", async (bench) => {
-    const { api, pass, check } = await pay(bench, "pro", 1, true);
-    await api.patch("tokens", { expires: "4d" });
-    await api.record("call", 900);
-    await pass("02-06T00:00");
-    expect(await check(0)).toMatchObject({ remaining: 100 });
-  });
+  story(
+    "still counts the usage since the payment after the customer has been idle beyond the counter's TTL",
+    async (bench) => {
+      const { api, pass, check } = await pay(bench, "pro", 1, true);
+      await api.patch("tokens", { expires: "4d" });
+      await api.record("call", 900);
+      await pass("02-06T00:00");
+      expect(await check(0)).toMatchObject({ remaining: 100 });
+    },
+  );
 
   story("lets all reservations since the payment settle without overage", async (bench) => {
     const { api, check, billed } = await pay(bench, "pro", 5, true);
@@ -201,25 +204,28 @@ for (const delivery of ["prompt", "late"]) {
       expect(await billed()).toEqual({ granted: 0, overage: anchor === "01-28T10:00" ? 300 : 400 });
     });
 
-  story("divides only the usage since a reset on the subject's page", async (bench) => {
-    const { api, use, grant } = await pay(bench, "small", 0);
-    const read = async () => {
-      const [{ used, granted, overage } = {}] = (await api.get("/v1/subjects/acme"))["limits"] as Fields[];
-      return [used, granted, overage];
-    };
-    await grant(50);
-    await use(170, "01-28T10:03");
-    expect(await read()).toEqual([170, 50, 20]);
-    await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
-    expect((await api.get("/v1/subjects/acme"))["limits"]).toMatchObject([{ used: 0, earlierOverage: 20 }]);
-    await use(5, "01-28T10:03");
-    expect(await read()).toEqual([5, undefined, undefined]);
-    await use(102, "01-28T10:03");
-    expect(await read()).toEqual([107, undefined, 7]);
-    await api.put("tokens/subjects/acme/grants/second", { amount: 100 });
-    await use(10, "01-28T10:03");
-    expect(await read()).toEqual([117, 17, undefined]);
-  });
+  story(
+    "GET /v1/subjects splits only the usage since the last reset into credit and overage",
+    async (bench) => {
+      const { api, use, grant } = await pay(bench, "small", 0);
+      const read = async () => {
+        const [{ used, granted, overage } = {}] = (await api.get("/v1/subjects/acme"))["limits"] as Fields[];
+        return [used, granted, overage];
+      };
+      await grant(50);
+      await use(170, "01-28T10:03");
+      expect(await read()).toEqual([170, 50, 20]);
+      await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
+      expect((await api.get("/v1/subjects/acme"))["limits"]).toMatchObject([{ used: 0, earlierOverage: 20 }]);
+      await use(5, "01-28T10:03");
+      expect(await read()).toEqual([5, undefined, undefined]);
+      await use(102, "01-28T10:03");
+      expect(await read()).toEqual([107, undefined, 7]);
+      await api.put("tokens/subjects/acme/grants/second", { amount: 100 });
+      await use(10, "01-28T10:03");
+      expect(await read()).toEqual([117, 17, undefined]);
+    },
+  );
 
   story("returns refunded credit to its grant", async (bench) => {
     const customer = await start(bench, { max: 0 });
@@ -232,14 +238,17 @@ for (const delivery of ["prompt", "late"]) {
     expect(await check(0)).toMatchObject({ remaining: 600 });
   });
 
-  story("returns credit after a check's refund", async (bench) => {
-    const customer = await start(bench, { max: 0 });
-    const { grant, check } = customer;
-    await grant(500);
-    await payAndCall(customer, "small", () => check(400, { event: "call" }));
-    await check(-400);
-    expect(await check(0)).toMatchObject({ used: 0, remaining: 600 });
-  });
+  story(
+    "returns credit to its grant after a limit check with a negative cost refunds the usage",
+    async (bench) => {
+      const customer = await start(bench, { max: 0 });
+      const { grant, check } = customer;
+      await grant(500);
+      await payAndCall(customer, "small", () => check(400, { event: "call" }));
+      await check(-400);
+      expect(await check(0)).toMatchObject({ used: 0, remaining: 600 });
+    },
+  );
 
   story("leaves credit spent that has paid for usage before the payment", async (bench) => {
     const customer = await start(bench, { max: 0 });
@@ -263,30 +272,36 @@ for (const delivery of ["prompt", "late"]) {
     expect(await check(0)).toMatchObject({ remaining: 100 });
   });
 
-  story("gives one allowance after a refund and a reset", async (bench) => {
+  story("leaves exactly the plan's quota after a refund and a usage reset", async (bench) => {
     const { api, check } = await pay(bench, "pro", 400);
     await check(-400);
     await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
     expect(await check(0)).toMatchObject({ used: 0, remaining: 1_000 });
   });
 
-  story("lets a settlement use what the other holds leave", async (bench) => {
-    const customer = await start(bench);
-    const { api, pass, webhook, grant, check } = customer;
-    await webhook("trial", "01-10T12:00", "01-10T12:00");
-    await pass("01-28T09:59");
-    await api.reserve("trial", 400, { hold: "2h" });
-    await grant(300);
-    await payAndCall(customer, "small", () => api.reserve("call", 10, { hold: "2h" }));
-    await api.reserve("paid", 300);
-    expect(await check(101, { event: "call" })).toMatchObject({ allowed: false });
-    expect(await check(100, { event: "call" })).toMatchObject({ allowed: true });
-  });
+  story(
+    "lets a reservation settle for up to the quota and credit that the other holds leave free",
+    async (bench) => {
+      const customer = await start(bench);
+      const { api, pass, webhook, grant, check } = customer;
+      await webhook("trial", "01-10T12:00", "01-10T12:00");
+      await pass("01-28T09:59");
+      await api.reserve("trial", 400, { hold: "2h" });
+      await grant(300);
+      await payAndCall(customer, "small", () => api.reserve("call", 10, { hold: "2h" }));
+      await api.reserve("paid", 300);
+      expect(await check(101, { event: "call" })).toMatchObject({ allowed: false });
+      expect(await check(100, { event: "call" })).toMatchObject({ allowed: true });
+    },
+  );
 
-  story("takes a check's refund from the usage since the payment", async (bench) => {
-    const { check } = await pay(bench, "pro", 400);
-    expect(await check(-500)).toMatchObject({ used: 0, remaining: 1_000 });
-  });
+  story(
+    "a limit check with a negative cost refunds the usage since the payment, down to 0",
+    async (bench) => {
+      const { check } = await pay(bench, "pro", 400);
+      expect(await check(-500)).toMatchObject({ used: 0, remaining: 1_000 });
+    },
+  );
 
   story("gives a settlement after the conversion nothing of the trial", async (bench) => {
     const customer = await start(bench);
@@ -314,13 +329,16 @@ for (const delivery of ["prompt", "late"]) {
     expect(await check(2, { event: "call" })).toMatchObject({ allowed: false });
   });
 
-  story("lets an override cover the overage since the payment once", async (bench) => {
-    const { api, pass, use, billed } = await pay(bench, "small", 300);
-    await use(300, "01-28T10:03");
-    await pass("01-28T11:00");
-    await api.put("tokens/subjects/acme", { max: 400 });
-    expect(await billed()).toEqual({ granted: 0, overage: 200 });
-  });
+  story(
+    "a raised per-customer limit covers the overage since the payment only up to the new limit",
+    async (bench) => {
+      const { api, pass, use, billed } = await pay(bench, "small", 300);
+      await use(300, "01-28T10:03");
+      await pass("01-28T11:00");
+      await api.put("tokens/subjects/acme", { max: 400 });
+      expect(await billed()).toEqual({ granted: 0, overage: 200 });
+    },
+  );
 
   story("reports a threshold that the usage since the payment has crossed", async (bench) => {
     const customer = await start(bench, { max: 0, notifyAt: [80] });
@@ -400,26 +418,29 @@ for (const delivery of ["prompt", "late"]) {
   });
 }
 
-addStory("keeps a ledger small, however many dated changes divide its overage", async (bench) => {
-  const { api, billed } = await start(bench);
-  const minutes = Array.from({ length: 90 }, (_, minute) =>
-    new Date(Date.parse(at("01-11T00:00")) + minute * 60_000).toISOString(),
-  );
-  for (const time of minutes) {
-    await api.passTo(time);
-    await api.record(time, 1_000, { at: time });
-  }
-  const encode = vi.spyOn(LEDGER, "encode");
-  onTestFinished(() => encode.mockRestore());
-  for (const [position, from] of minutes.slice(1).entries())
-    await api.ok("PATCH", "/v1/subjects/acme", {
-      plan: "capped",
-      asOf: minutes[position],
-      next: { plan: "small", from },
-    });
-  expect(Math.max(...encode.mock.calls.map(([{ overages = [] }]) => overages.length))).toBe(64);
-  expect(await billed()).toEqual({ granted: 0, overage: 89_900 });
-});
+addStory(
+  "stores at most 64 overage records for a period that 89 dated plan changes divide, and still bills all overage",
+  async (bench) => {
+    const { api, billed } = await start(bench);
+    const minutes = Array.from({ length: 90 }, (_, minute) =>
+      new Date(Date.parse(at("01-11T00:00")) + minute * 60_000).toISOString(),
+    );
+    for (const time of minutes) {
+      await api.passTo(time);
+      await api.record(time, 1_000, { at: time });
+    }
+    const encode = vi.spyOn(LEDGER, "encode");
+    onTestFinished(() => encode.mockRestore());
+    for (const [position, from] of minutes.slice(1).entries())
+      await api.ok("PATCH", "/v1/subjects/acme", {
+        plan: "capped",
+        asOf: minutes[position],
+        next: { plan: "small", from },
+      });
+    expect(Math.max(...encode.mock.calls.map(([{ overages = [] }]) => overages.length))).toBe(64);
+    expect(await billed()).toEqual({ granted: 0, overage: 89_900 });
+  },
+);
 
 addStory("invoices a short period that a webhook has extended", async (bench) => {
   const { api, pass, use, webhook } = await start(bench);
@@ -437,32 +458,35 @@ addStory("invoices a short period that a webhook has extended", async (bench) =>
   expect(await api.usage(`&closedFrom=${at("03-22T12:00")}`)).toMatchObject([{ overage: 300 }]);
 });
 
-addStory("sends a period that was ended before the start of an outgoing webhook", async (bench) => {
-  const { api, pass, use, webhook, billed } = await start(bench);
-  const { service } = api;
-  await pass("01-15T00:00");
-  const hook = { id: "1", name: "billing", url: "", from: Date.parse(at("01-15T00:00")), secret: "" };
-  await service.write({
-    operation: { kind: "setting", name: WEBHOOK_SETTING + hook.name, value: JSON.stringify(hook) },
-  });
-  await pass("01-16T00:00");
-  await use(400, "01-16T00:00");
-  await webhook("small", "01-12T00:00", "01-12T00:00");
-  expect(await billed()).toMatchObject({ overage: 300 });
-  const overages: bigint[] = [];
-  const steps = new Delivery(hook, { tickMs: 1, monotonic: () => 0, wallClock: () => 0 }).run();
-  for (let step = steps.next().value; step && step.kind !== "wait"; ) {
-    if (step.kind === "post" && step.message.kind === "period") overages.push(step.message.row.overage);
-    const result =
-      step.kind === "post"
-        ? undefined
-        : await (step.kind === "write"
-            ? service.write(step.command)
-            : service.read(step.query, step.consistency));
-    step = steps.next(result as never).value;
-  }
-  expect(overages).toEqual([300n]);
-});
+addStory(
+  "an outgoing webhook still gets a period's overage if a backdated subscription ends that period before the webhook's start",
+  async (bench) => {
+    const { api, pass, use, webhook, billed } = await start(bench);
+    const { service } = api;
+    await pass("01-15T00:00");
+    const hook = { id: "1", name: "billing", url: "", from: Date.parse(at("01-15T00:00")), secret: "" };
+    await service.write({
+      operation: { kind: "setting", name: WEBHOOK_SETTING + hook.name, value: JSON.stringify(hook) },
+    });
+    await pass("01-16T00:00");
+    await use(400, "01-16T00:00");
+    await webhook("small", "01-12T00:00", "01-12T00:00");
+    expect(await billed()).toMatchObject({ overage: 300 });
+    const overages: bigint[] = [];
+    const steps = new Delivery(hook, { tickMs: 1, monotonic: () => 0, wallClock: () => 0 }).run();
+    for (let step = steps.next().value; step && step.kind !== "wait"; ) {
+      if (step.kind === "post" && step.message.kind === "period") overages.push(step.message.row.overage);
+      const result =
+        step.kind === "post"
+          ? undefined
+          : await (step.kind === "write"
+              ? service.write(step.command)
+              : service.read(step.query, step.consistency));
+      step = steps.next(result as never).value;
+    }
+    expect(overages).toEqual([300n]);
+  },
+);
 
 const time = (ms: number): string => `2030-01-28T10:00:00.${ms}Z`;
 const subscribe = (plan: string, ms: number, asOf = true) => ({
@@ -478,12 +502,15 @@ for (const [name, requests] of [
   ["after another plan in that second", [subscribe("small", 100), subscribe("pro", 822)]],
   ["before an older request of that second", [subscribe("pro", 822), subscribe("small", 100)]],
 ] as const)
-  addStory(`starts the plan with its period at an anchor with milliseconds, ${name}`, async (bench) => {
-    const { api, pass, use } = await start(bench);
-    await api.passTo(time(850));
-    for (const request of requests) await api.ok("PATCH", "/v1/subjects/acme", request);
-    await pass("01-28T10:01");
-    await use(900, "01-28T10:01");
-    const rows = await api.usage();
-    expect(rows).toMatchObject([{ overage: 0, plans: [{ plan: "pro", from: rows[0]?.["start"] }] }]);
-  });
+  addStory(
+    `starts the plan and its billing period together at an anchor time with milliseconds, ${name}`,
+    async (bench) => {
+      const { api, pass, use } = await start(bench);
+      await api.passTo(time(850));
+      for (const request of requests) await api.ok("PATCH", "/v1/subjects/acme", request);
+      await pass("01-28T10:01");
+      await use(900, "01-28T10:01");
+      const rows = await api.usage();
+      expect(rows).toMatchObject([{ overage: 0, plans: [{ plan: "pro", from: rows[0]?.["start"] }] }]);
+    },
+  );

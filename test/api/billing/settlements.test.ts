@@ -33,7 +33,7 @@ async function prepaid(amount: number, policy: object = {}): Promise<CreditBench
 }
 
 describe.each(ROUTES)("settling a reservation through %s", (_, settle, used) => {
-  it("spends a grant of 50 once in 20 attempts", async () => {
+  it("allows only 1 of 20 attempts to reserve 50 against a prepaid credit grant of 50", async () => {
     const api = await prepaid(50);
     let allowed = 0;
     for (let call = 0; call < 20; call++) {

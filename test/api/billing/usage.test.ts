@@ -121,7 +121,7 @@ describe("recording usage", () => {
   });
 });
 
-describe("a reservation", () => {
+describe("a reservation of quota", () => {
   it.each([1_234, 4_100, 20_000])(
     "of 4,000 is replaced by the actual usage of %i when it is settled",
     async (by) => {
@@ -162,7 +162,7 @@ describe("a reservation", () => {
     expect(await bench.counters()).toEqual({ "tokens:acme:2030-01": 11 });
   });
 
-  it("that fills the quota gives a refused call the wait until enough holds have expired", async () => {
+  it("that fills the quota makes a refused call's retryAfterMs the time until enough holds have expired", async () => {
     const bench = await start();
     await bench.reserve("a", 3_000, { hold: "10s" });
     await bench.reserve("b", 7_000, { hold: "20s" });
@@ -189,7 +189,7 @@ describe("a reservation", () => {
     expect(reset).toMatchObject({ used: 0, held: 1_000, remaining: 9_000 });
   });
 
-  it("in a fixed window is replaced by its usage event, while other usage events are ignored there", async () => {
+  it("on a fixed-window rate limit is replaced by its usage event, while that policy ignores usage events without a reservation", async () => {
     const bench = await start();
     await bench.put("api", { max: 100, window: "1h" });
     const limits = [{ policy: "api" }, { policy: "tokens" }];
@@ -223,7 +223,7 @@ describe("a reservation", () => {
 });
 
 describe("a closed billing period", () => {
-  it("refuses events as tooLate, and once it has expired says so even for an event that it had counted", async () => {
+  it("refuses new events as tooLate, and after its counter has expired also refuses the repeat of a counted event", async () => {
     const bench = await start({ ...TOKENS, expires: "30d" });
     await bench.record("a", 5, { at: JANUARY });
     await bench.passTo("2030-02-10T00:00:00Z");
@@ -235,7 +235,7 @@ describe("a closed billing period", () => {
     expect([closed["expired"], expired["expired"]]).toEqual([undefined, true]);
   });
 
-  it("drops its holds, still recognizes duplicates, and is not reopened by a longer lateEvents", async () => {
+  it("drops its holds, still recognizes duplicate events, and is not reopened by a longer grace period (lateEvents)", async () => {
     const bench = await start();
     await bench.record("a", 5);
     await bench.reserve("b", 100, { hold: "90d" });
@@ -291,7 +291,7 @@ describe("a closed billing period", () => {
     expect(await bench.counters()).toEqual({ "tokens:acme:2030-01": 5, "tokens:acme:2030-02": 7 });
   });
 
-  it("must close before its counters expire, so a lateEvents that reaches their TTL is refused", async () => {
+  it("must close before its counters expire, so a grace period (lateEvents) that reaches their TTL is refused", async () => {
     const bench = await start({ ...TOKENS, expires: "7d" });
     const put = (fields: object) => bench.refusal("PUT", "/v1/policies/tokens", { ...TOKENS, ...fields });
     const longer = { expires: "400d", lateEvents: "10d" };
@@ -364,7 +364,7 @@ describe("GET /v1/usage", () => {
     "&closedFrom=2030-01-02T00:00:00Z&closedTo=2030-01-01T00:00:00Z",
     "&closedFrom=2030-01-02T00:00:00Z&period=previous",
     "&cursor=x",
-  ])("refuses %s", async (parameters) => {
+  ])("refuses the invalid or conflicting query parameters %s", async (parameters) => {
     expect(await (await start()).refusal("GET", `/v1/usage?policy=tokens${parameters}`)).toBe(
       "INVALID_QUERY",
     );

@@ -10,7 +10,7 @@ async function readStatus(bench: Bench): Promise<unknown> {
   return (await get(bench, "/v1/backup/status")).json();
 }
 
-it("keeps the last backup and the due time independently of each other", async () => {
+it("recording the last backup keeps the next backup's due time, and setting that time keeps the last backup", async () => {
   const bench = makeBench();
   expect(await readStatus(bench)).toEqual({});
   const first = await (await put(bench, "/v1/backup/last", { index: 7, counters: 2 })).json();
@@ -21,7 +21,7 @@ it("keeps the last backup and the due time independently of each other", async (
   expect(await readStatus(bench)).toEqual({ last: second, due });
 });
 
-it("records nothing for an anonymous client or an invalid body", async () => {
+it("records no backup status for an anonymous client or an invalid body", async () => {
   const bench = makeBench();
   await expectRefusal(await put(bench, "/v1/backup/last", { index: 7, counters: 2 }, ""), "TOKEN_REQUIRED");
   expect((await put(bench, "/v1/backup/last", { index: -1, counters: 2 })).status).toBe(400);
@@ -39,7 +39,7 @@ async function send(bench: Bench, method: string, path: string): Promise<unknown
   return (await bench.api.request(path, { method, headers: { Authorization: `Bearer ${OPERATOR}` } })).json();
 }
 
-it("notes a one-off backup only while the schedule is overdue, and until the next scheduled backup", async () => {
+it("the backup status shows an unscheduled backup only while the scheduled one is overdue, and until that one runs", async () => {
   const bench = makeBench();
   const reportOneOff = () => send(bench, "POST", "/v1/backup/one-off");
   expect(await reportOneOff()).toEqual({});

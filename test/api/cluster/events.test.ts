@@ -113,7 +113,7 @@ describe("the stream of cluster events", () => {
   });
 });
 
-describe("status snapshots in the event stream", () => {
+describe("periodic node status snapshots in the event stream", () => {
   it("are sent on connecting, and then at the requested interval", async () => {
     const reader = await open("?pictures=50");
     await reader.until((seen) => picturesOf(seen).length >= 3);

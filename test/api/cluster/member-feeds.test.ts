@@ -3,7 +3,7 @@ import { followOtherMembers } from "../../../src/api/streams/member-feeds.ts";
 import { ClusterWatch, type MemberUpdate, nodeId } from "../../../src/node/service/index.ts";
 import { MemoryService } from "../kits/memory-service.ts";
 
-it("subscribes to other members' events once allowed, resumes a broken feed, and drops a removed member", () => {
+it("a node subscribes to other members' event streams once that is allowed, resumes a broken stream, and drops a removed member's", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const { view } = new MemoryService().cluster;

@@ -54,7 +54,7 @@ const CHANGES: readonly (readonly [string, string, string | undefined, unknown])
   ],
 ];
 
-describe.each(CHANGES)("%s %s", (method, path, body, request) => {
+describe.each(CHANGES)("the membership change %s %s", (method, path, body, request) => {
   it("submits the membership change, and responds with the new configuration", async () => {
     const response = await send(method, path, body);
     expect([response.status, await response.json()]).toEqual([
@@ -320,7 +320,7 @@ describe("a leadership transfer", () => {
     ['{"to":"n2"}', "n2", undefined],
     ['{"from":"n1"}', undefined, "n1"],
   ])(
-    "with the body %s is submitted with to=%s and from=%s, and returns the new leader",
+    "with the body %s reaches the node with to=%s and from=%s, and the response names the new leader",
     async (body, to, from) => {
       bench.service.transferResult = { kind: "transferred", leader: LEADER.id, url: LEADER.url };
       const response = await send("POST", "/v1/cluster/transfer", body);

@@ -22,8 +22,8 @@ async function ask({ api }: Bench, target: string, token?: string): Promise<Resp
   return await api.request(`${target}?node=n2`, { headers });
 }
 
-describe("a request about another member", () => {
-  it.each(TARGETS)("needs a token at %s once access is required", async (target) => {
+describe("a request for another member's status (?node=n2)", () => {
+  it.each(TARGETS)("needs a token at %s once authentication is required", async (target) => {
     const bench = await closedBench();
     const responses = [
       await ask(bench, target),

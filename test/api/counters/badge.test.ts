@@ -87,10 +87,13 @@ describe("an SVG hit-counter badge", () => {
     ["/hit/..svg", "INVALID_KEY", /^the key must not be "\."/],
     ["/hit/%ff.svg", "INVALID_KEY", /UTF-8/],
     ["/hit/home.png", "ROUTE_NOT_FOUND", message("not a badge", "/hit/home.png")],
-  ] as const)("refuses %s, and counts nothing", async (path, code, detail) => {
-    await expectRefusal(await get(bench, path), code, detail);
-    expect(bench.service.index).toBe(0);
-  });
+  ] as const)(
+    "refuses the invalid key, extension or parameter in %s, and counts nothing",
+    async (path, code, detail) => {
+      await expectRefusal(await get(bench, path), code, detail);
+      expect(bench.service.index).toBe(0);
+    },
+  );
 
   it("is redirected by a follower to the leader, which counts it", async () => {
     const leader = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });

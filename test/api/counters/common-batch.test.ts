@@ -96,7 +96,7 @@ describe("the fast parser for simple batches", () => {
     ['{"operations":[{"key":"a","by":5},{"key":"b"}]}', ["a", 5n, "b", 1n]],
     [' { "operations" : [ { "key" : "a b:c~!" , "by" : -12 } ] } \n', ["a b:c~!", -12n]],
     ['{"operations":[{"key":"a","by":-0}]}', ["a", 0n]],
-  ] as const)("is read at once: %s", (body, expected) => {
+  ] as const)("parses the keys and amounts of the simple body %s", (body, expected) => {
     const batch = parseCommonBatch(body);
     const changes = batch === undefined ? [] : changesOf(batch);
     expect(changes.flatMap((change) => (change.kind === "add" ? [change.key, change.by] : []))).toEqual(
@@ -121,7 +121,7 @@ describe("the fast parser for simple batches", () => {
       "more than 1,000 operations",
       `{"operations":[${Array.from({ length: 1_001 }, () => '{"key":"a"}').join(",")}]}`,
     ],
-  ])("declines a body with %s", (_name, body) => {
+  ])("leaves a body with %s to the general parser", (_name, body) => {
     expect(parseCommonBatch(body)).toBeUndefined();
   });
 

@@ -38,7 +38,7 @@ const ROUTES = [
   ["/metrics", '{"labels":["a"],"increment":1}'],
 ] as const;
 
-describe("a write to a compatibility route", () => {
+describe("a write to a compatibility route (one that mimics another counter API)", () => {
   it.each(ROUTES)("counts once under an idempotency key: %s", async (path, body) => {
     const headers = { "Idempotency-Key": "k" };
     const first = await post(bench, path, { body, headers });
@@ -161,7 +161,7 @@ describe("POST /increment", () => {
     ['{"key":"a","value":1.5}', 400, "INVALID_BODY", message("not an integer", "value", "1.5")],
     ['{"key":7,"value":1}', 400, "INVALID_BODY", message("not a string", "key", "7")],
     ['{"key":"","value":1}', 400, "INVALID_KEY", /^key must not be empty/],
-  ])("refuses %s", async (body, status, code, error) => {
+  ])("refuses the malformed or incomplete body %s", async (body, status, code, error) => {
     const [given, text] = await send("/increment", body);
     expect(given).toBe(status);
     const answer = JSON.parse(text) as Record<string, unknown>;
@@ -336,7 +336,7 @@ describe("labels on the compatibility route /metrics", () => {
     '{"labels":["a"],"increment":1.5}',
     '{"labels":["a"],"increment":9223372036854775808}',
     JSON.stringify({ labels: Array(1_001).fill("a"), increment: 1 }),
-  ])("get 400 Invalid Request for the body %s", async (body) => {
+  ])("get 400 Invalid Request for a body without valid labels and an integer increment: %s", async (body) => {
     expect(await send("/metrics", body)).toEqual([400, '{"error":"Invalid Request"}']);
     expect(bench.service.index).toBe(0);
   });

@@ -28,7 +28,7 @@ describe("an increment with an event ID", () => {
     expect(await bench.counters()).toEqual({ a: 7 });
   });
 
-  it("is a duplicate if the ID was used with the once option, and vice versa", async () => {
+  it("is a duplicate if the same ID was already sent in the once (deduplication) field, and vice versa", async () => {
     const bench = new UsageBench();
     await bench.increment("a", { by: 5, once: "old" });
     await bench.increment("a", { by: 1, event: "new" });
@@ -39,27 +39,30 @@ describe("an increment with an event ID", () => {
     expect(await bench.refusal("POST", "/v1/counters/a/allocate", allocation)).toBe("EVENT_CONFLICT");
   });
 
-  it.each([1_234, 0, 4_000, 4_100])("settles a hold of 4,000 with %i", async (by) => {
-    const bench = new UsageBench();
-    const held = await bench.increment("a", { by: 4_000, event: "e", hold: "1m" });
-    expect(held).toMatchObject({ value: 4_000, held: 4_000, state: "held", duplicate: false, at: NOON });
-    const again = await bench.increment("a", { by: 7, event: "e", hold: "1h" });
-    expect(again).toMatchObject({
-      changed: false,
-      state: "held",
-      duplicate: true,
-      by: 4_000,
-      hold: held["hold"],
-    });
-    const settled = await bench.increment("a", { by, event: "e", at: held["at"] });
-    expect([settled["value"], settled["held"], settled["changed"]]).toEqual([by, undefined, true]);
-    const late = await bench.increment("a", { by: 4_000, event: "e", hold: "1m" });
-    expect(late).toMatchObject({ value: by, state: "recorded", duplicate: true, by });
-    await bench.passTo("2030-01-11T00:00:00Z");
-    expect(await bench.counters()).toEqual({ a: by });
-  });
+  it.each([1_234, 0, 4_000, 4_100])(
+    "replaces that event's hold of 4,000 with the actual amount %i",
+    async (by) => {
+      const bench = new UsageBench();
+      const held = await bench.increment("a", { by: 4_000, event: "e", hold: "1m" });
+      expect(held).toMatchObject({ value: 4_000, held: 4_000, state: "held", duplicate: false, at: NOON });
+      const again = await bench.increment("a", { by: 7, event: "e", hold: "1h" });
+      expect(again).toMatchObject({
+        changed: false,
+        state: "held",
+        duplicate: true,
+        by: 4_000,
+        hold: held["hold"],
+      });
+      const settled = await bench.increment("a", { by, event: "e", at: held["at"] });
+      expect([settled["value"], settled["held"], settled["changed"]]).toEqual([by, undefined, true]);
+      const late = await bench.increment("a", { by: 4_000, event: "e", hold: "1m" });
+      expect(late).toMatchObject({ value: by, state: "recorded", duplicate: true, by });
+      await bench.passTo("2030-01-11T00:00:00Z");
+      expect(await bench.counters()).toEqual({ a: by });
+    },
+  );
 
-  it("checks limits only for the amount beyond the hold", async () => {
+  it("checks min and max only for the amount beyond that event's hold", async () => {
     const bench = new UsageBench();
     await bench.increment("stock", { by: 3 });
     await bench.increment("stock", { by: -2, event: "cart", hold: "1m", min: 0 });
@@ -135,7 +138,7 @@ it("refuses a batch whose event ID is a duplicate for some operations and new fo
   expect(await bench.counters()).toEqual({ ada: 0, bob: 100, eve: 100 });
 });
 
-it("reports a change when an increment with the same once ID makes a hold permanent", async () => {
+it("reports changed: true when an increment repeats a hold's deduplication ID (once) and so makes the hold permanent", async () => {
   const bench = new UsageBench();
   const held = await bench.increment("a", { by: 4_000, once: "e", hold: "1m" });
   const kept = await bench.increment("a", { by: 1_234, once: "e" });
@@ -219,7 +222,7 @@ it("every route that returns a value with holds also reports the held amount", a
   expect(await bench.increment("t:a:2030-01", {})).toMatchObject({ value: 51_001, held: 50_000 });
 });
 
-describe("a period anchor", () => {
+describe("an anchor (a custom start time for a counter's periods)", () => {
   it.each([
     ["week", "2030-01-03T09:30:00Z", "2030-01-10T09:29:59Z", "2030-W01@4T093000"],
     ["week", "2030-01-03T09:30:00Z", "2030-01-10T09:30:00Z", "2030-W02@4T093000"],

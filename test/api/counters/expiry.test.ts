@@ -69,7 +69,7 @@ describe("an increment beyond max on a counter with a TTL", () => {
     expect(problem).toMatchObject({ value: 8, remaining: 2, expiresAt: MINUTE_LATER, retryAfterMs: 44_500 });
   });
 
-  it("gets no Retry-After if the counter has no TTL after all", async () => {
+  it("gets no Retry-After if the counter turns out to have no TTL, because waiting would not help", async () => {
     await increment({ by: 8 });
     const refused = await increment({ by: 3, max: 10 });
     expect(refused.headers.get("retry-after")).toBeNull();
@@ -259,7 +259,7 @@ describe("a hold with an expiry in the past", () => {
   });
 });
 
-describe("an invalid expiry", () => {
+describe("an increment with an invalid expires, a hold without an ID, or renew without a TTL", () => {
   it.each([
     [{ expires: "60" }, message("invalid expiry", "expires", GOT)],
     [{ expires: 60 }, message("invalid expiry", "expires", "60")],
@@ -300,12 +300,12 @@ describe("a write with a TTL during a rolling upgrade", () => {
     expect((await increment({ expires: "1m" })).status).toBe(200);
   });
 
-  it("is accepted in a cluster of version 3 that waits for a later version", async () => {
+  it("is accepted at cluster version 3, which has TTLs, even while an old member blocks a later version", async () => {
     bench.service.about = { clusterVersion: 3, upgradeAwaits: [nodeId("n3")] };
     expect((await increment({ expires: "1m" })).status).toBe(200);
   });
 
-  it("waits for an upgrade that is under way", async () => {
+  it("waits and then succeeds if every member is upgraded and the cluster version is about to rise", async () => {
     bench.service.about = { upgradeAwaits: [], clusterVersion: 2 };
     const response = increment({ expires: "1m" });
     await changeWhileWaiting({ upgradeAwaits: [], clusterVersion: 3 });

@@ -29,8 +29,8 @@ async function names(query: string): Promise<readonly string[]> {
 
 const MAX = 2n ** 63n - 1n;
 
-describe("a history", () => {
-  it("has zeros for gaps, an exact total, and no counters of other units", async () => {
+describe("a counter's history by period", () => {
+  it("has zeros for periods without a counter and an exact total, and ignores counters of other period units", async () => {
     await set({
       "k:2026-03-01": MAX,
       "k:2026-03-03": MAX,
@@ -62,7 +62,7 @@ describe("a history", () => {
     expect(await names(query)).toEqual(expected);
   });
 
-  it("follows a billing anchor through a short month", async () => {
+  it("follows monthly periods that start on a billing day, even through a short month", async () => {
     const { periods, to } = await history("per=month&anchor=2026-01-31T09:30:00Z&from=2026-02&to=2026-03");
     expect([...periods.map(({ start }) => start), to]).toEqual(
       ["01-31", "02-28", "03-31", "04-30"].map((day) => `2026-${day}T09:30:00.000Z`),
@@ -96,7 +96,7 @@ describe("a history", () => {
   });
 });
 
-describe.each(["/v1/counters/k/history", "/v1/top"])("%s", (path) => {
+describe.each(["/v1/counters/k/history", "/v1/top"])("the period range of %s", (path) => {
   it.each([
     ["last=1", /^per is required/],
     ["per=day&from=2026&last=1", /either from/],
@@ -109,7 +109,7 @@ describe.each(["/v1/counters/k/history", "/v1/top"])("%s", (path) => {
     ["per=day&from=8000", /before now/],
     ["per=day&last=1&anchor=2026-01-31", /^anchor needs/],
     ["per=day&last=1&zone=BST", /ambiguous/],
-  ])("refuses %s", async (query, detail) => {
+  ])("refuses the missing, invalid or conflicting parameters in %s", async (query, detail) => {
     await expectRefusal(await get(bench, `${path}?${query}`), "INVALID_QUERY", detail);
   });
 });

@@ -49,7 +49,7 @@ describe("resizing a hold", () => {
     await succeed("increment", CART);
   });
 
-  it("takes the difference within the limits, and returns the new amount on expiry", async () => {
+  it("applies only the difference, refuses to pass min, and undoes the resized amount when the hold expires", async () => {
     const refusal = await expectRefusal(
       await send("resize", { once: "cart", by: -3, min: 0 }),
       "LIMIT_REACHED",
@@ -66,13 +66,13 @@ describe("resizing a hold", () => {
     expect(await (await get(bench, "/v1/counters/seats")).json()).toMatchObject({ value: 2 });
   });
 
-  it("reports the room below `max` if shrinking a negative hold would exceed `max`", async () => {
+  it("is refused with the remaining room below `max` if shrinking a negative hold would exceed `max`", async () => {
     await succeed("resize", { once: "cart", by: -5 });
     const response = await send("resize", { once: "cart", by: -1, min: -9, max: -1 });
     expect(await expectRefusal(response, "LIMIT_REACHED")).toMatchObject({ value: -3, remaining: 2 });
   });
 
-  it("reports when the counter expires, but no wait, because the hold is deleted with the counter", async () => {
+  it("gets expiresAt but no Retry-After when refused on an expiring counter, because the hold is deleted with the counter", async () => {
     await succeed("increment", { by: -1, expires: "1m" });
     const response = await send("resize", { once: "cart", by: -2, min: 0 });
     expect(response.headers.get("retry-after")).toBeNull();
@@ -81,7 +81,7 @@ describe("resizing a hold", () => {
     });
   });
 
-  it("moves the expiry on request, but not into the past", async () => {
+  it("moves the hold's expiry on request, but not into the past", async () => {
     const moved = await succeed("resize", { once: "cart", by: -1, hold: "1h" });
     expect(moved).toMatchObject({ changed: true, hold: { expiresAt: "2030-02-01T00:59:00.000Z" } });
     const past = await send("resize", { once: "cart", by: -1, hold: "2030-01-01T00:00:00Z" });

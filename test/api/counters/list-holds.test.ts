@@ -54,19 +54,22 @@ it("lists holds in pages, each with the totals, and leaves out confirmed ones", 
 it.each([
   [4, "scanHolds"],
   [5, "holds"],
-])("in version %i, reads many holds with %s, and marks those that have expired", async (version, kind) => {
-  bench.service.logVersion = version;
-  for (const batch of ["a", "b", "c"]) await hold(Array.from({ length: 700 }, (_, at) => batch + at));
-  bench.service.time = 2 * DAY_MS;
-  await bench.service.write({ operation: { kind: "add", key: "other", by: 1n } });
-  expect(await read("limit=1")).toMatchObject({
-    value: -2_200,
-    held: -2_200,
-    count: 1_100,
-    holds: [{ expired: true }],
-  });
-  expect(bench.service.reads.at(-1)?.query.kind).toBe(kind);
-});
+])(
+  "at cluster version %i, lists many holds through the internal query %s, and marks those that have expired",
+  async (version, kind) => {
+    bench.service.logVersion = version;
+    for (const batch of ["a", "b", "c"]) await hold(Array.from({ length: 700 }, (_, at) => batch + at));
+    bench.service.time = 2 * DAY_MS;
+    await bench.service.write({ operation: { kind: "add", key: "other", by: 1n } });
+    expect(await read("limit=1")).toMatchObject({
+      value: -2_200,
+      held: -2_200,
+      count: 1_100,
+      holds: [{ expired: true }],
+    });
+    expect(bench.service.reads.at(-1)?.query.kind).toBe(kind);
+  },
+);
 
 it("responds with QUERY_TOO_LARGE if the scan of holds takes too long", async () => {
   bench.service.logVersion = 4;

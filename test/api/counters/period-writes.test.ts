@@ -35,7 +35,7 @@ const WRITES: readonly (readonly [method: string, path: string, body: object | u
   ["DELETE", "counters/a?per=day", undefined],
 ];
 
-describe("set, expire and delete with `per`", () => {
+describe("set, expire and delete on a periodic counter (`per`)", () => {
   it("change the period's counter, with a TTL from the end of the period", async () => {
     const berlin = { per: "day", zone: "Europe/Berlin" };
     const key = "a:2030-02-01";

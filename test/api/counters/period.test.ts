@@ -95,7 +95,7 @@ async function send(path: string, body: object, headers = {}): Promise<unknown> 
   return (await post(bench, path, { body: JSON.stringify(body), headers })).json();
 }
 
-describe("a billing month", () => {
+describe("a counter whose months start on a billing day (anchor)", () => {
   const BILLED = { per: "month", anchor: "2029-10-31T23:00:00.250Z" };
 
   beforeEach(() => {
@@ -172,7 +172,7 @@ describe("an event's timestamp", () => {
 });
 
 describe("numbers that are allocated per year", () => {
-  it("restart at 1, except for a retry and for an earlier date", async () => {
+  it("restart at 1 in a new year, while a retry replays the old range and a backdated request continues the old year", async () => {
     const allocate = (body: object, headers = {}) =>
       send(
         "/v1/counters/invoices/allocate",
@@ -215,7 +215,7 @@ describe("an ambiguous option", () => {
   });
 });
 
-describe("an invalid period", () => {
+describe("a period with an invalid or mismatched per, zone, at or anchor", () => {
   it.each([
     [{ per: "fortnight" }, message("invalid per in a body", '"fortnight"')],
     [{ per: "day", zone: "Mars" }, message("invalid zone", /(?<=; got ).*"Mars"$/)],
@@ -244,11 +244,14 @@ describe("an invalid period", () => {
     [{ per: "minute" }, 495],
     [{ per: "month" }, 497],
     [{ per: "month", anchor: "2030-01-31", at: "2030-01-31T00:00:00Z" }, 494],
-  ])("is reported for %j only if the key is longer than %i bytes", async (body, bytes) => {
-    const withKey = (length: number) => send(`/v1/counters/${"k".repeat(length)}/increment`, body);
-    expect(await withKey(bytes)).toMatchObject({ value: 1 });
-    expect(await withKey(bytes + 1)).toMatchObject({ code: "INVALID_KEY" });
-  });
+  ])(
+    "suffix: %j gets INVALID_KEY only if the key before the suffix is longer than %i bytes",
+    async (body, bytes) => {
+      const withKey = (length: number) => send(`/v1/counters/${"k".repeat(length)}/increment`, body);
+      expect(await withKey(bytes)).toMatchObject({ value: 1 });
+      expect(await withKey(bytes + 1)).toMatchObject({ code: "INVALID_KEY" });
+    },
+  );
 
   it("is refused with INVALID_KEY if its suffix makes the key too long", async () => {
     const [long, longest] = ["k".repeat(498), "k".repeat(497)];

@@ -132,7 +132,7 @@ describe("listing by pattern and order", () => {
   });
 
   it.each(["order=value", "order=-value", "order=key&match=*", "match=a*", "order=-value&prefix=a:"])(
-    "gives every counter once over its pages: %s",
+    "returns every counter exactly once across the pages of %s",
     async (query) => {
       const whole = await keysOf(`/v1/counters?${query}`);
       expect(await follow(`/v1/counters?${query}&limit=1`)).toEqual(whole);
@@ -179,7 +179,7 @@ describe("listing by pattern and order", () => {
         "prefix, match, order, limit, cursor, consistency, minIndex",
       ),
     ],
-  ])("refuses %s", async (query, detail) => {
+  ])("refuses the invalid or unknown query parameter %s", async (query, detail) => {
     await expectRefusal(await get(bench, `/v1/counters?${query}`), "INVALID_QUERY", detail);
   });
 });
@@ -218,13 +218,16 @@ describe("a sum", () => {
     });
   });
 
-  it.each(["9", "-1", "1.0", "", "x"])("refuses depth=%s", async (depth) => {
-    const detail = message("not a whole number", "depth", 0, 8, `"${depth}"`);
-    await expectRefusal(await get(bench, `/v1/sum?depth=${depth}`), "INVALID_QUERY", detail);
-  });
+  it.each(["9", "-1", "1.0", "", "x"])(
+    "refuses the out-of-range or non-integer grouping depth=%s",
+    async (depth) => {
+      const detail = message("not a whole number", "depth", 0, 8, `"${depth}"`);
+      await expectRefusal(await get(bench, `/v1/sum?depth=${depth}`), "INVALID_QUERY", detail);
+    },
+  );
 });
 
-describe("a query expression", () => {
+describe("GET /v1/query with a list of keys and globs", () => {
   beforeEach(() => set({ a: 1, b: 2, "items:x": 3, "items:y": 4, "q,r": 5, "w*": 6, "s t": 7 }));
 
   it("names keys and globs, and gives each counter that exists once", async () => {
@@ -266,7 +269,7 @@ describe("a query expression", () => {
     expect(await read("q%2Cr")).not.toHaveProperty("hint");
   });
 
-  it("sets more if the result is truncated", async () => {
+  it("returns more: true if the result is truncated", async () => {
     const row = { key: "a", value: 1n, revision: 1 };
     bench.service.insteadOfAnswers = { kind: "select", rows: [row], more: true };
     expect(await (await get(bench, "/v1/query?expression=*")).json()).toMatchObject({ more: true });
@@ -291,7 +294,10 @@ describe("a query expression", () => {
     ["?expression=a%0A", "INVALID_KEY", /control characters/],
     [`?expression=${"a".repeat(513)}`, "INVALID_KEY", /512/],
     [`?expression=*${"a".repeat(1_024)}`, "INVALID_QUERY", /at most 1024 bytes/],
-  ] as const)("is refused: %s", async (query, code, detail) => {
-    await expectRefusal(await get(bench, `/v1/query${query}`), code, detail);
-  });
+  ] as const)(
+    "is refused if the expression is missing, repeated or has an empty or invalid name: %s",
+    async (query, code, detail) => {
+      await expectRefusal(await get(bench, `/v1/query${query}`), code, detail);
+    },
+  );
 });

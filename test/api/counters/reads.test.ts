@@ -83,13 +83,16 @@ describe("reading a counter", () => {
     ["image/png", false],
     ["text/plain;q=2", false],
     ["", false],
-  ])("negotiates Accept: %s", async (accept, text) => {
-    await write("hits", 7);
-    const response = await get(bench, "/v1/counters/hits", { Accept: accept });
-    expect(response.status).toBe(200);
-    if (text) expect(await response.text()).toBe("7\n");
-    else expect(await response.json()).toMatchObject({ value: 7 });
-  });
+  ])(
+    "returns the bare number only if the header prefers text/plain, and otherwise JSON, for Accept: %s",
+    async (accept, text) => {
+      await write("hits", 7);
+      const response = await get(bench, "/v1/counters/hits", { Accept: accept });
+      expect(response.status).toBe(200);
+      if (text) expect(await response.text()).toBe("7\n");
+      else expect(await response.json()).toMatchObject({ value: 7 });
+    },
+  );
 
   it("responds with 304 if If-None-Match has the current revision", async () => {
     await write("hits");

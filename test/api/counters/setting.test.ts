@@ -81,10 +81,13 @@ describe("setting a counter", () => {
       message("unknown field", '"ifRevision"', "value, withoutHolds, expires, per, zone, anchor, at"),
     ],
     ['{"value":1,"value":2}', "INVALID_JSON", message("repeated field", '"value"')],
-  ] as const)("refuses %s", async (body, code, detail) => {
-    await expectRefusal(await send("PUT", body), code, detail);
-    expect(bench.service.index).toBe(0);
-  });
+  ] as const)(
+    "refuses a body without exactly one 64-bit integer value, or with an unknown field: %s",
+    async (body, code, detail) => {
+      await expectRefusal(await send("PUT", body), code, detail);
+      expect(bench.service.index).toBe(0);
+    },
+  );
 
   it("is applied once under an idempotency key", async () => {
     const headers = { "Idempotency-Key": "reset-1" };
@@ -118,7 +121,7 @@ describe("setting a counter", () => {
 });
 
 describe("deleting a counter", () => {
-  it("removes the counter and its once IDs, and returns the revision of the deletion without an ETag", async () => {
+  it("removes the counter and its deduplication IDs, and returns the revision of the deletion without an ETag", async () => {
     await post(bench, INCREMENT, { body: '{"once":"ann"}' });
     const response = await remove();
     expect(response.headers.get("etag")).toBeNull();
@@ -166,10 +169,13 @@ describe("a conditional write", () => {
     await expectRefusal(tag, "INVALID_HEADER", message("invalid If-None-Match"));
   });
 
-  it.each([INCREMENT, ALLOCATE, "/v1/batch", "/v1/sessions"])("is refused on %s", async (path) => {
-    const response = await post(bench, path, { headers: { "If-Match": '"1"' } });
-    await expectRefusal(response, "INVALID_HEADER", message("condition on another route", "if-match"));
-  });
+  it.each([INCREMENT, ALLOCATE, "/v1/batch", "/v1/sessions"])(
+    "is refused on %s, which does not support conditional headers",
+    async (path) => {
+      const response = await post(bench, path, { headers: { "If-Match": '"1"' } });
+      await expectRefusal(response, "INVALID_HEADER", message("condition on another route", "if-match"));
+    },
+  );
 });
 
 it("a follower forwards If-Match and If-None-Match to the leader with the write", async () => {
@@ -236,7 +242,7 @@ describe("allocating a range of numbers", () => {
     ['{"count":1000000001}', message("out of range", "count", "1", "1000000000", "1000000001")],
     ['{"count":-1}', message("out of range", "count", "1", "1000000000", "-1")],
     ['{"count":1,"by":1}', message("unknown field", '"by"', "count, max, event, per, zone, anchor, at")],
-  ])("refuses %s", async (body, detail) => {
+  ])("refuses a count out of range, or an unknown field: %s", async (body, detail) => {
     const response = await post(bench, ALLOCATE, body === undefined ? {} : { body });
     await expectRefusal(response, "INVALID_BODY", detail);
   });
@@ -275,19 +281,22 @@ describe("the onLimit option of an increment", () => {
     ['{"max":1,"onLimit":"clamp"}', "onLimit", "unknown onLimit", ['"clamp"']],
     ['{"max":1,"onLimit":true}', "onLimit", "onLimit that is not a string", ["true"]],
     ['{"min":2,"max":1,"onLimit":"saturate"}', "min", "min above max", ["2"]],
-  ])("is refused: %s", async (body, field, name, values) => {
-    await expectRefusal(
-      await post(bench, INCREMENT, { body }),
-      "INVALID_BODY",
-      message(name, field, ...values),
-    );
-    const batch = `{"operations":[{"key":"a"},{"key":"a",${body.slice(1)}]}`;
-    const within = await post(bench, "/v1/batch", { body: batch });
-    const problem = await expectRefusal(
-      within,
-      "INVALID_BODY",
-      message(name, `operations[1].${field}`, ...values),
-    );
-    expect(problem["position"]).toBe(1);
-  });
+  ])(
+    "is refused if it is not a known mode, or lacks a valid min or max: %s",
+    async (body, field, name, values) => {
+      await expectRefusal(
+        await post(bench, INCREMENT, { body }),
+        "INVALID_BODY",
+        message(name, field, ...values),
+      );
+      const batch = `{"operations":[{"key":"a"},{"key":"a",${body.slice(1)}]}`;
+      const within = await post(bench, "/v1/batch", { body: batch });
+      const problem = await expectRefusal(
+        within,
+        "INVALID_BODY",
+        message(name, `operations[1].${field}`, ...values),
+      );
+      expect(problem["position"]).toBe(1);
+    },
+  );
 });

@@ -37,7 +37,7 @@ it.each(ENDINGS.flatMap((one) => ENDINGS.map((three) => ({ 1: one, 3: three })))
   },
 );
 
-it("a set with withoutHolds sees the holds as the earlier operations of its batch leave them", async () => {
+it("a set with withoutHolds subtracts only the holds that are still open after the earlier operations of its batch", async () => {
   const operations = [{ op: "confirm", key: "plums", event: "cart-1" }, SET, SET, { ...SET, key: "new" }];
   expect(await api.ok("POST", "/v1/batch", { operations })).toMatchObject({
     results: [{}, { value: 7, changed: true }, { value: 7, changed: false }, { value: 10 }],

@@ -53,14 +53,14 @@ describe("an increment", () => {
     expect((await post(bench, INCREMENT, { body: '{"by":2}', headers })).status).toBe(200);
   });
 
-  it("counts a once ID only once, and reports changed: false for the repeat", async () => {
+  it("counts a deduplication ID (once) only once, and reports changed: false for the repeat", async () => {
     const first = await (await post(bench, INCREMENT, { body: '{"once":"ann"}' })).text();
     const second = await (await post(bench, INCREMENT, { body: '{"once":"ann"}' })).text();
     expect(first).toContain('"value":1,"revision":1,"changed":true');
     expect(second).toContain('"value":1,"revision":1,"changed":false');
   });
 
-  it("refuses a once ID with control characters, and counts nothing", async () => {
+  it("refuses a deduplication ID (once) with control characters, and counts nothing", async () => {
     const response = await post(bench, INCREMENT, { body: '{"once":"a\\u0000"}' });
     await expectRefusal(response, "INVALID_BODY", /^once must not contain control characters/);
     expect(bench.service.counter("hits")).toBeUndefined();
@@ -131,7 +131,7 @@ describe("an idempotency key", () => {
     expect(await expectRefusal(gone, "SESSION_EXPIRED")).not.toHaveProperty("position");
   });
 
-  it("works on batches and on opening sessions", async () => {
+  it("works on batches and on POST /v1/sessions", async () => {
     const headers = { "Idempotency-Key": "b" };
     const body = '{"operations":[{"key":"a"},{"key":"b"}]}';
     const first = await bodyOf(await post(bench, "/v1/batch", { body, headers }));
@@ -146,7 +146,7 @@ describe("an idempotency key", () => {
   });
 });
 
-describe("a session", () => {
+describe("a client session, which numbers its writes for deduplication,", () => {
   async function open(): Promise<number> {
     const response = await post(bench, "/v1/sessions");
     expect(response.status).toBe(201);
@@ -266,13 +266,20 @@ describe("a write that the node does not apply", () => {
     ["SHUTTING_DOWN", 503, "not-applied"],
     ["STATE_DIVERGED", 503, "not-applied"],
     ["OUTCOME_UNKNOWN", 504, "unknown"],
-  ] as const)("passes on %s with the time to wait", async (code, status, outcome) => {
-    bench.service.instead = { kind: "failed", code, detail: "It is so.", retryAfterMs: 1_200 };
-    const response = await post(bench, INCREMENT);
-    const problem = await expectRefusal(response, code, "It is so.");
-    expect([response.status, problem["outcome"], problem["retryAfterMs"]]).toEqual([status, outcome, 1_200]);
-    expect(response.headers.get("retry-after")).toBe("2");
-  });
+  ] as const)(
+    "returns the node's error %s with its outcome and Retry-After",
+    async (code, status, outcome) => {
+      bench.service.instead = { kind: "failed", code, detail: "It is so.", retryAfterMs: 1_200 };
+      const response = await post(bench, INCREMENT);
+      const problem = await expectRefusal(response, code, "It is so.");
+      expect([response.status, problem["outcome"], problem["retryAfterMs"]]).toEqual([
+        status,
+        outcome,
+        1_200,
+      ]);
+      expect(response.headers.get("retry-after")).toBe("2");
+    },
+  );
 
   it("reports an unknown outcome and calls the fatal handler if an invariant is violated", async () => {
     bench.service.instead = async () => {

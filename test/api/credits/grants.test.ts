@@ -30,15 +30,27 @@ const expireA: Step = (api) => api.passTo("2030-01-21T00:00:00Z");
 const february: Step = (api) => api.passTo("2030-02-01T00:00:00Z");
 const voidB: Step = (api) => api.ok("DELETE", `${ACME}/grants/B`);
 
-describe("with an allowance of 100 a month, a credit grant A of 50 until January 20, and a grant B of 200", () => {
+describe("with a quota of 100 a month, a credit grant A of 50 until January 20, and a grant B of 200", () => {
   it.each<[string, Step[], remaining: number, paid: number[], january: number[]]>([
-    ["pay in that order", [use(180)], 170, [50, 30], [100, 80, 0]],
-    ["keep B in February", [use(180), february], 270, [50, 30], [100, 80, 0]],
-    ["lose the rest of A", [use(120), expireA], 200, [20, 0], [100, 20, 0]],
-    ["refund B first", [use(180), record(-40)], 210, [40, 0], [100, 40, 0]],
-    ["lose a refund to an expired A", [use(180), expireA, record(-40)], 200, [40, 0], [100, 40, 0]],
-    ["spend nothing on a released hold", [hold(100), use(60), settle(0)], 290, [0, 0], [60, 0, 0]],
-    ["settle from A after it expires", [hold(150), expireA, settle(140)], 200, [40, 0], [100, 40, 0]],
+    ["are spent in the order quota, A, B", [use(180)], 170, [50, 30], [100, 80, 0]],
+    ["left in B carry over to February", [use(180), february], 270, [50, 30], [100, 80, 0]],
+    ["left in A are lost when A expires", [use(120), expireA], 200, [20, 0], [100, 20, 0]],
+    ["are refunded to B before A", [use(180), record(-40)], 210, [40, 0], [100, 40, 0]],
+    [
+      "that are refunded to the expired A are lost",
+      [use(180), expireA, record(-40)],
+      200,
+      [40, 0],
+      [100, 40, 0],
+    ],
+    ["of A and B are not spent by a released hold", [hold(100), use(60), settle(0)], 290, [0, 0], [60, 0, 0]],
+    [
+      "that a hold reserved from A still pay for it after A expires",
+      [hold(150), expireA, settle(140)],
+      200,
+      [40, 0],
+      [100, 40, 0],
+    ],
     [
       "settle from a later grant if February has spent the reserved one",
       [expireA, hold(300), february, (api) => api.grant("C", 200), use(300), settle(300)],
@@ -46,26 +58,44 @@ describe("with an allowance of 100 a month, a credit grant A of 50 until January
       [0, 200, 200],
       [100, 200, 0],
     ],
-    ["leave overage", [record(380)], 0, [50, 200], [100, 250, 30]],
+    ["used beyond the quota and both grants are overage", [record(380)], 0, [50, 200], [100, 250, 30]],
     [
-      "let a new grant pay overage",
+      "of overage are paid by a new grant",
       [record(380), (api) => api.grant("C", 100)],
       70,
       [50, 200, 30],
       [100, 280, 0],
     ],
-    ["leave no debt when B is voided", [use(180), voidB], 0, [50, 30], [100, 80, 0]],
-    ["stay spent after an upgrade", [use(180), allow(500)], 570, [50, 30], [100, 80, 0]],
-    ["stay unspent after a downgrade", [use(80), allow(50)], 250, [0, 0], [80, 0, 0]],
     [
-      "pay a late event from A",
+      "already spent from B do not become overage when B is voided",
+      [use(180), voidB],
+      0,
+      [50, 30],
+      [100, 80, 0],
+    ],
+    [
+      "spent from A and B stay spent after the quota is raised",
+      [use(180), allow(500)],
+      570,
+      [50, 30],
+      [100, 80, 0],
+    ],
+    [
+      "of A and B stay unspent when the quota is lowered below the usage",
+      [use(80), allow(50)],
+      250,
+      [0, 0],
+      [80, 0, 0],
+    ],
+    [
+      "of a late January event come from A after February's usage has spent B",
       [use(100), february, record(300), record(70, JANUARY)],
       0,
       [50, 200],
       [100, 50, 20],
     ],
     [
-      "pay in the order of arrival",
+      "of A and B pay a late January event first if it arrives before February's usage",
       [use(100), february, record(70, JANUARY), record(300)],
       0,
       [50, 200],
@@ -144,7 +174,7 @@ it.each([
   ["DELETE", `${ACME}/grants/b`, undefined, "GRANT_NOT_FOUND"],
   ["DELETE", "/v1/policies/tokens", undefined, "POLICY_CONFLICT"],
   ["GET", `${ACME}/grants?cursor=x`, undefined, "INVALID_QUERY"],
-])("refuses %s %s %j with %s", async (method, path, body, code) => {
+])("with an existing grant a of 5, refuses %s %s %j with %s", async (method, path, body, code) => {
   const api = await CreditBench.start();
   await api.put("api", { max: 1, window: "1m" });
   await api.grant("a", 5);

@@ -15,7 +15,7 @@ it("allows checks up to maxOverage beyond the limit and the credit grants, count
   expect(await api.get(ACME)).toMatchObject({ remaining: 10 });
 });
 
-it("gives a retry time to a cost that fits only with overage", async () => {
+it("a refused check gets a retry time if its cost fits the next period's limit plus maxOverage, and otherwise none", async () => {
   const api = await CreditBench.start({ maxOverage: 30 });
   await api.check(1);
   expect(await api.check(130)).toMatchObject({ allowed: false, retryAfterMs: expect.any(Number) });
@@ -76,7 +76,7 @@ it.each([
   ["PATCH", "/v1/policies/tokens", { maxOverage: null }],
   ["PUT", ACME, { maxOverage: 1 }],
   ["PUT", "/v1/plans/pro", { limits: { tokens: { maxOverage: 1 } } }],
-])("makes %s %s %j wait for the upgrade of every member", async (method, path, body) => {
+])("refuses %s %s %j with UPGRADE_PENDING until every member is upgraded", async (method, path, body) => {
   const api = await CreditBench.start();
   api.service.logVersion = 6;
   api.service.about = { clusterVersion: 6, upgradeAwaits: [nodeId("n3")] };

@@ -24,7 +24,7 @@ async function read(api: CreditBench, after?: Fields, limit = 100, headers: Head
   return { ...page, notices, subjects: notices.map(({ subject }) => subject).join("") };
 }
 
-it("reports each threshold once for a period and an allowance, and ignores holds", async () => {
+it("stores a notice for each usage threshold once per period and limit, and does not count holds as usage", async () => {
   const api = await start();
   await api.reserve("e0", 100);
   for (const [at, by] of [70, 35, -40, 40].entries()) await api.record(`e${at}`, by);
@@ -67,7 +67,7 @@ it("reports low credit once, and again after each new grant or period", async ()
   expect(await readLow(api)).toEqual([90, 70, 65]);
 });
 
-it("counts the allowance towards the low-credit threshold, and reports no subject that had no credit", async () => {
+it("the low-credit notice counts the unused plan quota as credit, and skips a subject that never had any", async () => {
   const api = await CreditBench.start({ notifyBelow: 60 });
   await api.grant("a", 50);
   await api.put("tokens/subjects/other", { max: 0 });
@@ -82,7 +82,7 @@ it.each([
   [0, [50]],
   [100, []],
 ])(
-  "decides the low-credit notice for a late event by the running period's limit of %i",
+  "a late event triggers a low-credit notice only if credit plus the current period's limit of %i is below notifyBelow",
   async (max, expected) => {
     const api = await CreditBench.start({ max, notifyBelow: 100 });
     await api.grant("a", 1_000);
@@ -104,7 +104,7 @@ it("lists low-credit notices only with include=low, and accepts the same cursors
   expect(await api.get(`/v1/notices?include=low&cursor=${cursor}`)).toMatchObject({ notices: [notices[3]] });
 });
 
-it("resumes on another replica from the cursor of a page or of a notice", async () => {
+it("the list of notices resumes on another replica from the cursor of a page or of a notice", async () => {
   const [api, replica] = [await start("a:c"), await start("a:c")];
   const first = await read(api, undefined, 2);
   expect(first).toMatchObject({ subjects: "a:", more: true, gap: false });
@@ -115,7 +115,7 @@ it("resumes on another replica from the cursor of a page or of a notice", async 
   expect(await api.refusal("GET", "/v1/notices?cursor=x")).toBe("INVALID_QUERY");
 });
 
-it("reports a gap once, and only if unread notices have expired", async () => {
+it("the list of notices reports a gap once, and only if unread notices have expired", async () => {
   const api = await start();
   const empty = await read(api);
   await notify(api, "ab");
@@ -131,7 +131,7 @@ it("reports a gap once, and only if unread notices have expired", async () => {
 });
 
 it.each(["", "x", "xy", "xyz"])(
-  "reports a gap after a restore, and then lists only the new notices %j",
+  "a cursor from before a backup restore reports a gap, and lists only the new notices (one subject per letter: %j)",
   async (subjects) => {
     const [lost, restored] = [await start("abcde"), await start("abc")];
     const before = await read(lost);
@@ -145,7 +145,7 @@ it.each(["", "x", "xy", "xyz"])(
   },
 );
 
-it("lists only the token's subjects, and moves the cursor past the others", async () => {
+it("lists only the notices of subjects that the token may read, and moves the cursor past the others", async () => {
   const api = await start("abcd");
   const [token] = await api.tokens({ read: ["tokens:c:"], policies: ["tokens:d:"], limit: [""] });
   const first = await read(api, undefined, 2, token);

@@ -74,26 +74,34 @@ async function readBooks(api: CreditBench) {
   };
 }
 
-describe("voiding a credit grant with rebill=true, at 1,000 a month and a maxOverage of 200", () => {
+describe("voiding a mistaken credit grant with rebill=true, which bills usage as if the grant had never existed,", () => {
   const spill = [use(1_000), typo, use(300), subscribe(2)];
 
   it.each<[string, Step[], overage: number]>([
-    ["at once", [use(1_150), typo, rebill], 150],
-    ["after a plain void", [use(1_150), typo, plainVoid, use(20), rebill], 170],
+    ["that has just paid for overage", [use(1_150), typo, rebill], 150],
+    ["that was already voided without rebill", [use(1_150), typo, plainVoid, use(20), rebill], 170],
     ["that has paid nothing", [use(10), typo, rebill], 0],
-    ["that is spent", [use(1_150), typo, use(6_000), rebill], 6_150],
-    ["after a refund", [use(1_150), typo, use(-40), rebill], 110],
-    ["above an earlier draw", [grant(30), use(1_150), typo, rebill, use(-130)], 0],
+    ["that is fully spent", [use(1_150), typo, use(6_000), rebill], 6_150],
+    ["after some of its usage was refunded", [use(1_150), typo, use(-40), rebill], 110],
+    ["that was spent after an earlier grant", [grant(30), use(1_150), typo, rebill, use(-130)], 0],
     ["with other live grants", [use(1_150), typo, grant(30), grant(50), rebill], 70],
-    ["with more credit than it needs", [use(1_150), typo, grant(30), grant(500), rebill], 0],
-    ["with an expired grant", [grant(30, "1h"), typo, use(1_150), rebill], 150],
-    ["after a raise", [use(1_150), typo, allow(1_100), grant(500), rebill], 0],
-    ["after a brief raise", [use(1_150), typo, allow(1_100), allow(1_000), rebill], 50],
+    ["when other grants exceed the usage to rebill", [use(1_150), typo, grant(30), grant(500), rebill], 0],
+    ["without spending another grant that has expired", [grant(30, "1h"), typo, use(1_150), rebill], 150],
+    ["after the limit was raised", [use(1_150), typo, allow(1_100), grant(500), rebill], 0],
+    [
+      "after the limit was raised and lowered again",
+      [use(1_150), typo, allow(1_100), allow(1_000), rebill],
+      50,
+    ],
     ["that followed a downgrade", [use(10), allow(100), use(240), typo, rebill], 150],
-    ["that followed a reset", [use(900), reset, use(1_150), typo, rebill], 150],
-    ["that paid a debt older than the reset", [use(1_150), reset, use(1_020), typo, rebill], 170],
-    ["before a late subscription", [use(1_150), wait, typo, use(30), rebill, subscribe(2)], 150],
-    ["that paid for spilled usage", [...spill, rebill], 200],
+    ["that followed a usage reset", [use(900), reset, use(1_150), typo, rebill], 150],
+    ["that paid for overage from before a usage reset", [use(1_150), reset, use(1_020), typo, rebill], 170],
+    [
+      "before a late subscription webhook arrives",
+      [use(1_150), wait, typo, use(30), rebill, subscribe(2)],
+      150,
+    ],
+    ["that paid for usage which a late subscription moved to a new period", [...spill, rebill], 200],
     ["in two fragments", [use(1_000), use(300), subscribe(2), typo, use(40), allow(320), rebill], 20],
     [
       "in two fragments, with another grant",
@@ -110,14 +118,14 @@ describe("voiding a credit grant with rebill=true, at 1,000 a month and a maxOve
   });
 
   it.each<[string, Step[]]>([
-    ["another grant's draw", [use(1_150), typo, grant(30, "9d"), use(10)]],
+    ["another grant has paid for later usage", [use(1_150), typo, grant(30, "9d"), use(10)]],
     ["a draw between two of its own", [use(1_150), typo, grant(30, "9d"), use(40)]],
     ["a reset", [use(1_150), typo, reset]],
     ["a reset and more usage", [use(1_150), typo, reset, use(1_500)]],
     ["a reset with overage", [typo, use(6_100), reset]],
-    ["a second reset", [use(1_150), reset, typo, use(10), reset]],
+    ["a second usage reset that follows the grant", [use(1_150), reset, typo, use(10), reset]],
     ["a reset of a later fragment", [...spill, use(10), reset]],
-    ["the period's end", [use(1_150), typo, april]],
+    ["the billing period has ended", [use(1_150), typo, april]],
   ])("is refused after %s", async (_, steps) => {
     const api = await travel(steps);
     const before = await readBooks(api);
@@ -135,7 +143,7 @@ describe("voiding a credit grant with rebill=true, at 1,000 a month and a maxOve
     });
   });
 
-  it("stores a notice if it uses up the other grants", async () => {
+  it("stores a credit-exhausted notice if the rebilled usage uses up the other grants", async () => {
     const api = await travel([use(1_150), typo, grant(30), rebill]);
     expect(await api.get("/v1/notices")).toMatchObject({ notices: [{ kind: "exhausted" }] });
   });

@@ -51,7 +51,7 @@ it("a large refund does not restore the voided pooled grant of an earlier refund
   expect(await live(api)).toMatchObject({ [POOL]: 10 });
 });
 
-it("lets a late event spend a large refund of its period", async () => {
+it("a late usage event can spend the credit that a refund of 60 grants has returned to its period", async () => {
   const api = await CreditBench.start({ max: 0 });
   await spend(api, 60);
   await api.passTo("2030-02-02T00:00:00Z");

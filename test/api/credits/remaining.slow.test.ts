@@ -116,7 +116,7 @@ const ORIGINS: [string, (api: CreditBench, used: number) => Promise<unknown>][] 
 ];
 
 it.each(ORIGINS)(
-  "limit checks, the subject's page and usage rows agree after random requests, for a counter from %s",
+  "limit checks, GET of the subject and usage reports agree after random requests, if the usage came from %s",
   async (origin, begin) => {
     for (let seed = 1; seed <= 1 + cases(7); seed++) {
       const [api, prng] = [await CreditBench.start(), new Prng(1_000 * origin.length + seed)];
@@ -157,7 +157,7 @@ it.each([0, 20])("bills no overage after a reset of release 0.4.0 and a further 
   expect(await api.usage("&period=previous")).toMatchObject([{ used: 210, overage: 10 }]);
 });
 
-it("bills no overage after a reset of release 0.4.0, while the cleanup is behind", async () => {
+it("bills no overage for usage that was reset under release 0.4.0, even while the cleanup of expired rows is behind", async () => {
   const api = new CreditBench();
   api.service.logVersion = 5;
   await api.put("tokens", { max: 100, per: "month" });
@@ -175,9 +175,9 @@ it("bills no overage after a reset of release 0.4.0, while the cleanup is behind
 });
 
 it.each<[string, (api: CreditBench) => Promise<unknown>, remaining: number]>([
-  ["keeps the policy's first grant", (api) => api.grant("g", 80), 130],
+  ["keeps 50 of a later credit grant reserved", (api) => api.grant("g", 80), 130],
   [
-    "keeps more credit after a resize",
+    "keeps more credit reserved after a resize",
     async (api) => {
       await api.grant("g", 80);
       await api.ok("POST", `${JANUARY}/resize`, { once: "e", by: 170 });
@@ -193,7 +193,7 @@ it.each<[string, (api: CreditBench) => Promise<unknown>, remaining: number]>([
     280,
   ],
   [
-    "keeps no credit once its period is closed",
+    "keeps no credit reserved once its period is closed",
     async (api) => {
       await api.grant("g", 80);
       await api.patch("tokens", { lateEvents: "1h" });

@@ -64,7 +64,7 @@ function format(line: string, headers = ""): string {
 }
 
 describe.each([false, true])("a node at its connection limit (TLS: %s)", (hasTls) => {
-  it("refuses a write beyond the budget, applies nothing, and recovers when a connection closes", async () => {
+  it("refuses a write on one more connection with 503, applies nothing, and recovers when a connection closes", async () => {
     const { budget, fill, ask } = await serve(hasTls);
     const [leaked] = await fill("http");
     const { status, head, body } = await ask(`POST ${INCREMENT}`);
@@ -164,7 +164,7 @@ it("refuses a backup with 503 if no file descriptor is left for its file", async
   expect([status, JSON.parse(body).code]).toEqual([503, "OVERLOADED"]);
 });
 
-it("lets the doctor name the address with the most connections, if its token may read every counter", async () => {
+it("lets raftally doctor name the address with the most connections, if its token may read every counter", async () => {
   const { metrics, fill } = await serve();
   const diagnose = async (mayReadAll: boolean) =>
     connectionFindings("n1", parsePortLoads(await metrics.text(mayReadAll)));

@@ -107,14 +107,17 @@ const AT_ONCE = (_: unknown, answer: ServerResponse) => {
 
 describe("the HTTP fast path", () => {
   it.each([
-    ["a body", `${HEAD}Content-Type: application/json\r\nContent-Length: 8\r\n\r\n{"by":5}`],
+    ["a JSON body", `${HEAD}Content-Type: application/json\r\nContent-Length: 8\r\n\r\n{"by":5}`],
     ["a token", `${HEAD}Authorization: Bearer abc\r\n\r\n`],
-    ["a read", "GET /v1/counters/a%2Fb?consistency=stale HTTP/1.1\r\nhost: [::1]:4000\r\n\r\n"],
-    ["a gateway's check", "GET /v1/policies/api/gate?header=X-Real-IP&cost=2 HTTP/1.1\r\nHost: x\r\n\r\n"],
-    ["shared calls", "POST /v1/calls HTTP/1.1\r\nHost: x\r\n\r\n"],
-    ["a client's read of the members", "GET /v1/cluster HTTP/1.1\r\nHost: x\r\n\r\n"],
+    ["a counter read", "GET /v1/counters/a%2Fb?consistency=stale HTTP/1.1\r\nhost: [::1]:4000\r\n\r\n"],
+    [
+      "a gateway's limit check",
+      "GET /v1/policies/api/gate?header=X-Real-IP&cost=2 HTTP/1.1\r\nHost: x\r\n\r\n",
+    ],
+    ["the path /v1/calls", "POST /v1/calls HTTP/1.1\r\nHost: x\r\n\r\n"],
+    ["the path /v1/cluster", "GET /v1/cluster HTTP/1.1\r\nHost: x\r\n\r\n"],
     ["Connection: keep-alive", `${HEAD}connection: Keep-Alive\r\n\r\n`],
-  ])("serves a request itself: %s", (_, request) => {
+  ])("serves a request with %s itself, without Node's HTTP server", (_, request) => {
     const { socket, say } = laneWith(AT_ONCE);
     say(request);
     say(request);
@@ -130,21 +133,21 @@ describe("the HTTP fast path", () => {
   it.each([
     ["half of a request", HEAD],
     ["half of a body", `${HEAD}Content-Length: 8\r\n\r\n{"by"`],
-    ["more than a body", `${HEAD}Content-Length: 2\r\n\r\n{}{}`],
+    ["bytes beyond Content-Length", `${HEAD}Content-Length: 2\r\n\r\n{}{}`],
     ["two requests", WHOLE + WHOLE],
     ["chunks", `${HEAD}Transfer-Encoding: chunked\r\n\r\n`],
     ["Expect: 100-continue", `${HEAD}Expect: 100-continue\r\n\r\n`],
-    ["an upgrade", `${HEAD}Connection: upgrade\r\nUpgrade: x\r\n\r\n`],
+    ["an Upgrade header", `${HEAD}Connection: upgrade\r\nUpgrade: x\r\n\r\n`],
     ["Connection: close", `${HEAD}Connection: close\r\n\r\n`],
     ["two Content-Length headers", `${HEAD}Content-Length: 0\r\nContent-Length: 0\r\n\r\n`],
-    ["a length with a sign", `${HEAD}Content-Length: +0\r\n\r\n`],
+    ["a Content-Length with a sign", `${HEAD}Content-Length: +0\r\n\r\n`],
     ["a request without Host", "GET /v1/counters/a HTTP/1.1\r\n\r\n"],
     ["two Host headers", `${HEAD}host: y\r\n\r\n`],
     ["a folded header", `${HEAD}X-A: b\r\n c\r\n\r\n`],
     ["a lone line feed", `${HEAD}X-A: b\nTransfer-Encoding: chunked\r\n\r\n`],
     ["a space before the colon", `${HEAD}Content-Length : 8\r\n\r\n`],
     ["HTTP/1.0", `POST ${INCREMENT} HTTP/1.0\r\nHost: x\r\n\r\n`],
-    ["another route", "GET /v1/watch HTTP/1.1\r\nHost: x\r\n\r\n"],
+    ["a route that it does not serve", "GET /v1/watch HTTP/1.1\r\nHost: x\r\n\r\n"],
     ["a long header", `${HEAD}X-A: ${"b".repeat(9_000)}\r\n\r\n`],
   ])("leaves %s to Node's server permanently", (_, bytes) => {
     const { socket, say } = laneWith(AT_ONCE);

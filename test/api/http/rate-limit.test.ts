@@ -99,9 +99,9 @@ async function statusesOf(bench: Bench, tokens: readonly (string | undefined)[])
 }
 
 describe.each([
-  ["open", undefined, 200],
+  ["off", undefined, 200],
   ["required", {}, 401],
-])("while access is %s", (_, anyone, anonymous) => {
+])("while authentication is %s", (_, anyone, anonymous) => {
   it("each valid token has its own limit, and uses none of its address", async () => {
     const bench = await withTokens(2, anyone);
     expect(await statusesOf(bench, ["a", "a", "a", "b", "b", "b"])).toEqual([200, 200, 429, 200, 200, 429]);
@@ -142,7 +142,7 @@ describe("a request that is marked as forwarded by a member", () => {
   }
 
   it.each(["127.0.0.1:4100", "localhost:4100"])(
-    "from %s is not counted below cluster version 4",
+    "from the member at %s is not counted by the rate limit below cluster version 4",
     async (peer) => {
       const url = await withMemberAt(peer);
       for (let n = 0; n < 3; n++) {

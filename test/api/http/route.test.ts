@@ -73,7 +73,7 @@ describe("a route declaration", () => {
   });
 });
 
-describe("invalid permissions", () => {
+describe("a body with misspelt, missing or mistyped permissions", () => {
   const known = "read, increment, limit, count, write, customers, policies, operate";
   it.each([
     [

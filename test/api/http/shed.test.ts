@@ -209,7 +209,7 @@ describe("the accept queue", () => {
     await expect.poll(() => [accepted.length, listener.queueMs]).toEqual([50, undefined]);
   });
 
-  it("is emptied when it is shortened, and has room for a wave of connections once it is restored", async () => {
+  it("drops waiting connections when the listen backlog is shortened, and holds 100 new ones once it is restored", async () => {
     const { server, listener, accepted, connectAtOnce } = await listen();
     const stale = await connectAtOnce(100);
     listener.shortenQueue(1);

@@ -40,7 +40,7 @@ function chunk(text: string): string {
   return `${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n`;
 }
 
-describe("a key in the raw target", () => {
+describe("a counter key in the raw HTTP request target", () => {
   it.each([
     ["/v1/counters/a%2Fb/increment", "a/b"],
     ["/v1/counters/%2e%2e%2fx/increment", "../x"],
@@ -76,7 +76,7 @@ describe("a key in the raw target", () => {
     ["/v1/counters/a/increment#x", "ROUTE_NOT_FOUND", /there is no/],
     ["\\v1", "MALFORMED_REQUEST", /percent-encoded ASCII/],
     ["*", "ROUTE_NOT_FOUND", /there is no/],
-  ])("%s is refused", async (target, code, detail) => {
+  ])("%s is refused as a malformed path or key, and nothing is written", async (target, code, detail) => {
     const connection = open().send(Buffer.from(post(target, "Content-Length: 0"), "latin1"));
     const answer = await connection.answer();
     expectProblem(JSON.parse(answer.body), code, detail);

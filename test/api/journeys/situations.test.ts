@@ -81,7 +81,7 @@ it.for([
   ["01-10T12:00", "02-10T12:00", "03-10T12:00"],
   ["01-31T12:00", "02-28T12:00", "03-31T12:00"],
 ] as const)(
-  "gives a subscriber of %s one allowance if a renewal names the period's start",
+  "a customer who subscribed at %s gets no second quota when a renewal webhook names the running period's start",
   async ([first, renewal, end]) => {
     const { bench, subscribe, passing } = await start();
     await bench.passTo(at(first));
@@ -147,7 +147,7 @@ it("remembers an earlier plan after many webhooks that keep the plan", async () 
   ]);
 });
 
-it("keeps earlier overage due if a grant has paid for the usage between a payment and its webhook", async () => {
+it("still bills overage from before a payment if a credit grant has paid for the usage between the payment and its webhook", async () => {
   const { bench, subscribe, overage } = await start();
   await bench.record("free", 180);
   await bench.passTo(at("01-12T10:01"));

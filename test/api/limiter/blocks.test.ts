@@ -10,7 +10,7 @@ async function withLogins(): Promise<LimitBench> {
   return api;
 }
 
-it("shows a blockFor lockout in checks, in gateway headers and on the subject's page, until a reset", async () => {
+it("shows a lockout (blockFor) in limit checks, in gateway headers and in GET of the subject, until a reset", async () => {
   const api = await withLogins();
   expect(await api.admitted(ADA, 3)).toBe(2);
   api.service.time = START + 300_000;
@@ -37,10 +37,17 @@ it("sets the retry time to the end of a lockout that outlasts a hold, and still 
   expect(await api.limit({ ...ADA, event: "a" })).toMatchObject({ allowed: true, used: 1, remaining: 0 });
 });
 
-it.each([{ per: "day" }, { algorithm: "concurrent" }])("refuses blockFor with %j", async (rule) => {
-  const response = await new LimitBench().send("PUT", "/v1/policies/p", { max: 1, blockFor: "1m", ...rule });
-  expect(response.status).toBe(400);
-});
+it.each([{ per: "day" }, { algorithm: "concurrent" }])(
+  "refuses a lockout (blockFor) on a policy with %j, which does not support it",
+  async (rule) => {
+    const response = await new LimitBench().send("PUT", "/v1/policies/p", {
+      max: 1,
+      blockFor: "1m",
+      ...rule,
+    });
+    expect(response.status).toBe(400);
+  },
+);
 
 it("refuses a policy with blockFor below cluster version 7", async () => {
   const api = new LimitBench();

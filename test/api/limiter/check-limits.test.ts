@@ -64,14 +64,14 @@ describe("checkLimits", () => {
     expect(totals()).toEqual([]);
   });
 
-  it("forwards a write with the caller's access version", async () => {
+  it("forwards a write together with the version of the access settings that authorized the caller", async () => {
     const { node } = await start();
     const forward = vi.spyOn(node.service, "forward");
     await checkLimits({ ...CALLER, accessVersion: 7 }, check(1n), node, true);
     expect(forward).toHaveBeenCalledExactlyOnceWith(expect.anything(), 7);
   });
 
-  it("refuses a check until the cluster has the limiter's version", async () => {
+  it("refuses a check with UPGRADE_PENDING until the cluster version supports rate limits", async () => {
     const { node } = await start();
     node.service.about = { clusterVersion: LIMITER_VERSION - 1 };
     await expect(checkLimits(CALLER, check(1n), node)).rejects.toMatchObject({ code: "UPGRADE_PENDING" });
@@ -82,7 +82,7 @@ describe("checkLimits", () => {
     [7n, 120_000],
     [11n, undefined],
   ])(
-    "gives a refused cost of %s the wait until enough holds expire, even after a usage reset",
+    "tells a refused check of cost %s to retry when enough holds expire, even after a usage reset",
     async (cost, retryAfterMs) => {
       const { bench, node } = await start();
       await bench.record("before the reset", 9);

@@ -85,13 +85,13 @@ function rawRequest(target: string, lines: string): string {
 
 describe("the forward-auth route", () => {
   it.each(["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "PROPFIND"])(
-    "allows %s up to the limit, and then refuses it",
+    "allows %s requests up to the limit, and refuses the next one",
     async (method) => {
       expect(await checkThrice(await start(), {}, GATE, method)).toEqual(THREE_CHECKS);
     },
   );
 
-  it("counts the cost, and refuses with 403 on request", async () => {
+  it("counts the cost parameter, and refuses with 403 instead of 429 if the gateway asks for that", async () => {
     const bench = await start();
     const target = `${GATE}&cost=2&refusal=403`;
     expect(summarize(await check(bench, {}, target))).toEqual(THREE_CHECKS[1]);
@@ -180,7 +180,7 @@ describe("a web page", () => {
   });
 });
 
-describe("the rate-limited subject", () => {
+describe('the subject that a gateway\'s check is counted for ("-" if there is none)', () => {
   const HASH = createHash("sha256").update("s3cret").digest("hex");
 
   it.each([
@@ -203,7 +203,7 @@ describe("the rate-limited subject", () => {
     ["X-API-KEY", "X-Api-Key: s3cret", HASH],
     ["X-Auth-Token", "X-Auth-Token: s3cret", HASH],
     ["X-Api-Key", "X-Api-Key: s3cret\r\nX-Api-Key: noise", "-"],
-  ])("of header=%s with %j is %s", async (name, lines, subject) => {
+  ])("with ?header=%s and the request header %j is %s", async (name, lines, subject) => {
     const bench = await start();
     const connection = await connect(bench);
     const { status } = await connection.send(rawRequest(`${PATH}?header=${name}`, lines)).answer();
@@ -247,22 +247,28 @@ describe("an error that the gateway causes, not the end user,", () => {
     expect([response.headers.get("www-authenticate"), bench.service.index]).toEqual([null, index]);
   });
 
-  it.each(PERMISSIONS)("has the status 500 unless the permission %s includes limit", async (permission) => {
-    const bench = await start();
-    await requireTokens(bench, { may: { [permission]: [""] } });
-    const { status } = await check(bench, { "Raftally-Token": "gateway" });
-    expect(status).toBe(["limit", "count", "write"].includes(permission) ? 200 : 500);
-  });
+  it.each(PERMISSIONS)(
+    "has the status 500 unless the gateway token's permission, %s, allows limit checks",
+    async (permission) => {
+      const bench = await start();
+      await requireTokens(bench, { may: { [permission]: [""] } });
+      const { status } = await check(bench, { "Raftally-Token": "gateway" });
+      expect(status).toBe(["limit", "count", "write"].includes(permission) ? 200 : 500);
+    },
+  );
 
-  it.each(["node", "token"])("has the status 503 beyond the rate limit of the %s", async (owner) => {
-    const rateLimit = { requests: 1, seconds: 3_600 };
-    const bench = await start(owner === "node" ? { rateLimit } : {});
-    await requireTokens(bench, owner === "token" ? { rateLimit } : {});
-    const headers = { "Raftally-Token": "gateway" };
-    expect(summarize(await check(bench, headers))).toEqual(THREE_CHECKS[0]);
-    const throttled = await check(bench, { ...headers, Authorization: "Bearer other" });
-    expect(summarize(throttled)).toEqual([503, null, null, expect.stringMatching(/^3\d{3}$/)]);
-    await expectRefusal(throttled, "OVERLOADED");
-    expect(used(bench, ADDRESS)).toBe(1n);
-  });
+  it.each(["node", "token"])(
+    "has the status 503 when the gateway exceeds the API request rate limit of the %s",
+    async (owner) => {
+      const rateLimit = { requests: 1, seconds: 3_600 };
+      const bench = await start(owner === "node" ? { rateLimit } : {});
+      await requireTokens(bench, owner === "token" ? { rateLimit } : {});
+      const headers = { "Raftally-Token": "gateway" };
+      expect(summarize(await check(bench, headers))).toEqual(THREE_CHECKS[0]);
+      const throttled = await check(bench, { ...headers, Authorization: "Bearer other" });
+      expect(summarize(throttled)).toEqual([503, null, null, expect.stringMatching(/^3\d{3}$/)]);
+      await expectRefusal(throttled, "OVERLOADED");
+      expect(used(bench, ADDRESS)).toBe(1n);
+    },
+  );
 });

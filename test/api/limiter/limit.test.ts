@@ -16,7 +16,7 @@ const RULES = [
   { max: 3, per: "day", zone: "Europe/Berlin" },
 ];
 
-describe.for(RULES)("a policy with %o", (rule) => {
+describe.for(RULES)("a rate limit policy with %o", (rule) => {
   beforeEach(async () => void (await api.put("api", rule)));
 
   it("allows max calls, and then names the exact wait", async () => {
@@ -54,7 +54,7 @@ describe.for(RULES)("a policy with %o", (rule) => {
     expect(api.service.index).toBe(index);
   });
 
-  it("replays a counted call to its retry, even when the subject is blocked", async () => {
+  it("replays an allowed check for its idempotency key, even after the subject has used up its limit", async () => {
     const first = await api.limit(ACME, { "Idempotency-Key": "first" });
     await api.admitted(ACME, 4);
     const retry = await api.send("POST", "/v1/limit", ACME, { "Idempotency-Key": "first" });
@@ -62,7 +62,7 @@ describe.for(RULES)("a policy with %o", (rule) => {
     expect(await retry.json()).toEqual(first);
   });
 
-  it("replays a counted call to its retry in a session, even when the subject is blocked", async () => {
+  it("replays an allowed check for its client session's sequence number, even after the subject has used up its limit", async () => {
     const { session } = (await (await api.send("POST", "/v1/sessions")).json()) as { session: number };
     const numbered = (seq: number): Headers => ({ "Raftally-Session": `id=${session}, seq=${seq}, first=1` });
     const first = await api.limit(ACME, numbered(1));
@@ -162,7 +162,7 @@ describe("the algorithms", () => {
     expect(await api.admitted(call, 120)).toBe(100);
   });
 
-  it("keep only periods and fixed windows as counters", async () => {
+  it("store their state as visible counters only for calendar periods and fixed windows", async () => {
     for (const [at, rule] of RULES.entries()) {
       await api.put(`p${at}`, rule);
       await api.limit({ policy: `p${at}`, subject: "acme" });
@@ -232,7 +232,7 @@ describe("a limit check", () => {
     { limits: [] },
     { limits: Array(17).fill(ACME) },
     { ...ACME, limits: [ACME] },
-  ])("is refused with %j", async (body) => {
+  ])("gets INVALID_BODY for missing, invalid or conflicting fields: %j", async (body) => {
     await api.put("api", { max: 1, window: "1m" });
     await expectRefusal(await api.send("POST", "/v1/limit", body), "INVALID_BODY");
   });
@@ -277,7 +277,7 @@ describe("a limit check", () => {
   });
 });
 
-describe("permissions", () => {
+describe("a token's permissions", () => {
   const AS_OPERATOR = { Authorization: `Bearer ${OPERATOR}` };
   const RULE = { max: 3, per: "day" };
   const REQUESTS = {
@@ -319,7 +319,7 @@ describe("permissions", () => {
     [{ customers: ["api:globex:", "web:"] }, ""],
     [{ read: ["api:"] }, "readPolicy overrides usage"],
     [{ increment: ["api:"] }, "increment"],
-  ] as const)("of %j allow only: %s", async ([may, expected]) => {
+  ] as const)("of %j allow only these kinds of limiter request: [%s]", async ([may, expected]) => {
     const token = await tokenWith(may);
     const allowed: string[] = [];
     for (const [name, [method, path, body]] of Object.entries(REQUESTS)) {
@@ -337,7 +337,7 @@ describe("permissions", () => {
     });
   });
 
-  it("keep a token that only checks limits out of other clients' sessions", async () => {
+  it("keep a token that only checks limits from using another client's deduplication session", async () => {
     const token = await tokenWith({ limit: [""] });
     const { session } = (await (await api.send("POST", "/v1/sessions", undefined, AS_OPERATOR)).json()) as {
       session: number;

@@ -36,7 +36,7 @@ describe("a policy", () => {
     { ...MINUTE, zone: "UTC" },
     { max: 1, per: "day", anchor: "2030-01-01" },
   ])(
-    "is refused with %j",
+    "gets INVALID_BODY without a window or period, or with fields that do not go together: %j",
     async (body) => void (await expectRefusal(await api.send("PUT", PATH, body), "INVALID_BODY")),
   );
 
@@ -44,7 +44,7 @@ describe("a policy", () => {
     { ...MINUTE, window: "2m" },
     { ...MINUTE, algorithm: "sliding" },
     { max: 100, per: "minute" },
-  ])("cannot be changed to %j", async (body) => {
+  ])("with a fixed 1m window cannot change its window or algorithm to %j", async (body) => {
     await api.put("api", MINUTE);
     for (const path of [PATH, `${PATH}?dryRun=true`])
       await expectRefusal(await api.send("PUT", path, body), "POLICY_CONFLICT");
@@ -55,7 +55,7 @@ describe("a policy", () => {
     await expectRefusal(await api.send("GET", PATH), "POLICY_NOT_FOUND");
   });
 
-  it("leaves its counters when it is deleted, and adopts them only on request", async () => {
+  it("leaves its counters when it is deleted, and can be re-created over them only with adopt: true", async () => {
     await api.put("api", MINUTE);
     await api.put("api/subjects/acme", { max: 500 });
     await api.limit({ ...ACME, cost: 7 });
@@ -69,7 +69,7 @@ describe("a policy", () => {
   });
 });
 
-describe("overrides", () => {
+describe("per-subject overrides of a policy", () => {
   beforeEach(async () => void (await api.put("api", MINUTE)));
 
   it("are listed in pages, with their subjects as they were sent", async () => {
@@ -94,7 +94,7 @@ describe("overrides", () => {
   });
 
   it.for([{ burst: 5 }, { zone: "UTC" }, { anchor: "2030-01-05" }])(
-    "must fit their policy: %j",
+    "get POLICY_CONFLICT for a field that their fixed-window policy does not support: %j",
     async (body) => {
       await expectRefusal(await api.send("PUT", `${PATH}/subjects/acme`, body), "POLICY_CONFLICT");
     },
@@ -157,7 +157,7 @@ describe.for(["api", "api/subjects/acme"])("a change of billing anchor or time z
     }
   });
 
-  it("keeps the usual name of a period in a new zone, and that zone's midnight", async () => {
+  it("keeps the plain date in a daily counter's key after a zone change, and resets at the new zone's midnight", async () => {
     await api.put("api", DAILY);
     await change(DAILY, { zone: "Europe/Berlin" });
     const expected = { key: "api:acme:2030-01-10", resetAt: "2030-01-10T23:00:00.000Z" };

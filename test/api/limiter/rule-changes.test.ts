@@ -26,7 +26,7 @@ beforeEach(async () => {
   return () => api.service.telemetry.close();
 });
 
-describe("PATCH", () => {
+describe("PATCH of a policy or a per-subject override", () => {
   it("keeps the other fields of a policy, and removes those that are null", async () => {
     const before = await api.get(url("tokens"));
     const fields = { max: 0, zone: "Asia/Tokyo", anchor: "2030-01-05", expires: "400d", enforce: false };
@@ -59,11 +59,14 @@ describe("PATCH", () => {
     [ACME, { zone: "Mars" }, "INVALID_BODY"],
     [ACME, { ...SUBSCRIBED, anchor: null }, "INVALID_BODY"],
     [ACME, { ...SUBSCRIBED, anchor: "2030-01-11" }, "INVALID_BODY"],
-  ])("of %s with %j is refused, even in a dry run", async ([path, body, code]) => {
-    for (const query of ["?dryRun=true", ""])
-      expect(await api.refusal("PATCH", url(path + query), body)).toBe(code);
-    expect(lines).toEqual([]);
-  });
+  ])(
+    "of %s with %j is refused as invalid, conflicting or not found, even in a dry run",
+    async ([path, body, code]) => {
+      for (const query of ["?dryRun=true", ""])
+        expect(await api.refusal("PATCH", url(path + query), body)).toBe(code);
+      expect(lines).toEqual([]);
+    },
+  );
 
   it("needs the policies permission for its prefix", async () => {
     const may = { policies: ["tokens:acme:"], write: [""], read: [""] };
@@ -146,7 +149,7 @@ it("warns if a PUT drops a field that the client of 0.5.0 does not know", async 
   expect(codes(await api.put("login", window))).toEqual(["FIELD_DROPPED"]);
 });
 
-describe("an override with newPeriod", () => {
+describe("a per-subject override that starts a new billing period (newPeriod)", () => {
   it.for(["PUT", "PATCH"])(
     "in a %s ends the running period under its old limit, and is ignored when repeated",
     async (method) => {

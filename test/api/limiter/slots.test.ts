@@ -110,12 +110,12 @@ it.each([
   { ...JOB, label: "é".repeat(33) },
   { key: "k", max: 1, algorithm: "concurrent" },
   { key: "k", max: 1, hold: "1m" },
-])("refuses the invalid limit check %o", async (body) => {
+])("refuses a limit check with invalid or conflicting slot, hold or label fields: %o", async (body) => {
   expect(await api.refusal("POST", "/v1/limit", body)).toBe("INVALID_BODY");
 });
 
 it.each([{ hold: "1m" }, { event: "a", label: "x" }, { event: "a", release: true }])(
-  "needs cluster version 6 for %o",
+  "refuses a limit check with %o below cluster version 6",
   async (fields) => {
     api.service.about = { clusterVersion: 5 };
     expect(await api.refusal("POST", "/v1/limit", { ...JOBS, ...fields, dryRun: true })).toBe(

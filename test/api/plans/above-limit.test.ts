@@ -26,7 +26,7 @@ async function start() {
 }
 
 it.each([{}, { asOf: MISTAKE }, { asOf: LATER }])(
-  "warns of included usage above the limit when %j undoes a backdated upgrade, until it is rebilled",
+  "warns that included usage exceeds the limit after a downgrade with %j undoes a backdated upgrade, until it is rebilled",
   async (fields) => {
     const { api, assign, readRow } = await start();
     expect(await assign("large", { asOf: MISTAKE })).toEqual([]);

@@ -113,10 +113,14 @@ it.for<[string, string, object | undefined, string]>([
   ["PATCH", ACME, { plan: "pro", newPeriod: true }, "INVALID_BODY"],
   ["PATCH", ACME, SUBSCRIBED, "INVALID_BODY"],
   ["PATCH", "/v1/subjects/%ff", {}, "INVALID_KEY"],
-])("refuses %s %s, even in a dry run (%#)", async ([method, path, body, code]) => {
-  await assign({ next: DOWNGRADE });
-  for (const query of ["?dryRun=true", ""]) expect(await api.refusal(method, path + query, body)).toBe(code);
-});
+])(
+  "refuses an invalid or conflicting %s %s, even in a dry run (case %#)",
+  async ([method, path, body, code]) => {
+    await assign({ next: DOWNGRADE });
+    for (const query of ["?dryRun=true", ""])
+      expect(await api.refusal(method, path + query, body)).toBe(code);
+  },
+);
 
 it("shows each of a subject's limits with its source, usage, holds and grants", async () => {
   await api.put("jobs", { max: 2, algorithm: "concurrent" });
@@ -229,14 +233,17 @@ describe("a token's prefixes", () => {
     [{}, "tokens:globex:", "PATCH", ACME, {}],
     [{ plan: "pro" }, "tokens:", "PATCH", ACME, { plan: "free" }],
     [{ next: DOWNGRADE }, "api:", "PATCH", ACME, { next: null }],
-  ])("after %j, %s does not allow %s %s %j", async ([before, prefix, method, path, body]) => {
-    await assign(before);
-    const headers = await tokenWith({ policies: [prefix], read: [""] });
-    const { index } = api.service;
-    for (const query of ["?dryRun=true", ""])
-      await expectRefusal(await api.send(method, path + query, body, headers), "NOT_ALLOWED");
-    expect(api.service.index).toBe(index);
-  });
+  ])(
+    "with the subject's plan set by %j, the policies prefix %s is too narrow for %s %s %j",
+    async ([before, prefix, method, path, body]) => {
+      await assign(before);
+      const headers = await tokenWith({ policies: [prefix], read: [""] });
+      const { index } = api.service;
+      for (const query of ["?dryRun=true", ""])
+        await expectRefusal(await api.send(method, path + query, body, headers), "NOT_ALLOWED");
+      expect(api.service.index).toBe(index);
+    },
+  );
 
   it("for the customers permission allow changes of matching subjects, but not of policies or plans", async () => {
     const headers = await tokenWith({ customers: ["api:", "tokens:acme:"] });
@@ -271,25 +278,28 @@ describe("a token's prefixes", () => {
   it.for<[string[], number]>([
     [["tokens:acme:"], 403],
     [["tokens:acme:", "api:acme:"], 200],
-  ])("%j are checked again if a plan gains a policy during an assignment", async ([policies, status]) => {
-    const headers = await tokenWith({ policies });
-    const write = api.service.write.bind(api.service);
-    vi.spyOn(api.service, "write").mockImplementationOnce(async (...given) => {
-      const limits = new Map([
-        ["api", {}],
-        ["tokens", {}],
-      ]);
-      await write({ operation: { kind: "plan", name: "free", limits, policies: [...limits.keys()] } });
-      return write(...given);
-    });
-    const response = await api.send(
-      "PATCH",
-      ACME,
-      { plan: "free" },
-      { ...headers, Prefer: "redirect", "Idempotency-Key": "k" },
-    );
-    expect(response.status).toBe(status);
-  });
+  ])(
+    "%j must also cover a policy that the plan gains while it is being assigned",
+    async ([policies, status]) => {
+      const headers = await tokenWith({ policies });
+      const write = api.service.write.bind(api.service);
+      vi.spyOn(api.service, "write").mockImplementationOnce(async (...given) => {
+        const limits = new Map([
+          ["api", {}],
+          ["tokens", {}],
+        ]);
+        await write({ operation: { kind: "plan", name: "free", limits, policies: [...limits.keys()] } });
+        return write(...given);
+      });
+      const response = await api.send(
+        "PATCH",
+        ACME,
+        { plan: "free" },
+        { ...headers, Prefer: "redirect", "Idempotency-Key": "k" },
+      );
+      expect(response.status).toBe(status);
+    },
+  );
 
   it.for<[string[], number]>([
     [["api:acme:"], 403],
@@ -324,18 +334,18 @@ describe("a token's prefixes", () => {
     });
 
     it.for<[string, () => Promise<unknown>, string[]]>([
-      ["at once", leave, ["api:acme:", "tokens:acme:"]],
+      ["it left at once", leave, ["api:acme:", "tokens:acme:"]],
       [
-        "on schedule",
+        "it left by a scheduled change",
         async () => {
           await assign({ next: { ...DOWNGRADE, plan: null } });
           await api.passTo(DOWNGRADE.from);
         },
         ["api:acme:", "tokens:acme:"],
       ],
-      ["which is then deleted", leaveAndDelete, ["tokens:acme:"]],
+      ["the plan is then deleted", leaveAndDelete, ["tokens:acme:"]],
       [
-        "which is then deleted with its quota",
+        "the plan and its quota policy are then deleted",
         async () => {
           await leaveAndDelete();
           await api.ok("DELETE", FREE);

@@ -23,12 +23,15 @@ beforeEach(async () => {
 describe("a scheduled plan change that repeats the subscription's billing anchor", () => {
   const next = { plan: "pro", from: at("01-20T00:00"), anchor: SUBSCRIBED.anchor, newPeriod: true };
 
-  it.for(["01-11T00:00", "01-21T00:00"])("gives no second allowance if it arrives at %s", async (time) => {
-    await api.passTo(at(time));
-    await assign({ ...SUBSCRIBED, next });
-    await api.passTo(at("01-22T00:00"));
-    expect(await check(0)).toMatchObject({ used: 100, remaining: 900 });
-  });
+  it.for(["01-11T00:00", "01-21T00:00"])(
+    "gives the subject no second quota for the period if it arrives at %s",
+    async (time) => {
+      await api.passTo(at(time));
+      await assign({ ...SUBSCRIBED, next });
+      await api.passTo(at("01-22T00:00"));
+      expect(await check(0)).toMatchObject({ used: 100, remaining: 900 });
+    },
+  );
 
   it("can be scheduled and withdrawn 33 times without reaching the limit of 32 anchor changes", async () => {
     for (let round = 0; round < 33; round++) {

@@ -142,7 +142,7 @@ describe("subscription webhooks in any order", () => {
   });
 
   it.for(["0 1 2", "0 2 1", "1 0 2", "1 2 0", "2 0 1", "2 1 0"])(
-    "keep a subscriber on the 31st if each names the start of its period: %s",
+    "keep the billing day on the 31st if each names the start of its period, in the arrival order %s",
     async (order) => {
       await api.passTo(at("01-31T10:00"));
       await webhook("small", "01-31T10:00", "01-31T10:00");
@@ -182,7 +182,7 @@ describe("subscription webhooks in any order", () => {
   });
 });
 
-describe("a paid billing period gets exactly one allowance", () => {
+describe("a paid billing period gets its plan's quota exactly once", () => {
   const renewals = {
     "with asOf": (anchor: string) => webhook("small", anchor, anchor),
     "without asOf": (anchor: string) => assign({ plan: "small", anchor: at(anchor), newPeriod: true }),

@@ -42,10 +42,13 @@ it.each(INTEGERS)("keeps the numeric subject and event ID %s exact inside /v1/ca
   }
 });
 
-it.each(["42.0", "4e1", "042", "true", "[42]", "null"])("refuses %s as a subject", async (subject) => {
-  const response = await post(api.bench, "/v1/limit", { body: `{"policy":"tokens","subject":${subject}}` });
-  expect(response.status).toBe(400);
-});
+it.each(["42.0", "4e1", "042", "true", "[42]", "null"])(
+  "refuses the JSON value %s as a subject, because it is neither a string nor a plain integer",
+  async (subject) => {
+    const response = await post(api.bench, "/v1/limit", { body: `{"policy":"tokens","subject":${subject}}` });
+    expect(response.status).toBe(400);
+  },
+);
 
 it("treats null as an absent field, even inside /v1/calls, but refuses it under a misspelt name", async () => {
   const body = {

@@ -38,12 +38,12 @@ async function refuses(
 /** What the JSON parser has found wrong. */
 const CAUSE = /(?<=: ).+/;
 
-describe("an increment is refused for its body", () => {
+describe("an increment with an invalid body is refused", () => {
   const cases: readonly (readonly [string, string, ErrorCode, Detail])[] = [
-    ["no JSON", "by=5", "INVALID_JSON", message("invalid JSON", CAUSE)],
-    ["blank", " \n", "INVALID_JSON", message("invalid JSON", CAUSE)],
-    ["two documents", '{"by":1}{"by":1}', "INVALID_JSON", message("invalid JSON", CAUSE)],
-    ["a number that JSON does not know", '{"by":01}', "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["text that is not JSON", "by=5", "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["only white space", " \n", "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["two JSON documents", '{"by":1}{"by":1}', "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["a number with a leading zero", '{"by":01}', "INVALID_JSON", message("invalid JSON", CAUSE)],
     ["NaN", '{"by":NaN}', "INVALID_JSON", message("invalid JSON", CAUSE)],
     [
       "a field twice, with white space",
@@ -53,19 +53,19 @@ describe("an increment is refused for its body", () => {
     ],
     ["a field twice", '{"by":1,"by":2}', "INVALID_JSON", message("repeated field", '"by"')],
     [
-      "a field twice, the same",
+      "a field twice with the same value",
       '{"by":1,"min":0,"by" \n:1}',
       "INVALID_JSON",
       message("repeated field", '"by"'),
     ],
     [
-      "a field twice, once escaped",
+      "a field twice, once with an escape in its name",
       '{"by":1,"\\u0062y":2}',
       "INVALID_JSON",
       message("repeated field", '"by"'),
     ],
     [
-      "a field twice after a quote",
+      "a field twice, after a string that contains a quote",
       '{"once":"\\"\\\\","by":1,"by":2}',
       "INVALID_JSON",
       message("repeated field", '"by"'),
@@ -129,16 +129,21 @@ describe("an increment is refused for its body", () => {
       message("unknown field", '"__proto__"', /by, min, .*$/),
     ],
     [
-      "constructor",
+      "a field named constructor",
       '{"constructor":1,"by":1}',
       "INVALID_BODY",
       message("unknown field", '"constructor"', /by, min, .*$/),
     ],
     ["with min above max", '{"min":5,"max":4}', "INVALID_BODY", message("min above max", "min", "5")],
-    ["a fraction as an ID", '{"once":5.5}', "INVALID_BODY", message("invalid item ID", "once", "5.5")],
-    ["an empty once ID", '{"once":""}', "INVALID_BODY", "once must not be empty"],
     [
-      "an overlong once ID",
+      "a fraction as the deduplication ID",
+      '{"once":5.5}',
+      "INVALID_BODY",
+      message("invalid item ID", "once", "5.5"),
+    ],
+    ["an empty deduplication ID", '{"once":""}', "INVALID_BODY", "once must not be empty"],
+    [
+      "an overlong deduplication ID",
       `{"once":"${"é".repeat(257)}"}`,
       "INVALID_BODY",
       /^once must take at most 512 bytes/,
@@ -233,7 +238,7 @@ describe("a batch is refused", () => {
     ["without any operation", '{"operations":[]}', "INVALID_BATCH", message("batch size", "1000", "0")],
     ["with 1,001 operations", many, "INVALID_BATCH", message("batch size", "1000", "1001")],
     [
-      "a field twice in one operation",
+      "with a field twice in one operation",
       '{"operations":[{"key":"a"},{"key":"b","by":1,"by":2}]}',
       "INVALID_JSON",
       message("repeated field", '"by"'),
@@ -274,7 +279,7 @@ describe("a batch is refused", () => {
     ],
     ["an empty key", '{"operations":[{"key":""}]}', "INVALID_KEY", "operations[0].key must not be empty", 0],
     [
-      "a key of dots",
+      "with a key that consists of dots",
       '{"operations":[{"key":".."}]}',
       "INVALID_KEY",
       /^operations\[0\]\.key must not be "\."/,
@@ -288,14 +293,14 @@ describe("a batch is refused", () => {
       0,
     ],
     [
-      "an unknown operation",
+      "with an unknown operation",
       '{"operations":[{"key":"a","op":"double"}]}',
       "INVALID_BODY",
       message("invalid op", "operations[0].op", '"double"'),
       0,
     ],
     [
-      "a misspelt field",
+      "with a misspelt field",
       '{"operations":[{"op":"set","key":"a","val":1}]}',
       "INVALID_BODY",
       message(

@@ -37,7 +37,7 @@ it.each([
   { hasChecks: true, count: 4, bytes: 9_000, running: 2 },
   { hasChecks: true, count: 32, bytes: 90_000, running: 1 },
 ])(
-  "starts $running of $count requests at once (checks: $hasChecks)",
+  "starts $running of $count bulk requests at once, and the rest later (limit checks are running: $hasChecks)",
   async ({ hasChecks, count, bytes, running }) => {
     const { send, started } = setUp(hasChecks);
     await send(count, bytes);
@@ -47,7 +47,7 @@ it.each([
   },
 );
 
-it("lets callers take turns as requests finish or fail", async () => {
+it("lets callers take turns in the queue of bulk requests as their requests finish or fail", async () => {
   const { send, started } = setUp(true);
   await send(5, 90_000);
   await send(1, 90_000, "b");

@@ -17,17 +17,20 @@ it.each([
   [-1, {}],
   [-2, {}],
   [-2, { hold: "1m" }],
-])("names both operations when a batch uses one event ID twice on a key: %d %j", async (by, options) => {
-  const operations = [{ key: "pears" }, {}, { by }].map((line) => ({ ...LINE, ...line, ...options }));
-  for (let attempt = 0; attempt < 2; attempt++) {
-    const response = await api.send("POST", "/v1/batch", { operations }, { "Idempotency-Key": "k" });
-    await expectRefusal(response, "EVENT_CONFLICT", message("two lines", "1", "2", "plums", "order-7"));
-  }
-  expect(await api.counters()).toEqual({});
-});
+])(
+  "names both operations when a batch uses one event ID twice on a key (second amount %d, options %j)",
+  async (by, options) => {
+    const operations = [{ key: "pears" }, {}, { by }].map((line) => ({ ...LINE, ...line, ...options }));
+    for (let attempt = 0; attempt < 2; attempt++) {
+      const response = await api.send("POST", "/v1/batch", { operations }, { "Idempotency-Key": "k" });
+      await expectRefusal(response, "EVENT_CONFLICT", message("two lines", "1", "2", "plums", "order-7"));
+    }
+    expect(await api.counters()).toEqual({});
+  },
+);
 
 it.each([{ key: "pears" }, { event: "order-8" }, { per: "day" }, { hold: "1m" }])(
-  "names the amount of the earlier request in an event conflict, after an operation with %j",
+  "EVENT_CONFLICT names the earlier request's amount, even if the batch first has a similar operation with %j",
   async (other) => {
     await api.ok("POST", "/v1/batch", { operations: [{ ...LINE, by: -5 }] });
     const response = await api.send("POST", "/v1/batch", { operations: [{ ...LINE, ...other }, LINE] });
@@ -35,7 +38,7 @@ it.each([{ key: "pears" }, { event: "order-8" }, { per: "day" }, { hold: "1m" }]
   },
 );
 
-it("explains why a confirmed ID cannot be released", async () => {
+it("explains why a confirmed hold cannot be released", async () => {
   await api.increment("a", { event: "e" });
   const response = await api.send("POST", "/v1/counters/a/release", { event: "e" });
   await expectRefusal(response, "HOLD_NOT_FOUND", message("not releasable"));
@@ -55,7 +58,7 @@ it.each<[string, string, object?]>([
   ["GET", "policies/tokns/subjects/acme"],
   ["PUT", "policies/tokns/subjects/acme/grants/g", { amount: 1 }],
   ["PUT", "plans/pro", { limits: { tokns: { max: 1 } } }],
-])("names the missing policy in %s %s", async (...[method, path, body]) => {
+])("the error for an unknown policy includes its name, in %s %s", async (...[method, path, body]) => {
   await expectRefusal(await api.send(method, `/v1/${path}`, body), "POLICY_NOT_FOUND", /tokns/);
 });
 
@@ -77,7 +80,7 @@ it.each([
 const CART_LINE = { key: "plums", by: -2, min: 0, once: "order-7" };
 
 it.each([{}, { hold: "1m" }, { per: "day", min: -3 }])(
-  "refuses a batch with two different amounts for one once ID: %j",
+  "refuses a batch with two different amounts for one deduplication ID, with the options %j",
   async (options) => {
     await api.ok("PUT", "/v1/counters/plums", { value: 3 });
     const operations = [{ key: "pears", by: 1 }, {}, { by: -3 }].map((line) => ({
@@ -95,7 +98,7 @@ it.each([
   { by: -2, version: NEWEST_VERSION },
   { by: -3, version: FIFTH_RELEASE.clusterVersion },
 ])(
-  "skips a batch's second operation of $by for one once ID in cluster version $version, with a warning",
+  "skips a batch's second operation (by $by) for one deduplication ID at cluster version $version, with a warning",
   async ({ by, version }) => {
     api.service.logVersion = version;
     await api.ok("PUT", "/v1/counters/plums", { value: 3 });
@@ -114,7 +117,7 @@ it.each([
 it.each([
   [{ op: "release", key: "plums", once: "order-7" }],
   [{ op: "resize", key: "plums", once: "order-7", by: -3 }],
-])("accepts another amount for the same once ID in a batch after %j", async (change) => {
+])("accepts another amount for a hold's deduplication ID in the same batch after %j", async (change) => {
   await api.ok("PUT", "/v1/counters/plums", { value: 3 });
   const operations = [{ ...CART_LINE, hold: "1m" }, change, { ...CART_LINE, by: -3 }];
   expect(await api.ok("POST", "/v1/batch", { operations })).not.toHaveProperty("warnings");

@@ -55,7 +55,7 @@ function hangReads(): void {
   });
 }
 
-describe("a daily budget with holds", () => {
+describe("a full daily limit of 100, with holds of 30 for 5 s and 40 for 9 s,", () => {
   const DAILY = { per: "day", max: 100 };
   beforeEach(() =>
     prepare(
@@ -142,7 +142,7 @@ describe("a counter without holds", () => {
     expect(holdReads()).toEqual([]);
   });
 
-  it("replays a refusal, even if the stock has been refilled and other holds have expired", async () => {
+  it("replays a refusal for its idempotency key, even if the stock has been refilled and other holds have expired", async () => {
     await prepare({ key: "other", once: "m", hold: "1s" }, { once: "paid", hold: "1h" });
     await send("confirm", { once: "paid" });
     const order = () => send("increment", { by: -2, min: 0 }, { "Idempotency-Key": "k" });
@@ -201,7 +201,7 @@ describe("a flood of refusals", () => {
     expect(await waitOf(send("increment", { max: 2_000 })), "from the last scan").toBe(58_001);
   });
 
-  it("shares the reads of few holds, but uses no read from before the refusal", async () => {
+  it("on a counter with few holds shares reads of the holds for Retry-After, but uses no read from before the refusal", async () => {
     await fill(2);
     const read = bench.service.read.bind(bench.service);
     let open = (): void => undefined;

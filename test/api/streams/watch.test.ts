@@ -50,7 +50,7 @@ async function hasAsked({ service, url }: Served, before: number): Promise<boole
   return false;
 }
 
-describe("a watch", () => {
+describe("a watch (the stream of counter changes)", () => {
   it("says whether a deleted counter has expired", async () => {
     const bench = await serve();
     bench.service.time = 1_000;

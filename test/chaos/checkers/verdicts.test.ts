@@ -216,7 +216,7 @@ describe("the general linearizability checker", () => {
   };
   it.each(Object.entries(cases))("%s", (_, one) => expectVerdict(checkLinearizable, one));
 
-  it("returns unknown when the search exceeds its budget", () => {
+  it("returns the verdict unknown when its search exceeds the maximum number of states to explore", () => {
     // Any of 40 sets of unknown outcome and as many adds, in any order, and a value that none of them leads to.
     const unknowns = Array.from({ length: 40 }, (_, at) => [
       unknown(set(3 * 2 ** at), 2 * at),

@@ -58,29 +58,41 @@ const CLOUD_EVENT = {
 
 describe("raftally import --usage", () => {
   it.each([
-    ["offsets", `${HEAD}a,ada,2030-02-01 00:30:00+01,5\nb,ada,2030-01-01 00:00:00 +0000 UTC,7`, ""],
+    [
+      "UTC offsets in its timestamps",
+      `${HEAD}a,ada,2030-02-01 00:30:00+01,5\nb,ada,2030-01-01 00:00:00 +0000 UTC,7`,
+      "",
+    ],
     ["Unix times", `${HEAD}a,ada,1894000000,5\nb,ada,1894000000000,4\nc,ada,1894000000000000,3`, ""],
     ["a Unix time in the month's last ms", `${HEAD}a,ada,1896134399.9997,12`, ""],
     ["a repeated event", `${HEAD}a,ada,2030-01-05,12\na,ada,2030-01-05,12`, ""],
-    ["a report", "Usage;;\n\nCustomer ID;Day;Qty\nada;05.01.2030;1.012,00\n;;\nada;06.01.2030;-1.000", ""],
-    ["user names", "username,date,units\nada,2030-01-05,12", ""],
-    ["the day first", `${PLAIN}ada,02/01/2030,5\nada,13/01/2030 09:00,7`, ""],
-    ["the month first", `${PLAIN}ada,1/2/2030,5\nada,1/31/2030 12:30 PM,7`, ""],
-    ["hours after noon", `${PLAIN}ada,2029-12-31 11:30 PM -01,5\nada,2030-02-01 12:30 am +01,7`, ""],
     [
-      "scaled fractions",
+      "a title, empty rows and German numbers",
+      "Usage;;\n\nCustomer ID;Day;Qty\nada;05.01.2030;1.012,00\n;;\nada;06.01.2030;-1.000",
+      "",
+    ],
+    ["a username column as the subject", "username,date,units\nada,2030-01-05,12", ""],
+    ["day-first dates", `${PLAIN}ada,02/01/2030,5\nada,13/01/2030 09:00,7`, ""],
+    ["month-first dates", `${PLAIN}ada,1/2/2030,5\nada,1/31/2030 12:30 PM,7`, ""],
+    ["AM and PM times", `${PLAIN}ada,2029-12-31 11:30 PM -01,5\nada,2030-02-01 12:30 am +01,7`, ""],
+    [
+      "fractions and --scale",
       `${PLAIN}ada,2030-01-05,0.07\nada,2030-01-06,1\nada,2030-01-07,-9.5e-1`,
       "--scale 100",
     ],
-    ["scaled JSON", lines({ user: "ada", date: "2030-01-05", units: 1.5 }), "--scale 8"],
-    ["a no-break space", `${PLAIN}ada,2030-01-05,5\nada\u00a0,2030-01-06,7`, ""],
+    ["a JSON fraction and --scale", lines({ user: "ada", date: "2030-01-05", units: 1.5 }), "--scale 8"],
+    ["a no-break space after a subject", `${PLAIN}ada,2030-01-05,5\nada\u00a0,2030-01-06,7`, ""],
     ["no header", "ada,2030-01-05,12", "--subject-column 1 --time-column 2 --value-column 3"],
-    ["local times", `${PLAIN}ada,2030-02-01 08:00,12`, "--zone Asia/Tokyo"],
-    ["one ID in two sources", lines(CLOUD_EVENT, { ...CLOUD_EVENT, source: "/b" }), ""],
+    ["local times and --zone", `${PLAIN}ada,2030-02-01 08:00,12`, "--zone Asia/Tokyo"],
+    ["one CloudEvent ID in two sources", lines(CLOUD_EVENT, { ...CLOUD_EVENT, source: "/b" }), ""],
     ["one CloudEvent", JSON.stringify({ ...CLOUD_EVENT, data: { tokens: 12 } }, null, 2), ""],
-    ["a wrapped list", lines({ events: [CLOUD_EVENT, { ...CLOUD_EVENT, id: "8" }] }), ""],
     [
-      "two conditions",
+      "a list of events inside a JSON object",
+      lines({ events: [CLOUD_EVENT, { ...CLOUD_EVENT, id: "8" }] }),
+      "",
+    ],
+    [
+      "rows selected by two --where filters",
       `${HEAD}a,ada,2030-01-05,12\nb,bob,2030-01-05,1\nc,ada,2030-01-05,1`,
       "--where id=a,b --where tenant=ada",
     ],
@@ -94,18 +106,26 @@ describe("raftally import --usage", () => {
   it.each([
     ["no time column", "tenant,when,units\nada,2030-01-05,2", "--time-column when"],
     ["no value column", "tenant,date\nada,2030-01-05\nada,2030-01-05", "--value-column none"],
-    ["two values", "tenant,date,in_tokens,out_tokens\nada,2030-01-05,3,-1", "--value-column 3+out_tokens"],
-    ["two subjects", "user,tenant,date,units\nbob,ada,2030-01-05,2", "--subject-column tenant"],
     [
-      "two types",
+      "two possible value columns",
+      "tenant,date,in_tokens,out_tokens\nada,2030-01-05,3,-1",
+      "--value-column 3+out_tokens",
+    ],
+    [
+      "two possible subject columns",
+      "user,tenant,date,units\nbob,ada,2030-01-05,2",
+      "--subject-column tenant",
+    ],
+    [
+      "two event types",
       "metric,tenant,date,units\nchat,ada,2030-01-05,2\ndisk,ada,2030-01-05,9",
       "--where metric=chat",
     ],
-    ["a reused ID", `${HEAD}a,ada,2030-01-05,1\na,ada,2030-01-06,1`, "--id-column none"],
+    ["one ID for two different events", `${HEAD}a,ada,2030-01-05,1\na,ada,2030-01-06,1`, "--id-column none"],
     ["no subject column", "date,units\n2030-01-05,2", "--subject ada"],
     ["a fraction", `${PLAIN}ada,2030-01-05,0.02`, "--scale 100"],
     ["an unknown date order", `${PLAIN}ada,02/01/2030,2`, "--date-order dmy"],
-    ["a short year", `${PLAIN}ada,01/25/30,2`, "--date-order mdy"],
+    ["a two-digit year", `${PLAIN}ada,01/25/30,2`, "--date-order mdy"],
     ["data above the header", `ada,2030-01-05,9\n${PLAIN}ada,2030-01-05,2`, "--header-line 2"],
     ...[
       "b,ada,,1",
@@ -118,7 +138,7 @@ describe("raftally import --usage", () => {
       "b,ada,2030-01-05,1,200",
     ].map((row) => [row, `${HEAD}a,ada,2030-01-05,2\n${row}`, "--skip-bad-rows"]),
   ])(
-    "imports nothing from a file with %s, and names the option that resolves it",
+    'imports nothing from a file with the ambiguity or bad row "%s", and names the option that resolves it',
     async (_, content, flags) => {
       expect(await usage(content)).toMatchObject({
         exitCode: 1,
@@ -157,11 +177,14 @@ describe("raftally import --usage", () => {
   it.each([
     ["2030-02-01T00:30:00Z", "2030-01-31T23:30:00Z", "llm:ada:2030-02"],
     ["2030-01-31T23:30:00Z", "2030-02-01T00:30:00Z", JANUARY],
-  ])("counts an ID once if a later file moves it from %s to %s", async (first, corrected, key) => {
-    await usage(`${HEAD}a,ada,${first},5`);
-    expect((await usage(`${HEAD}a,ada,${corrected},5`)).exitCode).toBe(0);
-    expect(await counters()).toEqual({ [key]: 5 });
-  });
+  ])(
+    "counts an event once if a later file moves its timestamp across a month boundary, from %s to %s",
+    async (first, corrected, key) => {
+      await usage(`${HEAD}a,ada,${first},5`);
+      expect((await usage(`${HEAD}a,ada,${corrected},5`)).exitCode).toBe(0);
+      expect(await counters()).toEqual({ [key]: 5 });
+    },
+  );
 
   it("imports no row if the file mixes day-first and month-first dates", async () => {
     await usage(`${PLAIN}ada,13/01/2030,1\nada,01/14/2030,1\nada,01/02/2030,1`, "--skip-bad-rows");
@@ -222,11 +245,11 @@ describe("raftally import --usage", () => {
     ]);
   });
 
-  describe("with a column that may be an ID", () => {
+  describe("with a column that may hold event IDs", () => {
     const part = (column: string, ...ids: readonly string[]): string =>
       `${column},${PLAIN}${ids.map((id) => `${id},ada,2030-01-05,6\n`).join("")}`;
 
-    it("counts equal events of two files by their usage_id", async () => {
+    it("counts otherwise identical events in two files separately if their usage_id differs", async () => {
       for (const id of ["a", "b", "a"]) expect((await usage(part("usage_id", id))).exitCode).toBe(0);
       expect(await counters()).toEqual({ [JANUARY]: 12 });
     });
@@ -254,14 +277,17 @@ describe("raftally import --usage", () => {
       ["2030-01-06", "-2"],
       ["2030-01-06", "9223372036854775807"],
       ["2099-01-06", "1"],
-    ])("imports a row dated %s with the amount %s as it does without that column", async (date, by) => {
-      const rows = (name: string): string =>
-        `${part("invoice_id")}a,${name},2030-01-05T00:00:00Z,6\nb,${name},${date}T00:00:00Z,${by}`;
-      for (const name of ["ada", "bob"]) await usage(`${PLAIN}${name},2030-01-04,1`);
-      const { exitCode, out } = await usage(rows("bob"), "--skip-bad-rows --id-column none");
-      expect(exitCode).toBe(0);
-      expect(await usage(rows("ada"), "--skip-bad-rows")).toMatchObject({ exitCode, out });
-    });
+    ])(
+      "imports a row dated %s with the amount %s the same way with and without --id-column none",
+      async (date, by) => {
+        const rows = (name: string): string =>
+          `${part("invoice_id")}a,${name},2030-01-05T00:00:00Z,6\nb,${name},${date}T00:00:00Z,${by}`;
+        for (const name of ["ada", "bob"]) await usage(`${PLAIN}${name},2030-01-04,1`);
+        const { exitCode, out } = await usage(rows("bob"), "--skip-bad-rows --id-column none");
+        expect(exitCode).toBe(0);
+        expect(await usage(rows("ada"), "--skip-bad-rows")).toMatchObject({ exitCode, out });
+      },
+    );
 
     it("fails instead of counting twice if a rerun omits the --id-column of the first import", async () => {
       const [head, old] = [`line_id,invoice_id,${PLAIN}`, "x,a,ada,2030-01-05,6"];
@@ -274,14 +300,14 @@ describe("raftally import --usage", () => {
       expect(await counters()).toEqual({ [JANUARY]: 7 });
     });
 
-    it("does not warn about a column that repeats in different events", async () => {
+    it("does not suggest a column as the event ID if different events share its value", async () => {
       const { error } = await usage(`project_id,${PLAIN}p,ada,2030-01-05,1\np,ada,2030-01-06,2`);
       expect(error).not.toContain("--id-column project_id");
       expect(await counters()).toEqual({ [JANUARY]: 3 });
     });
 
     it.each(["usage_id", "line_id"])(
-      "does not count an event twice that release 0.5.0 imported while ignoring its %s",
+      "does not recount an event that release 0.5.0 imported while ignoring its %s column",
       async (column) => {
         // 0.5.0 made its IDs as `none` does. The old row comes after the first batch.
         await usage(part(column, "a"), "--id-column none");
@@ -354,10 +380,13 @@ describe("raftally import --usage", () => {
     expect([exitCode, JSON.parse(out)]).toMatchObject([1, { imported: 1, skipped: { bad: 1 } }]);
   });
 
-  it.each(["api", "missing"])("refuses the policy %s, which has no periods", async (policy) => {
-    await client.policies.put("api", { max: 1, window: "1m" });
-    expect((await run(`${PLAIN}ada,2030-01-05,1`, `--usage ${policy}`)).error).toContain("--per");
-  });
+  it.each(["api", "missing"])(
+    'refuses the policy "%s", which is not a policy with --per periods',
+    async (policy) => {
+      await client.policies.put("api", { max: 1, window: "1m" });
+      expect((await run(`${PLAIN}ada,2030-01-05,1`, `--usage ${policy}`)).error).toContain("--per");
+    },
+  );
 });
 
 describe("raftally import --subjects", () => {
@@ -448,7 +477,7 @@ describe("raftally import --subjects", () => {
       [OCTOBER, "--anchor-column none", [50, 0]],
       [OCTOBER, "--start-column none", [50, 50]],
     ])(
-      "bills past usage by the plan's start date in %j, with the flags %j",
+      "computes past overage from the plan's start date in %j, unless the flags %j ignore that date",
       async (content, flags, expected) => {
         expect((await subjects(content, flags)).exitCode).toBe(0);
         await backfill();
@@ -488,7 +517,7 @@ describe("raftally import --subjects", () => {
       ["", "team"],
       ["--start-column start", "solo"],
     ])(
-      "warns if the subject has changed plan since, and with the flags %j ends on the plan %s",
+      "warns if the subject has changed plan after the imported start date, and with the flags %j ends on the plan %s",
       async (flags, plan) => {
         await client.subjects.update("ada", { plan: "solo" });
         await backfill();
@@ -506,7 +535,7 @@ describe("raftally import --subjects", () => {
       expect([await overage(), (await client.subjects.get("ada")).plan]).toEqual([[50, 0], undefined]);
     });
 
-    it("assigns the plan from now below cluster version 7, with a warning", async () => {
+    it("starts the plan now, with a warning, if the cluster version is below 7 and cannot backdate it", async () => {
       cluster.service.about = { clusterVersion: 6 };
       expect(await subjects(OCTOBER)).toMatchObject({ exitCode: 0, error: expect.stringContaining("0.6.0") });
       expect(await client.subjects.get("ada")).toMatchObject({ plan: "team", anchor: "2029-10-09" });
@@ -519,13 +548,16 @@ describe("raftally import --subjects", () => {
     ["bob,solo,2030-01-05 09:00,,active", "--zone UTC"],
     ["bob,solo,,,canceled", "--where status=active"],
     ["ada,solo,,,active", "--where plan=team"],
-  ])("imports nothing from a file with the row %s until %s is given", async (row, flags) => {
-    const content = `subject,plan,anchor,zone,status\nada,team,,,active\n${row}`;
-    expect((await subjects(content)).error).toContain(flags.split(" ")[0]);
-    expect((await client.subjects.get("ada")).plan).toBeUndefined();
-    expect((await subjects(content, flags)).exitCode).toBe(0);
-    expect((await client.subjects.get("ada")).plan).toBe("team");
-  });
+  ])(
+    "imports nothing from a file with the invalid, ambiguous, canceled or duplicate row %s until %s is given",
+    async (row, flags) => {
+      const content = `subject,plan,anchor,zone,status\nada,team,,,active\n${row}`;
+      expect((await subjects(content)).error).toContain(flags.split(" ")[0]);
+      expect((await client.subjects.get("ada")).plan).toBeUndefined();
+      expect((await subjects(content, flags)).exitCode).toBe(0);
+      expect((await client.subjects.get("ada")).plan).toBe("team");
+    },
+  );
 });
 
 it("import --subjects needs only the customers permission, and --usage only count and read", async () => {

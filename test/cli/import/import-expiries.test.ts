@@ -87,9 +87,12 @@ describe("an imported expiry timestamp", () => {
     ["+012345-02-30T00:00:00.000Z", NO_DATE],
     ["999999-01-01T00:00:00Z", NO_DATE],
     ["infinity", "never"],
-  ])("%s gives the expected instant or the expected error", (text, wanted) => {
-    expect(read(text, { zone: "UTC" })).toEqual(wanted);
-  });
+  ])(
+    "%s parses to its instant (at most the end of 9999), unless it is ambiguous or not a real date",
+    (text, wanted) => {
+      expect(read(text, { zone: "UTC" })).toEqual(wanted);
+    },
+  );
 
   it("in Unix ms is refused as out of range if the format is Unix seconds", () => {
     expect(read("1935000000000", { expiresFormat: "unix" })).toBeMessage("expiry: out of range");
@@ -117,7 +120,7 @@ describe("an imported TTL", () => {
     ["ttl_months", "2", TTL_OR_TIME],
     ["expires", "90", TTL_OR_TIME],
   ])(
-    "in a column named %s, %s gets its unit from that name, or is refused if ambiguous",
+    "takes its unit from the column name %s, unless the value %s is zero or ambiguous there and is refused",
     (column, text, wanted) => {
       expect(read(text, {}, column)).toEqual(wanted);
     },

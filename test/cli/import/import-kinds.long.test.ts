@@ -269,12 +269,12 @@ it.for<readonly [string, string, Counters?]>([
   ["the count first", "sold,part\n8,nuts\n3,bolts\n"],
   ["the count first, without a header", "8\tnuts\n3\tbolts\n"],
   ["the count before an address", "8,10.0.0.1\n3,10.0.0.2\n", { "10.0.0.1": 8, "10.0.0.2": 3 }],
-  ["an index", ",part,sold\n0,nuts,8\n1,bolts,3\n"],
+  ["an unnamed index column", ",part,sold\n0,nuts,8\n1,bolts,3\n"],
   ["the index of a sorted data frame", ",part,sold\n7,nuts,8\n2,bolts,3\n"],
   ["an index that was saved twice", ",Unnamed: 0,part,sold\n0,0,nuts,8\n1,1,bolts,3\n"],
   ["the row names of R", '"","part","sold"\n"1","nuts",8\n"2","bolts",3\n'],
   ["row numbers without a header", "1,nuts,8\n2,bolts,3\n"],
-  ["an unnamed series", ",0\nnuts,8\nbolts,3\n"],
+  ["the header of an unnamed pandas series", ",0\nnuts,8\nbolts,3\n"],
   [
     "a rank, a share and a timestamp",
     "rank,part,sold,share,updated_at\n1,nuts,8,0.73,2029-01-01\n2,bolts,3,0.27,2029-01-02\n",
@@ -296,17 +296,20 @@ it.for<readonly [string, string, Counters?]>([
   ["numbers in the output of uniq -c", "      1 200\n      2 404\n", { 200: 1, 404: 2 }],
   ["counts without padding", "8 wing nuts\n3 bolts\n", { "wing nuts": 8, bolts: 3 }],
   ["keys that start with a number", "12 Oak Road,8\n 7 Elm Road,3\n", { "12 Oak Road": 8, "7 Elm Road": 3 }],
-  ["spaces", "part  sold\nnuts     8\nbolts    3\n"],
+  ["columns aligned with spaces", "part  sold\nnuts     8\nbolts    3\n"],
   [
-    "borders",
+    "the table borders of the mysql client",
     "+-------+---+\n| part  | n |\n+-------+---+\n| nuts  | 8 |\n| bolts | 3 |\n+-------+---+\n2 rows in set (0.00 sec)\n",
   ],
-  ["Markdown", "| part | n |\n|:---|---:|\n| nuts | 8 |\n| bolts | 3 |\n"],
-  ["a comment", "key,value\nnuts,8\n# recounted\nbolts,3\n"],
-])("imports a file with %s without any option", async ([, content, wanted = BOTH]) => {
-  expect(await run(content)).toMatchObject({ exitCode: 0 });
-  expectCounters(wanted);
-});
+  ["a Markdown table", "| part | n |\n|:---|---:|\n| nuts | 8 |\n| bolts | 3 |\n"],
+  ["a comment line", "key,value\nnuts,8\n# recounted\nbolts,3\n"],
+])(
+  "detects the keys and values, without any option, in a file with %s",
+  async ([, content, wanted = BOTH]) => {
+    expect(await run(content)).toMatchObject({ exitCode: 0 });
+    expectCounters(wanted);
+  },
+);
 
 describe("--skip-bad-rows", () => {
   it("reports the line number of every bad row, counts them, and imports the good rows", async () => {
@@ -321,12 +324,12 @@ describe("--skip-bad-rows", () => {
   });
 
   it.each([
-    ["a local time", "key,value,expires\nnuts,8,\nbolts,3,2031-05-06\n", "--zone"],
-    ["a fraction or a thousand", "nuts\t8,125\nbolts\t2,5\npegs\t1\n", "--decimal-mark"],
-    ["a duplicate", "nuts,8\nnuts,3\n", "--duplicates"],
+    ["an expiry without a time zone", "key,value,expires\nnuts,8,\nbolts,3,2031-05-06\n", "--zone"],
+    ["an ambiguous decimal mark", "nuts\t8,125\nbolts\t2,5\npegs\t1\n", "--decimal-mark"],
+    ["a duplicate key", "nuts,8\nnuts,3\n", "--duplicates"],
     ["a second header", "key,value\nof,9\nname,count\nnuts,8\n", "--header-line"],
     ["a total that includes a bad row", 'nuts,8\n"a\nb",1\nbolts,3\nTotal,12\n', "--totals"],
-    ["a file of bad rows", "key,value\nnuts,many\n", "try:"],
+    ["only bad rows", "key,value\nnuts,many\n", "try:"],
   ])("still imports nothing from a file with %s", async (_, content, advice) => {
     expect(await run(content, "--skip-bad-rows")).toMatchObject({
       exitCode: 1,
@@ -461,7 +464,7 @@ describe("the expiry of an imported row", () => {
   });
 
   it.each(["", "--add", "--if-absent"])(
-    "makes the import skip the row if it is in the past, and keeps the existing counter %s",
+    'skips the row if it is in the past, and leaves the existing counter unchanged (flags: "%s")',
     async (flag) => {
       await run("nuts,8\n");
       const ran = await run("key,value,expires\nnuts,1,2021-05-06T00:00:00Z\nbolts,3,\n", `${flag} --json`);
@@ -477,7 +480,7 @@ describe("the expiry of an imported row", () => {
 
   const SOON = "key,value,expires\nnuts,1,2030-01-01T00:00:30Z\nbolts,3,\n";
 
-  it("makes the import skip the row if it passes between validation and the write", async () => {
+  it("makes the import skip the row if the row expires between validation and the write", async () => {
     await run("nuts,8\n");
     const read = service.read.bind(service);
     service.read = (...request) => {
@@ -491,7 +494,7 @@ describe("the expiry of an imported row", () => {
     expectCounters(BOTH);
   });
 
-  it("skips only that row of a batch if the cluster refuses it as already past", async () => {
+  it("makes the import skip only that row of a batch if the cluster refuses the expiry as already past", async () => {
     service.time = NOW + 60_000;
     expect(await run(SOON, "--add")).toMatchObject({
       exitCode: 0,
@@ -500,7 +503,7 @@ describe("the expiry of an imported row", () => {
     expectCounters({ bolts: 3 });
   });
 
-  it("does not make a resumed import count rows twice if it passes between the two runs", async () => {
+  it("does not make a resumed import count rows twice if the row expires between the two runs", async () => {
     const rows = Array.from({ length: 2_500 }, (_, at) => `k${at},1,\n`).join("");
     const content = `key,value,expires\na,1,2030-01-01T00:00:30Z\n${rows}`;
     const write = service.write.bind(service);

@@ -91,7 +91,7 @@ async function scanStub(keys: readonly string[], stub: object): Promise<readonly
   return [(await toArray(scan.counters())).flat(), scan.skipped];
 }
 
-it("deletes a counter that has expired by the cluster's time when it is written, and copies the others", async () => {
+it("deletes the counter of a Redis key whose expiry is already past by the cluster's clock, and copies the other keys", async () => {
   const { service, url } = await node(3_600_000);
   const client = new RaftallyClient({ urls: [url], discoverMs: 0 });
   await client.set("soon", 1);
@@ -250,7 +250,7 @@ it("reports that some counters were already written if the cluster refuses a lat
   expect(error).toBeMessage("redis: stopped", "the token was revoked");
 });
 
-it("copies strings and hashes, follows changes of their type, and deletes those that are missing", async (context) => {
+it("copies Redis strings and hashes, follows changes of their type, and with --delete-missing deletes those gone from Redis", async (context) => {
   const { redis, client, run, counters } = await migration(context);
   const json = async (flags = "") =>
     JSON.parse((await run(REDIS, `--yes --json --match * ${flags}`.trim())).out);
@@ -354,7 +354,7 @@ describe("counters whose keys were deleted in Redis", () => {
     expect(await counters()).toEqual({ "v:kept": 1, "v:text": 3, "w:gone": 4 });
   });
 
-  it("are not deleted outside the key prefix, in other databases, or among import markers", async (context) => {
+  it("are not deleted if they are outside --key-prefix, in another Redis database, or the progress markers of a file import", async (context) => {
     const { redis, client, run, counters } = await migration(context);
     await redis.set("a", 1);
     for (const key of ["p*:gone", "px:own", "__db:1:own", "raftally-import:1:0"]) await client.set(key, 2);
@@ -364,7 +364,7 @@ describe("counters whose keys were deleted in Redis", () => {
     expect(await counters()).toEqual({ a: 1, "__db:1:own": 2, "raftally-import:1:0": 2 });
   });
 
-  it("include hash fields, but not the fields that a run does not import", async (context) => {
+  it("include the counters of deleted hash fields, but only if --match covers those counters", async (context) => {
     const { redis, run, counters } = await migration(context);
     await redis.hset("h", "kept", 1, "gone", 2);
     await run(REDIS, "--yes --hash-fields");

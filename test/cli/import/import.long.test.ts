@@ -44,14 +44,14 @@ describe("raftally import reads a file", () => {
       "key;value\r\na;1.234.567\r\nb;1.234\r\n",
       { a: 1_234_567n, b: 1_234n },
     ],
-    ["with a title, empty rows and a sum of nothing", "Visits 2026,,\n,,\npage,Value,\n", {}],
+    ["with only a title and a header, and exits with 1", "Visits 2026,,\n,,\npage,Value,\n", {}],
     [
       "with a title above and more columns",
       "Stock,,\n\n,Name,Count\n1,apples,5\n2,pears,6\n,,\n",
       { apples: 5n, pears: 6n },
     ],
     ["without a header", "a,1\nb,2\n", { a: 1n, b: 2n }],
-    ["with a header of other words", "page,views\na,1\n", { a: 1n }],
+    ["with a header other than key,value", "page,views\na,1\n", { a: 1n }],
     ["with quotes", 'key,value\n"a, ""b""",1\n', { 'a, "b"': 1n }],
     ["in UTF-16 with tabs, as Excel saves Unicode text", UTF16, { café: 7n }],
     ["in Windows-1252", Buffer.from("key;value\ncaf\u00e9;7\n", "latin1"), { café: 7n }],
@@ -67,22 +67,42 @@ describe("raftally import reads a file", () => {
       "key,value\r\na,1\nb,2\rc,3\r\nd,4",
       { a: 1n, b: 2n, c: 3n, d: 4n },
     ],
-    ["with a counter that begins like a sum", "a,1\nb,2\ntotal:visits,3\n", { "total:visits": 3n }],
+    [
+      "with a last key total:visits, which is a counter and not a total row",
+      "a,1\nb,2\ntotal:visits,3\n",
+      { "total:visits": 3n },
+    ],
     ["as one JSON object", '{\n  "a": 1,\n  "b": 2\n}', { a: 1n, b: 2n }],
     ["as one JSON object in one line", '{"a":1,"b":2}\n', { a: 1n, b: 2n }],
-    ["as one JSON Line", '{"key":"a","value":1}', { a: 1n }],
+    ["as a single line of JSON Lines", '{"key":"a","value":1}', { a: 1n }],
     [
-      "in JSON Lines, the first of them long",
+      "in JSON Lines whose first line has 70,000 characters",
       `{"note":"${"x".repeat(70_000)}","key":"a","value":1}\n{"key":"b","value":2}\n`,
       { a: 1n, b: 2n },
     ],
-    ["with several columns that may be meant", "id,number,key,value\n7,8,a,1\n", { a: 1n }],
-    ["in JSON with several such fields", '[{"id":7,"count":8,"key":"a","value":1}]', { a: 1n }],
-    ["with a title and its separator, and a header of other words", "Visits,\npage,views\na,1\n", { a: 1n }],
+    [
+      "with id and number columns, and prefers the columns named key and value",
+      "id,number,key,value\n7,8,a,1\n",
+      { a: 1n },
+    ],
+    [
+      "in JSON with id and count fields, and prefers the fields named key and value",
+      '[{"id":7,"count":8,"key":"a","value":1}]',
+      { a: 1n },
+    ],
+    [
+      "with a title that ends in a comma, and a header other than key,value",
+      "Visits,\npage,views\na,1\n",
+      { a: 1n },
+    ],
     ["with the separator in the first line, as Excel reads it", "sep=;\npage;views\na;1\n", { a: 1n }],
     ["without a header, and with decimal commas", "a;1,000\nb;1.000,00\n", { a: 1n, b: 1_000n }],
     ["without a header, and with semicolons in keys", "a;b,1\na;c,2\n", { "a;b": 1n, "a;c": 2n }],
-    ["with a bracket before the first key", "{a}:b,1\n{c}:d,2\n", { "{a}:b": 1n, "{c}:d": 2n }],
+    [
+      "as CSV, not JSON, if its first key begins with a brace",
+      "{a}:b,1\n{c}:d,2\n",
+      { "{a}:b": 1n, "{c}:d": 2n },
+    ],
     [
       "with spaces before the quotes",
       'key, value\n"a", "1,234"\n" b ", "1,234,567"\n',
@@ -104,7 +124,7 @@ describe("raftally import reads a file", () => {
   });
 });
 
-describe("raftally import refuses a whole invalid file, and names the line and the reason", () => {
+describe("raftally import refuses a whole file with a malformed or ambiguous value, key, expiry or layout, and gives the reason", () => {
   it.each([
     "key,value\na,1\nb,1.5\n",
     "key,value\na,1.234\n",

@@ -27,7 +27,7 @@ describe("the links that a partition cuts", () => {
     expect(shown([["n1"], ["n2"], ["n3"]])).toBe("n1>n2 n1>n3 n2>n1 n2>n3 n3>n1 n3>n2");
   });
 
-  it("spare a node that is in no group, unless a single group is given, which is cut off from the rest", () => {
+  it("exclude those of a node in no group, except that a single group is cut off from all other nodes", () => {
     expect(shown([["n1"], ["n2"]])).toBe("n1>n2 n2>n1");
     expect(shown([["n2"]])).toBe("n2>n1 n2>n3 n1>n2 n3>n2");
     expect(shown([["n2"]], true)).toBe("n2>n1 n2>n3");

@@ -15,7 +15,7 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true }));
 
 describe("the accepted cluster secrets", () => {
-  it("include the old and the new secret until the next secret is removed", () => {
+  it("include the old and the new secret during a rotation, and only the new secret once the next-secret setting is removed", () => {
     const both = acceptedSecrets([OLD], OLD, NEW);
     expect(both).toEqual([OLD, NEW]);
     expect(acceptedSecrets(both, NEW, NEW)).toEqual([NEW, OLD]);

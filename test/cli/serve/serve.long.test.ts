@@ -130,7 +130,7 @@ describe("raftally serve", () => {
     }
   });
 
-  it("stops with 0 while a probe holds its connection open", async () => {
+  it("exits with 0 when stopped, even if a health probe holds its connection open", async () => {
     const node = start([...founding(), "--listen-probes", `127.0.0.1:${port + 1}`]);
     await node.until(/"msg":"ready"/);
     const probe = connect(port + 1, "127.0.0.1");
@@ -234,7 +234,7 @@ describe("raftally serve with a thread that is stuck in a system call", () => {
     return { exitCode, signal, last: JSON.parse(out.trim().split("\n").at(-1) ?? "") };
   }
 
-  it("logs the stop timeout and sends itself SIGKILL", async () => {
+  it("logs the stop timeout and sends itself SIGKILL if it cannot stop in time after SIGTERM", async () => {
     const node = await stuck("worker", "500ms");
     node.child.kill("SIGTERM");
     expect(await ending(node)).toMatchObject({ signal: "SIGKILL", last: { stopTimeout: 500 } });

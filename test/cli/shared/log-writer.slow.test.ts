@@ -73,7 +73,7 @@ describe("the output of a long-running command", () => {
     expect(lines.at(-1)).toMatch(/\.9999$/);
   });
 
-  it("drops the middle lines if it is not read, and puts their count in the gap", async () => {
+  it("drops the middle lines while nobody reads the pipe, and prints the number of dropped lines in their place", async () => {
     const { dropped, out } = await write('"$@"', "report");
     const lines = out.trimEnd().split("\n");
     const at = lines.indexOf(`missing ${dropped}`);

@@ -48,7 +48,7 @@ describe("a read at a node whose accept queue is full", () => {
     expect(sockets.filter(({ connecting }) => connecting)).toEqual([]);
   });
 
-  it("cancels its own connection attempts when it is aborted, and no others", async (context) => {
+  it("cancels its pending connection attempts when it is aborted, but not those of other reads", async (context) => {
     const { url, dial } = await startFullServer(context);
     const sockets = recordSockets();
     const abort = new AbortController();

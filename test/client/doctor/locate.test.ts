@@ -29,7 +29,7 @@ async function locate(
   });
 }
 
-it("queries each member directly, without a relay, while the advertised URLs work", async () => {
+it("the doctor queries each member directly, not through another node, while the advertised URLs work", async () => {
   const network: Network = ({ url, node }) => {
     expect(node).toBeUndefined();
     return url.replace("a", "n");
@@ -53,14 +53,14 @@ it("reports a member as missing if its URL leads to a node with the same ID in a
   ]);
 });
 
-it("flags a URL that all members advertise, and reaches the other member through a relay", async () => {
+it("flags a URL that all members advertise, and reaches the member that it hides by relaying through another node", async () => {
   expect(await locate(["lb"], ({ node = "n2" }) => node, ["lb", "lb"])).toEqual([
     expect.toBeMessage("shared URL", "n2 at lb"),
     expect.toBeMessage("shared URL", "n1 via lb"),
   ]);
 });
 
-it("retries if the balancer picks a node that cannot reach the member", async () => {
+it("retries a relayed query if the load balancer picks a node that cannot reach the target member", async () => {
   const relays = ["refused", "n2"];
   const network: Network = ({ url, node }) =>
     url !== "lb" ? "refused" : node ? (relays.shift() ?? "") : "n1";

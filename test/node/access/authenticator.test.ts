@@ -119,7 +119,7 @@ describe("once authentication is required", () => {
     expect(await authenticator.identify("old")).toBe("unknown");
   });
 
-  it("a revoked token is refused as soon as the cluster view shows the change", async () => {
+  it("a revoked token is refused without a cache delay once the node is notified of the changed settings", async () => {
     const service = await closed();
     await setting(service, "token:old", { hash: hashOfToken("old"), may: {} });
     const authenticator = authenticatorFor(service);
@@ -148,7 +148,7 @@ describe("once authentication is required", () => {
     expect(await authenticator.identify("new")).toMatchObject({ code: "NO_LEADER" });
   });
 
-  it("a node without a state refuses clients with NO_LEADER, and identifies them once it has a state", async () => {
+  it("a node that has no replicated state yet refuses clients with NO_LEADER, and authenticates them once it has", async () => {
     const service = await closed();
     const refusal = { kind: "failed", code: "NO_LEADER", detail: "", retryAfterMs: 1 } as const;
     service.refuseReads = refusal;
@@ -161,7 +161,7 @@ describe("once authentication is required", () => {
     expect(rightsOf(await authenticator.identify(undefined, "latest"))).toMatchObject({ read: [] });
   });
 
-  it("a node with an old state refreshes its tokens with one linearizable read, except for stale reads", async () => {
+  it("a node whose state is a minute old refreshes its tokens with one linearizable read, unless the request allows stale data", async () => {
     const service = await closed();
     await setting(service, "token:shop", { hash: hashOfToken("shop"), may: {} });
     service.about = { ageMs: 60_000 };

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { fairnessKey } from "../../../src/node/access/index.ts";
 
-it("groups clients by tenant, else by token, else by address", () => {
+it("fair scheduling groups clients by tenant, else by API token, else by IP address", () => {
   const groups = [
     [
       fairnessKey({ tenant: "a", token: "x" }, "10.0.0.1"),

@@ -31,7 +31,7 @@ function send(bench: Bench, path: string, body: object, headers: Headers = {}): 
   return post(bench, path, { body: JSON.stringify(body), headers });
 }
 
-describe("the increment permission over HTTP", () => {
+describe("the increment-only permission on the prefix views:, over HTTP", () => {
   it("allows adding 1 to 100, even to a per-day counter or through a badge image", async () => {
     const bench = await publicBench();
     for (const body of [{}, { by: 100 }, { per: "day", zone: "Europe/Berlin" }])
@@ -61,7 +61,7 @@ describe("the increment permission over HTTP", () => {
     ["/increment", { key: "views:a", value: 101 }],
     ["/metrics", { labels: ["views:a", "views:a"], increment: 51 }],
     ["/v1/sessions", {}],
-  ])("refuses %s %j", async (path, body) => {
+  ])("refuses anything but plain adds of 1 to 100 to those keys: %s %j", async (path, body) => {
     const bench = await publicBench();
     const before = bench.service.digest;
     expect((await send(bench, path, body)).status).toBe(401);
@@ -69,7 +69,7 @@ describe("the increment permission over HTTP", () => {
     expect(bench.service.digest).toBe(before);
   });
 
-  it("limits the total of a batch, including repeated operations", async () => {
+  it("refuses a batch whose adds total more than 100, counting repeated operations", async () => {
     const bench = await publicBench();
     const batch = (length: number): Promise<Response> =>
       send(bench, "/v1/batch", { operations: Array.from({ length }, () => ({ key: "views:a", by: 2 })) });
@@ -80,13 +80,13 @@ describe("the increment permission over HTTP", () => {
     expect(bench.service.counter("views:a")?.value).toBe(100n);
   });
 
-  it("does not allow writing in a session", async () => {
+  it("refuses a write with a Raftally-Session header with NOT_ALLOWED", async () => {
     const headers = { Authorization: "Bearer page", "Raftally-Session": "id=1, seq=1, first=1" };
     await expectRefusal(await send(await publicBench(), PAGE, {}, headers), "NOT_ALLOWED");
   });
 
   it.each<Headers>([{}, { Authorization: "Bearer page" }])(
-    "deduplicates the retries of %j apart from the idempotency keys of applications",
+    "deduplicates a client's retries (headers %j), without colliding with an application that uses the same idempotency key",
     async (caller) => {
       const bench = await publicBench();
       const key = { "Idempotency-Key": "order-17" };
@@ -103,10 +103,13 @@ it.each<[object, boolean]>([
   [{ resolved: [] }, false],
   [{ futureOption: true }, false],
   [{ kind: "resizeHold" }, false],
-])("the increment permission allows an add with the extra fields %j: %s", (fields, isAllowed) => {
-  const operation = { kind: "add", key: "views:a", by: 1n, ...fields } as Operation;
-  expect(unmet(VIEWS, needsOfOperation(operation)) === undefined).toBe(isAllowed);
-});
+])(
+  "the increment-only permission allows an add only without extra fields (fields: %j, allowed: %s)",
+  (fields, isAllowed) => {
+    const operation = { kind: "add", key: "views:a", by: 1n, ...fields } as Operation;
+    expect(unmet(VIEWS, needsOfOperation(operation)) === undefined).toBe(isAllowed);
+  },
+);
 
 it("the increment permission's limit on a batch's total ignores adds that another permission allows", () => {
   const changes = ["stock:a", "views:a"].map((key) => ({ kind: "add", key, by: 100n }) as const);
@@ -115,7 +118,7 @@ it("the increment permission's limit on a batch's total ignores adds that anothe
   ).toBeUndefined();
 });
 
-describe("the increment permission on the Redis port", () => {
+describe("the increment-only permission for anonymous clients on the Redis port", () => {
   async function run(
     ...commands: readonly string[]
   ): Promise<{ replies: string; value: bigint | undefined }> {
@@ -138,7 +141,7 @@ describe("the increment permission on the Redis port", () => {
     "INCREX views:a LBOUND 5000 SATURATE",
     "MULTI\r\nINCRBY views:a 100\r\nINCR views:a\r\nEXEC",
     `EVAL "for i = 1, 200 do redis.call('INCR', KEYS[1]) end" 1 views:a`,
-  ])("refuses %j", async (command) => {
+  ])("refuses anything but plain adds of 1 to 100 in total with NOAUTH: %j", async (command) => {
     expect(await run(command)).toEqual({ replies: expect.stringContaining("NOAUTH"), value: undefined });
   });
 });

@@ -150,9 +150,9 @@ describe("over HTTP, at a node that has missed a change of the access rules", ()
 
   it.each([
     ["the operator token", OPERATOR, [OPERATOR], "OVERLOADED"],
-    ["a token at a node without a secret", "kept", [], "OVERLOADED"],
-    ["no ordinary token at a node with a secret", "kept", [OPERATOR], "NO_LEADER"],
-  ])("a backup without a quorum is open to %s", async (_, token, operators, code) => {
+    ["an ordinary token if no cluster secret is configured", "kept", [], "OVERLOADED"],
+    ["no ordinary token if a cluster secret is configured", "kept", [OPERATOR], "NO_LEADER"],
+  ])("a node that is cut off from the quorum serves a backup to %s", async (_, token, operators, code) => {
     const node = await startNode({});
     const send = serveHttp(node, operators);
     await send(token, "GET /v1/counters/a");
@@ -163,7 +163,7 @@ describe("over HTTP, at a node that has missed a change of the access rules", ()
   });
 });
 
-describe("a restarted node with an unapplied revocation", () => {
+describe("a restarted node with an unapplied token revocation in its log", () => {
   async function restart() {
     const node = await startNode({});
     await node.write({ operation: { kind: "add", key: "a", by: 1n } });
@@ -192,7 +192,7 @@ describe("a restarted node with an unapplied revocation", () => {
     expect(await statuses()).toEqual([401, 200]);
   });
 
-  it("ends a stream of status events that began before it had a state", async () => {
+  it("ends a stream of status events that a client opened before the node had loaded its state", async () => {
     const node = await startNode({});
     node.refuseReads = noLeader(0);
     const api = createApi(node, { access: new Authenticator(node, [OPERATOR]), onFatal: () => undefined });

@@ -43,18 +43,21 @@ describe("a permission", () => {
     expect(may({ count: ["a:"], read: ["b:"] }, watching as never)).toBe(false);
   });
 
-  it("to count on at least one prefix is needed to open a session", () => {
+  it("to count on at least one prefix is needed to open a client session for deduplicating retries", () => {
     expect(may({ count: ["a"] }, { kind: "openSession" })).toBe(true);
     expect(may({ count: [] }, { kind: "openSession" })).toBe(false);
     expect(may({ read: [""] }, { kind: "openSession" })).toBe(false);
   });
 
   it.each<[string, Operation]>([
-    ["an empty list", { kind: "list", operations: [] }],
+    ["an empty transaction", { kind: "list", operations: [] }],
     ["an empty batch", { kind: "batch", changes: [] }],
-    ["a list that only reads", { kind: "list", operations: [{ kind: "read", key: "a" }] }],
-    ["a list that only watches", { kind: "list", operations: [], watched: [{ key: "a", revision: 0 }] }],
-  ])("to change some key is needed for %s", (_, operation) => {
+    ["a transaction that only reads", { kind: "list", operations: [{ kind: "read", key: "a" }] }],
+    [
+      "a transaction that only watches",
+      { kind: "list", operations: [], watched: [{ key: "a", revision: 0 }] },
+    ],
+  ])("to write at least one key is needed even for an operation that changes nothing: %s", (_, operation) => {
     expect(may({}, operation)).toBe(false);
     expect(may({ read: [""], operate: [""] }, operation)).toBe(false);
     expect(may({ read: [""], count: ["b"] }, operation)).toBe(true);

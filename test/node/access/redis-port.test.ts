@@ -60,7 +60,7 @@ describe("a transaction with WATCH", () => {
   });
 });
 
-describe("the rate limit", () => {
+describe("the request rate limit on the Redis port", () => {
   const REFUSED = "-TOOMANYREQUESTS";
 
   it("is separate for each token, and shared by the connections of one token", async () => {
@@ -71,7 +71,7 @@ describe("the rate limit", () => {
   });
 
   it.each(["AUTH a", "auth user a", "HELLO 2 AUTH user a", "HELLO 2 SETNAME auth AUTH user a"])(
-    "accepts %s from an address that has exhausted its limit",
+    'lets a client authenticate with "%s" and use its token\'s limit, although its IP address has exhausted its own',
     async (signIn) => {
       const { connect } = await start({ count: [""] }, 2);
       expect(await connect()("INCR k", "INCR k", "INCR k")).toEqual([":1", ":2", REFUSED]);
@@ -86,7 +86,7 @@ describe("the rate limit", () => {
     expect(await connect()("AUTH x", "AUTH y", "AUTH z")).toEqual(["-WRONGPASS", "-WRONGPASS", REFUSED]);
   });
 
-  it("stays with the token after a failed AUTH, and returns to the address with RESET", async () => {
+  it("stays that of the connection's token after a failed AUTH, and becomes that of its IP address again after RESET", async () => {
     const { connect } = await start({ count: [""] }, 2);
     const client = connect();
     await client("AUTH a", "INCR k");

@@ -44,7 +44,7 @@ describe("a token with a rate limit", () => {
   });
 
   it.each(["2/s", { requests: 1 }, { requests: 0, seconds: 1 }, { requests: 1, seconds: 86_401 }])(
-    "cannot be created with %j",
+    "is refused with INVALID_BODY if that limit is malformed or out of range: %j",
     async (rateLimit) => {
       await expectRefusal(await create(makeBench(), rateLimit), "INVALID_BODY", /rateLimit/);
     },
@@ -54,18 +54,21 @@ describe("a token with a rate limit", () => {
     ["no limit", undefined, [200, 200, 200, 200]],
     ["a lower limit", { requests: 1, seconds: 3_600 }, [200, 429, 429, 429]],
     ["a higher limit", { requests: 3, seconds: 3_600 }, [200, 200, 200, 429]],
-  ])("has its own limit on a node with %s", async (_, rateLimit, others) => {
-    const bench = makeBench({ rateLimit });
-    await addTokens(bench.service, { a: { rateLimit: TWO }, b: { rateLimit: TWO }, other: {} });
-    const statuses = async (token: string): Promise<number[]> => {
-      const sent = others.map(() => post(bench, INCREMENT, { headers: bearer(token) }));
-      return (await Promise.all(sent)).map(({ status }) => status).toSorted((x, y) => x - y);
-    };
-    expect(await statuses("a")).toEqual([200, 200, 429, 429]);
-    expect(await statuses("b")).toEqual([200, 200, 429, 429]);
-    expect(await statuses("other")).toEqual(others);
-    expect((await get(bench, "/metrics", bearer("a"))).status).toBe(200);
-  });
+  ])(
+    "is throttled by its own limit instead of the node's default, on a node with %s",
+    async (_, rateLimit, others) => {
+      const bench = makeBench({ rateLimit });
+      await addTokens(bench.service, { a: { rateLimit: TWO }, b: { rateLimit: TWO }, other: {} });
+      const statuses = async (token: string): Promise<number[]> => {
+        const sent = others.map(() => post(bench, INCREMENT, { headers: bearer(token) }));
+        return (await Promise.all(sent)).map(({ status }) => status).toSorted((x, y) => x - y);
+      };
+      expect(await statuses("a")).toEqual([200, 200, 429, 429]);
+      expect(await statuses("b")).toEqual([200, 200, 429, 429]);
+      expect(await statuses("other")).toEqual(others);
+      expect((await get(bench, "/metrics", bearer("a"))).status).toBe(200);
+    },
+  );
 
   it("gets RateLimit headers, and Retry-After when it is refused, on the HTTP fast path", async () => {
     const bench = makeBench();

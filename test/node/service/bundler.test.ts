@@ -130,7 +130,7 @@ it("collects new writes into one batch until the previous full batch has been ac
   expect(await valuesOf(writes)).toEqual([2_049n, 2_050n, 2_051n, 2_052n, 2_053n].map((value) => [value, 2]));
 });
 
-it("sends the next batch once a large batch has its responses, and a small batch after a short delay", async () => {
+it("holds new writes until a large batch in flight has its responses, and sends a few writes after a short delay", async () => {
   const sent: number[] = [];
   const answers: (() => void)[] = [];
   const bundler = new Bundler(({ commands }, answer) => {

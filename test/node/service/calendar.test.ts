@@ -34,7 +34,7 @@ describe("a calendar period", () => {
   });
 });
 
-describe("a billing month", () => {
+describe("a billing month that starts on a custom day and time (its anchor)", () => {
   it.each([
     ["utc 31T093000", "2027-02-28T09:29:59Z", "2027-01@31T093000 2027-01-31T09:30:00 2027-02-28T09:30:00"],
     ["utc 31T093000", "2027-02-28T09:30:00Z", "2027-02@31T093000 2027-02-28T09:30:00 2027-03-31T09:30:00"],
@@ -56,7 +56,7 @@ describe("a billing month", () => {
     expect(describePeriod(`month ${anchor}`, timestamp)).toBe(expected);
   });
 
-  it("has as candidates all months within a day of the given time, and the month before them", () => {
+  it("is chosen among the months that lie within a day of the given time, plus the month before them", () => {
     const names = (timestamp: string) =>
       periodsAround("month utc 15T120000", Date.parse(timestamp)).map(({ name }) => name.slice(0, 7));
     expect(names("2026-03-14T11:59:59Z")).toEqual(["2026-01", "2026-02"]);
@@ -65,7 +65,7 @@ describe("a billing month", () => {
     expect(names("2026-03-16T12:00:00Z")).toEqual(["2026-02", "2026-03"]);
   });
 
-  it("needs no call to Intl for a new anchor on a day that is cached", () => {
+  it("is computed without a call to Intl if another anchor on the same day is cached", () => {
     const now = Date.parse("2031-05-20T00:00Z");
     periodsAround("month asia/tokyo 07T000000", now);
     periodsAround("month asia/tokyo 07T235959", now);

@@ -29,7 +29,7 @@ it("starts all requests of a client at once if no other client is active", () =>
   expect(started).toHaveLength(100);
 });
 
-it("limits a client's running requests by weight and keeps their order, without delaying other clients", async () => {
+it("limits the total cost of one client's running requests and keeps their order, without delaying other clients", async () => {
   const { send, started, names } = setUp();
   send("b", 1, 1);
   send("a", 5, 128);
@@ -41,7 +41,7 @@ it("limits a client's running requests by weight and keeps their order, without 
   expect(names()).toBe("b0 a0 a1 c0 a2 a3");
 });
 
-it("counts a client of another thread, or a tenant of another node, as active for 3 s", async () => {
+it("treats a client as having competition for 3 s after activity of a client on another thread or a tenant on another node", async () => {
   for (const where of ["thread", "node"]) {
     const { turns, load } = setUp();
     if (where === "thread") setUp(load).send("b", 1, 1);
@@ -54,7 +54,7 @@ it("counts a client of another thread, or a tenant of another node, as active fo
   }
 });
 
-it("starts another queued request whenever the running ones stall, and all once no other client is active", async () => {
+it("starts one more of a throttled client's requests whenever its running ones stall, and all once no other client is active", async () => {
   const { send, started } = setUp();
   send("b", 1, 1);
   send("a", 100, 256);

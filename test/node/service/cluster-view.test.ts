@@ -27,7 +27,7 @@ it.each<Partial<ClusterView>>([
   { leaderVersion: 3 },
   { upgradeAwaits: [] },
   { settingsChanged: 9 },
-])("notifies subscribers once of the change %j", (changes) => {
+])("notifies subscribers once when the same change of the cluster view is reported twice: %j", (changes) => {
   const { cluster, change } = watched();
   const listener = vi.fn();
   cluster.subscribe(listener);

@@ -149,7 +149,7 @@ describe("an overloaded node whose clients time out", () => {
   });
 });
 
-it("a node that still sheds serves a half-closed request once its queue is gone", () => {
+it("a node that is still shedding load serves a request whose client half-closed the connection, once the backlog is gone", () => {
   const node = new Node();
   node.run(10, { load: 4 });
   node.run(2, { load: 0.25 });
@@ -220,7 +220,7 @@ describe("the new connections of a node that sheds load", () => {
     expect([node.overload.isShedding, node.overload.wantsConnections]).toEqual([true, true]);
   });
 
-  it("get few TLS handshakes while requests are refused, and more in each window without a refusal", () => {
+  it("are limited to a few TLS handshakes while requests are refused, and to more after each interval without a refusal", () => {
     const node = new Node();
     const countHandshakes = (load: number): number => {
       const { length } = Array.from({ length: 100 }).filter(() => node.overload.admitHandshake());

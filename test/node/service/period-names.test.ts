@@ -56,6 +56,9 @@ it.each([
   ["hour utc", "2026-10-25T02b"],
   ["hour europe/berlin", "2026-03-29T02"],
   ["day pacific/apia", "2011-12-30"],
-])("finds no period of %s with the name %s", (per, name) => {
-  expect(periodNamed(per, name)).toBeUndefined();
-});
+])(
+  'finds no period for the schedule "%s" and the name %s, which is malformed or does not exist in that calendar',
+  (per, name) => {
+    expect(periodNamed(per, name)).toBeUndefined();
+  },
+);

@@ -19,7 +19,7 @@ function countResets(agesMs: readonly (number | undefined)[]): number {
 }
 
 describe("a node that sheds requests", () => {
-  it("resets the connections of an accept queue that stands through two windows", () => {
+  it("resets the waiting connections if the TCP accept queue has not drained for two measurement intervals", () => {
     expect(countResets([WINDOW_MS, 2 * WINDOW_MS])).toBe(1);
   });
 

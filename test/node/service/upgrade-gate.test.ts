@@ -21,18 +21,25 @@ it.each([
   ["redirects to a leader that supports it", 4, { kind: "redirect" }],
   ["redirects to a leader whose version is unknown", undefined, { kind: "redirect" }],
   ["refuses it if the leader is too old to understand it", 3, { code: "UPGRADE_PENDING" }],
-])("given a request for a newer cluster version, a follower %s", async (_, leaderVersion, expected) => {
-  const configuration = { ...FOLLOWER.configuration, version: 3 };
-  const cluster = new ClusterWatch(() => ({ ...FOLLOWER, configuration, leaderVersion }));
-  expect(await checkClusterVersion(cluster, 4, 0)).toMatchObject(expected);
-});
+])(
+  "given a request that needs a newer cluster version than the current one, a follower %s",
+  async (_, leaderVersion, expected) => {
+    const configuration = { ...FOLLOWER.configuration, version: 3 };
+    const cluster = new ClusterWatch(() => ({ ...FOLLOWER, configuration, leaderVersion }));
+    expect(await checkClusterVersion(cluster, 4, 0)).toMatchObject(expected);
+  },
+);
 
 const UNMARKED = command(add("a"), keyed("k"));
 
 it.each([
-  ["keeps its mark in cluster version 6", { clusterVersion: 6 }, [asRetry(UNMARKED)]],
-  ["loses its mark at a follower before that version", {}, [UNMARKED]],
-  ["loses its mark at the leader before that version", { isLeader: true }, [UNMARKED]],
+  ["keeps its Raftally-Retry flag at cluster version 6", { clusterVersion: 6 }, [asRetry(UNMARKED)]],
+  ["is submitted without its Raftally-Retry flag by a follower before cluster version 6", {}, [UNMARKED]],
+  [
+    "is submitted without its Raftally-Retry flag by the leader before cluster version 6",
+    { isLeader: true },
+    [UNMARKED],
+  ],
   ["is not submitted by a node that knows no leader", { leader: undefined, state: "joining" }, []],
 ] as const)("a marked retry %s", async (_, view, expected) => {
   const configuration = { ...FOLLOWER.configuration, version: 3 };

@@ -40,7 +40,7 @@ async function writeBoth(refuses: (bundle: Bundle) => boolean) {
   return { bundles, kinds: results.map(({ kind }) => kind) };
 }
 
-it("resubmits a delete that got DISK_FULL in a batch with an increment, under the same access rules", async () => {
+it("resubmits a delete on its own, with its original authorization, if its batch got DISK_FULL because of an increment", async () => {
   const { bundles, kinds } = await writeBoth((bundle) => countGrowingItems(bundle) > 0);
   expect(kinds).toEqual(["failed", "failed", "failed", "applied", "applied", "applied"]);
   expect(bundles.map(({ commands }) => commands)).toEqual([2, 2, 2, 1, 1, 1]);

@@ -15,7 +15,7 @@ describe("the recovery time of the overload benchmark", () => {
     expect(findRecovery(outcomes, RATE)).toBe(1.5);
   });
 
-  it("counts to the end of the last period of refused calls", () => {
+  it("lasts until the final run of refused calls ends, even if calls were served before it", () => {
     expect(findRecovery(repeat([200, "served"], [50, "refused"], [300, "served"]), RATE)).toBe(2.5);
   });
 

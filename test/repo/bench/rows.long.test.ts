@@ -33,7 +33,7 @@ describe("the benchmark's workloads", () => {
     expect(new Set(series).size).toBe(series.length);
   });
 
-  it("run on the baseline commit right after the current commit, within the baseline's time limit", () => {
+  it("run on the baseline commit right after the current commit, and for a shorter time", () => {
     const ids = all.map(({ contender: { id } }) => id);
     expect(ids.slice(1, 6)).toEqual([
       "redis-durable",
@@ -46,7 +46,7 @@ describe("the benchmark's workloads", () => {
     expect([ours?.seconds, baseline?.seconds]).toEqual([10, 3]);
   });
 
-  it("are available either with or without disk and network delays, never in both cases", async (context) => {
+  it("each run either only with or only without injected disk and network delays", async (context) => {
     requires(context, "compiler");
     for (const { id, probe } of ROW_CONTENDERS) {
       const [fast, slow] = [await probe(FAST_WORLD), await probe(SLOW_WORLD)];
@@ -177,7 +177,7 @@ describe("benchmarks on real nodes", { timeout: 180_000, retry: 2 }, () => {
     for (const [id, { check }] of samples) expect(check.acknowledged, id).toBeGreaterThan(0n);
   });
 
-  it("count over many keys, and have them all after a restart", async () => {
+  it("count every increment over 10,000 keys, and still have every count after a restart", async () => {
     for (const contender of [manyKeys, manyKeysAlone]) {
       const samples = await perform(contender({ many: 10_000, restarts: 1 }));
       expectCounted(samples);

@@ -49,7 +49,7 @@ it("a resumed CI run passes only once every job has passed, and keeps the commit
   ]);
 });
 
-it("the journal records a throw, a load error, a failed hook, an unexplained skip and a rejection as failures", () => {
+it("the CI journal records a throw, a load error, a failed hook, a test skipped without a reason and a rejection as failures", () => {
   const journal = startJournal();
   const root = dirname(journal.path);
   const files = {

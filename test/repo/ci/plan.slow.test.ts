@@ -8,14 +8,14 @@ import { balance, LONGEST_JOBS, PARTS, planAll, planPart, selectShare } from "..
 import { listTestFiles, TIERS } from "../../support/tiers.ts";
 
 describe("the CI plan", () => {
-  it("has each test file in exactly one tier", () => {
+  it("assigns each test file to exactly one speed tier", () => {
     const files = readdirSync("test", { recursive: true, encoding: "utf8" })
       .filter((name) => name.endsWith(".test.ts") && !name.includes("node_modules"))
       .map((name) => `test/${name}`);
     expect(TIERS.flatMap(listTestFiles).sort()).toEqual(files.sort());
   });
 
-  it("runs every job in one of its parts, except the longest jobs and the tests of test tools", () => {
+  it("runs every job in at least one --part, except the longest jobs and the tests of test tools", () => {
     const parts = Array.from({ length: PARTS }, (_, at) => planPart(at + 1));
     const always = [NPM_TEST, ...listTestFiles("slow")];
     for (const part of parts) expect(part).toEqual(expect.arrayContaining(always));
@@ -38,7 +38,7 @@ describe("the CI plan", () => {
   });
 
   it.each(["--part 0", "--shard 3/2", "--all --since HEAD", "--resume --failed", "--quick"])(
-    "rejects the options %s",
+    "rejects the out-of-range, conflicting or unknown options %s",
     (line) => {
       expect(() => parseOptions(line.split(" "))).toThrow(line.split(" ")[0]);
     },

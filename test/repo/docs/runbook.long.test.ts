@@ -305,7 +305,7 @@ function patient(shell: (command: string) => Promise<Printed>): (command: string
   };
 }
 
-it("the runbook tests have run every code block that is listed as theirs", (context) => {
+it("the runbook tests have run every code block of the manual that is assigned to them", (context) => {
   requires(context, "curl");
   expect(PLAYED.filter((part) => !played.has(part))).toEqual([]);
 });

@@ -57,7 +57,7 @@ it("the Python package and the FastAPI example pass their tests on a recent Pyth
     expect(await python.run(folder, ["-m", "pytest", "-q", "--tb=short"])).toMatch(/^\d+ passed/m);
 });
 
-it("bills every call once although the leader is killed", async () => {
+it("the FastAPI example bills every call once although the leader is killed", async () => {
   const cluster = await ProcessCluster.start({ flags: ["--secret", SECRET, "--election-timeout", "2s"] });
   onTestFinished(() => cluster.stop());
   const operator = cluster.client(0, { token: operatorToken(SECRET), timeoutMs: 120_000 });

@@ -105,121 +105,132 @@ const OUTAGES: Readonly<Record<string, () => Promise<readonly number[]>>> = {
   },
 };
 
-describe.each<Gateway>(["nginx", "caddy", "traefik"])("%s", (gateway) => {
-  beforeEach((context) => requires(context, gateway));
+describe.each<Gateway>(["nginx", "caddy", "traefik"])(
+  "the example rate-limiting gateway for %s",
+  (gateway) => {
+    beforeEach((context) => requires(context, gateway));
 
-  it("forwards requests up to the limit of their client address, and then responds with 429 and rate limit headers", async () => {
-    const { site } = await startSite(gateway, 3);
-    for (const remaining of [2, 1, 0]) {
-      const allowed = await site.send("/page");
-      expect(allowed).toMatchObject({ status: 200, body: "application" });
-      const { headers } = gateway === "traefik" ? (site.received.at(-1) ?? {}) : allowed;
-      expect(headers).toMatchObject({ "ratelimit-policy": POLICY, ratelimit: `"api";r=${remaining};t=3600` });
-    }
-    const headers = { "ratelimit-policy": POLICY, ratelimit: '"api";r=0;t=3600', "retry-after": "3600" };
-    for (const method of ["GET", "HEAD", "POST", "OPTIONS"])
-      expect(await site.send("/page", { method })).toMatchObject({ status: 429, headers });
-    expect(site.received).toHaveLength(3);
-    expect((await site.send("/page", { localAddress: "127.0.0.2" })).status).toBe(200);
-  });
+    it("forwards requests up to the limit of their client address, and then responds with 429 and rate limit headers", async () => {
+      const { site } = await startSite(gateway, 3);
+      for (const remaining of [2, 1, 0]) {
+        const allowed = await site.send("/page");
+        expect(allowed).toMatchObject({ status: 200, body: "application" });
+        const { headers } = gateway === "traefik" ? (site.received.at(-1) ?? {}) : allowed;
+        expect(headers).toMatchObject({
+          "ratelimit-policy": POLICY,
+          ratelimit: `"api";r=${remaining};t=3600`,
+        });
+      }
+      const headers = { "ratelimit-policy": POLICY, ratelimit: '"api";r=0;t=3600', "retry-after": "3600" };
+      for (const method of ["GET", "HEAD", "POST", "OPTIONS"])
+        expect(await site.send("/page", { method })).toMatchObject({ status: 429, headers });
+      expect(site.received).toHaveLength(3);
+      expect((await site.send("/page", { localAddress: "127.0.0.2" })).status).toBe(200);
+    });
 
-  it("counts each request once for its real address despite forged headers, and forwards it unchanged", async () => {
-    const { site, service } = await startSite(gateway, 100);
-    const own = { authorization: "Bearer user", origin: "https://shop.example", "idempotency-key": "same" };
-    const forged = { "X-Real-IP": "203.0.113.7", "X-Forwarded-For": "203.0.113.7" };
-    const requests = [
-      { method: "POST", url: "/orders?header=X-Forwarded-For&cost=50&page=2", headers: own },
-      { method: "POST", url: "/orders", headers: { ...own, "raftally-session": "x", "if-match": "x" } },
-      { method: "OPTIONS", url: "/orders", headers: { ...own, "access-control-request-method": "PUT" } },
-      { method: "DELETE", url: "/orders/1", headers: { prefer: "redirect" } },
-    ];
-    for (const { method, url, headers } of requests) {
-      const all = { ...headers, ...forged, "Raftally-Token": "forged", Connection: "X-Real-IP" };
-      expect((await site.send(url, { method, headers: all, localAddress: "127.0.0.2" })).status).toBe(200);
-    }
-    expect(site.received).toMatchObject(requests);
-    expect(site.received.map(({ body }) => body.length)).toEqual([BODY.length, BODY.length, 0, 0]);
-    expect(JSON.stringify(site.received)).not.toContain(TOKEN);
-    expect(service.counter("api:127.0.0.2:window")?.value).toBe(4n);
-  });
+    it("counts each request once for its real address despite forged headers, and forwards it unchanged", async () => {
+      const { site, service } = await startSite(gateway, 100);
+      const own = { authorization: "Bearer user", origin: "https://shop.example", "idempotency-key": "same" };
+      const forged = { "X-Real-IP": "203.0.113.7", "X-Forwarded-For": "203.0.113.7" };
+      const requests = [
+        { method: "POST", url: "/orders?header=X-Forwarded-For&cost=50&page=2", headers: own },
+        { method: "POST", url: "/orders", headers: { ...own, "raftally-session": "x", "if-match": "x" } },
+        { method: "OPTIONS", url: "/orders", headers: { ...own, "access-control-request-method": "PUT" } },
+        { method: "DELETE", url: "/orders/1", headers: { prefer: "redirect" } },
+      ];
+      for (const { method, url, headers } of requests) {
+        const all = { ...headers, ...forged, "Raftally-Token": "forged", Connection: "X-Real-IP" };
+        expect((await site.send(url, { method, headers: all, localAddress: "127.0.0.2" })).status).toBe(200);
+      }
+      expect(site.received).toMatchObject(requests);
+      expect(site.received.map(({ body }) => body.length)).toEqual([BODY.length, BODY.length, 0, 0]);
+      expect(JSON.stringify(site.received)).not.toContain(TOKEN);
+      expect(service.counter("api:127.0.0.2:window")?.value).toBe(4n);
+    });
 
-  it("returns the application's own errors unchanged, even if configured to fail open", async () => {
-    const { site } = await startSite(gateway, 100, { failsOpen: true });
-    for (const status of [403, 500, 503])
-      expect(await site.send(`/status/${status}`)).toMatchObject({ status, body: "application" });
-    expect((await site.send("/crash", { method: "POST" })).status).toBe(502);
-    expect(site.received).toHaveLength(4);
-  });
+    it("returns the application's own errors unchanged, even if configured to fail open", async () => {
+      const { site } = await startSite(gateway, 100, { failsOpen: true });
+      for (const status of [403, 500, 503])
+        expect(await site.send(`/status/${status}`)).toMatchObject({ status, body: "application" });
+      expect((await site.send("/crash", { method: "POST" })).status).toBe(502);
+      expect(site.received).toHaveLength(4);
+    });
 
-  it("does not let a blocked client trigger fail-open with malformed or oversized requests", async () => {
-    const { site } = await startSite(gateway, 0, { failsOpen: true });
-    const long = "x".repeat(20_000);
-    // Go's HTTP client refuses to send this request, which must not make the nodes look unhealthy.
-    const unsendable = { "Transfer-Encoding": "chunked", Trailer: "not a name" };
-    for (let node = 0; node < 3; node++) await site.send("/page", { method: "POST", headers: unsendable });
-    const responses = [
-      await site.send("/page", { headers: { Connection: "X-Real-IP, Raftally-Token, X-Forwarded-Method" } }),
-      await site.send("/page", { headers: { Connection: "Upgrade", Upgrade: "websocket" } }),
-      await site.send("/page", { method: "POST", headers: { Expect: "100-continue" } }),
-      await site.send("/page", { headers: { Cookie: long } }),
-      await site.send(`/${long}`),
-    ];
-    const tooLong = { nginx: [400, 414], caddy: [431, 431], traefik: [429, 429] }[gateway];
-    expect(responses.map(({ status }) => status)).toEqual([429, 429, 429, ...tooLong]);
-    expect(site.received).toEqual([]);
-  });
-
-  it("reports a wrong token as a server error, even if it fails open", async () => {
-    const { site } = await startSite(gateway, 3, { token: "wrong", failsOpen: true });
-    expect((await site.send("/page")).status).toBe(gateway === "nginx" ? 503 : 500);
-    expect(site.received).toEqual([]);
-  });
-
-  describe.each(Object.entries(OUTAGES))("if all nodes %s", (_, outage) => {
-    it("rejects requests by default (fails closed)", async () => {
-      const site = await Site.start(gateway, { nodes: await outage(), timesOut: true });
-      expect((await site.send("/page")).status).toBeOneOf(gateway === "traefik" ? [502, 503, 504] : [503]);
+    it("does not let a blocked client trigger fail-open with malformed or oversized requests", async () => {
+      const { site } = await startSite(gateway, 0, { failsOpen: true });
+      const long = "x".repeat(20_000);
+      // Go's HTTP client refuses to send this request, which must not make the nodes look unhealthy.
+      const unsendable = { "Transfer-Encoding": "chunked", Trailer: "not a name" };
+      for (let node = 0; node < 3; node++) await site.send("/page", { method: "POST", headers: unsendable });
+      const responses = [
+        await site.send("/page", {
+          headers: { Connection: "X-Real-IP, Raftally-Token, X-Forwarded-Method" },
+        }),
+        await site.send("/page", { headers: { Connection: "Upgrade", Upgrade: "websocket" } }),
+        await site.send("/page", { method: "POST", headers: { Expect: "100-continue" } }),
+        await site.send("/page", { headers: { Cookie: long } }),
+        await site.send(`/${long}`),
+      ];
+      const tooLong = { nginx: [400, 414], caddy: [431, 431], traefik: [429, 429] }[gateway];
+      expect(responses.map(({ status }) => status)).toEqual([429, 429, 429, ...tooLong]);
       expect(site.received).toEqual([]);
     });
 
-    it("forwards requests if configured to fail open", async () => {
-      const site = await Site.start(gateway, { nodes: await outage(), timesOut: true, failsOpen: true });
-      for (const method of ["POST", "GET"])
-        expect(await site.send("/page", { method })).toMatchObject({ status: 200, body: "application" });
-      expect(site.received.map(({ body }) => body.length)).toEqual([BODY.length, 0]);
+    it("responds with a server error if its own API token is wrong, even if configured to fail open", async () => {
+      const { site } = await startSite(gateway, 3, { token: "wrong", failsOpen: true });
+      expect((await site.send("/page")).status).toBe(gateway === "nginx" ? 503 : 500);
+      expect(site.received).toEqual([]);
     });
-  });
 
-  it("does not repeat a check that has timed out", async () => {
-    let checks = 0;
-    const site = await Site.start(gateway, { nodes: await startSilentNodes(() => checks++), timesOut: true });
-    expect((await site.send("/page")).status).toBe(gateway === "traefik" ? 504 : 503);
-    // The start of the gateway has made the first check.
-    await expect.poll(() => checks).toBe(2);
-  });
+    describe.each(Object.entries(OUTAGES))("if all nodes %s", (_, outage) => {
+      it("rejects requests by default (fails closed)", async () => {
+        const site = await Site.start(gateway, { nodes: await outage(), timesOut: true });
+        expect((await site.send("/page")).status).toBeOneOf(gateway === "traefik" ? [502, 503, 504] : [503]);
+        expect(site.received).toEqual([]);
+      });
 
-  it("tries another node if a node is down", async () => {
-    const { port, createPolicy } = await startNode();
-    const site = await Site.start(gateway, { nodes: [...(await freePorts(2)), port], token: TOKEN });
-    await createPolicy(100);
-    for (let sent = 0; sent < 20; sent++) expect((await site.send("/page")).status).toBe(200);
-  });
+      it("forwards requests if configured to fail open", async () => {
+        const site = await Site.start(gateway, { nodes: await outage(), timesOut: true, failsOpen: true });
+        for (const method of ["POST", "GET"])
+          expect(await site.send("/page", { method })).toMatchObject({ status: 200, body: "application" });
+        expect(site.received.map(({ body }) => body.length)).toEqual([BODY.length, 0]);
+      });
+    });
 
-  it("enforces the limit through a follower", async () => {
-    const cluster = await ProcessCluster.start();
-    onTestFinished(() => cluster.stop());
-    const leader = await cluster.leader();
-    const follower = cluster.nodes.find(({ id }) => id !== leader)?.url ?? "";
-    const site = await Site.start(gateway, { nodes: Array(3).fill(Number(new URL(follower).port)) });
-    const headers = { "Content-Type": "application/json" };
-    const init = { method: "PUT", headers, body: '{"max":3,"window":"1h"}' };
-    await expect.poll(async () => (await fetch(`${follower}/v1/policies/api`, init)).status).toBe(200);
-    // On a busy machine, an election can make a check fail, with or without counting it.
-    const statuses: number[] = [];
-    await until(
-      async () => statuses.push((await site.send("/page")).status) > 0 && statuses.includes(429),
-      "a refusal",
-    );
-    expect(statuses.filter((status) => status < 500).join()).toMatch(/^(?:200,){1,3}429$/);
-  });
-});
+    it("does not repeat a check that has timed out", async () => {
+      let checks = 0;
+      const site = await Site.start(gateway, {
+        nodes: await startSilentNodes(() => checks++),
+        timesOut: true,
+      });
+      expect((await site.send("/page")).status).toBe(gateway === "traefik" ? 504 : 503);
+      // The start of the gateway has made the first check.
+      await expect.poll(() => checks).toBe(2);
+    });
+
+    it("tries another node if a node is down", async () => {
+      const { port, createPolicy } = await startNode();
+      const site = await Site.start(gateway, { nodes: [...(await freePorts(2)), port], token: TOKEN });
+      await createPolicy(100);
+      for (let sent = 0; sent < 20; sent++) expect((await site.send("/page")).status).toBe(200);
+    });
+
+    it("enforces the limit through a follower", async () => {
+      const cluster = await ProcessCluster.start();
+      onTestFinished(() => cluster.stop());
+      const leader = await cluster.leader();
+      const follower = cluster.nodes.find(({ id }) => id !== leader)?.url ?? "";
+      const site = await Site.start(gateway, { nodes: Array(3).fill(Number(new URL(follower).port)) });
+      const headers = { "Content-Type": "application/json" };
+      const init = { method: "PUT", headers, body: '{"max":3,"window":"1h"}' };
+      await expect.poll(async () => (await fetch(`${follower}/v1/policies/api`, init)).status).toBe(200);
+      // On a busy machine, an election can make a check fail, with or without counting it.
+      const statuses: number[] = [];
+      await until(
+        async () => statuses.push((await site.send("/page")).status) > 0 && statuses.includes(429),
+        "a refusal",
+      );
+      expect(statuses.filter((status) => status < 500).join()).toMatch(/^(?:200,){1,3}429$/);
+    });
+  },
+);

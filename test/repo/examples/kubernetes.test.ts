@@ -147,7 +147,7 @@ describe("the nodes of examples/kubernetes", () => {
     });
   });
 
-  it("get only RAFTALLY_ variables that the program knows, and no service links", () => {
+  it("get only RAFTALLY_ variables that the program knows, and no Kubernetes service-link variables", () => {
     const environment = environmentOf(podName(0));
     expect(strayVariables(environment)).toEqual([]);
     const set = Object.keys(environment).filter((name) => name.startsWith("RAFTALLY_"));

@@ -284,7 +284,7 @@ async function expectRightInvoices(shop: Shop, runs: readonly InvoiceRun[]): Pro
   expect(new Set(shop.calls.map(periodStart)).size).toBeGreaterThan(1);
 }
 
-it("invoices each period once, with the tokens that the model counted, through kills and redeliveries", {
+it("invoices each billing period once, with the LLM tokens that the model counted, despite kills and webhook redeliveries", {
   timeout: 1_800_000,
 }, async () => {
   // On a busy machine, the default timeouts would cause further elections.
@@ -333,7 +333,9 @@ it("invoices each period once, with the tokens that the model counted, through k
   expect(cluster.crashes).toEqual([]);
 });
 
-it("delivers the settlement of a running stream before it stops", { timeout: 300_000 }, async () => {
+it("on SIGTERM, the gateway finishes a running stream and records its actual token usage before it exits", {
+  timeout: 300_000,
+}, async () => {
   const cluster = await ProcessCluster.start({ flags: LONG_TIMEOUTS });
   onTestFinished(() => cluster.stop());
   const shop = new Shop(cluster);

@@ -70,7 +70,7 @@ it("appends exactly two log entries for each completion request", async () => {
   expect(service.index - index).toBe(2);
 });
 
-it("spends the plan and then the credits, sends each notice once, and invoices by model", async () => {
+it("spends a customer's plan quota before its prepaid credits, sends each usage notice once, and invoices by model", async () => {
   const { client, directory, complete, invoiceMarch } = await start();
   const sent: string[] = [];
   const notify = (total: number): Promise<void> => {

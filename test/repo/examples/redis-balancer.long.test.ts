@@ -24,7 +24,7 @@ it.for([
   { file: "haproxy.cfg", program: "haproxy", needs: "haproxy" },
   { file: "nginx-redis.conf", program: "nginx", needs: "nginx-stream" },
 ] as const)(
-  "$file sends the clients of a cut-off node to the others",
+  "the load balancer of $file moves Redis clients from a partitioned node to the other nodes",
   { timeout: 300_000 },
   async (example, context) => {
     requires(context, example.needs, "redis-py");

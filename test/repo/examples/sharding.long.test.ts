@@ -117,40 +117,43 @@ async function prune(at: 0 | 1, ...flags: string[]): Promise<string> {
   return (await run(process.execPath, [PRUNE, ...options, ...flags])).stdout;
 }
 
-describe("the proxies", PATIENT, () => {
-  it.each(KEYS)("send %s to the same slot on every route", async (key) => {
-    const { url, redisPort, owner } = await shards();
-    const [slot, encoded] = [httpSlot(key), encodeURIComponent(key)];
-    const counter = `/v1/counters/${encoded}`;
-    // The proxy refuses a key that needs an escape in JSON.
-    const inBody = /["\\]/.test(key) ? [] : ["POST /increment", "POST /api/v1/increment"];
-    const requests: (readonly [string, unknown?])[] = [
-      [`PUT ${counter}`, { value: 1 }],
-      [`DELETE ${counter}`],
-      [`POST ${counter}/increment`, { once: "a", hold: "1h" }],
-      [`POST ${counter}/resize`, { once: "a", by: 1 }],
-      [`GET ${counter}/holds`],
-      [`GET ${counter}/history?per=day`],
-      [`POST ${counter}/confirm`, { once: "a" }],
-      [`POST ${counter}/increment`, { once: "b", hold: "1h" }],
-      [`POST ${counter}/release`, { once: "b" }],
-      [`POST ${counter}/allocate`, { count: 1 }],
-      [`PUT ${counter}/expiry`, { expires: "1h" }],
-      [`GET ${counter}`],
-      [`GET /hit/${encoded}.svg`],
-      [`GET /api/v1/increment/${encoded}`],
-      [`GET /v1/watch?${new URLSearchParams({ consistency: "stale", key })}`],
-      ...inBody.map((request) => [request, { key, value: 0 }] as const),
-    ];
-    for (const [request, body] of requests)
-      expect(await send(url, request, body), request).toEqual([200, slot]);
-    expect(await send(url, `GET /items/${encoded}/count`)).toEqual([200, httpSlot(`items:${key}`)]);
-    expect(await connectRedis(redisPort).incr(key)).toBe(4);
-    expect((await owner(slot).get(key))?.value).toBe(4n);
-    expect(await owner(63 - slot).get(key)).toBeUndefined();
-  });
+describe("the sharding proxies HAProxy and twemproxy", PATIENT, () => {
+  it.each(KEYS)(
+    "send the key %s to one and the same shard for every HTTP route and for Redis INCR",
+    async (key) => {
+      const { url, redisPort, owner } = await shards();
+      const [slot, encoded] = [httpSlot(key), encodeURIComponent(key)];
+      const counter = `/v1/counters/${encoded}`;
+      // The proxy refuses a key that needs an escape in JSON.
+      const inBody = /["\\]/.test(key) ? [] : ["POST /increment", "POST /api/v1/increment"];
+      const requests: (readonly [string, unknown?])[] = [
+        [`PUT ${counter}`, { value: 1 }],
+        [`DELETE ${counter}`],
+        [`POST ${counter}/increment`, { once: "a", hold: "1h" }],
+        [`POST ${counter}/resize`, { once: "a", by: 1 }],
+        [`GET ${counter}/holds`],
+        [`GET ${counter}/history?per=day`],
+        [`POST ${counter}/confirm`, { once: "a" }],
+        [`POST ${counter}/increment`, { once: "b", hold: "1h" }],
+        [`POST ${counter}/release`, { once: "b" }],
+        [`POST ${counter}/allocate`, { count: 1 }],
+        [`PUT ${counter}/expiry`, { expires: "1h" }],
+        [`GET ${counter}`],
+        [`GET /hit/${encoded}.svg`],
+        [`GET /api/v1/increment/${encoded}`],
+        [`GET /v1/watch?${new URLSearchParams({ consistency: "stale", key })}`],
+        ...inBody.map((request) => [request, { key, value: 0 }] as const),
+      ];
+      for (const [request, body] of requests)
+        expect(await send(url, request, body), request).toEqual([200, slot]);
+      expect(await send(url, `GET /items/${encoded}/count`)).toEqual([200, httpSlot(`items:${key}`)]);
+      expect(await connectRedis(redisPort).incr(key)).toBe(4);
+      expect((await owner(slot).get(key))?.value).toBe(4n);
+      expect(await owner(63 - slot).get(key)).toBeUndefined();
+    },
+  );
 
-  it("agree on the cluster of every slot", async () => {
+  it("map each of the 64 hash slots to the same cluster", async () => {
     const { url, redisPort } = await shards();
     const keys = new Map(Array.from({ length: 1_000 }, (_, at) => [httpSlot(`slot:${at}`), `slot:${at}`]));
     expect(keys.size).toBe(64);
@@ -159,7 +162,7 @@ describe("the proxies", PATIENT, () => {
     for (const [slot, key] of keys) expect((await client.get(key))?.value, key).toBe(BigInt(slot));
   });
 
-  it("hash a period key like its base key: HAProxy always, and twemproxy with a hash tag", async () => {
+  it("hash a per-period counter's key like the key without its period suffix: HAProxy always, and twemproxy with a hash tag", async () => {
     const { url, redisPort } = await shards();
     const [redis, client] = [connectRedis(redisPort), new RaftallyClient({ urls: [url] })];
     const withoutYears = ["visits", "größe:day", "signups:2025-01", "signups:2025-W01", "shop:2026"];
@@ -183,7 +186,7 @@ describe("the proxies", PATIENT, () => {
   });
 });
 
-describe("HAProxy", PATIENT, () => {
+describe("HAProxy as a sharding proxy", PATIENT, () => {
   it("refuses requests that are not for a single key, and changes no counter", async () => {
     const { url, owner } = await shards();
     const client = new RaftallyClient({ urls: [url] });
@@ -216,7 +219,7 @@ describe("HAProxy", PATIENT, () => {
     for (const slot of [0, 63]) expect((await owner(slot).list({ match: "*refused*" })).counters).toEqual([]);
   });
 
-  it("refuses to count per year unless it can route the year's key", async () => {
+  it("refuses a per-year write to an unlisted key without a hash tag, because it cannot route the key with the year suffix", async () => {
     const { url, owner } = await shards();
     const client = new RaftallyClient({ urls: [url] });
     const calls = [
@@ -232,7 +235,7 @@ describe("HAProxy", PATIENT, () => {
     for (const slot of [0, 63]) expect((await owner(slot).list({ prefix: "unlisted" })).counters).toEqual([]);
   });
 
-  it("keeps the released client from bypassing it, even if a node redirects", async (context) => {
+  it("keeps an earlier release's client from contacting nodes directly, even if a node redirects", async (context) => {
     requires(context, "history");
     const release = checkOutRelease(SECOND_RELEASE.commit);
     const entry = pathToFileURL(join(release, "src/client/index.ts")).href;
@@ -270,7 +273,7 @@ describe("twemproxy", PATIENT, () => {
   it.each([
     ...["MULTI", "WATCH k", "INCREX k", "HELLO 2", "SCRIPT EXISTS a", "INFO", "CLIENT ID", "SELECT 0"],
     ...["SCAN 0", "KEYS k", "DBSIZE", "MSETNX k 1", "EXPIRETIME k", "EXPIRE k 10 NX"],
-  ])("closes the connection on %s", async (command) => {
+  ])("closes the connection on the unsupported command %s", async (command) => {
     const [name = "", ...args] = command.split(" ");
     await expect(connectRedis((await shards()).redisPort).call(name, ...args)).rejects.toThrow(
       "Connection is closed",
@@ -299,7 +302,7 @@ print(redis.Redis(host="127.0.0.1", port=${port}).pipeline(transaction=False).in
   });
 });
 
-describe("a split through backup and restore", PATIENT, () => {
+describe("splitting a cluster into two shards through backup and restore", PATIENT, () => {
   it("keeps holds, once IDs and idempotency keys, and leaves each counter in one cluster", async () => {
     const { url, owner } = await shards();
     expect(new Set(OLD_KEYS.map((key) => httpSlot(key) < 32)).size).toBe(2);
@@ -318,7 +321,7 @@ describe("a split through backup and restore", PATIENT, () => {
     for (const slot of [0, 63]) expect((await owner(slot).get(AMBIGUOUS))?.value).toBe(1n);
   });
 
-  it("keeps the counter of every period in the cluster that owns its base key", async () => {
+  it("keeps each per-period counter in the cluster that owns its key without the period suffix", async () => {
     const { owner } = await shards();
     const live: (readonly [RaftallyClient, string])[] = [];
     for (const base of OLD_KEYS.flatMap((key) => [`live:${key}`, `live:${key}:2025`])) {
@@ -330,7 +333,7 @@ describe("a split through backup and restore", PATIENT, () => {
     for (const [client, key] of live) expect((await client.get(key))?.value, key).toBe(1n);
   });
 
-  it("keeps a key that resembles a period wherever it could be live, and deletes its other copies", async () => {
+  it("keeps a key with a date-like suffix in every cluster that a proxy may route it to, and deletes its other copies", async () => {
     const { owner } = await shards();
     const inA = (key: string): boolean => redisSlot(key) < 32;
     const copies = OLD_KEYS.flatMap((old) => {
@@ -354,8 +357,8 @@ describe("a split through backup and restore", PATIENT, () => {
   });
 });
 
-describe("the migration after a change of the suffix rules", PATIENT, () => {
-  it("moves a counter that was written by its whole key to the cluster of its base key", async () => {
+describe("resharding after the proxy learns a new period suffix", PATIENT, () => {
+  it("moves a weekly counter that was routed by its whole key to the cluster of its key without the suffix", async () => {
     const { url, urls, owner, cluster } = await shards();
     const [, slot] = await send(url, "GET /v1/counters/signups");
     const [to, from] = slot < 32 ? urls : ([urls[1], urls[0]] as const);

@@ -49,13 +49,13 @@ it("rejects a webhook that is signed with the wrong secret", async () => {
   expect(await read()).toMatchObject({ plan: undefined });
 });
 
-it("fails for a top-up without a customer", async () => {
+it("fails the webhook of a credit top-up that names no customer", async () => {
   const { deliver, stripe } = await start();
   stripe.topUp(100, "paid", null);
   await expect(deliver()).rejects.toThrow("has no customer");
 });
 
-it("fails for a price without a plan, so that Stripe retries", async () => {
+it("fails the webhook of a subscription whose Stripe price maps to no plan, so that Stripe retries", async () => {
   const { deliver, buy } = await start();
   buy("price_new");
   await expect(deliver()).rejects.toThrow("price_new");
@@ -95,7 +95,7 @@ it("applies the later of two plan changes within one second, even if their webho
   expect(await read()).toMatchObject({ plan: "pro" });
 });
 
-it("starts the paid month at the trial's end, before the conversion's webhook and only once", async () => {
+it("starts the first paid month when the trial ends, and does not restart it when Stripe's webhook arrives later", async () => {
   const { stripe, deliver, goTo, read, use } = await start();
   const subscription = stripe.subscribe("price_pro", toSeconds(Date.parse("2030-03-24T12:15Z")));
   await deliver();
@@ -109,7 +109,7 @@ it("starts the paid month at the trial's end, before the conversion's webhook an
   expect(await read()).toEqual({ plan: "pro", next: undefined, remaining: 3_970, resetAt: "04-24T12:15" });
 });
 
-it("renews on the 30th after a trial from 31 March to 30 April", async () => {
+it("renews the monthly quota on the 30th after a trial from 31 March to 30 April", async () => {
   const { stripe, deliver, goTo, read } = await start();
   goTo("03-31T09:00");
   const subscription = stripe.subscribe("price_pro", toSeconds(Date.parse("2030-04-30T09:00Z")));
@@ -125,7 +125,7 @@ it.for([
   { days: 30, source: "plan", remaining: 500 },
   { days: 30, source: "grant", remaining: 100 },
 ])(
-  "leaves $remaining of a $source at the end of a $days-day trial from 5 February",
+  "leaves $remaining of a $source of 500 after a $days-day trial from 5 February that used 400 (only plans renew monthly)",
   async ({ days, source, remaining }) => {
     const { client, service, stripe, deliver, read, use } = await start();
     service.time = Date.parse("2031-02-05T09:00Z");
@@ -144,7 +144,7 @@ it.for([
   },
 );
 
-it("leaves earlier overage covered after one minute on a larger plan", async () => {
+it("a one-minute upgrade to a larger plan clears the month's earlier overage, even after the downgrade", async () => {
   const { client, stripe, deliver, buy, goTo, use } = await start();
   const readUsage = async () => (await client.usage.page({ policy: POLICY })).usage;
   const subscription = buy("price_free");
@@ -159,7 +159,7 @@ it("leaves earlier overage covered after one minute on a larger plan", async () 
   expect(await readUsage()).toMatchObject([{ included: 170n, overage: 0n }]);
 });
 
-it("keeps the successor's plan and month when the old subscription is deleted", async () => {
+it("keeps the plan and billing month of a customer's new subscription when the old subscription is deleted", async () => {
   const { client, stripe, deliver, buy, goTo, read, use } = await start();
   const old = buy("price_free");
   await deliver();

@@ -137,7 +137,9 @@ it("replaces a failed machine with the settings that members.md shows", { timeou
   expect((await run(["get", "visits", "--url", url(REPLACEMENT)])).out).toBe("1\n");
 });
 
-it("starts with TLS, tokens and scheduled backups, without a restart", { timeout: PATIENT_MS }, async () => {
+it("a cluster installed as in the manual gets TLS, API tokens and scheduled backups without a node restart", {
+  timeout: PATIENT_MS,
+}, async () => {
   const changes = blocksOf("docs/operations/install.md").find(({ language }) => language === "ini")?.text;
   await installCluster(changes);
   const settings = parseEnv(localize(SETTINGS + changes, 1)) as Record<string, string>;
@@ -168,7 +170,7 @@ function editSettings(machine: number, changes: string): void {
   writeFileSync(settingsFile(machine), `${kept}\n${localize(changes, machine)}\n`);
 }
 
-it("restores a TLS-only cluster to three nodes with the same protection", {
+it("the manual's steps restore a backup of a TLS-only cluster to three nodes, with the original's security settings", {
   timeout: 2 * PATIENT_MS,
 }, async () => {
   const old = await installCluster(findBlock("install", "RAFTALLY_TLS_ONLY"));

@@ -24,7 +24,7 @@ describe("the command line of the simulator", () => {
     [["--seeds", "5", "--jobs", "0"], "--jobs takes a number above 0"],
     [["--seeds", "5", "--length", "quick"], "--length takes short, long, calm"],
     [["--speed", "5"], "speed"],
-  ])("refuses %j", (args, why) => {
+  ])("refuses missing, conflicting, unknown or invalid options: %j", (args, why) => {
     expect(() => parsePlan(args, 99)).toThrow(why);
   });
 });

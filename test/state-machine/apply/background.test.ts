@@ -73,7 +73,7 @@ describe.each([
   ["events", 11],
   ["outcomes", 5],
   ["sessions", 20],
-] as const)("100 %s that are due together", (kind, entries) => {
+] as const)("100 rows of the kind %s that expire at the same time", (kind, entries) => {
   it(`take ${entries} log entries to remove with a cleanup budget of 100`, () => {
     expect(withBacklog(kind).drain(100)).toBe(entries);
   });
@@ -84,7 +84,7 @@ describe.each([
   });
 });
 
-it("shares one cleanup budget among expired holds, counters, idempotency keys and sessions", () => {
+it("shares each log entry's budget for removing expired rows among holds, counters, idempotency keys and sessions", () => {
   expect(withBacklog("holds", "counters", "outcomes", "sessions").drain(100)).toBe(95);
 });
 
@@ -106,7 +106,7 @@ it.each([
   [900, ["counters"]],
   [1_010, []],
 ])(
-  "charges the removal of a deleted counter's 100 deduplication IDs to a cleanup budget of %i",
+  "removes a deleted counter's 100 deduplication IDs in one entry only if the cleanup budget exceeds 1,000 (budget: %i)",
   (budget, backlog) => {
     const state = new State();
     state.apply(

@@ -106,7 +106,7 @@ function pairAfter(...operations: readonly Operation[]): Pair {
   return pair;
 }
 
-it("a subject's reset does not raise its limit in the next window when cleanup lags", () => {
+it("resetting a subject's usage allows no extra call in the next window, even if the removal of expired rows lags", () => {
   const pair = pairAfter(putPolicy("p", { max: 1n, windowMs: 50 }), CALL, resetSubject("p", "x"));
   pair.advanceTo(START_MS + 50);
   pair.send(CALL);
@@ -181,15 +181,18 @@ describe("a scheduled plan change whose timer is delayed by a backlog", () => {
 it.each([
   [1, 10],
   [17, 2],
-])("applies scheduled changes to a plan with %i limits for %i subjects per log entry", (count, stored) => {
-  const [replica, from] = [new Replica(), START_MS + DAY_MS];
-  const names = Array.from({ length: count }, (_, at) => `p${at}`);
-  replica.advanceTo(START_MS, 0);
-  for (const name of names) replica.send(putPolicy(name, { max: 1n, unit: "month" }));
-  const limits = Object.fromEntries(names.map((name) => [name, { max: 9n }]));
-  replica.send({ ...putPlan("pro", limits), policies: names });
-  for (let at = 0; at < 20; at++)
-    replica.send({ ...assign(`s${at}`, { next: { plan: "pro", from } }), policies: names });
-  replica.advanceTo(from, 800);
-  expect(replica.table.totals().limitStates).toBe(20 - stored);
-});
+])(
+  "when scheduled changes to a plan with %i limits fall due, one log entry's cleanup budget covers %i subjects",
+  (count, stored) => {
+    const [replica, from] = [new Replica(), START_MS + DAY_MS];
+    const names = Array.from({ length: count }, (_, at) => `p${at}`);
+    replica.advanceTo(START_MS, 0);
+    for (const name of names) replica.send(putPolicy(name, { max: 1n, unit: "month" }));
+    const limits = Object.fromEntries(names.map((name) => [name, { max: 9n }]));
+    replica.send({ ...putPlan("pro", limits), policies: names });
+    for (let at = 0; at < 20; at++)
+      replica.send({ ...assign(`s${at}`, { next: { plan: "pro", from } }), policies: names });
+    replica.advanceTo(from, 800);
+    expect(replica.table.totals().limitStates).toBe(20 - stored);
+  },
+);

@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { applyPayload, LIMITS } from "../../../src/state-machine/index.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 
-it("marks a new batch as not replayed, and its adds and the first of several merged adds as changed", () => {
+it("sets replayed: false on a new batch's outcome, and changed: true on the results of its adds and of merged adds", () => {
   const table = new MemoryTable();
   const add = { kind: "add", key: "a", by: 1n } as const;
   const [batch, run] = applyPayload(

@@ -12,7 +12,7 @@ function openAccount(): Account {
   return account;
 }
 
-it("after a clock jump and reset, refuses an invoiced period's event, and recounts the current period's event", () => {
+it("after a clock jump has expired all periods and is reset, refuses a resent invoiced event, but counts an uninvoiced event again", () => {
   const account = openAccount();
   account.on("12-01").resetClock(parseTime("02-11"));
   expect(account.record("a", "01-25", OR_CURRENT)).toBe("expired");

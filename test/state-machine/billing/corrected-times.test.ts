@@ -30,14 +30,17 @@ describe("a usage event that is resent with a corrected timestamp", () => {
     expect(account.record("b", "03-01")).toBe("counted 2030-03");
   });
 
-  it.each([{}, OR_CURRENT])("is a duplicate if either period is closed (%j)", (options) => {
-    const account = new Account().on("02-02");
-    account.record("january", "01-31");
-    account.record("february", "02-01");
-    expect(account.on("02-10").record("january", "02-01", options)).toBe("duplicate 2030-01");
-    expect(account.on("05-10").record("february", "01-31", options)).toBe("duplicate 2030-02");
-    expect(account.invoice()).toEqual(["2030-01 01-01..02-01 1/100", "2030-02 02-01..03-01 1/100"]);
-  });
+  it.each([{}, OR_CURRENT])(
+    "is a duplicate even if the original or the corrected billing period is closed (options: %j)",
+    (options) => {
+      const account = new Account().on("02-02");
+      account.record("january", "01-31");
+      account.record("february", "02-01");
+      expect(account.on("02-10").record("january", "02-01", options)).toBe("duplicate 2030-01");
+      expect(account.on("05-10").record("february", "01-31", options)).toBe("duplicate 2030-02");
+      expect(account.invoice()).toEqual(["2030-01 01-01..02-01 1/100", "2030-02 02-01..03-01 1/100"]);
+    },
+  );
 
   it.each([
     ["01-31", "02-01"],

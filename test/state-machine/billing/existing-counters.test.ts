@@ -21,7 +21,7 @@ it.each([
   ]);
 });
 
-it("enforces the limit on imported usage, and bills later increments", () => {
+it("enforces the quota on usage that was set directly in the period's counter, and invoices later plain increments too", () => {
   const account = new Account();
   account.apply({ kind: "set", key: "p:acme:2030-01", value: 100n });
   expect(account.send({ subject: "acme", cost: 1n }).status).toBe("exceeded");

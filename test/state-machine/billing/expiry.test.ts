@@ -15,7 +15,7 @@ it("refuses a redelivered event of an expired period, even after the policy's re
   expect(account.record("b", "02-01", OR_CURRENT)).toBe("counted 2030-06");
 });
 
-it("warns an invoicing job that runs after a period has expired, but not the job's next run", () => {
+it("warns an invoicing job that a billing period expired before it was invoiced, and does not repeat the warning on the next run", () => {
   const account = new Account({ keepMs: 14 * DAY_MS });
   account.on("01-10").record("a");
   expect(account.on("02-01").invoice()).toEqual([]);
@@ -34,7 +34,7 @@ it("warns an invoicing job of an expired period whose removal is still queued", 
 });
 
 describe.each(["flushed", "unflushed"])(
-  "the usage report behind a backlog of %s expiry timers",
+  "the usage report of policy p, while 450 %s expiry timers of billing periods are overdue",
   (storage) => {
     /** The 450 periods of January expire on 15 February, and that of "z", which ends on 20 January, too. */
     function openBacklog(policy: string): Account {

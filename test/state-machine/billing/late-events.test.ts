@@ -32,7 +32,7 @@ it("refuses a late event once its own period has expired", () => {
     expect(account.on(day).record("a", "01-11", OR_CURRENT)).toBe("expired");
 });
 
-it("refuses a redelivery if the period that billed it has expired first", () => {
+it("refuses a redelivered late event if the later period that billed it has expired, although its own period has not", () => {
   const account = new Account({ keepMs: 400 * DAY_MS });
   account.record("a");
   account.on("02-10").patchPolicy({ expires: 10 * DAY_MS });
@@ -70,7 +70,7 @@ it("refuses a redelivered event of an expired period after its policy is deleted
   expect(account.record("a", "01-10", OR_CURRENT)).toBe("expired");
 });
 
-it("refuses an overdue settlement, and keeps the events of a counter that predates the policy's retention", () => {
+it("refuses to settle a reservation past a newly set retention, but keeps the events of the period's older counter", () => {
   const account = new Account({ lateMs: undefined });
   account.on("01-31").record("a");
   account.record("b", undefined, {}, 60 * DAY_MS);

@@ -109,8 +109,8 @@ describe("a quota check", () => {
   });
 
   it.each([
-    ["reads no period if the cache has room for all subjects", 30_000, false],
-    ["reads the period again if the subjects have filled the cache", 3_000, true],
+    ["does not reread the billing period from disk if the cache has room for all subjects", 30_000, false],
+    ["rereads the billing period from disk if the cache is too small for all subjects", 3_000, true],
   ])("%s", (_, bytesMax, readsPeriod) => {
     const node = new Node();
     const subjects = Array.from({ length: 250 }, (_, at) => `customer-${at}`);
@@ -135,7 +135,7 @@ describe("a quota check", () => {
 });
 
 describe("a usage event with a label", () => {
-  it("reads and writes no subtotal row, and the next event reads no row at all", () => {
+  it("needs no separate row for its label's subtotal, and the next event reads nothing from disk", () => {
     const node = restartedNode();
     node.apply(usage("1", "small"));
     node.restart();
@@ -182,11 +182,14 @@ describe("a usage event with a label", () => {
     ['",1]', '",1.5]'],
     ["]]", "]"],
     ['[["small",1]]', ""],
-  ])("fails the row's hash check if %s is corrupted to '%s' in the stored subtotals", (before, after) => {
-    const chain = restartedNode().disk.existing(CHAINS, KEY);
-    const text = String(CHAINS.encode(chain)[1]);
-    expect(CHAINS.decode([KEY, text])).toEqual(chain);
-    const damaged = CHAINS.decode([KEY, text.replace(before, after)]);
-    expect(damaged && CHAINS.hash(damaged)).not.toBe(CHAINS.hash(chain));
-  });
+  ])(
+    "has stored subtotals whose row hash changes if their JSON text %s is corrupted to '%s'",
+    (before, after) => {
+      const chain = restartedNode().disk.existing(CHAINS, KEY);
+      const text = String(CHAINS.encode(chain)[1]);
+      expect(CHAINS.decode([KEY, text])).toEqual(chain);
+      const damaged = CHAINS.decode([KEY, text.replace(before, after)]);
+      expect(damaged && CHAINS.hash(damaged)).not.toBe(CHAINS.hash(chain));
+    },
+  );
 });

@@ -3,7 +3,7 @@ import { DAY_MS, HOUR_MS } from "../../../src/node/service/time-zones.ts";
 import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
 import { Account, formatRows, MONTHLY, parseTime } from "./account.ts";
 
-it("keeps the limit of a period that ended before a downgrade", () => {
+it("keeps the limit of a billing period that ended before the customer's limit was lowered", () => {
   const account = new Account();
   account.patchOverride({ max: 1_000n });
   account.on("01-20").record("a", undefined, { cost: 900n });
@@ -19,7 +19,7 @@ it("keeps the limit of a period that ended before a downgrade", () => {
   ]);
 });
 
-it("applies a policy's first limit to earlier periods, and a change at a period boundary only to the new period", () => {
+it("invoices a period from before the policy existed with the first limit, and ignores a limit set exactly at a period's end", () => {
   const account = new Account();
   account.send({ subject: "acme", cost: 1n, at: account.time - 1 });
   account.on("01-31T23:59:59.999").patchPolicy({ max: 200n });

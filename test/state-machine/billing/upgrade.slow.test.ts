@@ -5,7 +5,7 @@ import { Account, formatRows, MONTHLY, parseTime } from "./account.ts";
 import { loadRelease } from "./cluster.ts";
 import { UPGRADE_CASES, UpgradedHistory } from "./upgraded-history.ts";
 
-it("keeps the overlapping periods of 0.4.0, and the events of both", async (context) => {
+it("keeps overlapping billing periods that release 0.4.0 created, and the events of both, after an upgrade", async (context) => {
   requires(context, "history");
   const account = new Account({}, await loadRelease());
   account.on("01-20").changeOverride("acme", { settings: { anchor: "2030-01-05" } });

@@ -33,7 +33,7 @@ describe.each(OPTIONS)("the option %s of an add", (option) => {
   const omitted = [option, ...(DEPENDENT[option] ?? [])];
   const others = Object.fromEntries(Object.entries(EVERY).filter(([name]) => !omitted.includes(name)));
 
-  it("prevents the add from being merged with identical adds", () => {
+  it("prevents the add from being merged with identical adds into one log item", () => {
     expect(isPlain(add("a"))).toBe(true);
     expect(isPlain(add("a", 1n, { [option]: EVERY[option] }))).toBe(false);
   });

@@ -84,7 +84,7 @@ describe("add", () => {
     expect(apply(table, add("a", 1n, { once: "m", max: 6n }))).toEqual(done("a", 6n, 2));
   });
 
-  it("with an already counted ID succeeds without a change, even if it would exceed its max", () => {
+  it("with an already counted deduplication ID succeeds without a change, even if it would exceed its max", () => {
     apply(table, add("a", 5n, { once: "m" }));
     expect(apply(table, add("a", 5n, { once: "m", max: 5n }))).toEqual(done("a", 5n, 1, false));
   });
@@ -96,7 +96,7 @@ describe("add", () => {
   });
 });
 
-describe("an add that saturates", () => {
+describe("a saturating add (clamped to its min or max instead of refused)", () => {
   function saturated(value: bigint, revision: number, applied: bigint): Outcome {
     const result = { key: "a", value, revision, changed: applied !== 0n, applied };
     return { kind: "done", results: [result], replayed: false };

@@ -44,7 +44,7 @@ function withMembers(count: number): Counters {
 }
 
 describe("a deleted counter with more deduplication IDs than one log entry removes", () => {
-  it("counts an old ID again immediately, and keeps that ID through the cleanup", () => {
+  it("counts an old ID again as soon as it is recreated, and still deduplicates that ID after the old IDs are removed", () => {
     const counters = withMembers(55);
     counters.apply(remove("a"));
     expect(counters.count("m040")).toBe(true);
@@ -55,7 +55,7 @@ describe("a deleted counter with more deduplication IDs than one log entry remov
     expect(counters.count("m041")).toBe(true);
   });
 
-  it("keeps its cleanup due until all IDs are removed, and leaves no rows behind", () => {
+  it("keeps reporting pending cleanup until all its IDs are removed, and leaves no rows behind", () => {
     const counters = withMembers(55);
     const { digest } = new MemoryTable().totals();
     counters.apply(remove("a"));
@@ -90,7 +90,7 @@ describe("a deleted counter with more deduplication IDs than one log entry remov
     expect(counters.count("x")).toBe(false);
   });
 
-  it("reads only the sets of IDs that an entry cleans up, however often the counter was deleted", () => {
+  it("reads at most two sets of old IDs from disk in one cleanup entry, even after it was deleted and recreated 40 times", () => {
     let setsRead = 0;
     class CountingDisk extends MemoryDisk {
       override range<Row>(range: Range<Row>, values: readonly ColumnValue[], limit?: number): readonly Row[] {
@@ -120,7 +120,7 @@ describe("a deleted counter with more deduplication IDs than one log entry remov
     expect(counters.count("m39")).toBe(false);
   });
 
-  it("is removed in one step by an entry of payload format 1, as on old nodes", () => {
+  it("is still removed in one step by an entry of payload format 1, to match nodes of older releases", () => {
     const counters = withMembers(55);
     applyPayload(counters.table, { elapsed: 1, items: [item(remove("a"))] }, LIMITS);
     expect(counters.table.totals()).toMatchObject({ counters: 0, ends: 0, digest: 0 });
@@ -152,7 +152,7 @@ describe("a counter that is recreated after a deletion with many expired holds",
   });
 });
 
-it("releases an expired hold promptly while 1,500 expired counters with many IDs await cleanup", () => {
+it("releases an expired hold promptly while 1,500 expired counters with many deduplication IDs await cleanup", () => {
   const counters = new Counters();
   const ids = Array.from({ length: 20 }, (_, at) => `m${at}`);
   const DAYS = 1_500;

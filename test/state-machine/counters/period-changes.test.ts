@@ -20,7 +20,7 @@ const SET = { kind: "set", key: "a", value: 1n, expiry: { at: 5 } } as const;
 const HOLD = add("a", 1n, { once: "m", expiry: { afterMs: 5, holds: true } });
 const EVENT = { per: "day utc", at: 2, resolved: [{ name: "1970-01-01", until: 86_400_000 }] };
 
-it("decodes the changes of format 4 as they were encoded, within their estimated size", () => {
+it("round-trips random changes of per-period counters in payload format 4, and never underestimates their encoded size", () => {
   fc.assert(
     fc.property(anyPeriodHistory, (history) => {
       for (const payload of history) {
@@ -61,7 +61,7 @@ describe.each<Extract<Change, { kind: "set" | "expire" | "delete" }>>([
   });
 });
 
-describe("a set that refuses a past expiry", () => {
+describe("a set with the option refusesPast, which forbids an expiry in the past", () => {
   const operation = { ...SET, refusesPast: true } as const;
 
   it("has the same request fingerprint and required cluster version as a plain set", () => {

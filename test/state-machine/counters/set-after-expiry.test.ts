@@ -72,16 +72,20 @@ class Shop {
 }
 
 describe.each([
-  ["few enough to be released first", { stock: 12 }],
-  ["too many for one entry", { stock: 60 }],
-  ["behind those of another counter", { other: 60, stock: 5 }],
-])("with expired holds that are %s", (_, holds) => {
+  ["few enough for one log entry to release", { stock: 12 }],
+  ["too many for one log entry to release", { stock: 60 }],
+  ["queued for release behind another counter's holds", { other: 60, stock: 5 }],
+])("a counter with one open hold, and expired holds that are %s", (_, holds) => {
   it.each<[string, Operation, bigint]>([
     ["a set", set("stock", 50n), 50n],
     ["a set of an existing counter", set("stock", 50n, "any"), 50n],
-    ["a batch", batch(set("stock", 50n), add("stock", -3n)), 47n],
-    ["a list", { kind: "list", operations: [{ kind: "read", key: "stock" }, set("stock", 50n)] }, 50n],
-    ["a set without holds", setWithoutHolds("stock", 50n), 49n],
+    ["a batch with a set", batch(set("stock", 50n), add("stock", -3n)), 47n],
+    [
+      "a transaction with a set",
+      { kind: "list", operations: [{ kind: "read", key: "stock" }, set("stock", 50n)] },
+      50n,
+    ],
+    ["a set with withoutHolds", setWithoutHolds("stock", 50n), 49n],
   ])("only the unexpired hold changes the value after %s", (_, operation, value) => {
     const shop = new Shop(holds);
     shop.send(operation);
@@ -91,14 +95,14 @@ describe.each([
     expect(shop.table.totals().overriddenCounters ?? 0).toBe(0);
   });
 
-  it("a set with withoutHolds after a plain set is reduced only by the unexpired hold", () => {
+  it("subtracts only the open hold from the value of a set with withoutHolds that follows a plain set", () => {
     const shop = new Shop(holds);
     shop.send(set("stock", 50n));
     shop.send(setWithoutHolds("stock", 20n));
     expect(shop.settle()).toBe(19n);
   });
 
-  it("a set in a refused batch does not stop the expired holds from being undone", () => {
+  it("still gets the refunds of the expired holds after a set in a refused batch", () => {
     const shop = new Shop(holds);
     const [outcome] = shop.send(batch(set("stock", 50n), add("stock", -51n, { min: 0n })));
     expect(outcome).toMatchObject({ code: "LIMIT_REACHED" });
@@ -124,7 +128,7 @@ describe.each([
   });
 });
 
-describe("a set behind more expired holds than one entry may release", () => {
+describe("a set while more expired holds await release than one log entry may release", () => {
   it("releases a limited number of expired holds, however many sets the entry has", () => {
     const shop = new Shop({ stock: 60 });
     shop.send(set("stock", 50n), set("stock", 60n), set("stock", 70n));
@@ -196,7 +200,7 @@ it("lets a Redis string replace a counter whose holds have all expired", () => {
   expect(shop.send({ kind: "setSmall", key: "stock", small: "ssold out" })).toMatchObject([{ kind: "done" }]);
 });
 
-it("agrees with the model on random sets and holds, and ends with the values of an unlimited budget", () => {
+it("matches the reference model on random sets and holds, and ends with the same values whether hold cleanup lags or not", () => {
   const key = fc.constantFrom("a", "b");
   const value = fc.bigInt(0n, 9n);
   const operation = fc.oneof(

@@ -110,7 +110,7 @@ it("stores, lists and watches counters, strings and hashes as the reference mode
   expect([...reached].sort()).toEqual([...SMALL_CASES].sort());
 });
 
-it("reports nothing to a watch about a key that never was a counter", () => {
+it("sends no change to a watcher for a string or hash key that never was a counter", () => {
   const node = new Node();
   const set = { kind: "setSmall", key: "s", small: "stext", accepts: "all" } as const;
   node.perform(set);
@@ -162,7 +162,7 @@ it("decodes every hash that it encodes, and never throws on other bytes", () => 
   }
 });
 
-describe("decimals", () => {
+describe("the decimal numbers of INCRBYFLOAT (17 decimal places; undefined means invalid)", () => {
   const print = (text: string) => {
     const units = parseDecimal(text);
     return units === undefined ? undefined : formatDecimal(units);

@@ -48,7 +48,7 @@ function roundTrip(payload: Payload): Payload {
 
 const text = anyText({ minLength: 1, maxLength: 200, size: "max" });
 
-describe("the payload codec", () => {
+describe("the codec of log entry payloads", () => {
   it("round-trips random payloads of every format", () => {
     fc.assert(
       fc.property(anyHistoryOfAnyFormat, (history) => {
@@ -77,7 +77,7 @@ describe("the payload codec", () => {
     INT64_MAX,
     INT64_MIN + 1n,
     INT64_MIN,
-  ])("keeps %s exact, as a bigint", (value) => {
+  ])("round-trips the integer %s exactly, as a bigint", (value) => {
     const items = [item(set("a", value)), item(add("a", value, { min: value, max: value }))];
     expect(roundTrip({ elapsed: 0, items }).items).toStrictEqual(items);
   });
@@ -247,20 +247,20 @@ describe("the payload codec", () => {
   });
 
   it.each<[string, unknown]>([
-    ["a later format", [9, 0, []]],
-    ["no format", []],
-    ["not an array", 7],
+    ["an unknown, newer payload format", [9, 0, []]],
+    ["a payload without a format number", []],
+    ["a payload that is not an array", 7],
     ["a map instead of an array", { format: 1 }],
-    ["no items", [1, 0]],
-    ["negative time", [1, -1, []]],
-    ["half a millisecond", [1, 0.5, []]],
-    ["an unknown item", [1, 0, [[2, "a"]]]],
+    ["a payload without a list of items", [1, 0]],
+    ["a negative elapsed time", [1, -1, []]],
+    ["an elapsed time of half a millisecond", [1, 0.5, []]],
+    ["an unknown item type", [1, 0, [[2, "a"]]]],
     ["an item that is not an array", [1, 0, ["a"]]],
     ["an unknown operation", [1, 0, [[1, [99, "a", 1]]]]],
     ["an unknown operation after an invalid one", [2, 0, [[1, [11, [[9, "a", -1], [99]]]]]]],
     ["a batch in a batch", [1, 0, [[1, [3, [[3, [[2, "a"]]]]]]]]],
-    ["a session in a batch", [1, 0, [[1, [3, [[4]]]]]]],
-    ["a session in a batch that repeats", [1, 0, [[1, [6, [[4]], Buffer.from([0, 0])]]]]],
+    ["an openSession inside a batch", [1, 0, [[1, [3, [[4]]]]]]],
+    ["an openSession inside an indexed batch", [1, 0, [[1, [6, [[4]], Buffer.from([0, 0])]]]]],
   ])("throws MalformedBytes for %s", (_, value) => {
     expect(() => decodePayload(raw(value))).toThrow(MalformedBytes);
   });
@@ -277,13 +277,13 @@ describe("the payload codec", () => {
     ["merged adds with a count of 0", [1, 0, [[0, "a", 1, 0]]]],
     ["merged adds with a fractional count", [1, 0, [[0, "a", 1, 0.5]]]],
     ["a key that is not a string", [1, 0, [[0, 7, 1, 1]]]],
-    ["a fraction", [1, 0, [[0, "a", 1.5, 1]]]],
+    ["a fractional amount", [1, 0, [[0, "a", 1.5, 1]]]],
     ["an integer beyond 64 bits", [1, 0, [[0, "a", 2n ** 63n, 1]]]],
     ["a double that is no safe integer", [1, 0, [[0, "a", 2 ** 60, 1]]]],
     ["an add without an amount", [1, 0, [[1, [0, "a"]]]]],
     ["a saturating add without min or max", [1, 0, [[1, [5, "a", 1]]]]],
     ["an empty batch", [1, 0, [[1, [3, []]]]]],
-    ["a batch of 1,001", [1, 0, [[1, [3, Array.from({ length: 1001 }, () => [2, "a"])]]]]],
+    ["a batch of 1,001 changes", [1, 0, [[1, [3, Array.from({ length: 1001 }, () => [2, "a"])]]]]],
     ["an indexed batch without a repeated change", [1, 0, [[1, [6, [[2, "a"]], Buffer.from([0])]]]]],
     ["an indexed batch without indexes", [1, 0, [[1, [6, [[2, "a"]]]]]]],
     ["batch indexes that are not bytes", [1, 0, [[1, [6, [[2, "a"]], [0, 0]]]]]],

@@ -98,11 +98,11 @@ describe("the outcome codec", () => {
   });
 
   it.each<[string, unknown]>([
-    ["a later format", [2, 0, []]],
-    ["neither done nor refused", [1, 2]],
-    ["an unknown code", [1, 1, 99, "No.", 0]],
-    ["the results of another operation", [1, 0, [1, 1, true, 2, 2, true]]],
-    ["a result that is no boolean", [1, 0, [1, 1, 1]]],
+    ["an unknown, newer format", [2, 0, []]],
+    ["an invalid outcome kind", [1, 2]],
+    ["an unknown refusal code", [1, 1, 99, "No.", 0]],
+    ["two results of a single add", [1, 0, [1, 1, true, 2, 2, true]]],
+    ["a result whose changed flag is not a boolean", [1, 0, [1, 1, 1]]],
   ])("throws MalformedBytes for %s", (_, value) => {
     expect(() => decodeOutcome(raw(value), add("a"))).toThrow(MalformedBytes);
   });

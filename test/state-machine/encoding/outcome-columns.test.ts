@@ -108,15 +108,15 @@ describe("command outcomes packed for another thread", () => {
   });
 
   it.each([
-    ["nothing", []],
-    ["bundles without items", [[], [], []]],
-    ["a single bundle", [[done(["a"]), RUN]]],
+    ["an empty list", []],
+    ["groups that have no outcomes", [[], [], []]],
+    ["a single group of outcomes", [[done(["a"]), RUN]]],
     ["empty, long and non-ASCII keys", [[MANY]]],
     [
       "more than the initial buffer holds",
       [Array.from({ length: 2_000 }, (_, at) => done([`k${at}`], at)), [RUN]],
     ],
-    ["runs among commands, over several bundles", [[MANY, RUN], [], [RUN, done([]), MANY]]],
+    ["merged adds among commands, in several groups", [[MANY, RUN], [], [RUN, done([]), MANY]]],
     [
       "refusals, sessions, replays and saturated adds",
       [
@@ -124,12 +124,15 @@ describe("command outcomes packed for another thread", () => {
         [REPLAYED, RUN, SATURATED],
       ],
     ],
-  ] satisfies readonly (readonly [string, Outcomes])[])("unpack unchanged: %s", (_name, outcomes) => {
-    expect(crossed(outcomes)).toStrictEqual(outcomes);
-  });
+  ] satisfies readonly (readonly [string, Outcomes])[])(
+    "are the same after unpacking as before packing: %s",
+    (_name, outcomes) => {
+      expect(crossed(outcomes)).toStrictEqual(outcomes);
+    },
+  );
 
   it.each([
-    ["a run that overflows", CUT_RUN, { done: 1, replays: 0, changes: 1, revisions: 1 }],
+    ["merged adds that overflow", CUT_RUN, { done: 1, replays: 0, changes: 1, revisions: 1 }],
     [
       "a batch in which every other result is a change",
       MANY,
@@ -137,11 +140,18 @@ describe("command outcomes packed for another thread", () => {
     ],
     ["a replay", REPLAYED, { done: 1, replays: 1, changes: 0, revisions: 0 }],
     ["a replayed refusal", REFUSED, { done: 0, replays: 1, changes: 0, revisions: 0 }],
-    ["a list whose batch changes one counter twice", LIST, { done: 1, replays: 0, changes: 3, revisions: 2 }],
-  ])("are counted without unpacking: %s", (_name, outcome, counts) => {
-    expect(countOutcomes(packOutcomes([outcome]))).toEqual(counts);
-    expect(countOutcomes(packOutcomes([RUN, outcome])).changes).toBe(2 + counts.changes);
-  });
+    [
+      "a transaction whose batch changes one counter twice",
+      LIST,
+      { done: 1, replays: 0, changes: 3, revisions: 2 },
+    ],
+  ])(
+    "give their numbers of successes, replays, changes and revisions without being unpacked: %s",
+    (_name, outcome, counts) => {
+      expect(countOutcomes(packOutcomes([outcome]))).toEqual(counts);
+      expect(countOutcomes(packOutcomes([RUN, outcome])).changes).toBe(2 + counts.changes);
+    },
+  );
 
   it("fail to unpack if there are more outcomes than log items", () => {
     expect(() => unpackOutcomes(packOutcomes([RUN, RUN]), [itemFor(RUN)])).toThrow(/one for each item/);

@@ -213,10 +213,10 @@ describe("release 0.3.0", () => {
     );
   }
 
-  it("encodes entries as this program does", (context) =>
+  it("encodes entries as the current code does", (context) =>
     expectSame(context, payload, (program, one) => hex(program.encodePayload(one))));
 
-  it("decodes intact and damaged entries as this program does", async (context) => {
+  it("decodes intact and damaged entries as the current code does", async (context) => {
     const released = await loadThird(context);
     const decode = (program: Program, bytes: Uint8Array): unknown => {
       try {
@@ -243,7 +243,7 @@ describe("release 0.3.0", () => {
     }
   });
 
-  it("gives a command the same fingerprint, version and permissions", (context) =>
+  it("gives a command the same fingerprint, required cluster version and required permissions as the current code", (context) =>
     expectSame(context, command, (program, one) => {
       if (program.commandProblem(one) !== undefined) return "refused";
       const operation = program.unpackOperation(program.packOperation(one.operation));
@@ -254,7 +254,7 @@ describe("release 0.3.0", () => {
       ];
     }));
 
-  it("merges and encodes commands into the same bytes as this program", (context) =>
+  it("merges and encodes commands into the same bytes as the current code", (context) =>
     expectSame(context, fc.array(command, { maxLength: 5 }), (program, commands) => {
       const combiner = new program.Combiner();
       for (const one of commands) if (program.commandProblem(one) === undefined) combiner.add(one);
@@ -263,7 +263,7 @@ describe("release 0.3.0", () => {
       return [bundle, hex(program.joinBundles({ format: 3, elapsed: 1, time: 2 }, [bundle], [tag]))];
     }));
 
-  it("encodes stored and cross-thread outcomes in the same bytes as this program", (context) =>
+  it("encodes stored and cross-thread outcomes in the same bytes as the current code", (context) =>
     expectSame(context, extremeBillingOutcome, (program, [outcome, operation]) => {
       const { records, text } = program.packOutcomes([
         { kind: "command", outcome: { ...outcome, replayed: false } },
@@ -294,7 +294,7 @@ describe.each(releasesSince(FOURTH_RELEASE))("release $version", (release) => {
       .filter((command) => current.commandProblem(command) === undefined)
       .map(({ operation }) => operation);
 
-  it("decodes the limiter operations of its cluster version as this program does, and rejects newer operations", async (context) => {
+  it("decodes the limiter operations of its cluster version as the current code does, and rejects newer operations", async (context) => {
     const released = await loadLimiter(context);
     for (const operation of operations(extremePlanCommand)) {
       const bytes = current.packOperation(operation);
@@ -310,7 +310,7 @@ describe.each(releasesSince(FOURTH_RELEASE))("release $version", (release) => {
     }
   });
 
-  it("gives a request the same fingerprint, unless the request has a new option", async (context) => {
+  it("gives a request the same fingerprint as the current code, unless the request has an option that was added later", async (context) => {
     const released = await loadLimiter(context);
     const newest = Math.max(release.clusterVersion, FIFTH_RELEASE.clusterVersion);
     for (const operation of release === FOURTH_RELEASE ? operations() : operations(extremePlanCommand)) {

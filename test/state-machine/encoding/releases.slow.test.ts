@@ -113,7 +113,7 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
     );
   });
 
-  it("gives the same revisions when a batch finds counters that expired and are not removed yet", async (context) => {
+  it("gives the same revisions as the current code when a batch finds counters that expired and are not removed yet", async (context) => {
     const released = await load(context);
     const keys = ["a", "b", "c"];
     const expiring = keys.map((key) => item(add(key, 1n, { expiry: { afterMs: 5 } })));
@@ -137,7 +137,7 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
     }
   });
 
-  it("gives the same results and digests as this program for the same entries", async (context) => {
+  it("gives the same results and digests as the current code for the same entries", async (context) => {
     const released = await load(context);
     fc.assert(
       fc.property(anyHistoryOfAnyFormat, (history) => {
@@ -178,7 +178,7 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
     expect(logsWithLedger, "most logs store a ledger").toBeGreaterThan(logs.length / 2);
   }
 
-  it("stores the same credit balances as this program in random histories of plans and grants", async (context) => {
+  it("stores the same credit balances as the current code in random histories of plans and grants", async (context) => {
     const logs = Array.from({ length: cases(30) }, (_, at) => {
       const seed = at + 1;
       const upgradeAt = hasSubscriptions ? (seed % 2) * 20 : undefined;
@@ -187,11 +187,11 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
     await compareLogs(context, logs, LIMITS);
   });
 
-  it("stores the same credit balances as this program for the logs of the API's billing tests", async (context) => {
+  it("stores the same credit balances as the current code for the logs of the API's billing tests", async (context) => {
     await compareLogs(context, (await recordJourneys()).map(inReleasedFormat));
   });
 
-  it("stores the same credit balances as this program after late subscription webhooks", async (context) => {
+  it("stores the same credit balances as the current code after late subscription webhooks", async (context) => {
     await compareLogs(context, (await recordLateWebhooks()).map(inReleasedFormat));
   });
 });
@@ -211,7 +211,7 @@ function features(operation: current.Operation): string[] {
   ];
 }
 
-it("the random histories of these comparisons cover every operation and option of release 0.3.0", () => {
+it("the random histories that are compared with earlier releases cover every operation and option of release 0.3.0", () => {
   const format = current.payloadFormat(THIRD_RELEASE.clusterVersion);
   const reached = new Set<string>();
   for (const history of fc.sample(anyHistoryOfAnyFormat, { seed: SEED, numRuns: 300 })) {

@@ -136,7 +136,7 @@ function listRunReads(node: Node, names: readonly string[]) {
   return reads;
 }
 
-it("keeps full-size Bloom filters in spare memory, which saves disk reads and uses no cache space", () => {
+it("reads the disk less for new event IDs if spare memory holds full-size Bloom filters, which take no cache space", () => {
   const [cramped, spacious] = [new Node(300), new Node(300, 8_192)];
   const [folded, whole] = [cramped, spacious].map((node) => {
     node.apply(ids(4_200).map((id) => event("a", id)));
@@ -183,12 +183,12 @@ it("counts a new event whose hash collides with other IDs, or with the same ID o
 });
 
 it.each([
-  ["an event in a run", EVENT_LOG, 20, "e20"],
-  ["an event of the open segment", EVENT_LOG, 35, "e35"],
-  ["a chain", CHAINS, "a", "e20"],
-  ["a filter", RUNS, 16, "e20"],
-  ["a bucket", RUNS, 17, "e20"],
-  ["a segment", SEGMENTS, 16, "e20"],
+  ["an event of a full index segment", EVENT_LOG, 20, "e20"],
+  ["an event of the open index segment", EVENT_LOG, 35, "e35"],
+  ["the head of a counter's event list", CHAINS, "a", "e20"],
+  ["a Bloom filter", RUNS, 16, "e20"],
+  ["a hash bucket", RUNS, 17, "e20"],
+  ["an index segment", SEGMENTS, 16, "e20"],
 ] as const)("stops instead of counting a duplicate if %s is lost", (_, table, key, id) => {
   const node = new Node();
   node.apply(ids(40).map((one) => event("a", one)));

@@ -43,7 +43,7 @@ function numbered(count: number, make: (id: string) => Operation): Operation[] {
   return Array.from({ length: count }, (_, at) => make(`${10_000 + at}`));
 }
 
-describe("an add with an event", () => {
+describe("an add that records a usage event", () => {
   const resolved = [
     { name: "2", until: 20 },
     { name: "1", until: 10 },
@@ -61,7 +61,7 @@ describe("an add with an event", () => {
     event("e", { per: "day utc", at: 15, resolved }),
   ];
 
-  it("survives the codec, and needs the cluster version of events", () => {
+  it("survives encoding and decoding, and needs the cluster version that introduced usage events", () => {
     for (const one of variants) {
       expect(unpackOperation(packOperation(one))).toEqual(one);
       expect([packOperation(one)[1], requiredVersion(one)]).toEqual([25, EVENTS_VERSION]);

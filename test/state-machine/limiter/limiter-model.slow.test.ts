@@ -160,7 +160,7 @@ describe("the limiter", () => {
     ).toEqual([]);
   });
 
-  it("matches the reference model under any cleanup budget", () => {
+  it("matches the reference model under any per-entry budget for removing expired rows", () => {
     for (let seed = 1; seed <= 10 + cases(30); seed++) {
       expectAgreement(seed, WIDE, undefined, 0, (_, entries) =>
         withBudgets(limiterHistory(seed, entries, 0, 6), seed),

@@ -144,7 +144,7 @@ describe("a limit check", () => {
     expect(node.count()).toMatchObject({ used: 10n, resetAt: node.time + HOUR_MS / 10 });
   });
 
-  it("writes no log entry for a repeated refusal of a key that has several limits, or was checked at cost 0", () => {
+  it("writes no log entry for a repeated refusal of a key with two limits, even after a check at cost 0", () => {
     const node = new LimiterNode();
     const limit = (max: bigint, windowMs: number, cost = 1n) =>
       ({ key: "k", rule: { max, algorithm: "sliding", windowMs }, cost }) as const;

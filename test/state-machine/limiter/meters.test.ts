@@ -28,7 +28,7 @@ function wait(node: LimiterNode, ms: number): void {
   node.apply(add("other"));
 }
 
-describe("a fixed window that is reserved together with a quota", () => {
+describe("a fixed-window limit on which one check places a hold together with a monthly quota", () => {
   function withQuota(format?: 4 | 5): LimiterNode {
     const node = nodeWith({ max: 100n, windowMs: HOUR_MS }, format);
     node.apply(putPolicy("quota", { max: 10_000n, unit: "month" }));
@@ -39,7 +39,7 @@ describe("a fixed window that is reserved together with a quota", () => {
     [800, 4],
     [100, 5],
   ] as const)(
-    "admits a total of %i under a limit of 100 in payload format %i, if only the quota is settled",
+    "admits %i in total under a limit of 100 in payload format %i if only the quota is settled (before format 5, holds lapse early)",
     (expected, format) => {
       const node = withQuota(format);
       for (let call = 0; call < 8; call++) {

@@ -76,7 +76,7 @@ it("the invariant checker accepts an intact credit account", () => {
 });
 
 it.for(DAMAGES)(
-  "the invariant checker rejects a corrupted account that violates: %s",
+  "the invariant checker throws for a prepaid credit account that was corrupted to break the rule: %s",
   ([invariant, damage]) => {
     expect(() => storeDamaged(damage)).toThrow(invariant);
   },

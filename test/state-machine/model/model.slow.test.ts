@@ -71,7 +71,7 @@ describe("applying random log entries", () => {
     );
   });
 
-  it("matches the reference model while the IDs of deleted counters are removed over several entries", () => {
+  it("matches the reference model while the deduplication IDs of deleted counters are removed over several entries", () => {
     fc.assert(
       fc.property(anyHistory, (history) => agrees({ ...WIDE, idsRemoved: 2 }, history)),
       { numRuns: cases(1_000) },
@@ -85,7 +85,7 @@ describe("applying random log entries", () => {
     );
   });
 
-  it("matches the reference model under any cleanup budget", () => {
+  it("matches the reference model under any per-entry budget for removing expired rows", () => {
     const small = { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax };
     const limits = fc.constantFrom(WIDE, small, { ...WIDE, expiredRemoved: 0 });
     const histories = fc.oneof(anyBillingHistory, anyPeriodHistory);
@@ -197,7 +197,7 @@ function entry(time: number, ...operations: readonly Operation[]): Payload {
   return { elapsed: 10, time, format: 3, items };
 }
 
-it("removes an expired counter ahead of an earlier hold only if the cleanup of its former IDs finishes", () => {
+it("matches the reference model on the removal order of an expired hold and a recreated counter whose old IDs await cleanup", () => {
   const expiring = { kind: "add", key: "a", by: 1n, once: "n", expiry: { afterMs: 10 } } as const;
   const held = hold("m", 1n, "a", 200);
   // With a third ID, the cleanup outlasts the history.
@@ -211,7 +211,7 @@ it("removes an expired counter ahead of an earlier hold only if the cleanup of i
     ]);
 });
 
-it("releases holds that expire together in the stored order, after their counter has expired once", () => {
+it("matches the reference model on the release order of holds that expire together on a counter that expired and was recreated", () => {
   // Earlier writes change the revision that names the generation, and with it the order.
   for (let writes = 0; writes < 8; writes++)
     agrees({ ...WIDE, idsRemoved: 1 }, [

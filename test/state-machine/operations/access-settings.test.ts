@@ -27,13 +27,16 @@ it.each([
   [false, { kind: "setting", name: "token:shop", value: "{}", ifAbsent: true } as const],
   [false, setting("backup", "{}")],
   [false, { kind: "add", key: "access", by: 0x9201920dn } as const],
-])("mayRestrictAccess returns %s for a log entry that has %o among other commands", (expected, operation) => {
-  fc.assert(
-    fc.property(anyOther, anyEnvelope, anyOther, (before, envelope, after) => {
-      const items: Item[] = [...before, { kind: "command", command: { operation, ...envelope } }, ...after];
-      const entry = encodePayload({ format: 4, elapsed: 0, time: 1, periods: periodsAt(1), items });
-      expect(mayRestrictAccess(entry)).toBe(expected);
-    }),
-    { seed: ownSeed(20_261_226), numRuns: cases(60) },
-  );
-});
+])(
+  "mayRestrictAccess (true if a token or the access rule may be changed or removed) returns %s for a log entry with %o",
+  (expected, operation) => {
+    fc.assert(
+      fc.property(anyOther, anyEnvelope, anyOther, (before, envelope, after) => {
+        const items: Item[] = [...before, { kind: "command", command: { operation, ...envelope } }, ...after];
+        const entry = encodePayload({ format: 4, elapsed: 0, time: 1, periods: periodsAt(1), items });
+        expect(mayRestrictAccess(entry)).toBe(expected);
+      }),
+      { seed: ownSeed(20_261_226), numRuns: cases(60) },
+    );
+  },
+);

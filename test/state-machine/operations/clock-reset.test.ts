@@ -32,7 +32,7 @@ function many(count: number, make: (name: string) => Item): Item[] {
   return Array.from({ length: count }, (_, at) => make(`${at}`));
 }
 
-describe("a clock reset", () => {
+describe("a reset of the log's clock after it has run ahead", () => {
   it("needs cluster version 5", () => {
     expect(commandVersion({ operation: { kind: "resetClock" } })).toBe(5);
   });

@@ -11,7 +11,7 @@ import { MemoryTable } from "../kits/memory-table.ts";
 
 const DONE: Outcome = { kind: "done", results: [], replayed: false };
 
-describe("a setting", () => {
+describe("a replicated cluster setting", () => {
   it("can be set, changed and removed, and only real changes increase settingsChanged", () => {
     const table = new MemoryTable();
     const changes = (): number => table.totals().settingsChanged;
@@ -62,12 +62,15 @@ describe("a setting", () => {
         }
   });
 
-  it.each(["", "é"])("carries the expected value %j in the log, from cluster version 8", (ifValue) => {
-    const operation = setting("a", undefined, { ifValue });
-    const items = [item(operation)];
-    expect(decodePayload(encodePayload({ format: 7, elapsed: 0, time: 1, items })).items).toEqual(items);
-    expect(requiredVersion(operation)).toBe(8);
-  });
+  it.each(["", "é"])(
+    "written with the condition ifValue: %j survives encoding and decoding, and needs cluster version 8",
+    (ifValue) => {
+      const operation = setting("a", undefined, { ifValue });
+      const items = [item(operation)];
+      expect(decodePayload(encodePayload({ format: 7, elapsed: 0, time: 1, items })).items).toEqual(items);
+      expect(requiredVersion(operation)).toBe(8);
+    },
+  );
 
   it("is written once per idempotency key, and a different write with that key is refused", () => {
     const table = new MemoryTable();

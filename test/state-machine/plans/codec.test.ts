@@ -11,12 +11,12 @@ function roundTrip(limit: PlanLimit): PlanLimit | undefined {
 }
 
 describe("a plan's limit", () => {
-  it.each(fieldNames("plan"))("keeps %s when it is encoded and decoded", (name) => {
+  it.each(fieldNames("plan"))("keeps its field %s when it is encoded and decoded", (name) => {
     expect(SAMPLE[name]).toBeDefined();
     expect(roundTrip({ [name]: SAMPLE[name] })).toEqual({ [name]: SAMPLE[name] });
   });
 
-  it("decodes without the fields that only an override can have", () => {
+  it("drops the fields that only a subject's override can have, such as the time zone, when it is encoded and decoded", () => {
     const override = { ...SAMPLE, zone: "Europe/Berlin", anchor: "2026-01-31", fullSubject: "acme" };
     expect(roundTrip(override)).toStrictEqual(SAMPLE);
   });

@@ -29,13 +29,13 @@ function listPages(assignments: Record<string, Assignment>, options: Partial<Pla
   return pages;
 }
 
-it("lists a subject under its scheduled plan once the change is due, even before the change is stored", () => {
+it("lists a subject under its next plan once the time of the scheduled plan change has come, even before the change is stored", () => {
   const change = (plan: string, next: string, from: number) => ({ plan, next: { plan: next, from } });
   const [a, b] = [change("free", "pro", 5), change("free", "pro", 6)];
   expect(listPages({ a, b, c: change("pro", "free", 5), d: change("pro", "free", 6) })).toEqual(["a,d"]);
 });
 
-it("ends a page at its limit, or after examining a bounded number of subjects", () => {
+it("ends a page of a plan's subjects at the page size, or after examining a bounded number of subjects", () => {
   const assignments = { "": PRO, a: PRO, b: { plan: "free" }, c: { zone: "UTC" }, d: PRO };
   expect(listPages(assignments, { limit: 1 })).toEqual([">", "a>a", "d"]);
   expect(listPages(assignments, { examinedMax: 2 })).toEqual([",a>a", ">c", "d"]);
@@ -47,7 +47,7 @@ it("never exposes a subject that the caller may not see in a pagination cursor",
   expect(listPages(assignments, { ranges, seesAll: false, examinedMax: 1 })).toEqual([">c", "d"]);
 });
 
-it("lists each subject once if the permitted prefixes overlap", () => {
+it("lists each subject of a plan once, even if the prefixes that the caller may read overlap", () => {
   const assignments = Object.fromEntries(["a", "ab", "abc", "b", "c", "cd", "d"].map((name) => [name, PRO]));
   const ranges = ["c:", "ab", "a", "d:"].map((start) => range(start));
   expect(listPages(assignments, { ranges, seesAll: false, limit: 2 })).toEqual(["a,ab>ab", "abc,c>c", "d"]);

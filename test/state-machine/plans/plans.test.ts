@@ -41,7 +41,7 @@ describe("prepaid credit grants", () => {
     expect(node.apply(putGrant("p", MAPPED_IPV4, "g", 1n))).toMatchObject({ code: "POLICY_CHANGED" });
   });
 
-  it("stay reserved for a hold of the previous period", () => {
+  it("stay unavailable in a new billing period, up to the amount that an open hold of the previous period has reserved", () => {
     const node = prepaidNode(5n);
     node.run({ ...check(limit(4n, { event: "e" })), hold: { afterMs: 2 * MONTH_MS } });
     node.time += MONTH_MS;
@@ -57,7 +57,7 @@ describe("prepaid credit grants", () => {
     expect(node.apply(putGrant("p", "x", "last", 1n)).kind).toBe("done");
   });
 
-  it("do not pay for usage that was reset in cluster version 5", () => {
+  it("are not spent on usage from before a subject's reset that was applied at cluster version 5", () => {
     const node = nodeWith({ max: 5n, unit: "month" }, 4);
     node.count(5n);
     node.run({ ...check(limit(0n)), resets: true });
@@ -76,7 +76,7 @@ describe("usage beyond the quota (overage)", () => {
     expect(["p:x:2025-12", JANUARY].map((key) => readRow(node.table, key).overage)).toEqual([2n, 5n]);
   });
 
-  it("is not paid by the allowance of a period that starts in the same ms", () => {
+  it("stays recorded as overage if a new period with a higher quota starts in the same ms", () => {
     const node = nodeWith({ max: 1n, unit: "month", enforce: false });
     node.apply(putPlan("pro", { p: { max: 100n } }));
     node.count(5n);
@@ -135,7 +135,7 @@ describe("usage labels", () => {
   });
 });
 
-it("removes the oldest usage notices once there are more than NOTICES_KEPT", () => {
+it("removes the oldest stored notices about quota usage once there are more than NOTICES_KEPT", () => {
   const workingSet = new LimiterNode().table;
   const totals = { ...workingSet.totals() };
   const notice = { policy: "p", subject: "x", name: "2026-01", used: 1n, max: 1n, percent: 100 };

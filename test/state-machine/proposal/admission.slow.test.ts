@@ -48,8 +48,11 @@ const UNDECODABLE: readonly (readonly [string, Command])[] = [
   ["a saturating add without a limit", command(add("a", 1n, { saturate: true }))],
   ["a hold without an ID", command(add("a", 1n, { expiry: { afterMs: 1, holds: true } }))],
   ["an empty batch", command(batch())],
-  ["a negative session number", command(add("a"), place(1, -1))],
-  ["a fault inside a list", command({ kind: "list", operations: [add("b"), expire("a", { at: -1 })] })],
+  ["a negative sequence number in a session", command(add("a"), place(1, -1))],
+  [
+    "a negative expiry time inside a transaction",
+    command({ kind: "list", operations: [add("b"), expire("a", { at: -1 })] }),
+  ],
 ];
 
 describe("a command that the decoder would reject", () => {
@@ -60,12 +63,12 @@ describe("a command that the decoder would reject", () => {
   });
 
   it.each([
-    ["released commands", extremeCommand],
-    ["commands of format 3", extremeBillingCommand],
-    ["commands of the limiter", extremeLimiterCommand],
-    ["changes of format 4", extremePeriodCommand],
-    ["commands of format 5", extremeProposingCommand],
-    ["plans, grants and slots", extremePlanCommand],
+    ["random basic commands with extreme values", extremeCommand],
+    ["random billing commands with extreme values", extremeBillingCommand],
+    ["random limiter commands with extreme values", extremeLimiterCommand],
+    ["random per-period changes with extreme values", extremePeriodCommand],
+    ["random format 5 commands with extreme values", extremeProposingCommand],
+    ["random plans, grants and slots with extreme values", extremePlanCommand],
   ])("is detected by validation, with the same reason as the decoder gives: %s", (_, anyCommand) => {
     const names = ["day utc", "hour asia/tokyo"].flatMap((per) => [per, `previous ${per}`]);
     const periods = new Map(names.map((name) => [name, { name: "1", until: 1 }]));
@@ -130,7 +133,7 @@ describe("the limit on the operations of a transaction", () => {
   });
 });
 
-describe("two different requests with the same fingerprint", () => {
+describe("two different operations with the same idempotency key and colliding request fingerprints", () => {
   const list: Operation = { kind: "list", operations: [add("a")] };
   const shapes = [add("a"), batch(add("a"), add("b")), list, OPEN, { kind: "setting", name: "s", value: "" }];
   const pairs = (shapes as Operation[]).flatMap((first) =>
@@ -139,14 +142,17 @@ describe("two different requests with the same fingerprint", () => {
       .map((second) => [first.kind, second.kind, first, second] as const),
   );
 
-  it.each(pairs)("are refused as a reused key: %s, then %s", (_, __, first, second) => {
-    const [table, other] = [new MemoryTable(), new MemoryTable()];
-    apply(table, first, { once: keyed("k") });
-    apply(other, second, { once: keyed("k") });
-    const [row, colliding] = [table.outcome("k"), other.outcome("k")];
-    if (row === undefined || colliding === undefined) return expect.fail("both outcomes are remembered");
-    table.outcomeRows.delete(row);
-    table.outcomeRows.add({ ...row, serial: row.serial + 1, fingerprint: colliding.fingerprint });
-    expect(apply(table, second, { once: keyed("k") })).toMatchObject({ code: "IDEMPOTENCY_KEY_REUSED" });
-  });
+  it.each(pairs)(
+    "are told apart, and the second is refused with IDEMPOTENCY_KEY_REUSED: %s, then %s",
+    (_, __, first, second) => {
+      const [table, other] = [new MemoryTable(), new MemoryTable()];
+      apply(table, first, { once: keyed("k") });
+      apply(other, second, { once: keyed("k") });
+      const [row, colliding] = [table.outcome("k"), other.outcome("k")];
+      if (row === undefined || colliding === undefined) return expect.fail("both outcomes are remembered");
+      table.outcomeRows.delete(row);
+      table.outcomeRows.add({ ...row, serial: row.serial + 1, fingerprint: colliding.fingerprint });
+      expect(apply(table, second, { once: keyed("k") })).toMatchObject({ code: "IDEMPOTENCY_KEY_REUSED" });
+    },
+  );
 });

@@ -91,7 +91,7 @@ function buildsOnRevisions({ operation }: Command): boolean {
   return changesOf(operation).some((change) => "ifRevision" in change);
 }
 
-describe("Combiner", () => {
+describe("Combiner, which packs commands into a log entry", () => {
   it("merges identical adds to a key across adds to other keys, and returns each add's own value", () => {
     const { tickets, payload } = combine([
       command(add("a")),

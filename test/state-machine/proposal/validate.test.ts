@@ -39,7 +39,7 @@ describe("hasLoneSurrogate", () => {
   });
 });
 
-describe("keyProblem", () => {
+describe("the validation of counter keys", () => {
   it.each([
     "a",
     "items:acme",
@@ -69,12 +69,15 @@ describe("keyProblem", () => {
     ["\u0000", /control/],
     ["a\u007f", /control/],
     ["a\u0085", /control/],
-  ])("refuses the key %j", (key, problem) => {
-    expect(keyProblem(key)).toMatch(problem);
-  });
+  ])(
+    "refuses a key that is empty, . or .., over 512 bytes, or has a lone surrogate or a control character: %j",
+    (key, problem) => {
+      expect(keyProblem(key)).toMatch(problem);
+    },
+  );
 });
 
-describe("idProblem", () => {
+describe("the validation of deduplication IDs", () => {
   it("accepts any printable ID of 1 to 512 bytes, including dots and spaces", () => {
     for (const id of ["m", ".", "..", " a b ", "\u{feff}", "é".repeat(256)])
       expect(idProblem(id)).toBeUndefined();
@@ -94,7 +97,7 @@ describe("idProblem", () => {
   });
 });
 
-describe("idempotencyKeyProblem", () => {
+describe("the validation of idempotency keys", () => {
   it("accepts printable ASCII keys of up to 255 characters", () => {
     for (const key of ["k", "8e03978e-40d5-43dd-bc93-6894a57f9324", "a b", "~".repeat(255)]) {
       expect(idempotencyKeyProblem(key)).toBeUndefined();
@@ -109,9 +112,12 @@ describe("idempotencyKeyProblem", () => {
     ["a\n", /ASCII/],
     [" a", /space/],
     ["a ", /space/],
-  ])("refuses %j", (key, problem) => {
-    expect(idempotencyKeyProblem(key)).toMatch(problem);
-  });
+  ])(
+    "refuses a key that is empty, over 255 characters, not printable ASCII, or starts or ends with a space: %j",
+    (key, problem) => {
+      expect(idempotencyKeyProblem(key)).toMatch(problem);
+    },
+  );
 });
 
 describe("isInt64", () => {

@@ -31,42 +31,45 @@ function start(limits: Limits = WIDE, table = new MemoryTable()) {
   };
 }
 
-describe.for(MOVES)("a retry whose default tenant changes from $from to $to", ({ from, to }) => {
-  it("replays an attempt that counted before the upgrade", () => {
-    const send = start();
-    const outcome = send(from, FIRST, 6);
-    expect(send(to, asRetry(FIRST))).toEqual({ ...outcome, replayed: true });
-  });
-
-  it("counts again if it is not flagged as a retry, or is in an entry of an older format", () => {
-    for (const [retry, format] of [
-      [FIRST, 7],
-      [asRetry(FIRST), 6],
-    ] as const) {
+describe.for(MOVES)(
+  "a retry whose client has moved from the built-in tenant $from to $to (tenants have separate idempotency keys)",
+  ({ from, to }) => {
+    it("gets the first attempt's outcome, even if that attempt counted before the cluster upgrade", () => {
       const send = start();
-      send(from, FIRST, format);
-      expect(send(to, retry, format)).toMatchObject({ results: [{ value: 2n }] });
-    }
-  });
+      const outcome = send(from, FIRST, 6);
+      expect(send(to, asRetry(FIRST))).toEqual({ ...outcome, replayed: true });
+    });
 
-  it.for([CAPPED, LIST])(
-    "runs its $kind operation instead of replaying a refusal that the other tenant has stored",
-    (operation) => {
-      const [send, retry] = [start(), asRetry(command(operation, keyed("k")))];
-      send(from, command(set("a", 1n)));
-      send(from, retry);
-      send(from, command(set("a", 0n)));
-      expect(send(to, retry)).toMatchObject({ kind: "done", replayed: false });
-      expect(send(from, retry)).toMatchObject({ kind: "done", replayed: true });
-    },
-  );
+    it("counts again if it is not flagged as a retry, or is in an entry of an older format", () => {
+      for (const [retry, format] of [
+        [FIRST, 7],
+        [asRetry(FIRST), 6],
+      ] as const) {
+        const send = start();
+        send(from, FIRST, format);
+        expect(send(to, retry, format)).toMatchObject({ results: [{ value: 2n }] });
+      }
+    });
 
-  it("runs if the other tenant has used its idempotency key for a different request", () => {
-    const send = start();
-    send(from, command(add("b"), keyed("k")));
-    expect(send(to, asRetry(FIRST))).toMatchObject({ kind: "done", replayed: false });
-  });
-});
+    it.for([CAPPED, LIST])(
+      "runs its $kind operation instead of replaying a refusal that the other tenant has stored",
+      (operation) => {
+        const [send, retry] = [start(), asRetry(command(operation, keyed("k")))];
+        send(from, command(set("a", 1n)));
+        send(from, retry);
+        send(from, command(set("a", 0n)));
+        expect(send(to, retry)).toMatchObject({ kind: "done", replayed: false });
+        expect(send(from, retry)).toMatchObject({ kind: "done", replayed: true });
+      },
+    );
+
+    it("runs if its idempotency key belongs to a different request under the former tenant", () => {
+      const send = start();
+      send(from, command(add("b"), keyed("k")));
+      expect(send(to, asRetry(FIRST))).toMatchObject({ kind: "done", replayed: false });
+    });
+  },
+);
 
 it.for([INCREMENT_TENANT, LIMIT_TENANT])(
   "does not replay a different request of the tenant %s whose fingerprint collides",

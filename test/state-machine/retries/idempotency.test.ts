@@ -99,7 +99,7 @@ describe("an idempotency key", () => {
     ["a set", set("a", 1n)],
     ["a delete", remove("a")],
     ["the same add in a batch", batch(add("a"))],
-    ["a session", OPEN],
+    ["opening a session", OPEN],
   ])("is refused when it is reused for a different request: %s", (_, other) => {
     const table = new MemoryTable();
     const first = apply(table, add("a"), { once: K });

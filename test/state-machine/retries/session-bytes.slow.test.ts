@@ -43,7 +43,7 @@ beforeEach(() => {
   run(OPEN);
 });
 
-describe("the responses that a session remembers", () => {
+describe("the responses that a client session stores for retries", () => {
   it("are limited to 4 MiB plus one response, and a refused request runs once there is room", () => {
     expect(fill(1, 1)).toBe(10);
     expect(remembered()).toBeLessThan(LIMITS.sessionBytesMax + 510_000);
@@ -52,7 +52,7 @@ describe("the responses that a session remembers", () => {
     expect(run(add("a"), place(1, 10, 2))).toMatchObject({ replayed: false, results: [{ value: 1n }] });
   });
 
-  it("are limited in the same way within one entry", () => {
+  it("count toward the session's byte limit even for later requests of the same log entry", () => {
     const items = [
       ...Array.from({ length: 10 }, (_, at) => item(LARGE, place(1, at + 1, 1))),
       item(add("a"), place(1, 10, 2)),
@@ -69,7 +69,7 @@ describe("the responses that a session remembers", () => {
     ]);
   });
 
-  it("never block the first unanswered request", () => {
+  it("never cause the client's oldest unanswered request to be refused, even at the byte limit", () => {
     fill(2, 1);
     expect(run(add("a"), place(1, 1, 1))).toMatchObject({ kind: "done" });
   });
@@ -85,11 +85,11 @@ describe("the responses that a session remembers", () => {
     expect(run(largest, place(1, 3, 1))).toMatchObject({ kind: "done" });
   });
 
-  it("are not limited in entries of cluster version 3", () => {
+  it("have no byte limit in entries of cluster version 3", () => {
     for (let seq = 1; seq <= 12; seq++) expect(run(LARGE, place(1, seq, 1), 2).kind).toBe("done");
   });
 
-  it("are not read by a later increment", () => {
+  it("are not read byte by byte when the session runs a later increment", () => {
     run(LARGE, place(1, 1, 1));
     const session = table.session(1);
     const response = session?.outcomes.get(1);

@@ -12,7 +12,7 @@ beforeEach(() => {
   apply(table, OPEN);
 });
 
-describe("a client session", () => {
+describe("a client session (which deduplicates retries by sequence number)", () => {
   it("gets an ID that is never reused, even after all sessions have expired", () => {
     expect(apply(table, OPEN)).toMatchObject({ session: 2 });
     pass(table, SMALL.windowMs + 1);
@@ -152,7 +152,7 @@ describe("a client session", () => {
   });
 });
 
-describe("a full session table", () => {
+describe("a full table of client sessions", () => {
   beforeEach(() => {
     apply(table, OPEN, { elapsed: 5 });
   });
@@ -206,7 +206,7 @@ describe("a full session table", () => {
     expect([table.session(1), table.session(2)?.id]).toEqual([undefined, 2]);
   });
 
-  it("does not evict the session through which the new session is opened", () => {
+  it("does not evict the session whose sequence number the openSession command itself carries", () => {
     expect(apply(table, OPEN, { once: place(1, 1), elapsed: 30 })).toMatchObject({ session: 3 });
     expect(apply(table, OPEN, { once: place(1, 1) })).toMatchObject({ session: 3, replayed: true });
     expect(table.totals()).toMatchObject({ sessions: 2, digest: table.digestOfRows() });

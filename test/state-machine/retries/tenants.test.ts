@@ -65,7 +65,7 @@ describe("an idempotency key", () => {
   });
 });
 
-describe("a session", () => {
+describe("a client session (which deduplicates retries by sequence number)", () => {
   it.each([
     ["acme", "globex"],
     ["acme", undefined],
@@ -82,7 +82,7 @@ describe("a session", () => {
     expect(send(owner, add("a"), place(1, 1))).toEqual({ ...first, replayed: true });
   });
 
-  it("has a hash that covers its tenant", () => {
+  it("has a row hash that depends on its tenant", () => {
     const row = { id: 1, usedAt: 0, firstUnanswered: 0, outcomes: new Map() };
     const rows = [row, { ...row, tenant: "acme" }, { ...row, tenant: "globex" }];
     expect(new Set(rows.map(sessionRowHash)).size).toBe(3);

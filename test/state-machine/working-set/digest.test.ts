@@ -72,7 +72,7 @@ describe("the hash of a row", () => {
     expectAllDifferent([idRowHash("ab", "c"), idRowHash("a", "bc"), idRowHash("c", "ab")]);
   });
 
-  it("depends on every field of a remembered outcome", () => {
+  it("depends on every field of an outcome that is stored for an idempotency key", () => {
     expectAllDifferent([
       outcomeRowHash(OUTCOME),
       outcomeRowHash({ ...OUTCOME, key: "l" }),
@@ -83,7 +83,7 @@ describe("the hash of a row", () => {
     ]);
   });
 
-  it("depends on every field of a session, but not on the order of its outcomes", () => {
+  it("depends on every field of a client session, but not on the order of its stored outcomes", () => {
     const [four, five] = [...SESSION.outcomes.values()] as [never, never];
     const turned = new Map([
       [5, five],
@@ -107,7 +107,7 @@ describe("the hash of a row", () => {
   });
 });
 
-describe("the digest", () => {
+describe("the digest of the whole state", () => {
   it("is the sum of the row hashes of all tables, and 0 without rows", () => {
     const sum = [
       COUNTERS.hash(COUNTER),

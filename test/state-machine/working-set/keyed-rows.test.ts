@@ -28,7 +28,7 @@ const anyStep = fc.record({
   id: fc.constantFrom(...IDS),
 });
 
-describe("rows that belong to a key", () => {
+describe("table rows that are grouped under a counter key", () => {
   it("keep their latest values through each step of a flush, and are listed and deleted in order", () => {
     const property = fc.property(fc.array(anyStep, { maxLength: 60, size: "max" }), (steps) => {
       const disk = new MemoryDisk();

@@ -46,7 +46,7 @@ function open() {
   return { rows, reads, advanceFlush };
 }
 
-describe("rows in order of time", () => {
+describe("table rows that are sorted by timestamp", () => {
   it("keep their order through each step of a flush", () => {
     for (let seed = 1; seed <= cases(100); seed++) {
       const random = new Prng(seed);
@@ -70,7 +70,7 @@ describe("rows in order of time", () => {
     }
   });
 
-  it("are not read again after a flush if they were deleted while it ran", () => {
+  it("are not read back from disk after a flush if they were deleted while the flush ran", () => {
     const { rows, reads, advanceFlush } = open();
     for (let id = 1; id <= 500; id++) rows.put({ id, at: 9 });
     advanceFlush(3);

@@ -46,7 +46,7 @@ it("passes a refusal or an exception to every caller in the batch", async () => 
 });
 
 it.for([true, false])(
-  "gives each batched limit check the result that it would get alone (time known: %s)",
+  "gives each batched limit check the result that it would get alone (response includes the cluster time: %s)",
   async (hasTime) => {
     const call = (policy: string, subject: string) => check({ policy, subject, cost: 2n });
     const operations = [

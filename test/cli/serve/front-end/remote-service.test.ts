@@ -10,7 +10,7 @@ import { MemoryService } from "../../../api/kits/memory-service.ts";
 const VIEW = new MemoryService().cluster.view;
 
 /** A watch compares the answers of two reads, which must come from one state. */
-it("sends the reads of one event-loop turn to the main thread as one message, so they see the same state", async () => {
+it("sends the reads of one event-loop turn to the main thread as one message, so that all of them see one state", async () => {
   const { port1, port2 } = new MessageChannel();
   onTestFinished(() => port1.close());
   const node = new Link<NodeCalls>(port1, setImmediate);
