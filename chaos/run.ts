@@ -139,7 +139,11 @@ async function runOne(
   const progress = new Progress((line) => print(`  ${line}`), printStatus);
   try {
     const run = await runScenario(scenario, {
-      ...{ seed, durationMs, keepData, signal, progress },
+      seed,
+      durationMs,
+      keepData,
+      signal,
+      progress,
       directory: join(directory, name),
       log: (line) => progress.print(line),
     });

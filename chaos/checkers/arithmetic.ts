@@ -80,7 +80,8 @@ export interface Miscounts {
  * on other counters, a lost increment has the same result as a doubled decrement.
  */
 export function countMiscounts(calls: readonly Call[]): Miscounts {
-  let [lost, doubled] = [0, 0];
+  let lost = 0;
+  let doubled = 0;
   for (const counter of byKey(mergeRepeats(calls)).values()) {
     const writes = counter.filter(({ op }) => op.f !== "read");
     if (writes.some((call) => call.op.f === "set" || amountOf(call) < 0n)) continue;

@@ -383,7 +383,8 @@ interface Rest {
 
 /** The number of these ascending line numbers before a deadline. */
 function begunBefore(invoked: readonly number[], deadline: number): number {
-  let [low, high] = [0, invoked.length];
+  let low = 0;
+  let high = invoked.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if ((invoked[middle] ?? 0) < deadline) low = middle + 1;
@@ -395,7 +396,8 @@ function begunBefore(invoked: readonly number[], deadline: number): number {
 function unfillable(steps: Steps, { rank, deadline, size }: Hole, unknown: readonly Call[]): Anomaly {
   const witness = steps.deadlines[rank];
   const key = witness?.op.key ?? "";
-  const [from, to] = [steps.points[rank - 1] ?? 0, steps.points[rank] ?? 0];
+  const from = steps.points[rank - 1] ?? 0;
+  const to = steps.points[rank] ?? 0;
   const begun = unknown.filter(({ invoked }) => invoked < deadline);
   const sum = begun.reduce((total, { op }) => total + (op.f === "add" ? BigInt(op.by) : 0n), 0n);
   const detail =

@@ -61,7 +61,9 @@ export function checkHistory(file: string): CheckedHistory {
   const isBounded = ({ outcome }: Call): boolean =>
     outcome.type === "fail" && outcome.error === "LIMIT_REACHED";
   const bounded = history.calls.filter(isBounded).length;
-  const [operations, info, fail] = [count("ok"), count("info"), count("fail") - bounded];
+  const operations = count("ok");
+  const info = count("info");
+  const fail = count("fail") - bounded;
   const writes = mergeRepeats(history.calls).filter(({ op }) => op.f !== "read");
   const acknowledged = writes.filter(isAnswered).length;
   const miscounts = countMiscounts(history.calls);

@@ -462,7 +462,8 @@ function moveOf(call: Call, parse: (text: string) => Exact): Move | undefined {
     const to = parse(op.value);
     return { call, effect: () => to, isReadOnly: false };
   }
-  const [by, bounds] = [parse(op.by), boundsOf(op, parse)];
+  const by = parse(op.by);
+  const bounds = boundsOf(op, parse);
   const effect: Effect = (value) => {
     const sum = plus(value, by);
     return liesWithin(sum, bounds) && isInt64(sum) ? sum : undefined;
@@ -480,7 +481,8 @@ function boundsOf(
   { by, min, max }: { readonly by: string; readonly min?: string; readonly max?: string },
   parse: (text: string) => Exact,
 ): Bounds {
-  const [amount, nothing] = [parse(by), parse("0")];
+  const amount = parse(by);
+  const nothing = parse("0");
   return {
     min: min === undefined || amount > nothing ? undefined : parse(min),
     max: max === undefined || amount < nothing ? undefined : parse(max),
@@ -501,7 +503,8 @@ function isInt64(value: Exact): boolean {
  */
 function refusalOf({ op, outcome }: Call, parse: (text: string) => Exact): Effect {
   if (op.f !== "add") return () => undefined;
-  const [by, bounds] = [parse(op.by), boundsOf(op, parse)];
+  const by = parse(op.by);
+  const bounds = boundsOf(op, parse);
   const isLimit = outcome.type === "fail" && outcome.error === "LIMIT_REACHED";
   return (value) => {
     const sum = plus(value, by);

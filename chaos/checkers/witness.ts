@@ -109,7 +109,8 @@ function checkChanges(answered: readonly Answered[]): Anomaly | undefined {
   let before: Answered | undefined;
   for (const call of ascending) {
     if (before !== undefined && call.outcome.index < before.outcome.index) {
-      const [one, other] = [before.outcome, call.outcome];
+      const one = before.outcome;
+      const other = call.outcome;
       const detail = `revision ${one.revision} was made at index ${one.index}, and ${other.revision} before, at ${other.index}`;
       return { detail, offenders: [before, call] };
     }
@@ -206,7 +207,8 @@ interface Gap {
  */
 function checkChains(answered: readonly Answered[], calls: readonly Call[]): Anomaly | undefined {
   const unplaced = new UnplacedWrites(calls.filter((call) => hasNoPosition(call) && call.op.f !== "read"));
-  let [value, revision] = [0n, 0];
+  let value = 0n;
+  let revision = 0;
   for (const state of statesOf(answered)) {
     const { writer } = state;
     const room = state.revision - revision;
@@ -338,7 +340,8 @@ function checkReadIndexes(answered: readonly Answered[]): Anomaly | undefined {
 
 /** The number of changes up to and including this revision. `changes` are sorted by revision. */
 function countUpTo(changes: readonly Answered[], revision: number): number {
-  let [low, high] = [0, changes.length];
+  let low = 0;
+  let high = changes.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if ((changes[middle]?.outcome.revision ?? 0) <= revision) low = middle + 1;

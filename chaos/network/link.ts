@@ -6,7 +6,12 @@ export class Link {
   readonly from: string;
   readonly to: string;
   readonly traffic: { -readonly [Count in keyof LinkTraffic]: number } = {
-    ...{ bytes: 0, messages: 0, held: 0, lost: 0, doubled: 0, damaged: 0 },
+    bytes: 0,
+    messages: 0,
+    held: 0,
+    lost: 0,
+    doubled: 0,
+    damaged: 0,
   };
   /** When the last byte has left at the configured rate, ms of `performance.now()`. */
   freeAtMs = 0;

@@ -125,7 +125,10 @@ export class Proxies {
     const { from, to, inbound, outbound } = connection;
     const random = (): number => this.#random.next();
     const forth = new Pipe({
-      ...{ source: inbound, target: outbound, link: this.#link(from, to), random },
+      source: inbound,
+      target: outbound,
+      link: this.#link(from, to),
+      random,
       onMessage: (bytes, position) => {
         const sender = position === 0 ? parseSender(bytes) : undefined;
         if (sender !== undefined && sender !== from)

@@ -19,7 +19,8 @@ export async function backUp(cluster: ProcessCluster, { load, faults, log }: Har
     const stall = Math.round(load.lap());
     const after = load.copyTotals();
     const fresh = `r-${id}`;
-    const [clusterId, data] = [`${fresh}-restored`, join(cluster.directory, `${fresh}-data`)];
+    const clusterId = `${fresh}-restored`;
+    const data = join(cluster.directory, `${fresh}-data`);
     await cluster.run("restore", file, "--data", data, "--id", fresh, "--cluster-id", clusterId);
     const restored = await cluster.startForeignNode(fresh, clusterId, data);
     const client = cluster.clientOf(fresh);

@@ -62,7 +62,8 @@ async function degrade(
   const { cluster } = machines;
   const ids = cluster.nodes.map((node) => node.id);
   await waitForWrites(load, 200);
-  const [leader, term] = [await cluster.leader(), await readTerm(machines)];
+  const leader = await cluster.leader();
+  const term = await readTerm(machines);
   const id = role === "leader" ? leader : random.pick(ids.filter((other) => other !== leader));
   const fault = faults.begin(name, [id], { detail: role, hitsLeader: role === "leader" });
   machines.inject(name, id);

@@ -26,7 +26,8 @@ async function expireUnderFaults(
     const offsetS = round % 2 === 0 ? DAY_S : -DAY_S;
     const effective = await shiftClock(clocks, cluster.node(skewed), offsetS);
     faults.recordInstant("clock-jump", [skewed], { effective, detail: `to ${offsetS} s off` });
-    const [window, stock] = [`window:${round}`, `stock:${round}`];
+    const window = `window:${round}`;
+    const stock = `stock:${round}`;
     await client.set(stock, 10);
     const sentMs = performance.now();
     await client.increment(window, { expires: `${TTL_MS}ms` });

@@ -13,7 +13,8 @@ const CUT_MS = 4_000;
 export async function partition(nemesis: Nemesis, random: Random, forMs: number): Promise<void> {
   const ids = random.shuffled(nemesis.ids);
   const at = 1 + random.below(ids.length - 1);
-  const [some, others] = [ids.slice(0, at), ids.slice(at)];
+  const some = ids.slice(0, at);
+  const others = ids.slice(at);
   const detail = `${some.join(" ")} from ${others.join(" ")}`;
   await nemesis.cut("partition", between(some, others), forMs, { nodes: some, detail });
 }
@@ -27,7 +28,8 @@ async function leaderInMinority(
 ): Promise<void> {
   const others = random.shuffled(nemesis.ids.filter((id) => id !== leader));
   const followerCount = Math.ceil(nemesis.ids.length / 2) - 2;
-  const [some, rest] = [[leader, ...others.slice(0, followerCount)], others.slice(followerCount)];
+  const some = [leader, ...others.slice(0, followerCount)];
+  const rest = others.slice(followerCount);
   const detail = `${some.join(" ")} from ${rest.join(" ")}`;
   await nemesis.cut("partition", between(some, rest), forMs, { nodes: some, detail });
 }
@@ -46,7 +48,8 @@ async function ring(nemesis: Nemesis, random: Random, forMs: number): Promise<vo
 export async function bridge(nemesis: Nemesis, random: Random, forMs: number): Promise<void> {
   const [middle = "", ...rest] = random.shuffled(nemesis.ids);
   const half = Math.floor(rest.length / 2);
-  const [some, others] = [rest.slice(0, half), rest.slice(half)];
+  const some = rest.slice(0, half);
+  const others = rest.slice(half);
   const detail = `${some.join(" ")} and ${others.join(" ")} meet in ${middle}`;
   await nemesis.cut("partition", between(some, others), forMs, { nodes: [middle], detail });
 }

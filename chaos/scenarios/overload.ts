@@ -113,7 +113,8 @@ async function overload(
   try {
     const level = await raiseUntilShed(cluster, flood);
     await inspectDuringFlood(cluster, flood, level, id);
-    const [receded, recededMs] = [Math.floor(Math.min(level / 2, level - RECEDED_LEVELS)), performance.now()];
+    const receded = Math.floor(Math.min(level / 2, level - RECEDED_LEVELS));
+    const recededMs = performance.now();
     await awaitRecovery(cluster, flood, receded);
     const seconds = ((performance.now() - recededMs) / 1_000).toFixed(1);
     log(

@@ -55,7 +55,8 @@ function readRecords(bytes: Buffer, name: string): readonly JournalRecord[] {
     if (bytes.readUInt32LE(at) !== MAGIC || kind === undefined)
       throw new Error(`${name} holds no record at ${at}`);
     const number = (offset: number): number => Number(bytes.readBigUInt64LE(at + offset));
-    const [pathBytes, path2Bytes] = [bytes.readUInt32LE(at + 56), bytes.readUInt32LE(at + 60)];
+    const pathBytes = bytes.readUInt32LE(at + 56);
+    const path2Bytes = bytes.readUInt32LE(at + 60);
     const dataBytes = number(64);
     const path = at + HEADER_BYTES;
     const path2 = path + pathBytes;

@@ -153,7 +153,8 @@ function folderOf(path: string): string {
 }
 
 function common(a: Range, b: Range): readonly Range[] {
-  const [from, to] = [Math.max(a.from, b.from), Math.min(a.to, b.to)];
+  const from = Math.max(a.from, b.from);
+  const to = Math.min(a.to, b.to);
   return from < to ? [{ from, to }] : [];
 }
 

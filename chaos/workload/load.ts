@@ -427,7 +427,10 @@ function answerOf(
   node: string | undefined,
 ): Answer {
   return {
-    ...{ value: String(value), revision, index, term },
+    value: String(value),
+    revision,
+    index,
+    term,
     ...(node === undefined ? {} : { node }),
     ...(replayed === true ? { replayed } : {}),
     ...(changed === false ? { changed } : {}),

@@ -149,7 +149,8 @@ export function matchLongTests(patterns: readonly string[]): readonly Job[] {
 function findRows(path: string): readonly Row[] {
   if (path.endsWith(".test.ts"))
     return [{ tests: /^test\/(.+)\.long\.test\.ts$/.exec(path)?.slice(1) ?? [] }];
-  const [own, folder] = [findKey(path), findKey(path.replace(/^test\//, "src/")) ?? ""];
+  const own = findKey(path);
+  const folder = findKey(path.replace(/^test\//, "src/")) ?? "";
   const rows = own === undefined ? [] : [AFFECTED[own] ?? {}];
   const tests = /^src\/([^.]+)$/.exec(folder)?.[1] ?? /^test\/((?:repo\/)?[^/]+)\//.exec(path)?.[1];
   if (tests === undefined) return rows;
@@ -176,10 +177,8 @@ function findChangedMutants(changedPaths: readonly string[]): readonly Job[] {
       edited.includes(name) || tests.some((test) => changedPaths.includes(testOf(test).file)),
   );
   if (changed.length === 0) return [];
-  const [sources, folders] = [
-    sourcesOf("."),
-    changedPaths.filter((path) => path.startsWith("src/")).map(findKey),
-  ];
+  const sources = sourcesOf(".");
+  const folders = changedPaths.filter((path) => path.startsWith("src/")).map(findKey);
   const left = changed.filter(
     (mutant) => ![...plant(mutant, sources).keys()].some((path) => folders.includes(findKey(path))),
   );

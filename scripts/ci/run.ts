@@ -55,7 +55,8 @@ function prepare(options: Options): Run {
 
 async function runCommand(journal: Journal, job: Job, command: string = job): Promise<boolean> {
   console.log(`\n=== ${job}`);
-  const [beganMs, cpuBefore] = [performance.now(), cpuSeconds()];
+  const beganMs = performance.now();
+  const cpuBefore = cpuSeconds();
   // Mutants run vitest too, and their failing tests do not belong in the journal.
   const isRecorded = job === NPM_TEST || job === TEST_FILES;
   const env = isRecorded

@@ -149,7 +149,8 @@ export class ScriptRunner {
 /** Returns the scripts at the front of the queue that fit into one job. */
 function leadingScripts(queue: readonly Plan[]): readonly ScriptPlan[] {
   const plans: ScriptPlan[] = [];
-  let [bytes, keys] = [0, 0];
+  let bytes = 0;
+  let keys = 0;
   for (const plan of queue) {
     if (typeof plan === "string" || plan.kind !== "script" || plans.length === JOB_CALLS_MAX) break;
     const { call, text = "" } = plan;

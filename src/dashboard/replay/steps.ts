@@ -123,7 +123,8 @@ function campaignSteps(id: string, term: number, own: readonly Report[]): readon
   const others = own[0]?.voters?.filter((voter) => voter !== id) ?? [];
   const grants = (step: string): string[] =>
     [...new Set(select(own, step).flatMap(({ peer }) => peer ?? []))].sort();
-  const [supporters, voters] = [grants("preVote"), grants("vote")];
+  const supporters = grants("preVote");
+  const voters = grants("vote");
   const steps: readonly Step[] = [
     {
       kind: "preCampaign",
