@@ -48,6 +48,7 @@ export const MORE_CHAOS: readonly Job[] = chaos(
 const MUTANT_SHARDS = 20;
 
 export const COMMANDS_OF_EVERY_RUN: readonly Job[] = [
+  "npm run check",
   "npm run sim -- --from 251 --seeds 50",
   ...chaos("kill-leader", "power-loss"),
 ];

@@ -3,7 +3,7 @@ import type { Mode } from "./journal.ts";
 
 export const HELP = `usage: .ci/run [OPTIONS]
 
-Runs npm test, the slow tests, 50 seeds, two chaos scenarios, and the part of the long jobs that the commit selects.
+Runs npm test, the linters, the slow tests, 50 seeds, two chaos scenarios, and the part of the long jobs that the commit selects.
 
   --part N          selects this part instead
   --since COMMIT    also runs the long tests and mutants of the folders that have changed since COMMIT
