@@ -11,7 +11,7 @@ describe("a duration string", () => {
     ["1w", 604_800_000],
     ["2 weeks 1d", 1_296_000_000],
     ["5M", 300_000],
-  ])("%s is parsed into milliseconds", (text, ms) => {
+  ])("%s is parsed as %i ms", (text, ms) => {
     expect(durationMs(text)).toBe(ms);
   });
 

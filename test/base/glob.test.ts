@@ -75,7 +75,7 @@ describe("a glob", () => {
     ["?", "😀", true],
     ["??", "😀", false],
     ["[😀-😂]x", "😁x", true],
-  ])("%j matches the key %j: %j", (pattern, key, expected) => {
+  ])("%j matched against the key %j returns %j", (pattern, key, expected) => {
     expect(matches(pattern, key)).toBe(expected);
   });
 

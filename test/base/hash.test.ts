@@ -94,7 +94,7 @@ describe("hash52", () => {
     expect(hash52([2 ** 32])).not.toBe(hash52([2 ** 33]));
   });
 
-  it("has no collision among 200,000 near neighbours", () => {
+  it("has no collision among 200,000 nearly identical inputs", () => {
     const seen = new Set<number>();
     for (let n = 0; n < 100_000; n++) seen.add(hash52([n])).add(hash52([`items:${n}`, 1]));
     expect(seen.size).toBe(200_000);

@@ -8,10 +8,14 @@ describe("parsing a cluster member record", () => {
     expect(readMember({ ...n1, role: "voter" })).toEqual(n1);
   });
 
-  it.each([undefined, null, "n1", [], { ...n1, api: undefined }, { ...n1, id: 1 }])(
-    "refuses a value that is not an object with the strings id, incarnation, peer and api: %j",
-    (value) => {
-      expect(readMember(value)).toBeUndefined();
-    },
-  );
+  it.each<[string, unknown]>([
+    ["undefined", undefined],
+    ["null", null],
+    ["a string", "n1"],
+    ["an array", []],
+    ["an object without an API URL", { ...n1, api: undefined }],
+    ["an object whose ID is a number", { ...n1, id: 1 }],
+  ])("refuses a record that is %s", (_, value) => {
+    expect(readMember(value)).toBeUndefined();
+  });
 });

@@ -42,17 +42,34 @@ it("IP address parsing agrees with node:net, and maps IPv6 addresses to their /6
 });
 
 it.each([
-  ["10.0.0.1/32", "10.0.0.1", false],
-  ["10.0.0.0/31", "10.0.0.0/31", true],
-  ["10.0.0.1/33", "10.0.0.1/33", false],
-  ["2001:DB8::/64", "2001:db8:0:0::/64", false],
-  ["2001:db8::1/128", "2001:db8:0:0::/64", false],
-  ["2001:db8::/63", "2001:db8::/63", true],
-  ["::1/129", "::1/129", false],
-  ["::ffff:10.0.0.0/120", "::ffff:10.0.0.0/120", true],
-])(
-  "normalizes the CIDR %s, and detects whether it spans more than one IPv4 address or IPv6 /64",
-  (text, network, isWide) => {
-    expect([networkOf(text), isWideNetwork(text)]).toEqual([network, isWide]);
-  },
-);
+  ["10.0.0.1/32 is normalized to the single address 10.0.0.1", "10.0.0.1/32", "10.0.0.1", false],
+  ["10.0.0.0/31 is kept, and spans several IPv4 addresses", "10.0.0.0/31", "10.0.0.0/31", true],
+  [
+    "10.0.0.1/33 has an invalid prefix length, so it is left unchanged and is not a range",
+    "10.0.0.1/33",
+    "10.0.0.1/33",
+    false,
+  ],
+  [
+    "2001:DB8::/64 is normalized to lower case, and spans only one IPv6 /64",
+    "2001:DB8::/64",
+    "2001:db8:0:0::/64",
+    false,
+  ],
+  ["2001:db8::1/128 is normalized to its enclosing /64", "2001:db8::1/128", "2001:db8:0:0::/64", false],
+  ["2001:db8::/63 is kept, and spans several IPv6 /64 networks", "2001:db8::/63", "2001:db8::/63", true],
+  [
+    "::1/129 has an invalid prefix length, so it is left unchanged and is not a range",
+    "::1/129",
+    "::1/129",
+    false,
+  ],
+  [
+    "::ffff:10.0.0.0/120 is kept, and spans several IPv4-mapped addresses",
+    "::ffff:10.0.0.0/120",
+    "::ffff:10.0.0.0/120",
+    true,
+  ],
+])("the CIDR %s", (_, text, network, isWide) => {
+  expect([networkOf(text), isWideNetwork(text)]).toEqual([network, isWide]);
+});

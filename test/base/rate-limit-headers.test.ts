@@ -13,17 +13,27 @@ const REFUSED = { ...ALLOWED, allowed: false, remaining: 0n };
 const MINUTE = '"api";q=100;w=60';
 
 it.each([
-  ["rounds the time until the reset up", {}, MINUTE, '"api";r=37;t=4'],
-  ["caps the reset at the window", { resetAfterMs: 119_000 }, MINUTE, '"api";r=37;t=60'],
+  ["the rate-limit headers round the time until the reset up", {}, MINUTE, '"api";r=37;t=4'],
+  [
+    "the rate-limit headers cap the reset time at one window",
+    { resetAfterMs: 119_000 },
+    MINUTE,
+    '"api";r=37;t=60',
+  ],
   [
     "rounds a window below one second up to one second",
     { windowMs: 10 },
     '"api";q=100;w=1',
     '"api";r=37;t=1',
   ],
-  ["omits a reset that never comes", { resetAfterMs: null }, MINUTE, '"api";r=37'],
   [
-    "names the unit of a concurrency limit",
+    "the rate-limit headers omit the reset time of a limit that never resets",
+    { resetAfterMs: null },
+    MINUTE,
+    '"api";r=37',
+  ],
+  [
+    "the rate-limit headers name the unit of a concurrency limit",
     { windowMs: null },
     '"api";q=100;qu="concurrent-requests"',
     '"api";r=37;t=4',
@@ -35,7 +45,7 @@ it.each([
     '"api";r=0',
   ],
   [
-    "keeps amounts in the range of structured fields",
+    "the rate-limit headers clamp amounts to the integer range of HTTP structured fields",
     { limit: 2n ** 63n - 1n, remaining: 10n ** 15n },
     '"api";q=999999999999999;w=60',
     '"api";r=999999999999999;t=4',

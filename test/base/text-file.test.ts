@@ -27,13 +27,25 @@ describe("parseJson", () => {
   });
 
   it.each([
-    ["", expect.toBeMessage("empty")],
-    ["\r\n", expect.toBeMessage("empty")],
-    ['{\n  "secret": "hush",\n}', expect.toBeMessage("position", 3, 1)],
-    ['{"secret": "hush"', expect.toBeMessage("position", 1, 18)],
-    ['{"secret": hush}', expect.toBeMessage("character", '"h"')],
-    ["[1,", expect.toBeMessage("cut off")],
-  ])("explains why %j is invalid, and quotes at most one character of it", (text, fault) => {
+    ["an empty string as empty", "", expect.toBeMessage("empty")],
+    ["a lone line break as empty", "\r\n", expect.toBeMessage("empty")],
+    [
+      "a trailing comma by line and column",
+      '{\n  "secret": "hush",\n}',
+      expect.toBeMessage("position", 3, 1),
+    ],
+    [
+      "a missing closing brace by line and column",
+      '{"secret": "hush"',
+      expect.toBeMessage("position", 1, 18),
+    ],
+    [
+      "an unquoted value by its first character only",
+      '{"secret": hush}',
+      expect.toBeMessage("character", '"h"'),
+    ],
+    ["an unfinished array as truncated", "[1,", expect.toBeMessage("cut off")],
+  ])("fails and reports %s", (_, text, fault) => {
     expect(parseJson(text)).toEqual({ ok: false, fault });
   });
 });

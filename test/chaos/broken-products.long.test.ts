@@ -44,14 +44,14 @@ const PRODUCTS: readonly BrokenProduct[] = [
   {
     without: "ReadIndex, so that every node serves reads from its local state",
     mutants: ["reads-are-local"],
-    scenario: "naps",
+    scenario: "pause-follower",
     violations: /^stale read|^counting: |^witness: /,
     needs: [],
   },
   {
     without: "deduplication",
     mutants: ["no-deduplication"],
-    scenario: "calm",
+    scenario: "no-faults",
     violations: /and the same again \d+ as new/,
     figures: { "counted twice": expect.stringMatching(/^at least [1-9]/), linearizable: "no" },
     needs: [],
@@ -85,7 +85,7 @@ describe("a chaos run", { timeout: 180_000 }, () => {
   }
 
   // `.ci/run` covers the other two with longer scenarios: power-loss, and kill-leader, which begins without faults.
-  it.for(["naps", "lonely-death"])(
+  it.for(["pause-follower", "lonely-death"])(
     "reports no violation on the unmodified build (scenario %s)",
     async (scenario) => {
       const summary = await runWithMutants([], scenario);

@@ -34,22 +34,37 @@ it.for([
 });
 
 it.for([
-  [true, 0, 20_000, "1:40 left"],
-  [true, 0, 130_000, "finishing"],
-  [false, 0, 20_000, "0 of 5 required faults"],
-  [false, 2, 20_000, "2 of 5 required faults, about 0:30 left"],
-  [false, 2, 25_000, "2 of 5 required faults, about 0:25 left"],
-  [false, 2, 90_000, "2 of 5 required faults, about 0:20 left"],
-  [false, 7, 20_000, "5 of 5 required faults"],
-] as const)(
-  "the progress line shows the time left in a timed scenario, else the faults so far (timed: %s, %i faults, %i ms elapsed)",
-  ([isTimed, effective, elapsedMs, text]) => {
-    const spans = Array.from({ length: 9 }, (_, at) => ({
-      kind: "kill",
-      effective: at < effective,
-      toMs: (at + 1) * 10_000,
-    }));
-    const time = { elapsedMs, durationMs: 120_000 };
-    expect(formatTimeLeft({ isTimed, requiredFaults: { kill: 5 } }, spans, time)).toBe(text);
-  },
-);
+  ["the time left in a timed scenario", true, 0, 20_000, "1:40 left"],
+  ['"finishing" once a timed scenario is overdue', true, 0, 130_000, "finishing"],
+  ["no time estimate before the first required fault", false, 0, 20_000, "0 of 5 required faults"],
+  [
+    "the fault count and a time estimate after 2 of 5 required faults",
+    false,
+    2,
+    20_000,
+    "2 of 5 required faults, about 0:30 left",
+  ],
+  [
+    "an estimate that counts down between faults",
+    false,
+    2,
+    25_000,
+    "2 of 5 required faults, about 0:25 left",
+  ],
+  [
+    "an estimate that stops falling while the next fault is overdue",
+    false,
+    2,
+    90_000,
+    "2 of 5 required faults, about 0:20 left",
+  ],
+  ["5 of 5 required faults even after 7 faults", false, 7, 20_000, "5 of 5 required faults"],
+] as const)("the progress line shows %s", ([, isTimed, effective, elapsedMs, text]) => {
+  const spans = Array.from({ length: 9 }, (_, at) => ({
+    kind: "kill",
+    effective: at < effective,
+    toMs: (at + 1) * 10_000,
+  }));
+  const time = { elapsedMs, durationMs: 120_000 };
+  expect(formatTimeLeft({ isTimed, requiredFaults: { kill: 5 } }, spans, time)).toBe(text);
+});

@@ -92,8 +92,8 @@ async function powerLoss(): Promise<PreparedScenario> {
 }
 
 const SETUPS: Readonly<Record<string, () => Promise<PreparedScenario>>> = {
-  noFaults,
-  pauseFollower,
+  "no-faults": noFaults,
+  "pause-follower": pauseFollower,
   "lonely-death": killLeaderLast,
   "power-loss": powerLoss,
 };

@@ -69,29 +69,24 @@ describe("raftally token create", () => {
     expect(JSON.parse(node.asked[0]?.body ?? "")).toEqual({ name: "shop", may });
   });
 
-  it.each(
-    [
-      ["--may", "count", "--prefix", ""],
-      ["--may", "count", "--prefix", "a b, c"],
-      ["--may", "count="],
-      ["--may", "operate=a:"],
-      ["--may", "operate", "--prefix", "a:"],
-      ["--may", "operate,count", "--prefix", "a:"],
-      ["--may", "counts"],
+  it.each<[string, string[]]>([
+    ["an empty --prefix", ["--may", "count", "--prefix", ""]],
+    ["a --prefix list with spaces", ["--may", "count", "--prefix", "a b, c"]],
+    ["a permission with an empty prefix (count=)", ["--may", "count="]],
+    ["a key prefix on the cluster-wide operate permission", ["--may", "operate=a:"]],
+    ["--prefix with the cluster-wide operate permission", ["--may", "operate", "--prefix", "a:"]],
+    ["--prefix with a permission list that includes operate", ["--may", "operate,count", "--prefix", "a:"]],
+    ["the unknown permission counts", ["--may", "counts"]],
+    ["a missing --may", []],
+  ])("refuses %s with exit code 2, without a request", async (_, words) => {
+    const node = await fakeNode(made({ may: {} }));
+    const ran = await raftally(["token", "create", "shop", ...words, "--url", node.url]);
+    expect([ran.exitCode, ran.error, node.asked]).toEqual([
+      2,
+      expect.toBeMessage(["token create shop", ...words].join(" ")),
       [],
-    ].map((words) => [words]),
-  )(
-    "refuses the missing, unknown or wrongly prefixed permissions %j with exit code 2, without a request",
-    async (words) => {
-      const node = await fakeNode(made({ may: {} }));
-      const ran = await raftally(["token", "create", "shop", ...words, "--url", node.url]);
-      expect([ran.exitCode, ran.error, node.asked]).toEqual([
-        2,
-        expect.toBeMessage(["token create shop", ...words].join(" ")),
-        [],
-      ]);
-    },
-  );
+    ]);
+  });
 
   it("exits with 3 and advises revoking the token if the response with the new token is lost", async () => {
     const node = await fakeNode(hangUp, problem("TOKEN_EXISTS"));

@@ -334,7 +334,7 @@ describe("a key with an invisible character", () => {
   const answers = routes({ "GET /v1/counters": json(200, page), "GET /v1/sum": json(200, sum) });
 
   it.each([["list"], ["sum", "--depth", "1"], ["top", "--once", "--interval", "100ms"]])(
-    "is escaped on a terminal, and printed unchanged to a pipe, by the command %s (flag: %s)",
+    "is escaped on a terminal, and printed unchanged to a pipe, by raftally %s",
     async (...line) => {
       const node = await fakeNode(answers);
       const argv = [...line, "--url", node.url];

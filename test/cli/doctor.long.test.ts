@@ -359,60 +359,55 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
   });
 
   it.each([
-    [{ count: ["views:"] }, ["anonymous-count"]],
-    [{ increment: ["views:"] }, []],
-  ])("with the anonymous permissions %j, reports the findings %j", async (anyone, codes) => {
+    [
+      "may make any write under a prefix, reports anonymous-count",
+      { count: ["views:"] },
+      ["anonymous-count"],
+    ],
+    ["may only increment under a prefix, reports nothing", { increment: ["views:"] }, []],
+  ])("if anonymous clients %s", async (_, anyone, codes) => {
     const urls = await cluster(WELL.map((node) => ({ ...node, anyone, status: { accessRequired: true } })));
     expect(await doctor(urls, "--token", "operator")).toMatchObject({ exitCode: 0, codes });
   });
 
   it.each([
-    [8, 8, ["state-mostly-free"]],
-    [9, 8, []],
-    [1, 7, []],
-  ])(
-    "with %i MiB of data and %i MiB of free pages in state.db, reports the findings %j",
-    async (used, free, codes) => {
-      const metrics = `raftally_state_used_bytes ${used * 2 ** 20}\nraftally_state_free_bytes ${free * 2 ** 20}\n`;
-      const report = await doctor(await cluster(with_("n2", { metrics })));
-      expect(report).toMatchObject({ exitCode: 0, codes });
-      for (const section of report.sections) expect(ENTRIES).toContain(section);
-    },
-  );
+    ["reports state-mostly-free if they are half of 16 MiB", 8, 8, ["state-mostly-free"]],
+    ["reports nothing if they are less than half of the file", 9, 8, []],
+    ["reports nothing if they are most of the file but under 8 MiB", 1, 7, []],
+  ])("checks state.db for free pages, and %s", async (_, used, free, codes) => {
+    const metrics = `raftally_state_used_bytes ${used * 2 ** 20}\nraftally_state_free_bytes ${free * 2 ** 20}\n`;
+    const report = await doctor(await cluster(with_("n2", { metrics })));
+    expect(report).toMatchObject({ exitCode: 0, codes });
+    for (const section of report.sections) expect(ENTRIES).toContain(section);
+  });
 
   it.each([
-    [600.5, []],
-    [960.5, ["backlog-grows"]],
-  ])(
-    "with background work that is %d s overdue on all nodes, reports the findings %j",
-    async (seconds, codes) => {
-      const name = "raftally_backlog_kind_age_seconds";
-      const metrics = `${name}{kind="holds"} 2\n${name}{kind="limiter"} ${seconds}\n`;
-      const report = await doctor(await cluster(WELL.map((node) => ({ ...node, metrics }))));
-      expect(report.codes).toEqual(codes);
-      for (const code of codes)
-        expect(report.what(code).match(/holds|limiter|\d+/g)).toEqual(["limiter", "16"]);
-      for (const section of report.sections) expect(ENTRIES).toContain(section);
-    },
-  );
+    ["reports nothing if it is 10 minutes overdue on all nodes", 600.5, []],
+    ["reports backlog-grows if it is 16 minutes overdue on all nodes", 960.5, ["backlog-grows"]],
+  ])("checks background work, and %s", async (_, seconds, codes) => {
+    const name = "raftally_backlog_kind_age_seconds";
+    const metrics = `${name}{kind="holds"} 2\n${name}{kind="limiter"} ${seconds}\n`;
+    const report = await doctor(await cluster(WELL.map((node) => ({ ...node, metrics }))));
+    expect(report.codes).toEqual(codes);
+    for (const code of codes)
+      expect(report.what(code).match(/holds|limiter|\d+/g)).toEqual(["limiter", "16"]);
+    for (const section of report.sections) expect(ENTRIES).toContain(section);
+  });
 
   it.each([
-    [[1, 1, 1], []],
-    [[1, 1, -5], []],
-    [[-2, -2, -5], ["backup-overdue"]],
-  ])(
-    "with the next backup due in %j hours on the three nodes, reports the findings %j",
-    async (hours, codes) => {
-      const nodes = WELL.map((node, at) => ({
-        ...node,
-        metrics: `raftally_backup_due_timestamp_seconds ${Date.now() / 1_000 + (hours[at] ?? 0) * 3_600}\n`,
-      }));
-      const report = await doctor(await cluster(nodes));
-      expect(report).toMatchObject({ codes, exitCode: codes.length });
-      for (const code of codes) expect(report.what(code)).toMatch(/ 2(?:\.0)? ?h/);
-      for (const section of report.sections) expect(ENTRIES).toContain(section);
-    },
-  );
+    ["reports nothing while no backup is overdue", [1, 1, 1], []],
+    ["reports nothing if only one of three nodes considers a backup overdue", [1, 1, -5], []],
+    ["reports backup-overdue if all three nodes consider a backup overdue", [-2, -2, -5], ["backup-overdue"]],
+  ])("checks the backup schedule, and %s", async (_, hours, codes) => {
+    const nodes = WELL.map((node, at) => ({
+      ...node,
+      metrics: `raftally_backup_due_timestamp_seconds ${Date.now() / 1_000 + (hours[at] ?? 0) * 3_600}\n`,
+    }));
+    const report = await doctor(await cluster(nodes));
+    expect(report).toMatchObject({ codes, exitCode: codes.length });
+    for (const code of codes) expect(report.what(code)).toMatch(/ 2(?:\.0)? ?h/);
+    for (const section of report.sections) expect(ENTRIES).toContain(section);
+  });
 
   it.each([
     [1, 0],

@@ -78,15 +78,15 @@ describe("the --event option, which gives a write an event ID", () => {
   });
 
   it.each([
-    "incr k --event a --once a",
-    "limit api acme --hold 5m",
-    "confirm k",
-    "release k a --event a",
-    "resize k a",
-    "resize k --event a",
-    `events k --event a --at ${NOW}`,
-    "usage tokens usage.xlsx",
-  ])("makes the invalid command `%s` exit with 2, without a request", async (line) => {
+    ["incr with both --event and --once", "incr k --event a --once a"],
+    ["limit --hold without --event", "limit api acme --hold 5m"],
+    ["confirm without a hold ID", "confirm k"],
+    ["release with both a hold ID and --event", "release k a --event a"],
+    ["resize with a hold ID but no amount", "resize k a"],
+    ["resize with --event but no amount", "resize k --event a"],
+    ["events with --at but no --per", `events k --event a --at ${NOW}`],
+    ["a usage export to an .xlsx file", "usage tokens usage.xlsx"],
+  ])("exits with 2, without a request, for %s", async (_, line) => {
     expect(await run(line)).toMatchObject({ exitCode: 2, out: "" });
     expect(cluster.sent).toEqual([]);
   });

@@ -32,7 +32,7 @@ async function json(line: string): Promise<readonly unknown[]> {
 }
 
 describe("raftally limit", () => {
-  it("prints until when --block-for blocks a subject that exceeded its limit, as do policy get and subject", async () => {
+  it("prints when the 15-minute block of a subject that exceeded its limit ends, as do the commands `policy get` and `subject`", async () => {
     await run("policy set login --max 1 --window 1m --block-for 15m");
     await run("limit login ada");
     for (const line of ["limit login ada", "policy get login ada", "subject ada"])
@@ -99,19 +99,22 @@ describe("raftally limit", () => {
 });
 
 it.each([
-  "limit api",
-  "limit api acme --max 5",
-  "policy set api --max 5",
-  "policy override api acme",
-  "policy override api acme --max 5 --delete",
-  "policy update api",
-  "policy update api --max 5 --unset max",
-  "policy update api --unset zome",
-  "policy update api --anchor 2030-01-01 --new-period",
-  "policy update api acme --unset late-events",
-  "delete --prefix k --per day --yes",
-  "set k 1 --zone UTC",
-])("exits with 2 for the invalid command `%s`, without a request", async (line) => {
+  ["`limit` with a policy but no subject", "limit api"],
+  ["`limit` with both a stored policy and --max", "limit api acme --max 5"],
+  ["`policy set` with --max but no window or period", "policy set api --max 5"],
+  ["`policy override` without a new limit", "policy override api acme"],
+  ["`policy override` with both --max and --delete", "policy override api acme --max 5 --delete"],
+  ["`policy update` without a field to change", "policy update api"],
+  ["`policy update` that both sets and unsets max", "policy update api --max 5 --unset max"],
+  ["`policy update` that unsets an unknown field", "policy update api --unset zome"],
+  ["`policy update --new-period` without a subject", "policy update api --anchor 2030-01-01 --new-period"],
+  [
+    "`policy update` that unsets a policy-wide field for one subject",
+    "policy update api acme --unset late-events",
+  ],
+  ["`delete` with both --prefix and --per", "delete --prefix k --per day --yes"],
+  ["`set` with --zone but no --per", "set k 1 --zone UTC"],
+])("exits with 2, without a request, for %s", async (_, line) => {
   expect(await run(line)).toMatchObject({ exitCode: 2, error: expect.toBeMessage(`usage: ${line}`) });
   expect(cluster.sent).toEqual([]);
 });
@@ -271,17 +274,29 @@ describe("raftally policy apply", () => {
   });
 
   it.each([
-    [{ bad: { max: 1 } }, "INVALID_BODY"],
-    [{ bad: { ...API, max: "1" } }, "INVALID_BODY"],
-    [{ bad: { ...API, limit: 1 } }, "INVALID_BODY"],
-    [{ "bad name": API }, "INVALID_KEY"],
-    [{ bad: { ...API, overrides: { a: { burst: 5 } } } }, "INVALID_BODY"],
-    [{ bad: { ...API, overrides: { a: { window: "1m" } } } }, "INVALID_BODY"],
-    [{ bad: { ...API, overrides: { a: null } } }, "INVALID_BODY"],
-    [{ badly: { ...API, window: "1h" } }, "POLICY_CONFLICT"],
-    [{ badly: { ...API, overrides: { a: { zone: "UTC" } } } }, "POLICY_CONFLICT"],
-    [{ badge: API }, "POLICY_CONFLICT"],
-  ])("changes nothing if the last policy in the file is the invalid or conflicting %j", async (bad, code) => {
+    ["has no window or period", { bad: { max: 1 } }, "INVALID_BODY"],
+    ["has a string as its max", { bad: { ...API, max: "1" } }, "INVALID_BODY"],
+    ["has an unknown field", { bad: { ...API, limit: 1 } }, "INVALID_BODY"],
+    ["has a space in its name", { "bad name": API }, "INVALID_KEY"],
+    [
+      "has an override with a burst that its algorithm lacks",
+      { bad: { ...API, overrides: { a: { burst: 5 } } } },
+      "INVALID_BODY",
+    ],
+    [
+      "has an override that changes the window",
+      { bad: { ...API, overrides: { a: { window: "1m" } } } },
+      "INVALID_BODY",
+    ],
+    ["has a null override", { bad: { ...API, overrides: { a: null } } }, "INVALID_BODY"],
+    ["changes the window of a stored policy", { badly: { ...API, window: "1h" } }, "POLICY_CONFLICT"],
+    [
+      "has an override with a time zone that conflicts with the stored policy",
+      { badly: { ...API, overrides: { a: { zone: "UTC" } } } },
+      "POLICY_CONFLICT",
+    ],
+    ["is named like the prefix of an existing counter", { badge: API }, "POLICY_CONFLICT"],
+  ])("changes nothing if the last policy in the file %s", async (_, bad, code) => {
     await cluster.client.policies.put("badly", API);
     await cluster.client.increment("badge:1");
     const { index } = cluster.service;
@@ -294,15 +309,15 @@ describe("raftally policy apply", () => {
   });
 
   it.each([
-    "",
-    "{",
-    "[]",
-    "{}",
-    '{"api":{"max":1}}',
-    '{"policies":[]}',
-    '{"policies":{"a":{"overrides":{"b":{}},"overrides":{}}}}',
-    '{"policies":{"a":{"overrides":[]}}}',
-  ])("refuses the file %j without a request", async (text) => {
+    ["no content", ""],
+    ["truncated JSON", "{"],
+    ["an array at the top level", "[]"],
+    ["an empty object", "{}"],
+    ["a policy outside the policies field", '{"api":{"max":1}}'],
+    ["an array as its policies", '{"policies":[]}'],
+    ["a duplicate JSON key", '{"policies":{"a":{"overrides":{"b":{}},"overrides":{}}}}'],
+    ["an array as its overrides", '{"policies":{"a":{"overrides":[]}}}'],
+  ])("refuses a file with %s, without a request", async (_, text) => {
     const path = file(text);
     const error = expect.toBeMessage(`policy apply: ${text}`, path);
     expect(await run(`policy apply ${path} --prune`)).toMatchObject({ exitCode: 2, error });
@@ -404,23 +419,25 @@ describe("raftally policy apply", () => {
       expect(await json(apply({ api: { ...API, max: 5 }, new: API }))).toEqual([]);
     });
 
-    it.for<[object, object | undefined, string]>([
-      [{}, undefined, "POLICY_CONFLICT"],
-      [{}, { pro: PRO }, "POLICY_NOT_FOUND"],
-      [{ api: API }, {}, "PLAN_CONFLICT"],
-      [{ api: API }, { pro: null }, "INVALID_BODY"],
-      [{ api: API }, { pro: {} }, "INVALID_BODY"],
-      [{ api: API }, { pro: { limits: { new: { burst: 5 } } } }, "INVALID_BODY"],
-    ])(
-      "changes nothing if the file has the conflicting or invalid policies %j and plans %j",
-      async ([policies, plans, code]) => {
-        await json(apply({ api: API }, { pro: PRO }));
-        await json("plan assign acme pro");
-        const { index } = cluster.service;
-        const { error } = await run(`${apply({ new: API, ...policies }, plans)} --json`);
-        expect([JSON.parse(error).code, cluster.service.index]).toEqual([code, index]);
-      },
-    );
+    it.for<[string, object, object | undefined, string]>([
+      ["drops a policy that a stored plan uses", {}, undefined, "POLICY_CONFLICT"],
+      ["has a plan for a policy that the file drops", {}, { pro: PRO }, "POLICY_NOT_FOUND"],
+      ["drops a plan that a subject is on", { api: API }, {}, "PLAN_CONFLICT"],
+      ["has a null plan", { api: API }, { pro: null }, "INVALID_BODY"],
+      ["has a plan without limits", { api: API }, { pro: {} }, "INVALID_BODY"],
+      [
+        "has a plan with a burst that its policy does not support",
+        { api: API },
+        { pro: { limits: { new: { burst: 5 } } } },
+        "INVALID_BODY",
+      ],
+    ])("changes nothing if the file %s", async ([, policies, plans, code]) => {
+      await json(apply({ api: API }, { pro: PRO }));
+      await json("plan assign acme pro");
+      const { index } = cluster.service;
+      const { error } = await run(`${apply({ new: API, ...policies }, plans)} --json`);
+      expect([JSON.parse(error).code, cluster.service.index]).toEqual([code, index]);
+    });
 
     it("creates plans that plan list shows and plan assign gives to a subject", async () => {
       const from = "2040-01-01T00:00:00.000Z";

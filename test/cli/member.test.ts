@@ -83,20 +83,17 @@ describe.concurrent("raftally member add", () => {
   });
 
   it.each([
-    [{ state: "forming" }, "forming"],
-    [{ state: "running", clusterId: "other" }, "other cluster"],
-    [{ incarnation: "" }, "no identity"],
-  ])(
-    "refuses to add a node that is bootstrapping, in another cluster or without an identity: %o",
-    async (extra, why) => {
-      const fresh = await fakeNode(nodeView(extra));
-      const { url, asked } = await fakeNode(cluster([THREE]));
-      const ran = await raftally(["member", "add", fresh.url, "--url", url]);
-      expect(ran.exitCode).toBe(1);
-      expect(ran.error).toBeMessage(`member add: ${why}`, fresh.url, "n4");
-      expect(asked.filter(({ method }) => method === "POST")).toEqual([]);
-    },
-  );
+    ["is bootstrapping", { state: "forming" }, "forming"],
+    ["runs in another cluster", { state: "running", clusterId: "other" }, "other cluster"],
+    ["reports no identity", { incarnation: "" }, "no identity"],
+  ])("refuses to add a node that %s", async (_, extra, why) => {
+    const fresh = await fakeNode(nodeView(extra));
+    const { url, asked } = await fakeNode(cluster([THREE]));
+    const ran = await raftally(["member", "add", fresh.url, "--url", url]);
+    expect(ran.exitCode).toBe(1);
+    expect(ran.error).toBeMessage(`member add: ${why}`, fresh.url, "n4");
+    expect(asked.filter(({ method }) => method === "POST")).toEqual([]);
+  });
 
   it("prints an error if the argument is not a URL", async () => {
     const ran = await raftally(["member", "add", "n4", "--url", await deadUrl()]);

@@ -123,47 +123,47 @@ describe("the command-line parser", () => {
 });
 
 describe("an invalid command line", () => {
-  const cases: readonly string[] = [
-    "clutser",
-    "xyzzy",
-    "--nodes 3",
-    "cluster --noeds 3",
-    "cluster --qqqq",
-    "cluster --members n1",
-    "cluster --nodes 3 --nodes 5",
-    "cluster --nodes",
-    "cluster --data --port 1",
-    "cluster --nodes 0",
-    "cluster --nodes 3.0",
-    "cluster --port 65536",
-    "cluster now",
-    "cluster 3 5",
-    "backup a b",
-    "serve now",
-    "incr",
-    "incr k 1.5",
-    "incr k 5 --by 3",
-    "incr k --by 9223372036854775808",
-    "member ad http://h:1",
-    "member --json",
-    "member promote",
-    "member replace n1",
-    "member replace a b c",
-    "member transfer a b",
-    "member list --by 3",
-    "serve --join n1",
-    "serve --discover peers:4100",
-    "serve --join-as leader",
-    "incr k --json=maybe",
-    "get k --consistency eventual",
-    "get k --timeout 5",
-    "get k --url localhost",
-    "serve --id N1",
-    "serve --listen 4000",
-    "serve --cluster-id a/b",
+  const cases: readonly (readonly [string, string])[] = [
+    ["a misspelled command", "clutser"],
+    ["an unknown command", "xyzzy"],
+    ["an option without a command", "--nodes 3"],
+    ["a misspelled option", "cluster --noeds 3"],
+    ["an unknown option", "cluster --qqqq"],
+    ["an option of another command", "cluster --members n1"],
+    ["a repeated option", "cluster --nodes 3 --nodes 5"],
+    ["a last option without its value", "cluster --nodes"],
+    ["an option followed by another option instead of its value", "cluster --data --port 1"],
+    ["a cluster of 0 nodes", "cluster --nodes 0"],
+    ["a node count with a decimal point", "cluster --nodes 3.0"],
+    ["a port above 65535", "cluster --port 65536"],
+    ["a word as the node count", "cluster now"],
+    ["two node counts", "cluster 3 5"],
+    ["two backup files", "backup a b"],
+    ["an argument to serve, which takes none", "serve now"],
+    ["incr without a key", "incr"],
+    ["a fractional amount", "incr k 1.5"],
+    ["an amount given both as an argument and with --by", "incr k 5 --by 3"],
+    ["an amount beyond 64 bits", "incr k --by 9223372036854775808"],
+    ["a misspelled subcommand", "member ad http://h:1"],
+    ["member without a subcommand", "member --json"],
+    ["member promote without a node", "member promote"],
+    ["member replace with only one node", "member replace n1"],
+    ["member replace with three nodes", "member replace a b c"],
+    ["member transfer with two nodes", "member transfer a b"],
+    ["member list with an option of incr", "member list --by 3"],
+    ["a --join address without a port", "serve --join n1"],
+    ["a --discover name in the wrong form", "serve --discover peers:4100"],
+    ["the unknown role --join-as leader", "serve --join-as leader"],
+    ["a non-boolean value for --json", "incr k --json=maybe"],
+    ["an unknown consistency level", "get k --consistency eventual"],
+    ["a timeout without a unit", "get k --timeout 5"],
+    ["a URL without a scheme or port", "get k --url localhost"],
+    ["an uppercase node ID", "serve --id N1"],
+    ["a listen address without a host", "serve --listen 4000"],
+    ["a slash in the cluster ID", "serve --cluster-id a/b"],
   ];
 
-  it.each(cases)("`%s` is refused with a specific error", (line) => {
+  it.each(cases)("is refused with a specific error for %s", (_, line) => {
     expect(refusal(line)).toBeMessage(`usage: ${line}`);
   });
 
@@ -177,14 +177,14 @@ describe("an invalid command line", () => {
   });
 
   it.each([
-    "n1",
-    "n1=h:1@http://h:1,N2=h:2@http://h:2",
-    "n1=h@http://h:1",
-    "n1=h:1@h",
-    "n1=h:1@http://h:2,n1=h:3@http://h:4",
-    "n1=h:1@http://h:2,n2=h:1@http://h:4",
-    "n1=h:1@http://h:2,n2=h:3@http://h:2",
-  ])("with --members %s is refused with a specific error", (list) => {
+    ["an ID without addresses", "n1"],
+    ["an uppercase node ID", "n1=h:1@http://h:1,N2=h:2@http://h:2"],
+    ["a peer address without a port", "n1=h@http://h:1"],
+    ["an invalid API URL", "n1=h:1@h"],
+    ["the same ID twice", "n1=h:1@http://h:2,n1=h:3@http://h:4"],
+    ["the same peer address twice", "n1=h:1@http://h:2,n2=h:1@http://h:4"],
+    ["the same API URL twice", "n1=h:1@http://h:2,n2=h:3@http://h:2"],
+  ])("is refused with a specific error if --members has %s", (_, list) => {
     expect(refusal(`serve --members ${list}`)).toBeMessage(`usage: serve --members ${list}`);
   });
 });

@@ -14,19 +14,19 @@ describe("--rate-limit", () => {
   });
 
   it.each([
-    "",
-    "100",
-    "100/10",
-    "0/10s",
-    "10/0s",
-    "1000001/s",
-    "1/25h",
-    "1/500ms",
-    "-1/s",
-    "1.5/s",
-    "1/1 s",
-    "1/s/s",
-  ])("refuses %j", (text) => {
+    ["an empty value", ""],
+    ["a count without a window", "100"],
+    ["a window without a unit", "100/10"],
+    ["a count of 0", "0/10s"],
+    ["a window of 0 s", "10/0s"],
+    ["a count above a million", "1000001/s"],
+    ["a window above 24 hours", "1/25h"],
+    ["a window below one second", "1/500ms"],
+    ["a negative count", "-1/s"],
+    ["a fractional count", "1.5/s"],
+    ["a space before the unit", "1/1 s"],
+    ["a second slash", "1/s/s"],
+  ])("refuses %s", (_, text) => {
     expect(rate(text)).toMatchObject({
       ok: false,
       expected: expect.toBeMessage("invalid rate"),

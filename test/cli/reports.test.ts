@@ -58,11 +58,11 @@ it("raftally top --per prints totals beyond 64 bits exactly", async () => {
 });
 
 it.each([
-  "history k --last 7",
-  "history k --per day --from 2026 --last 1",
-  "top --last 7",
-  "top --per day --last 7 --match a*",
-])("exits with 2 for the invalid options in `%s`", async (line) => {
+  ["raftally history without --per", "history k --last 7"],
+  ["raftally history with both --from and --last", "history k --per day --from 2026 --last 1"],
+  ["raftally top --last without --per", "top --last 7"],
+  ["raftally top with both --per and --match", "top --per day --last 7 --match a*"],
+])("exits with 2 for %s", async (_, line) => {
   expect(await raftally(line.split(" "))).toMatchObject({
     exitCode: 2,
     error: expect.toBeMessage(`usage: ${line}`),

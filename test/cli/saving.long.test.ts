@@ -153,14 +153,14 @@ describe("raftally backup and restore", () => {
   );
 
   it.each([
-    "restore b --id r1 --cluster-id new",
-    "restore b --data d --cluster-id new",
-    "restore b --data d --id r1",
-    "recover",
-    "recover --data /nowhere",
+    ["restore without --data", "restore b --id r1 --cluster-id new"],
+    ["restore without --id", "restore b --data d --cluster-id new"],
+    ["restore without --cluster-id", "restore b --data d --id r1"],
+    ["recover without --data", "recover"],
+    ["recover with a directory that does not exist", "recover --data /nowhere"],
   ])(
-    "exit with 2 and a specific error for `%s`",
-    async (line) => {
+    "exit with 2 and a specific error for %s",
+    async (_, line) => {
       const { exitCode, error } = await raftally(line.split(" "));
       expect(error).toBeMessage(`usage: ${line}`);
       expect(exitCode).toBe(2);

@@ -35,16 +35,19 @@ async function start(anyone: Anyone, max = 5) {
 }
 
 describe.for(CHANGES)(
-  "when anonymous access changes from $from to $to between a lost response and the retry",
+  "when the permissions of anonymous clients change from $from to $to between a lost response and the retry",
   ({ from, to }) => {
-    it.for(["keys", "sessions"] as const)("a token's check counts once with %s", async (exactlyOnce) => {
-      const { cluster, client, connect, gateway } = await start(from);
-      loseResponse(cluster, () => client.setAccess(to));
-      expect(await connect({ token: gateway, exactlyOnce }).limit(CHECK)).toMatchObject({
-        used: 1n,
-        allowed: true,
-      });
-    });
+    it.for(["keys", "sessions"] as const)(
+      "a limit check with an API token counts once (deduplication by %s)",
+      async (exactlyOnce) => {
+        const { cluster, client, connect, gateway } = await start(from);
+        loseResponse(cluster, () => client.setAccess(to));
+        expect(await connect({ token: gateway, exactlyOnce }).limit(CHECK)).toMatchObject({
+          used: 1n,
+          allowed: true,
+        });
+      },
+    );
 
     it("an anonymous increment counts once", async () => {
       const { cluster, client, connect } = await start(from);
@@ -71,12 +74,13 @@ describe("a cross-origin retry in a browser whose probe request fails", () => {
     return [value, cluster.sent.at(-1)?.headers.get("raftally-retry")];
   }
 
-  it.for([undefined, "0.5.0", "0.10.0"])(
-    "carries the Raftally-Retry header if the node's version is %s",
-    async (version) => {
-      expect(await retryIncrement(version, { increment: ALL })).toEqual([1n, "true"]);
-    },
-  );
+  it.for([
+    ["unknown", undefined],
+    ["0.5.0", "0.5.0"],
+    ["0.10.0", "0.10.0"],
+  ] as const)("carries the Raftally-Retry header if the node's version is %s", async ([, version]) => {
+    expect(await retryIncrement(version, { increment: ALL })).toEqual([1n, "true"]);
+  });
 
   it("carries no Raftally-Retry header if the node's version is 0.4.0, which predates that header", async () => {
     expect(await retryIncrement("0.4.0", "everything")).toEqual([1n, null]);

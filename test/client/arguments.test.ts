@@ -143,21 +143,31 @@ describe("the options of every method", () => {
 });
 
 describe("the amount of an increment", () => {
-  it.each([-3, 0, 5n, -(2n ** 63n)])("may be given as %s", async (amount) => {
-    const node = await fakeNode(counted("1"));
-    await clientOf(node).increment("k", amount, { idempotencyKey: "a" });
-    expect(node.asked).toMatchObject([{ body: `{"by":${amount}}`, idempotencyKey: '"a"' }]);
-  });
-
-  it.each([["5"], [1.5], [Number.NaN], [2 ** 53], [2n ** 63n], [true], [null], [[]], [Promise.resolve(5)]])(
-    "is refused if it is neither a safe integer nor a 64-bit bigint: %o",
+  it.each([-3, 0, 5n, -(2n ** 63n)])(
+    "may be the number or bigint %s, which is sent as the field `by`",
     async (amount) => {
-      expect(await errorOf("increment", "k", amount)).toMatchObject({
-        name: "Refused",
-        code: "INVALID_BODY",
-      });
+      const node = await fakeNode(counted("1"));
+      await clientOf(node).increment("k", amount, { idempotencyKey: "a" });
+      expect(node.asked).toMatchObject([{ body: `{"by":${amount}}`, idempotencyKey: '"a"' }]);
     },
   );
+
+  it.each([
+    ["a string of digits", "5"],
+    ["a fraction", 1.5],
+    ["NaN", Number.NaN],
+    ["the unsafe integer 2^53", 2 ** 53],
+    ["a bigint beyond 64 bits", 2n ** 63n],
+    ["a boolean", true],
+    ["null", null],
+    ["an array", []],
+    ["a promise", Promise.resolve(5)],
+  ])("is refused with INVALID_BODY if it is %s", async (_, amount) => {
+    expect(await errorOf("increment", "k", amount)).toMatchObject({
+      name: "Refused",
+      code: "INVALID_BODY",
+    });
+  });
 
   it("is refused in combining mode if options such as min follow it", async () => {
     const node = await fakeNode(counted("1"));
@@ -169,55 +179,55 @@ describe("the amount of an increment", () => {
 });
 
 describe("the error message for invalid arguments", () => {
-  it.each<[string, unknown[]]>([
-    ["increment", ["k", 1, { idempotency_key: "a" }]],
-    ["increment", ["k", { ttl: "1m" }]],
-    ["increment", ["k", { amount: 5 }]],
-    ["increment", ["k", -3, { min: 0 }]],
-    ["increment", ["k", {}, { ttl: "1m" }]],
-    ["increment", ["k", { idempotency_key: "a" }]],
-    ["increment", ["k", { expires: 60 }]],
-    ["set", ["k", 1, { TTL: "1m" }]],
-    ["set", ["k", 1, { ifAbsent: "true" }]],
-    ["delete", ["k", { ifMatch: 3 }]],
-    ["get", ["k", { timeout: 5 }]],
-    ["get", ["k", { timeoutMs: "5" }]],
-    ["get", ["k", { constructor: 1 }]],
-    ["list", [{ prefix: null }]],
-    ["sum", [{ match: "a*" }]],
-    ["query", ["k"]],
-    ["query", [[undefined]]],
-    ["batch", [{ key: "k" }]],
-    ["batch", [[null]]],
-    ["batch", [["k"]]],
-    ["batch", [[{ key: "k", op: null }]]],
-    ["batch", [[{ key: "k", delta: 2 }]]],
-    ["batch", [[{ key: "k", idempotencyKey: "a" }]]],
-    ["batch", [[{ op: "set", key: "k", value: 1, ttl: "1m" }]]],
-    ["batch", [[{ op: "confirm", key: "k", onec: "a" }]]],
-    ["change", [{ kind: "remove", id: "n1", dryRun: true }]],
-    ["change", [{ kind: "delete", id: "n1" }]],
-    ["moveMember", ["n1", { peer: MEMBER.peer, apii: MEMBER.api }]],
-    ["removeMember", []],
-    ["revokeToken", []],
-    ["createToken", ["shop", { raed: [""] }]],
-    ["createToken", ["shop", {}, { ttl: "1d" }]],
-    ["setAccess", [true]],
-    ["setAccess", [[]]],
-  ])("of %s(%j) explains the mistake", async (method, args) => {
+  it.each<[string, string, unknown[]]>([
+    ["an option name in snake case", "increment", ["k", 1, { idempotency_key: "a" }]],
+    ["`ttl` in place of `expires`", "increment", ["k", { ttl: "1m" }]],
+    ["`amount` in place of `by`", "increment", ["k", { amount: 5 }]],
+    ["putting `min` among the call options", "increment", ["k", -3, { min: 0 }]],
+    ["putting `ttl` among the call options", "increment", ["k", {}, { ttl: "1m" }]],
+    ["putting an idempotency key next to the amount", "increment", ["k", { idempotency_key: "a" }]],
+    ["a number as `expires`", "increment", ["k", { expires: 60 }]],
+    ["`TTL` in place of `expires`", "set", ["k", 1, { TTL: "1m" }]],
+    ["a string as the boolean ifAbsent", "set", ["k", 1, { ifAbsent: "true" }]],
+    ["`ifMatch` in place of `ifRevision`", "delete", ["k", { ifMatch: 3 }]],
+    ["`timeout` in place of `timeoutMs`", "get", ["k", { timeout: 5 }]],
+    ["a string as timeoutMs", "get", ["k", { timeoutMs: "5" }]],
+    ["an unknown option named `constructor`", "get", ["k", { constructor: 1 }]],
+    ["null as the prefix", "list", [{ prefix: null }]],
+    ["the unsupported option `match`", "sum", [{ match: "a*" }]],
+    ["a single key in place of a list", "query", ["k"]],
+    ["undefined as a key", "query", [[undefined]]],
+    ["a single operation in place of a list", "batch", [{ key: "k" }]],
+    ["null as an operation", "batch", [[null]]],
+    ["a string as an operation", "batch", [["k"]]],
+    ["null as the operation type", "batch", [[{ key: "k", op: null }]]],
+    ["`delta` in place of `by`", "batch", [[{ key: "k", delta: 2 }]]],
+    ["an idempotency key inside an operation", "batch", [[{ key: "k", idempotencyKey: "a" }]]],
+    ["`ttl` in a set operation", "batch", [[{ op: "set", key: "k", value: 1, ttl: "1m" }]]],
+    ["misspelling `once`", "batch", [[{ op: "confirm", key: "k", onec: "a" }]]],
+    ["putting dryRun inside the membership change", "change", [{ kind: "remove", id: "n1", dryRun: true }]],
+    ["an unknown kind of membership change", "change", [{ kind: "delete", id: "n1" }]],
+    ["misspelling `api`", "moveMember", ["n1", { peer: MEMBER.peer, apii: MEMBER.api }]],
+    ["omitting the node ID", "removeMember", []],
+    ["omitting the token name", "revokeToken", []],
+    ["a misspelt permission", "createToken", ["shop", { raed: [""] }]],
+    ["`ttl` in place of `expires`", "createToken", ["shop", {}, { ttl: "1d" }]],
+    ["a boolean as the permissions", "setAccess", [true]],
+    ["an array as the permissions", "setAccess", [[]]],
+  ])("explains the mistake of %s in a call of %s()", async (_, method, args) => {
     expect(await errorOf(method, ...args)).toBeMessage(`${method}(${JSON.stringify(args).slice(1, -1)})`);
   });
 
   const urls = ["http://127.0.0.1:4000"];
 
-  it.each<[unknown]>([
-    [{ url: urls[0] }],
-    [{ urls, exactly_once: "sessions" }],
-    [{ urls, exactlyOnce: "session" }],
-    [{ urls, token: 5 }],
-    [urls],
-    [undefined],
-  ])("of the constructor with %j explains the mistake", (options) => {
+  it.each<[string, unknown]>([
+    ["`url` in place of `urls`", { url: urls[0] }],
+    ["an option name in snake case", { urls, exactly_once: "sessions" }],
+    ["a misspelt value of exactlyOnce", { urls, exactlyOnce: "session" }],
+    ["a number as the token", { urls, token: 5 }],
+    ["passing a bare list of URLs", urls],
+    ["omitting the options", undefined],
+  ])("explains the mistake of %s in a call of the constructor", (_, options) => {
     expect(() => new Client(options as never)).toThrow(RangeError);
     expect(() => new Client(options as never)).toThrow(
       expect.toBeMessage(`new RaftallyClient(${JSON.stringify(options)})`),
@@ -289,15 +299,19 @@ describe("an idempotency key", () => {
     expect(node.asked[0]?.idempotencyKey).toBe('"order 17 \\"a\\""');
   });
 
-  it.each(["", " a", "a ", "é", "a\n", "a".repeat(256)])(
-    "that is empty, too long, not printable ASCII or padded with spaces is refused before anything is sent: %j",
-    async (key) => {
-      const node = await fakeNode(counted("1"));
-      const error = await failure(clientOf(node).increment("k", {}, { idempotencyKey: key }));
-      expect(error).toMatchObject({ name: "Refused", code: "INVALID_HEADER" });
-      expect(node.asked).toEqual([]);
-    },
-  );
+  it.each([
+    ["is empty", ""],
+    ["starts with a space", " a"],
+    ["ends with a space", "a "],
+    ["is not ASCII", "é"],
+    ["contains a newline", "a\n"],
+    ["has 256 characters", "a".repeat(256)],
+  ])("is refused before anything is sent if it %s", async (_, key) => {
+    const node = await fakeNode(counted("1"));
+    const error = await failure(clientOf(node).increment("k", {}, { idempotencyKey: key }));
+    expect(error).toMatchObject({ name: "Refused", code: "INVALID_HEADER" });
+    expect(node.asked).toEqual([]);
+  });
 });
 
 describe("a conditional write", () => {

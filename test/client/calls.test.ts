@@ -9,28 +9,25 @@ const HUGE = 2n ** 80n;
 
 describe("setting a counter", () => {
   it.each([
-    [{}, undefined, undefined],
-    [{ ifRevision: 12 }, '"12"', undefined],
-    [{ ifExists: true }, "*", undefined],
-    [{ ifAbsent: true }, undefined, "*"],
-    [{ ifRevision: 0 }, undefined, "*"],
-  ])(
-    "with %j sends the matching If-Match and If-None-Match headers",
-    async (options, ifMatch, ifNoneMatch) => {
-      const node = await fakeNode(counted("-9223372036854775808"));
-      const result = await clientOf(node).set("a b", -(2n ** 63n), options);
-      const [asked] = node.asked;
-      expect(asked).toMatchObject({
-        method: "PUT",
-        path: "/v1/counters/a%20b",
-        body: '{"value":-9223372036854775808}',
-      });
-      expect(asked?.headers["if-match"]).toBe(ifMatch);
-      expect(asked?.headers["if-none-match"]).toBe(ifNoneMatch);
-      expect(asked?.idempotencyKey).toMatch(/^"[0-9a-f-]{36}"$/);
-      expect(result.value).toBe(-(2n ** 63n));
-    },
-  );
+    ["no condition sends neither If-Match nor If-None-Match", {}, undefined, undefined],
+    ["ifRevision 12 sends that revision in If-Match", { ifRevision: 12 }, '"12"', undefined],
+    ["ifExists sends If-Match: *", { ifExists: true }, "*", undefined],
+    ["ifAbsent sends If-None-Match: *", { ifAbsent: true }, undefined, "*"],
+    ["ifRevision 0 sends If-None-Match: *", { ifRevision: 0 }, undefined, "*"],
+  ])("with set() and %s", async (_, options, ifMatch, ifNoneMatch) => {
+    const node = await fakeNode(counted("-9223372036854775808"));
+    const result = await clientOf(node).set("a b", -(2n ** 63n), options);
+    const [asked] = node.asked;
+    expect(asked).toMatchObject({
+      method: "PUT",
+      path: "/v1/counters/a%20b",
+      body: '{"value":-9223372036854775808}',
+    });
+    expect(asked?.headers["if-match"]).toBe(ifMatch);
+    expect(asked?.headers["if-none-match"]).toBe(ifNoneMatch);
+    expect(asked?.idempotencyKey).toMatch(/^"[0-9a-f-]{36}"$/);
+    expect(result.value).toBe(-(2n ** 63n));
+  });
 
   it("with two conditions or a fractional revision is refused before anything is sent", async () => {
     const node = await fakeNode(counted("1"));

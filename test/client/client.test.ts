@@ -57,23 +57,28 @@ describe.concurrent("an increment", () => {
     expect(node.asked[0]?.path).toBe("/v1/counters/a%2Fb%20c%25%3F%23%C3%A9/increment");
   });
 
-  it.each([[""], ["."], [".."], ["x".repeat(513)], ["\ud800"]])(
-    "refuses a key that is empty, a dot segment, too long or invalid Unicode before anything is sent: %j",
-    async (key) => {
-      const node = await fakeNode(counted("1"));
-      expect(await failure(clientOf(node).increment(key))).toMatchObject({ code: "INVALID_KEY" });
-      expect(node.asked).toEqual([]);
-    },
-  );
+  it.each([
+    ["is empty", ""],
+    ["is a single dot", "."],
+    ["is two dots", ".."],
+    ["has 513 bytes", "x".repeat(513)],
+    ["contains a lone surrogate", "\ud800"],
+  ])("is refused before anything is sent if its key %s", async (_, key) => {
+    const node = await fakeNode(counted("1"));
+    expect(await failure(clientOf(node).increment(key))).toMatchObject({ code: "INVALID_KEY" });
+    expect(node.asked).toEqual([]);
+  });
 
-  it.each([[1.5], [2 ** 53], [2n ** 63n], [Number.NaN]])(
-    "refuses an amount that is neither a safe integer nor a 64-bit bigint before anything is sent: %s",
-    async (by) => {
-      const node = await fakeNode(counted("1"));
-      expect(await failure(clientOf(node).increment("k", { by }))).toBeInstanceOf(Refused);
-      expect(node.asked).toEqual([]);
-    },
-  );
+  it.each([
+    ["a fraction", 1.5],
+    ["the unsafe integer 2^53", 2 ** 53],
+    ["a bigint beyond 64 bits", 2n ** 63n],
+    ["NaN", Number.NaN],
+  ])("is refused before anything is sent if its amount is %s", async (_, by) => {
+    const node = await fakeNode(counted("1"));
+    expect(await failure(clientOf(node).increment("k", { by }))).toBeInstanceOf(Refused);
+    expect(node.asked).toEqual([]);
+  });
 });
 
 describe.concurrent("finding the leader", () => {

@@ -44,13 +44,15 @@ describe("client-side combined increments of per-period counters", () => {
     expect(failures[0]?.sums).toEqual([{ key: "k", by: 4n, calls: 1, period: { per: "week", zone: "BST" } }]);
   });
 
-  it.each([[{ per: "day", at: 5 }], [{ per: "day", at: new Date(Number.NaN) }], [null], ["day"]])(
-    "are refused if the options are not an object or `at` is not a valid time: %j",
-    async (options) => {
-      const counting = patientClient(await fakeNode(json(200, results("k")))).combining();
-      expect(await failure(counting.increment("k", 1, options as never))).toMatchObject({
-        code: "INVALID_BODY",
-      });
-    },
-  );
+  it.each([
+    ["the timestamp `at` is a number", { per: "day", at: 5 }],
+    ["the timestamp `at` is an invalid Date", { per: "day", at: new Date(Number.NaN) }],
+    ["the options are null", null],
+    ["the options are a string", "day"],
+  ])("are refused with INVALID_BODY if %s", async (_, options) => {
+    const counting = patientClient(await fakeNode(json(200, results("k")))).combining();
+    expect(await failure(counting.increment("k", 1, options as never))).toMatchObject({
+      code: "INVALID_BODY",
+    });
+  });
 });

@@ -18,7 +18,7 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop(), PATIENT_MS);
 
 describe.each(["keys", "sessions"] as const)(
-  "combining against real nodes, with %s",
+  "client-side combining of increments against real nodes (deduplication by %s)",
   { timeout: PATIENT_MS },
   (exactlyOnce) => {
     const p = `${exactlyOnce}:`;

@@ -42,7 +42,7 @@ it("computes a usage row's overage itself if the server's response lacks the fie
   ]);
 });
 
-it("notices.follow continues through an outage, and ends when the signal aborts", async () => {
+it("following the feed of quota notices continues through an outage, and ends when the signal aborts", async () => {
   const { cluster, client, exceed } = await start();
   for (const subject of "ab") await exceed(subject);
   const [stop, seen] = [new AbortController(), [] as string[]];
@@ -64,7 +64,7 @@ it("notices.follow continues through an outage, and ends when the signal aborts"
   expect(onUnavailable).toHaveBeenCalledWith(expect.any(Unavailable));
 });
 
-it("returns low-balance notices only with include: low", async () => {
+it("the feed of quota notices omits low-balance notices unless the caller asks for them", async () => {
   const { client, exceed } = await start();
   await client.policies.update("tokens", { notifyAt: null, notifyBelow: 5n, maxOverage: 3 });
   await exceed("a");
@@ -75,7 +75,7 @@ it("returns low-balance notices only with include: low", async () => {
   });
 });
 
-it("notices.follow calls onGap if notices after the cursor have expired, and throws for an invalid cursor", async () => {
+it("following the feed of quota notices calls onGap if notices after the cursor have expired, and throws for an invalid cursor", async () => {
   const { cluster, client, exceed } = await start();
   const { cursor } = await client.notices.page();
   await exceed("a");

@@ -27,14 +27,14 @@ function encoded(coding: string, bytes: Buffer, status = 200): Answer {
 
 it.each([
   ["gzip", "gzip", GZIP, TEXT],
-  ["an alias", "X-GZip", GZIP, TEXT],
+  ["the alias X-GZip", "X-GZip", GZIP, TEXT],
   ["gzip without its trailer", "gzip", GZIP.subarray(0, -8), TEXT],
   ["padded gzip", "gzip", Buffer.concat([GZIP, Buffer.alloc(4)]), TEXT],
   ["deflate", "deflate", zlib.deflateSync(TEXT), TEXT],
   ["raw deflate", "deflate", zlib.deflateRawSync(TEXT), TEXT],
   ["Brotli", "br", zlib.brotliCompressSync(TEXT), TEXT],
   ["zstd", "zstd", zlib.zstdCompressSync(TEXT), TEXT],
-  ["two codings", "gzip, br", zlib.brotliCompressSync(GZIP), TEXT],
+  ["gzip followed by Brotli", "gzip, br", zlib.brotliCompressSync(GZIP), TEXT],
   ["an unknown coding", "gzip, other", Buffer.from("plain"), "plain"],
   ["an empty body", "gzip", Buffer.alloc(0), ""],
 ])(

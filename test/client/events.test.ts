@@ -18,9 +18,12 @@ async function start(): Promise<MemoryCluster> {
 }
 
 describe("an increment with an event ID", () => {
-  it.each([{}, { per: "day" }] as const)(
-    "replaces its expired hold with the final amount two days later, given the hold's `at`, and counts once (period: %j)",
-    async (period) => {
+  it.each([
+    ["a plain counter", {}],
+    ["a daily counter", { per: "day" }],
+  ] as const)(
+    "records the final amount once on %s, two days after its hold expired, if it passes the hold's timestamp",
+    async (_, period) => {
       const { client, service } = await start();
       const reserved = await client.increment("k", { by: 4_000, event: "a", hold: "5m", ...period });
       expect(reserved).toMatchObject({ held: 4_000n, state: "held", duplicate: false, by: 4_000n, at: NOW });
@@ -122,7 +125,7 @@ describe("limit()", () => {
   });
 });
 
-it("every kind of read reports a counter's held amount, and top() counts a counter with a billing anchor as left out", async () => {
+it("every kind of read reports a counter's held amount, and the top() ranking reports that it omits a counter with a custom billing period", async () => {
   const { client } = await start();
   const { key } = await client.increment("k", { by: 5, event: "a", hold: "5m", per: "month" });
   await client.increment("other", { per: "month", anchor: "2030-01-05" });

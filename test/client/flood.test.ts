@@ -103,10 +103,15 @@ describe("in the rate limit middleware, a flood of requests from one subject", (
   });
 
   it.each([
-    [5_000n, true, { 200: 2_000 }],
-    [1_500n, true, { 200: 1_500, 429: 500 }],
-    [1_500n, false, { 200: 2_000 }],
-  ])("is served and counted as far as it has room: %s, enforced: %s", async (max, isEnforced, expected) => {
+    ["served in full under a limit of 5,000", 5_000n, true, { 200: 2_000 }],
+    [
+      "served 1,500 times under a limit of 1,500, and gets 429 for the rest",
+      1_500n,
+      true,
+      { 200: 1_500, 429: 500 },
+    ],
+    ["served in full under a limit of 1,500 that is not enforced", 1_500n, false, { 200: 2_000 }],
+  ])("(2,000 requests) is %s", async (_, max, isEnforced, expected) => {
     const { cluster, run } = start(max);
     cluster.isEnforced = isEnforced;
     expect(await run("a", 2_000, 350)).toEqual(expected);
@@ -129,7 +134,7 @@ describe("in the rate limit middleware, a flood of requests from one subject", (
     ["local", 200],
     ["closed", 503],
   ] as const)(
-    "is handled by the setting fail: %s, for all waiting requests, once the circuit breaker confirms an outage",
+    "in the outage mode fail: %s gets status %i for all waiting requests once the circuit breaker opens",
     async (fail, status) => {
       const { cluster, run } = start(10n, { fail });
       cluster.latencyMs = Infinity;
@@ -200,7 +205,7 @@ it("reports a failed probe to onError, and reopens the circuit breaker at the fi
   expect(await run("a", 1, 0)).toEqual({ 503: 1 });
 });
 
-it("in an outage, fail: local allows a subject its last known remaining quota, then its limit per window, and allows new subjects", async () => {
+it("middleware that limits in memory during an outage allows a known subject its remaining quota and then its limit per window, and allows new subjects", async () => {
   const { cluster, run } = start(5n, { fail: "local" });
   await run("a", 2);
   cluster.latencyMs = Infinity;
@@ -230,7 +235,7 @@ describe("requests whose limit checks time out in an overload", () => {
     return { ...started, burst };
   }
 
-  it("are limited locally despite fail: open if another check succeeds, until an outage is certain", async () => {
+  it("are limited in memory, even by fail-open middleware, while other checks succeed and no outage is certain", async () => {
     const { send, burst } = await overload("open");
     const first = burst();
     send("fast", 1);
@@ -240,17 +245,17 @@ describe("requests whose limit checks time out in an overload", () => {
     expect(await burst()).toEqual({ 200: 10 });
   });
 
-  it("are limited locally despite fail: open in a burst of many subjects, even if no check succeeds", async () => {
+  it("are limited in memory, even by fail-open middleware, in a burst of many subjects, even if no check succeeds", async () => {
     const { send, burst } = await overload("open");
     for (let at = 0; at < 100; at++) send(`other-${at}`, 1);
     expect(await burst()).toEqual({ 200: 3, 429: 7 });
   });
 
-  it("are served with fail: open if no other check succeeds either", async () => {
+  it("are served by fail-open middleware if no other check succeeds either", async () => {
     expect(await (await overload("open")).burst()).toEqual({ 200: 10 });
   });
 
-  it("are refused with 503 with fail: closed, even if another check succeeds", async () => {
+  it("are refused with 503 by fail-closed middleware, even if another check succeeds", async () => {
     const { send, burst } = await overload("closed");
     const first = burst();
     send("fast", 1);
@@ -259,12 +264,12 @@ describe("requests whose limit checks time out in an overload", () => {
 });
 
 it.each([
-  [9_999, 8, true],
-  [20_000, 8, false],
-  [500, 10_240, false],
+  ["keeps", 9_999, 8, true],
+  ["evicts", 20_000, 8, false],
+  ["evicts", 500, 10_240, false],
 ])(
-  "the size-limited local cache evicts old subjects: after %i more subjects of %i characters, it keeps the first: %s",
-  (count, length, isKept) => {
+  "the middleware's size-limited cache of quotas %s its oldest subject after %i more subjects of %i characters",
+  (_, count, length, isKept) => {
     const [memory, allowance] = [new Allowances(), new Allowance(new SlowCluster(1n).count("a", 1n))];
     memory.set("a", allowance);
     for (let at = 0; at < count; at++) memory.set(`${at}`.padEnd(length), allowance);

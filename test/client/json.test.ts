@@ -74,12 +74,14 @@ describe("exact JSON", () => {
     );
   });
 
-  it.each(["[0000000000000001]", "[-01234567890123456]", '"a,1234567890123456', "[1234567890123456 1]"])(
-    "throws a SyntaxError for malformed JSON that contains a long integer: %s",
-    (text) => {
-      expect(() => parseExact(text)).toThrow(SyntaxError);
-    },
-  );
+  it.each([
+    ["with leading zeros", "[0000000000000001]"],
+    ["with a minus sign and a leading zero", "[-01234567890123456]"],
+    ["inside an unterminated string", '"a,1234567890123456'],
+    ["that is followed by another number without a comma", "[1234567890123456 1]"],
+  ])("throws a SyntaxError for a long integer %s", (_, text) => {
+    expect(() => parseExact(text)).toThrow(SyntaxError);
+  });
 
   it("prints random values without bigints as JSON.stringify does", () => {
     const { tie } = fc.letrec((again) => ({

@@ -52,7 +52,7 @@ it("a token that may only check limits can open a deduplication session", async 
   expect(await failure(web.limit({ ...API, cost: -1 }))).toMatchObject({ code: "NOT_ALLOWED" });
 });
 
-it("counts a check once if its response is lost", async () => {
+it("counts a limit check once if it is retried after a lost response", async () => {
   const cluster = await start(1);
   cluster.intercept = async (line, send) => {
     const response = await send();

@@ -248,28 +248,41 @@ describe("invalid quotas are refused before anything is sent", () => {
   }
 
   it.each([
-    [undefined, "no quota"],
-    [{ window: "1m" }, "no max"],
-    [{ max: -1 }, "negative max"],
-    [{ max: 1, cost: -1 }, "negative cost"],
-    [{ max: 1, cost: 0.5 }, "fractional cost"],
-    [{ max: 1, window: 60 }, "number as window"],
-    [{ max: 1, window: "1m", per: "day" }, "window and per"],
-    [{ max: 1, expires: "1m" }, "expires without per"],
-    [{ max: 1, window: "1m", algorithm: "sliding", once: "a" }, "once with an algorithm"],
-    [{ max: 1, by: 2 }, "by for cost"],
-    [{ max: 1, windowMs: 5 }, "windowMs for window"],
-  ])("the quota %o, which has a missing, invalid, unknown or conflicting field", (quota, message) =>
+    ["a missing quota argument", undefined, "no quota"],
+    ["a quota without max", { window: "1m" }, "no max"],
+    ["a negative max", { max: -1 }, "negative max"],
+    ["a negative cost", { max: 1, cost: -1 }, "negative cost"],
+    ["a fractional cost", { max: 1, cost: 0.5 }, "fractional cost"],
+    ["a number as the window", { max: 1, window: 60 }, "number as window"],
+    [
+      "a quota with both a window and a calendar period",
+      { max: 1, window: "1m", per: "day" },
+      "window and per",
+    ],
+    ["`expires` without a calendar period", { max: 1, expires: "1m" }, "expires without per"],
+    [
+      "a deduplication ID (`once`) with the sliding algorithm",
+      { max: 1, window: "1m", algorithm: "sliding", once: "a" },
+      "once with an algorithm",
+    ],
+    ["`by` in place of `cost`", { max: 1, by: 2 }, "by for cost"],
+    ["`windowMs` in place of `window`", { max: 1, windowMs: 5 }, "windowMs for window"],
+  ])("limit() throws for %s", (_, quota, message) =>
     expectRefusal((client) => client.limit("k", quota as Quota), message),
   );
 
   it.each([
-    [[], "empty list"],
-    [[null], "null in the list"],
-    [[{ max: 1 }], "no key"],
-    [[{ policy: "api" }], "no subject"],
-    [[{ policy: "api", subject: "a", max: 1 }], "a policy and a rule"],
+    ["that is empty", [], "empty list"],
+    ["that contains null", [null], "null in the list"],
+    ["whose entry has no key", [{ max: 1 }], "no key"],
+    ["whose entry has a policy but no subject", [{ policy: "api" }], "no subject"],
     [
+      "whose entry has both a policy and its own max",
+      [{ policy: "api", subject: "a", max: 1 }],
+      "a policy and a rule",
+    ],
+    [
+      "in which only one entry is a dry run",
       [
         { policy: "api", subject: "a", dryRun: true },
         { key: "k", max: 1 },
@@ -277,13 +290,14 @@ describe("invalid quotas are refused before anything is sent", () => {
       "partly a dry run",
     ],
     [
+      "that has the same key twice",
       [
         { key: "k", max: 1, window: "1s" },
         { key: "k", max: 9, window: "1m" },
       ],
       "repeated key",
     ],
-  ])("the list %j, which is empty, has a malformed entry or repeats a key", (quotas, message) =>
+  ])("limit() throws for a list of quotas %s", (_, quotas, message) =>
     expectRefusal((client) => client.limit(quotas as KeyedQuota[]), message),
   );
 });

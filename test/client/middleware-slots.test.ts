@@ -58,34 +58,37 @@ const FRAMEWORKS = {
   Fetch: () => getRequestListener(fetchRateLimit(cluster.client, OPTIONS, respond)),
 };
 
-describe.each(Object.entries(FRAMEWORKS))("in %s, a request's concurrency slot", (_, create) => {
-  it("is held until the stream ends, or the visitor disconnects", async () => {
-    const { url } = await listen(create());
-    const first = await fetch(url);
-    const refused = await fetch(url);
-    expect([first.status, refused.status, refused.headers.get("Retry-After")]).toEqual([200, 429, "1"]);
-    streams[0]?.close();
-    expect(await first.text()).toBe("A");
-    await untilUsed("jobs", 0n);
-    await (await fetch(url)).body?.cancel();
-    await untilUsed("jobs", 0n);
-    expect(await used("api")).toBe(2n);
-  });
+describe.each(Object.entries(FRAMEWORKS))(
+  "in the %s middleware, a request's concurrency slot",
+  (_, create) => {
+    it("is held until the stream ends, or the visitor disconnects", async () => {
+      const { url } = await listen(create());
+      const first = await fetch(url);
+      const refused = await fetch(url);
+      expect([first.status, refused.status, refused.headers.get("Retry-After")]).toEqual([200, 429, "1"]);
+      streams[0]?.close();
+      expect(await first.text()).toBe("A");
+      await untilUsed("jobs", 0n);
+      await (await fetch(url)).body?.cancel();
+      await untilUsed("jobs", 0n);
+      expect(await used("api")).toBe(2n);
+    });
 
-  it("is freed without running the handler if the visitor disconnects during the check", async () => {
-    const { server, url } = await listen(create());
-    const closed = once(server, "request").then(([, response]) => once(response, "close"));
-    const visitor = new AbortController();
-    cluster.intercept = (_, send) => {
-      visitor.abort();
-      return closed.then(send);
-    };
-    await failure(fetch(url, { signal: visitor.signal }));
-    await untilUsed("api", 1n);
-    await untilUsed("jobs", 0n);
-    expect(streams).toEqual([]);
-  });
-});
+    it("is freed without running the handler if the visitor disconnects during the check", async () => {
+      const { server, url } = await listen(create());
+      const closed = once(server, "request").then(([, response]) => once(response, "close"));
+      const visitor = new AbortController();
+      cluster.intercept = (_, send) => {
+        visitor.abort();
+        return closed.then(send);
+      };
+      await failure(fetch(url, { signal: visitor.signal }));
+      await untilUsed("api", 1n);
+      await untilUsed("jobs", 0n);
+      expect(streams).toEqual([]);
+    });
+  },
+);
 
 it("frees the slots of pipelined requests after a disconnect", async () => {
   await cluster.client.policies.update("jobs", { max: 2 });
@@ -129,7 +132,7 @@ it("renews the concurrency slot while the response streams, and stops renewing w
   expect(limit).toHaveBeenCalledTimes(6);
 });
 
-describe("with fail: local", () => {
+describe("concurrency limit middleware that falls back to limiting in memory", () => {
   async function start(): Promise<(request: Request) => Promise<Response>> {
     const handle = fetchRateLimit(cluster.client, { ...OPTIONS, fail: "local", onError: vi.fn() }, respond);
     await (await handle(request())).body?.cancel();

@@ -257,29 +257,26 @@ describe("the middleware", () => {
   });
 
   it.each([
-    { cost: () => -1 },
-    { cost: () => Number.NaN },
-    { subject: () => ({ id: 1 }) as never },
-    { subject: () => [{ id: 1 }] as never },
-  ])(
-    "throws and counts nothing for a negative or NaN cost, or an object as subject: case %#",
-    async (options) => {
-      const { client, service } = await start();
-      const { index } = service;
-      const handle = fetchRateLimit(client, { ...API, subject: () => "a", ...options }, ok);
-      expect(await failure(handle(new Request(URL)))).toBeInstanceOf(Error);
-      expect(service.index).toBe(index);
-    },
-  );
+    ["the cost is negative", { cost: () => -1 }],
+    ["the cost is NaN", { cost: () => Number.NaN }],
+    ["the subject is an object", { subject: () => ({ id: 1 }) as never }],
+    ["the subject is a list that contains an object", { subject: () => [{ id: 1 }] as never }],
+  ])("throws and counts nothing if %s", async (_, options) => {
+    const { client, service } = await start();
+    const { index } = service;
+    const handle = fetchRateLimit(client, { ...API, subject: () => "a", ...options }, ok);
+    expect(await failure(handle(new Request(URL)))).toBeInstanceOf(Error);
+    expect(service.index).toBe(index);
+  });
 
   it.each([
-    { policy: undefined },
-    { policy: [] },
-    { subject: "a" },
-    { fail: "close" },
-    { timeout: 5 },
-    { pauseMs: 0 },
-  ])("throws a RangeError when it is created with the invalid option %o", (wrong) => {
+    ["no policy", { policy: undefined }],
+    ["an empty list of policies", { policy: [] }],
+    ["a string in place of the subject function", { subject: "a" }],
+    ["a misspelt value of the option `fail`", { fail: "close" }],
+    ["the unknown option `timeout`", { timeout: 5 }],
+    ["a pauseMs of 0", { pauseMs: 0 }],
+  ])("throws a RangeError when it is created with %s", (_, wrong) => {
     const options = { ...API, subject: () => "a", ...wrong } as never;
     expect(() => nodeRateLimit(memoryCluster().client, options)).toThrow(RangeError);
   });
@@ -397,7 +394,7 @@ it("returns a Hono response that cannot be copied, such as Response.error(), unc
   expect(await app.get("/", () => response).request("/")).toBe(response);
 });
 
-it("with fail: local, applies only the enforced policies during an outage", async () => {
+it("middleware that limits in memory during an outage ignores the policies that are not enforced", async () => {
   const cluster = await start(3);
   await cluster.client.policies.put("trial", { max: 1, window: "1h", enforce: false });
   const options = {
@@ -418,7 +415,7 @@ it("with fail: local, applies only the enforced policies during an outage", asyn
   expect(await summary(handle(new Request(URL)))).toEqual([429, false, ...headers]);
 });
 
-it("with fail: local, refuses a blocked subject during an outage until blockFor has passed", async () => {
+it("middleware that limits in memory during an outage refuses a blocked subject until its block expires", async () => {
   const cluster = memoryCluster();
   await cluster.client.policies.put("api", { max: 1, window: "1m", blockFor: "15m" });
   vi.useFakeTimers({ toFake: ["performance"] });
@@ -439,12 +436,12 @@ it("with fail: local, refuses a blocked subject during an outage until blockFor 
 });
 
 describe.each([
-  { window: "1m" },
-  { window: "1m", algorithm: "sliding" },
-  { window: "1m", algorithm: "bucket" },
-  { per: "day" },
-  { algorithm: "concurrent" },
-] as const)("fail: local during an outage, with the policy %o", (rule) => {
+  ["a fixed window", { window: "1m" }],
+  ["a sliding window", { window: "1m", algorithm: "sliding" }],
+  ["a token bucket", { window: "1m", algorithm: "bucket" }],
+  ["a daily quota", { per: "day" }],
+  ["a concurrency limit", { algorithm: "concurrent" }],
+] as const)("middleware that enforces %s in memory during an outage", (_, rule) => {
   /** Returns 20 responses in an outage that follows a refusal of `firstCost`, which leaves the limit unused. */
   async function afterRefusal(max: number, firstCost: number): Promise<Response[]> {
     const cluster = memoryCluster();
@@ -467,7 +464,7 @@ describe.each([
     expect(seen).toEqual(Array(20).fill([429, null]));
   });
 
-  it("serves requests only up to the limit after refusing a cost that exceeds the limit", async () => {
+  it("still serves requests up to the limit if the last check before the outage was refused for an oversized cost", async () => {
     const responses = await afterRefusal(3, 4);
     expect(responses.filter(({ ok }) => ok)).toHaveLength(3);
     expect(responses.filter(({ headers }) => headers.has("Retry-After"))).toHaveLength(17);

@@ -68,13 +68,31 @@ describe("the list of members", () => {
   });
 });
 
-const CHANGES: readonly (readonly [MembershipChange, string, string, unknown])[] = [
-  [{ kind: "add", member: N4 }, "POST", "/v1/cluster/members", N4],
-  [{ kind: "promote", id: "n4" }, "POST", "/v1/cluster/members/n4/promote", undefined],
-  [{ kind: "remove", id: "n3" }, "DELETE", "/v1/cluster/members/n3", undefined],
-  [{ kind: "replace", id: "n3", by: "n4" }, "POST", "/v1/cluster/members/n3/replace", { by: "n4" }],
-  [{ kind: "move", id: "n3", peer: "a:1" }, "PATCH", "/v1/cluster/members/n3", { peer: "a:1" }],
-  [{ kind: "move", id: "n3", api: "http://a" }, "PATCH", "/v1/cluster/members/n3", { api: "http://a" }],
+const CHANGES: readonly (readonly [string, MembershipChange, string, string, unknown])[] = [
+  ["adds a node", { kind: "add", member: N4 }, "POST", "/v1/cluster/members", N4],
+  ["promotes a learner", { kind: "promote", id: "n4" }, "POST", "/v1/cluster/members/n4/promote", undefined],
+  ["removes a node", { kind: "remove", id: "n3" }, "DELETE", "/v1/cluster/members/n3", undefined],
+  [
+    "replaces a node",
+    { kind: "replace", id: "n3", by: "n4" },
+    "POST",
+    "/v1/cluster/members/n3/replace",
+    { by: "n4" },
+  ],
+  [
+    "moves a node's peer address",
+    { kind: "move", id: "n3", peer: "a:1" },
+    "PATCH",
+    "/v1/cluster/members/n3",
+    { peer: "a:1" },
+  ],
+  [
+    "moves a node's API URL",
+    { kind: "move", id: "n3", api: "http://a" },
+    "PATCH",
+    "/v1/cluster/members/n3",
+    { api: "http://a" },
+  ],
 ];
 
 describe("the response to a membership change", () => {
@@ -85,7 +103,7 @@ describe("the response to a membership change", () => {
   });
 });
 
-describe.each(CHANGES)("the membership change %j", (change, method, path, body) => {
+describe.each(CHANGES)("a membership change that %s", (_, change, method, path, body) => {
   it("is sent to the leader without an idempotency key, and returns the new configuration", async () => {
     const leader = await fakeNode(done);
     const follower = await fakeNode(redirect(() => leader.url));
@@ -170,28 +188,76 @@ describe("a membership change", () => {
 
 describe.concurrent("a membership change whose response was lost", () => {
   const api = "http://10.0.0.9:4000";
-  const MADE: readonly (readonly [MembershipChange, readonly Shown[]])[] = [
-    [{ kind: "add", member: N4 }, [{ id: "n1" }, { id: "n4", role: "learner" }]],
-    [{ kind: "promote", id: "n4" }, [{ id: "n1" }, { id: "n4", role: "voter" }]],
-    [{ kind: "remove", id: "n3" }, [{ id: "n1" }, { id: "n4", role: "voter" }]],
-    [{ kind: "replace", id: "n3", by: "n4" }, [{ id: "n1" }, { id: "n4", role: "voter" }]],
-    [{ kind: "move", id: "n4", api: `${api}/` }, [{ id: "n1" }, { id: "n4", api, role: "voter" }]],
+  const MADE: readonly (readonly [string, MembershipChange, readonly Shown[]])[] = [
+    [
+      "the added node as a learner",
+      { kind: "add", member: N4 },
+      [{ id: "n1" }, { id: "n4", role: "learner" }],
+    ],
+    [
+      "the promoted node as a voter",
+      { kind: "promote", id: "n4" },
+      [{ id: "n1" }, { id: "n4", role: "voter" }],
+    ],
+    [
+      "that the removed node is gone",
+      { kind: "remove", id: "n3" },
+      [{ id: "n1" }, { id: "n4", role: "voter" }],
+    ],
+    [
+      "the replacement in place of the old node",
+      { kind: "replace", id: "n3", by: "n4" },
+      [{ id: "n1" }, { id: "n4", role: "voter" }],
+    ],
+    [
+      "the new URL of the moved node",
+      { kind: "move", id: "n4", api: `${api}/` },
+      [{ id: "n1" }, { id: "n4", api, role: "voter" }],
+    ],
   ];
-  const NOT_MADE: readonly (readonly [MembershipChange, readonly Shown[]])[] = [
-    [{ kind: "add", member: N4 }, [{ id: "n1" }]],
-    [{ kind: "add", member: N4 }, [{ id: "n4", incarnation: "f".repeat(32) }]],
-    [{ kind: "promote", id: "n4" }, [{ id: "n1" }, { id: "n4", role: "learner" }]],
-    [{ kind: "promote", id: "n4" }, [{ id: "n1" }, { id: "n4", role: "joining" }]],
-    [{ kind: "remove", id: "n3" }, [{ id: "n1" }, { id: "n3", role: "leaving" }]],
-    [{ kind: "remove", id: "n3" }, [{ id: "n1" }, { id: "n2", role: "leaving" }]],
-    [{ kind: "remove", id: "n3" }, [{ id: "n1" }, { id: "n2", role: "witness" }]],
-    [{ kind: "replace", id: "n3", by: "n4" }, [{ id: "n3" }, { id: "n4" }]],
-    [{ kind: "replace", id: "n3", by: "n4" }, [{ id: "n1" }, { id: "n4", role: "learner" }]],
-    [{ kind: "move", id: "n4", api }, [{ id: "n4" }]],
-    [{ kind: "move", id: "n9", api }, [{ id: "n4" }]],
+  const NOT_MADE: readonly (readonly [string, MembershipChange, readonly Shown[]])[] = [
+    ["lacks the node to add", { kind: "add", member: N4 }, [{ id: "n1" }]],
+    [
+      "has another incarnation of the node to add",
+      { kind: "add", member: N4 },
+      [{ id: "n4", incarnation: "f".repeat(32) }],
+    ],
+    [
+      "still shows the node to promote as a learner",
+      { kind: "promote", id: "n4" },
+      [{ id: "n1" }, { id: "n4", role: "learner" }],
+    ],
+    [
+      "still shows the node to promote as joining",
+      { kind: "promote", id: "n4" },
+      [{ id: "n1" }, { id: "n4", role: "joining" }],
+    ],
+    [
+      "still shows the node to remove as leaving",
+      { kind: "remove", id: "n3" },
+      [{ id: "n1" }, { id: "n3", role: "leaving" }],
+    ],
+    [
+      "lacks the node to remove, but another node is still leaving",
+      { kind: "remove", id: "n3" },
+      [{ id: "n1" }, { id: "n2", role: "leaving" }],
+    ],
+    [
+      "lacks the node to remove, but another node has an unknown role",
+      { kind: "remove", id: "n3" },
+      [{ id: "n1" }, { id: "n2", role: "witness" }],
+    ],
+    ["still has the node to replace", { kind: "replace", id: "n3", by: "n4" }, [{ id: "n3" }, { id: "n4" }]],
+    [
+      "shows the replacement only as a learner",
+      { kind: "replace", id: "n3", by: "n4" },
+      [{ id: "n1" }, { id: "n4", role: "learner" }],
+    ],
+    ["still has the old URL of the node to move", { kind: "move", id: "n4", api }, [{ id: "n4" }]],
+    ["lacks the node to move", { kind: "move", id: "n9", api }, [{ id: "n4" }]],
   ];
 
-  it.each(MADE)("%j succeeds if the member list shows the change", async (change, members) => {
+  it.each(MADE)("succeeds if the member list shows %s", async (_, change, members) => {
     // As a node refuses what has been done already.
     const node = await fakeNode(
       routes({ [LIST]: listing(...members), "": inTurn(hangUp, problem("INVALID_CHANGE")) }),
@@ -203,17 +269,14 @@ describe.concurrent("a membership change whose response was lost", () => {
     });
   });
 
-  it.each(NOT_MADE)(
-    "%j fails with OutcomeUnknown if the member list does not prove that the change is complete: %j",
-    async (change, members) => {
-      const node = await fakeNode(
-        routes({ [LIST]: listing(...members), "": inTurn(hangUp, problem("INVALID_CHANGE")) }),
-      );
-      const error = await failure(clientOf(node).change(change));
-      expect(error).toBeInstanceOf(OutcomeUnknown);
-      expect(error).toMatchObject({ code: "OUTCOME_UNKNOWN", outcome: "unknown", idempotencyKey: undefined });
-    },
-  );
+  it.each(NOT_MADE)("fails with OutcomeUnknown if the member list %s", async (_, change, members) => {
+    const node = await fakeNode(
+      routes({ [LIST]: listing(...members), "": inTurn(hangUp, problem("INVALID_CHANGE")) }),
+    );
+    const error = await failure(clientOf(node).change(change));
+    expect(error).toBeInstanceOf(OutcomeUnknown);
+    expect(error).toMatchObject({ code: "OUTCOME_UNKNOWN", outcome: "unknown", idempotencyKey: undefined });
+  });
 
   it("is retried, and succeeds if the retry does", async () => {
     const node = await fakeNode(hangUp, done);

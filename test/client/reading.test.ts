@@ -90,12 +90,14 @@ describe("a batch", () => {
 });
 
 describe("the client's constructor", () => {
-  it.each([[[]], [["nowhere"]], [["ftp://host"]], [["http://host/?q=1"]]])(
-    "refuses a list of URLs that is empty or has an entry that is not an http(s) base URL: %j",
-    (urls) => {
-      expect(() => new RaftallyClient({ urls })).toThrow(RangeError);
-    },
-  );
+  it.each([
+    ["an empty list of URLs", []],
+    ["a URL without a scheme", ["nowhere"]],
+    ["an ftp URL", ["ftp://host"]],
+    ["a URL with a query string", ["http://host/?q=1"]],
+  ])("throws a RangeError for %s", (_, urls) => {
+    expect(() => new RaftallyClient({ urls })).toThrow(RangeError);
+  });
 
   it("refuses a timeoutMs of 0", () => {
     expect(() => new RaftallyClient({ urls: ["http://127.0.0.1:1"], timeoutMs: 0 })).toThrow(

@@ -18,82 +18,86 @@ beforeAll(async () => {
 }, PATIENT_MS);
 afterAll(() => cluster.stop(), PATIENT_MS);
 
-describe.each(["keys", "sessions"] as const)("a client with %s", { timeout: PATIENT_MS }, (exactlyOnce) => {
-  const p = `${exactlyOnce}:`;
+describe.each(["keys", "sessions"] as const)(
+  "a client of real nodes (deduplication by %s)",
+  { timeout: PATIENT_MS },
+  (exactlyOnce) => {
+    const p = `${exactlyOnce}:`;
 
-  it("sets and deletes counters conditionally, and allocates ranges of numbers", async () => {
-    const client = cluster.client(0, { exactlyOnce });
-    const first = await client.set(`${p}a`, 2n ** 63n - 1n, { ifAbsent: true });
-    expect(first).toMatchObject({ value: 2n ** 63n - 1n, changed: true });
-    expect(await failure(client.set(`${p}a`, 1, { ifAbsent: true }))).toMatchObject({
-      code: "REVISION_MISMATCH",
+    it("sets and deletes counters conditionally, and allocates ranges of numbers", async () => {
+      const client = cluster.client(0, { exactlyOnce });
+      const first = await client.set(`${p}a`, 2n ** 63n - 1n, { ifAbsent: true });
+      expect(first).toMatchObject({ value: 2n ** 63n - 1n, changed: true });
+      expect(await failure(client.set(`${p}a`, 1, { ifAbsent: true }))).toMatchObject({
+        code: "REVISION_MISMATCH",
+      });
+      expect(await failure(client.set(`${p}none`, 1, { ifExists: true }))).toMatchObject({
+        code: "REVISION_MISMATCH",
+      });
+      const second = await client.set(`${p}a`, -5, { ifRevision: first.revision });
+      expect(await failure(client.delete(`${p}a`, { ifRevision: first.revision }))).toMatchObject({
+        code: "REVISION_MISMATCH",
+      });
+      expect(await client.delete(`${p}a`, { ifRevision: second.revision })).toMatchObject({ value: 0n });
+      expect(await client.get(`${p}a`)).toBeUndefined();
+      expect(await client.delete(`${p}a`)).toMatchObject({ changed: false });
+      expect(await client.allocate(`${p}orders`, 100)).toMatchObject({ from: 1n, to: 100n, count: 100n });
+      expect(await client.allocate(`${p}orders`, 5n)).toMatchObject({ from: 101n, to: 105n });
+      expect(await failure(client.allocate(`${p}orders`, 5n, { max: 107 }))).toMatchObject({
+        code: "LIMIT_REACHED",
+      });
+      const saturated = await client.increment(`${p}s`, { by: 7, max: 5, onLimit: "saturate" });
+      expect(saturated).toMatchObject({ value: 5n, applied: 5n });
+      await client.delete(`${p}s`);
+      await client.delete(`${p}orders`);
     });
-    expect(await failure(client.set(`${p}none`, 1, { ifExists: true }))).toMatchObject({
-      code: "REVISION_MISMATCH",
-    });
-    const second = await client.set(`${p}a`, -5, { ifRevision: first.revision });
-    expect(await failure(client.delete(`${p}a`, { ifRevision: first.revision }))).toMatchObject({
-      code: "REVISION_MISMATCH",
-    });
-    expect(await client.delete(`${p}a`, { ifRevision: second.revision })).toMatchObject({ value: 0n });
-    expect(await client.get(`${p}a`)).toBeUndefined();
-    expect(await client.delete(`${p}a`)).toMatchObject({ changed: false });
-    expect(await client.allocate(`${p}orders`, 100)).toMatchObject({ from: 1n, to: 100n, count: 100n });
-    expect(await client.allocate(`${p}orders`, 5n)).toMatchObject({ from: 101n, to: 105n });
-    expect(await failure(client.allocate(`${p}orders`, 5n, { max: 107 }))).toMatchObject({
-      code: "LIMIT_REACHED",
-    });
-    const saturated = await client.increment(`${p}s`, { by: 7, max: 5, onLimit: "saturate" });
-    expect(saturated).toMatchObject({ value: 5n, applied: 5n });
-    await client.delete(`${p}s`);
-    await client.delete(`${p}orders`);
-  });
 
-  it("counts each of many writes in flight once, and reads its own writes from any node", async () => {
-    const client = cluster.client(0, { exactlyOnce, timeoutMs: 50_000, attemptTimeoutMs: 10_000 });
-    const many = Array.from({ length: 600 }, () => client.increment(`${p}many`));
-    const index = Math.max(...(await Promise.all(many)).map((done) => done.index));
-    for (const { id } of cluster.nodes) {
-      const own = await cluster.clientOf(id).get(`${p}many`, { consistency: "stale", minIndex: index });
-      expect(own?.value, id).toBe(600n);
-    }
-  });
-
-  it("combines 3,000 increments, whose sums are readable at the returned log index", async () => {
-    await using counting = cluster.client(0, { exactlyOnce, timeoutMs: 50_000 }).combining();
-    const keys = Array.from({ length: 3_000 }, (_, at) => `${p}combined:${at % 300}`);
-    const told = await Promise.all(keys.map((key) => counting.increment(key, 2n ** 40n)));
-    const minIndex = Math.max(...told.map(({ index }) => index));
-    const sum = await cluster.client(1).sum({ prefix: `${p}combined:`, consistency: "stale", minIndex });
-    expect(sum).toMatchObject({ sum: 3_000n * 2n ** 40n, counters: 300 });
-  });
-
-  it("lists by value, sums by group and selects by glob", async () => {
-    const client = cluster.client(0, { exactlyOnce });
-    const values = { "v:a:1": 3, "v:a:2": 4, "v:b:1": 2n ** 63n - 1n, "v:*,?": 9 };
-    for (const [key, value] of Object.entries(values)) await client.set(p + key, value);
-    const page = await client.list({ prefix: `${p}v:`, match: "*:1", order: "-value", limit: 1 });
-    expect(page.counters.map(({ key }) => key)).toEqual([`${p}v:b:1`]);
-    const keys: string[] = [];
-    for await (const { key } of client.counters({ prefix: `${p}v:`, order: "value", limit: 2 }))
-      keys.push(key);
-    expect(keys).toEqual(["v:a:1", "v:a:2", "v:*,?", "v:b:1"].map((key) => p + key));
-    const sum = await client.sum({ prefix: `${p}v:`, depth: 1 });
-    expect(sum).toMatchObject({ sum: 2n ** 63n + 15n, counters: 4, more: false });
-    expect(sum.groups.find(({ prefix }) => prefix.startsWith(`${p}v:a`))).toMatchObject({
-      sum: 7n,
-      counters: 2,
+    it("counts each of many writes in flight once, and reads its own writes from any node", async () => {
+      const client = cluster.client(0, { exactlyOnce, timeoutMs: 50_000, attemptTimeoutMs: 10_000 });
+      const many = Array.from({ length: 600 }, () => client.increment(`${p}many`));
+      const index = Math.max(...(await Promise.all(many)).map((done) => done.index));
+      for (const { id } of cluster.nodes) {
+        const own = await cluster.clientOf(id).get(`${p}many`, { consistency: "stale", minIndex: index });
+        expect(own?.value, id).toBe(600n);
+      }
     });
-    const found = await client.query([`${p}v:a:*`, escapeGlob(`${p}v:*,?`), `${p}none`]);
-    expect(new Set(found.counters.map(({ key }) => key))).toEqual(
-      new Set([`${p}v:a:1`, `${p}v:a:2`, `${p}v:*,?`]),
-    );
-    expect((await client.sum({ prefix: p, consistency: "stale" })).ageMs).toBeGreaterThanOrEqual(0);
-  });
-});
+
+    it("combines 3,000 increments, whose sums are readable at the returned log index", async () => {
+      await using counting = cluster.client(0, { exactlyOnce, timeoutMs: 50_000 }).combining();
+      const keys = Array.from({ length: 3_000 }, (_, at) => `${p}combined:${at % 300}`);
+      const told = await Promise.all(keys.map((key) => counting.increment(key, 2n ** 40n)));
+      const minIndex = Math.max(...told.map(({ index }) => index));
+      const sum = await cluster.client(1).sum({ prefix: `${p}combined:`, consistency: "stale", minIndex });
+      expect(sum).toMatchObject({ sum: 3_000n * 2n ** 40n, counters: 300 });
+    });
+
+    it("lists by value, sums by group and selects by glob", async () => {
+      const client = cluster.client(0, { exactlyOnce });
+      const values = { "v:a:1": 3, "v:a:2": 4, "v:b:1": 2n ** 63n - 1n, "v:*,?": 9 };
+      for (const [key, value] of Object.entries(values)) await client.set(p + key, value);
+      const page = await client.list({ prefix: `${p}v:`, match: "*:1", order: "-value", limit: 1 });
+      expect(page.counters.map(({ key }) => key)).toEqual([`${p}v:b:1`]);
+      const keys: string[] = [];
+      for await (const { key } of client.counters({ prefix: `${p}v:`, order: "value", limit: 2 }))
+        keys.push(key);
+      expect(keys).toEqual(["v:a:1", "v:a:2", "v:*,?", "v:b:1"].map((key) => p + key));
+      const sum = await client.sum({ prefix: `${p}v:`, depth: 1 });
+      expect(sum).toMatchObject({ sum: 2n ** 63n + 15n, counters: 4, more: false });
+      expect(sum.groups.find(({ prefix }) => prefix.startsWith(`${p}v:a`))).toMatchObject({
+        sum: 7n,
+        counters: 2,
+      });
+      const found = await client.query([`${p}v:a:*`, escapeGlob(`${p}v:*,?`), `${p}none`]);
+      expect(new Set(found.counters.map(({ key }) => key))).toEqual(
+        new Set([`${p}v:a:1`, `${p}v:a:2`, `${p}v:*,?`]),
+      );
+      expect((await client.sum({ prefix: p, consistency: "stale" })).ageMs).toBeGreaterThanOrEqual(0);
+    });
+  },
+);
 
 describe("a watch", { timeout: PATIENT_MS }, () => {
-  it("covers every revision without a gap and ends with the latest values, while its nodes are killed in turn", async () => {
+  it("skips no revision and ends with the latest values while the nodes that serve it are killed in turn", async () => {
     const writer = cluster.client(0);
     const urls: string[] = [];
     const stop = new AbortController();

@@ -255,7 +255,7 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 it.each(RELEASES)(
-  "the released client of $commit decodes the lists and streams of a current cluster",
+  "the client of release $version decodes the lists and streams of a current cluster",
   async ({ commit, clusterVersion }) => {
     const released: typeof Library = await import(join(checkOutRelease(commit), "src/client/index.ts"));
     const client = new released.RaftallyClient(options());

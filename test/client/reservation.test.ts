@@ -48,17 +48,19 @@ it("settles a reservation of every kind of limit in one request, and a second se
 });
 
 it.each([
-  [["window"], {}, 90n],
-  [["window", "jobs"], { window: 4 }, 96n],
-])(
-  "settle charges a fixed window the given amount, or by default the reserved amount (policies %o, amounts %o)",
-  async (names, amounts, left) => {
-    const cluster = await start();
-    await (await cluster.client.reserve(limits(...names))).settle(amounts);
-    await pass(cluster, 120_000);
-    expect(await remaining(cluster, "window")).toEqual([left]);
-  },
-);
+  ["all 10 if no amount is given", ["window"], {}, 90n],
+  [
+    "only the given amount of 4, although a concurrency slot is reserved too",
+    ["window", "jobs"],
+    { window: 4 },
+    96n,
+  ],
+])("settling a reservation of 10 charges a fixed window %s", async (_, names, amounts, left) => {
+  const cluster = await start();
+  await (await cluster.client.reserve(limits(...names))).settle(amounts);
+  await pass(cluster, 120_000);
+  expect(await remaining(cluster, "window")).toEqual([left]);
+});
 
 it("a reservation can be renewed until its hold expires, and a later settle still counts in its period and under its label", async () => {
   const cluster = await start();
@@ -89,7 +91,7 @@ it("a token with only the limit permission renews and frees a concurrency slot, 
 });
 
 it.for(Object.keys(POLICIES))(
-  "refuses to settle a reservation with a negative amount for the policy named %s, and leaves the reservation open",
+  "a reservation across five policies stays open, and settling it is refused, if the amount for the policy '%s' is negative",
   async (policy) => {
     const cluster = await start();
     const call = await cluster.client.reserve(limits(...Object.keys(POLICIES)));

@@ -122,9 +122,12 @@ describe.each(Object.entries(RUNTIMES))("the rate limit middleware in %s", (name
     expect(headers["ratelimit"]).toBe(`"rate";r=0;t=${headers["retry-after"]}`);
   });
 
-  it.for(["rate", "slots"])(
-    "passes the handler's responses through unchanged, apart from the rate limit and framing headers (policy: %s)",
-    async (policy) => {
+  it.for([
+    ["a rate limit", "rate"],
+    ["a concurrency limit", "slots"],
+  ] as const)(
+    "passes the handler's responses through unchanged under %s, apart from the rate limit and framing headers",
+    async ([, policy]) => {
       const upstream = await fakeNode(({ path }, response) => {
         const body = ENCODED[path.slice(1)] ?? "";
         // Node.js keeps the encoded length of a body that it decodes, so there the handler's own response would be cut off.

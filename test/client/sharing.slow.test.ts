@@ -171,10 +171,10 @@ it("by default lets increments share a request only if the URL is a member's, no
 });
 
 it.each([
-  ["checks", /limit|sessions/, [50n, undefined], "POST /v1/usage"],
-  ["usage", /usage/, [undefined, 50n], LIMIT],
+  ["limit checks", /limit|sessions/, [50n, undefined], "POST /v1/usage"],
+  ["usage events", /usage/, [undefined, 50n], LIMIT],
 ])(
-  "does not send %s to /v1/calls if a proxy routes them to a different cluster than other calls",
+  "keeps %s out of shared requests to /v1/calls if a proxy routes them to a different cluster than other calls",
   async (_, routes, counts, shared) => {
     const [chosen, other] = [await start(), await start()];
     const proxy: typeof fetch = async (url, init) => {

@@ -50,21 +50,18 @@ it.each([0, 2_200])(
 );
 
 it.each([
-  [{}, false],
-  [{ timeoutMs: 10_000 }, true],
-])(
-  "waits more than 15 s for a slow scan by default, but gives up earlier with a shorter timeoutMs (options: %o)",
-  async (options, givesUp) => {
-    const fetchFn: typeof fetch = (input, init) =>
-      new Promise((resolve, reject) => {
-        init?.signal?.addEventListener("abort", () => reject(init.signal?.reason));
-        if (!String(input).includes("/v1/sum")) resolve(Response.json({}));
-      });
-    const onFailure = vi.fn();
-    new RaftallyClient({ urls: ["http://a"], fetch: fetchFn, discoverMs: 0, ...options })
-      .sum()
-      .catch(onFailure);
-    await vi.advanceTimersByTimeAsync(15_000);
-    expect(onFailure).toHaveBeenCalledTimes(givesUp ? 1 : 0);
-  },
-);
+  ["is still waiting after 15 s with the default timeout", {}, false],
+  ["gives up within 15 s with a timeoutMs of 10 s", { timeoutMs: 10_000 }, true],
+])("a sum query that gets no response %s", async (_, options, givesUp) => {
+  const fetchFn: typeof fetch = (input, init) =>
+    new Promise((resolve, reject) => {
+      init?.signal?.addEventListener("abort", () => reject(init.signal?.reason));
+      if (!String(input).includes("/v1/sum")) resolve(Response.json({}));
+    });
+  const onFailure = vi.fn();
+  new RaftallyClient({ urls: ["http://a"], fetch: fetchFn, discoverMs: 0, ...options })
+    .sum()
+    .catch(onFailure);
+  await vi.advanceTimersByTimeAsync(15_000);
+  expect(onFailure).toHaveBeenCalledTimes(givesUp ? 1 : 0);
+});

@@ -70,7 +70,7 @@ it.each([
   ["the limit resets after the deadline", API, 5_000],
   ["one limit of a list resets after the deadline", [TOKENS, API], 5_000],
   ["waitMs is 0", JOBS, 0],
-])("returns the refusal without waiting if %s", async (_, limits, waitMs) => {
+])("waitForLimit returns the refusal without waiting if %s", async (_, limits, waitMs) => {
   const { client, times } = await start();
   expect(await client.waitForLimit(limits, { waitMs })).toMatchObject({ allowed: false });
   expect(times).toEqual([0]);
@@ -80,7 +80,7 @@ it.each([
   ["a concurrency slot", JOBS],
   ["a hold", TOKENS],
   ["a concurrency slot and a hold", [JOBS, TOKENS]],
-])("notices the early release of %s", async (_, limits) => {
+])("waitForLimit stops waiting after the early release of %s", async (_, limits) => {
   const { client, holder, pass } = await start();
   const result = client.waitForLimit(limits, { waitMs: 5_000, event: "next", hold: "1m" });
   await pass(1_500);
@@ -104,7 +104,7 @@ it("waitForLimit awaits the result of a limit check that is still in flight at i
   expect(result).toMatchObject({ allowed: true, used: 1n });
 });
 
-it("does not check again after an unknown outcome", async () => {
+it("waitForLimit does not check again after an unknown outcome", async () => {
   const { cluster, client, pass } = await start();
   cluster.intercept = (_, send) => send().then(() => Promise.reject(new TypeError("lost")));
   const error = failure(client.waitForLimit("mails", { max: 9 }, { timeoutMs: 200 }));
@@ -114,7 +114,7 @@ it("does not check again after an unknown outcome", async () => {
   expect(await client.get("mails")).toMatchObject({ value: 1n });
 });
 
-it("rejects with the signal's reason when it is aborted during a wait of a month", async () => {
+it("waitForLimit rejects with the signal's reason when it is aborted during a wait of a month", async () => {
   const { client, times, pass } = await start();
   const controller = new AbortController();
   const limit = { key: "mails", max: 1, window: "30d" };
@@ -126,7 +126,7 @@ it("rejects with the signal's reason when it is aborted during a wait of a month
   expect(times).toEqual([0, 0]);
 });
 
-it("rejects an idempotency key and an invalid wait before it sends anything", async () => {
+it("waitForLimit rejects an idempotency key and an invalid wait before it sends anything", async () => {
   const { client, times } = await start();
   await expect(client.waitForLimit(API, { idempotencyKey: "a" } as never)).rejects.toMatchObject({
     code: "INVALID_BODY",

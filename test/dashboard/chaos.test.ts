@@ -15,7 +15,7 @@ function node(state: LocalNodeState, more: Partial<LocalNode> = {}): LocalNode {
 
 const WHOLE = { nodes: [], links: { cut: [] } };
 
-describe("the chaos panel's node actions", () => {
+describe("the actions that the chaos panel enables", () => {
   const enabled = (state: LocalNodeState): readonly string[] =>
     nodeChoices(node(state)).flatMap(({ verb, enabled: can }) => (can ? [verb] : []));
 
@@ -54,7 +54,7 @@ describe("the partition for a selection of nodes", () => {
     expect(cutForSelection(nodes, new Set(["n1", "n2", "n3"]), "both")).toBeUndefined();
   });
 
-  it("blocks the selected nodes' outgoing messages for mute, and their incoming messages for deaf", () => {
+  it("blocks the selected nodes' outgoing messages in mute mode, and their incoming messages in deaf mode", () => {
     expect(cutForSelection(nodes, new Set(["n2"]), "mute")).toEqual({
       groups: [["n2"], ["n1", "n3"]],
       oneWay: true,

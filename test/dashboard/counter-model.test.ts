@@ -9,30 +9,27 @@ const nowMs = Date.parse("2026-12-24T12:00:00Z");
 
 describe("the period chart of a counter", () => {
   it.each([
-    ["2026", "year"],
-    ["2026-12", "month"],
-    ["2026-02@31T093000", "month"],
-    ["2026-W53", "week"],
-    ["2026-W52@4T093000", "week"],
-    ["2026@0131T093000", "year"],
-    ["2026-12~3", "month"],
-    ["2026-W52@31T093000", undefined],
-    ["2026-12-24@31T093000", undefined],
-    ["2026@example", undefined],
-    ["2026-12-24", "day"],
-    ["2026-10-25T02b", "hour"],
-    ["2026-10-25T02b30", "minute"],
-    ["2026-12-24T0000", "minute"],
-    ["2026-13", undefined],
-    ["2026-W54", undefined],
-    ["4711", undefined],
-  ])(
-    "infers the period from the key's suffix, or none if the suffix is not a valid period name: a:b:%s gives %s",
-    (name, per) => {
-      const { base, period } = splitKey(`a:b:${name}`);
-      expect([base, period?.per]).toEqual([per === undefined ? `a:b:${name}` : "a:b", per]);
-    },
-  );
+    ["a year", "2026", "year"],
+    ["a month", "2026-12", "month"],
+    ["a month with a billing anchor", "2026-02@31T093000", "month"],
+    ["a week", "2026-W53", "week"],
+    ["a week with a billing anchor", "2026-W52@4T093000", "week"],
+    ["a year with a billing anchor", "2026@0131T093000", "year"],
+    ["a month, despite a trailing ~3", "2026-12~3", "month"],
+    ["no period if a weekly anchor has day 31", "2026-W52@31T093000", undefined],
+    ["no period if a day has a billing anchor", "2026-12-24@31T093000", undefined],
+    ["no period if text follows the @", "2026@example", undefined],
+    ["a day", "2026-12-24", "day"],
+    ["the hour that repeats when summer time ends", "2026-10-25T02b", "hour"],
+    ["a minute in the hour that repeats when summer time ends", "2026-10-25T02b30", "minute"],
+    ["a minute", "2026-12-24T0000", "minute"],
+    ["no period if the month is 13", "2026-13", undefined],
+    ["no period if the week is 54", "2026-W54", undefined],
+    ["no period if it is an implausible year", "4711", undefined],
+  ])("reads the key suffix as %s: %s", (_, name, per) => {
+    const { base, period } = splitKey(`a:b:${name}`);
+    expect([base, period?.per]).toEqual([per === undefined ? `a:b:${name}` : "a:b", per]);
+  });
 
   it("ends its range at the present for a recent period, and centres the range on an old period", () => {
     const end = (key: string, query = ""): string | undefined =>
@@ -61,19 +58,16 @@ describe("the form that changes a counter", () => {
   const before: Before = { key: "a", value: 2n ** 63n - 2n, revision: 1, holds: undefined };
 
   it.each([
-    ["set", "1.5", /whole number/],
-    ["set", "1,5", /whole number/],
-    ["set", "9223372036854775808", /64-bit/],
-    ["add", "2", /result must fit/],
-    ["expire", "3M", /minutes/],
-    ["expire", "2030-01-01", /Enter a duration/],
-    ["expire", "2026-12-24T12:30:00+01:00", /future/],
-  ] as const)(
-    "explains why an input is malformed, would overflow 64 bits or lies in the past: %s %s",
-    (kind, text, message) => {
-      expect(parseChange(kind, text, { before, guard: "revision", nowMs })).toMatch(message);
-    },
-  );
+    ["a fractional value", "set", "1.5", /whole number/],
+    ["a value with a decimal comma", "set", "1,5", /whole number/],
+    ["a value beyond 64 bits", "set", "9223372036854775808", /64-bit/],
+    ["an addition that would overflow 64 bits", "add", "2", /result must fit/],
+    ["a TTL with the ambiguous unit M", "expire", "3M", /minutes/],
+    ["an expiry date without a time", "expire", "2030-01-01", /Enter a duration/],
+    ["an expiry in the past", "expire", "2026-12-24T12:30:00+01:00", /future/],
+  ] as const)("shows an error for %s", (_, kind, text, message) => {
+    expect(parseChange(kind, text, { before, guard: "revision", nowMs })).toMatch(message);
+  });
 
   it("parses a 64-bit value with thousands separators exactly", () => {
     const change = parseChange("set", "-9,223,372,036,854,775,807", { before, guard: "revision", nowMs });
@@ -92,10 +86,13 @@ describe("the redis-cli snippet for a counter", () => {
     });
   });
 
-  it.each(["__db:0:a", "__db:16:a", "__db:01:a", "__db:1:", "__db:1:.."])(
-    "is not offered if the key has an invalid Redis database number or name after the __db: prefix: %s",
-    (key) => {
-      expect(redisSnippet({ kind: "add", key }, target).code).toBeUndefined();
-    },
-  );
+  it.each([
+    ["the database is 0, which needs no prefix", "__db:0:a"],
+    ["the database number is above 15", "__db:16:a"],
+    ["the database number has a leading zero", "__db:01:a"],
+    ["the name after the prefix is empty", "__db:1:"],
+    ["the name after the prefix is two dots", "__db:1:.."],
+  ])("is not offered for a key with a Redis database prefix if %s", (_, key) => {
+    expect(redisSnippet({ kind: "add", key }, target).code).toBeUndefined();
+  });
 });

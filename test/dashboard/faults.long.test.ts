@@ -266,7 +266,7 @@ describe("the health summary for recorded status snapshots", { timeout: 180_000 
       says: /Replicas differ: at index 1,024 n3 has different counters than n1 and n2/,
     },
     {
-      state: "that a node has raised a divergence alarm",
+      state: "that a node has a divergence alarm",
       count: 3,
       changes: { n2: { status: { alarm: "its digest differs" } } },
       says: /Replicas differ.*n2: its digest differs/,
@@ -278,7 +278,7 @@ describe("the health summary for recorded status snapshots", { timeout: 180_000 
       says: /3 of 3 nodes, n1 leads term 7.*n3/,
     },
     {
-      state: "which node is a candidate, and for which term",
+      state: "who is a candidate in which term",
       count: 3,
       changes: {
         n1: { status: { role: "follower" } },
@@ -293,13 +293,13 @@ describe("the health summary for recorded status snapshots", { timeout: 180_000 
       says: messagePattern("two leaders", "n1 and n2", "7"),
     },
     {
-      state: "that the leader of an older term still thinks that it leads",
+      state: "that an old leader claims to lead",
       count: 3,
       changes: { n2: { status: { role: "leader", term: 8 } } },
       says: messagePattern("former leader", "n2 leads term 8.*n1", "7"),
     },
     {
-      state: "that the initial members are waiting to bootstrap",
+      state: "that the nodes wait to bootstrap",
       count: 3,
       changes: {
         n1: { status: { state: "forming" } },
@@ -315,13 +315,13 @@ describe("the health summary for recorded status snapshots", { timeout: 180_000 
       says: /The disk of n3 is slow/,
     },
     {
-      state: "that seven healthy nodes can lose three",
+      state: "that 7 healthy nodes can lose 3",
       count: 7,
       changes: {},
       says: /7 of 7 nodes, n1 leads term 7, can lose 3 more/,
     },
     {
-      state: "that a single node has no fault tolerance",
+      state: "that one node tolerates no failure",
       count: 1,
       changes: {},
       says: /1 of 1 node, n1 leads term 7, cannot lose/,

@@ -57,19 +57,40 @@ describe("the query of the counter list", () => {
   });
 
   it.for([
-    ["items:", [""], ["items:"], undefined],
-    ["", ["b:", "a:x", "a:", "b:"], ["a:", "b:"], undefined],
-    ["a:x", ["a:", "b:"], ["a:x"], undefined],
-    ["c", ["a:", "b:"], [], undefined],
-    ["*:1", ["a:", "b:"], ["a:", "b:"], "*:1"],
-    ["b:?x", ["a:", "b:"], ["b:"], "b:?x"],
-    [prefixSearch("a[0]:"), [""], ["a[0]:"], "a\\[0\\]:*"],
-  ] as const)(
-    "narrows the search %j to the keys that a token with the read prefixes %j may see",
-    ([search, readable, prefixes, match]) => {
-      expect(findScope(search, readable)).toEqual({ prefixes, match });
-    },
-  );
+    ["all keys lists just the searched prefix", "items:", [""], ["items:"], undefined],
+    [
+      "overlapping prefixes lists each prefix once if the search is empty",
+      "",
+      ["b:", "a:x", "a:", "b:"],
+      ["a:", "b:"],
+      undefined,
+    ],
+    [
+      "two prefixes lists just the searched prefix inside one of them",
+      "a:x",
+      ["a:", "b:"],
+      ["a:x"],
+      undefined,
+    ],
+    ["two prefixes lists nothing for a search outside both", "c", ["a:", "b:"], [], undefined],
+    ["two prefixes applies a glob that starts with * to both", "*:1", ["a:", "b:"], ["a:", "b:"], "*:1"],
+    [
+      "two prefixes applies a glob only to the prefix that it starts with",
+      "b:?x",
+      ["a:", "b:"],
+      ["b:"],
+      "b:?x",
+    ],
+    [
+      "all keys treats escaped brackets in a glob as part of the prefix",
+      prefixSearch("a[0]:"),
+      [""],
+      ["a[0]:"],
+      "a\\[0\\]:*",
+    ],
+  ] as const)("for a token that may read %s", ([, search, readable, prefixes, match]) => {
+    expect(findScope(search, readable)).toEqual({ prefixes, match });
+  });
 });
 
 describe("paging through the counter list", () => {

@@ -134,7 +134,7 @@ describe("the manual", { timeout: 120_000 }, () => {
   });
 
   it.for([true, false])(
-    "copies a command with the proxy's URL (secure context: %s)",
+    "behind a proxy puts the proxy's URL into a copied command (clipboard API available: %s)",
     async (isSecure, context) => {
       const { page } = await visit(context, "/docs/reference/api-other");
       if (!isSecure)

@@ -150,13 +150,21 @@ describe("the election replay", () => {
   });
 
   it.for([
-    ["a pause", [withoutLeader("silent", [])], "silent n1"],
-    ["a cut", [ISOLATED], "isolated n1"],
-    ["a restart", [KILLED, view({ n1: { term: 1, misses: ["n2", "n3"] } })], "down n1"],
-    ["no cause for a fault that the leader survived", [ISOLATED, view({})], "missing"],
-    ["no cause for a fault in a later term", [view({ n1: { term: 2, misses: ["n2", "n3"] } })], "missing"],
+    ["a pause if the page saw the leader fall silent", [withoutLeader("silent", [])], "silent n1"],
+    ["a partition if the page saw the leader isolated", [ISOLATED], "isolated n1"],
+    [
+      "a crash if the page saw the leader go down and restart",
+      [KILLED, view({ n1: { term: 1, misses: ["n2", "n3"] } })],
+      "down n1",
+    ],
+    ["no cause if the leader survived the only observed fault", [ISOLATED, view({})], "missing"],
+    [
+      "no cause if the only observed fault is in a later term",
+      [view({ n1: { term: 2, misses: ["n2", "n3"] } })],
+      "missing",
+    ],
     ["no cause if only the page's own connection closed", [withoutLeader("connecting", [])], "missing"],
-  ] as const)("names a cause for the leader's loss only if the page observed it: %s", ([, views, cause]) => {
+  ] as const)("explains the loss of the leader with %s", ([, views, cause]) => {
     expect(outline(replay(failOver().events(), watching(...views)))[1]).toBe(cause);
   });
 
@@ -276,16 +284,19 @@ describe("the election replay", () => {
     expect(story(steps)).toBeMessage("replay: split vote");
   });
 
-  it.for(["n2", "n3"])("marks steps as missing if the page has no events from %s", (id) => {
-    const steps = replay(
-      failOver()
-        .events()
-        .filter(({ node }) => node !== id),
-    );
-    expect(outline(steps).slice(2, -1)).toEqual(
-      id === "n2" ? ["missing", "win n2", "follow n3", "missing"] : BALLOT.with(-2, "missing"),
-    );
-  });
+  it.for(["n2", "n3"])(
+    "marks the steps of node %s as missing if the page has no events from that node",
+    (id) => {
+      const steps = replay(
+        failOver()
+          .events()
+          .filter(({ node }) => node !== id),
+      );
+      expect(outline(steps).slice(2, -1)).toEqual(
+        id === "n2" ? ["missing", "win n2", "follow n3", "missing"] : BALLOT.with(-2, "missing"),
+      );
+    },
+  );
 
   it("marks the votes as missing if the winner runs an older version that does not report them", () => {
     const steps = replay(
@@ -313,16 +324,24 @@ describe("the last step of the election replay", () => {
   } as const;
   const failed = { kind: "failed", key: "k", text: "", unknown: false } as const;
 
-  it.for<[string, (ClickResult | undefined)[]]>([
-    ["none", []],
-    ["delayed", [counted]],
-    ["retried", [{ ...counted, retries: 2 }]],
-    ["replayed", [{ ...counted, retries: 1, replayed: true }]],
-    ["two counted", [{ ...counted, retries: 1 }, counted]],
-    ["waiting", [undefined]],
-    ["refused", [failed]],
-    ["one of two unknown", [counted, { ...failed, unknown: true }]],
-  ])("describes only the increments that were in flight during the election: %s", ([name, results]) => {
+  it.for<[string, string, (ClickResult | undefined)[]]>([
+    ["no increment was in flight", "none", []],
+    ["an increment was delayed and counted once", "delayed", [counted]],
+    ["an increment was retried and counted once", "retried", [{ ...counted, retries: 2 }]],
+    [
+      "a retried increment was recognised as a duplicate",
+      "replayed",
+      [{ ...counted, retries: 1, replayed: true }],
+    ],
+    ["two increments were in flight and both counted", "two counted", [{ ...counted, retries: 1 }, counted]],
+    ["an increment was sent that still has no response", "waiting", [undefined]],
+    ["an increment was refused and did not count", "refused", [failed]],
+    [
+      "one increment counted and another has an unknown outcome",
+      "one of two unknown",
+      [counted, { ...failed, unknown: true }],
+    ],
+  ])("reports that, during the election, %s", ([, name, results]) => {
     const record = watching();
     record.addClick()({ ...counted, term: 1, value: 41n });
     const finish = results.map(() => record.addClick());

@@ -7,9 +7,9 @@ import { configurationOf, sceneView } from "./status-snapshots.ts";
 const VIEW = sceneView({ configuration: configurationOf(["n1"]), nodes: { n1: { role: "leader" } } });
 
 it.each([
-  ["is not repeated if the tab has slept until its key expired", 1, 1],
+  ["is not repeated if the tab has slept until its idempotency key expired", 1, 1],
   ["is not reported as counted twice if the tab sleeps during its repetition", 2, 2],
-])("a retried click %s", async (_, sleepsAt, expected) => {
+])("a retried click on the increment button %s", async (_, sleepsAt, expected) => {
   vi.useFakeTimers({ toFake: ["Date"] });
   onTestFinished(() => void vi.useRealTimers());
   let sent = 0;

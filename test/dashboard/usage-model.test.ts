@@ -37,16 +37,21 @@ describe("the lookup of a counter's quota", () => {
     expect((await findQuota(client, "tokens:other", seesAll, {}))?.zone).toBe("Europe/Berlin");
   });
 
-  it.each(["tokens", "stock:apples", "window:acme", "tokens:a:b", "tokens:50%", "tokens:%41", "tokens:.."])(
-    "finds nothing for %s, which is not a subject's key under a calendar policy",
-    async (base) => {
-      const { client } = memoryCluster();
-      await client.policies.put("tokens", { max: 100, per: "day" });
-      await client.policies.put("window", { max: 100, window: "1m" });
-      expect(await findQuota(client, base, seesAll, {})).toBeNull();
-      expect(await findQuota(client, base, (prefix) => prefix === `${base}:`, {})).toBeNull();
-    },
-  );
+  it.each([
+    ["that is a policy name without a subject", "tokens"],
+    ["whose prefix is not a policy", "stock:apples"],
+    ["whose policy has a window instead of a calendar period", "window:acme"],
+    ["whose subject has an unescaped colon", "tokens:a:b"],
+    ["whose subject has a malformed percent escape", "tokens:50%"],
+    ["whose subject has a needless percent escape", "tokens:%41"],
+    ["whose subject is two dots", "tokens:.."],
+  ])("finds no quota for a key %s", async (_, base) => {
+    const { client } = memoryCluster();
+    await client.policies.put("tokens", { max: 100, per: "day" });
+    await client.policies.put("window", { max: 100, window: "1m" });
+    expect(await findQuota(client, base, seesAll, {})).toBeNull();
+    expect(await findQuota(client, base, (prefix) => prefix === `${base}:`, {})).toBeNull();
+  });
 
   it("makes the chart end with the subject's current period even if the token may not read the policy's time zone", async () => {
     const cluster = memoryCluster();

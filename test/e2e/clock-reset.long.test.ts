@@ -117,7 +117,7 @@ it(
 );
 
 it(
-  "reports two of three clocks that are 8 hours ahead, and a clock reset revives no expired counter",
+  "a cluster reports that two of its three system clocks run 8 hours ahead, and expired counters stay expired after its time is reset",
   LONG,
   async (context) => {
     requires(context, "faketime");

@@ -24,13 +24,13 @@ describe("a deeply nested input that once found a bug", () => {
   const payload = (depth: number): Buffer =>
     Buffer.concat([Buffer.from([0]), Buffer.alloc(depth, 0x91), Buffer.from([0xc0])]);
 
-  it.each<readonly [string, Buffer]>([
+  it.each<readonly [string, string, Buffer]>([
     // Deep enough for whoever puts the list into words, and not too deep for the decoder itself.
-    ["payloads", payload(2_300)],
-    ["payloads", payload(3_300)],
-    ["payloads", payload(4_500)],
-    ["snapshot-manifest", Buffer.concat([Buffer.from([1]), Buffer.from(manifest)])],
-  ])("no longer fails the fuzz target %s", async (name, input) => {
+    ["2,300", "payloads", payload(2_300)],
+    ["3,300", "payloads", payload(3_300)],
+    ["4,500", "payloads", payload(4_500)],
+    ["9,000", "snapshot-manifest", Buffer.concat([Buffer.from([1]), Buffer.from(manifest)])],
+  ])("with arrays nested %s deep no longer fails the fuzz target %s", async (_, name, input) => {
     const target = targetOf(name);
     if (target === undefined) throw new Error(`there is no target ${name}`);
     expect(await feedAlone({ ...target, msMax: HANG_MS }, input)).toBeUndefined();

@@ -28,24 +28,21 @@ describe.each([
   ["is both an old and a new voter", joint([1, 4, 5], [1, 2, 3])],
   ["is only a new voter", joint([1, 4, 5], [2, 3, 4])],
   ["is only an old voter", joint([3, 4, 5], [1, 2, 3])],
-])(
-  "the quorum of old and new voters in the staleness and divergence checks of a node that %s",
-  (_, configuration) => {
-    it.each(SETS.map((set) => [set.join(" ") || "nobody", set] as const))(
-      "believes both halves, and neither alone: %s",
-      (_who, set) => {
-        const decided = hasQuorum(configuration, ({ id }) => id === SELF || set.includes(id));
-        const contact = new Contact();
-        for (const id of set) contact.recordContact(id, 10);
-        const age = contact.ageMs(15, { leads: true, self: SELF, configuration });
-        expect(age).toBe(decided ? 5 : undefined);
+])("in a joint configuration in which n1 %s", (_, configuration) => {
+  it.each(SETS.map((set) => [set.join(" ") || "nobody", set] as const))(
+    "n1's staleness and divergence checks require both an old and a new majority, given reports from %s",
+    (_who, set) => {
+      const decided = hasQuorum(configuration, ({ id }) => id === SELF || set.includes(id));
+      const contact = new Contact();
+      for (const id of set) contact.recordContact(id, 10);
+      const age = contact.ageMs(15, { leads: true, self: SELF, configuration });
+      expect(age).toBe(decided ? 5 : undefined);
 
-        const watch = new DigestWatch(SELF);
-        for (const id of set) watch.add(id, { index: index(1), digest: 7 }, configuration);
-        const agree = hasQuorum(configuration, ({ id }) => set.includes(id));
-        const verdict = watch.add(SELF, { index: index(1), digest: 8 }, configuration);
-        expect(verdict.kind === "differ" && verdict.ownIsWrong).toBe(agree);
-      },
-    );
-  },
-);
+      const watch = new DigestWatch(SELF);
+      for (const id of set) watch.add(id, { index: index(1), digest: 7 }, configuration);
+      const agree = hasQuorum(configuration, ({ id }) => set.includes(id));
+      const verdict = watch.add(SELF, { index: index(1), digest: 8 }, configuration);
+      expect(verdict.kind === "differ" && verdict.ownIsWrong).toBe(agree);
+    },
+  );
+});

@@ -123,28 +123,41 @@ describe("a leader whose free disk space is below the reserve", () => {
   const set = { kind: "set", key: "a", value: 1n } as const;
   const release = { kind: "resolveHold", key: "a", id: "h", confirms: false } as const;
 
-  it.each<[Operation, string]>([
-    [add("a").operation, "DISK_FULL"],
-    [set, "DISK_FULL"],
-    [{ kind: "batch", changes: [{ kind: "delete", key: "b" }, set] }, "DISK_FULL"],
-    [{ kind: "list", operations: [{ kind: "read", key: "b" }, set] }, "DISK_FULL"],
-    [DELETE.operation, "applied"],
-    [{ kind: "expire", key: "a", expiry: { afterMs: 1 } }, "applied"],
-    [release, "applied"],
-    [{ ...release, per: "day utc" }, "applied"],
-    [{ kind: "setting", name: "token", value: undefined }, "applied"],
-    [{ kind: "openSession" }, "applied"],
-  ])("refuses only what adds data, before proposing it (%#)", (operation, result) => {
+  it.each<[string, Operation, string]>([
+    ["refuse an add with DISK_FULL", add("a").operation, "DISK_FULL"],
+    ["refuse a set with DISK_FULL", set, "DISK_FULL"],
+    [
+      "refuse a batch of a delete and a set",
+      { kind: "batch", changes: [{ kind: "delete", key: "b" }, set] },
+      "DISK_FULL",
+    ],
+    [
+      "refuse a transaction of a read and a set",
+      { kind: "list", operations: [{ kind: "read", key: "b" }, set] },
+      "DISK_FULL",
+    ],
+    ["apply a delete", DELETE.operation, "applied"],
+    ["apply a new TTL", { kind: "expire", key: "a", expiry: { afterMs: 1 } }, "applied"],
+    ["apply the release of a reservation", release, "applied"],
+    ["apply the release of a reservation on a daily counter", { ...release, per: "day utc" }, "applied"],
+    ["apply the removal of a setting", { kind: "setting", name: "token", value: undefined }, "applied"],
+    ["open a client session", { kind: "openSession" }, "applied"],
+  ])("blocks only writes that add data, so it must %s", (_, operation, result) => {
     const cluster = start(["low", "low", "low"]);
     expect(write(cluster, { operation })).toBe(result);
     expect(cluster.at(1).appended).toHaveLength(result === "applied" ? 1 : 0);
   });
 
   it.each([
-    [5, [add("b"), DELETE], "failed"],
-    [4, [add("b"), DELETE], "applied"],
-    [4, [add("b")], "failed"],
-  ])("accepts a mixed bundle only from an older follower (%#)", (version, commands, kind) => {
+    ["an add with a delete is refused at cluster version 5", 5, [add("b"), DELETE], "failed"],
+    [
+      "an add with a delete is applied at cluster version 4, whose followers cannot resend the delete alone",
+      4,
+      [add("b"), DELETE],
+      "applied",
+    ],
+    ["an add alone is refused at cluster version 4", 4, [add("b")], "failed"],
+  ])("checks forwarded batches: %s", (_, version, commands, kind) => {
     const cluster = start(["low", "low", "low"], { version });
     const combiner = new Combiner();
     combiner.addAll(commands);
@@ -155,9 +168,9 @@ describe("a leader whose free disk space is below the reserve", () => {
   });
 
   it.each([
-    ["low", 0],
-    ["full", 1],
-  ] as const)("expires counters unless its disk is full (%s)", (level, left) => {
+    ["while the disk still has some space", "low", 0],
+    ["only until the disk is completely full", "full", 1],
+  ] as const)("removes expired counters %s", (_, level, left) => {
     const cluster = start(["ok"]);
     write(cluster, { operation: { ...set, expiry: { afterMs: 100 } } });
     measure(cluster, cluster.at(1), { freeBytes: FREE[level] });
@@ -217,14 +230,17 @@ describe("a cluster whose nodes have different levels of free disk space", () =>
     [["low", "low", "ok", "ok", "ok"], "n3", "applied", "applied"],
     [["full", "low", "low"], "n2", "DISK_FULL", "applied"],
     [["full", "full", "full"], "n1", "DISK_FULL", "DISK_FULL"],
-  ] as const)("is led and serves writes as its majority allows: %j", (levels, leader, added, deleted) => {
-    const cluster = start(levels);
-    cluster.tick(20);
-    expect(leaders(cluster)).toEqual([leader]);
-    const member = cluster.at(Number(leader.slice(1)));
-    expect(member.reducer.leadingTerm).toBe(leader === "n1" ? 1 : 2);
-    expect([write(cluster, add("a"), member), write(cluster, DELETE, member)]).toEqual([added, deleted]);
-  });
+  ] as const)(
+    "with the levels %j (n1 first) is led by %s, and the result is %s for an add and %s for a delete",
+    (levels, leader, added, deleted) => {
+      const cluster = start(levels);
+      cluster.tick(20);
+      expect(leaders(cluster)).toEqual([leader]);
+      const member = cluster.at(Number(leader.slice(1)));
+      expect(member.reducer.leadingTerm).toBe(leader === "n1" ? 1 : 2);
+      expect([write(cluster, add("a"), member), write(cluster, DELETE, member)]).toEqual([added, deleted]);
+    },
+  );
 
   it("refuses an add with DISK_FULL if a majority with free space would need a voter that is down", () => {
     const cluster = start(["ok", "low", "ok"]);
@@ -285,16 +301,19 @@ describe("a long log on a disk with a reserve", () => {
     [300, 300],
     [10, 64],
     [-10, 64],
-  ])("is compacted before it reaches the reserve: %i MiB above it, after %i MiB", (above, after) => {
-    const guard = new DiskGuard({
-      raft: {} as Raft,
-      self: nodeId("n1"),
-      reserveBytes: 5_000 * MIB,
-      unstored: [],
-    });
-    guard.measured({ ...SPACE, freeBytes: (5_000 + above) * MIB });
-    expect(guard.snapshotAfterBytes).toBe(after * MIB);
-  });
+  ])(
+    "is compacted early: with %i MiB free beyond the reserve, a snapshot is due after %i MiB of log",
+    (above, after) => {
+      const guard = new DiskGuard({
+        raft: {} as Raft,
+        self: nodeId("n1"),
+        reserveBytes: 5_000 * MIB,
+        unstored: [],
+      });
+      guard.measured({ ...SPACE, freeBytes: (5_000 + above) * MIB });
+      expect(guard.snapshotAfterBytes).toBe(after * MIB);
+    },
+  );
 
   it("triggers no snapshot by its entry count if the disk already has a large snapshot", () => {
     const cluster = start(["ok"], { node: { snapshotEntries: 5 } });

@@ -127,7 +127,7 @@ async function fatal(
 // Nothing here waits for more than promises: what has not ended by then never will.
 describe("an error of the store", { timeout: 10_000 }, () => {
   it.each(Object.entries(ASKS))(
-    "ends the node, which is told of no success: in %s",
+    "stops the node, and no success is reported, if it occurs in the operation %s",
     async (_name, effects) => {
       const { error, events } = await fatal(effects);
       expect(error.message).toBe("EIO");

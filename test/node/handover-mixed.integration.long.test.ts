@@ -69,17 +69,26 @@ function mixed(old: readonly string[]): ReducerCluster {
 }
 
 it.each([
-  { old: ["n2", "n3"], stuck: ["n1"], leader: "n2", term: 2 },
-  { old: ["n1"], stuck: ["n1"], leader: "n2", term: 2 },
-  { old: ["n1"], stuck: ["n1", "n2", "n3"], leader: "n1", term: 1 },
-  { old: ["n2"], stuck: ["n1", "n2", "n3"], leader: "n2", term: 2 },
-])(
-  "with $old on an older release and the state machines of $stuck stuck, $leader leads term $term",
-  ({ old, stuck, leader, term }) => {
-    const cluster = mixed(old);
-    for (const member of cluster.members) member.holdMachine = stuck.includes(member.id);
-    cluster.write(cluster.at(1), add("a"));
-    cluster.tick(3 * STALL_TICKS);
-    for (const { reducer } of cluster.members) expect(reducer.status()).toMatchObject({ leader, term });
-  },
-);
+  [
+    "a leader with a stuck state machine transfers leadership to a follower of an older release",
+    { old: ["n2", "n3"], stuck: ["n1"], leader: "n2", term: 2 },
+  ],
+  [
+    "a leader of an older release with a stuck state machine transfers leadership to a current follower",
+    { old: ["n1"], stuck: ["n1"], leader: "n2", term: 2 },
+  ],
+  [
+    "a leader of an older release keeps leading if all state machines are stuck",
+    { old: ["n1"], stuck: ["n1", "n2", "n3"], leader: "n1", term: 1 },
+  ],
+  [
+    "leadership moves once, to the follower of an older release, if all state machines are stuck",
+    { old: ["n2"], stuck: ["n1", "n2", "n3"], leader: "n2", term: 2 },
+  ],
+])("in a mixed-version cluster, %s", (_, { old, stuck, leader, term }) => {
+  const cluster = mixed(old);
+  for (const member of cluster.members) member.holdMachine = stuck.includes(member.id);
+  cluster.write(cluster.at(1), add("a"));
+  cluster.tick(3 * STALL_TICKS);
+  for (const { reducer } of cluster.members) expect(reducer.status()).toMatchObject({ leader, term });
+});

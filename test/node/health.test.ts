@@ -142,9 +142,9 @@ describe("a node stays ready", () => {
   });
 
   it.each([
-    [true, []],
-    [false, ["health"]],
-  ])("with slow syncs only if it is taking a snapshot: %s", (isCopying, failed) => {
+    ["while it takes a snapshot", true, []],
+    ["only during a snapshot, and fails its health check without a snapshot", false, ["health"]],
+  ])("despite slow fsyncs %s", (_, isCopying, failed) => {
     const { cluster, threads, pass, failing } = start();
     const follower = cluster.at(2);
     threads.isCopying = isCopying;

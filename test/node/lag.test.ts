@@ -27,16 +27,19 @@ describe("the lag of a follower that gets heartbeats but no entries", () => {
   }
 
   it.each([
-    { entries: 1_000, forMs: 0, isBehind: false },
-    { entries: 1_001, forMs: 0, isBehind: true },
-    { entries: 5, forMs: NODE_SETTINGS.readMs + 1, isBehind: true },
-    { entries: 0, forMs: NODE_SETTINGS.readMs + 1, isBehind: false },
-  ])(
-    "counts as too large only above 1,000 entries or 3 s: $entries entries missing for $forMs ms gives $isBehind",
-    ({ entries, forMs, isBehind }) => {
-      expect(lagAfter(entries, forMs)).toMatchObject({ entries, isBehind });
-    },
-  );
+    ["acceptable with exactly 1,000 entries missing", { entries: 1_000, forMs: 0, isBehind: false }],
+    ["too large at once with 1,001 entries missing", { entries: 1_001, forMs: 0, isBehind: true }],
+    [
+      "too large with 5 entries missing for over 3 s",
+      { entries: 5, forMs: NODE_SETTINGS.readMs + 1, isBehind: true },
+    ],
+    [
+      "acceptable after over 3 s if no entry is missing",
+      { entries: 0, forMs: NODE_SETTINGS.readMs + 1, isBehind: false },
+    ],
+  ])("counts as %s", (_, { entries, forMs, isBehind }) => {
+    expect(lagAfter(entries, forMs)).toMatchObject({ entries, isBehind });
+  });
 });
 
 class Follower {

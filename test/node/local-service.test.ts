@@ -13,20 +13,38 @@ const ROOM = {
 } as const;
 
 it.each([
-  ["room", 0, ROOM, true, ["46.6 GiB", "93.1 GiB"]],
-  ["little room", 0, { ...ROOM, freeBytes: 9e9 }, true, ["8.4 GiB", "93.1 GiB"]],
-  ["low", 0, { ...ROOM, freeBytes: 4e6, level: "low" as const }, true, ["4 MiB", "93.1 GiB"]],
-  ["full", 0, { ...ROOM, freeBytes: 4e5, level: "full" as const }, true, ["391 KiB", "93.1 GiB"]],
-  ["unknown", 0, undefined, true, []],
-  ["room", 1_000, ROOM, true, ["46.6 GiB", "93.1 GiB"]],
-  ["stalled", 2_340, ROOM, false, ["2.3 s"]],
-])(
-  "the disk health check describes the disk's state (%s), and fails only if a write stalls (pending for %d ms)",
-  (state, writeAgeMs, diskSpace, ok, values) => {
-    const detail = expect.toBeMessage(`disk check: ${state}`, ...values);
-    expect(diskCheck({ writeAgeMs, diskSpace })).toEqual({ name: "disk", ok, detail });
-  },
-);
+  ["passes and reports the free space of a half-empty disk", "room", 0, ROOM, true, ["46.6 GiB", "93.1 GiB"]],
+  [
+    "passes and reports the free space of a disk that is under a tenth free",
+    "little room",
+    0,
+    { ...ROOM, freeBytes: 9e9 },
+    true,
+    ["8.4 GiB", "93.1 GiB"],
+  ],
+  [
+    "passes but reports low disk space",
+    "low",
+    0,
+    { ...ROOM, freeBytes: 4e6, level: "low" as const },
+    true,
+    ["4 MiB", "93.1 GiB"],
+  ],
+  [
+    "passes but reports a full disk",
+    "full",
+    0,
+    { ...ROOM, freeBytes: 4e5, level: "full" as const },
+    true,
+    ["391 KiB", "93.1 GiB"],
+  ],
+  ["passes if the free space is unknown", "unknown", 0, undefined, true, []],
+  ["passes while a write has been pending for only 1 s", "room", 1_000, ROOM, true, ["46.6 GiB", "93.1 GiB"]],
+  ["fails once a write has been pending for 2.3 s", "stalled", 2_340, ROOM, false, ["2.3 s"]],
+])("the disk health check %s", (_, state, writeAgeMs, diskSpace, ok, values) => {
+  const detail = expect.toBeMessage(`disk check: ${state}`, ...values);
+  expect(diskCheck({ writeAgeMs, diskSpace })).toEqual({ name: "disk", ok, detail });
+});
 
 /** A node that takes part, and has not caught up until `ageMs` says something. */
 function runningNode(ageMs: () => number | undefined) {

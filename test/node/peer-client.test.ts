@@ -58,13 +58,14 @@ describe("an operator request that a follower forwards to the leader", () => {
     expect([await forward(), state.sentTo.at(-1)]).toEqual([DONE, N3]);
   });
 
-  it.each(["lost", "silent", UNKNOWN] as const)(
-    "is not sent again after its response was lost: %s",
-    async (fate) => {
-      const { state, forward } = follower([fate, DONE]);
-      expect([await forward(), state.sentTo]).toEqual([UNKNOWN, [N2]]);
-    },
-  );
+  it.each([
+    ["the connection breaks before the response", "lost"],
+    ["the leader never responds", "silent"],
+    ["the leader responds with OUTCOME_UNKNOWN", UNKNOWN],
+  ] as const)("has an unknown outcome and is not resent if %s", async (_, fate) => {
+    const { state, forward } = follower([fate, DONE]);
+    expect([await forward(), state.sentTo]).toEqual([UNKNOWN, [N2]]);
+  });
 
   it("is resent after a lost response if it is read-only", async () => {
     expect(await follower(["lost", DONE]).forward({})).toEqual(DONE);
@@ -85,11 +86,14 @@ describe("a status query to another member", () => {
     ["lost", 4, "MEMBER_UNREACHABLE"],
     ["silent", 4, "MEMBER_UNREACHABLE"],
     ["down", 3, "UPGRADE_PENDING"],
-  ] as const)("whose connection is %s, at link version %i, fails with %s", async (fate, version, code) => {
-    const result = follower([fate], version).client.query(N2, { kind: "report" });
-    await vi.runAllTimersAsync();
-    expect(await result).toMatchObject({ code });
-  });
+  ] as const)(
+    "whose connection is %s, at peer protocol version %i, fails with %s",
+    async (fate, version, code) => {
+      const result = follower([fate], version).client.query(N2, { kind: "report" });
+      await vi.runAllTimersAsync();
+      expect(await result).toMatchObject({ code });
+    },
+  );
 
   it("is refused with OVERLOADED while 32 earlier queries wait for that member", async () => {
     const { client } = follower([...Array(32).fill("silent"), DONE]);
@@ -115,12 +119,15 @@ describe("a node that is still starting", () => {
   });
 
   it.each([
-    null,
-    { kind: "newer" },
-    { kind: "changeMembership", request: { kind: "add", member: { id: "n4" } } },
-    { kind: "transferLeadership", to: 2 },
-    { kind: "follow", snapshotsMs: 0 },
-  ])('responds "unsupported" to the unknown or malformed peer request %j', async (body) => {
+    ["is null", null],
+    ["has an unknown kind", { kind: "newer" }],
+    [
+      "adds a member that has only an ID",
+      { kind: "changeMembership", request: { kind: "add", member: { id: "n4" } } },
+    ],
+    ["names a successor by a number instead of an ID", { kind: "transferLeadership", to: 2 }],
+    ["asks for status snapshots every 0 ms", { kind: "follow", snapshotsMs: 0 }],
+  ])('responds "unsupported" to a peer request that %s', async (_, body) => {
     expect(await handle(body)).toEqual({ kind: "unsupported" });
   });
 

@@ -353,32 +353,38 @@ describe("snapshots", () => {
   });
 
   it.each([
-    ["the latest", 900, 10_000],
-    ["a snapshot of the size limit snapshotBytesMax", 10_000, 900],
-  ])("begin after as many bytes as %s has, if that is more", (_, bytes, snapshotBytesMax) => {
-    const { cluster, leader } = led(3, { version: 6, node: { snapshotBytes: 400, snapshotBytesMax } });
-    grow(cluster, leader, 7);
-    expect(leader.snapshotsAsked).toBe(1);
-    cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes });
-    grow(cluster, leader, 8);
-    expect(leader.snapshotsAsked).toBe(1);
-    grow(cluster, leader, 8);
-    expect(leader.snapshotsAsked).toBe(2);
-  });
+    ["the size of the latest snapshot", 900, 10_000],
+    ["the cap snapshotBytesMax if the latest snapshot is larger", 10_000, 900],
+  ])(
+    "wait beyond the configured number of log bytes, until the log reaches %s",
+    (_, bytes, snapshotBytesMax) => {
+      const { cluster, leader } = led(3, { version: 6, node: { snapshotBytes: 400, snapshotBytesMax } });
+      grow(cluster, leader, 7);
+      expect(leader.snapshotsAsked).toBe(1);
+      cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes });
+      grow(cluster, leader, 8);
+      expect(leader.snapshotsAsked).toBe(1);
+      grow(cluster, leader, 8);
+      expect(leader.snapshotsAsked).toBe(2);
+    },
+  );
 
   it.each([
     [1, 2],
     [256, 10],
     [10_000, 20],
-  ])("wait for more entries if the state is large: %i MiB, %i entries", (mib, entries) => {
-    const { cluster, leader } = led(3, { version: 6, node: { snapshotEntries: 2 } });
-    grow(cluster, leader, 2);
-    cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes: mib * 2 ** 20 });
-    grow(cluster, leader, entries - 1);
-    expect(leader.snapshotsAsked).toBe(1);
-    grow(cluster, leader, 1);
-    expect(leader.snapshotsAsked).toBe(2);
-  });
+  ])(
+    "become rarer as the state grows: after a snapshot of %i MiB, the next begins after %i entries",
+    (mib, entries) => {
+      const { cluster, leader } = led(3, { version: 6, node: { snapshotEntries: 2 } });
+      grow(cluster, leader, 2);
+      cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes: mib * 2 ** 20 });
+      grow(cluster, leader, entries - 1);
+      expect(leader.snapshotsAsked).toBe(1);
+      grow(cluster, leader, 1);
+      expect(leader.snapshotsAsked).toBe(2);
+    },
+  );
 
   /** A leader whose latest snapshot is as large as 120 entries. */
   function withLargeSnapshot(): { cluster: ReducerCluster; leader: Member; bytes: number } {

@@ -52,13 +52,16 @@ function interfere(key: string, rounds: number = Number.POSITIVE_INFINITY): void
 }
 
 describe("the random seed of a script that is rerun", () => {
-  it.each(["leader", "follower"] as const)("outlasts restarts and failed guards at the %s", (at) => {
-    interfere("a", 2);
-    const sent = run(order, { keys: ["a", "id"], at });
-    expect([rig.writes.length, sent.seeds.length]).toEqual([2, 4]);
-    expect(new Set(sent.seeds).size).toBe(1);
-    expect(run(order, { keys: ["id"], at }).seeds[0]).not.toBe(sent.seeds[0]);
-  });
+  it.each(["leader", "follower"] as const)(
+    "stays the same across reruns for undeclared keys and write conflicts, if the script was sent to the %s",
+    (at) => {
+      interfere("a", 2);
+      const sent = run(order, { keys: ["a", "id"], at });
+      expect([rig.writes.length, sent.seeds.length]).toEqual([2, 4]);
+      expect(new Set(sent.seeds).size).toBe(1);
+      expect(run(order, { keys: ["id"], at }).seeds[0]).not.toBe(sent.seeds[0]);
+    },
+  );
 
   it("is drawn by the leader at cluster version 4, whose forwarded scripts carry no seed", () => {
     rig.clusterVersion = 4;
@@ -75,15 +78,18 @@ describe("Lua scripts that compute an undeclared key's name from a counter's val
     [200, 1],
     [200, 200],
     [3_000, 3_000],
-  ])("run about twice each and share their entries, with %i clients and %i callers", (clients, callers) => {
-    const all = times(clients, (at) => loop(order, { keys: ["id"], caller: `${at % callers}` }, 30));
-    rig.pass();
-    const sent = all.flat();
-    expect(new Set(sent.map(({ result }) => Number(result))).size).toBe(sent.length);
-    expect([value("id"), value(`item:${sent.length}`)]).toEqual([BigInt(sent.length), 1n]);
-    expect(sent.flatMap(({ seeds }) => seeds).length / sent.length).toBeLessThan(3);
-    expect(sent.length / rig.writes.length).toBeGreaterThan(Math.min(clients / 3, 200));
-  });
+  ])(
+    "run fewer than three times on average and share log entries, with %i connections from %i client(s)",
+    (clients, callers) => {
+      const all = times(clients, (at) => loop(order, { keys: ["id"], caller: `${at % callers}` }, 30));
+      rig.pass();
+      const sent = all.flat();
+      expect(new Set(sent.map(({ result }) => Number(result))).size).toBe(sent.length);
+      expect([value("id"), value(`item:${sent.length}`)]).toEqual([BigInt(sent.length), 1n]);
+      expect(sent.flatMap(({ seeds }) => seeds).length / sent.length).toBeLessThan(3);
+      expect(sent.length / rig.writes.length).toBeGreaterThan(Math.min(clients / 3, 200));
+    },
+  );
 
   it("are not refused for too many keys if they used those keys only in a speculative run", () => {
     rig.apply({ kind: "set", key: "small", value: 1n });
@@ -94,11 +100,14 @@ describe("Lua scripts that compute an undeclared key's name from a counter's val
     expect(sent.map(({ result }) => result)).toEqual(["1", ""]);
   });
 
-  it.each([false, true])("are refused after 100 restarts (read-only: %s)", (isReadOnly) => {
-    let runs = 0;
-    expect(run((call) => call("GET", `${runs++}`), { isReadOnly }).result).toBe("INVALID_BODY");
-    expect(runs).toBe(101);
-  });
+  it.each([false, true])(
+    "are refused after 100 reruns if each run needs a new key (read-only: %s)",
+    (isReadOnly) => {
+      let runs = 0;
+      expect(run((call) => call("GET", `${runs++}`), { isReadOnly }).result).toBe("INVALID_BODY");
+      expect(runs).toBe(101);
+    },
+  );
 
   it("keep their key lock after repeated conflicts while they load the undeclared keys, and then release it", () => {
     interfere("id");
@@ -177,9 +186,12 @@ describe("a script that writes", () => {
     expect(run(incr("a"), { keys: ["a"] })).toMatchObject({ result: "1", seeds: { length: 1 } });
   });
 
-  it.each([{}, { expiry: { afterMs: 1_000 } }])(
-    "gives a new revision to a counter that it changes back: %o",
-    (ttl) => {
+  it.each([
+    ["without a TTL", {}],
+    ["with a TTL", { expiry: { afterMs: 1_000 } }],
+  ])(
+    "gives a new revision to a counter %s even if the next script in the batch restores the value",
+    (_, ttl) => {
       rig.apply({ kind: "set", key: "a", value: 2n ** 63n - 1n, ...ttl });
       const { revision, ...before } = defined(rig.table.read("a"), "test: the counter exists");
       for (const by of [-1n, 1n]) rig.send((call) => call("INCRBY", "a", by), { keys: ["a"] });
@@ -209,13 +221,16 @@ describe("a forwarded script", () => {
     return results;
   }
 
-  it.each([0, 1])("does not run again if it is resent after %i failed guards", (conflicts) => {
-    interfere("a", conflicts);
-    run(incr("a"), { keys: ["a"], at: "follower" });
-    expect(rig.forwarded).toHaveLength(1 + conflicts);
-    expect(resend({ term: 1, seq: 1 + conflicts })).toMatchObject([{ code: "OUTCOME_UNKNOWN" }]);
-    expect(value("a")).toBe(BigInt(1 + conflicts));
-  });
+  it.each([0, 1])(
+    "does not run again if it is resent after it has completed with %i write conflict(s)",
+    (conflicts) => {
+      interfere("a", conflicts);
+      run(incr("a"), { keys: ["a"], at: "follower" });
+      expect(rig.forwarded).toHaveLength(1 + conflicts);
+      expect(resend({ term: 1, seq: 1 + conflicts })).toMatchObject([{ code: "OUTCOME_UNKNOWN" }]);
+      expect(value("a")).toBe(BigInt(1 + conflicts));
+    },
+  );
 
   it("fails with NO_LEADER if it was sent in an earlier term than the leader's", () => {
     run(incr("a"), { keys: ["a"], at: "follower" });
@@ -282,22 +297,22 @@ describe("a read-only script", () => {
   });
 
   it.each([
-    { mayAddEntry: true, result: /^\d+$/, hasWrites: true },
-    { mayAddEntry: false, result: /^OVERLOADED$/, hasWrites: false },
-  ])(
-    "terminates even if its derived key is written after each run: %o",
-    ({ mayAddEntry, result, hasWrites }) => {
-      rig.duringRound = () => {
-        if (rig.locked !== undefined) return;
-        rig.increment(`item:${value("id")}`);
-        rig.increment("id");
-      };
+    ["succeeds if it may use a log entry", { mayAddEntry: true, result: /^\d+$/, hasWrites: true }],
+    [
+      "fails with OVERLOADED if it may not use a log entry",
+      { mayAddEntry: false, result: /^OVERLOADED$/, hasWrites: false },
+    ],
+  ])("whose computed key is overwritten after each run %s", (_, { mayAddEntry, result, hasWrites }) => {
+    rig.duringRound = () => {
+      if (rig.locked !== undefined) return;
+      rig.increment(`item:${value("id")}`);
       rig.increment("id");
-      const latest = (call: RedisCall) => call("GET", `item:${call("GET", "id")}`) ?? 0n;
-      expect(run(latest, { keys: ["id"], isReadOnly: true, mayAddEntry }).result).toMatch(result);
-      expect(rig.writes.length > 0).toBe(hasWrites);
-    },
-  );
+    };
+    rig.increment("id");
+    const latest = (call: RedisCall) => call("GET", `item:${call("GET", "id")}`) ?? 0n;
+    expect(run(latest, { keys: ["id"], isReadOnly: true, mayAddEntry }).result).toMatch(result);
+    expect(rig.writes.length > 0).toBe(hasWrites);
+  });
 
   it("runs with a timestamp just before a counter's expiry if it reads a counter that is past its TTL but not yet removed", () => {
     rig.apply({ kind: "add", key: "a", by: 1n, expiry: { afterMs: 10 } });
@@ -326,7 +341,7 @@ describe("a read-only script", () => {
   });
 
   it.each([true, false])(
-    "finishes on a counter whose holds expire every ms (read-only: %s)",
+    "finishes although a reservation on its counter expires every ms (declared as read-only: %s)",
     (isReadOnly) => {
       for (let ms = 1; ms <= 1_000; ms++)
         rig.apply({ kind: "add", key: "a", by: 1n, once: `${ms}`, expiry: { afterMs: ms, holds: true } });
@@ -337,20 +352,35 @@ describe("a read-only script", () => {
 
 describe("clients that run scripts", () => {
   it.each([
-    { at: "leader", isReadOnly: true, connections: 40 },
-    { at: "leader", isReadOnly: true, connections: 1 },
-    { at: "leader", isReadOnly: false, connections: 40 },
-    { at: "follower", isReadOnly: false, connections: 40 },
-  ] as const)("wait for about one slow script of another caller: %o", ({ connections, at, isReadOnly }) => {
-    const options = { caller: "slow", isSlow: true, at, isReadOnly };
-    const slow = times(connections, () => loop(() => 0, options, 5_000));
-    rig.pass(1);
-    const limiter = loop(incr("a"), { keys: ["a"], caller: "limiter", at }, 5_000);
-    rig.pass();
-    expect(value("a")).toBe(BigInt(limiter.length));
-    expect(Math.max(...limiter.map(({ waitedMs = 0 }) => waitedMs))).toBeLessThan(1.1 * SLOW_MS);
-    expect(slow.flat().filter(({ result }) => result === "0").length).toBeGreaterThanOrEqual(19);
-  });
+    [
+      "40 connections that run slow read-only scripts at the leader",
+      { at: "leader", isReadOnly: true, connections: 40 },
+    ],
+    [
+      "one connection that runs slow read-only scripts at the leader",
+      { at: "leader", isReadOnly: true, connections: 1 },
+    ],
+    [
+      "40 connections that run slow write scripts at the leader",
+      { at: "leader", isReadOnly: false, connections: 40 },
+    ],
+    [
+      "40 connections that run slow write scripts at a follower",
+      { at: "follower", isReadOnly: false, connections: 40 },
+    ],
+  ] as const)(
+    "are delayed by at most about one script run if another client has %s",
+    (_, { connections, at, isReadOnly }) => {
+      const options = { caller: "slow", isSlow: true, at, isReadOnly };
+      const slow = times(connections, () => loop(() => 0, options, 5_000));
+      rig.pass(1);
+      const limiter = loop(incr("a"), { keys: ["a"], caller: "limiter", at }, 5_000);
+      rig.pass();
+      expect(value("a")).toBe(BigInt(limiter.length));
+      expect(Math.max(...limiter.map(({ waitedMs = 0 }) => waitedMs))).toBeLessThan(1.1 * SLOW_MS);
+      expect(slow.flat().filter(({ result }) => result === "0").length).toBeGreaterThanOrEqual(19);
+    },
+  );
 
   it("are batched together again once a slow client's scripts have become fast", () => {
     for (const isSlow of [true, false]) run(() => 0, { caller: "one", isSlow });

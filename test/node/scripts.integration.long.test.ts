@@ -60,7 +60,7 @@ async function run({ service }: Machine, request: string, keys = request.split("
 const sorted = (responses: readonly string[]) => responses.map(Number).sort((a, b) => a - b);
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at + 1);
 
-describe("scripts", { timeout: PATIENT_MS }, () => {
+describe("Lua scripts", { timeout: PATIENT_MS }, () => {
   it("on one key from all nodes run once each, without conflicts", async () => {
     const jobs = cluster.machines.flatMap((machine) => upTo(50).map(() => run(machine, "hot")));
     expect(sorted(await Promise.all(jobs))).toEqual(upTo(150));

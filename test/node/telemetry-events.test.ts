@@ -31,18 +31,35 @@ describe("the node's event stream has a human-readable message for the Raft even
     members: [],
     removed: [],
   };
-  const cases: [name: string, NodeTrace, kind: string, ...values: (string | number)[]][] = [
+  const cases: [label: string, name: string, NodeTrace, kind: string, ...values: (string | number)[]][] = [
     [
+      "the start of a pre-vote",
       "pre-vote",
       { kind: "role", role: "preCandidate", term: term(6), why: "timeout" },
       "election",
       7,
       "timeout",
     ],
-    ["candidate", { kind: "role", role: "candidate", ...SEVEN }, "election", 7, "timeout"],
-    ["won", { kind: "role", role: "leader", ...SEVEN }, "leader", "n1", 7, 2, 3],
-    ["follows", { kind: "leader", leader: nodeId("n2"), term: term(7) }, "leader", "n1", "n2", 7],
     [
+      "becoming a candidate",
+      "candidate",
+      { kind: "role", role: "candidate", ...SEVEN },
+      "election",
+      7,
+      "timeout",
+    ],
+    ["winning an election", "won", { kind: "role", role: "leader", ...SEVEN }, "leader", "n1", 7, 2, 3],
+    [
+      "following a new leader",
+      "follows",
+      { kind: "leader", leader: nodeId("n2"), term: term(7) },
+      "leader",
+      "n1",
+      "n2",
+      7,
+    ],
+    [
+      "a new configuration",
       "configuration",
       { kind: "configuration", index: index(9), configuration },
       "configuration",
@@ -51,6 +68,7 @@ describe("the node's event stream has a human-readable message for the Raft even
       9,
     ],
     [
+      "a joint configuration",
       "joint configuration",
       {
         kind: "configuration",
@@ -63,13 +81,38 @@ describe("the node's event stream has a human-readable message for the Raft even
       "n4",
       9,
     ],
-    ["autoremove", { kind: "autoremove", peer: nodeId("n3"), silentMs: 90_000 }, "configuration", "n3", 90],
-    ["install", { kind: "install", index: index(50) }, "snapshot", 50],
-    ["sends a snapshot", { kind: "progress", peer: nodeId("n3"), state: "snapshot" }, "snapshot", "n3"],
-    ["transfer", { kind: "transfer", to: nodeId("n2"), ended: false }, "role", "n2"],
-    ["alarm", { kind: "alarm", text: "The states differ." }, "alarm", "The states differ."],
+    [
+      "the automatic removal of a silent member",
+      "autoremove",
+      { kind: "autoremove", peer: nodeId("n3"), silentMs: 90_000 },
+      "configuration",
+      "n3",
+      90,
+    ],
+    ["installing a snapshot", "install", { kind: "install", index: index(50) }, "snapshot", 50],
+    [
+      "sending a snapshot to a peer",
+      "sends a snapshot",
+      { kind: "progress", peer: nodeId("n3"), state: "snapshot" },
+      "snapshot",
+      "n3",
+    ],
+    [
+      "the start of a leadership transfer",
+      "transfer",
+      { kind: "transfer", to: nodeId("n2"), ended: false },
+      "role",
+      "n2",
+    ],
+    [
+      "a divergence alarm",
+      "alarm",
+      { kind: "alarm", text: "The states differ." },
+      "alarm",
+      "The states differ.",
+    ],
   ];
-  it.each(cases)("%s", (name, trace, kind, ...values) => {
+  it.each(cases)("of %s", (_, name, trace, kind, ...values) => {
     expect(told(trace)).toEqual([kind, expect.toBeMessage(`event: ${name}`, ...values)]);
   });
 
@@ -81,18 +124,21 @@ describe("the node's event stream has a human-readable message for the Raft even
 });
 
 describe("the event stream omits the redundant or routine trace event", () => {
-  const silent: readonly NodeTrace[] = [
-    { kind: "role", role: "follower", term: term(6), why: "heard of a leader" },
-    { kind: "leader", leader: nodeId("n1"), term: term(7) },
-    { kind: "leader", leader: undefined, term: term(7) },
-    { kind: "transfer", to: nodeId("n2"), ended: true },
-    { kind: "progress", peer: nodeId("n3"), state: "replicate" },
-    { kind: "compact", index: index(3) },
-    { kind: "truncate", from: index(3) },
-    { kind: "commit", index: index(3), term: term(3), byLeader: true },
-    { kind: "entry", commands: 1, bytes: 10 },
+  const silent: [label: string, NodeTrace][] = [
+    [
+      "becoming a follower on hearing from a leader",
+      { kind: "role", role: "follower", term: term(6), why: "heard of a leader" },
+    ],
+    ["learning that the node itself is the leader", { kind: "leader", leader: nodeId("n1"), term: term(7) }],
+    ["no longer knowing a leader", { kind: "leader", leader: undefined, term: term(7) }],
+    ["the end of a leadership transfer", { kind: "transfer", to: nodeId("n2"), ended: true }],
+    ["a peer returning to normal replication", { kind: "progress", peer: nodeId("n3"), state: "replicate" }],
+    ["a log compaction", { kind: "compact", index: index(3) }],
+    ["a log truncation", { kind: "truncate", from: index(3) }],
+    ["a commit", { kind: "commit", index: index(3), term: term(3), byLeader: true }],
+    ["a new log entry", { kind: "entry", commands: 1, bytes: 10 }],
   ];
-  it.each(silent)("%j", (trace) => {
+  it.each(silent)("of %s", (_, trace) => {
     expect(told(trace)).toBeUndefined();
   });
 });

@@ -20,15 +20,39 @@ function decide(cluster: RaftCluster, answering: readonly string[]): boolean {
   return hasQuorum(cluster.raft("a").configuration, ({ id }) => id === "a" || answering.includes(id));
 }
 
+/** For titles: which of the two majorities a and the responding nodes form. */
+function describeMajorities(
+  shape: Record<"voters" | "outgoing", readonly string[]>,
+  answering: readonly string[],
+): string {
+  const has = (half: readonly string[]): boolean =>
+    2 * half.filter((id) => id === "a" || answering.includes(id)).length > half.length;
+  if (has(shape.voters)) return has(shape.outgoing) ? "both majorities" : "only the new majority";
+  return has(shape.outgoing) ? "only the old majority" : "neither majority";
+}
+
+/** One row for each set of responding nodes: its names, the expected result, and the set. */
+function rows(
+  shape: Record<"voters" | "outgoing", readonly string[]>,
+  success: string,
+  failure: string,
+): [string, string, readonly string[]][] {
+  return ANSWERING.map((answering) => {
+    const majorities = describeMajorities(shape, answering);
+    const result = majorities === "both majorities" ? success : failure;
+    return [answering.join(", ") || "no peer", `${majorities}, so it ${result}`, answering];
+  });
+}
+
 const silent = (answering: readonly string[]): readonly string[] =>
   OTHERS.filter((id) => !answering.includes(id));
 
 describe.each([
-  ["remains a voter", { promote: ["d", "e"], remove: ["b", "c"] }],
-  ["is being removed", { promote: ["d", "e"], remove: ["a", "b"] }],
-] as const satisfies readonly (readonly [string, Change])[])(
+  ["remains a voter", { promote: ["d", "e"], remove: ["b", "c"] }, ["a", "d", "e"]],
+  ["is being removed", { promote: ["d", "e"], remove: ["a", "b"] }, ["c", "d", "e"]],
+] as const satisfies readonly (readonly [string, Change, readonly string[]])[])(
   "a joint configuration whose leader %s",
-  (_, change) => {
+  (_, change, voters) => {
     /** a leads a, b and c, and has just appended a change that nobody has heard of. */
     function changing(): { cluster: RaftCluster; changed: number } {
       const cluster = new RaftCluster({ voters: ["a", "b", "c"], learners: ["d", "e"] });
@@ -39,9 +63,10 @@ describe.each([
       return { cluster, changed };
     }
 
-    it.each(ANSWERING.map((answering) => [answering.join(" ") || "nobody", answering] as const))(
-      "commits, serves reads and keeps its leader only with both majorities (responding peers: %s)",
-      (_who, answering) => {
+    const shape = { voters, outgoing: ["a", "b", "c"] };
+    it.each(rows(shape, "commits and serves reads", "commits nothing, serves no read and steps down"))(
+      "with responses from %s, the leader has %s",
+      (_who, _result, answering) => {
         const { cluster, changed } = changing();
         const decided = decide(cluster, answering);
         const write = cluster.propose("a", "v");
@@ -67,9 +92,9 @@ describe.each([
   ["remains", { voters: ["a", "d", "e"], outgoing: ["a", "b", "c"] }],
   ["is being removed", { voters: ["c", "d", "e"], outgoing: ["a", "b", "c"] }],
 ])("a voter that %s in a joint configuration", (_, shape) => {
-  it.each(ANSWERING.map((answering) => [answering.join(" ") || "nobody", answering] as const))(
-    "wins a pre-vote or an election only with both the old and the new majority (responding peers: %s)",
-    (_who, answering) => {
+  it.each(rows(shape, "wins the pre-vote and the election", "wins neither the pre-vote nor the election"))(
+    "with votes from %s, the candidate has %s",
+    (_who, _result, answering) => {
       const cluster = new RaftCluster(shape);
       const decided = decide(cluster, answering);
       cluster.campaign("a");

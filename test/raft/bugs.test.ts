@@ -19,18 +19,18 @@ describe("the list of known bugs of other Raft implementations", () => {
 
   for (const { number, what, verdict } of BUGS) {
     if ("tested" in verdict) {
-      it(`${number} has a test of its own: ${what}`, () => {
+      it(`${number} has a regression test in ${verdict.tested}, for the bug "${what}"`, () => {
         expect(titles(`raft/${verdict.tested}`).some((title) => title.startsWith(`${number}: `))).toBe(true);
         const { also } = verdict;
         if (also !== undefined)
           expect(titles(also.elsewhere).some((title) => title.startsWith(also.title))).toBe(true);
       });
     } else if ("elsewhere" in verdict) {
-      it(`${number} is tested in ${verdict.elsewhere}: ${what}`, () => {
+      it(`${number} has a regression test in ${verdict.elsewhere}, for the bug "${what}"`, () => {
         expect(titles(verdict.elsewhere).some((title) => title.startsWith(verdict.title))).toBe(true);
       });
     } else {
-      it(`${number} cannot happen: ${verdict.absent}`, () => {
+      it(`${number} needs no test, and the list gives a reason: ${verdict.absent}`, () => {
         expect(verdict.absent.length).toBeGreaterThan(20);
       });
     }

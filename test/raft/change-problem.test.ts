@@ -17,31 +17,36 @@ const PRESENT = { ...buildConfiguration(["a", "b"], ["z"]), removed: [memberName
 describe("a change of the configuration", () => {
   it.each<[string, Change]>([
     ["adds a learner", { add: ["x"] }],
-    ["adds several", { add: ["x", "y"] }],
+    ["adds several learners", { add: ["x", "y"] }],
     ["promotes a learner", { promote: ["z"] }],
     ["removes a voter", { remove: ["a"] }],
-    ["moves a member", { move: [{ ...memberNamed("a"), peer: "elsewhere.test:1" }] }],
+    ["changes the address of a member", { move: [{ ...memberNamed("a"), peer: "elsewhere.test:1" }] }],
     ["replaces all voters", { promote: ["z"], remove: ["a", "b"] }],
   ])("is valid if it %s", (_what, change) => {
     expect(changeProblem(PRESENT, buildChange(change))).toBeUndefined();
   });
 
-  it.each<[name: string, Change, ...values: string[]]>([
-    ["empty", {}],
-    ["duplicate node", { add: ["x"], promote: ["x"] }],
-    ["duplicate node", { promote: ["z"], remove: ["z"] }],
-    ["duplicate node", { move: [memberNamed("a")], remove: ["a"] }],
-    ["adds a member", { add: ["a"] }, "a"],
-    ["adds a member", { add: ["z"] }, "z"],
-    ["adds a removed node", { add: ["g"] }, "g"],
-    ["not a learner", { promote: ["a"] }, "a"],
-    ["not a learner", { promote: ["x"] }, "x"],
-    ["not a member", { remove: ["x"] }, "x"],
-    ["not a member", { remove: ["g"] }, "g"],
-    ["not a member", { move: [memberNamed("x")] }, "x"],
-    ["wrong incarnation", { move: [{ ...memberNamed("a"), incarnation: "0".repeat(32) }] }, "a"],
-    ["removes all voters", { remove: ["a", "b"] }],
-  ])("is rejected as invalid: %s", (name, change, ...values) => {
+  it.each<[label: string, name: string, Change, ...values: string[]]>([
+    ["changes nothing", "empty", {}],
+    ["adds and promotes the same node", "duplicate node", { add: ["x"], promote: ["x"] }],
+    ["promotes and removes the same node", "duplicate node", { promote: ["z"], remove: ["z"] }],
+    ["moves and removes the same node", "duplicate node", { move: [memberNamed("a")], remove: ["a"] }],
+    ["adds an existing voter", "adds a member", { add: ["a"] }, "a"],
+    ["adds an existing learner", "adds a member", { add: ["z"] }, "z"],
+    ["adds a node that was removed earlier", "adds a removed node", { add: ["g"] }, "g"],
+    ["promotes a voter", "not a learner", { promote: ["a"] }, "a"],
+    ["promotes an unknown node", "not a learner", { promote: ["x"] }, "x"],
+    ["removes an unknown node", "not a member", { remove: ["x"] }, "x"],
+    ["removes a node that was already removed", "not a member", { remove: ["g"] }, "g"],
+    ["moves an unknown node", "not a member", { move: [memberNamed("x")] }, "x"],
+    [
+      "moves a member but gives a different incarnation",
+      "wrong incarnation",
+      { move: [{ ...memberNamed("a"), incarnation: "0".repeat(32) }] },
+      "a",
+    ],
+    ["removes all voters", "removes all voters", { remove: ["a", "b"] }],
+  ])("is rejected if it %s", (_, name, change, ...values) => {
     expect(changeProblem(PRESENT, buildChange(change))).toBeMessage(`change: ${name}`, ...values);
   });
 

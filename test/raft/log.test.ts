@@ -37,19 +37,16 @@ function commitAndApply(log: RaftLog, to: number): void {
   log.appliedTo(index(to));
 }
 
-describe("the more up-to-date of two logs (§5.4.1)", () => {
+describe("comparing a candidate's log with the voter's log (§5.4.1)", () => {
   it.each([
-    [9, 2, 1, 3, false],
-    [1, 3, 9, 2, true],
-    [4, 2, 5, 2, false],
-    [5, 2, 5, 2, true],
-    [6, 2, 5, 2, true],
-  ])(
-    "is decided by the last term and then by the length: (%i, %i) against (%i, %i)",
-    (at, of, ownAt, ownOf, is) => {
-      expect(isUpToDate(entryId(at, of), entryId(ownAt, ownOf))).toBe(is);
-    },
-  );
+    ["longer, but with an earlier last term, is behind", 9, 2, 1, 3, false],
+    ["shorter, but with a later last term, is up to date", 1, 3, 9, 2, true],
+    ["shorter, with the same last term, is behind", 4, 2, 5, 2, false],
+    ["equally long, with the same last term, is up to date", 5, 2, 5, 2, true],
+    ["longer, with the same last term, is up to date", 6, 2, 5, 2, true],
+  ])("a log that is %s", (_, at, of, ownAt, ownOf, is) => {
+    expect(isUpToDate(entryId(at, of), entryId(ownAt, ownOf))).toBe(is);
+  });
 });
 
 describe("searching backwards for a conflict in a log with the terms 1, 1, 2, 2, 4, 4", () => {

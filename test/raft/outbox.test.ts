@@ -12,6 +12,11 @@ const TO = { from: "a", to: "b", term: 2 };
 const AT_ONCE = 0;
 const AFTER_THE_TERM = 1;
 const AFTER_EVERYTHING = 2;
+const WHEN = [
+  "without waiting for the disk",
+  "once the term is on disk",
+  "once the term and all entries are on disk",
+];
 
 /** Entry 1 is durable; write 1 carries the term, write 2 an entry; nothing of both is durable. */
 function writing(): DurabilityTracker {
@@ -64,13 +69,17 @@ const MESSAGES: readonly (readonly [string, Message, number])[] = [
   ],
   ["a heartbeat response", message("heartbeatResponse", TO, { round: 1 }), AFTER_THE_TERM],
   ["a TimeoutNow request", message("timeoutNow", TO, {}), AFTER_THE_TERM],
-  ["a read index", message("readIndexResponse", TO, { id: 1, ok: true, index: index(1) }), AFTER_THE_TERM],
+  [
+    "a ReadIndex response",
+    message("readIndexResponse", TO, { id: 1, ok: true, index: index(1) }),
+    AFTER_THE_TERM,
+  ],
 ];
 
 describe("the queue of outgoing Raft messages", () => {
-  it.each(MESSAGES)(
-    "holds a message only until the state that it depends on is durable: %s",
-    (_what, one, seq) => {
+  it.each(MESSAGES.map(([what, one, seq]) => [what, WHEN[seq], one, seq] as const))(
+    "releases %s %s",
+    (_what, _when, one, seq) => {
       const durability = writing();
       const outbox = new Outbox();
       outbox.push(one);

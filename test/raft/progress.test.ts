@@ -136,8 +136,8 @@ describe("the window of in-flight appends", () => {
   });
 });
 
-describe("setting a peer's active flag", () => {
-  it("returns the same object if nothing changes", () => {
+describe("marking a peer as active or inactive", () => {
+  it("returns the same progress object if the flag already has that value", () => {
     const silent = replicating();
     expect(withActive(silent, false)).toBe(silent);
     expect(withActive(silent, true)).toEqual({ ...silent, active: true });

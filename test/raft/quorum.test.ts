@@ -51,7 +51,7 @@ describe("a majority", () => {
     expect(isQuorum(NO_CONFIGURATION, () => true)).toBe(false);
   });
 
-  it("index is the lower of the old and the new voters' majority indexes, and ignores learners", () => {
+  it("in a joint configuration has replicated up to the lower of the old and the new voters' majority indexes, ignoring learners", () => {
     const at: Readonly<Record<string, number>> = { a: 9, b: 8, c: 3, d: 5, e: 2, z: 20 };
     const matchOf = (id: string): ReturnType<typeof index> => index(at[id] ?? 0);
     expect(quorumIndex(buildConfiguration(["a", "b", "c"], ["z"]), matchOf)).toBe(8);
@@ -95,7 +95,7 @@ describe("the nodes of a configuration", () => {
     expect(peersOf(joint, nodeId("x"))).toEqual(["a", "b", "c", "z"]);
   });
 
-  it("count as no configuration only if there are no voters, learners or member records", () => {
+  it("must include no voter, learner or member record for the configuration to count as empty", () => {
     expect(isNoConfiguration(NO_CONFIGURATION)).toBe(true);
     expect(isNoConfiguration({ ...NO_CONFIGURATION, removed: [memberNamed("a")] })).toBe(true);
     for (const set of ["voters", "outgoing", "learners"] as const) {
@@ -114,24 +114,29 @@ describe("a configuration", () => {
     expect(configurationProblem({ ...sound, removed: [memberNamed("g")] })).toBeUndefined();
   });
 
-  it.each<[string, Partial<Configuration>]>([
-    ["no voter", { voters: [] }],
-    ["duplicate node", { voters: ids("a", "b", "a") }],
-    ["duplicate node", { outgoing: ids("c", "b", "c") }],
-    ["duplicate node", { learners: ids("z", "z") }],
-    ["voting learner", { learners: ids("z", "a") }],
-    ["voting learner", { learners: ids("z", "c") }],
-    ["duplicate member", { members: [...sound.members, memberNamed("a")] }],
-    ["missing member", { voters: ids("a", "b", "x") }],
-    ["missing member", { outgoing: ids("b", "c", "x") }],
-    ["missing member", { learners: ids("z", "x") }],
-    ["member without a role", { members: [...sound.members, memberNamed("x")] }],
-    ["duplicate removal", { removed: [memberNamed("g"), memberNamed("g")] }],
-    ["removed member", { removed: [memberNamed("a")] }],
-  ])(
-    'is rejected if its voters, learners, member records and removed nodes are inconsistent, with the error "%s"',
-    (name, part) => {
-      expect(configurationProblem({ ...sound, ...part })).toBeMessage(`configuration: ${name}`);
-    },
-  );
+  it.each<[string, string, Partial<Configuration>]>([
+    ["it has no voters", "no voter", { voters: [] }],
+    ["a new voter is listed twice", "duplicate node", { voters: ids("a", "b", "a") }],
+    ["an old voter is listed twice", "duplicate node", { outgoing: ids("c", "b", "c") }],
+    ["a learner is listed twice", "duplicate node", { learners: ids("z", "z") }],
+    ["a learner is also a new voter", "voting learner", { learners: ids("z", "a") }],
+    ["a learner is also an old voter", "voting learner", { learners: ids("z", "c") }],
+    ["a node has two member records", "duplicate member", { members: [...sound.members, memberNamed("a")] }],
+    ["a new voter has no member record", "missing member", { voters: ids("a", "b", "x") }],
+    ["an old voter has no member record", "missing member", { outgoing: ids("b", "c", "x") }],
+    ["a learner has no member record", "missing member", { learners: ids("z", "x") }],
+    [
+      "a member record belongs to no voter or learner",
+      "member without a role",
+      { members: [...sound.members, memberNamed("x")] },
+    ],
+    [
+      "the removed nodes contain a duplicate",
+      "duplicate removal",
+      { removed: [memberNamed("g"), memberNamed("g")] },
+    ],
+    ["a current member is also listed as removed", "removed member", { removed: [memberNamed("a")] }],
+  ])("is rejected if %s", (_, name, part) => {
+    expect(configurationProblem({ ...sound, ...part })).toBeMessage(`configuration: ${name}`);
+  });
 });

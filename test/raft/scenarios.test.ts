@@ -34,9 +34,9 @@ function replay(text: string): string {
   return answering ? `${out.join("\n")}\n` : out.join("\n");
 }
 
-describe("scenario", () => {
+describe("a scripted Raft scenario", () => {
   for (const file of readdirSync(FOLDER).filter((name) => name.endsWith(".txt"))) {
-    it(file, async () => {
+    it(`produces the trace that is recorded in ${file}`, async () => {
       const text = readFileSync(`${FOLDER}${file}`, "utf8");
       expect(text.startsWith("# "), "a scenario begins by saying what it teaches").toBe(true);
       await expect(replay(text)).toMatchFileSnapshot(`${FOLDER}${file}`);

@@ -171,19 +171,22 @@ describe("a returning follower, with 150 MB of state and 2.5 MB/s of writes", ()
   it.each([
     { link: 4 * MB, entry: 100_000 },
     { link: 3 * MB, entry: 1_000_000 },
-  ])("catches up with one snapshot over $link B/s, with entries of $entry B", ({ link, entry }) => {
-    const cluster = new SlowLink(entry);
-    cluster.run(50);
-    cluster.bytesPerSecond = link;
-    // The link has to carry the state, the log since the snapshot, and all new writes. Allow it 10% more time.
-    const seconds = (STATE_BYTES + SNAPSHOT_EVERY_BYTES) / (link - WRITE_BYTES_PER_SECOND);
-    cluster.run(1.1 * seconds);
-    expect(cluster.snapshotsReceived).toBe(1);
-    expect(cluster.lagBytes).toBeLessThanOrEqual(2 * entry);
-    expect(cluster.node(A).retention).toBeUndefined();
-    expect(cluster.memoryBytesMax).toBeLessThan(
-      SNAPSHOT_EVERY_BYTES + RAFT_SETTINGS.trailingBytesMax + 2 * entry,
-    );
-    expect(cluster.queueBytesMax).toBeLessThan(RAFT_SETTINGS.inflightBytesMax + 8 * MB);
-  });
+  ])(
+    "catches up with one snapshot over a link of $link bytes/s, with log entries of $entry bytes",
+    ({ link, entry }) => {
+      const cluster = new SlowLink(entry);
+      cluster.run(50);
+      cluster.bytesPerSecond = link;
+      // The link has to carry the state, the log since the snapshot, and all new writes. Allow it 10% more time.
+      const seconds = (STATE_BYTES + SNAPSHOT_EVERY_BYTES) / (link - WRITE_BYTES_PER_SECOND);
+      cluster.run(1.1 * seconds);
+      expect(cluster.snapshotsReceived).toBe(1);
+      expect(cluster.lagBytes).toBeLessThanOrEqual(2 * entry);
+      expect(cluster.node(A).retention).toBeUndefined();
+      expect(cluster.memoryBytesMax).toBeLessThan(
+        SNAPSHOT_EVERY_BYTES + RAFT_SETTINGS.trailingBytesMax + 2 * entry,
+      );
+      expect(cluster.queueBytesMax).toBeLessThan(RAFT_SETTINGS.inflightBytesMax + 8 * MB);
+    },
+  );
 });

@@ -102,15 +102,18 @@ describe("applied entries in memory", () => {
 });
 
 describe("a peer that lacks entries evicted from the leader's memory", () => {
-  it.each([0, 1_000_000])("gets them from the disk, with a retention of %i bytes", (retainedBytesMax) => {
-    const cluster = led({ retainedBytesMax });
-    write(cluster, 5);
-    cluster.snapshot("a");
-    write(cluster, 5);
-    write(cluster, 20, ["c"]);
-    converge(cluster);
-    expect(snapshotsSent(cluster)).toBe(0);
-  });
+  it.each([0, 1_000_000])(
+    "gets them from the leader's disk, if the leader retains up to %i bytes of compacted entries",
+    (retainedBytesMax) => {
+      const cluster = led({ retainedBytesMax });
+      write(cluster, 5);
+      cluster.snapshot("a");
+      write(cluster, 5);
+      write(cluster, 20, ["c"]);
+      converge(cluster);
+      expect(snapshotsSent(cluster)).toBe(0);
+    },
+  );
 
   it("gets them from a new leader, which knows nothing of its log", () => {
     const cluster = led();

@@ -139,9 +139,12 @@ it("deduplicates INCREX idempotency keys (IDMP) per tenant, and tracks how many 
   expect(Object.fromEntries(access.idempotencyKeys.recent())).toEqual({ "acme-1": 1, globex: 1, plain: 1 });
 });
 
-it.for([undefined, "page"])(
-  "counts a retried INCREX with an idempotency key once while the anonymous permissions change (token: %s)",
-  async (token) => {
+it.for([
+  ["without a token", undefined],
+  ["with a token", "page"],
+] as const)(
+  "counts a retried INCREX with an idempotency key once while the anonymous permissions change, for a client %s",
+  async ([, token]) => {
     const { service, access, connect } = await closed();
     const views = { increment: ["views:"] };
     await setting(service, "token:page", { hash: hashOfToken("page"), may: views });

@@ -20,27 +20,24 @@ const SCRIPT_COMMANDS = [
 ];
 const INCREMENT: Permissions = { increment: [""] };
 
-it.for([
-  { token: undefined, code: "-NOAUTH" },
-  { token: INCREMENT, code: "-NOPERM" },
-  { token: { operate: [""] }, code: "-NOPERM" },
-])(
-  "refuses all script commands to a client without read, count or write permission (token: $token)",
-  async ({ token, code }) => {
-    const { service, connect } = await serveRestricted({ anonymous: INCREMENT });
-    const client = connect();
-    if (token !== undefined) {
-      await setSetting(service, "token:t", { hash: hashOfToken("t"), may: token });
-      await client.ask("AUTH", "t");
-    }
-    const calls = (["runScripts", "storeScripts", "findScripts"] as const).map((name) =>
-      vi.spyOn(service, name),
-    );
-    for (const command of SCRIPT_COMMANDS) expect((await client.ask(...command)).split(" ")[0]).toBe(code);
-    expect(calls.flatMap(({ mock }) => mock.calls)).toEqual([]);
-    expect(await client.ask("INCR", "a")).toBe(":1\r\n");
-  },
-);
+it.each([
+  ["no token, where anonymous clients may only increment", { token: undefined, code: "-NOAUTH" }],
+  ["a token that may only increment", { token: INCREMENT, code: "-NOPERM" }],
+  ["a token that may only operate the cluster", { token: { operate: [""] }, code: "-NOPERM" }],
+])("refuses all script commands to a client with %s", async (_, { token, code }) => {
+  const { service, connect } = await serveRestricted({ anonymous: INCREMENT });
+  const client = connect();
+  if (token !== undefined) {
+    await setSetting(service, "token:t", { hash: hashOfToken("t"), may: token });
+    await client.ask("AUTH", "t");
+  }
+  const calls = (["runScripts", "storeScripts", "findScripts"] as const).map((name) =>
+    vi.spyOn(service, name),
+  );
+  for (const command of SCRIPT_COMMANDS) expect((await client.ask(...command)).split(" ")[0]).toBe(code);
+  expect(calls.flatMap(({ mock }) => mock.calls)).toEqual([]);
+  expect(await client.ask("INCR", "a")).toBe(":1\r\n");
+});
 
 it.for(["read", "count", "write"])(
   "runs the scripts of a client that has the %s permission for at least one key",

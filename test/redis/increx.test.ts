@@ -78,7 +78,7 @@ const CASES: Readonly<Record<string, readonly (readonly [command: string, reply:
     ["INCREX past PXAT 4000000000000001", "ERR invalid expire time in 'increx' command"],
     ["EXISTS k", "0"],
   ],
-  "counts once for each pair of IDMP": [
+  "counts once if it is repeated with the same two IDMP (idempotency) arguments": [
     ["INCREX k IDMP app 1", "1 1"],
     ["INCREX k IDMP app 1", "1 1"],
     ["INCREX k IDMP app 2", "2 1"],

@@ -41,14 +41,14 @@ it("uses a valid Redis key unchanged as the counter name, unless it has the rese
 });
 
 it.for([
-  ["", 0, ""],
-  ["..", 0, ".."],
-  ["caf\xc3\xa9:\t\xff", 2, "__db:2:café:%09%FF"],
-  ["__db:1:a", 0, "%5F_db:1:a"],
-  ["x".repeat(513), 0, "x".repeat(447)],
+  ["is empty", "", 0, ""],
+  ["is two dots", "..", 0, ".."],
+  ["has binary bytes", "caf\xc3\xa9:\t\xff", 2, "__db:2:café:%09%FF"],
+  ["has the reserved prefix __db:", "__db:1:a", 0, "%5F_db:1:a"],
+  ["has 513 bytes", "x".repeat(513), 0, "x".repeat(447)],
 ] as const)(
-  "maps an empty, overlong, binary or reserved Redis key to its escaped beginning plus its SHA-256 (case %#)",
-  ([key, database, beginning]) => {
+  "maps a Redis key that %s to a counter name made of its escaped beginning and its SHA-256",
+  ([, key, database, beginning]) => {
     const hash = createHash("sha256").update(key, "latin1").digest("hex");
     expect(parseKey(key, database)).toBe(`${beginning}~${hash}`);
   },

@@ -304,7 +304,7 @@ describe.for([
     },
   );
 
-  it("Django REST framework, which stores its call history in one value, admits 453 calls under Raftally's size limit, and 454 on Redis", async (context) => {
+  it("Django REST framework, with a limit of 454, admits all 454 calls on Redis but 453 on Raftally, where its history outgrows the value size limit", async (context) => {
     check(context, PYTHON);
     requires(context, "rest-framework");
     const hit = { library: "Django REST framework", key: "largest", limit: 454 };

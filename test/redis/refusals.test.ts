@@ -68,23 +68,40 @@ describe("the Redis port", () => {
   });
 
   it.for([
-    [["MULTI", "INCR a", LARGE_SET, "EXEC"], [["non_integer_value", "exec"]]],
-    [["MULTI", "EVAL x 0", "EXEC"], [["failed_script", "exec"]]],
-    [["MULTI", LARGE_SET, "DISCARD", "MULTI", "EXEC"], []],
-    [["GETEX a EX soon"], []],
-    [["INCR a", "GETEX a EX soon"], [["non_integer_value", "getex"]]],
-    [["INCR a", "MULTI", "GETEX a EX soon", "EXEC"], [["non_integer_value", "exec"]]],
-  ] as const)(
-    "records a refusal only under the command whose reply is the error, such as EXEC for a queued command (case %#)",
-    async ([commands, refusals]) => {
-      const { server, service } = await serveRestricted({ anonymous: EVERYTHING });
-      await exchange(server.port, lines(...commands));
-      await exchange(server.port, lines("AUTH reader", "INFO refusals"));
-      expect(service.status().redisRefusals?.map(({ kind, command }) => [kind, command]) ?? []).toEqual(
-        refusals,
-      );
-    },
-  );
+    [
+      "EXEC, not SET, if a transaction sets an oversized string",
+      ["MULTI", "INCR a", LARGE_SET, "EXEC"],
+      [["non_integer_value", "exec"]],
+    ],
+    [
+      "EXEC, not EVAL, if a transaction contains a script",
+      ["MULTI", "EVAL x 0", "EXEC"],
+      [["failed_script", "exec"]],
+    ],
+    [
+      "nothing if a transaction with an oversized SET is discarded",
+      ["MULTI", LARGE_SET, "DISCARD", "MULTI", "EXEC"],
+      [],
+    ],
+    ["nothing for a GETEX with a non-integer TTL on a missing key", ["GETEX a EX soon"], []],
+    [
+      "a GETEX with a non-integer TTL on an existing key",
+      ["INCR a", "GETEX a EX soon"],
+      [["non_integer_value", "getex"]],
+    ],
+    [
+      "EXEC, not GETEX, if a queued GETEX has a non-integer TTL",
+      ["INCR a", "MULTI", "GETEX a EX soon", "EXEC"],
+      [["non_integer_value", "exec"]],
+    ],
+  ] as const)("records in its refusal statistics %s", async ([, commands, refusals]) => {
+    const { server, service } = await serveRestricted({ anonymous: EVERYTHING });
+    await exchange(server.port, lines(...commands));
+    await exchange(server.port, lines("AUTH reader", "INFO refusals"));
+    expect(service.status().redisRefusals?.map(({ kind, command }) => [kind, command]) ?? []).toEqual(
+      refusals,
+    );
+  });
 
   it("counts a wrong number of arguments as a rejected call", async () => {
     const { server } = await serveRestricted({ anonymous: EVERYTHING });

@@ -129,9 +129,18 @@ afterAll(async () => {
   for (const cleanup of cleanups.toReversed()) await cleanup();
 });
 
-it.for(CLIENTS)(
-  "$key fails over after a lost INCR reply, and resends the INCR only as documented (resends: $resends)",
-  async ({ key, needs, resends }, context) => {
+it.for(
+  CLIENTS.map(
+    (client) =>
+      [
+        client.key,
+        client.resends ? "resends it, so it counts twice" : "reports an error, so it counts once",
+        client,
+      ] as const,
+  ),
+)(
+  "when the leader dies before its reply to an applied INCR arrives, the client setup %s fails over and %s",
+  async ([, , { key, needs, resends }], context) => {
     if (needs !== undefined) requires(context, needs);
     const value = await until(() => outputs.get(key)?.[2], `${key} has failed over`);
     // A client that times out before the kill resends more than once.

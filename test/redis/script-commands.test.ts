@@ -46,18 +46,30 @@ const calls = (count: number) =>
 const echoes = (count: number) => Array.from({ length: count }, (_, at) => `+${at}\r\n`);
 
 it.for([
-  ["EVAL x one", "ERR value is not an integer or out of range"],
-  ["EVAL x -1", "ERR Number of keys can't be negative"],
-  ["EVAL_RO x 2 a", "ERR Number of keys can't be greater than number of args"],
-  ["EVALSHA abc -1", "NOSCRIPT No matching script. Please use EVAL."],
-  [`EVALSHA_RO ${SHA} 0`, "NOSCRIPT No matching script. Please use EVAL."],
-  ["SCRIPT LOAD", "ERR wrong number of arguments for 'script|load' command"],
-  ["SCRIPT EXISTS", "ERR wrong number of arguments for 'script|exists' command"],
-  ["SCRIPT FLUSH NOW", "ERR SCRIPT FLUSH only support SYNC|ASYNC option"],
-  ["SCRIPT KILL", "NOTBUSY No scripts in execution right now."],
+  ["EVAL with a non-integer key count", "EVAL x one", "ERR value is not an integer or out of range"],
+  ["EVAL with a negative key count", "EVAL x -1", "ERR Number of keys can't be negative"],
+  [
+    "EVAL_RO with fewer keys than its key count",
+    "EVAL_RO x 2 a",
+    "ERR Number of keys can't be greater than number of args",
+  ],
+  ["EVALSHA with a malformed hash", "EVALSHA abc -1", "NOSCRIPT No matching script. Please use EVAL."],
+  ["EVALSHA_RO with an unknown hash", `EVALSHA_RO ${SHA} 0`, "NOSCRIPT No matching script. Please use EVAL."],
+  ["SCRIPT LOAD without a script", "SCRIPT LOAD", "ERR wrong number of arguments for 'script|load' command"],
+  [
+    "SCRIPT EXISTS without a hash",
+    "SCRIPT EXISTS",
+    "ERR wrong number of arguments for 'script|exists' command",
+  ],
+  [
+    "SCRIPT FLUSH with an unknown option",
+    "SCRIPT FLUSH NOW",
+    "ERR SCRIPT FLUSH only support SYNC|ASYNC option",
+  ],
+  ["SCRIPT KILL while no script runs", "SCRIPT KILL", "NOTBUSY No scripts in execution right now."],
 ])(
-  "refuses the invalid or inapplicable command %s with the same error as Redis, without involving the leader",
-  async ([line = "", message]) => {
+  "refuses the command %s with the same error as Redis, without involving the leader",
+  async ([, line = "", message]) => {
     const { client, jobs } = await start();
     expect(await client.ask(...line.split(" "))).toBe(`-${message}\r\n`);
     expect(jobs).toEqual([]);

@@ -133,18 +133,34 @@ it("refuses a write in a read-only script, and answers NOPERM for a forbidden ke
 });
 
 it.each([
-  ["while true do end", /instructions|CPU/],
-  ["pcall(function() while true do end end) return 1", /instructions|CPU/],
-  ["while true do pcall(function() while true do end end) end", /instructions|CPU/],
-  ["string.find(string.rep('a', 300), string.rep('a-', 30) .. 'b')", /CPU/],
-  ["pcall(function() local s = 'x' while true do s = s .. s end end)", /memory|CPU/],
-  ["local function f() string.gsub('a', 'a', f) end f()", /stack/],
-  ["local function f(n) if n > 0 then string.gsub('a', 'a', function() f(n - 1) end) end end f(50)", /stack/],
-  ["local t = {} t[1] = t return t", /reply/],
-  ["return string.rep('x', 600000)", /reply/],
+  ["loops forever", "while true do end", /instructions|CPU/],
+  ["loops forever inside pcall", "pcall(function() while true do end end) return 1", /instructions|CPU/],
+  [
+    "keeps restarting an endless loop with pcall",
+    "while true do pcall(function() while true do end end) end",
+    /instructions|CPU/,
+  ],
+  [
+    "backtracks too long in string.find",
+    "string.find(string.rep('a', 300), string.rep('a-', 30) .. 'b')",
+    /CPU/,
+  ],
+  [
+    "doubles a string forever",
+    "pcall(function() local s = 'x' while true do s = s .. s end end)",
+    /memory|CPU/,
+  ],
+  ["recurses forever through string.gsub", "local function f() string.gsub('a', 'a', f) end f()", /stack/],
+  [
+    "nests string.gsub 50 levels deep",
+    "local function f(n) if n > 0 then string.gsub('a', 'a', function() f(n - 1) end) end end f(50)",
+    /stack/,
+  ],
+  ["returns a table that contains itself", "local t = {} t[1] = t return t", /reply/],
+  ["returns a string of 600 kB", "return string.rep('x', 600000)", /reply/],
 ])(
-  "fails a script that exceeds its CPU, memory, stack or reply limit, and runs the scripts around it: %s",
-  async (source, budget) => {
+  "fails a script that %s, discards its writes, and runs the scripts around it",
+  async (_, source, budget) => {
     let waiting = [job([INCR]), job([`redis.call('incr', 'b') ${source}`]), job([INCR])];
     const replies: string[] = [];
     while (waiting.length > 0) {

@@ -71,7 +71,7 @@ it("reports the local node as master if the leader has no Redis port, and lists 
   expect(await sentinel("REPLICAS", "raftally")).toEqual([]);
 });
 
-it("knows no master name but raftally, and refuses SENTINEL FAILOVER", async () => {
+it("Sentinel reports any master name other than raftally as unknown, and refuses SENTINEL FAILOVER", async () => {
   const { sentinel } = await start("n1");
   expect(await sentinel("get-master-addr-by-name", "mymaster")).toBeNull();
   await expect(sentinel("MASTER", "mymaster")).rejects.toThrow(/^ERR No such master/);

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { World } from "./world.ts";
 
 it.each([1, 2, 3, 4])(
-  "counts once while access changes between attempts, with seed %i",
+  "a retried write counts once in a simulated cluster whose access rules change between attempts (seed %i)",
   { timeout: 300_000 },
   (seed) => {
     const world = new World(seed, { length: "short", profile: { accessEveryMs: 100, upgradeMs: 0 } });

@@ -26,11 +26,11 @@ describe("the checker of token revocations", () => {
   }
 
   it.each([
-    [GUARDED, applied(7n, 2)],
-    ["read", readAnswer(7n, 2)],
+    ["write", GUARDED, applied(7n, 2)],
+    ["read", "read", readAnswer(7n, 2)],
   ] as const)(
-    "detects a request that succeeds under the access rules from before a revocation",
-    (asked, answer) => {
+    "detects a %s that succeeds under the access rules from before a revocation",
+    (_, asked, answer) => {
       const serve = (version: number): void => {
         const [see, request] = [afterRevocation(), withVersion(asked, version)];
         see.asked(node, request);

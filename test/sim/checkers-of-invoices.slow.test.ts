@@ -65,10 +65,10 @@ describe("the checker of invoices", () => {
   });
 
   it.each([
-    [{ until: DAY_MS + 1 }, "overlaps"],
-    [{ until: DAY_MS - 1 }, "has the bounds"],
-    [{ max: 8n }, "has the limit"],
-  ])("detects an invoice whose period or limit is wrong: %o", (mistake, text) => {
+    ["period overlaps the next by 1 ms", { until: DAY_MS + 1 }, "overlaps"],
+    ["period ends 1 ms early", { until: DAY_MS - 1 }, "has the bounds"],
+    ["limit is wrong", { max: 8n }, "has the limit"],
+  ])("detects an invoice whose %s", (_, mistake, text) => {
     const [model, checker] = [new NaiveModel(LIMITS), new InvoicesHold(() => undefined)];
     const days = [1, DAY_MS].map((at) => proposePeriod({ ...fixedSchedule("day utc"), serial: 1 }, at));
     const calls = days.map((proposal) =>

@@ -133,11 +133,11 @@ describe("the checker of expiries", () => {
   });
 
   it.each([
-    [1_000, false],
-    [21_000, true],
+    ["accepts it 1 s", 1_000, false],
+    ["rejects it 21 s", 21_000, true],
   ])(
-    "accepts a timestamp that only a former majority's clocks had reached if the voters changed recently, else rejects it (%i ms ago)",
-    (agoMs, fires) => {
+    "given a timestamp that only the former voters' clocks had reached, %s after the membership change",
+    (_, agoMs, fires) => {
       const { pass, write, useVoters } = clocks(DAY, DAY, 0);
       pass(200);
       useVoters("n1", "n3");

@@ -19,24 +19,24 @@ describe("a simulated cluster in which thousands of rows expire at once", { time
     expect(drainMs).toBeLessThan(1_500);
   });
 
-  it.each(MASS_KINDS)("removes without traffic: %s", (kind) => {
-    // The counter causes the entry that shows the idempotency keys to have expired.
-    const due = { ...(kind === "retries" && { counters: 1 }), [kind]: kind === "plans" ? 500 : 2_000 };
-    expect(simulate({ due, probeMs: undefined, size: 1 }).drainMs).toBeLessThan(800);
-  });
-
-  it.each([
-    { holds: 900, fault: undefined },
-    { holds: 4_000, fault: undefined },
-    { holds: 4_000, fault: "failover" },
-  ] as const)(
-    "keeps the value of a set that follows the deadline of $holds holds, with the fault $fault",
-    ({ holds, fault }) => {
-      const { values, waitsMs } = simulate({ due: { holds }, setTo: 50n, rowMs: 0.01, fault });
-      expect(new Set(values)).toEqual(new Set([50n]));
-      expect(waitsMs.at(-1)).toBeLessThan(WAIT_MS_MAX);
+  it.each(MASS_KINDS)(
+    "needs no client traffic to remove expired rows of the kind %s within 800 ms",
+    (kind) => {
+      // The counter causes the entry that shows the idempotency keys to have expired.
+      const due = { ...(kind === "retries" && { counters: 1 }), [kind]: kind === "plans" ? 500 : 2_000 };
+      expect(simulate({ due, probeMs: undefined, size: 1 }).drainMs).toBeLessThan(800);
     },
   );
+
+  it.each([
+    ["900 reservations expire", { holds: 900, fault: undefined }],
+    ["4,000 reservations expire", { holds: 4_000, fault: undefined }],
+    ["4,000 reservations expire, despite a failover", { holds: 4_000, fault: "failover" }],
+  ] as const)("keeps the value that a client sets on a counter just after %s", (_, { holds, fault }) => {
+    const { values, waitsMs } = simulate({ due: { holds }, setTo: 50n, rowMs: 0.01, fault });
+    expect(new Set(values)).toEqual(new Set([50n]));
+    expect(waitsMs.at(-1)).toBeLessThan(WAIT_MS_MAX);
+  });
 
   it("expires rows in smaller batches on a slow machine, so that latency stays low", () => {
     const { waitsMs } = simulate({ due: { counters: 4_000 }, rowMs: 0.1, size: 1 });

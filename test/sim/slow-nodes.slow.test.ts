@@ -14,34 +14,36 @@ const FAULTS = [
   { part: "frontEnd", ms: HANG_MS },
   { part: "flush", ms: HANG_MS },
 ] as const;
+const STEPS = { log: "log write", apply: "apply", frontEnd: "front-end task", flush: "state flush" };
+const CASES = FAULTS.map(
+  (fault) =>
+    [
+      `${STEPS[fault.part]} ${fault.ms === HANG_MS ? "hangs" : `takes ${fault.ms} ms longer`}`,
+      fault,
+    ] as const,
+);
 
 function simulate(faults: readonly Slowdown[], run: Partial<SlowRun> = {}) {
   return SEEDS.map((seed) => simulateSlowNodes({ seed, faults, ...run }));
 }
 
 describe("a simulated cluster with one slow node", { timeout: 120_000 }, () => {
-  it.each(FAULTS)(
-    "replaces a leader within 4 s and one election if its $part takes $ms ms longer",
-    (fault) => {
-      for (const { recoveryMs, ...rest } of simulate([{ ...fault, of: "leader" }])) {
-        expect(recoveryMs).toBeLessThan(4_000);
-        expect(rest).toEqual({
-          elections: 1,
-          everSick: ["leader"],
-          stillSick: ["leader"],
-          slowParts: [fault.part],
-        });
-      }
-    },
-  );
+  it.each(CASES)("replaces a leader within 4 s and one election if each %s on that leader", (_, fault) => {
+    for (const { recoveryMs, ...rest } of simulate([{ ...fault, of: "leader" }])) {
+      expect(recoveryMs).toBeLessThan(4_000);
+      expect(rest).toEqual({
+        elections: 1,
+        everSick: ["leader"],
+        stillSick: ["leader"],
+        slowParts: [fault.part],
+      });
+    }
+  });
 
-  it.each(FAULTS)(
-    "keeps its leader and fails no request if a follower's $part takes $ms ms longer",
-    (fault) => {
-      for (const result of simulate([{ ...fault, of: "follower" }]))
-        expect(result).toMatchObject({ recoveryMs: 0, elections: 0, stillSick: ["follower"] });
-    },
-  );
+  it.each(CASES)("keeps its leader and fails no request if each %s on one follower", (_, fault) => {
+    for (const result of simulate([{ ...fault, of: "follower" }]))
+      expect(result).toMatchObject({ recoveryMs: 0, elections: 0, stillSick: ["follower"] });
+  });
 
   it.each([
     ["one sync in ten is slow", { share: 0.1 }, {}],
@@ -84,12 +86,12 @@ describe("a simulated cluster with one slow node", { timeout: 120_000 }, () => {
   });
 });
 
-describe("a simulated cluster without a healthier node", { timeout: 120_000 }, () => {
+describe("a simulated cluster in which a new leader would not help", { timeout: 120_000 }, () => {
   const CALM = { elections: 0, everSick: [] };
 
-  it.each(FAULTS.filter(({ part, ms }) => part === "flush" || ms < HANG_MS))(
-    "keeps its leader if the $part of all nodes takes $ms ms longer",
-    (fault) => {
+  it.each(CASES.filter(([, { part, ms }]) => part === "flush" || ms < HANG_MS))(
+    "keeps its leader if each %s on all nodes alike",
+    (_, fault) => {
       for (const result of simulate([{ ...fault, of: "all" }]))
         expect(result).toMatchObject({ ...CALM, slowParts: [fault.part] });
     },
@@ -114,7 +116,7 @@ describe("a simulated cluster without a healthier node", { timeout: 120_000 }, (
     ["its syncs are slow for a second", [{ part: "log", ms: 250, of: "leader", untilMs: 1_000 }], {}],
     ["reads keep its state thread busy", [{ part: "query", ms: 190, of: "whoever leads" }], {}],
     ["it has used up its CPU quota", [{ part: "cpu", ms: 95, of: "whoever leads" }], { checkMs: 5 }],
-  ])("keeps a leader, and calls no part slow, if %s", (_, faults, run) => {
+  ])("keeps its leader, and reports no component as slow, if %s", (_, faults, run) => {
     for (const result of simulate(faults, run)) expect(result).toMatchObject({ ...CALM, slowParts: [] });
   });
 

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { World } from "./world.ts";
 
 it.each([1, 60])(
-  "applies each racing change of a webhook once, with seed %i",
+  "a simulated cluster applies each change once when three operators edit a webhook concurrently (seed %i)",
   { timeout: 300_000 },
   (seed) => {
     const world = new World(seed, { length: "short", profile: { webhookOperators: 3 } });

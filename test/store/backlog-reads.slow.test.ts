@@ -49,7 +49,7 @@ describe.each([
     apply(2_000, UNFLUSHED.map(add));
   });
 
-  it("a list query on the apply thread gives up after skipping 1,500 of these rows, so that the scan thread takes over", () => {
+  it("listing counters moves to a background thread after skipping 1,500 of these rows", () => {
     const read = vi.spyOn(RowReader.prototype, "counter");
     expect(runQuery(state.table, { kind: "list", ...RANGE }).kind).toBe("tooMuch");
     expect(read).toHaveBeenCalledTimes(1_502);
@@ -95,7 +95,7 @@ describe("listing counters among Redis strings", () => {
     expect(list()).toEqual(["s:a", "s:z"]);
   });
 
-  it("gives up among 60,000 strings, so that the scan thread takes over", { timeout: 60_000 }, () => {
+  it("moves to a background thread if it has to skip 60,000 strings", { timeout: 60_000 }, () => {
     storeStrings(60_000);
     expect(list()).toBeUndefined();
   });

@@ -150,13 +150,13 @@ describe("a backup", { timeout: 180_000 }, () => {
   });
 
   it.each([
-    ["28b52ffd", "zstd -d"],
-    ["fd377a585a00", "unxz"],
-    ["425a6839", "bunzip2"],
-    ["504b0304", "unzip"],
+    ["zstd", "28b52ffd", "zstd -d"],
+    ["xz", "fd377a585a00", "unxz"],
+    ["bzip2", "425a6839", "bunzip2"],
+    ["zip", "504b0304", "unzip"],
   ])(
-    "compressed in an unsupported format (magic bytes %s) is rejected with the command that unpacks it",
-    async (start, command) => {
+    "compressed with the unsupported format %s is rejected with the command that unpacks it",
+    async (_, start, command) => {
       expect((await refusal(Buffer.concat([Buffer.from(start, "hex"), bytes]))).message).toBeMessage(
         start === "504b0304" ? "backup in archive" : "backup compressed",
         command,

@@ -191,8 +191,8 @@ function smallHistory(seed: number): readonly Payload[] {
 
 it.for([
   ["policies and limit checks", limiterHistory, 20],
-  ["the events of limits", usageHistory, 10],
-  ["the events of increments", eventHistory, 6],
+  ["usage events", usageHistory, 10],
+  ["increments with event IDs", eventHistory, 6],
   ["strings and hashes", smallHistory, 6],
 ] as const)(
   "the state machine matches release 0.4.0 on %s, through evictions, flushes and crashes",
@@ -206,7 +206,7 @@ it.for([
 
 it.for([
   ["policies and limit checks", limiterHistory],
-  ["the events of limits", usageHistory],
+  ["usage events", usageHistory],
   [
     "policies for IP addresses",
     (seed: number, entries: number, _legacyEntries: number) => addressHistory(seed, entries),
@@ -235,8 +235,8 @@ type Histories = [name: string, make: (seed: number, upgradeAt: number) => reado
 
 const FORMAT_6_HISTORIES: Histories = [
   ["limit checks and blocks", (seed, upgradeAt) => limiterHistory(seed, 60, upgradeAt, 6)],
-  ["the events of limits", (seed, upgradeAt) => usageHistory(seed, 60, upgradeAt, 6)],
-  ["the events of increments", (seed) => eventHistory(seed, 40, 6)],
+  ["usage events", (seed, upgradeAt) => usageHistory(seed, 60, upgradeAt, 6)],
+  ["increments with event IDs", (seed) => eventHistory(seed, 40, 6)],
   ["subscriptions, credits and seats", (seed, upgradeAt) => planHistory(seed, 60, upgradeAt)],
 ];
 

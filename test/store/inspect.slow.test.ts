@@ -92,7 +92,7 @@ async function started(path: string): Promise<string> {
   }
 }
 
-it("an inspection passes a directory with a damaged file only if a node can start on it without data loss", async () => {
+it("an offline check reports a data directory with a damaged file as healthy only if a node can start on it without data loss", async () => {
   const sound: string[] = [];
   const names = filesOf(whole);
   expect(names.filter((name) => name.startsWith("log/")).length).toBeGreaterThan(1);

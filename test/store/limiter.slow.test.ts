@@ -68,7 +68,7 @@ it.for([
   { version: 8, emptyFormat: 6, format: 6 },
   { version: 9, emptyFormat: 6, format: 6 },
 ])(
-  "rate-limit policies and usage survive a restart, a snapshot and a backup, in state format $format",
+  "rate-limit policies and usage survive a restart, a snapshot and a backup, at cluster version $version",
   async ({ version, emptyFormat, format }) => {
     const log = new LogMaker(1);
     const plain = log.commands([item(add("a"))]);
@@ -135,7 +135,7 @@ it.for([
     result: "restored",
   })),
 ])(
-  "release $release.version restores a backup of cluster version $version only if it can read that format",
+  "restoring a backup of cluster version $version with release $release.version has the result $result",
   async ({ release, version, result }, context) => {
     requires(context, "history");
     const released: { restoreBackup: typeof restoreBackup } = await import(

@@ -23,7 +23,7 @@ function limitRoom(times: number): void {
 }
 
 it.each([0, 2])(
-  "if the disk fills after %i segments of the startup replay, the store opens and leaves the rest to Raft",
+  "if the disk fills after %i log segments are replayed at startup, the store still opens, and Raft applies the remaining entries later",
   {
     timeout: 60_000,
   },

@@ -70,7 +70,7 @@ describe("a scan", () => {
     );
   });
 
-  it("with `limitsExamined` examines at most `limit` counters per page, and still finds every match", () => {
+  it("that limits the counters examined per page stays within that limit, and still finds every match", () => {
     fc.assert(
       fc.property(
         anyRows,
@@ -125,7 +125,7 @@ describe("a scan", () => {
       expect(runScan(one, memorySource(rows), () => "late")).toMatchObject({ kind: "tooMuch" });
   });
 
-  it("stops with `tooMuch` when its time limit is reached", () => {
+  it("is aborted as too expensive when its time limit is reached", () => {
     const rows = Array.from({ length: 5_000 }, (_, at) => row(`k${at}`, 1n));
     let looks = 0;
     const query = { kind: "sum", prefix: "", depth: 0, limit: 1 } as const;

@@ -41,7 +41,7 @@ function formatOfFile(): unknown {
   }
 }
 
-it("keeps the settings of the cluster in order of name, also after it was closed", async () => {
+it("the state store returns the cluster settings sorted by name, even after it is reopened", async () => {
   const log = new LogMaker(1);
   const set = (...settings: readonly (readonly [string, string | undefined])[]): Entry =>
     log.commands(settings.map(([name, value]) => item(setting(name, value))));

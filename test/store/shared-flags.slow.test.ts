@@ -21,7 +21,7 @@ async function open() {
 
 const SUM = { kind: "sum", prefix: "", depth: 0, limit: 1 } as const;
 
-it("a single increment counts as a rate-limit check for the last-check timestamp in shared memory, but a batch does not", async () => {
+it("applying a single increment updates the shared timestamp of the last rate-limit check, but applying a batch does not", async () => {
   const { state, log } = await open();
   const operation = { kind: "batch", changes: [{ kind: "add", key: "a", by: 1n }] } as const;
   await state.apply([log.commands([{ kind: "command", command: { operation } }])], false);

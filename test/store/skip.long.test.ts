@@ -281,15 +281,15 @@ describe("raftally recover", { timeout: 60_000 }, () => {
   });
 });
 
-describe("blameEntry", () => {
+describe("classifying a failure to apply a log entry", () => {
   it.each([
-    [{ code: "SQLITE_IOERR_WRITE" }, false],
-    [{ code: "SQLITE_FULL" }, false],
-    [{ code: "ENOSPC", syscall: "write" }, false],
-    [{ name: "CorruptionError" }, false],
-    [{ code: "SQLITE_CONSTRAINT_NOTNULL" }, true],
-    [{ code: "ERR_OUT_OF_RANGE" }, true],
-  ])("treats the error %o as caused by the entry rather than the disk: %s", (fields, isBlamed) => {
+    ["an SQLite write error to the disk", { code: "SQLITE_IOERR_WRITE" }, false],
+    ["a full SQLite database to the disk", { code: "SQLITE_FULL" }, false],
+    ["ENOSPC to the disk", { code: "ENOSPC", syscall: "write" }, false],
+    ["a corruption error to the disk", { name: "CorruptionError" }, false],
+    ["an SQLite constraint violation to the entry", { code: "SQLITE_CONSTRAINT_NOTNULL" }, true],
+    ["an out-of-range error to the entry", { code: "ERR_OUT_OF_RANGE" }, true],
+  ])("attributes %s", (_, fields, isBlamed) => {
     const blamed = blameEntry(Object.assign(new Error("failed"), fields), { index: 7, chain: 9 });
     expect(blamed instanceof EntryFailure).toBe(isBlamed);
   });

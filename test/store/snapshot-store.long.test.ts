@@ -255,19 +255,24 @@ describe("a folder of snapshots", () => {
   it.each<[string, (path: string) => void, string, ...RegExp[]]>([
     ["a manifest that is not JSON", (path) => writeFileSync(`${path}.json`, "{"), "manifest not JSON"],
     [
-      "a changed field",
+      "a manifest with an altered field",
       (path) => replaceIn(`${path}.json`, /"chain": \d/, '"chain": '),
       "manifest checksum wrong",
     ],
     [
-      "a newer format",
+      "a manifest of a newer format",
       (path) => replaceIn(`${path}.json`, /"format": 1/, '"format": 2'),
       "manifest format newer",
     ],
-    ["a missing file", (path) => rmSync(`${path}.db`), "snapshot file missing"],
-    ["a shorter file", (path) => writeFileSync(`${path}.db`, "x"), "snapshot file short", /\d+(?=;)/],
+    ["a manifest without its snapshot file", (path) => rmSync(`${path}.db`), "snapshot file missing"],
+    [
+      "a truncated snapshot file",
+      (path) => writeFileSync(`${path}.db`, "x"),
+      "snapshot file short",
+      /\d+(?=;)/,
+    ],
     ["a misnamed manifest", (path) => renamed(path), "manifest misnamed"],
-  ])("is refused at open for %s", async (_name, spoil, message, ...values) => {
+  ])("is refused at open if it contains %s", async (_name, spoil, message, ...values) => {
     cpSync(join(source, "snapshots"), join(directory, "snapshots"), { recursive: true });
     expect((await openSnapshots()).latest()).toEqual({ manifest, origin: "taken" });
     spoil(join(directory, "snapshots", nameAt(200)));

@@ -7,6 +7,9 @@ it.each([
   [1_024, 128, 128],
   [1_024, 400, 0],
   [2_048, 128, 640],
-])("a node with %i MiB and a cache of %i MiB has %i MiB to spare", (memoryMib, cacheMib, spareMib) => {
-  expect(findSpareBytes(cacheMib * MIB, memoryMib * MIB)).toBe(spareMib * MIB);
-});
+])(
+  "spare memory is half of what the cache and a 640 MiB base leave: %i MiB of RAM and a %i MiB cache give %i MiB",
+  (memoryMib, cacheMib, spareMib) => {
+    expect(findSpareBytes(cacheMib * MIB, memoryMib * MIB)).toBe(spareMib * MIB);
+  },
+);

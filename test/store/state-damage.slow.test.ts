@@ -69,44 +69,56 @@ function withByte(place: number): string {
 
 describe("a damaged state.db", () => {
   it.each([
-    ["a value", "UPDATE counters SET value = value + 1 WHERE key = (SELECT min(key) FROM counters)"],
-    ["a revision", "UPDATE counters SET revision = revision + 1 WHERE key = (SELECT min(key) FROM counters)"],
-    ["a key", "UPDATE counters SET key = key || 'x' WHERE key = (SELECT min(key) FROM counters)"],
-    ["a lost counter", "DELETE FROM counters WHERE key = (SELECT max(key) FROM counters)"],
-    ["a `once` ID", "UPDATE members SET member = member || 'x'"],
-    ["a lost `once` ID", "DELETE FROM members WHERE member = (SELECT max(member) FROM members)"],
-    ["an outcome", "UPDATE outcomes SET fingerprint = fingerprint + 1"],
-    ["a lost outcome", "DELETE FROM outcomes WHERE serial = (SELECT min(serial) FROM outcomes)"],
-    ["a session", "UPDATE sessions SET used_at = used_at + 1"],
-    ["a setting", "UPDATE settings SET value = value || 'x'"],
-    ["a lost setting", "DELETE FROM settings WHERE name = (SELECT min(name) FROM settings)"],
-    ["a policy", "UPDATE rules SET rule = x'c0' WHERE key = 'policies'"],
-    ["a lost override", "DELETE FROM rules WHERE key <> 'policies'"],
-    ["the count of a sliding window", "UPDATE limit_states SET used = used + 1"],
-    ["the expiry of a sliding window", "UPDATE limit_states SET at = at + 1"],
-    ["a lost sliding window", "DELETE FROM limit_states"],
-    ["an earlier limit", "UPDATE periods SET period = x'c0'"],
-    ["a lost history of limits", "DELETE FROM periods"],
-    ["a plan", "UPDATE plans SET plan = x'c0' WHERE key = 'plans'"],
-    ["a lost assignment", "DELETE FROM plans WHERE key = 'subjects'"],
-    ["a lost subtotal", "DELETE FROM event_subtotals"],
-    ["an event", "UPDATE event_log SET event = x'c0' WHERE serial = 3"],
-    ["a lost event", "DELETE FROM event_log WHERE serial = 3"],
-    ["the links of a chain", "UPDATE event_chains SET numbers = numbers || '.5'"],
-    ["a filter of event IDs", "UPDATE event_runs SET part = zeroblob(16) WHERE number = 8"],
-    ["a lost bucket of event IDs", "DELETE FROM event_runs WHERE number = 9"],
-    ["a session's outcomes", "UPDATE sessions SET outcomes = x'c1'"],
-    // Numbers are kept as doubles, and the hashes of 24 and 24.000001 are the same.
-    ["a fraction in the number of a session's outcome", `UPDATE sessions SET outcomes = ${withByte(8)}`],
     [
-      "a fraction in the fingerprint of a session's outcome",
+      "an altered counter value",
+      "UPDATE counters SET value = value + 1 WHERE key = (SELECT min(key) FROM counters)",
+    ],
+    [
+      "an altered counter revision",
+      "UPDATE counters SET revision = revision + 1 WHERE key = (SELECT min(key) FROM counters)",
+    ],
+    [
+      "an altered counter key",
+      "UPDATE counters SET key = key || 'x' WHERE key = (SELECT min(key) FROM counters)",
+    ],
+    ["a lost counter", "DELETE FROM counters WHERE key = (SELECT max(key) FROM counters)"],
+    ["an altered deduplication ID", "UPDATE members SET member = member || 'x'"],
+    ["a lost deduplication ID", "DELETE FROM members WHERE member = (SELECT max(member) FROM members)"],
+    ["an altered idempotency record", "UPDATE outcomes SET fingerprint = fingerprint + 1"],
+    ["a lost idempotency record", "DELETE FROM outcomes WHERE serial = (SELECT min(serial) FROM outcomes)"],
+    ["an altered client session", "UPDATE sessions SET used_at = used_at + 1"],
+    ["an altered cluster setting", "UPDATE settings SET value = value || 'x'"],
+    ["a lost setting", "DELETE FROM settings WHERE name = (SELECT min(name) FROM settings)"],
+    ["an altered policy", "UPDATE rules SET rule = x'c0' WHERE key = 'policies'"],
+    ["a lost policy override", "DELETE FROM rules WHERE key <> 'policies'"],
+    ["an altered sliding-window count", "UPDATE limit_states SET used = used + 1"],
+    ["an altered sliding-window expiry", "UPDATE limit_states SET at = at + 1"],
+    ["a lost sliding window", "DELETE FROM limit_states"],
+    ["an altered history of limits", "UPDATE periods SET period = x'c0'"],
+    ["a lost history of limits", "DELETE FROM periods"],
+    ["an altered billing plan", "UPDATE plans SET plan = x'c0' WHERE key = 'plans'"],
+    ["a lost plan assignment", "DELETE FROM plans WHERE key = 'subjects'"],
+    ["a lost usage subtotal", "DELETE FROM event_subtotals"],
+    ["an altered usage event", "UPDATE event_log SET event = x'c0' WHERE serial = 3"],
+    ["a lost usage event", "DELETE FROM event_log WHERE serial = 3"],
+    ["altered links between usage events", "UPDATE event_chains SET numbers = numbers || '.5'"],
+    ["a zeroed filter of event IDs", "UPDATE event_runs SET part = zeroblob(16) WHERE number = 8"],
+    ["a lost bucket of event IDs", "DELETE FROM event_runs WHERE number = 9"],
+    ["undecodable results in a client session", "UPDATE sessions SET outcomes = x'c1'"],
+    // Numbers are kept as doubles, and the hashes of 24 and 24.000001 are the same.
+    ["a non-integer sequence number in a client session", `UPDATE sessions SET outcomes = ${withByte(8)}`],
+    [
+      "a non-integer request fingerprint in a client session",
       `UPDATE sessions SET outcomes = ${withByte(16)}`,
     ],
-    ["the applied index", "UPDATE meta SET applied = applied + 1"],
-    ["the totals", "UPDATE meta SET totals = replace(totals, 'revision\":', 'revision\":1')"],
-    ["no meta", "DELETE FROM meta"],
-    ["another program's database", "PRAGMA application_id = 1"],
-  ])("is rejected at open with a corruption error and advice (damage: %s)", (_name, sql) => {
+    ["an altered applied index", "UPDATE meta SET applied = applied + 1"],
+    [
+      "altered totals in its metadata",
+      "UPDATE meta SET totals = replace(totals, 'revision\":', 'revision\":1')",
+    ],
+    ["no metadata row", "DELETE FROM meta"],
+    ["another program's SQLite application ID", "PRAGMA application_id = 1"],
+  ])("is rejected at open with a corruption error and advice if it has %s", (_name, sql) => {
     fill();
     tamper(sql);
     const failure = failureOf(() => openHere());
@@ -119,7 +131,7 @@ describe("a damaged state.db", () => {
     [100, "refused"],
     [20_000, "opened without verifying each row"],
   ])(
-    "after a kill that left %i long keys in SQLite's WAL (a large WAL skips the startup check) is %s",
+    "with %i long keys left in SQLite's WAL by a kill is %s, because only a large WAL skips the startup check",
     (keys, fate) => {
       const state = new StateDatabase({ path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: 1e9 });
       state.apply([new LogMaker(20).adds("k".repeat(480), 0, keys)], false);

@@ -137,7 +137,7 @@ describe("a scan of state.db", () => {
     ]);
   });
 
-  it("returns `tooMuch` at its time limit, without failing other queries of the batch", async () => {
+  it("is aborted at its time limit, without failing other queries of the batch", async () => {
     const log = new LogMaker(3);
     const state = await open({ scanMs: 0 });
     await state.apply([log.adds("k", 0, 3_000)], false);
@@ -150,19 +150,16 @@ describe("a scan of state.db", () => {
   });
 
   it.each([
-    [3_000, { kind: "sum" }],
-    [3_001, { kind: "tooMuch", busy: true }],
-  ])(
-    "may wait at most 3,000 ms behind another scan: after %i ms it returns %o",
-    async (waitedMs, expected) => {
-      const state = await open({ scanWaitMs: undefined });
-      const now = vi.spyOn(performance, "now").mockReturnValue(0);
-      onTestFinished(() => now.mockRestore());
-      const querying = state.query([SUM, SUM]);
-      now.mockReturnValue(waitedMs);
-      expect((await querying).answers).toMatchObject([{ kind: "sum" }, expected]);
-    },
-  );
+    ["still runs after waiting 3,000 ms", 3_000, { kind: "sum" }],
+    ["is refused as busy after waiting 3,001 ms", 3_001, { kind: "tooMuch", busy: true }],
+  ])("that is queued behind another scan %s", async (_, waitedMs, expected) => {
+    const state = await open({ scanWaitMs: undefined });
+    const now = vi.spyOn(performance, "now").mockReturnValue(0);
+    onTestFinished(() => now.mockRestore());
+    const querying = state.query([SUM, SUM]);
+    now.mockReturnValue(waitedMs);
+    expect((await querying).answers).toMatchObject([{ kind: "sum" }, expected]);
+  });
 
   it("is rejected as busy if a few dozen scans are already queued", async () => {
     const log = new LogMaker(4);
@@ -348,7 +345,7 @@ describe("a scan of state.db", () => {
 });
 
 describe("the change feed of the state store", () => {
-  it("covers changes since the store was opened, including a counter created and deleted in one entry", async () => {
+  it("reports all changes since the store was opened, including a counter created and deleted in one entry", async () => {
     const log = new LogMaker(9);
     const first = await open();
     await first.apply([log.commands([run("old")])], false);

@@ -138,7 +138,7 @@ describe.each(releasesSince(FOURTH_RELEASE))(
       },
     );
 
-    it("finds events, holds and a period that closed before its last event", async () => {
+    it("finds the stored usage events, holds, and a billing period that received an event after it closed", async () => {
       copyFixture(release);
       const keys = ["orders", "billed:acme:2026-01-09", "billed:acme:2026-01-10"];
       const store = await open("fixture");
@@ -155,7 +155,7 @@ describe.each(releasesSince(FOURTH_RELEASE))(
       expect(await store.totals()).toMatchObject({ heldCounters, closingPolicies });
     });
 
-    it("finds the options of policies and overrides, and the usage of an anchored period", async () => {
+    it("finds the options of policies and overrides, and the usage of a period with a custom start date", async () => {
       copyFixture(release);
       const store = await open("fixture");
       const subjects = ["plan", "bursty"].map((policy) => ({ policy, subject: "acme" }));
@@ -279,7 +279,7 @@ describe.each(releasesSince(SEVENTH_RELEASE))(
   "the current store, reading billing corrections written by release $version,",
   { timeout: 180_000 },
   (release) => {
-    it("finds the overage that voiding a grant with `rebill` has restored", async () => {
+    it("finds the overage that became billable again when a credit grant was voided", async () => {
       copyFixture(release);
       const [store, subject] = [await open("fixture"), "hooli"];
       const [rules] = (await store.query([{ kind: "rules", subjects: [{ policy: "billed", subject }] }]))

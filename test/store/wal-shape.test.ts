@@ -10,7 +10,7 @@ function baseAt(at: number): SnapshotMeta {
 const HARD_STATE = { term: term(2), vote: undefined, commit: index(7) };
 
 describe("the log's index of segments", () => {
-  it("reports no missing entries once those of deleted segments are compacted or truncated (power-loss seed 96)", () => {
+  it("stops reporting the entries of deleted segment files as missing once they are compacted or truncated", () => {
     const shape = new LogShape(baseAt(5));
     // A segment that begins after entry 8, of which those before are in segments that are gone.
     const last = { index: index(8), term: term(2) };

@@ -176,18 +176,18 @@ describe("a test node", () => {
     await expect(own.reset()).rejects.toThrow();
   });
 
-  it.each(["await node.stop()", ""])(
-    "leaves no process or data behind when its program exits, with or without a stop call: `%s`",
-    async (end) => {
-      const directory = mkdtempSync(join(tmpdir(), "raftally-testing-"));
-      onTestFinished(() => rmSync(directory, { recursive: true }));
-      const program = `import { startTestNode } from "${new URL("../../src/testing/index.ts", import.meta.url)}";
+  it.each([
+    ["after calling stop()", "await node.stop()"],
+    ["without calling stop()", ""],
+  ])("leaves no process or data behind when its program exits %s", async (_, end) => {
+    const directory = mkdtempSync(join(tmpdir(), "raftally-testing-"));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const program = `import { startTestNode } from "${new URL("../../src/testing/index.ts", import.meta.url)}";
       const node = await startTestNode(); await node.reset(); ${end}`;
-      // The node shares the program's standard error, so this also waits for the node to exit.
-      const { stderr } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], {
-        env: { ...process.env, TMPDIR: directory },
-      });
-      expect([stderr, readdirSync(directory)]).toEqual(["", []]);
-    },
-  );
+    // The node shares the program's standard error, so this also waits for the node to exit.
+    const { stderr } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], {
+      env: { ...process.env, TMPDIR: directory },
+    });
+    expect([stderr, readdirSync(directory)]).toEqual(["", []]);
+  });
 });

@@ -33,17 +33,16 @@ describe("the codec", () => {
     );
   });
 
-  it.each([...otherPackets, announcement()])(
-    "round-trips random non-Raft packets (generator %#)",
-    (arbitrary) => {
-      fc.assert(
-        fc.property(arbitrary, (packet) => {
-          expect(decodePacket(encodePacket(packet))).toEqual(packet);
-        }),
-        { numRuns: cases(60) },
-      );
-    },
-  );
+  it.each(
+    [...otherPackets, announcement()].map((packets) => [fc.sample(packets, 1)[0]?.kind, packets] as const),
+  )("round-trips random %s packets", (_, arbitrary) => {
+    fc.assert(
+      fc.property(arbitrary, (packet) => {
+        expect(decodePacket(encodePacket(packet))).toEqual(packet);
+      }),
+      { numRuns: cases(60) },
+    );
+  });
 
   it("frames a payload with its length and checksum", () => {
     fc.assert(

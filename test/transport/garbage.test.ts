@@ -84,12 +84,24 @@ describe("invalid input on the peer port", () => {
   });
 
   it.each([
-    "GET /raft/link HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n",
-    "POST /raft/link HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: raftally/1\r\n\r\n",
-    "GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: raftally/1\r\n\r\n",
-    "GET /raft/link HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
-    `GET /${"x".repeat(10_000)} HTTP/1.1\r\nHost: x\r\n\r\n`,
-  ])("an HTTP request that is not a valid link upgrade is refused: %s", async (request) => {
+    [
+      "a WebSocket upgrade",
+      "GET /raft/link HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n",
+    ],
+    [
+      "a link upgrade sent as POST",
+      "POST /raft/link HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: raftally/1\r\n\r\n",
+    ],
+    [
+      "a link upgrade on the wrong path",
+      "GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: raftally/1\r\n\r\n",
+    ],
+    [
+      "a GET of the link path without an Upgrade header",
+      "GET /raft/link HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
+    ],
+    ["a GET with a path of 10,000 characters", `GET /${"x".repeat(10_000)} HTTP/1.1\r\nHost: x\r\n\r\n`],
+  ])("an HTTP request is refused if it is %s", async (_, request) => {
     const peer = await RawPeer.dial(b.transport.port);
     peer.socket.write(request);
     await peer.end();

@@ -60,13 +60,40 @@ describe("the peer handshake, on the accepting node", () => {
     expect(b.heard.contacts).toEqual([{ peer: "n1", incarnation: incarnationOf("n1") }]);
   });
 
-  it.each<[HandshakeRefusal, Record<string, unknown>, message: string, ...values: (string | number)[]]>([
-    ["version", { min: 98, max: 99 }, "version", 2, VERSIONS.max, 98, 99],
-    ["version", { min: 1, max: 1 }, "version", 2, VERSIONS.max, 1, 1],
-    ["cluster", { clusterId: "cluster-b" }, "cluster", "cluster-b"],
-    ["unknownNode", { from: "n7" }, "unknown node", "n7"],
-    ["wrongNode", { to: "n3" }, "wrong node", "n2"],
+  it.each<
     [
+      label: string,
+      HandshakeRefusal,
+      Record<string, unknown>,
+      message: string,
+      ...values: (string | number)[],
+    ]
+  >([
+    [
+      "offers only newer protocol versions",
+      "version",
+      { min: 98, max: 99 },
+      "version",
+      2,
+      VERSIONS.max,
+      98,
+      99,
+    ],
+    [
+      "offers only an obsolete protocol version",
+      "version",
+      { min: 1, max: 1 },
+      "version",
+      2,
+      VERSIONS.max,
+      1,
+      1,
+    ],
+    ["names another cluster", "cluster", { clusterId: "cluster-b" }, "cluster", "cluster-b"],
+    ["comes from an unknown node", "unknownNode", { from: "n7" }, "unknown node", "n7"],
+    ["is addressed to another node", "wrongNode", { to: "n3" }, "wrong node", "n2"],
+    [
+      "is addressed to an earlier incarnation of this node",
       "wrongNode",
       { toIncarnation: incarnationOf("before") },
       "acceptor's incarnation",
@@ -74,34 +101,32 @@ describe("the peer handshake, on the accepting node", () => {
       incarnationOf("before"),
     ],
     [
+      "comes from a different incarnation of a known peer",
       "incarnation",
       { fromIncarnation: incarnationOf("other") },
       "dialler's incarnation",
       incarnationOf("n1"),
       incarnationOf("other"),
     ],
-    ["malformed", { from: "N 1" }, "malformed"],
-    ["malformed", { nonce: 5 }, "malformed"],
-    ["malformed", { fromIncarnation: "1234" }, "malformed"],
-    ["malformed", { keepaliveMs: 0 }, "malformed"],
-    ["malformed", { min: 2, max: 1 }, "malformed"],
-  ])(
-    'refuses a hello with the reason "%s" if these fields are invalid or do not match the cluster: %o',
-    async (refusal, changes, message, ...values) => {
-      world = await World.of("n1", "n2");
-      const b = await world.open("n2", { pins: { n1: incarnationOf("n1") } });
-      const { peer, answer, proved } = await introduce(b.transport.port, hello(changes), SECRET);
-      expect(answer).toEqual({
-        kind: "refused",
-        refusal,
-        detail: expect.toBeMessage(`hello: ${message}`, ...values),
-      });
-      expect(proved).toBe(true);
-      await peer.end();
-      expect(b.heard.contacts).toEqual([]);
-      expect(b.heard.notices.map((notice) => notice.event)).toContain("handshakeRefused");
-    },
-  );
+    ["has an invalid sender ID", "malformed", { from: "N 1" }, "malformed"],
+    ["has a number as its nonce", "malformed", { nonce: 5 }, "malformed"],
+    ["has a truncated sender incarnation", "malformed", { fromIncarnation: "1234" }, "malformed"],
+    ["has a keepalive interval of 0", "malformed", { keepaliveMs: 0 }, "malformed"],
+    ["has a minimum version above its maximum", "malformed", { min: 2, max: 1 }, "malformed"],
+  ])('refuses a hello that %s, with the reason "%s"', async (_, refusal, changes, message, ...values) => {
+    world = await World.of("n1", "n2");
+    const b = await world.open("n2", { pins: { n1: incarnationOf("n1") } });
+    const { peer, answer, proved } = await introduce(b.transport.port, hello(changes), SECRET);
+    expect(answer).toEqual({
+      kind: "refused",
+      refusal,
+      detail: expect.toBeMessage(`hello: ${message}`, ...values),
+    });
+    expect(proved).toBe(true);
+    await peer.end();
+    expect(b.heard.contacts).toEqual([]);
+    expect(b.heard.notices.map((notice) => notice.event)).toContain("handshakeRefused");
+  });
 
   it("reveals nothing but the refusal to a client without the secret", async () => {
     world = await World.of("n1", "n2");
@@ -269,13 +294,23 @@ describe("the peer handshake, on the dialling node", () => {
 });
 
 describe("the handshake, between two nodes", () => {
-  it.each<[HandshakeRefusal, OpenOptions, OpenOptions]>([
-    ["cluster", { clusterId: "cluster-b" }, {}],
-    ["version", { versions: { min: 99, max: 99 } }, {}],
-    ["incarnation", {}, { pins: { n1: incarnationOf("earlier") } }],
-    ["wrongNode", { pins: { n2: incarnationOf("earlier") } }, {}],
-    ["unknownNode", {}, { peers: [] }],
-  ])("a peer's refusal arrives with its reason: %s", async (refusal, first, second) => {
+  it.each<[string, HandshakeRefusal, OpenOptions, OpenOptions]>([
+    ["belongs to another cluster", "cluster", { clusterId: "cluster-b" }, {}],
+    ["shares no protocol version with its peer", "version", { versions: { min: 99, max: 99 } }, {}],
+    [
+      "has a different incarnation than its peer has stored",
+      "incarnation",
+      {},
+      { pins: { n1: incarnationOf("earlier") } },
+    ],
+    [
+      "expects an earlier incarnation of its peer",
+      "wrongNode",
+      { pins: { n2: incarnationOf("earlier") } },
+      {},
+    ],
+    ["is missing from its peer's member list", "unknownNode", {}, { peers: [] }],
+  ])('a dialling node that %s is refused with the reason "%s"', async (_, refusal, first, second) => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2", second);
     const a = await world.open("n1", first);

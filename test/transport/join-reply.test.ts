@@ -50,22 +50,54 @@ describe("a member that receives a join request", () => {
     expect(asked).toEqual([{ ...REQUEST, versions: VERSIONS }]);
   });
 
-  it.each<[string, Record<string, unknown>, message: string, ...values: (string | number | RegExp)[]]>([
-    ["version", { min: 98, max: 99 }, "version", 2, VERSIONS.max, "n9", 98, 99],
-    ["cluster", { clusterId: "cluster-b" }, "cluster", "cluster-a", "n9", "cluster-b"],
-    ["malformed", { id: "N 9" }, "malformed"],
-    ["malformed", { incarnation: 5 }, "malformed"],
-    ["malformed", { ask: "voter" }, "malformed"],
-    ["malformed", { nonce: undefined }, "malformed"],
-    ["malformed", { clusterId: 5 }, "malformed"],
-    ["malformed", { min: 0 }, "malformed"],
-    ["malformed", { peer: "there" }, "peer address", "there"],
-    ["malformed", { peer: 5 }, "malformed"],
-    ["malformed", { api: "javascript:alert(1)" }, "URL", "javascript:alert(1)"],
-    ["malformed", { api: `http://${"x".repeat(2100)}` }, "URL", /http:\/\/x+/],
+  it.each<
+    [
+      label: string,
+      code: string,
+      Record<string, unknown>,
+      message: string,
+      ...values: (string | number | RegExp)[],
+    ]
+  >([
+    [
+      "offers only newer protocol versions",
+      "version",
+      { min: 98, max: 99 },
+      "version",
+      2,
+      VERSIONS.max,
+      "n9",
+      98,
+      99,
+    ],
+    [
+      "names another cluster",
+      "cluster",
+      { clusterId: "cluster-b" },
+      "cluster",
+      "cluster-a",
+      "n9",
+      "cluster-b",
+    ],
+    ["has an invalid node ID", "malformed", { id: "N 9" }, "malformed"],
+    ["has a number as its incarnation", "malformed", { incarnation: 5 }, "malformed"],
+    ["has an unknown request type", "malformed", { ask: "voter" }, "malformed"],
+    ["has no nonce", "malformed", { nonce: undefined }, "malformed"],
+    ["has a number as its cluster ID", "malformed", { clusterId: 5 }, "malformed"],
+    ["has a minimum version of 0", "malformed", { min: 0 }, "malformed"],
+    ["has a peer address without a port", "malformed", { peer: "there" }, "peer address", "there"],
+    ["has a number as its peer address", "malformed", { peer: 5 }, "malformed"],
+    ["has a javascript: API URL", "malformed", { api: "javascript:alert(1)" }, "URL", "javascript:alert(1)"],
+    [
+      "has an API URL of over 2,100 characters",
+      "malformed",
+      { api: `http://${"x".repeat(2100)}` },
+      "URL",
+      /http:\/\/x+/,
+    ],
   ])(
-    'refuses it with the code "%s", without calling the join handler, if these fields are invalid or do not match: %o',
-    async (code, changes, message, ...values) => {
+    'refuses a request that %s with the code "%s", without calling the join handler',
+    async (_, code, changes, message, ...values) => {
       const { node, asked } = await memberThat(world, MEMBER);
       const { peer, answer, proved } = await introduce(
         node.transport.port,

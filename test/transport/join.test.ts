@@ -26,11 +26,11 @@ describe("asking to join", () => {
     await until(() => world.relay("n1").connections === 0);
   });
 
-  it.each<JoinReply>([
-    LATER,
-    { kind: "refused", code: "idUsed", detail: "n9 is another node." },
-    { kind: "refused", code: "removed", detail: "n9 was removed." },
-  ])('returns a refusal or a "retry later" response unchanged: %o', async (answer) => {
+  it.each<[string, JoinReply]>([
+    ["request to retry later", LATER],
+    ["refusal of an ID that is in use", { kind: "refused", code: "idUsed", detail: "n9 is another node." }],
+    ["refusal of a removed node", { kind: "refused", code: "removed", detail: "n9 was removed." }],
+  ])("returns the member's %s unchanged", async (_, answer) => {
     const { address } = await memberThat(world, answer);
     expect(await ask([address])).toEqual(answer);
   });

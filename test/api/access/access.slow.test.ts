@@ -73,7 +73,7 @@ describe("the permission that a route declares", () => {
       !["/counters", "/limits", "/subjects", "/operations"].includes(path) && !forwardAuth,
   );
   it.each(served.map((one) => [`${one.method} ${one.path}`, one] as const))(
-    "%s refuses exactly the callers who lack it, and then changes nothing",
+    "%s refuses only the callers without that permission, and a refused request changes nothing",
     async (_name, operation) => {
       // The example of a batch has a decrement, which `increment` does not allow.
       const users = usersOf(operation.path === "/v1/batch" ? "count" : operation.permission);

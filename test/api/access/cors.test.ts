@@ -108,7 +108,7 @@ describe("a same-origin write is allowed only for localhost or an IP address, ag
     ["http://localhost:14000", "localhost:14001", 403],
     ["https://localhost:4000", "localhost:4001", 403],
     ["http://localhost:14000/", "localhost:14000", 403],
-  ])("checks a write from Origin %s with Host %s", async (origin, host, status) => {
+  ])("a write from Origin %s with Host %s gets status %i", async (origin, host, status) => {
     const response = await post(bench, INCREMENT, { headers: { Origin: origin, Host: host } });
     expect(response.status).toBe(status);
   });

@@ -53,7 +53,7 @@ it("a late payment webhook moves the usage since the payment into the paid perio
 });
 
 describe.for(["prompt", "late"] as const)(
-  "cases in which the bill depends on the webhook's delay, with a %s webhook",
+  "the bill of a customer whose subscription is reported by a %s payment webhook",
   (delivery) => {
     async function pay(context: TestContext, paidAt = "01-28T10:00") {
       const customer = await start(context);
@@ -61,7 +61,7 @@ describe.for(["prompt", "late"] as const)(
       return { ...customer, deliver: (time: string) => customer.webhook(paidAt, time) };
     }
 
-    it("after two usage resets, a late webhook's plan covers overage only back to the previous reset, and a prompt one covers all", async (context) => {
+    it("after two usage resets, the new plan's quota absorbs all overage if the webhook is prompt, and only that since the previous reset if it is late", async (context) => {
       const { api, use, deliver, overage } = await pay(context);
       for (const time of ["01-28T10:01", "01-28T10:02"]) {
         await use(300, time);

@@ -6,10 +6,10 @@ import { cases } from "../../support/cases.ts";
 import { type Delivery, LATE_RAISE_STORIES, runStory } from "./late-raise-stories.ts";
 
 describe.for<Delivery>(["prompt", "late", "reversed"])(
-  "%s webhooks that raise a plan's limit",
+  "a customer with a monthly quota of 100 and %s webhooks for plan changes",
   (delivery) => {
     it.each(LATE_RAISE_STORIES)(
-      "leave the same credit after %s",
+      "is billed as if each new quota had applied on time: the steps [%s] spend %j of the credit grants, with overage %i",
       async (story, spent, overage, remaining) => {
         expect(await runStory(story, delivery)).toEqual({ spent, overage, remaining });
       },
@@ -67,11 +67,17 @@ it("random plan upgrades leave the same credit whether their webhooks are prompt
 });
 
 it.each([
-  "grant 50, use 120, assign 500, subscribe 900, use 30",
-  "grant 50, use 100, anchor, use 20, plan 500, use 10, plan 900, use 5",
-])("keeps the credit spent that precedes a new period's plan: %s", async (story) => {
-  expect(await runStory(story, "late")).toMatchObject({ spent: [20] });
-});
+  ["in the previous period", "grant 50, use 120, assign 500, subscribe 900, use 30"],
+  [
+    "in the new period before its plan took effect",
+    "grant 50, use 100, anchor, use 20, plan 500, use 10, plan 900, use 5",
+  ],
+])(
+  "a late webhook that starts a new billing period returns no credit that was spent %s",
+  async (_, story) => {
+    expect(await runStory(story, "late")).toMatchObject({ spent: [20] });
+  },
+);
 
 it("with reversed webhooks, an upgrade returns credit only for the usage before the following downgrade", async () => {
   const story = "grant 50, use 100, plan 500, use 10, plan 100, use 15";

@@ -1,6 +1,6 @@
 import { describe, it } from "vitest";
 import { LATE_WEBHOOK_STORIES } from "./late-webhook-stories.ts";
 
-describe("billing, when usage can precede the webhook that reports a subscription payment,", () => {
+describe("when a customer pays for a plan and uses it, possibly before the payment webhook arrives, billing", () => {
   for (const [title, run] of LATE_WEBHOOK_STORIES) it(title, run);
 });

@@ -14,11 +14,15 @@ const batch = (api: CreditBench, ...operations: object[]) => api.send("POST", "/
 /** Each settles a reservation of 50. */
 const ROUTES: [string, Route, used: number][] = [
   ["a confirm", (api, once) => api.ok("POST", `${COUNTER}/confirm`, { once }), 50],
-  ["a confirm with per", (api, once) => api.ok("POST", `${BASE}/confirm`, { once, per: "month" }), 50],
+  [
+    "a confirm that names the period unit (per)",
+    (api, once) => api.ok("POST", `${BASE}/confirm`, { once, per: "month" }),
+    50,
+  ],
   ["a partial confirm", (api, once) => api.ok("POST", `${COUNTER}/confirm`, { once, by: 30 }), 30],
   ["a batch", (api, once) => batch(api, { key: "other" }, { op: "confirm", key: KEY, once }), 50],
-  ["an increment with once", (api, once) => api.increment(KEY, { once, by: 1 }), 50],
-  ["an increment with event", (api, event) => api.increment(KEY, { event, by: 40 }), 40],
+  ["an increment with its deduplication ID", (api, once) => api.increment(KEY, { once, by: 1 }), 50],
+  ["an increment with its event ID", (api, event) => api.increment(KEY, { event, by: 40 }), 40],
   [
     "a resize and a confirm",
     (api, once) => batch(api, { op: "resize", key: KEY, once, by: 45 }, { op: "confirm", key: KEY, once }),

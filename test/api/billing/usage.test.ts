@@ -360,11 +360,17 @@ describe("GET /v1/usage", () => {
   });
 
   it.each([
-    "&closedTo=2030-01-11T00:00:00Z",
-    "&closedFrom=2030-01-02T00:00:00Z&closedTo=2030-01-01T00:00:00Z",
-    "&closedFrom=2030-01-02T00:00:00Z&period=previous",
-    "&cursor=x",
-  ])("refuses the invalid or conflicting query parameters %s", async (parameters) => {
+    ["a time range with an end (closedTo) but no start", "&closedTo=2030-01-11T00:00:00Z"],
+    [
+      "a time range that ends before it starts",
+      "&closedFrom=2030-01-02T00:00:00Z&closedTo=2030-01-01T00:00:00Z",
+    ],
+    [
+      "both a time range (closedFrom) and period=previous",
+      "&closedFrom=2030-01-02T00:00:00Z&period=previous",
+    ],
+    ["a malformed cursor", "&cursor=x"],
+  ])("gets INVALID_QUERY for %s", async (_, parameters) => {
     expect(await (await start()).refusal("GET", `/v1/usage?policy=tokens${parameters}`)).toBe(
       "INVALID_QUERY",
     );

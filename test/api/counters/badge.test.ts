@@ -77,23 +77,35 @@ describe("an SVG hit-counter badge", () => {
   });
 
   it.each([
-    ["/hit/home.svg?color=url(x)", "INVALID_QUERY", message("invalid color")],
-    ["/hit/home.svg?color=constructor", "INVALID_QUERY", message("invalid color")],
-    ["/hit/home.svg?color=12345", "INVALID_QUERY", message("invalid color")],
-    [`/hit/home.svg?label=${"a".repeat(65)}`, "INVALID_QUERY", message("invalid label", 65)],
-    ["/hit/home.svg?label=a%0Ab", "INVALID_QUERY", message("invalid label", 3)],
-    ["/hit/home.svg?size=1", "INVALID_QUERY", message("unknown query parameter", '"size"', "label, color")],
-    ["/hit/.svg", "INVALID_KEY", /empty/],
-    ["/hit/..svg", "INVALID_KEY", /^the key must not be "\."/],
-    ["/hit/%ff.svg", "INVALID_KEY", /UTF-8/],
-    ["/hit/home.png", "ROUTE_NOT_FOUND", message("not a badge", "/hit/home.png")],
-  ] as const)(
-    "refuses the invalid key, extension or parameter in %s, and counts nothing",
-    async (path, code, detail) => {
-      await expectRefusal(await get(bench, path), code, detail);
-      expect(bench.service.index).toBe(0);
-    },
-  );
+    ["the color url(x)", "/hit/home.svg?color=url(x)", "INVALID_QUERY", message("invalid color")],
+    [
+      "the color name constructor",
+      "/hit/home.svg?color=constructor",
+      "INVALID_QUERY",
+      message("invalid color"),
+    ],
+    ["a color of five hex digits", "/hit/home.svg?color=12345", "INVALID_QUERY", message("invalid color")],
+    [
+      "a label of 65 characters",
+      `/hit/home.svg?label=${"a".repeat(65)}`,
+      "INVALID_QUERY",
+      message("invalid label", 65),
+    ],
+    ["a newline in the label", "/hit/home.svg?label=a%0Ab", "INVALID_QUERY", message("invalid label", 3)],
+    [
+      "an unknown query parameter",
+      "/hit/home.svg?size=1",
+      "INVALID_QUERY",
+      message("unknown query parameter", '"size"', "label, color"),
+    ],
+    ["an empty key", "/hit/.svg", "INVALID_KEY", /empty/],
+    ["a single dot as the key", "/hit/..svg", "INVALID_KEY", /^the key must not be "\."/],
+    ["invalid UTF-8 in the key", "/hit/%ff.svg", "INVALID_KEY", /UTF-8/],
+    ["the extension .png", "/hit/home.png", "ROUTE_NOT_FOUND", message("not a badge", "/hit/home.png")],
+  ] as const)("refuses a URL with %s, and counts nothing", async (_, path, code, detail) => {
+    await expectRefusal(await get(bench, path), code, detail);
+    expect(bench.service.index).toBe(0);
+  });
 
   it("is redirected by a follower to the leader, which counts it", async () => {
     const leader = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });

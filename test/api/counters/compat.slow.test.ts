@@ -39,18 +39,21 @@ const ROUTES = [
 ] as const;
 
 describe("a write to a compatibility route (one that mimics another counter API)", () => {
-  it.each(ROUTES)("counts once under an idempotency key: %s", async (path, body) => {
-    const headers = { "Idempotency-Key": "k" };
-    const first = await post(bench, path, { body, headers });
-    const { revision } = bench.service.status();
-    const again = await post(bench, path, { body, headers });
-    expect([first.status, again.status]).toEqual([200, 200]);
-    expect(again.headers.get("idempotency-replayed")).toBe("true");
-    expect(bench.service.status().revision).toBe(revision);
-  });
+  it.each(ROUTES)(
+    "counts once if POST %s is sent twice with the same Idempotency-Key",
+    async (path, body) => {
+      const headers = { "Idempotency-Key": "k" };
+      const first = await post(bench, path, { body, headers });
+      const { revision } = bench.service.status();
+      const again = await post(bench, path, { body, headers });
+      expect([first.status, again.status]).toEqual([200, 200]);
+      expect(again.headers.get("idempotency-replayed")).toBe("true");
+      expect(bench.service.status().revision).toBe(revision);
+    },
+  );
 
   it.each(ROUTES)(
-    "accepts JSON with curl's default Content-Type, and with unknown fields: %s",
+    "accepts JSON with curl's default Content-Type, and with unknown fields, at POST %s",
     async (path, body) => {
       const headers = { "Content-Type": "application/x-www-form-urlencoded" };
       expect((await post(bench, path, { body, headers })).status).toBe(200);
@@ -61,25 +64,31 @@ describe("a write to a compatibility route (one that mimics another counter API)
     },
   );
 
-  it.each(ROUTES)("is forwarded to the leader by a follower by default: %s", async (path, body) => {
-    const leader = makeBench();
-    const server = await serveApi(leader.api, { host: "127.0.0.1", port: 0 });
-    onTestFinished(() => server.close(0));
-    const url = `http://127.0.0.1:${server.port}`;
-    bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url };
-    const response = await post(bench, path, { body });
-    expect([response.status, response.headers.get("raftally-forwarded-by")]).toEqual([200, "n1"]);
-    expect([leader.service.index, bench.service.index]).toEqual([1, 0]);
-    const other = await post(bench, "/v1/counters/a/increment");
-    expect([other.status, other.headers.get("location")]).toEqual([307, `${url}/v1/counters/a/increment`]);
-  });
+  it.each(ROUTES)(
+    "is forwarded to the leader by default if a follower receives POST %s",
+    async (path, body) => {
+      const leader = makeBench();
+      const server = await serveApi(leader.api, { host: "127.0.0.1", port: 0 });
+      onTestFinished(() => server.close(0));
+      const url = `http://127.0.0.1:${server.port}`;
+      bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url };
+      const response = await post(bench, path, { body });
+      expect([response.status, response.headers.get("raftally-forwarded-by")]).toEqual([200, "n1"]);
+      expect([leader.service.index, bench.service.index]).toEqual([1, 0]);
+      const other = await post(bench, "/v1/counters/a/increment");
+      expect([other.status, other.headers.get("location")]).toEqual([307, `${url}/v1/counters/a/increment`]);
+    },
+  );
 
-  it.each(ROUTES)("is redirected if the follower cannot reach the leader: %s", async (path, body) => {
-    const url = await deadUrl();
-    bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url };
-    const response = await post(bench, path, { body });
-    expect([response.status, response.headers.get("location")]).toEqual([307, url + path]);
-  });
+  it.each(ROUTES)(
+    "is redirected if a follower receives POST %s and cannot reach the leader",
+    async (path, body) => {
+      const url = await deadUrl();
+      bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url };
+      const response = await post(bench, path, { body });
+      expect([response.status, response.headers.get("location")]).toEqual([307, url + path]);
+    },
+  );
 
   it("is redirected instead of forwarded in a loop if the leader's URL points back at the follower", async () => {
     const server = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
@@ -90,7 +99,7 @@ describe("a write to a compatibility route (one that mimics another counter API)
     expect([response.status, response.headers.get("location")]).toEqual([307, `${url}/increment`]);
   });
 
-  it.each(ROUTES)("gets 503 with Retry-After when there is no leader: %s", async (path, body) => {
+  it.each(ROUTES)("gets 503 with Retry-After from POST %s when there is no leader", async (path, body) => {
     bench.service.instead = {
       kind: "failed",
       code: "NO_LEADER",
@@ -104,7 +113,7 @@ describe("a write to a compatibility route (one that mimics another counter API)
   });
 
   it.each(ROUTES)(
-    "is refused with an unknown parameter, If-Match, a wrong Content-Type or a foreign origin: %s",
+    "is refused by POST %s in each of four cases: an unknown parameter, If-Match, a wrong Content-Type and a foreign origin",
     async (path, body) => {
       expect((await post(bench, `${path}?x=1`, { body })).status).toBe(400);
       expect((await post(bench, path, { body, headers: { "If-Match": '"1"' } })).status).toBe(400);
@@ -152,16 +161,28 @@ describe("POST /increment", () => {
   });
 
   it.each([
-    [undefined, 400, "INVALID_BODY", message("key and value without a body")],
-    ["{", 400, "INVALID_JSON", message("invalid JSON", /(?<=: ).*/)],
-    ["[]", 400, "INVALID_BODY", message("array as body")],
-    ['{"value":1}', 400, "INVALID_BODY", message("missing field", "key")],
-    ['{"key":"a"}', 400, "INVALID_BODY", message("missing field", "value")],
-    ['{"key":"a","value":"1"}', 400, "INVALID_BODY", message("string as integer", "value", '"1"')],
-    ['{"key":"a","value":1.5}', 400, "INVALID_BODY", message("not an integer", "value", "1.5")],
-    ['{"key":7,"value":1}', 400, "INVALID_BODY", message("not a string", "key", "7")],
-    ['{"key":"","value":1}', 400, "INVALID_KEY", /^key must not be empty/],
-  ])("refuses the malformed or incomplete body %s", async (body, status, code, error) => {
+    ["a missing body", undefined, 400, "INVALID_BODY", message("key and value without a body")],
+    ["malformed JSON", "{", 400, "INVALID_JSON", message("invalid JSON", /(?<=: ).*/)],
+    ["an array as the body", "[]", 400, "INVALID_BODY", message("array as body")],
+    ["a body without a key", '{"value":1}', 400, "INVALID_BODY", message("missing field", "key")],
+    ["a body without a value", '{"key":"a"}', 400, "INVALID_BODY", message("missing field", "value")],
+    [
+      "a string as the value",
+      '{"key":"a","value":"1"}',
+      400,
+      "INVALID_BODY",
+      message("string as integer", "value", '"1"'),
+    ],
+    [
+      "a fractional value",
+      '{"key":"a","value":1.5}',
+      400,
+      "INVALID_BODY",
+      message("not an integer", "value", "1.5"),
+    ],
+    ["a numeric key", '{"key":7,"value":1}', 400, "INVALID_BODY", message("not a string", "key", "7")],
+    ["an empty key", '{"key":"","value":1}', 400, "INVALID_KEY", /^key must not be empty/],
+  ])("responds with 400 to %s", async (_, body, status, code, error) => {
     const [given, text] = await send("/increment", body);
     expect(given).toBe(status);
     const answer = JSON.parse(text) as Record<string, unknown>;
@@ -285,17 +306,25 @@ describe("the compatibility route /items", () => {
   });
 
   it.each([
-    ['{"id":"x","tenant":"a"}', message("object as list body")],
-    ['["x"]', message("string as object", "[0]", '"x"')],
-    ['[{"id":"x","tenant":"a"},{"tenant":"a"}]', message("missing field", "[1].id")],
-    ['[{"id":1.5,"tenant":"a"}]', message("invalid item ID", "[0].id", "1.5")],
-    ['[{"id":null,"tenant":"a"}]', message("invalid item ID", "[0].id", "null")],
-    ['[{"id":"","tenant":"a"}]', /^\[0\]\.id must not be empty/],
-    ['[{"id":"x"}]', message("missing field", "[0].tenant")],
-    ['[{"id":"x","tenant":7}]', message("not a string", "[0].tenant", "7")],
-    ['[{"id":"x","tenant":""}]', "[0].tenant must not be empty"],
-    [`[{"id":"x","tenant":"${"a".repeat(507)}"}]`, message("long tenant", "[0].tenant", "512")],
-  ])("refuses the whole request for the invalid body %s", async (body, error) => {
+    ["a single item that is not in a list", '{"id":"x","tenant":"a"}', message("object as list body")],
+    ["an item that is a string", '["x"]', message("string as object", "[0]", '"x"')],
+    [
+      "a second item without an ID",
+      '[{"id":"x","tenant":"a"},{"tenant":"a"}]',
+      message("missing field", "[1].id"),
+    ],
+    ["a fractional item ID", '[{"id":1.5,"tenant":"a"}]', message("invalid item ID", "[0].id", "1.5")],
+    ["a null item ID", '[{"id":null,"tenant":"a"}]', message("invalid item ID", "[0].id", "null")],
+    ["an empty item ID", '[{"id":"","tenant":"a"}]', /^\[0\]\.id must not be empty/],
+    ["an item without a tenant", '[{"id":"x"}]', message("missing field", "[0].tenant")],
+    ["a numeric tenant", '[{"id":"x","tenant":7}]', message("not a string", "[0].tenant", "7")],
+    ["an empty tenant", '[{"id":"x","tenant":""}]', "[0].tenant must not be empty"],
+    [
+      "a tenant name of 507 characters",
+      `[{"id":"x","tenant":"${"a".repeat(507)}"}]`,
+      message("long tenant", "[0].tenant", "512"),
+    ],
+  ])("refuses the whole request with 400 for %s", async (_, body, error) => {
     const [status, text] = await send("/items", body);
     expect(status).toBe(400);
     expect(JSON.parse(text)).toMatchObject({
@@ -323,20 +352,20 @@ describe("labels on the compatibility route /metrics", () => {
   });
 
   it.each([
-    undefined,
-    "{",
-    "[]",
-    '{"labels":["a"]}',
-    '{"increment":1}',
-    '{"labels":[],"increment":1}',
-    '{"labels":"a","increment":1}',
-    '{"labels":["a",5],"increment":1}',
-    '{"labels":["a",""],"increment":1}',
-    '{"labels":["a"],"increment":"1"}',
-    '{"labels":["a"],"increment":1.5}',
-    '{"labels":["a"],"increment":9223372036854775808}',
-    JSON.stringify({ labels: Array(1_001).fill("a"), increment: 1 }),
-  ])("get 400 Invalid Request for a body without valid labels and an integer increment: %s", async (body) => {
+    ["the body is missing", undefined],
+    ["the JSON is malformed", "{"],
+    ["the body is an array", "[]"],
+    ["the increment is missing", '{"labels":["a"]}'],
+    ["the labels field is missing", '{"increment":1}'],
+    ["the label list is empty", '{"labels":[],"increment":1}'],
+    ["the labels field is a string", '{"labels":"a","increment":1}'],
+    ["a label is a number", '{"labels":["a",5],"increment":1}'],
+    ["a label is empty", '{"labels":["a",""],"increment":1}'],
+    ["the increment is a string", '{"labels":["a"],"increment":"1"}'],
+    ["the increment is fractional", '{"labels":["a"],"increment":1.5}'],
+    ["the increment exceeds 64 bits", '{"labels":["a"],"increment":9223372036854775808}'],
+    ["there are 1,001 labels", JSON.stringify({ labels: Array(1_001).fill("a"), increment: 1 })],
+  ])("are not incremented, and the response is 400, if %s", async (_, body) => {
     expect(await send("/metrics", body)).toEqual([400, '{"error":"Invalid Request"}']);
     expect(bench.service.index).toBe(0);
   });
@@ -371,16 +400,20 @@ describe("GET /metrics", () => {
     expect(response.headers.get("link")).toBeNull();
   });
 
-  it.each([undefined, "*/*", "text/plain", "text/html, */*;q=0.1", PROMETHEUS, "application/json;q=0"])(
-    "returns the Prometheus text format for Accept: %s",
-    async (accept) => {
-      const response = await get(bench, "/metrics", accept === undefined ? {} : { Accept: accept });
-      expect(response.status).toBe(200);
-      expect(response.headers.get("content-type")).toMatch(/^text\/plain; version=0\.0\.4/);
-      expect(response.headers.get("vary")).toBe("Accept");
-      expect(await response.text()).toMatch(/^# HELP /m);
-    },
-  );
+  it.each([
+    ["a request without an Accept header", undefined],
+    ["Accept: */*", "*/*"],
+    ["Accept: text/plain", "text/plain"],
+    ["Accept: text/html, */*;q=0.1", "text/html, */*;q=0.1"],
+    ["the Accept header that Prometheus sends", PROMETHEUS],
+    ["Accept: application/json;q=0", "application/json;q=0"],
+  ])("returns the Prometheus text format for %s", async (_, accept) => {
+    const response = await get(bench, "/metrics", accept === undefined ? {} : { Accept: accept });
+    expect(response.status).toBe(200);
+    expect(response.headers.get("content-type")).toMatch(/^text\/plain; version=0\.0\.4/);
+    expect(response.headers.get("vary")).toBe("Accept");
+    expect(await response.text()).toMatch(/^# HELP /m);
+  });
 
   it("returns the first 1,000 counters as JSON, with a Link header to the next page", async () => {
     const labels = Array.from({ length: 1_001 }, (_, n) => `k${String(n).padStart(4, "0")}`);

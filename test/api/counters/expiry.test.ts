@@ -259,17 +259,17 @@ describe("a hold with an expiry in the past", () => {
   });
 });
 
-describe("an increment with an invalid expires, a hold without an ID, or renew without a TTL", () => {
+describe("an increment with invalid expiry options", () => {
   it.each([
-    [{ expires: "60" }, message("invalid expiry", "expires", GOT)],
-    [{ expires: 60 }, message("invalid expiry", "expires", "60")],
-    [{ expires: "0s" }, message("invalid expiry", "expires", GOT)],
-    [{ expires: "40000d" }, message("invalid expiry", "expires", GOT)],
-    [{ expires: "2030-01-31" }, message("invalid expiry", "expires", GOT)],
-    [{ expires: "never" }, message("invalid expiry", "expires", GOT)],
-    [{ hold: "1m" }, message("hold without once")],
-    [{ renew: true }, message("renew without an expiry")],
-  ])("is refused: %j", async (body, detail) => {
+    ["a TTL string without a unit", { expires: "60" }, message("invalid expiry", "expires", GOT)],
+    ["a TTL that is a bare number", { expires: 60 }, message("invalid expiry", "expires", "60")],
+    ["a TTL of 0 s", { expires: "0s" }, message("invalid expiry", "expires", GOT)],
+    ["an excessive TTL of 40,000 days", { expires: "40000d" }, message("invalid expiry", "expires", GOT)],
+    ["an expiry date without a time", { expires: "2030-01-31" }, message("invalid expiry", "expires", GOT)],
+    ["the word never as the expiry", { expires: "never" }, message("invalid expiry", "expires", GOT)],
+    ["a hold without an ID", { hold: "1m" }, message("hold without once")],
+    ["renew without a TTL", { renew: true }, message("renew without an expiry")],
+  ])("gets INVALID_BODY for %s", async (_, body, detail) => {
     await expectRefusal(await increment(body), "INVALID_BODY", detail);
     expect(bench.service.index).toBe(0);
   });

@@ -49,16 +49,40 @@ describe("a counter's history by period", () => {
   });
 
   it.each([
-    ["per=month&from=2026-03-01T00:00:00Z&to=2026-04-01T00:00:00Z", ["2026-03"]],
-    ["per=month&from=2026-02-28T23:59:59Z&to=2026-04-01T00:00:00.001Z", ["2026-02", "2026-03", "2026-04"]],
-    ["per=year&from=2025&to=2026", ["2025", "2026"]],
-    ["per=week&last=2&to=2027-01-04", ["2026-W53", "2027-W01"]],
-    ["per=day&from=2026-03-01&to=2026-03-01&zone=Pacific/Kiritimati", ["2026-03-01"]],
-    ["per=day&from=2026-03-01&to=2026-03-01&zone=Etc/GMT%2B12", ["2026-03-01"]],
-    ["per=day&from=2011-12-29&to=2011-12-31&zone=Pacific/Apia", ["2011-12-29", "2011-12-31"]],
-    ["per=hour&last=2&to=2026-10-25T02:00:00Z&zone=Europe/Berlin", ["2026-10-25T02", "2026-10-25T02b"]],
-    ["per=year&last=5&to=1971", ["1970", "1971"]],
-  ])("with %s has the periods %j", async (query, expected) => {
+    [
+      "only March if the range ends exactly as April begins",
+      "per=month&from=2026-03-01T00:00:00Z&to=2026-04-01T00:00:00Z",
+      ["2026-03"],
+    ],
+    [
+      "February to April if the range just overlaps both ends of March",
+      "per=month&from=2026-02-28T23:59:59Z&to=2026-04-01T00:00:00.001Z",
+      ["2026-02", "2026-03", "2026-04"],
+    ],
+    ["both years from 2025 to 2026", "per=year&from=2025&to=2026", ["2025", "2026"]],
+    ["week 53 and week 1 across a new year", "per=week&last=2&to=2027-01-04", ["2026-W53", "2027-W01"]],
+    [
+      "one day for a single date at UTC+14",
+      "per=day&from=2026-03-01&to=2026-03-01&zone=Pacific/Kiritimati",
+      ["2026-03-01"],
+    ],
+    [
+      "one day for a single date at UTC-12",
+      "per=day&from=2026-03-01&to=2026-03-01&zone=Etc/GMT%2B12",
+      ["2026-03-01"],
+    ],
+    [
+      "no entry for the day that Samoa skipped in 2011",
+      "per=day&from=2011-12-29&to=2011-12-31&zone=Pacific/Apia",
+      ["2011-12-29", "2011-12-31"],
+    ],
+    [
+      "both occurrences of the hour that repeats when summer time ends",
+      "per=hour&last=2&to=2026-10-25T02:00:00Z&zone=Europe/Berlin",
+      ["2026-10-25T02", "2026-10-25T02b"],
+    ],
+    ["no year before 1970", "per=year&last=5&to=1971", ["1970", "1971"]],
+  ])("lists the periods of a range: %s", async (_, query, expected) => {
     expect(await names(query)).toEqual(expected);
   });
 
@@ -98,18 +122,18 @@ describe("a counter's history by period", () => {
 
 describe.each(["/v1/counters/k/history", "/v1/top"])("the period range of %s", (path) => {
   it.each([
-    ["last=1", /^per is required/],
-    ["per=day&from=2026&last=1", /either from/],
-    ["per=day&last=1501", /^last must be/],
-    ["per=day&from=2026-02-30", /^from must be a date/],
-    ["per=day&from=2026-13", /^from must be a date/],
-    ["per=day&last=1&to=9999", /^to must be a date/],
-    ["per=day&from=2026-03-01T00:00:00+01:00", /%2B/],
-    ["per=day&from=2026-03-02&to=2026-03-01", /before to/],
-    ["per=day&from=8000", /before now/],
-    ["per=day&last=1&anchor=2026-01-31", /^anchor needs/],
-    ["per=day&last=1&zone=BST", /ambiguous/],
-  ])("refuses the missing, invalid or conflicting parameters in %s", async (query, detail) => {
+    ["a query without the period unit (per)", "last=1", /^per is required/],
+    ["both a start date (from) and a period count (last)", "per=day&from=2026&last=1", /either from/],
+    ["1,501 periods, one over the limit", "per=day&last=1501", /^last must be/],
+    ["the start date February 30", "per=day&from=2026-02-30", /^from must be a date/],
+    ["a start date in month 13", "per=day&from=2026-13", /^from must be a date/],
+    ["an end date in the year 9999", "per=day&last=1&to=9999", /^to must be a date/],
+    ["an unencoded plus sign in the UTC offset", "per=day&from=2026-03-01T00:00:00+01:00", /%2B/],
+    ["a start date after the end date", "per=day&from=2026-03-02&to=2026-03-01", /before to/],
+    ["a start date in the future", "per=day&from=8000", /before now/],
+    ["a billing day (anchor) with daily periods", "per=day&last=1&anchor=2026-01-31", /^anchor needs/],
+    ["the ambiguous time zone BST", "per=day&last=1&zone=BST", /ambiguous/],
+  ])("gets INVALID_QUERY for %s", async (_, query, detail) => {
     await expectRefusal(await get(bench, `${path}?${query}`), "INVALID_QUERY", detail);
   });
 });

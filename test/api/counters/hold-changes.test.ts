@@ -149,13 +149,13 @@ describe.each([
 describe("an increment whose expiry has passed", () => {
   const PAST = "2030-01-31T23:54:00Z";
 
-  it.each([{ expires: PAST }, { once: "a", hold: PAST }])(
-    "is refused and changes nothing: %j",
-    async (options) => {
-      await expectRefusal(await send("increment", { max: 3, ...options }), "EXPIRY_PASSED");
-      await expectRefusal(await get(bench, "/v1/counters/seats"), "COUNTER_NOT_FOUND");
-    },
-  );
+  it.each([
+    ["the counter", { expires: PAST }],
+    ["a hold", { once: "a", hold: PAST }],
+  ])("gets EXPIRY_PASSED and creates no counter if that is the expiry of %s", async (_, options) => {
+    await expectRefusal(await send("increment", { max: 3, ...options }), "EXPIRY_PASSED");
+    await expectRefusal(await get(bench, "/v1/counters/seats"), "COUNTER_NOT_FOUND");
+  });
 
   it("does not delete an existing counter", async () => {
     await succeed("increment", { by: 2 });
@@ -177,9 +177,9 @@ describe("a batch in which several quotas are used up", () => {
   const MONTHLY = { key: "calls", per: "month", max: 1 };
 
   it.each([
-    [[HOURLY, { key: "other" }, MONTHLY], 2],
-    [[MONTHLY, { key: "other" }, HOURLY], 0],
-  ])("reports the longest wait, and changes nothing", async (operations, position) => {
+    ["the hourly quota before the monthly one", [HOURLY, { key: "other" }, MONTHLY], 2],
+    ["the monthly quota before the hourly one", [MONTHLY, { key: "other" }, HOURLY], 0],
+  ])("gets the longest Retry-After and changes nothing, with %s", async (_, operations, position) => {
     bench.service.time = Date.parse("2030-02-27T23:44:00Z");
     expect((await batch(...operations)).status).toBe(200);
     const response = await batch(...operations);
@@ -192,9 +192,9 @@ describe("a batch in which several quotas are used up", () => {
   const LIFETIME = { key: "trial", max: 1 };
 
   it.each([
-    [[HOURLY, LIFETIME, MONTHLY], 1],
-    [[LIFETIME, HOURLY], 0],
-  ])("suggests no wait if one quota never resets", async (operations, position) => {
+    ["second in the batch", [HOURLY, LIFETIME, MONTHLY], 1],
+    ["first in the batch", [LIFETIME, HOURLY], 0],
+  ])("gets no Retry-After if a quota that never resets is %s", async (_, operations, position) => {
     expect((await batch(...operations)).status).toBe(200);
     const response = await batch(...operations);
     expect(response.headers.get("retry-after")).toBeNull();

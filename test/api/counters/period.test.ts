@@ -198,7 +198,7 @@ describe("an ambiguous option", () => {
   });
 
   it.each(["UTC", "GMT", "CET", "JST", "EST5EDT", "NZ"])(
-    "is not reported for the unambiguous zone %s",
+    "is not reported for the time zone %s, which has only one meaning",
     async (zone) => {
       expect(await send(INCREMENT, { per: "year", zone })).toMatchObject({ key: "hits:2030" });
     },
@@ -215,27 +215,47 @@ describe("an ambiguous option", () => {
   });
 });
 
-describe("a period with an invalid or mismatched per, zone, at or anchor", () => {
+describe("the options of a periodic counter", () => {
   it.each([
-    [{ per: "fortnight" }, message("invalid per in a body", '"fortnight"')],
-    [{ per: "day", zone: "Mars" }, message("invalid zone", /(?<=; got ).*"Mars"$/)],
-    [{ zone: "UTC" }, message("option without per", "zone")],
-    [{ at: "2030-01-01T00:00:00Z" }, message("option without per", "at")],
-    [{ per: "day", at: "2030-01-01T00:00:00" }, message("invalid at", GOT)],
-    [{ per: "day", at: "9999-12-31T23:00:00Z" }, message("invalid at", GOT)],
-    [{ per: "day", anchor: "2030-01-01" }, message("anchor without month")],
-    [{ per: "month", anchor: "2030-02-29" }, message("invalid anchor", GOT)],
-  ])("is refused in the body %j", async (body, detail) => {
+    [
+      "the unknown period unit fortnight",
+      { per: "fortnight" },
+      message("invalid per in a body", '"fortnight"'),
+    ],
+    ["an unknown time zone", { per: "day", zone: "Mars" }, message("invalid zone", /(?<=; got ).*"Mars"$/)],
+    ["a time zone but no period unit", { zone: "UTC" }, message("option without per", "zone")],
+    ["a timestamp but no period unit", { at: "2030-01-01T00:00:00Z" }, message("option without per", "at")],
+    [
+      "a timestamp without a UTC offset",
+      { per: "day", at: "2030-01-01T00:00:00" },
+      message("invalid at", GOT),
+    ],
+    [
+      "a timestamp too far in the future (year 9999)",
+      { per: "day", at: "9999-12-31T23:00:00Z" },
+      message("invalid at", GOT),
+    ],
+    [
+      "a billing day (anchor) for daily periods",
+      { per: "day", anchor: "2030-01-01" },
+      message("anchor without month"),
+    ],
+    [
+      "a billing day (anchor) of February 29 in a non-leap year",
+      { per: "month", anchor: "2030-02-29" },
+      message("invalid anchor", GOT),
+    ],
+  ])("get INVALID_BODY in an increment with %s", async (_, body, detail) => {
     await expectRefusal(await increment(body), "INVALID_BODY", detail);
   });
 
   it.each([
-    ["per=fortnight", message("invalid per in a query", '"fortnight"')],
-    ["per=day&zone=Mars", message("invalid zone", /(?<=; got ).*"Mars"$/)],
-    ["zone=UTC", message("option without per", "zone")],
-    ["anchor=2030-01-01", message("anchor without month")],
-    ["per=day&at=yesterday", message("invalid at", GOT)],
-  ])("is refused in the query %s", async (query, detail) => {
+    ["the unknown period unit fortnight", "per=fortnight", message("invalid per in a query", '"fortnight"')],
+    ["an unknown time zone", "per=day&zone=Mars", message("invalid zone", /(?<=; got ).*"Mars"$/)],
+    ["a time zone but no period unit", "zone=UTC", message("option without per", "zone")],
+    ["a billing day (anchor) but no period unit", "anchor=2030-01-01", message("anchor without month")],
+    ["the word yesterday as the timestamp", "per=day&at=yesterday", message("invalid at", GOT)],
+  ])("get INVALID_QUERY in a read with %s", async (_, query, detail) => {
     const refused = await get(bench, `/v1/counters/hits?${query}`);
     await expectRefusal(refused, "INVALID_QUERY", detail);
   });
@@ -244,16 +264,13 @@ describe("a period with an invalid or mismatched per, zone, at or anchor", () =>
     [{ per: "minute" }, 495],
     [{ per: "month" }, 497],
     [{ per: "month", anchor: "2030-01-31", at: "2030-01-31T00:00:00Z" }, 494],
-  ])(
-    "suffix: %j gets INVALID_KEY only if the key before the suffix is longer than %i bytes",
-    async (body, bytes) => {
-      const withKey = (length: number) => send(`/v1/counters/${"k".repeat(length)}/increment`, body);
-      expect(await withKey(bytes)).toMatchObject({ value: 1 });
-      expect(await withKey(bytes + 1)).toMatchObject({ code: "INVALID_KEY" });
-    },
-  );
+  ])("such as %j add a key suffix, so a key longer than %i bytes gets INVALID_KEY", async (body, bytes) => {
+    const withKey = (length: number) => send(`/v1/counters/${"k".repeat(length)}/increment`, body);
+    expect(await withKey(bytes)).toMatchObject({ value: 1 });
+    expect(await withKey(bytes + 1)).toMatchObject({ code: "INVALID_KEY" });
+  });
 
-  it("is refused with INVALID_KEY if its suffix makes the key too long", async () => {
+  it("get INVALID_KEY if the period's suffix makes the key too long", async () => {
     const [long, longest] = ["k".repeat(498), "k".repeat(497)];
     for (const [key, position] of [
       [long, 1],

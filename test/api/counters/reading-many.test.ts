@@ -167,11 +167,12 @@ describe("listing by pattern and order", () => {
   });
 
   it.each([
-    ["order=size", message("invalid order", '"size"')],
-    ["match=", message("empty match")],
-    [`match=${"a".repeat(1_025)}`, message("long parameter", "match", "1024")],
-    ["limit=0", message("not a whole number", "limit", "1", "1000", '"0"')],
+    ["the unknown sort order size", "order=size", message("invalid order", '"size"')],
+    ["an empty glob", "match=", message("empty match")],
+    ["a glob of 1,025 bytes", `match=${"a".repeat(1_025)}`, message("long parameter", "match", "1024")],
+    ["a page size of 0", "limit=0", message("not a whole number", "limit", "1", "1000", '"0"')],
     [
+      "the unknown parameter sort",
       "sort=key",
       message(
         "unknown query parameter",
@@ -179,7 +180,7 @@ describe("listing by pattern and order", () => {
         "prefix, match, order, limit, cursor, consistency, minIndex",
       ),
     ],
-  ])("refuses the invalid or unknown query parameter %s", async (query, detail) => {
+  ])("gets INVALID_QUERY for %s", async (_, query, detail) => {
     await expectRefusal(await get(bench, `/v1/counters?${query}`), "INVALID_QUERY", detail);
   });
 });
@@ -284,20 +285,32 @@ describe("GET /v1/query with a list of keys and globs", () => {
   });
 
   it.each([
-    ["", "INVALID_QUERY", message("missing expression")],
-    ["?expression=", "INVALID_QUERY", message("missing expression")],
-    ["?expression=a,,b", "INVALID_QUERY", message("empty name")],
-    ["?expression=a,", "INVALID_QUERY", message("empty name")],
-    ["?expression=a&expression=b", "INVALID_QUERY", message("repeated parameter", "expression")],
-    ["?expression=%ff", "INVALID_QUERY", message("invalid UTF-8 in a parameter", "expression")],
-    ["?expression=..", "INVALID_KEY", /^the key "\.\." in expression must not be/],
-    ["?expression=a%0A", "INVALID_KEY", /control characters/],
-    [`?expression=${"a".repeat(513)}`, "INVALID_KEY", /512/],
-    [`?expression=*${"a".repeat(1_024)}`, "INVALID_QUERY", /at most 1024 bytes/],
-  ] as const)(
-    "is refused if the expression is missing, repeated or has an empty or invalid name: %s",
-    async (query, code, detail) => {
-      await expectRefusal(await get(bench, `/v1/query${query}`), code, detail);
-    },
-  );
+    ["is missing", "", "INVALID_QUERY", message("missing expression")],
+    ["is empty", "?expression=", "INVALID_QUERY", message("missing expression")],
+    ["has two commas in a row", "?expression=a,,b", "INVALID_QUERY", message("empty name")],
+    ["ends with a comma", "?expression=a,", "INVALID_QUERY", message("empty name")],
+    [
+      "is given twice",
+      "?expression=a&expression=b",
+      "INVALID_QUERY",
+      message("repeated parameter", "expression"),
+    ],
+    [
+      "has invalid UTF-8",
+      "?expression=%ff",
+      "INVALID_QUERY",
+      message("invalid UTF-8 in a parameter", "expression"),
+    ],
+    [
+      'is the reserved key ".."',
+      "?expression=..",
+      "INVALID_KEY",
+      /^the key "\.\." in expression must not be/,
+    ],
+    ["has a key with a newline", "?expression=a%0A", "INVALID_KEY", /control characters/],
+    ["has a key of 513 bytes", `?expression=${"a".repeat(513)}`, "INVALID_KEY", /512/],
+    ["has a glob of 1,025 bytes", `?expression=*${"a".repeat(1_024)}`, "INVALID_QUERY", /at most 1024 bytes/],
+  ] as const)("is refused if the expression parameter %s", async (_, query, code, detail) => {
+    await expectRefusal(await get(bench, `/v1/query${query}`), code, detail);
+  });
 });

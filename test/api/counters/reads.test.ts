@@ -66,33 +66,30 @@ describe("reading a counter", () => {
   });
 
   it.each([
-    ["text/plain", true],
-    ["text/*", true],
-    ["TEXT/PLAIN;charset=utf-8", true],
-    ["text/plain, application/json;q=0.9", true],
-    ["application/json;q=0.1, text/plain;q=0.2", true],
-    ["*/*;q=0.1, text/plain", true],
-    ["application/json;q=0, */*", true],
-    ["application/json", false],
-    ["*/*", false],
-    ["text/html, */*;q=0.8", false],
-    ["text/plain, application/json", false],
-    ["text/plain;q=0.5, application/json", false],
-    ["text/plain;q=0", false],
-    ["text/*;q=0.3, */*;q=0.5", false],
-    ["image/png", false],
-    ["text/plain;q=2", false],
-    ["", false],
-  ])(
-    "returns the bare number only if the header prefers text/plain, and otherwise JSON, for Accept: %s",
-    async (accept, text) => {
-      await write("hits", 7);
-      const response = await get(bench, "/v1/counters/hits", { Accept: accept });
-      expect(response.status).toBe(200);
-      if (text) expect(await response.text()).toBe("7\n");
-      else expect(await response.json()).toMatchObject({ value: 7 });
-    },
-  );
+    ["the number as plain text", "text/plain", true],
+    ["the number as plain text", "text/*", true],
+    ["the number as plain text", "TEXT/PLAIN;charset=utf-8", true],
+    ["the number as plain text", "text/plain, application/json;q=0.9", true],
+    ["the number as plain text", "application/json;q=0.1, text/plain;q=0.2", true],
+    ["the number as plain text", "*/*;q=0.1, text/plain", true],
+    ["the number as plain text", "application/json;q=0, */*", true],
+    ["JSON", "application/json", false],
+    ["JSON", "*/*", false],
+    ["JSON", "text/html, */*;q=0.8", false],
+    ["JSON", "text/plain, application/json", false],
+    ["JSON", "text/plain;q=0.5, application/json", false],
+    ["JSON", "text/plain;q=0", false],
+    ["JSON", "text/*;q=0.3, */*;q=0.5", false],
+    ["JSON", "image/png", false],
+    ["JSON", "text/plain;q=2", false],
+    ["JSON", "", false],
+  ])("responds with %s for Accept: %j", async (_, accept, text) => {
+    await write("hits", 7);
+    const response = await get(bench, "/v1/counters/hits", { Accept: accept });
+    expect(response.status).toBe(200);
+    if (text) expect(await response.text()).toBe("7\n");
+    else expect(await response.json()).toMatchObject({ value: 7 });
+  });
 
   it("responds with 304 if If-None-Match has the current revision", async () => {
     await write("hits");

@@ -41,15 +41,15 @@ function remove(headers: Headers = {}): Promise<Response> {
 }
 
 describe("a change that adds nothing to a counter that does not exist", () => {
-  it.each(['{"by":0}', '{"by":-1,"min":0,"onLimit":"saturate"}'])(
-    "creates no counter and returns no ETag: %s",
-    async (body) => {
-      const response = await post(bench, INCREMENT, { body });
-      expect(await response.json()).toMatchObject({ value: 0, revision: 0, changed: false });
-      expect(response.headers.get("etag")).toBeNull();
-      expect(bench.service.counter("hits")).toBeUndefined();
-    },
-  );
+  it.each([
+    ["an increment by 0", '{"by":0}'],
+    ["a decrement that is clamped at a minimum of 0", '{"by":-1,"min":0,"onLimit":"saturate"}'],
+  ])("creates no counter and returns no ETag for %s", async (_, body) => {
+    const response = await post(bench, INCREMENT, { body });
+    expect(await response.json()).toMatchObject({ value: 0, revision: 0, changed: false });
+    expect(response.headers.get("etag")).toBeNull();
+    expect(bench.service.counter("hits")).toBeUndefined();
+  });
 });
 
 describe("setting a counter", () => {
@@ -66,28 +66,32 @@ describe("setting a counter", () => {
   });
 
   it.each([
-    [undefined, "INVALID_BODY", message("set without a body")],
-    ["{}", "INVALID_BODY", message("missing field", "value")],
-    ['{"value":"5"}', "INVALID_BODY", message("string as integer", "value", '"5"')],
-    ['{"value":1.5}', "INVALID_BODY", message("not an integer", "value", "1.5")],
+    ["the body is missing", undefined, "INVALID_BODY", message("set without a body")],
+    ["the value is missing", "{}", "INVALID_BODY", message("missing field", "value")],
+    ["the value is a string", '{"value":"5"}', "INVALID_BODY", message("string as integer", "value", '"5"')],
+    ["the value is fractional", '{"value":1.5}', "INVALID_BODY", message("not an integer", "value", "1.5")],
     [
+      "the value exceeds 64 bits",
       '{"value":9223372036854775808}',
       "INVALID_BODY",
       message("out of range", "value", "-9223372036854775808", "9223372036854775807", "9223372036854775808"),
     ],
     [
+      "the body has the unknown field ifRevision",
       '{"value":1,"ifRevision":2}',
       "INVALID_BODY",
       message("unknown field", '"ifRevision"', "value, withoutHolds, expires, per, zone, anchor, at"),
     ],
-    ['{"value":1,"value":2}', "INVALID_JSON", message("repeated field", '"value"')],
-  ] as const)(
-    "refuses a body without exactly one 64-bit integer value, or with an unknown field: %s",
-    async (body, code, detail) => {
-      await expectRefusal(await send("PUT", body), code, detail);
-      expect(bench.service.index).toBe(0);
-    },
-  );
+    [
+      "the body has the value field twice",
+      '{"value":1,"value":2}',
+      "INVALID_JSON",
+      message("repeated field", '"value"'),
+    ],
+  ] as const)("is refused and writes nothing if %s", async (_, body, code, detail) => {
+    await expectRefusal(await send("PUT", body), code, detail);
+    expect(bench.service.index).toBe(0);
+  });
 
   it("is applied once under an idempotency key", async () => {
     const headers = { "Idempotency-Key": "reset-1" };
@@ -152,15 +156,22 @@ describe("deleting a counter", () => {
 });
 
 describe("a conditional write", () => {
-  it.each(['W/"2"', '"1", "2"', "2", '"0"', '"02"', '"abc"', "", '"9007199254740992"', '"1" , *'])(
-    "is refused unless If-Match is * or one strong revision ETag: %s",
-    async (value) => {
-      await post(bench, INCREMENT);
-      const wanted = message("invalid If-Match", GOT);
-      await expectRefusal(await put(5, { "If-Match": value }), "INVALID_HEADER", wanted);
-      expect(bench.service.counter("hits")?.value).toBe(1n);
-    },
-  );
+  it.each([
+    ["is a weak ETag", 'W/"2"'],
+    ["lists two ETags", '"1", "2"'],
+    ["is unquoted", "2"],
+    ["has revision 0", '"0"'],
+    ["has a leading zero", '"02"'],
+    ["is not numeric", '"abc"'],
+    ["is empty", ""],
+    ["has revision 2^53, which is too large", '"9007199254740992"'],
+    ["lists an ETag and *", '"1" , *'],
+  ])("gets INVALID_HEADER if If-Match %s", async (_, value) => {
+    await post(bench, INCREMENT);
+    const wanted = message("invalid If-Match", GOT);
+    await expectRefusal(await put(5, { "If-Match": value }), "INVALID_HEADER", wanted);
+    expect(bench.service.counter("hits")?.value).toBe(1n);
+  });
 
   it("is refused with both If-Match and If-None-Match, or with a revision in If-None-Match", async () => {
     const both = await put(5, { "If-Match": '"1"', "If-None-Match": "*" });
@@ -236,13 +247,21 @@ describe("allocating a range of numbers", () => {
   });
 
   it.each([
-    [undefined, message("allocate without a body")],
-    ["{}", message("missing field", "count")],
-    ['{"count":0}', message("out of range", "count", "1", "1000000000", "0")],
-    ['{"count":1000000001}', message("out of range", "count", "1", "1000000000", "1000000001")],
-    ['{"count":-1}', message("out of range", "count", "1", "1000000000", "-1")],
-    ['{"count":1,"by":1}', message("unknown field", '"by"', "count, max, event, per, zone, anchor, at")],
-  ])("refuses a count out of range, or an unknown field: %s", async (body, detail) => {
+    ["a missing body", undefined, message("allocate without a body")],
+    ["a body without a count", "{}", message("missing field", "count")],
+    ["a count of 0", '{"count":0}', message("out of range", "count", "1", "1000000000", "0")],
+    [
+      "a count above one billion",
+      '{"count":1000000001}',
+      message("out of range", "count", "1", "1000000000", "1000000001"),
+    ],
+    ["a negative count", '{"count":-1}', message("out of range", "count", "1", "1000000000", "-1")],
+    [
+      'the unknown field "by"',
+      '{"count":1,"by":1}',
+      message("unknown field", '"by"', "count, max, event, per, zone, anchor, at"),
+    ],
+  ])("gets INVALID_BODY for %s", async (_, body, detail) => {
     const response = await post(bench, ALLOCATE, body === undefined ? {} : { body });
     await expectRefusal(response, "INVALID_BODY", detail);
   });
@@ -277,26 +296,29 @@ describe("the onLimit option of an increment", () => {
   });
 
   it.each([
-    ['{"onLimit":"saturate"}', "onLimit", "saturate without a limit", []],
-    ['{"max":1,"onLimit":"clamp"}', "onLimit", "unknown onLimit", ['"clamp"']],
-    ['{"max":1,"onLimit":true}', "onLimit", "onLimit that is not a string", ["true"]],
-    ['{"min":2,"max":1,"onLimit":"saturate"}', "min", "min above max", ["2"]],
-  ])(
-    "is refused if it is not a known mode, or lacks a valid min or max: %s",
-    async (body, field, name, values) => {
-      await expectRefusal(
-        await post(bench, INCREMENT, { body }),
-        "INVALID_BODY",
-        message(name, field, ...values),
-      );
-      const batch = `{"operations":[{"key":"a"},{"key":"a",${body.slice(1)}]}`;
-      const within = await post(bench, "/v1/batch", { body: batch });
-      const problem = await expectRefusal(
-        within,
-        "INVALID_BODY",
-        message(name, `operations[1].${field}`, ...values),
-      );
-      expect(problem["position"]).toBe(1);
-    },
-  );
+    [
+      "saturate with neither min nor max",
+      '{"onLimit":"saturate"}',
+      "onLimit",
+      "saturate without a limit",
+      [],
+    ],
+    ["the unknown mode clamp", '{"max":1,"onLimit":"clamp"}', "onLimit", "unknown onLimit", ['"clamp"']],
+    ["a boolean", '{"max":1,"onLimit":true}', "onLimit", "onLimit that is not a string", ["true"]],
+    ["saturate with min above max", '{"min":2,"max":1,"onLimit":"saturate"}', "min", "min above max", ["2"]],
+  ])("gets INVALID_BODY, alone or in a batch, if it is %s", async (_, body, field, name, values) => {
+    await expectRefusal(
+      await post(bench, INCREMENT, { body }),
+      "INVALID_BODY",
+      message(name, field, ...values),
+    );
+    const batch = `{"operations":[{"key":"a"},{"key":"a",${body.slice(1)}]}`;
+    const within = await post(bench, "/v1/batch", { body: batch });
+    const problem = await expectRefusal(
+      within,
+      "INVALID_BODY",
+      message(name, `operations[1].${field}`, ...values),
+    );
+    expect(problem["position"]).toBe(1);
+  });
 });

@@ -24,7 +24,7 @@ async function sellOut(): Promise<number> {
 const ENDINGS = ["confirm", "release", "expire"];
 
 it.each(ENDINGS.flatMap((one) => ENDINGS.map((three) => ({ 1: one, 3: three }))))(
-  "sells exactly the count on the shelf, however the holds end: %j",
+  "stock that is set to 10 including two open holds (withoutHolds) sells exactly 10, when the holds of 1 and 3 items end by %j",
   async (endings) => {
     expect(await api.ok("PUT", PATH, SHELF)).toMatchObject({ value: 6, held: -4 });
     let sold = await sellOut();

@@ -25,19 +25,19 @@ describe("an increment", () => {
   });
 
   it.each([
-    ["{}", "1"],
-    [" { } ", "1"],
-    ['{"by":5}', "5"],
-    ['\n{ "by" : -5 }\t', "-5"],
-    ['{"by":0}', "0"],
-    ['{"by":-0}', "0"],
-    ['{"by":999999999999999}', "999999999999999"],
-    ['{"by":9007199254740993}', "9007199254740993"],
-    [`{"by":${MAX}}`, MAX],
-    [`{"by":${MIN}}`, MIN],
-    [`{"by":${MAX},"max":${MAX},"min":${MIN}}`, MAX],
-    ['{"by":7,"once":"1.5e3"}', "7"],
-  ])("accepts the body %s", async (body, value) => {
+    ["1 for an empty JSON object", "{}", "1"],
+    ["1 for an empty JSON object with spaces", " { } ", "1"],
+    ["5 for by: 5", '{"by":5}', "5"],
+    ["-5 for by: -5 with whitespace around it", '\n{ "by" : -5 }\t', "-5"],
+    ["0 for by: 0", '{"by":0}', "0"],
+    ["0 for by: -0", '{"by":-0}', "0"],
+    ["a requested amount of 15 digits", '{"by":999999999999999}', "999999999999999"],
+    ["a requested amount of 2^53 + 1", '{"by":9007199254740993}', "9007199254740993"],
+    ["2^63 - 1 on request", `{"by":${MAX}}`, MAX],
+    ["-2^63 on request", `{"by":${MIN}}`, MIN],
+    ["2^63 - 1 if min and max span the 64-bit range", `{"by":${MAX},"max":${MAX},"min":${MIN}}`, MAX],
+    ["7 for by: 7 with a deduplication ID that looks like a float", '{"by":7,"once":"1.5e3"}', "7"],
+  ])("adds exactly %s", async (_, body, value) => {
     const response = await post(bench, INCREMENT, { body });
     expect(await response.text()).toContain(`"value":${value},`);
     expect(response.status).toBe(200);

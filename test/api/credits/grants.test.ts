@@ -166,15 +166,45 @@ it("pages through one subject's grants", async () => {
 });
 
 it.each([
-  ["PUT", `${ACME}/grants/a`, { amount: 6 }, "GRANT_CONFLICT"],
-  ["PUT", `${ACME}/grants/b`, { amount: 0 }, "INVALID_BODY"],
-  ["PUT", `${ACME}/grants/b`, { amount: 1, expires: "2020-01-01T00:00:00Z" }, "EXPIRY_PASSED"],
-  ["PUT", `${ACME}/grants/b%0A`, { amount: 1 }, "INVALID_KEY"],
-  ["PUT", "/v1/policies/api/subjects/acme/grants/b", { amount: 1 }, "GRANT_CONFLICT"],
-  ["DELETE", `${ACME}/grants/b`, undefined, "GRANT_NOT_FOUND"],
-  ["DELETE", "/v1/policies/tokens", undefined, "POLICY_CONFLICT"],
-  ["GET", `${ACME}/grants?cursor=x`, undefined, "INVALID_QUERY"],
-])("with an existing grant a of 5, refuses %s %s %j with %s", async (method, path, body, code) => {
+  [
+    "an existing grant ID with another amount (GRANT_CONFLICT)",
+    "PUT",
+    `${ACME}/grants/a`,
+    { amount: 6 },
+    "GRANT_CONFLICT",
+  ],
+  ["a grant of 0 (INVALID_BODY)", "PUT", `${ACME}/grants/b`, { amount: 0 }, "INVALID_BODY"],
+  [
+    "a grant that has already expired (EXPIRY_PASSED)",
+    "PUT",
+    `${ACME}/grants/b`,
+    { amount: 1, expires: "2020-01-01T00:00:00Z" },
+    "EXPIRY_PASSED",
+  ],
+  ["a grant ID with a newline (INVALID_KEY)", "PUT", `${ACME}/grants/b%0A`, { amount: 1 }, "INVALID_KEY"],
+  [
+    "a grant on a per-minute rate limit (GRANT_CONFLICT)",
+    "PUT",
+    "/v1/policies/api/subjects/acme/grants/b",
+    { amount: 1 },
+    "GRANT_CONFLICT",
+  ],
+  ["voiding an unknown grant (GRANT_NOT_FOUND)", "DELETE", `${ACME}/grants/b`, undefined, "GRANT_NOT_FOUND"],
+  [
+    "deleting a policy that still has a grant (POLICY_CONFLICT)",
+    "DELETE",
+    "/v1/policies/tokens",
+    undefined,
+    "POLICY_CONFLICT",
+  ],
+  [
+    "listing grants with a malformed cursor (INVALID_QUERY)",
+    "GET",
+    `${ACME}/grants?cursor=x`,
+    undefined,
+    "INVALID_QUERY",
+  ],
+])("the credit grant API refuses %s", async (_, method, path, body, code) => {
   const api = await CreditBench.start();
   await api.put("api", { max: 1, window: "1m" });
   await api.grant("a", 5);

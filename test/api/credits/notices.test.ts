@@ -79,11 +79,11 @@ it("the low-credit notice counts the unused plan quota as credit, and skips a su
 });
 
 it.each([
-  [0, [50]],
-  [100, []],
+  ["triggers a notice if there is no monthly quota", 0, [50]],
+  ["triggers no notice if this month's quota of 100 is unused", 100, []],
 ])(
-  "a late event triggers a low-credit notice only if credit plus the current period's limit of %i is below notifyBelow",
-  async (max, expected) => {
+  "a late usage event that leaves 50 credits, with a low-credit threshold of 100, %s",
+  async (_, max, expected) => {
     const api = await CreditBench.start({ max, notifyBelow: 100 });
     await api.grant("a", 1_000);
     await api.passTo("2030-02-01T00:00:00Z");
@@ -130,9 +130,14 @@ it("the list of notices reports a gap once, and only if unread notices have expi
   expect(await read(api, empty)).toMatchObject({ subjects: "c", gap: true });
 });
 
-it.each(["", "x", "xy", "xyz"])(
-  "a cursor from before a backup restore reports a gap, and lists only the new notices (one subject per letter: %j)",
-  async (subjects) => {
+it.each([
+  ["nothing if no notice is new", ""],
+  ["only the one new notice", "x"],
+  ["only the two new notices", "xy"],
+  ["only the three new notices", "xyz"],
+])(
+  "a notice cursor from before a restore that lost two notices reports a gap, and lists %s",
+  async (_, subjects) => {
     const [lost, restored] = [await start("abcde"), await start("abc")];
     const before = await read(lost);
     restored.service.time = lost.service.time;

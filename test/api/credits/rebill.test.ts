@@ -119,10 +119,13 @@ describe("voiding a mistaken credit grant with rebill=true, which bills usage as
 
   it.each<[string, Step[]]>([
     ["another grant has paid for later usage", [use(1_150), typo, grant(30, "9d"), use(10)]],
-    ["a draw between two of its own", [use(1_150), typo, grant(30, "9d"), use(40)]],
-    ["a reset", [use(1_150), typo, reset]],
-    ["a reset and more usage", [use(1_150), typo, reset, use(1_500)]],
-    ["a reset with overage", [typo, use(6_100), reset]],
+    [
+      "another grant has paid for usage between two charges to the mistaken grant",
+      [use(1_150), typo, grant(30, "9d"), use(40)],
+    ],
+    ["a usage reset", [use(1_150), typo, reset]],
+    ["a usage reset and more usage", [use(1_150), typo, reset, use(1_500)]],
+    ["a reset of usage that included overage", [typo, use(6_100), reset]],
     ["a second usage reset that follows the grant", [use(1_150), reset, typo, use(10), reset]],
     ["a reset of a later fragment", [...spill, use(10), reset]],
     ["the billing period has ended", [use(1_150), typo, april]],

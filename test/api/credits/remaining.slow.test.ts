@@ -130,32 +130,38 @@ it.each(ORIGINS)(
   },
 );
 
-it.each(ORIGINS)("a grant pays the overage of a counter from %s", async (_, begin) => {
-  const api = await CreditBench.start();
-  await begin(api, 130);
-  expect(await api.grant("g", 50)).toMatchObject({ used: 30, remaining: 20 });
-  expect(await api.usage()).toMatchObject([{ included: 100, granted: 30, overage: 0 }]);
-  expect(await api.get(ACME)).toMatchObject({ remaining: 20 });
-});
+it.each(ORIGINS)(
+  "a new credit grant pays for existing usage beyond the quota, if that usage came from %s",
+  async (_, begin) => {
+    const api = await CreditBench.start();
+    await begin(api, 130);
+    expect(await api.grant("g", 50)).toMatchObject({ used: 30, remaining: 20 });
+    expect(await api.usage()).toMatchObject([{ included: 100, granted: 30, overage: 0 }]);
+    expect(await api.get(ACME)).toMatchObject({ remaining: 20 });
+  },
+);
 
-it.each([0, 20])("bills no overage after a reset of release 0.4.0 and a further %i", async (cost) => {
-  const api = new CreditBench();
-  api.service.logVersion = 5;
-  await api.put("tokens", { max: 100, per: "month" });
-  await api.check(100);
-  await api.ok("POST", `${ACME}/reset`);
-  await api.check(30);
-  api.service.logVersion = 7;
-  await api.passTo("2030-01-11T00:00:00Z");
-  expect(await api.usage()).toMatchObject([{ used: 130, overage: 0 }]);
-  if (cost > 0) expect(await api.check(cost)).toMatchObject({ remaining: 50 });
-  for (const pass of [api.goTo, api.passTo]) {
-    await pass.call(api, "2030-02-01T00:00:00Z");
-    expect(await api.usage("&period=previous")).toMatchObject([{ used: 130 + cost, overage: 0 }]);
-  }
-  await api.record("late", 80 - cost, { at: "2030-01-31T00:00:00Z" });
-  expect(await api.usage("&period=previous")).toMatchObject([{ used: 210, overage: 10 }]);
-});
+it.each([0, 20])(
+  "bills no overage if usage was reset under release 0.4.0, and %i more units are used after the upgrade",
+  async (cost) => {
+    const api = new CreditBench();
+    api.service.logVersion = 5;
+    await api.put("tokens", { max: 100, per: "month" });
+    await api.check(100);
+    await api.ok("POST", `${ACME}/reset`);
+    await api.check(30);
+    api.service.logVersion = 7;
+    await api.passTo("2030-01-11T00:00:00Z");
+    expect(await api.usage()).toMatchObject([{ used: 130, overage: 0 }]);
+    if (cost > 0) expect(await api.check(cost)).toMatchObject({ remaining: 50 });
+    for (const pass of [api.goTo, api.passTo]) {
+      await pass.call(api, "2030-02-01T00:00:00Z");
+      expect(await api.usage("&period=previous")).toMatchObject([{ used: 130 + cost, overage: 0 }]);
+    }
+    await api.record("late", 80 - cost, { at: "2030-01-31T00:00:00Z" });
+    expect(await api.usage("&period=previous")).toMatchObject([{ used: 210, overage: 10 }]);
+  },
+);
 
 it("bills no overage for usage that was reset under release 0.4.0, even while the cleanup of expired rows is behind", async () => {
   const api = new CreditBench();

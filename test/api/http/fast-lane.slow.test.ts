@@ -149,7 +149,7 @@ describe("the HTTP fast path", () => {
     ["HTTP/1.0", `POST ${INCREMENT} HTTP/1.0\r\nHost: x\r\n\r\n`],
     ["a route that it does not serve", "GET /v1/watch HTTP/1.1\r\nHost: x\r\n\r\n"],
     ["a long header", `${HEAD}X-A: ${"b".repeat(9_000)}\r\n\r\n`],
-  ])("leaves %s to Node's server permanently", (_, bytes) => {
+  ])("hands the connection to Node's HTTP server permanently when it receives %s", (_, bytes) => {
     const { socket, say } = laneWith(AT_ONCE);
     say(bytes);
     say(WHOLE);
@@ -172,15 +172,15 @@ describe("the HTTP fast path", () => {
     expect(socket.calls).toEqual(bodies.map(() => ["write", expect.stringContaining("200 OK")]));
   });
 
-  it.each(['{"by"', '{"by":5}GET'])(
-    "hands headers that are followed by the partial or overlong body %s to Node's server",
-    (rest) => {
-      const { socket, say } = laneWith(AT_ONCE);
-      say(BEFORE_BODY);
-      say(rest);
-      expect(socket.calls).toEqual(["pause", ["unshift", BEFORE_BODY + rest], "to Node", "resume"]);
-    },
-  );
+  it.each([
+    ["only part of the body", '{"by"'],
+    ["more bytes than Content-Length", '{"by":5}GET'],
+  ])("hands a request to Node's HTTP server if the packet after its headers has %s", (_, rest) => {
+    const { socket, say } = laneWith(AT_ONCE);
+    say(BEFORE_BODY);
+    say(rest);
+    expect(socket.calls).toEqual(["pause", ["unshift", BEFORE_BODY + rest], "to Node", "resume"]);
+  });
 
   it("hands a request to Node's server only if its body is late", () => {
     vi.useFakeTimers();

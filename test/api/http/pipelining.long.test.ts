@@ -299,12 +299,12 @@ describe.each(["http", "https"])("over %s", (scheme) => {
 
   describe("a client that half-closes", () => {
     it.each([
-      ["one request in the fast lane", WRITE, [1]],
-      ["one request for Node's server", `\r\n${WRITE}`, [1]],
+      ["one ordinary write", WRITE, [1]],
+      ["one write that is preceded by a blank line", `\r\n${WRITE}`, [1]],
       ["an HTTP/1.0 request", WRITE.replace("1.1", "1.0"), [1]],
       ["several requests", put(100) + WRITE + READ, [100, 101, 101]],
-      ["a request and half a head", `${WRITE}GET /`, [1]],
-      ["a request and half a body", WRITE + put(7).slice(0, -3), [1, -400]],
+      ["a request and part of the next request line", `${WRITE}GET /`, [1]],
+      ["a request and part of the next request's body", WRITE + put(7).slice(0, -3), [1, -400]],
     ])("after %s gets its responses, and then the connection closes", async (_, requests, expected) => {
       const bench = slowBench();
       const held = holdWrites(bench);

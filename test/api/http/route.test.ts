@@ -73,25 +73,45 @@ describe("a route declaration", () => {
   });
 });
 
-describe("a body with misspelt, missing or mistyped permissions", () => {
+describe("a request that sets invalid permissions", () => {
   const known = "read, increment, limit, count, write, customers, policies, operate";
   it.each([
     [
+      "a new token with a misspelt permission",
       "POST",
       "/v1/tokens",
       '{"name":"shop","may":{"raed":[""]}}',
       message("unknown nested field", '"raed"', "may", known),
     ],
     [
+      "anonymous access with a misspelt permission",
       "PUT",
       "/v1/access",
       '{"anyone":{"raed":[""]}}',
       message("unknown nested field", '"raed"', "anyone", known),
     ],
-    ["PUT", "/v1/access", '{"anyone":{"read":"a"}}', message("string as array", "anyone.read", '"a"')],
-    ["PUT", "/v1/access", "{}", message("missing field", "anyone")],
-    ["PUT", "/v1/access", '{"anyone":"all"}', message("invalid anyone", '"all"')],
-  ])("%s %s is refused with an explanation for the body %s", async (method, path, body, detail) => {
+    [
+      "a key prefix that is a string instead of a list",
+      "PUT",
+      "/v1/access",
+      '{"anyone":{"read":"a"}}',
+      message("string as array", "anyone.read", '"a"'),
+    ],
+    [
+      "access settings without the anonymous permissions",
+      "PUT",
+      "/v1/access",
+      "{}",
+      message("missing field", "anyone"),
+    ],
+    [
+      'the word "all" as the anonymous permissions',
+      "PUT",
+      "/v1/access",
+      '{"anyone":"all"}',
+      message("invalid anyone", '"all"'),
+    ],
+  ])("gets INVALID_BODY with an explanation for %s", async (_, method, path, body, detail) => {
     const headers = { ...JSON_TYPE, Authorization: `Bearer ${OPERATOR}` };
     const response = await makeBench().api.request(path, { method, headers, body });
     expect(await expectRefusal(response, "INVALID_BODY")).toMatchObject({ detail });

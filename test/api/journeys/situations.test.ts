@@ -119,7 +119,7 @@ it("bills the past usage of an imported subscriber under its backdated plan", as
 });
 
 it.for(["event", "settlement"])(
-  "leaves the earlier period its allowance after an %s that preceded its anchor's webhook",
+  "keeps the earlier period's allowance if one %s arrives before the webhook that starts a new period",
   async (kind) => {
     const { bench, subscribe, overage } = await start();
     await subscribe("01-10T12:00", "trial", "01-10T12:00");

@@ -19,10 +19,15 @@ const BATCH = { operations: [{ op: "increment", key: "seats", max: 1 }] };
 /** `fill` uses up the limit for one minute. */
 const CASES = [
   { name: "a limit check", fill: () => api.admitted(ACME, 2), path: "/v1/limit", body: ACME },
-  { name: "a counter with holds", fill: () => api.ok("POST", SEATS, HOLD), path: SEATS, body: { max: 1 } },
+  {
+    name: "an increment blocked by a hold",
+    fill: () => api.ok("POST", SEATS, HOLD),
+    path: SEATS,
+    body: { max: 1 },
+  },
   { name: "a batch", fill: () => api.ok("POST", SEATS, HOLD), path: "/v1/batch", body: BATCH },
   {
-    name: "a counter that resets",
+    name: "an increment of an expiring counter",
     fill: () => api.ok("POST", SEATS, { expires: "1m" }),
     path: SEATS,
     body: { max: 1 },
@@ -30,7 +35,7 @@ const CASES = [
 ];
 const TOKENS: Headers[] = [{ "Idempotency-Key": "order" }, { "Raftally-Session": "id=1, seq=1, first=1" }];
 
-describe.for(TOKENS)("with %o", (token) => {
+describe.for(TOKENS)("for a request that is deduplicated by %o", (token) => {
   describe.for(CASES)("the refusal of $name", ({ fill, path, body }) => {
     beforeEach(async () => void (await fill()));
 

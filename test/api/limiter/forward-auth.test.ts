@@ -180,30 +180,60 @@ describe("a web page", () => {
   });
 });
 
-describe('the subject that a gateway\'s check is counted for ("-" if there is none)', () => {
+describe("the subject that a gateway's check takes from a request header", () => {
   const HASH = createHash("sha256").update("s3cret").digest("hex");
 
   it.each([
-    ["X-User", "X-User: a:b", "a%3Ab"],
-    ["X-User", "X-User: Zoë", "Zoë"],
-    ["X-User", "X-Other: a", "-"],
-    ["X-User", "X-User:", "-"],
-    ["constructor", "X-User: a", "-"],
-    ["X-User&hash=true", "X-User: s3cret", HASH],
-    ["X-Forwarded-For", `X-Forwarded-For: ${ADDRESS}:51000`, ADDRESS],
-    ["X-Forwarded-For", "X-Forwarded-For: forged, [2001:db8::1]:51000", "2001%3Adb8%3A%3A1"],
-    ["X-Forwarded-For", "X-Forwarded-For: 2001:db8::1:80", "2001%3Adb8%3A%3A1%3A80"],
-    ["X-Forwarded-For", `X-Forwarded-For: forged, ${ADDRESS}`, ADDRESS],
-    ["X-Forwarded-For", `X-Forwarded-For: forged\r\nX-Forwarded-For: ${ADDRESS}`, ADDRESS],
-    ["Authorization", "Authorization: Bearer s3cret", HASH],
-    ["Authorization", "Authorization: bEARER   s3cret", HASH],
-    ["Authorization", "Authorization: s3cret", HASH],
-    ["Authorization", "X-Other: a", "-"],
-    ["cookie", "Cookie: s3cret", HASH],
-    ["X-API-KEY", "X-Api-Key: s3cret", HASH],
-    ["X-Auth-Token", "X-Auth-Token: s3cret", HASH],
-    ["X-Api-Key", "X-Api-Key: s3cret\r\nX-Api-Key: noise", "-"],
-  ])("with ?header=%s and the request header %j is %s", async (name, lines, subject) => {
+    ["the value with its colon escaped", "X-User", "X-User: a:b", "a%3Ab"],
+    ["the unchanged value if it is not ASCII", "X-User", "X-User: Zoë", "Zoë"],
+    ["a placeholder if the header is missing", "X-User", "X-Other: a", "-"],
+    ["a placeholder if the header is empty", "X-User", "X-User:", "-"],
+    ["a placeholder if the missing header is named constructor", "constructor", "X-User: a", "-"],
+    ["the value's SHA-256 hash with hash=true", "X-User&hash=true", "X-User: s3cret", HASH],
+    [
+      "the IPv4 address in X-Forwarded-For without its port",
+      "X-Forwarded-For",
+      `X-Forwarded-For: ${ADDRESS}:51000`,
+      ADDRESS,
+    ],
+    [
+      "the bracketed IPv6 address in X-Forwarded-For without its port",
+      "X-Forwarded-For",
+      "X-Forwarded-For: forged, [2001:db8::1]:51000",
+      "2001%3Adb8%3A%3A1",
+    ],
+    [
+      "the whole IPv6 address if its last group looks like a port",
+      "X-Forwarded-For",
+      "X-Forwarded-For: 2001:db8::1:80",
+      "2001%3Adb8%3A%3A1%3A80",
+    ],
+    [
+      "the last address in X-Forwarded-For",
+      "X-Forwarded-For",
+      `X-Forwarded-For: forged, ${ADDRESS}`,
+      ADDRESS,
+    ],
+    [
+      "the address in the last of two X-Forwarded-For headers",
+      "X-Forwarded-For",
+      `X-Forwarded-For: forged\r\nX-Forwarded-For: ${ADDRESS}`,
+      ADDRESS,
+    ],
+    ["the hash of a bearer token", "Authorization", "Authorization: Bearer s3cret", HASH],
+    [
+      "the hash of a bearer token, ignoring the scheme's case and extra spaces",
+      "Authorization",
+      "Authorization: bEARER   s3cret",
+      HASH,
+    ],
+    ["the hash of an Authorization value without a scheme", "Authorization", "Authorization: s3cret", HASH],
+    ["a placeholder if Authorization is missing", "Authorization", "X-Other: a", "-"],
+    ["the hash of the Cookie header", "cookie", "Cookie: s3cret", HASH],
+    ["the hash of X-Api-Key, ignoring the name's case", "X-API-KEY", "X-Api-Key: s3cret", HASH],
+    ["the hash of X-Auth-Token", "X-Auth-Token", "X-Auth-Token: s3cret", HASH],
+    ["a placeholder if X-Api-Key is sent twice", "X-Api-Key", "X-Api-Key: s3cret\r\nX-Api-Key: noise", "-"],
+  ])("is counted as %s", async (_, name, lines, subject) => {
     const bench = await start();
     const connection = await connect(bench);
     const { status } = await connection.send(rawRequest(`${PATH}?header=${name}`, lines)).answer();
@@ -223,18 +253,18 @@ describe('the subject that a gateway\'s check is counted for ("-" if there is no
 
 describe("an error that the gateway causes, not the end user,", () => {
   it.each([
-    ["TOKEN_REQUIRED", "", GATE],
-    ["TOKEN_REQUIRED", "unknown", GATE],
-    ["NOT_ALLOWED", "other", GATE],
-    ["POLICY_NOT_FOUND", "other", "/v1/policies/other/gate?header=X-Real-IP"],
-    ["INVALID_KEY", "gateway", "/v1/policies/-/gate?header=X-Real-IP"],
-    ["INVALID_QUERY", "gateway", PATH],
-    ["INVALID_QUERY", "gateway", `${PATH}?header=a+b`],
-    ["INVALID_QUERY", "gateway", `${GATE}&header=X-Other`],
-    ["INVALID_QUERY", "gateway", `${GATE}&cost=0`],
-    ["INVALID_QUERY", "gateway", `${GATE}&cost=-1`],
-    ["INVALID_QUERY", "gateway", `${GATE}&refusal=200`],
-  ])("has the status 500: %s for the token %j at %s", async (cause, token, target) => {
+    ["an empty token", "TOKEN_REQUIRED", "", GATE],
+    ["an unknown token", "TOKEN_REQUIRED", "unknown", GATE],
+    ["a token for another policy", "NOT_ALLOWED", "other", GATE],
+    ["an unknown policy", "POLICY_NOT_FOUND", "other", "/v1/policies/other/gate?header=X-Real-IP"],
+    ["an invalid policy name", "INVALID_KEY", "gateway", "/v1/policies/-/gate?header=X-Real-IP"],
+    ["a missing header parameter", "INVALID_QUERY", "gateway", PATH],
+    ["a header name with a space", "INVALID_QUERY", "gateway", `${PATH}?header=a+b`],
+    ["a repeated header parameter", "INVALID_QUERY", "gateway", `${GATE}&header=X-Other`],
+    ["a cost of 0", "INVALID_QUERY", "gateway", `${GATE}&cost=0`],
+    ["a negative cost", "INVALID_QUERY", "gateway", `${GATE}&cost=-1`],
+    ["a refusal status of 200", "INVALID_QUERY", "gateway", `${GATE}&refusal=200`],
+  ])("has the status 500 for %s, and names the cause %s", async (_, cause, token, target) => {
     const bench = await start();
     await requireTokens(bench);
     const { index } = bench.service;
@@ -248,7 +278,7 @@ describe("an error that the gateway causes, not the end user,", () => {
   });
 
   it.each(PERMISSIONS)(
-    "has the status 500 unless the gateway token's permission, %s, allows limit checks",
+    "is reported as 500 for a token with only the %s permission, unless that is limit, count or write",
     async (permission) => {
       const bench = await start();
       await requireTokens(bench, { may: { [permission]: [""] } });

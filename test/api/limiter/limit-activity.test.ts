@@ -133,7 +133,7 @@ describe("the metric of limit checks", () => {
     expect(parseChecks(await scrape(wide))).toEqual({ "api allowed": 1, "other allowed": 1 });
   });
 
-  it("adds up the front-end threads", async () => {
+  it("sums the checks of all front-end threads", async () => {
     const other = new Metrics(bench.service);
     const metrics = new Metrics(bench.service, { others: async () => [structuredClone(other.use())] });
     for (const { limits } of [other, other, metrics]) refuse(limits, "api", "acme");
@@ -178,7 +178,7 @@ describe("GET /v1/limit/activity", () => {
     expect(parseChecks(await scrape())).toEqual({ "api allowed": 2, "api refused": 1 });
   });
 
-  it("adds the other members, and names a member that cannot report", async () => {
+  it("includes the other nodes' activity, and names a member that cannot report", async () => {
     await check(ACME, 3);
     const other = new LimitCounts();
     refuse(other, "api", "acme");
@@ -194,12 +194,17 @@ describe("GET /v1/limit/activity", () => {
   });
 
   it.each([
-    [{ read: ["api:"] }, ["api"], ["acme", "acme:2"]],
-    [{ policies: ["api:"] }, ["api"], ["acme", "acme:2"]],
-    [{ read: ["api:acme:"] }, [], ["acme"]],
-    [{ read: ["logins:"] }, [], ["logins:ada"]],
-    [{ read: ["views:"], write: [""] }, [], []],
-  ])("shows a token with %j only what it may see", async (may, policies, subjects) => {
+    ["the policy and subjects that it may read", { read: ["api:"] }, ["api"], ["acme", "acme:2"]],
+    ["the policy and subjects that it may manage", { policies: ["api:"] }, ["api"], ["acme", "acme:2"]],
+    ["the one subject that it may read, without the policy", { read: ["api:acme:"] }, [], ["acme"]],
+    ["the key of an inline limit that it may read", { read: ["logins:"] }, [], ["logins:ada"]],
+    [
+      "empty lists if it may write all keys but read only unrelated keys",
+      { read: ["views:"], write: [""] },
+      [],
+      [],
+    ],
+  ])("shows a restricted token only %s", async (_, may, policies, subjects) => {
     await putPolicy("api2", { max: 0 });
     await check({ ...ACME, cost: 3 }, 2);
     await check({ policy: "api", subject: "acme:2", cost: 3 });

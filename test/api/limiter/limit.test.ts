@@ -19,7 +19,7 @@ const RULES = [
 describe.for(RULES)("a rate limit policy with %o", (rule) => {
   beforeEach(async () => void (await api.put("api", rule)));
 
-  it("allows max calls, and then names the exact wait", async () => {
+  it("allows max calls, and refuses the next with the exact time to wait", async () => {
     expect(await api.limit(ACME)).toMatchObject({ allowed: true, limit: 3, remaining: 2, retryAfterMs: 0 });
     expect(await api.admitted(ACME, 5)).toBe(2);
     const refusal = await api.limit(ACME);
@@ -117,7 +117,7 @@ describe.for(RULES)("a rate limit policy with %o", (rule) => {
     expect(await api.limit(ACME)).toMatchObject({ allowed: false });
   });
 
-  it("resets a subject without changing a counter", async () => {
+  it("resets a subject's usage without changing a counter", async () => {
     await api.admitted(ACME, 4);
     const before = await api.counters();
     expect(await api.ok("POST", "/v1/policies/api/subjects/acme/reset")).toMatchObject({
@@ -134,8 +134,8 @@ describe.for(RULES)("a rate limit policy with %o", (rule) => {
   });
 });
 
-describe("the algorithms", () => {
-  it("allow 10 calls instead of 19 across the end of a sliding window", async () => {
+describe("the rate limit algorithms", () => {
+  it("allow no second burst just after the boundary of a sliding window", async () => {
     const call = { key: "k", max: 10, window: "6s", algorithm: "sliding" };
     api.service.time = START + 5_999;
     expect(await api.admitted(call, 20)).toBe(10);
@@ -214,25 +214,25 @@ describe("several limits in one check", () => {
 });
 
 describe("a limit check", () => {
-  it.for([
-    {},
-    { policy: "api" },
-    { ...ACME, max: 5 },
-    { ...ACME, policy: "a:b" },
-    { ...ACME, at: "2030-01-01T00:00:00Z" },
-    { key: "k" },
-    { key: "k", max: -1 },
-    { key: "k", max: 1, subject: "acme" },
-    { key: "k", max: 1, window: "1m", per: "day" },
-    { key: "k", max: 1, window: "1M" },
-    { key: "k", max: 1, window: "1m", burst: 5 },
-    { key: "k", max: 1, window: "1m", expires: "1d" },
-    { key: "k", max: 1, per: "day", algorithm: "bucket" },
-    { key: "k", max: 1, per: "day", anchor: "2030-01-05" },
-    { limits: [] },
-    { limits: Array(17).fill(ACME) },
-    { ...ACME, limits: [ACME] },
-  ])("gets INVALID_BODY for missing, invalid or conflicting fields: %j", async (body) => {
+  it.for<[string, object]>([
+    ["an empty object", {}],
+    ["a policy without a subject", { policy: "api" }],
+    ["a policy together with an inline max", { ...ACME, max: 5 }],
+    ["a colon in the policy's name", { ...ACME, policy: "a:b" }],
+    ["a timestamp (at) on a fixed-window policy", { ...ACME, at: "2030-01-01T00:00:00Z" }],
+    ["a key without max", { key: "k" }],
+    ["a negative max", { key: "k", max: -1 }],
+    ["both a key and a subject", { key: "k", max: 1, subject: "acme" }],
+    ["both a window and a calendar period", { key: "k", max: 1, window: "1m", per: "day" }],
+    ["the ambiguous window 1M", { key: "k", max: 1, window: "1M" }],
+    ["a burst on a fixed window", { key: "k", max: 1, window: "1m", burst: 5 }],
+    ["a TTL on a fixed window", { key: "k", max: 1, window: "1m", expires: "1d" }],
+    ["a token bucket with a calendar period", { key: "k", max: 1, per: "day", algorithm: "bucket" }],
+    ["a billing anchor on a daily limit", { key: "k", max: 1, per: "day", anchor: "2030-01-05" }],
+    ["an empty list of limits", { limits: [] }],
+    ["a list of 17 limits", { limits: Array(17).fill(ACME) }],
+    ["both a policy and a list of limits", { ...ACME, limits: [ACME] }],
+  ])("gets INVALID_BODY for %s", async ([, body]) => {
     await api.put("api", { max: 1, window: "1m" });
     await expectRefusal(await api.send("POST", "/v1/limit", body), "INVALID_BODY");
   });
@@ -306,20 +306,68 @@ describe("a token's permissions", () => {
   }
 
   it.for([
-    [{ limit: ["api:"] }, "check dryRun session otherSubject"],
-    [{ limit: ["api:acme:"] }, "check dryRun session"],
-    [{ limit: ["web:"] }, "session"],
-    [{ count: ["api:"] }, "check dryRun session refund event rule increment otherSubject"],
-    [{ write: [""] }, "check dryRun session refund event rule increment otherSubject"],
-    [{ policies: ["api:"] }, "putPolicy readPolicy overrides override usage reset"],
-    [{ policies: ["api:acme:"] }, "override usage reset"],
-    [{ customers: ["api:"] }, "readPolicy overrides override usage reset"],
-    [{ customers: ["api:"], policies: ["web:"] }, "readPolicy overrides override usage reset"],
-    [{ customers: ["api:acme:"] }, "override usage reset"],
-    [{ customers: ["api:globex:", "web:"] }, ""],
-    [{ read: ["api:"] }, "readPolicy overrides usage"],
-    [{ increment: ["api:"] }, "increment"],
-  ] as const)("of %j allow only these kinds of limiter request: [%s]", async ([may, expected]) => {
+    [
+      "allow only checks and sessions, given the limit permission for the policy",
+      { limit: ["api:"] },
+      "check dryRun session otherSubject",
+    ],
+    [
+      "allow only one subject's checks and sessions, given the limit permission for that subject",
+      { limit: ["api:acme:"] },
+      "check dryRun session",
+    ],
+    ["allow only sessions, given the limit permission for another policy", { limit: ["web:"] }, "session"],
+    [
+      "allow checks, refunds and increments but no policy access, given the count permission for the policy",
+      { count: ["api:"] },
+      "check dryRun session refund event rule increment otherSubject",
+    ],
+    [
+      "allow checks, refunds and increments but no policy access, given the write permission for all keys",
+      { write: [""] },
+      "check dryRun session refund event rule increment otherSubject",
+    ],
+    [
+      "allow managing a policy and its subjects but no checks, given the policies permission for it",
+      { policies: ["api:"] },
+      "putPolicy readPolicy overrides override usage reset",
+    ],
+    [
+      "allow only managing one subject, given the policies permission for that subject",
+      { policies: ["api:acme:"] },
+      "override usage reset",
+    ],
+    [
+      "allow managing subjects but not changing their policy, given the customers permission for it",
+      { customers: ["api:"] },
+      "readPolicy overrides override usage reset",
+    ],
+    [
+      "allow no change of a policy, given customers for it and policies for another",
+      { customers: ["api:"], policies: ["web:"] },
+      "readPolicy overrides override usage reset",
+    ],
+    [
+      "allow only managing one subject, given the customers permission for that subject",
+      { customers: ["api:acme:"] },
+      "override usage reset",
+    ],
+    [
+      "allow nothing, given the customers permission for other subjects and policies",
+      { customers: ["api:globex:", "web:"] },
+      "",
+    ],
+    [
+      "allow only reading a policy, its overrides and usage, given the read permission for it",
+      { read: ["api:"] },
+      "readPolicy overrides usage",
+    ],
+    [
+      "allow plain increments but no checks, given the increment permission for the policy's prefix",
+      { increment: ["api:"] },
+      "increment",
+    ],
+  ] as const)("in the limiter %s", async ([, may, expected]) => {
     const token = await tokenWith(may);
     const allowed: string[] = [];
     for (const [name, [method, path, body]] of Object.entries(REQUESTS)) {

@@ -30,14 +30,14 @@ describe("a policy", () => {
     );
   });
 
-  it.for([
-    { max: 1 },
-    { ...MINUTE, per: "day" },
-    { ...MINUTE, zone: "UTC" },
-    { max: 1, per: "day", anchor: "2030-01-01" },
+  it.for<[string, object]>([
+    ["neither a window nor a period", { max: 1 }],
+    ["both a window and a period", { ...MINUTE, per: "day" }],
+    ["a time zone on a fixed window", { ...MINUTE, zone: "UTC" }],
+    ["a billing anchor on a daily period", { max: 1, per: "day", anchor: "2030-01-01" }],
   ])(
-    "gets INVALID_BODY without a window or period, or with fields that do not go together: %j",
-    async (body) => void (await expectRefusal(await api.send("PUT", PATH, body), "INVALID_BODY")),
+    "is refused with INVALID_BODY if it has %s",
+    async ([, body]) => void (await expectRefusal(await api.send("PUT", PATH, body), "INVALID_BODY")),
   );
 
   it.for([
@@ -101,88 +101,96 @@ describe("per-subject overrides of a policy", () => {
   );
 });
 
-describe.for(["api", "api/subjects/acme"])("a change of billing anchor or time zone at %s", (path) => {
-  const MONTHLY = { max: 10, per: "month" };
-  const DAILY = { max: 10, per: "day" };
-  const change = (rule: object, calendar: object) =>
-    api.put(path, path === "api" ? { ...rule, ...calendar } : calendar);
+describe.for(["api", "api/subjects/acme"])(
+  "a change of billing anchor or time zone through PUT /v1/policies/%s",
+  (path) => {
+    const MONTHLY = { max: 10, per: "month" };
+    const DAILY = { max: 10, per: "day" };
+    const change = (rule: object, calendar: object) =>
+      api.put(path, path === "api" ? { ...rule, ...calendar } : calendar);
 
-  it("applies at once to a subject without usage", async () => {
-    await api.put("api", MONTHLY);
-    await api.limit({ ...ACME, subject: "other" });
-    await change(MONTHLY, { anchor: "2029-06-15" });
-    expect(await api.limit(ACME)).toMatchObject({
-      key: "api:acme:2029-12@15T000000",
-      resetAt: "2030-01-15T00:00:00.000Z",
-    });
-  });
-
-  it("starts when the running period ends, with one short period", async () => {
-    await api.put("api", MONTHLY);
-    await api.limit({ ...ACME, cost: 10 });
-    await change(MONTHLY, { anchor: "2029-06-15" });
-    api.goTo("2030-01-20T00:00:00Z");
-    expect(await api.limit(ACME)).toMatchObject({ allowed: false, resetAt: "2030-02-01T00:00:00.000Z" });
-    api.goTo("2030-02-01T00:00:00Z");
-    expect(await api.limit(ACME)).toMatchObject({ used: 1, resetAt: "2030-02-15T00:00:00.000Z" });
-    const keyAt = async (at: string) => (await api.limit({ ...ACME, cost: 0, at }))["key"];
-    expect(await keyAt("2029-06-14T00:00:00Z")).toBe("api:acme:2029-06");
-    expect(await keyAt("2029-12-20T00:00:00Z")).toBe("api:acme:2029-12@15T000000");
-    expect(await keyAt("2030-01-31T23:59:59Z")).toBe("api:acme:2030-01");
-    expect(await keyAt("2030-02-01T00:00:00Z")).toBe("api:acme:2030-01@15T000000");
-  });
-
-  it("counts a backdated call in the new period if it is dated after the anchor", async () => {
-    await api.put("api", MONTHLY);
-    await change(MONTHLY, { anchor: "2029-06-15" });
-    await api.limit({ ...ACME, cost: 10 });
-    expect(await api.limit({ ...ACME, at: "2030-01-02T00:00:00Z" })).toMatchObject({
-      allowed: false,
-      key: "api:acme:2029-12@15T000000",
-    });
-    expect(await api.limit(ACME)).toMatchObject({ allowed: false, resetAt: "2030-01-15T00:00:00.000Z" });
-  });
-
-  it("gives no fresh quota however often it changes", async () => {
-    await api.put("api", MONTHLY);
-    await api.limit({ ...ACME, cost: 10 });
-    for (const calendar of [{ anchor: "2030-01-11" }, { zone: "Asia/Tokyo" }, {}, { anchor: "2030-01-12" }]) {
-      await change(MONTHLY, calendar);
-      api.service.time += 86_400_000;
+    it("applies at once to a subject without usage", async () => {
+      await api.put("api", MONTHLY);
+      await api.limit({ ...ACME, subject: "other" });
+      await change(MONTHLY, { anchor: "2029-06-15" });
       expect(await api.limit(ACME)).toMatchObject({
-        allowed: false,
-        used: 10,
-        resetAt: "2030-02-01T00:00:00.000Z",
+        key: "api:acme:2029-12@15T000000",
+        resetAt: "2030-01-15T00:00:00.000Z",
       });
-    }
-  });
-
-  it("keeps the plain date in a daily counter's key after a zone change, and resets at the new zone's midnight", async () => {
-    await api.put("api", DAILY);
-    await change(DAILY, { zone: "Europe/Berlin" });
-    const expected = { key: "api:acme:2030-01-10", resetAt: "2030-01-10T23:00:00.000Z" };
-    expect(await api.limit(ACME)).toMatchObject({ ...expected, used: 1 });
-    expect(await api.limit(ACME)).toMatchObject({ ...expected, used: 2 });
-    api.goTo("2030-01-10T23:00:00Z");
-    expect(await api.limit(ACME)).toMatchObject({ key: "api:acme:2030-01-11", used: 1 });
-  });
-
-  it("adds ~2 to the key of a short transition period if the date's key is already used", async () => {
-    await api.put("api", DAILY);
-    await api.limit({ ...ACME, cost: 10 });
-    await change(DAILY, { zone: "America/New_York" });
-    expect(await api.limit(ACME)).toMatchObject({ allowed: false, resetAt: "2030-01-11T00:00:00.000Z" });
-    api.goTo("2030-01-11T00:00:00Z");
-    expect(await api.limit(ACME)).toMatchObject({ used: 1, resetAt: "2030-01-11T05:00:00.000Z" });
-    api.goTo("2030-01-11T05:00:00Z");
-    await api.limit(ACME);
-    expect(await api.counters()).toEqual({
-      "api:acme:2030-01-10": 10,
-      "api:acme:2030-01-10~2": 1,
-      "api:acme:2030-01-11": 1,
     });
-  });
-});
+
+    it("starts when the running period ends, with one short period", async () => {
+      await api.put("api", MONTHLY);
+      await api.limit({ ...ACME, cost: 10 });
+      await change(MONTHLY, { anchor: "2029-06-15" });
+      api.goTo("2030-01-20T00:00:00Z");
+      expect(await api.limit(ACME)).toMatchObject({ allowed: false, resetAt: "2030-02-01T00:00:00.000Z" });
+      api.goTo("2030-02-01T00:00:00Z");
+      expect(await api.limit(ACME)).toMatchObject({ used: 1, resetAt: "2030-02-15T00:00:00.000Z" });
+      const keyAt = async (at: string) => (await api.limit({ ...ACME, cost: 0, at }))["key"];
+      expect(await keyAt("2029-06-14T00:00:00Z")).toBe("api:acme:2029-06");
+      expect(await keyAt("2029-12-20T00:00:00Z")).toBe("api:acme:2029-12@15T000000");
+      expect(await keyAt("2030-01-31T23:59:59Z")).toBe("api:acme:2030-01");
+      expect(await keyAt("2030-02-01T00:00:00Z")).toBe("api:acme:2030-01@15T000000");
+    });
+
+    it("counts a backdated call in the new period if it is dated after the anchor", async () => {
+      await api.put("api", MONTHLY);
+      await change(MONTHLY, { anchor: "2029-06-15" });
+      await api.limit({ ...ACME, cost: 10 });
+      expect(await api.limit({ ...ACME, at: "2030-01-02T00:00:00Z" })).toMatchObject({
+        allowed: false,
+        key: "api:acme:2029-12@15T000000",
+      });
+      expect(await api.limit(ACME)).toMatchObject({ allowed: false, resetAt: "2030-01-15T00:00:00.000Z" });
+    });
+
+    it("gives no fresh quota however often it changes", async () => {
+      await api.put("api", MONTHLY);
+      await api.limit({ ...ACME, cost: 10 });
+      for (const calendar of [
+        { anchor: "2030-01-11" },
+        { zone: "Asia/Tokyo" },
+        {},
+        { anchor: "2030-01-12" },
+      ]) {
+        await change(MONTHLY, calendar);
+        api.service.time += 86_400_000;
+        expect(await api.limit(ACME)).toMatchObject({
+          allowed: false,
+          used: 10,
+          resetAt: "2030-02-01T00:00:00.000Z",
+        });
+      }
+    });
+
+    it("keeps the plain date in a daily counter's key after a zone change, and resets at the new zone's midnight", async () => {
+      await api.put("api", DAILY);
+      await change(DAILY, { zone: "Europe/Berlin" });
+      const expected = { key: "api:acme:2030-01-10", resetAt: "2030-01-10T23:00:00.000Z" };
+      expect(await api.limit(ACME)).toMatchObject({ ...expected, used: 1 });
+      expect(await api.limit(ACME)).toMatchObject({ ...expected, used: 2 });
+      api.goTo("2030-01-10T23:00:00Z");
+      expect(await api.limit(ACME)).toMatchObject({ key: "api:acme:2030-01-11", used: 1 });
+    });
+
+    it("adds ~2 to the key of a short transition period if the date's key is already used", async () => {
+      await api.put("api", DAILY);
+      await api.limit({ ...ACME, cost: 10 });
+      await change(DAILY, { zone: "America/New_York" });
+      expect(await api.limit(ACME)).toMatchObject({ allowed: false, resetAt: "2030-01-11T00:00:00.000Z" });
+      api.goTo("2030-01-11T00:00:00Z");
+      expect(await api.limit(ACME)).toMatchObject({ used: 1, resetAt: "2030-01-11T05:00:00.000Z" });
+      api.goTo("2030-01-11T05:00:00Z");
+      await api.limit(ACME);
+      expect(await api.counters()).toEqual({
+        "api:acme:2030-01-10": 10,
+        "api:acme:2030-01-10~2": 1,
+        "api:acme:2030-01-11": 1,
+      });
+    });
+  },
+);
 
 it("keeps the running period's end when the override that set its anchor is deleted", async () => {
   await api.put("api", { max: 10, per: "month" });

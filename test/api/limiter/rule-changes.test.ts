@@ -36,7 +36,10 @@ describe("PATCH of a policy or a per-subject override", () => {
     expect(await api.patch("tokens", {})).toEqual({ ...removed, changed: false });
   });
 
-  it.for(["acme", "x".repeat(500)])("creates, changes and deletes an override (%#)", async (subject) => {
+  it.for<[string, string]>([
+    ["short", "acme"],
+    ["500-character", "x".repeat(500)],
+  ])("creates, changes and deletes the override of a subject with a %s name", async ([, subject]) => {
     const path = `tokens/subjects/${subject}`;
     await api.patch(path, { anchor: "2030-01-05" });
     await api.patch(path, { max: 5 });
@@ -47,26 +50,23 @@ describe("PATCH of a policy or a per-subject override", () => {
     expect(await api.get(url("tokens"))).toMatchObject({ overrides: 0 });
   });
 
-  it.for<[string, object, string]>([
-    ["none", { max: 1 }, "POLICY_NOT_FOUND"],
-    ["tokens", { max: null }, "INVALID_BODY"],
-    ["tokens", { max: -1 }, "INVALID_BODY"],
-    ["tokens", SUBSCRIBED, "INVALID_BODY"],
-    ["tokens", { per: null }, "POLICY_CONFLICT"],
-    ["tokens", { per: "day" }, "POLICY_CONFLICT"],
-    ["tokens", { expires: "1d" }, "POLICY_CONFLICT"],
-    [ACME, { burst: 5 }, "POLICY_CONFLICT"],
-    [ACME, { zone: "Mars" }, "INVALID_BODY"],
-    [ACME, { ...SUBSCRIBED, anchor: null }, "INVALID_BODY"],
-    [ACME, { ...SUBSCRIBED, anchor: "2030-01-11" }, "INVALID_BODY"],
-  ])(
-    "of %s with %j is refused as invalid, conflicting or not found, even in a dry run",
-    async ([path, body, code]) => {
-      for (const query of ["?dryRun=true", ""])
-        expect(await api.refusal("PATCH", url(path + query), body)).toBe(code);
-      expect(lines).toEqual([]);
-    },
-  );
+  it.for<[string, string, object, string]>([
+    ["names an unknown policy", "none", { max: 1 }, "POLICY_NOT_FOUND"],
+    ["removes max", "tokens", { max: null }, "INVALID_BODY"],
+    ["sets a negative max", "tokens", { max: -1 }, "INVALID_BODY"],
+    ["starts a new period for a whole policy", "tokens", SUBSCRIBED, "INVALID_BODY"],
+    ["removes the period", "tokens", { per: null }, "POLICY_CONFLICT"],
+    ["changes the period from month to day", "tokens", { per: "day" }, "POLICY_CONFLICT"],
+    ["sets a TTL of one day on a monthly policy", "tokens", { expires: "1d" }, "POLICY_CONFLICT"],
+    ["sets a burst in a monthly quota", ACME, { burst: 5 }, "POLICY_CONFLICT"],
+    ["names an unknown time zone", ACME, { zone: "Mars" }, "INVALID_BODY"],
+    ["starts a new period without an anchor", ACME, { ...SUBSCRIBED, anchor: null }, "INVALID_BODY"],
+    ["starts a new period at a future date", ACME, { ...SUBSCRIBED, anchor: "2030-01-11" }, "INVALID_BODY"],
+  ])("is refused, even in a dry run, if it %s", async ([, path, body, code]) => {
+    for (const query of ["?dryRun=true", ""])
+      expect(await api.refusal("PATCH", url(path + query), body)).toBe(code);
+    expect(lines).toEqual([]);
+  });
 
   it("needs the policies permission for its prefix", async () => {
     const may = { policies: ["tokens:acme:"], write: [""], read: [""] };
@@ -83,22 +83,25 @@ describe("PATCH of a policy or a per-subject override", () => {
   it.for<[string, object]>([
     ["tokens", { max: 500 }],
     [ACME, SUBSCRIBED],
-  ])("of %s is redirected by a follower, but forwarded if it comes from a browser", async ([path, body]) => {
-    const { service } = api;
-    const leader = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
-    service.about = { role: "follower", leader };
-    vi.spyOn(service, "forward").mockImplementation(service.write.bind(service));
-    vi.spyOn(service, "write").mockResolvedValue({ kind: "redirect", leader: leader.id, url: leader.url });
-    expect((await api.send("PATCH", url(path), body)).headers.get("location")).toBe(leader.url + url(path));
-    await expectRefusal(await api.send("PATCH", url(path), body, { Origin: "null" }), "FOREIGN_ORIGIN");
-    const page = { Origin: "http://127.0.0.1:4000" };
-    const preflight = await api.send("OPTIONS", url(path), undefined, {
-      ...page,
-      "Access-Control-Request-Method": "PATCH",
-    });
-    expect(preflight.headers.get("access-control-allow-methods")).toContain("PATCH");
-    expect(await api.patch(path, body, page)).toMatchObject({ max: 500, changed: true });
-  });
+  ])(
+    "at /v1/policies/%s is redirected by a follower, but forwarded if it comes from a browser",
+    async ([path, body]) => {
+      const { service } = api;
+      const leader = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
+      service.about = { role: "follower", leader };
+      vi.spyOn(service, "forward").mockImplementation(service.write.bind(service));
+      vi.spyOn(service, "write").mockResolvedValue({ kind: "redirect", leader: leader.id, url: leader.url });
+      expect((await api.send("PATCH", url(path), body)).headers.get("location")).toBe(leader.url + url(path));
+      await expectRefusal(await api.send("PATCH", url(path), body, { Origin: "null" }), "FOREIGN_ORIGIN");
+      const page = { Origin: "http://127.0.0.1:4000" };
+      const preflight = await api.send("OPTIONS", url(path), undefined, {
+        ...page,
+        "Access-Control-Request-Method": "PATCH",
+      });
+      expect(preflight.headers.get("access-control-allow-methods")).toContain("PATCH");
+      expect(await api.patch(path, body, page)).toMatchObject({ max: 500, changed: true });
+    },
+  );
 });
 
 it.for<[string, string, object?]>([
@@ -110,7 +113,7 @@ it.for<[string, string, object?]>([
   ["PATCH", ACME, SUBSCRIBED],
   ["DELETE", ACME],
 ])(
-  "gives a dry run and a retry of %s %s the same response as the real request",
+  "gives a dry run and a retry of %s /v1/policies/%s the same response as the real request",
   async ([method, path, body]) => {
     await api.put(ACME, { zone: "Asia/Tokyo" });
     const expected = await api.ok(method, url(`${path}?dryRun=true`), body);

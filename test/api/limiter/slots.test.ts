@@ -98,19 +98,19 @@ it("frees a slot with a usage event, and gives a repeat the same result", async 
   expect(await api.counters()).toEqual({});
 });
 
-it.each([
-  { ...JOBS, release: true },
-  { ...JOBS, label: "x" },
-  { ...JOBS, cost: -1 },
-  { ...JOB, renew: true },
-  { ...JOB, release: true, hold: "1m" },
-  { ...JOB, release: true, renew: true },
-  { ...JOB, release: true, label: "x" },
-  { ...JOB, label: "" },
-  { ...JOB, label: "é".repeat(33) },
-  { key: "k", max: 1, algorithm: "concurrent" },
-  { key: "k", max: 1, hold: "1m" },
-])("refuses a limit check with invalid or conflicting slot, hold or label fields: %o", async (body) => {
+it.each<[string, object]>([
+  ["release without an event ID", { ...JOBS, release: true }],
+  ["a label without an event ID", { ...JOBS, label: "x" }],
+  ["a negative cost on a concurrency policy", { ...JOBS, cost: -1 }],
+  ["renew without a hold", { ...JOB, renew: true }],
+  ["both release and hold", { ...JOB, release: true, hold: "1m" }],
+  ["both release and renew", { ...JOB, release: true, renew: true }],
+  ["both release and a label", { ...JOB, release: true, label: "x" }],
+  ["an empty label", { ...JOB, label: "" }],
+  ["a label of 66 bytes", { ...JOB, label: "é".repeat(33) }],
+  ["an inline concurrency limit", { key: "k", max: 1, algorithm: "concurrent" }],
+  ["a hold on an inline limit", { key: "k", max: 1, hold: "1m" }],
+])("refuses a limit check with INVALID_BODY if it has %s", async (_, body) => {
   expect(await api.refusal("POST", "/v1/limit", body)).toBe("INVALID_BODY");
 });
 

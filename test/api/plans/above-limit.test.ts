@@ -25,9 +25,13 @@ async function start() {
   return { api, assign, readRow };
 }
 
-it.each([{}, { asOf: MISTAKE }, { asOf: LATER }])(
-  "warns that included usage exceeds the limit after a downgrade with %j undoes a backdated upgrade, until it is rebilled",
-  async (fields) => {
+it.each([
+  ["now", {}],
+  ["at the upgrade", { asOf: MISTAKE }],
+  ["after the upgrade", { asOf: LATER }],
+])(
+  "warns of included usage above the limit, until it is rebilled, if a downgrade dated %s undoes a backdated upgrade",
+  async (_, fields) => {
     const { api, assign, readRow } = await start();
     expect(await assign("large", { asOf: MISTAKE })).toEqual([]);
     expect(await assign("small", fields)).toEqual(WARNED);

@@ -33,7 +33,7 @@ async function tokenWith(may: object, name = "app"): Promise<Record<string, stri
 }
 
 it.each([false, true])(
-  "submits one change at a time if it can read many events (credit: %s)",
+  "submits backdated plan changes one at a time for a subject with many events (has credit: %s)",
   async (hasCredit) => {
     // With credit, a change reads the events twice.
     if (hasCredit) await api.put("tokens/subjects/acme/grants/order", { amount: 5 });
@@ -92,35 +92,50 @@ it("reports and logs a plan update only if it changes something, and replays it 
   expect(await api.limit(CALL)).toMatchObject({ limit: 70 });
 });
 
-it.for<[string, string, object | undefined, string]>([
-  ["PUT", PRO, { limits: {} }, "INVALID_BODY"],
-  ["PUT", PRO, { limits: { "a:b": {} } }, "INVALID_BODY"],
-  ["PUT", PRO, { limits: { tokens: { zone: "UTC" } } }, "INVALID_BODY"],
+it.for<[string, string, string, object | undefined, string]>([
+  ["a plan without limits", "PUT", PRO, { limits: {} }, "INVALID_BODY"],
+  ["a plan with a colon in a policy name", "PUT", PRO, { limits: { "a:b": {} } }, "INVALID_BODY"],
   [
+    "a plan whose limit sets a time zone",
+    "PUT",
+    PRO,
+    { limits: { tokens: { zone: "UTC" } } },
+    "INVALID_BODY",
+  ],
+  [
+    "a plan with 65 limits",
     "PUT",
     PRO,
     { limits: Object.fromEntries(Array.from({ length: 65 }, (_, at) => [at, {}])) },
     "INVALID_BODY",
   ],
-  ["PUT", PRO, { limits: { none: {} } }, "POLICY_NOT_FOUND"],
-  ["PUT", PRO, { limits: { api: { burst: 5 } } }, "PLAN_CONFLICT"],
-  ["DELETE", FREE, undefined, "PLAN_CONFLICT"],
-  ["DELETE", "/v1/policies/api", undefined, "POLICY_CONFLICT"],
-  ["PATCH", ACME, { plan: "gold" }, "PLAN_NOT_FOUND"],
-  ["PATCH", ACME, { zone: "UTC" }, "PLAN_CONFLICT"],
-  ["PATCH", ACME, { next: { from: DOWNGRADE.from } }, "INVALID_BODY"],
-  ["PATCH", ACME, { next: { plan: "pro", from: "1969-01-01T00:00:00Z" } }, "INVALID_BODY"],
-  ["PATCH", ACME, { plan: "pro", newPeriod: true }, "INVALID_BODY"],
-  ["PATCH", ACME, SUBSCRIBED, "INVALID_BODY"],
-  ["PATCH", "/v1/subjects/%ff", {}, "INVALID_KEY"],
-])(
-  "refuses an invalid or conflicting %s %s, even in a dry run (case %#)",
-  async ([method, path, body, code]) => {
-    await assign({ next: DOWNGRADE });
-    for (const query of ["?dryRun=true", ""])
-      expect(await api.refusal(method, path + query, body)).toBe(code);
-  },
-);
+  ["a plan for an unknown policy", "PUT", PRO, { limits: { none: {} } }, "POLICY_NOT_FOUND"],
+  [
+    "a plan with a burst for a fixed-window policy",
+    "PUT",
+    PRO,
+    { limits: { api: { burst: 5 } } },
+    "PLAN_CONFLICT",
+  ],
+  ["deleting a plan that a subject is scheduled to move to", "DELETE", FREE, undefined, "PLAN_CONFLICT"],
+  ["deleting a policy that a plan uses", "DELETE", "/v1/policies/api", undefined, "POLICY_CONFLICT"],
+  ["assigning an unknown plan", "PATCH", ACME, { plan: "gold" }, "PLAN_NOT_FOUND"],
+  ["a time zone for a subject without a plan", "PATCH", ACME, { zone: "UTC" }, "PLAN_CONFLICT"],
+  ["a scheduled change without a plan", "PATCH", ACME, { next: { from: DOWNGRADE.from } }, "INVALID_BODY"],
+  [
+    "a plan change that is scheduled for 1969",
+    "PATCH",
+    ACME,
+    { next: { plan: "pro", from: "1969-01-01T00:00:00Z" } },
+    "INVALID_BODY",
+  ],
+  ["a new billing period without an anchor", "PATCH", ACME, { plan: "pro", newPeriod: true }, "INVALID_BODY"],
+  ["a new billing period that starts in the future", "PATCH", ACME, SUBSCRIBED, "INVALID_BODY"],
+  ["a subject name that is invalid UTF-8", "PATCH", "/v1/subjects/%ff", {}, "INVALID_KEY"],
+])("refuses, even in a dry run, %s", async ([, method, path, body, code]) => {
+  await assign({ next: DOWNGRADE });
+  for (const query of ["?dryRun=true", ""]) expect(await api.refusal(method, path + query, body)).toBe(code);
+});
 
 it("shows each of a subject's limits with its source, usage, holds and grants", async () => {
   await api.put("jobs", { max: 2, algorithm: "concurrent" });
@@ -223,27 +238,52 @@ it("returns a policy to calendar months when the subject moves to a plan without
 });
 
 describe("a token's prefixes", () => {
-  it.for<[object, string, string, string, object | undefined]>([
-    [{}, "tokens:", "PUT", PRO, { limits: { tokens: {} } }],
-    [{}, "tokens:", "PUT", FREE, { limits: LIMITS }],
-    [{}, "tokens:acme:", "DELETE", FREE, undefined],
-    [{}, "tokens:", "PATCH", ACME, { plan: "pro" }],
-    [{}, "tokens:", "PATCH", ACME, { ...SUBSCRIBED, anchor: "2030-01-01" }],
-    [{}, "tokens:", "PATCH", ACME, { next: { ...DOWNGRADE, plan: "pro" } }],
-    [{}, "tokens:globex:", "PATCH", ACME, {}],
-    [{ plan: "pro" }, "tokens:", "PATCH", ACME, { plan: "free" }],
-    [{ next: DOWNGRADE }, "api:", "PATCH", ACME, { next: null }],
-  ])(
-    "with the subject's plan set by %j, the policies prefix %s is too narrow for %s %s %j",
-    async ([before, prefix, method, path, body]) => {
-      await assign(before);
-      const headers = await tokenWith({ policies: [prefix], read: [""] });
-      const { index } = api.service;
-      for (const query of ["?dryRun=true", ""])
-        await expectRefusal(await api.send(method, path + query, body, headers), "NOT_ALLOWED");
-      expect(api.service.index).toBe(index);
-    },
-  );
+  it.for<[string, object, string, string, string, object | undefined]>([
+    ["removing another policy's limit from a plan", {}, "tokens:", "PUT", PRO, { limits: { tokens: {} } }],
+    ["adding another policy's limit to a plan", {}, "tokens:", "PUT", FREE, { limits: LIMITS }],
+    ["deleting a plan if they match only one subject", {}, "tokens:acme:", "DELETE", FREE, undefined],
+    ["assigning a plan that also limits another policy", {}, "tokens:", "PATCH", ACME, { plan: "pro" }],
+    [
+      "starting a subscription to a plan that also limits another policy",
+      {},
+      "tokens:",
+      "PATCH",
+      ACME,
+      { ...SUBSCRIBED, anchor: "2030-01-01" },
+    ],
+    [
+      "scheduling a plan that also limits another policy",
+      {},
+      "tokens:",
+      "PATCH",
+      ACME,
+      { next: { ...DOWNGRADE, plan: "pro" } },
+    ],
+    ["changing another subject", {}, "tokens:globex:", "PATCH", ACME, {}],
+    [
+      "moving a subject off a plan that also limits another policy",
+      { plan: "pro" },
+      "tokens:",
+      "PATCH",
+      ACME,
+      { plan: "free" },
+    ],
+    [
+      "cancelling a scheduled move to a plan for another policy",
+      { next: DOWNGRADE },
+      "api:",
+      "PATCH",
+      ACME,
+      { next: null },
+    ],
+  ])("do not allow %s", async ([, before, prefix, method, path, body]) => {
+    await assign(before);
+    const headers = await tokenWith({ policies: [prefix], read: [""] });
+    const { index } = api.service;
+    for (const query of ["?dryRun=true", ""])
+      await expectRefusal(await api.send(method, path + query, body, headers), "NOT_ALLOWED");
+    expect(api.service.index).toBe(index);
+  });
 
   it("for the customers permission allow changes of matching subjects, but not of policies or plans", async () => {
     const headers = await tokenWith({ customers: ["api:", "tokens:acme:"] });
@@ -279,7 +319,7 @@ describe("a token's prefixes", () => {
     [["tokens:acme:"], 403],
     [["tokens:acme:", "api:acme:"], 200],
   ])(
-    "%j must also cover a policy that the plan gains while it is being assigned",
+    "are rechecked if a plan gains the policy api while it is being assigned: %j gets %i",
     async ([policies, status]) => {
       const headers = await tokenWith({ policies });
       const write = api.service.write.bind(api.service);
@@ -305,7 +345,7 @@ describe("a token's prefixes", () => {
     [["api:acme:"], 403],
     [["tokens:acme:"], 200],
   ])(
-    "are checked again if the subject gains an anchor and leaves its plan meanwhile: %j",
+    "are checked again if the subject gains an anchor and leaves its plan during the request: %j gets %i",
     async ([customers, status]) => {
       const headers = await tokenWith({ customers });
       const write = api.service.write.bind(api.service);

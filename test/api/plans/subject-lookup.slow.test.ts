@@ -161,21 +161,45 @@ const SPEND = "limit P S --cost 90";
 const GRANT = "grant add P S order 100";
 
 it.each([
-  ["fixed", "rate", "--max 100 --window 1h", [SPEND]],
-  ["bucket", "rate", "--max 100 --window 30d --algorithm bucket", [SPEND]],
-  ["quota", "allowance", "--max 100 --per month", [SPEND]],
-  ["prepaid", "credit", "--max 0 --per month", [GRANT, SPEND]],
-  ["unpaid", "credit", "--max 0 --per month", []],
-  ["topped-up", "credit", "--max 5 --per month", [GRANT, SPEND]],
-  ["capped", "overage", "--max 50 --per month --max-overage 40", [SPEND]],
-  ["reserved", "holds", "--max 0 --per month", [GRANT, `${SPEND} --event e --hold 1h`]],
-  ["small-hold", "allowance", "--max 100 --per month", [SPEND, "limit P S --event e --hold 1h"]],
-  ["slots", "concurrency", "--max 100 --algorithm concurrent", [`${SPEND} --event e --hold 1h`]],
-  ["login", "blocked", "--max 100 --window 1h --block-for 1h", [SPEND]],
-  ["tiny", "tooLarge", "--max 19 --per month", []],
-  ["off", "disabled", "--max 0 --window 1h", []],
-  ["suspended", "disabled", "--max 5 --per month", [GRANT, "policy override P S --max 0"]],
-])("explains a refusal of the policy %s with the cause %s", async (name, cause, rule, steps) => {
+  ["a full fixed window as rate", "fixed", "rate", "--max 100 --window 1h", [SPEND]],
+  ["an empty token bucket as rate", "bucket", "rate", "--max 100 --window 30d --algorithm bucket", [SPEND]],
+  ["a used-up monthly quota as allowance", "quota", "allowance", "--max 100 --per month", [SPEND]],
+  ["spent prepaid credit as credit", "prepaid", "credit", "--max 0 --per month", [GRANT, SPEND]],
+  ["a prepaid policy without grants as credit", "unpaid", "credit", "--max 0 --per month", []],
+  ["a used-up quota and top-up as credit", "topped-up", "credit", "--max 5 --per month", [GRANT, SPEND]],
+  ["an overage cap as overage", "capped", "overage", "--max 50 --per month --max-overage 40", [SPEND]],
+  [
+    "fully reserved credit as holds",
+    "reserved",
+    "holds",
+    "--max 0 --per month",
+    [GRANT, `${SPEND} --event e --hold 1h`],
+  ],
+  [
+    "a used-up quota with a small hold as allowance",
+    "small-hold",
+    "allowance",
+    "--max 100 --per month",
+    [SPEND, "limit P S --event e --hold 1h"],
+  ],
+  [
+    "occupied slots as concurrency",
+    "slots",
+    "concurrency",
+    "--max 100 --algorithm concurrent",
+    [`${SPEND} --event e --hold 1h`],
+  ],
+  ["a lockout as blocked", "login", "blocked", "--max 100 --window 1h --block-for 1h", [SPEND]],
+  ["a limit below the cost as tooLarge", "tiny", "tooLarge", "--max 19 --per month", []],
+  ["a window with max 0 as disabled", "off", "disabled", "--max 0 --window 1h", []],
+  [
+    "an override of max 0, despite credit, as disabled",
+    "suspended",
+    "disabled",
+    "--max 5 --per month",
+    [GRANT, "policy override P S --max 0"],
+  ],
+])("reports the cause of a refusal by %s", async (_, name, cause, rule, steps) => {
   const runNamed = (line: string) => run(line.replace(/\b[PS]\b/g, name));
   for (const line of [`policy set P ${rule}`, ...steps])
     expect(await runNamed(line)).toMatchObject({ exitCode: 0 });

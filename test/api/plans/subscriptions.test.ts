@@ -61,7 +61,7 @@ describe("usage that is reported after a plan's cancellation", () => {
 });
 
 describe("a late subscription webhook", () => {
-  it("covers the usage since the payment, whether that is recorded before or after the webhook", async () => {
+  it("bills no overage for usage since the payment, whether it is recorded before or after the webhook", async () => {
     await api.passTo(at("01-11T10:03"));
     await use(8, "01-11T09:00");
     await use(60, "01-11T10:01");
@@ -74,7 +74,7 @@ describe("a late subscription webhook", () => {
     ]);
   });
 
-  it("divides the overage of a busy customer exactly at the anchor", async () => {
+  it("bills as overage only a busy customer's usage from before the subscription began", async () => {
     const first = Date.parse(at("01-11T09:00"));
     for (let minute = 0; minute < 65; minute++) {
       api.service.time = first + minute * 60_000;
@@ -127,7 +127,7 @@ describe("subscription webhooks in any order", () => {
     "upgrade cancel subscribe",
     "cancel subscribe upgrade",
     "cancel upgrade subscribe upgrade cancel",
-  ])("leave the same invoice: %s", async (order) => {
+  ])("leave the same invoice if they arrive as: %s", async (order) => {
     await api.passTo(at("01-14T00:00"));
     for (const name of order.split(" ")) await steps[name as keyof typeof steps]();
     await use(800, "01-12T12:00");
@@ -190,32 +190,38 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
       api.patch("tokens/subjects/acme", { max: 100, anchor: at(anchor), newPeriod: true }),
   };
 
-  it.for(Object.entries(renewals))("if a renewal sends its start as the anchor, %s", async ([, renew]) => {
-    await api.passTo(at("01-31T09:00"));
-    await renew("01-31T09:00");
-    await api.passTo(at("02-28T09:01"));
-    expect(await check(100)).toMatchObject({ allowed: true });
-    await api.passTo(at("02-28T09:02"));
-    await renew("02-28T09:00");
-    await api.passTo(at("02-28T09:03"));
-    expect(await check(1)).toMatchObject({ allowed: false, resetAt: at("03-31T09:00") });
-    await api.passTo(at("04-01T00:00"));
-    expect(await check(1)).toMatchObject({ allowed: true, resetAt: at("04-30T09:00") });
-  });
+  it.for(Object.entries(renewals))(
+    "if a renewal resends the period's start as the billing anchor, sent %s (asOf backdates a change)",
+    async ([, renew]) => {
+      await api.passTo(at("01-31T09:00"));
+      await renew("01-31T09:00");
+      await api.passTo(at("02-28T09:01"));
+      expect(await check(100)).toMatchObject({ allowed: true });
+      await api.passTo(at("02-28T09:02"));
+      await renew("02-28T09:00");
+      await api.passTo(at("02-28T09:03"));
+      expect(await check(1)).toMatchObject({ allowed: false, resetAt: at("03-31T09:00") });
+      await api.passTo(at("04-01T00:00"));
+      expect(await check(1)).toMatchObject({ allowed: true, resetAt: at("04-30T09:00") });
+    },
+  );
 
-  it.for(Object.entries(renewals))("if a renewal in UTC misses summer time, %s", async ([, renew]) => {
-    await api.put("tokens", { max: 5, per: "month", lateEvents: "3d", zone: "Europe/Berlin" });
-    await renew("01-10T12:00");
-    await api.passTo(at("04-10T11:30"));
-    expect(await check(100)).toMatchObject({ allowed: true });
-    await api.passTo(at("04-10T12:01"));
-    await renew("04-10T12:00");
-    await api.passTo(at("04-10T12:02"));
-    expect(await check(1)).toMatchObject({ allowed: false, resetAt: at("05-10T11:00") });
-  });
+  it.for(Object.entries(renewals))(
+    "if summer time puts a renewal an hour after the local period's start, sent %s (asOf backdates a change)",
+    async ([, renew]) => {
+      await api.put("tokens", { max: 5, per: "month", lateEvents: "3d", zone: "Europe/Berlin" });
+      await renew("01-10T12:00");
+      await api.passTo(at("04-10T11:30"));
+      expect(await check(100)).toMatchObject({ allowed: true });
+      await api.passTo(at("04-10T12:01"));
+      await renew("04-10T12:00");
+      await api.passTo(at("04-10T12:02"));
+      expect(await check(1)).toMatchObject({ allowed: false, resetAt: at("05-10T11:00") });
+    },
+  );
 
   it.for(["with asOf", "without asOf"] as const)(
-    "in a yearly quota beside monthly renewals, %s",
+    "if the quota is yearly and the plan renews monthly, sent %s (asOf backdates a change)",
     async (form) => {
       await api.put("audits", { max: 0, per: "year" });
       await api.ok("PUT", "/v1/plans/small", { limits: { tokens: { max: 100 }, audits: { max: 2 } } });
@@ -235,7 +241,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
   );
 
   it.for(["11-10T12:05", "11-10T13:05"])(
-    "if an upgrade in UTC precedes winter's boundary, and arrives at %s",
+    "if winter time puts an upgrade an hour before the local period's start, and it arrives at %s",
     async (time) => {
       await api.put("tokens", { max: 5, per: "month", zone: "Europe/Berlin" });
       await api.passTo(at("09-10T12:00"));
@@ -285,7 +291,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
     ]);
   });
 
-  it("which an upgrade also raises for late events dated in an earlier part of the period", async () => {
+  it("and an upgrade raises that quota even for late events dated in an earlier part of the period", async () => {
     await api.passTo(at("05-05T00:00"));
     await use(3, "05-02T00:00");
     await webhook("small", "01-10T12:00", "04-01T00:00");
@@ -295,7 +301,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
     expect(await overages()).toEqual([3, 0]);
   });
 
-  describe("if calls precede the webhook of their payment", () => {
+  describe("if usage arrives between a payment and its webhook", () => {
     beforeEach(async () => {
       await api.patch("tokens", { expires: "4d", notifyAt: [100] });
       await api.passTo(at("01-11T10:03"));
@@ -303,7 +309,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
       await webhook("pro", "01-11T10:00", "01-11T10:00");
     });
 
-    it("even after the counter of those calls has expired", async () => {
+    it("even after the counter of that usage has expired", async () => {
       await api.put("tokens/subjects/acme/grants/order", { amount: 1 });
       expect(await check(900)).toMatchObject({ used: 960, remaining: 41 });
       await api.passTo(at("02-06T00:00"));
@@ -311,13 +317,13 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
       expect(await check(42)).toMatchObject({ allowed: false, remaining: 41 });
     });
 
-    it("and a notice is stored when all calls together use it up", async () => {
+    it("and a notice is stored when the usage before and after the webhook exhausts the quota", async () => {
       await check(940);
       const { notices } = await api.get("/v1/notices");
       expect(notices).toMatchObject([{ limit: 5 }, { percent: 100, used: 1_000, limit: 1_000 }]);
     });
 
-    it("and a usage reset restores all of it", async () => {
+    it("and a usage reset restores the whole quota", async () => {
       await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
       expect(await check(1_000)).toMatchObject({ allowed: true, remaining: 0 });
     });
@@ -331,7 +337,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
       await api.passTo(at("01-24T10:30"));
     });
 
-    it("which lasts until the trial's new end", async () => {
+    it("and that quota lasts until the trial's new end", async () => {
       await check(1);
       await extend();
       expect(await check(0)).toMatchObject({ used: 401, remaining: 99, resetAt: at("01-31T10:00") });
@@ -388,7 +394,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
     expect(await rows()).toMatchObject([{ limit: 500, overage: 0, closed: true }, { used: 100 }]);
   });
 
-  it.for([0, 1])("if the end of a trial is cancelled, after %i calls", async (calls) => {
+  it.for([0, 1])("if a trial's scheduled end is cancelled after %i calls", async (calls) => {
     await webhook("trial", "01-10T12:00", "01-10T12:00", trialUntil("01-24T12:00"));
     await check(1, { dryRun: calls === 0 });
     await api.passTo(at("01-20T00:00"));

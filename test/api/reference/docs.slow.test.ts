@@ -308,15 +308,28 @@ describe("Markdown", () => {
     renderMarkdown(`# Title\n\n${markdown}`, { file: "docs/how-to/a.md", paths }).html.trim();
 
   it.each([
-    ["[b](../b.md#x)", '<a href="/docs/b#x">b</a>'],
-    ["![a <b>](../images/c.png)", '<img src="/docs/images/c.png" alt="a &lt;b&gt;">'],
-    ["[the log](../../src/log.ts)", "the log (<code>src/log.ts</code>)"],
-    ["[`log.ts`](../../src/log.ts)", "<code>src/log.ts</code>"],
+    ["a link to a .md file as a /docs URL", "[b](../b.md#x)", '<a href="/docs/b#x">b</a>'],
     [
+      "an image's /docs URL and escaped alt text",
+      "![a <b>](../images/c.png)",
+      '<img src="/docs/images/c.png" alt="a &lt;b&gt;">',
+    ],
+    [
+      "a link to a source file as its text and path",
+      "[the log](../../src/log.ts)",
+      "the log (<code>src/log.ts</code>)",
+    ],
+    [
+      "only the path for a source link that is named after its file",
+      "[`log.ts`](../../src/log.ts)",
+      "<code>src/log.ts</code>",
+    ],
+    [
+      "anchors kept and HTML comments removed, except in code",
       '<!-- hidden -->\n<a id="old"></a>a<!-- hidden --> `<!-- b -->`',
       '<a id="old"></a>a <code>&lt;!-- b --&gt;</code>',
     ],
-  ])("renders %j", (markdown, html) => {
+  ])("is rendered with %s", (_, markdown, html) => {
     expect(render(markdown)).toBe(`<p>${html}</p>`);
   });
 

@@ -61,7 +61,7 @@ const PLACES: readonly Place[] = Object.entries(DOCUMENT.paths).flatMap(([path, 
 const MEDIA = PLACES.flatMap(({ name, steps, operation }) => {
   const found: [string, readonly string[], MediaTypeObject][] = [];
   for (const [type, media] of Object.entries(operation.requestBody?.content ?? {})) {
-    found.push([`${name} takes ${type}`, [...steps, "requestBody", "content", type], media]);
+    found.push([`the request body of ${name} as ${type}`, [...steps, "requestBody", "content", type], media]);
   }
   for (const [status, { content = {} }] of listResponses(DOCUMENT, operation)) {
     const given = operation.responses[status];
@@ -69,7 +69,7 @@ const MEDIA = PLACES.flatMap(({ name, steps, operation }) => {
     const there =
       shared === undefined ? [...steps, "responses", status] : ["components", "responses", shared];
     for (const [type, media] of Object.entries(content)) {
-      found.push([`${name} answers ${status} ${type}`, [...there, "content", type], media]);
+      found.push([`the ${status} response of ${name} as ${type}`, [...there, "content", type], media]);
     }
   }
   return found;
@@ -171,7 +171,7 @@ describe("the OpenAPI document", () => {
     }
   });
 
-  it.each(MEDIA)("%s: every example matches its schema", (_, steps, media) => {
+  it.each(MEDIA)("has only schema-valid examples for %s", (_, steps, media) => {
     if (media.schema === undefined) return;
     const validate = validatorAt(...steps, "schema");
     for (const [name, given] of Object.entries(media.examples ?? {})) {
@@ -287,7 +287,7 @@ describe("the checker of responses against the OpenAPI document", () => {
     ],
     ["no JSON", { body: "5\n" }, /must be object/],
     ["an unknown route", { target: "/v2" }, /no route is described/],
-  ])("reports an undocumented response: %s", (_, change, complaint) => {
+  ])("reports a violation for a response with %s", (_, change, complaint) => {
     expect(violationsOf({ ...good, ...change }).join("\n")).toMatch(complaint);
   });
 

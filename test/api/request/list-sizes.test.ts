@@ -41,7 +41,7 @@ it.for([
 );
 
 it.for([[invalid(2)], [["a"]], [["a", "b", "c"]], null, undefined])(
-  "refuses a Redis hash value that is not a list of pairs, with one error: %j",
+  "refuses a Redis hash value that is not a list of string pairs, with one error: %j",
   async (value) => {
     const response = await new LimitBench().send("POST", "/v1/small-values", {
       values: [{ key: "a", value }],

@@ -82,18 +82,18 @@ describe("an increment with an invalid body is refused", () => {
       "INVALID_JSON",
       message("repeated field", '"__proto__"'),
     ],
-    ["an array", "[]", "INVALID_BODY", message("array as body")],
-    ["a number", "5", "INVALID_BODY", message("scalar as body", "5")],
-    ["a string", '"x"', "INVALID_BODY", message("string as body", '"x"')],
-    ["null", "null", "INVALID_BODY", message("scalar as body", "null")],
-    ["a fraction", '{"by":1.5}', "INVALID_BODY", message("not an integer", "by", "1.5")],
+    ["an array instead of an object", "[]", "INVALID_BODY", message("array as body")],
+    ["a number instead of an object", "5", "INVALID_BODY", message("scalar as body", "5")],
+    ["a string instead of an object", '"x"', "INVALID_BODY", message("string as body", '"x"')],
+    ["null instead of an object", "null", "INVALID_BODY", message("scalar as body", "null")],
+    ["a fractional amount", '{"by":1.5}', "INVALID_BODY", message("not an integer", "by", "1.5")],
     ["an integer written as 1.0", '{"by":1.0}', "INVALID_BODY", message("not an integer", "by", "1.0")],
-    ["an exponent", '{"by":1e3}', "INVALID_BODY", message("not an integer", "by", "1e3")],
+    ["an amount with an exponent", '{"by":1e3}', "INVALID_BODY", message("not an integer", "by", "1e3")],
     ["a tiny exponent", '{"by":1E-400}', "INVALID_BODY", message("not an integer", "by", "1E-400")],
     ["a huge exponent", '{"max":1e400}', "INVALID_BODY", message("not an integer", "max", "1e400")],
     ["a string for a number", '{"by":"5"}', "INVALID_BODY", message("string as integer", "by", '"5"')],
     ["false for a number", '{"by":false}', "INVALID_BODY", message("not an integer", "by", "false")],
-    ["a list", '{"min":[1]}', "INVALID_BODY", message("array as integer", "min")],
+    ["a list for a number", '{"min":[1]}', "INVALID_BODY", message("array as integer", "min")],
     [
       "the 64-bit maximum plus 1",
       '{"by":9223372036854775808}',
@@ -107,7 +107,7 @@ describe("an increment with an invalid body is refused", () => {
       message("out of range", "min", INT64_MIN, INT64_MAX, "-9223372036854775809"),
     ],
     [
-      "a million digits",
+      "an amount of a million digits",
       `{"by":${"9".repeat(1_000_000)}}`,
       "INVALID_BODY",
       message("long number", "by", "1000000"),
@@ -123,7 +123,7 @@ describe("an increment with an invalid body is refused", () => {
       ),
     ],
     [
-      "__proto__",
+      "a field named __proto__",
       '{"__proto__":{"by":5}}',
       "INVALID_BODY",
       message("unknown field", '"__proto__"', /by, min, .*$/),
@@ -134,7 +134,7 @@ describe("an increment with an invalid body is refused", () => {
       "INVALID_BODY",
       message("unknown field", '"constructor"', /by, min, .*$/),
     ],
-    ["with min above max", '{"min":5,"max":4}', "INVALID_BODY", message("min above max", "min", "5")],
+    ["min above max", '{"min":5,"max":4}', "INVALID_BODY", message("min above max", "min", "5")],
     [
       "a fraction as the deduplication ID",
       '{"once":5.5}',
@@ -148,9 +148,9 @@ describe("an increment with an invalid body is refused", () => {
       "INVALID_BODY",
       /^once must take at most 512 bytes/,
     ],
-    ["with a lone surrogate", '{"once":"\\ud800"}', "INVALID_BODY", /^once must be valid Unicode/],
+    ["a lone surrogate", '{"once":"\\ud800"}', "INVALID_BODY", /^once must be valid Unicode/],
   ];
-  it.each(cases)("%s", async (_name, body, code, detail) => {
+  it.each(cases)("if the body has %s", async (_name, body, code, detail) => {
     await refuses(() => post(bench, INCREMENT, { body }), code, detail);
   });
 
@@ -182,17 +182,17 @@ describe("an increment with an invalid body is refused", () => {
   });
 
   it.each([
-    ["text/plain", {}],
-    ["application/x-www-form-urlencoded", {}],
-    ["application/jsonp", {}],
-    ["", {}],
-    ["application/json", { "Content-Encoding": "gzip" }],
-    ["application/json; charset=utf-16", {}],
-    ['application/json;Charset="latin1"', {}],
-    ["application/json; a=b; charset=", {}],
-    ["application/json; charset=utf-8; charset=utf-16", {}],
-    ["application/json, application/json", {}],
-  ])("with the Content-Type %j and the headers %j", async (type, more) => {
+    ["Content-Type: text/plain", "text/plain", {}],
+    ["the Content-Type of a form", "application/x-www-form-urlencoded", {}],
+    ["Content-Type: application/jsonp", "application/jsonp", {}],
+    ["an empty Content-Type", "", {}],
+    ["Content-Encoding: gzip", "application/json", { "Content-Encoding": "gzip" }],
+    ["the charset utf-16", "application/json; charset=utf-16", {}],
+    ["the quoted charset latin1", 'application/json;Charset="latin1"', {}],
+    ["an empty charset", "application/json; a=b; charset=", {}],
+    ["two conflicting charsets", "application/json; charset=utf-8; charset=utf-16", {}],
+    ["a repeated media type", "application/json, application/json", {}],
+  ])("with 415 for %s", async (_, type, more) => {
     const headers: Headers = { "Content-Type": type, ...more };
     await refuses(() => post(bench, INCREMENT, { body: '{"by":1}', headers }), "UNSUPPORTED_MEDIA_TYPE");
   });
@@ -249,7 +249,7 @@ describe("a batch is refused", () => {
       "INVALID_JSON",
       message("repeated field", '"operations"'),
     ],
-    ["without operations", "{}", "INVALID_BODY", message("missing field", "operations")],
+    ["without the field operations", "{}", "INVALID_BODY", message("missing field", "operations")],
     ["if the body is an array", "[]", "INVALID_BODY", message("array as body")],
     [
       "if operations is not an array",
@@ -271,13 +271,19 @@ describe("a batch is refused", () => {
       1,
     ],
     [
-      "without a key",
+      "if an operation has no key",
       '{"operations":[{}]}',
       "INVALID_BODY",
       message("missing field", "operations[0].key"),
       0,
     ],
-    ["an empty key", '{"operations":[{"key":""}]}', "INVALID_KEY", "operations[0].key must not be empty", 0],
+    [
+      "if an operation has an empty key",
+      '{"operations":[{"key":""}]}',
+      "INVALID_KEY",
+      "operations[0].key must not be empty",
+      0,
+    ],
     [
       "with a key that consists of dots",
       '{"operations":[{"key":".."}]}',
@@ -286,7 +292,7 @@ describe("a batch is refused", () => {
       0,
     ],
     [
-      "with a lone surrogate",
+      "if a key has a lone surrogate",
       '{"operations":[{"key":"\\udc00"}]}',
       "INVALID_KEY",
       /^operations\[0\]\.key must be valid/,
@@ -312,21 +318,21 @@ describe("a batch is refused", () => {
       0,
     ],
     [
-      "set without a value",
+      "if a set has no value",
       '{"operations":[{"op":"set","key":"a"}]}',
       "INVALID_BODY",
       message("missing field", "operations[0].value"),
       0,
     ],
     [
-      "a fraction",
+      "if an amount is a fraction",
       '{"operations":[{"key":"a"},{"key":"a","by":0.5}]}',
       "INVALID_BODY",
       message("not an integer", "operations[1].by", "0.5"),
       1,
     ],
     [
-      "a negative revision",
+      "if ifRevision is negative",
       '{"operations":[{"op":"delete","key":"a","ifRevision":-1}]}',
       "INVALID_BODY",
       message("invalid ifRevision", "operations[0].ifRevision", "-1"),
@@ -392,8 +398,12 @@ describe("a write is refused with INVALID_HEADER", () => {
       { "Idempotency-Key": "k", "Raftally-Session": "id=1,seq=1,first=1" },
       message("key and session"),
     ],
-    ["an empty session", { "Raftally-Session": "" }, message("malformed session")],
-    ["a session without first", { "Raftally-Session": "id=1, seq=1" }, message("malformed session")],
+    ["an empty session header", { "Raftally-Session": "" }, message("malformed session")],
+    [
+      "a session header without the field first",
+      { "Raftally-Session": "id=1, seq=1" },
+      message("malformed session"),
+    ],
     [
       "a session number twice",
       { "Raftally-Session": "id=1, seq=1, first=1, id=2" },
@@ -405,11 +415,11 @@ describe("a write is refused with INVALID_HEADER", () => {
       message("invalid session field", /x(?= is)/),
     ],
     [
-      "a session whose first is above its seq",
+      "a session header whose field first exceeds its sequence number",
       { "Raftally-Session": "id=1, seq=1, first=2" },
       /1 <= first <= seq/,
     ],
-    ["session 0", { "Raftally-Session": "id=0, seq=1, first=1" }, /id of at least 1/],
+    ["the session ID 0", { "Raftally-Session": "id=0, seq=1, first=1" }, /id of at least 1/],
     [
       "a session sequence number of 16 digits",
       { "Raftally-Session": "id=1, seq=1000000000000000, first=1" },
@@ -431,13 +441,13 @@ describe("a write is refused with INVALID_HEADER", () => {
       message("condition on another route", "if-none-match"),
     ],
   ];
-  it.each(cases)("%s", async (_name, headers, detail) => {
+  it.each(cases)("if it has %s", async (_name, headers, detail) => {
     await refuses(() => post(bench, INCREMENT, { headers }), "INVALID_HEADER", detail);
     const body = '{"operations":[{"key":"a"}]}';
     await refuses(() => post(bench, "/v1/batch", { body, headers }), "INVALID_HEADER", detail);
   });
 
-  it("a session header on POST /v1/sessions, which also refuses a body", async () => {
+  it("if it has a session header on POST /v1/sessions, which also refuses a body", async () => {
     const headers = { "Raftally-Session": "id=1, seq=1, first=1" };
     await refuses(() => post(bench, "/v1/sessions", { headers }), "INVALID_HEADER");
     await refuses(() => post(bench, "/v1/sessions", { body: "{}" }), "INVALID_BODY");
@@ -446,19 +456,20 @@ describe("a write is refused with INVALID_HEADER", () => {
 
 describe("a request with an invalid URL", () => {
   it.each([
-    ["/v1/counters//increment", "the key must not be empty"],
-    ["/v1/counters/%zz/increment", message("invalid escape in a key")],
-    ["/v1/counters/a%/increment", message("invalid escape in a key")],
-    ["/v1/counters/%ff/increment", message("invalid UTF-8 in a key")],
-    ["/v1/counters/%c0%af/increment", message("invalid UTF-8 in a key")],
-    ["/v1/counters/%ed%a0%80/increment", message("invalid UTF-8 in a key")],
+    ["is empty", "/v1/counters//increment", "the key must not be empty"],
+    ["has a non-hexadecimal escape", "/v1/counters/%zz/increment", message("invalid escape in a key")],
+    ["ends in a percent sign", "/v1/counters/a%/increment", message("invalid escape in a key")],
+    ["has a byte that is invalid in UTF-8", "/v1/counters/%ff/increment", message("invalid UTF-8 in a key")],
+    ["has an overlong UTF-8 sequence", "/v1/counters/%c0%af/increment", message("invalid UTF-8 in a key")],
+    ["has an encoded surrogate", "/v1/counters/%ed%a0%80/increment", message("invalid UTF-8 in a key")],
     [
+      "has 513 ASCII characters",
       `/v1/counters/${"a".repeat(513)}/increment`,
       /^the key must take at most 512 bytes of UTF-8, but takes 513$/,
     ],
-    [`/v1/counters/${"%C3%A9".repeat(257)}/increment`, /but takes 514$/],
-    ["/v1/counters/a%00/increment", /control/],
-  ])("%s is refused with INVALID_KEY", async (path, detail) => {
+    ["has 257 two-byte characters", `/v1/counters/${"%C3%A9".repeat(257)}/increment`, /but takes 514$/],
+    ["has a NUL character", "/v1/counters/a%00/increment", /control/],
+  ])("gets INVALID_KEY if the key %s", async (_, path, detail) => {
     await refuses(() => post(bench, path), "INVALID_KEY", detail);
     const reading = path.slice(0, -"/increment".length);
     await refuses(() => bench.api.request(reading), "INVALID_KEY", detail);
@@ -539,22 +550,40 @@ describe("a request with an invalid URL", () => {
   });
 
   it.each([
-    ["POST", `${INCREMENT}?by=5`, message("no query parameters", '"by"')],
-    ["POST", "/v1/batch?x", message("no query parameters", '"x"')],
-    ["POST", "/v1/sessions?x=1", message("no query parameters", '"x"')],
     [
+      "an increment's amount in the query",
+      "POST",
+      `${INCREMENT}?by=5`,
+      message("no query parameters", '"by"'),
+    ],
+    ["a parameter on a batch", "POST", "/v1/batch?x", message("no query parameters", '"x"')],
+    ["a parameter on POST /v1/sessions", "POST", "/v1/sessions?x=1", message("no query parameters", '"x"')],
+    [
+      "an unknown parameter on a counter read",
       "GET",
       "/v1/counters/hits?stale=1",
       message("unknown query parameter", '"stale"', "per, zone, anchor, at, consistency, minIndex"),
     ],
-    ["GET", "/v1/counters/hits?consistency=no", message("invalid consistency", '"no"')],
-    ["GET", "/v1/counters/hits?consistency", message("invalid consistency", '""')],
     [
+      "an unknown consistency level",
+      "GET",
+      "/v1/counters/hits?consistency=no",
+      message("invalid consistency", '"no"'),
+    ],
+    [
+      "consistency without a value",
+      "GET",
+      "/v1/counters/hits?consistency",
+      message("invalid consistency", '""'),
+    ],
+    [
+      "a repeated parameter",
       "GET",
       "/v1/counters/hits?consistency=stale&consistency=stale",
       message("repeated parameter", "consistency"),
     ],
     [
+      "an offset on the counter list",
       "GET",
       "/v1/counters?offset=5",
       message(
@@ -563,23 +592,59 @@ describe("a request with an invalid URL", () => {
         "prefix, match, order, limit, cursor, consistency, minIndex",
       ),
     ],
-    ["GET", "/v1/counters?limit=1001", message("not a whole number", "limit", "1", "1000", '"1001"')],
-    ["GET", "/v1/counters?limit=1e2", message("not a whole number", "limit", "1", "1000", '"1e2"')],
-    ["GET", "/v1/counters?prefix=%ff", message("invalid UTF-8 in a parameter", "prefix")],
-    ["GET", "/v1/counters?prefix=%2", message("invalid escape in a parameter", "prefix")],
-    ["GET", `/v1/counters?prefix=${"a".repeat(513)}`, message("long parameter", "prefix", "512")],
-    ["GET", "/v1/counters?cursor=", message("invalid cursor")],
-    ["GET", "/v1/counters?cursor=MWE=", message("invalid cursor")],
-    ["GET", "/v1/counters?cursor=%20", message("invalid cursor")],
-    ["GET", "/v1/counters?prefix=b&cursor=MWE", message("invalid cursor")],
-    ["GET", "/v1/cluster?x=1", message("unknown query parameter", '"x"', "node")],
     [
+      "a page size of 1001",
+      "GET",
+      "/v1/counters?limit=1001",
+      message("not a whole number", "limit", "1", "1000", '"1001"'),
+    ],
+    [
+      "a page size with an exponent",
+      "GET",
+      "/v1/counters?limit=1e2",
+      message("not a whole number", "limit", "1", "1000", '"1e2"'),
+    ],
+    [
+      "a prefix that is invalid UTF-8",
+      "GET",
+      "/v1/counters?prefix=%ff",
+      message("invalid UTF-8 in a parameter", "prefix"),
+    ],
+    [
+      "a prefix with a truncated escape",
+      "GET",
+      "/v1/counters?prefix=%2",
+      message("invalid escape in a parameter", "prefix"),
+    ],
+    [
+      "a prefix of 513 bytes",
+      "GET",
+      `/v1/counters?prefix=${"a".repeat(513)}`,
+      message("long parameter", "prefix", "512"),
+    ],
+    ["an empty cursor", "GET", "/v1/counters?cursor=", message("invalid cursor")],
+    ["a cursor with base64 padding", "GET", "/v1/counters?cursor=MWE=", message("invalid cursor")],
+    ["a space as the cursor", "GET", "/v1/counters?cursor=%20", message("invalid cursor")],
+    ["a cursor outside the prefix", "GET", "/v1/counters?prefix=b&cursor=MWE", message("invalid cursor")],
+    [
+      "an unknown parameter on /v1/cluster",
+      "GET",
+      "/v1/cluster?x=1",
+      message("unknown query parameter", '"x"', "node"),
+    ],
+    [
+      "an unknown parameter on /readyz",
       "GET",
       "/readyz?exclude=leader",
       message("unknown query parameter", '"exclude"', "verbose, leader, node"),
     ],
-    ["GET", "/v1/permissions?page=1", message("no query parameters", '"page"')],
-  ])("%s %s is refused with INVALID_QUERY", async (method, path, detail) => {
+    [
+      "a parameter on /v1/permissions",
+      "GET",
+      "/v1/permissions?page=1",
+      message("no query parameters", '"page"'),
+    ],
+  ])("gets INVALID_QUERY for %s", async (_, method, path, detail) => {
     await refuses(() => bench.api.request(path, { method }), "INVALID_QUERY", detail);
   });
 });

@@ -59,31 +59,31 @@ describe("parseTimestamp", () => {
   });
 
   it.each([
-    "2023-02-29T00:00:00Z",
-    "2024-04-31T00:00:00Z",
-    "2024-13-01T00:00:00Z",
-    "2024-01-01T24:00:01Z",
-    "2024-01-01T00:00:00",
-    "2024-01-01",
-    "1969-12-31T23:59:59Z",
-    "2024-01-01 00:00:00 CET",
-    "2024-01-01 00:00:00+00 BC",
-    "2024-01-01 00:00:00 01",
-    "2024-01-01 00:00:00+1",
-    "2024-01-01 00:00:00+24",
-    "2024-01-01 00:00:00+01:60",
-    "1970-01-01 00:00:00 +0100 CET",
-    "1704067200",
-    "tomorrow",
-    "",
-  ])("rejects %j", (text) => {
+    ["February 29 in a common year", "2023-02-29T00:00:00Z"],
+    ["April 31", "2024-04-31T00:00:00Z"],
+    ["month 13", "2024-13-01T00:00:00Z"],
+    ["a time after 24:00", "2024-01-01T24:00:01Z"],
+    ["a time without a UTC offset", "2024-01-01T00:00:00"],
+    ["a date without a time", "2024-01-01"],
+    ["a time before 1970", "1969-12-31T23:59:59Z"],
+    ["a zone name without an offset", "2024-01-01 00:00:00 CET"],
+    ["a BC suffix", "2024-01-01 00:00:00+00 BC"],
+    ["an offset without a sign", "2024-01-01 00:00:00 01"],
+    ["a one-digit offset", "2024-01-01 00:00:00+1"],
+    ["an offset of 24 hours", "2024-01-01 00:00:00+24"],
+    ["an offset with 60 minutes", "2024-01-01 00:00:00+01:60"],
+    ["a time that its offset puts before 1970", "1970-01-01 00:00:00 +0100 CET"],
+    ["a Unix time", "1704067200"],
+    ["a word", "tomorrow"],
+    ["an empty string", ""],
+  ])("rejects %s: %j", (_, text) => {
     expect(parseTimestamp(text)).toBeNaN();
   });
 });
 
 describe("formatTimestamp", () => {
   it.each([253_402_300_799_999, 253_402_300_800_000, 4e15, 8.64e15])(
-    "formats %d as the last time that RFC 3339 can express",
+    "clamps %d ms to the end of the year 9999, the last time in RFC 3339",
     (ms) => {
       expect(formatTimestamp(ms)).toBe("9999-12-31T23:59:59.999Z");
       expect(parseTimestamp(formatTimestamp(ms))).toBe(253_402_300_799_999);

@@ -48,7 +48,7 @@ describe("an unparsable body is refused with an error that names the cause", () 
     ["big-endian UTF-16", Buffer.concat([Buffer.from([0xfe, 0xff]), utf16.swap16()]), message("UTF-16")],
     ["UTF-16 without a byte-order mark", Buffer.from('{"by":5}', "utf16le"), message("UTF-16")],
     [
-      "a Western code page",
+      "Latin-1 text instead of UTF-8",
       Buffer.from('{"once":"caf\xe9"}', "latin1"),
       message("Western code page", "13", "E9", '{"once":"café"}'),
     ],
@@ -61,16 +61,16 @@ describe("an unparsable body is refused with an error that names the cause", () 
       message("no quotes", "[{id:order-17,tenant:acme}]"),
     ],
     ["single quotes that cmd.exe left", "'{by:5}'", message("single quotes around", "'{by:5}'")],
-    ["single quotes inside", "{'by': 5}", message("single quotes inside", "{'by': 5}")],
+    ["single-quoted field names", "{'by': 5}", message("single quotes inside", "{'by': 5}")],
     ["single quotes around valid JSON", `'{"by":5}'`, message("single quotes around", "'{\"by\":5}'")],
     ["backslashes that a shell left", '{\\"by\\":5}', message("backslashes")],
     ["quotes of a word processor", "{“by”:5}", message("typographic quotes")],
     ["a no-break space", '{"by":\u00a05}', /'<U\+00A0>'.*; got \{"by":<U\+00A0>5\}$/],
     ["a second byte-order mark", `${MARK}${MARK}{}`, /; got <U\+FEFF>\{\}$/],
     ["nothing but a space", " ", message("blank body")],
-    ["a form", "by=5", /; got by=5$/],
-    ["a long body, whose excerpt is truncated", `{"by":5,${"x".repeat(200)}`, /; got \{"by":5,x{72}…$/],
-  ])("%s", async (_name, body, detail) => {
+    ["form encoding", "by=5", /; got by=5$/],
+    ["long invalid JSON, whose excerpt is truncated", `{"by":5,${"x".repeat(200)}`, /; got \{"by":5,x{72}…$/],
+  ])("if it has %s", async (_name, body, detail) => {
     await expectRefusal(await post(bench, INCREMENT, { body }), "INVALID_JSON", detail);
     const elsewhere = await post(bench, "/increment", { body, headers: { "Content-Type": "text/plain" } });
     expect(await elsewhere.json()).toMatchObject({

@@ -81,21 +81,18 @@ it("refuses the busiest caller when the queue is full, and requests that have wa
 });
 
 it.each([
-  ["destroyed", 0, 1],
-  ["readableEnded", 500, 1],
-  ["readableEnded", 0, 2],
-] as const)(
-  "drops a request whose caller has gone, but not after a half-close: %s at %i ms",
-  async (how, ms, runs) => {
-    const { send, started } = setUp(true);
-    const socket = { destroyed: false, readableEnded: false };
-    await send(2, 90_000, "a", socket);
-    await advance(ms);
-    socket[how] = true;
-    await advance(6_000);
-    expect([started.length, vi.getTimerCount()]).toEqual([runs, 0]);
-  },
-);
+  ["dropped if its socket is destroyed", "destroyed", 0, 1],
+  ["dropped if its caller closes the connection 500 ms later", "readableEnded", 500, 1],
+  ["still run if its caller half-closes right after sending", "readableEnded", 0, 2],
+] as const)("a queued bulk request is %s", async (_, how, ms, runs) => {
+  const { send, started } = setUp(true);
+  const socket = { destroyed: false, readableEnded: false };
+  await send(2, 90_000, "a", socket);
+  await advance(ms);
+  socket[how] = true;
+  await advance(6_000);
+  expect([started.length, vi.getTimerCount()]).toEqual([runs, 0]);
+});
 
 function makeBusyNode() {
   const metrics = new Metrics(makeBench().service);

@@ -69,7 +69,7 @@ it("refuses only the malformed calls and unsupported routes of a request, and ru
   expect((await run(new LimitBench(), calls)).map(({ status }) => status)).toEqual([400, 400, 404, 400, 200]);
 });
 
-it("keeps 64-bit amounts exact", async () => {
+it("keeps 64-bit amounts exact inside /v1/calls", async () => {
   const { bench } = new LimitBench();
   const body = `{"calls":[{"path":"${INCREMENT}","body":{"by":9007199254740993}}]}`;
   expect(await (await post(bench, "/v1/calls", { body })).text()).toContain('"value":9007199254740993');
@@ -86,7 +86,7 @@ it.each([CHECK, { path: INCREMENT, body: { by: 2 } }])(
   },
 );
 
-it("checks the permissions of each call", async () => {
+it("checks the permissions of each call inside /v1/calls", async () => {
   const bench = new LimitBench();
   await bench.put("api", { max: 5, per: "day" });
   const settings = {
@@ -113,7 +113,7 @@ it("checks the permissions of each call", async () => {
   ).toEqual([200, 403]);
 });
 
-it("counts calls in the node's rate limit", async () => {
+it("counts each call inside /v1/calls against the node's request rate limit", async () => {
   const bench = new LimitBench({ rateLimit: { requests: 3, seconds: 600 } });
   const results = await run(bench, Array(5).fill({ path: INCREMENT }));
   expect(results.map(({ status }) => status)).toEqual([200, 200, 200, 429, 429]);

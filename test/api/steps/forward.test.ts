@@ -38,30 +38,47 @@ async function makeFollower(options: Partial<ApiOptions> = {}, url = "http://127
   return { ...bench, forward };
 }
 
-it.each<[Headers, number]>([
-  [{}, 307],
-  [{ Prefer: "forward" }, 200],
-  [{ Prefer: 'wait=5, FORWARD ; a="b"' }, 200],
-  [{ Prefer: "forwarding" }, 307],
-  [{ Prefer: "a=forward; forward" }, 307],
-  [{ Prefer: 'a="x\\", forward, y"' }, 307],
-  [SHOP, 200],
-  [{ ...SHOP, Prefer: "redirect" }, 307],
-  [{ ...SHOP, Prefer: "wait=5,Redirect" }, 307],
-  [{ ...SHOP, Prefer: "redirect, forward" }, 200],
-  [{ Origin: "http://127.0.0.1:4000", Prefer: "redirect" }, 200],
-  [{ [SCHEME]: "http" }, 307],
-  [{ [SCHEME]: "https" }, 200],
-])(
-  "a follower forwards (200) or redirects (307) a write with the headers %j: %i",
-  async (headers, status) => {
-    const response = await post(await makeFollower(), INCREMENT, { headers });
-    expect([response.status, response.headers.get("raftally-forwarded-by")]).toEqual([
-      status,
-      status === 200 ? "n1" : null,
-    ]);
-  },
-);
+it.each<[string, Headers, number]>([
+  ["redirects a write without a token or a Prefer header", {}, 307],
+  ["forwards a write with Prefer: forward", { Prefer: "forward" }, 200],
+  [
+    "forwards a write with an upper-case FORWARD among other preferences",
+    { Prefer: 'wait=5, FORWARD ; a="b"' },
+    200,
+  ],
+  ["redirects a write with the unknown preference forwarding", { Prefer: "forwarding" }, 307],
+  [
+    "redirects a write if forward is only another preference's value or parameter",
+    { Prefer: "a=forward; forward" },
+    307,
+  ],
+  [
+    "redirects a write if forward is only inside a quoted Prefer value",
+    { Prefer: 'a="x\\", forward, y"' },
+    307,
+  ],
+  ["forwards a write with a token", SHOP, 200],
+  ["redirects a write with a token and Prefer: redirect", { ...SHOP, Prefer: "redirect" }, 307],
+  [
+    "redirects a write with a token and Redirect among other preferences",
+    { ...SHOP, Prefer: "wait=5,Redirect" },
+    307,
+  ],
+  ["forwards a write that prefers both redirect and forward", { ...SHOP, Prefer: "redirect, forward" }, 200],
+  [
+    "forwards a browser's write despite Prefer: redirect",
+    { Origin: "http://127.0.0.1:4000", Prefer: "redirect" },
+    200,
+  ],
+  ["redirects an anonymous write that arrived over plain HTTP", { [SCHEME]: "http" }, 307],
+  ["forwards an anonymous write that arrived over HTTPS", { [SCHEME]: "https" }, 200],
+])("a follower %s", async (_, headers, status) => {
+  const response = await post(await makeFollower(), INCREMENT, { headers });
+  expect([response.status, response.headers.get("raftally-forwarded-by")]).toEqual([
+    status,
+    status === 200 ? "n1" : null,
+  ]);
+});
 
 describe("a follower whose tokens may be stale", () => {
   /** The follower has read the tokens, and has then lost contact with the leader. */

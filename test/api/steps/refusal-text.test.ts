@@ -18,7 +18,7 @@ it.each([
   [-2, {}],
   [-2, { hold: "1m" }],
 ])(
-  "names both operations when a batch uses one event ID twice on a key (second amount %d, options %j)",
+  "EVENT_CONFLICT names both operations if a batch uses one event ID twice on a key (second amount %d, options %j)",
   async (by, options) => {
     const operations = [{ key: "pears" }, {}, { by }].map((line) => ({ ...LINE, ...line, ...options }));
     for (let attempt = 0; attempt < 2; attempt++) {
@@ -58,7 +58,7 @@ it.each<[string, string, object?]>([
   ["GET", "policies/tokns/subjects/acme"],
   ["PUT", "policies/tokns/subjects/acme/grants/g", { amount: 1 }],
   ["PUT", "plans/pro", { limits: { tokns: { max: 1 } } }],
-])("the error for an unknown policy includes its name, in %s %s", async (...[method, path, body]) => {
+])("the error for an unknown policy includes its name, in %s /v1/%s", async (...[method, path, body]) => {
   await expectRefusal(await api.send(method, `/v1/${path}`, body), "POLICY_NOT_FOUND", /tokns/);
 });
 

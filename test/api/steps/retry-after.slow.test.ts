@@ -65,14 +65,14 @@ describe("a full daily limit of 100, with holds of 30 for 5 s and 40 for 9 s,", 
     ),
   );
 
-  it.each([
-    [30, 5_000],
-    [31, 9_000],
-    [70, 9_000],
-    [71, DAY_END_MS],
-    [100, DAY_END_MS],
-    [101, undefined],
-  ])("tells a refused increment of %i to retry after %s ms", async (by, waitMs) => {
+  it.each<[string, number, number | undefined]>([
+    ["of 30 a retry time of 5 s, when the first hold expires", 30, 5_000],
+    ["of 31 a retry time of 9 s, when both holds have expired", 31, 9_000],
+    ["of 70 a retry time of 9 s, when both holds have expired", 70, 9_000],
+    ["of 71 the end of the day as its retry time", 71, DAY_END_MS],
+    ["of 100 the end of the day as its retry time", 100, DAY_END_MS],
+    ["of 101 no retry time, because it can never fit", 101, undefined],
+  ])("gives a refused increment %s", async (_, by, waitMs) => {
     expect(await waitOf(send("increment", { ...DAILY, by }))).toBe(waitMs);
     expect(await waitOf(send("allocate", { ...DAILY, count: by }))).toBe(waitMs);
   });

@@ -59,7 +59,7 @@ it.for(LOADS)(
 );
 
 it.for(LOADS)(
-  "lets another caller pass after $turn of $all at $path",
+  "starts only $turn of one caller's $all writes to $path, so that another caller's check need not wait",
   async ({ path, body, requests, turn }) => {
     const { flood } = await setUp();
     await flood("b", "/v1/limit", RULE, 1);

@@ -190,7 +190,7 @@ it("is not delayed by another webhook's receiver that never responds", async () 
   expect(silent.attempts).toHaveLength(1);
 });
 
-it("sends gap messages for notices and periods that expired before they were delivered", async () => {
+it("notifies the receiver of a gap if notices and billing periods expired before delivery", async () => {
   const { add, use, pass, restart, cluster } = await start({ expires: "5d" });
   const receiver = await add();
   await use("first", 90);
@@ -434,22 +434,25 @@ it("reports what a removed webhook had not delivered, and the start time from wh
   expect(receiver.fields("period.closed", "subject").sort()).toEqual(["parked", "sent", "waiting"]);
 });
 
-it.for([7, 8])("rotates once if the response is lost, at cluster version %i", async (clusterVersion) => {
-  const cluster = memoryCluster();
-  const { client, service } = cluster;
-  service.about = { clusterVersion };
-  const old = await client.webhooks.add((await Receiver.start()).url);
-  const write = vi.spyOn(service, "write");
-  cluster.intercept = async (_, send) => {
-    cluster.intercept = undefined;
-    await send();
-    return new Response("", { status: 502 });
-  };
-  const { secret } = await client.webhooks.rotate("default");
-  expect((await readStored(cluster)).webhook).toMatchObject({ secret, previous: { secret: old.secret } });
-  expect(write.mock.calls.map(([{ operation }]) => "ifValue" in operation)).toEqual([clusterVersion === 8]);
-  expect((await client.webhooks.rotate("default")).secret).not.toBe(secret);
-});
+it.for([7, 8])(
+  "rotates a webhook's secret only once if the response is lost, at cluster version %i",
+  async (clusterVersion) => {
+    const cluster = memoryCluster();
+    const { client, service } = cluster;
+    service.about = { clusterVersion };
+    const old = await client.webhooks.add((await Receiver.start()).url);
+    const write = vi.spyOn(service, "write");
+    cluster.intercept = async (_, send) => {
+      cluster.intercept = undefined;
+      await send();
+      return new Response("", { status: 502 });
+    };
+    const { secret } = await client.webhooks.rotate("default");
+    expect((await readStored(cluster)).webhook).toMatchObject({ secret, previous: { secret: old.secret } });
+    expect(write.mock.calls.map(([{ operation }]) => "ifValue" in operation)).toEqual([clusterVersion === 8]);
+    expect((await client.webhooks.rotate("default")).secret).not.toBe(secret);
+  },
+);
 
 it("a secret rotation neither undoes a concurrent update nor restores a concurrently removed webhook", async () => {
   const cluster = memoryCluster();
@@ -499,32 +502,35 @@ it("warns of an exposed secret only while anonymous clients may download a backu
   expect((await client.webhooks.rotate("default")).warnings).toMatchObject([{ code: "SECRET_EXPOSED" }]);
 });
 
-it.for([0, 5_000])("pauses at most 30 s after a pass of %i ms, and counts its age as lag", async (scanMs) => {
-  const cluster = memoryCluster();
-  const { client, service } = cluster;
-  await client.policies.put("tokens", { max: 100, per: "month", lateEvents: "3d" });
-  await client.webhooks.add((await Receiver.start()).url);
-  const [clock, end] = [() => service.time, service.time + 200_000];
-  const steps = new Delivery((await readStored(cluster)).webhook, {
-    tickMs: 1_000,
-    monotonic: clock,
-    wallClock: clock,
-  }).run();
-  let lagMs = 0;
-  for (let step = steps.next().value; step && service.time < end; ) {
-    let result: unknown;
-    if (step.kind === "wait") service.time += step.ms;
-    if (step.kind === "write") result = await service.write(step.command);
-    if (step.kind === "read") result = await service.read(step.query, step.consistency);
-    if (step.kind === "read" && step.query.kind === "periodCounters") service.time += scanMs;
-    lagMs = Math.max(lagMs, findLagMs(await readStored(cluster), service.time, 8));
-    step = steps.next(result as never).value;
-  }
-  // Two passes, the pause between them, and the wait until the position is stored.
-  expect(lagMs).toBeLessThanOrEqual(scanMs && 2 * scanMs + 40_000);
-  expect(lagMs).toBeGreaterThanOrEqual(scanMs && 30_000);
-  expect(findLagMs(await readStored(cluster), service.time + 100_000, 8)).toBeGreaterThanOrEqual(100_000);
-});
+it.for([0, 5_000])(
+  "webhook delivery pauses at most 30 s after a scan of %i ms, and reports the time since as lag",
+  async (scanMs) => {
+    const cluster = memoryCluster();
+    const { client, service } = cluster;
+    await client.policies.put("tokens", { max: 100, per: "month", lateEvents: "3d" });
+    await client.webhooks.add((await Receiver.start()).url);
+    const [clock, end] = [() => service.time, service.time + 200_000];
+    const steps = new Delivery((await readStored(cluster)).webhook, {
+      tickMs: 1_000,
+      monotonic: clock,
+      wallClock: clock,
+    }).run();
+    let lagMs = 0;
+    for (let step = steps.next().value; step && service.time < end; ) {
+      let result: unknown;
+      if (step.kind === "wait") service.time += step.ms;
+      if (step.kind === "write") result = await service.write(step.command);
+      if (step.kind === "read") result = await service.read(step.query, step.consistency);
+      if (step.kind === "read" && step.query.kind === "periodCounters") service.time += scanMs;
+      lagMs = Math.max(lagMs, findLagMs(await readStored(cluster), service.time, 8));
+      step = steps.next(result as never).value;
+    }
+    // Two passes, the pause between them, and the wait until the position is stored.
+    expect(lagMs).toBeLessThanOrEqual(scanMs && 2 * scanMs + 40_000);
+    expect(lagMs).toBeGreaterThanOrEqual(scanMs && 30_000);
+    expect(findLagMs(await readStored(cluster), service.time + 100_000, 8)).toBeGreaterThanOrEqual(100_000);
+  },
+);
 
 it("reports the time since the last delivery pass as lag only from cluster version 8", async () => {
   const { client, service } = memoryCluster();

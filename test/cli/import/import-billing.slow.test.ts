@@ -128,17 +128,17 @@ describe("raftally import --usage", () => {
     ["a two-digit year", `${PLAIN}ada,01/25/30,2`, "--date-order mdy"],
     ["data above the header", `ada,2030-01-05,9\n${PLAIN}ada,2030-01-05,2`, "--header-line 2"],
     ...[
-      "b,ada,,1",
-      "b,ada,30d,1",
-      "b,ada,01/02/2030,1",
-      "b,NULL,2030-01-05,1",
-      ",ada,2030-01-05,1",
-      "1.2E+15,ada,2030-01-05,1",
-      "b,ada,2030-01-05,1.5",
-      "b,ada,2030-01-05,1,200",
-    ].map((row) => [row, `${HEAD}a,ada,2030-01-05,2\n${row}`, "--skip-bad-rows"]),
+      ["a row without a time", "b,ada,,1"],
+      ["a duration as a row's time", "b,ada,30d,1"],
+      ["one date whose day and month could be swapped", "b,ada,01/02/2030,1"],
+      ["NULL as a row's subject", "b,NULL,2030-01-05,1"],
+      ["a row without an event ID", ",ada,2030-01-05,1"],
+      ["an event ID that a spreadsheet rounded", "1.2E+15,ada,2030-01-05,1"],
+      ["one fractional amount", "b,ada,2030-01-05,1.5"],
+      ["a row with an extra cell", "b,ada,2030-01-05,1,200"],
+    ].map(([defect = "", row]) => [defect, `${HEAD}a,ada,2030-01-05,2\n${row}`, "--skip-bad-rows"]),
   ])(
-    'imports nothing from a file with the ambiguity or bad row "%s", and names the option that resolves it',
+    "imports nothing from a file with %s, and names the option that resolves it",
     async (_, content, flags) => {
       expect(await usage(content)).toMatchObject({
         exitCode: 1,
@@ -165,9 +165,12 @@ describe("raftally import --usage", () => {
     expect(await counters()).toEqual({ [JANUARY]: 23 });
   });
 
-  it.each([`${PLAIN}ada,2030-02-01,5`, `${HEAD}a,ada,2030-02-01 00:30,5`])(
-    "fails instead of counting twice if %j is imported again with another --zone",
-    async (content) => {
+  it.each([
+    ["without event IDs", `${PLAIN}ada,2030-02-01,5`],
+    ["with event IDs", `${HEAD}a,ada,2030-02-01 00:30,5`],
+  ])(
+    "fails instead of counting twice if a file %s is imported again with another --zone",
+    async (_, content) => {
       await usage(content);
       expect((await usage(content, "--zone Europe/Rome")).exitCode).toBe(1);
       expect(await counters()).toEqual({ "llm:ada:2030-02": 5 });
@@ -351,9 +354,12 @@ describe("raftally import --usage", () => {
     expect(await counters()).toEqual({ [JANUARY]: 600 });
   });
 
-  it.each([{ lateEvents: "3d" }, { expires: "3d" }])(
-    "imports nothing if a row belongs to a billing period that %o has closed",
-    async (patch) => {
+  it.each([
+    ["the policy's 3-day deadline for late events", { lateEvents: "3d" }],
+    ["the policy's 3-day TTL", { expires: "3d" }],
+  ])(
+    "imports nothing if a row belongs to a billing period that is closed because of %s",
+    async (_, patch) => {
       await client.subjects.update("bob", { plan: "team", anchor: "2030-01-20" });
       await client.policies.update("llm", patch);
       const content = `${PLAIN}ada,2030-03-01,1\nbob,2030-02-25,2\nada,2030-02-25,4`;
@@ -408,27 +414,24 @@ describe("raftally import --subjects", () => {
   });
 
   it.each([
-    [",Asia/Tokyo", true],
-    ["2030-04-05,", true],
-    ["2030-01-01,Asia/Tokyo", false],
-    [",", false],
-  ])(
-    "warns only if the anchor and zone %j split the current billing month (splits: %s)",
-    async (calendar, splits) => {
-      const { error } = await subjects(`subject,plan,anchor,zone\nada,team,${calendar}`);
-      await usage(`${PLAIN}ada,2030-03-05,50`);
-      expect((await client.limit({ policy: "llm", subject: "ada" })).used).toBe(splits ? 1n : 51n);
-      expect(error.includes('"ada"')).toBe(splits);
-    },
-  );
+    ["warns if a new time zone does", ",Asia/Tokyo", true],
+    ["warns if a new billing day does", "2030-04-05,", true],
+    ["does not warn for a past anchor with a time zone", "2030-01-01,Asia/Tokyo", false],
+    ["does not warn without an anchor or time zone", ",", false],
+  ])("checks whether an import splits the current billing month, and %s", async (_, calendar, splits) => {
+    const { error } = await subjects(`subject,plan,anchor,zone\nada,team,${calendar}`);
+    await usage(`${PLAIN}ada,2030-03-05,50`);
+    expect((await client.limit({ policy: "llm", subject: "ada" })).used).toBe(splits ? 1n : 51n);
+    expect(error.includes('"ada"')).toBe(splits);
+  });
 
-  it.each(["customer,email\nada,a@example.com", "customer\nada"])(
-    "assigns the plan of --plan to every subject in %j",
-    async (content) => {
-      expect((await subjects(content, "--plan team")).exitCode).toBe(0);
-      expect((await client.subjects.get("ada")).plan).toBe("team");
-    },
-  );
+  it.each([
+    ["customer and email columns", "customer,email\nada,a@example.com"],
+    ["only a customer column", "customer\nada"],
+  ])("assigns the plan of --plan to every subject in a file with %s", async (_, content) => {
+    expect((await subjects(content, "--plan team")).exitCode).toBe(0);
+    expect((await client.subjects.get("ada")).plan).toBe("team");
+  });
 
   it.each([
     ["--duplicates latest", "team", "2030-01-20"],
@@ -442,13 +445,14 @@ describe("raftally import --subjects", () => {
     expect(await client.subjects.get("ada")).toMatchObject({ plan, anchor });
   });
 
-  it.each(["ada,solo,2030-01-05", "ada,solo,", "ada,,2030-02-01"])(
-    "assigns no plan with --duplicates latest if the competing row %s leaves the latest plan unclear",
-    async (row) => {
-      await subjects(`account,plan,start\nada,team,2030-01-05\n${row}`, "--duplicates latest");
-      expect((await client.subjects.get("ada")).plan).toBeUndefined();
-    },
-  );
+  it.each([
+    ["another plan with the same start date", "ada,solo,2030-01-05"],
+    ["another plan without a start date", "ada,solo,"],
+    ["a later start date but no plan", "ada,,2030-02-01"],
+  ])("assigns no plan with --duplicates latest if a second row for the subject has %s", async (_, row) => {
+    await subjects(`account,plan,start\nada,team,2030-01-05\n${row}`, "--duplicates latest");
+    expect((await client.subjects.get("ada")).plan).toBeUndefined();
+  });
 
   it("changes nothing in a rerun, not even a scheduled change", async () => {
     await subjects(`${CUSTOMERS}\neve,solo,,`);
@@ -467,23 +471,60 @@ describe("raftally import --subjects", () => {
     };
 
     it.each([
-      [OCTOBER, "", [50, 0]],
-      ["subject,plan,anchor\nada,team,2029-10-09T08:00:00Z", "", [50, 0]],
-      ["subject,plan,anchor,start\nada,team,2030-01-09,09/10/2029\nbob,team,,25/10/2029", "", [50, 0]],
-      ["subject,plan,anchor,start\nada,team,2029-10-09,", "", [50, 0]],
-      ["subject,plan,since\nada,team,1886230800", "--start-column since", [50, 0]],
-      [`subject,plan,start,zone\nada,team,2029-10-09,America/Los_Angeles`, "", [50, 0]],
-      ["subject,plan,anchor,start\nada,team,2029-10-09,2029-10-09 09:00:00", "", [50, 0]],
-      [OCTOBER, "--anchor-column none", [50, 0]],
-      [OCTOBER, "--start-column none", [50, 50]],
-    ])(
-      "computes past overage from the plan's start date in %j, unless the flags %j ignore that date",
-      async (content, flags, expected) => {
-        expect((await subjects(content, flags)).exitCode).toBe(0);
-        await backfill();
-        expect(await overage()).toEqual(expected);
-      },
-    );
+      ["under the imported plan from the date in the start column", OCTOBER, "", [50, 0]],
+      [
+        "under the imported plan from the billing anchor if there is no start column",
+        "subject,plan,anchor\nada,team,2029-10-09T08:00:00Z",
+        "",
+        [50, 0],
+      ],
+      [
+        "under the imported plan from a day-first start date that precedes the billing anchor",
+        "subject,plan,anchor,start\nada,team,2030-01-09,09/10/2029\nbob,team,,25/10/2029",
+        "",
+        [50, 0],
+      ],
+      [
+        "under the imported plan from the billing anchor if the start cell is empty",
+        "subject,plan,anchor,start\nada,team,2029-10-09,",
+        "",
+        [50, 0],
+      ],
+      [
+        "under the imported plan from a Unix time in the column that --start-column names",
+        "subject,plan,since\nada,team,1886230800",
+        "--start-column since",
+        [50, 0],
+      ],
+      [
+        "under the imported plan from a start date in the row's time zone",
+        `subject,plan,start,zone\nada,team,2029-10-09,America/Los_Angeles`,
+        "",
+        [50, 0],
+      ],
+      [
+        "under the imported plan from a start time without a time zone",
+        "subject,plan,anchor,start\nada,team,2029-10-09,2029-10-09 09:00:00",
+        "",
+        [50, 0],
+      ],
+      [
+        "under the imported plan from its start date, even with --anchor-column none",
+        OCTOBER,
+        "--anchor-column none",
+        [50, 0],
+      ],
+      [
+        "without backdating the imported plan if --start-column is none",
+        OCTOBER,
+        "--start-column none",
+        [50, 50],
+      ],
+    ])("computes past overage %s", async (_, content, flags, expected) => {
+      expect((await subjects(content, flags)).exitCode).toBe(0);
+      await backfill();
+      expect(await overage()).toEqual(expected);
+    });
 
     it("warns about an invalid start date, and fails if --start-column names that column", async () => {
       const content = "subject,plan,anchor,start\nada,team,2029-10-09,soon";
@@ -514,11 +555,11 @@ describe("raftally import --subjects", () => {
     });
 
     it.each([
-      ["", "team"],
-      ["--start-column start", "solo"],
+      ["assigns the imported plan by default", "", "team"],
+      ["keeps the newer plan with --start-column", "--start-column start", "solo"],
     ])(
-      "warns if the subject has changed plan after the imported start date, and with the flags %j ends on the plan %s",
-      async (flags, plan) => {
+      "warns if the subject has changed plan after the imported start date, and %s",
+      async (_, flags, plan) => {
         await client.subjects.update("ada", { plan: "solo" });
         await backfill();
         expect((await subjects(OCTOBER, flags)).error).toContain('"ada"');
@@ -543,21 +584,22 @@ describe("raftally import --subjects", () => {
   });
 
   it.each([
-    ["bob,gold,,,active", "--skip-bad-rows"],
-    ["bob,solo,,Mars,active", "--skip-bad-rows"],
-    ["bob,solo,2030-01-05 09:00,,active", "--zone UTC"],
-    ["bob,solo,,,canceled", "--where status=active"],
-    ["ada,solo,,,active", "--where plan=team"],
-  ])(
-    "imports nothing from a file with the invalid, ambiguous, canceled or duplicate row %s until %s is given",
-    async (row, flags) => {
-      const content = `subject,plan,anchor,zone,status\nada,team,,,active\n${row}`;
-      expect((await subjects(content)).error).toContain(flags.split(" ")[0]);
-      expect((await client.subjects.get("ada")).plan).toBeUndefined();
-      expect((await subjects(content, flags)).exitCode).toBe(0);
-      expect((await client.subjects.get("ada")).plan).toBe("team");
-    },
-  );
+    ["an unknown plan, until --skip-bad-rows is given", "bob,gold,,,active", "--skip-bad-rows"],
+    ["an unknown time zone, until --skip-bad-rows is given", "bob,solo,,Mars,active", "--skip-bad-rows"],
+    [
+      "a billing anchor without a time zone, until --zone is given",
+      "bob,solo,2030-01-05 09:00,,active",
+      "--zone UTC",
+    ],
+    ["a canceled subscription, until --where filters it out", "bob,solo,,,canceled", "--where status=active"],
+    ["two plans for one subject, until --where selects one", "ada,solo,,,active", "--where plan=team"],
+  ])("imports nothing from a file with %s", async (_, row, flags) => {
+    const content = `subject,plan,anchor,zone,status\nada,team,,,active\n${row}`;
+    expect((await subjects(content)).error).toContain(flags.split(" ")[0]);
+    expect((await client.subjects.get("ada")).plan).toBeUndefined();
+    expect((await subjects(content, flags)).exitCode).toBe(0);
+    expect((await client.subjects.get("ada")).plan).toBe("team");
+  });
 });
 
 it("import --subjects needs only the customers permission, and --usage only count and read", async () => {
@@ -573,10 +615,25 @@ it("import --subjects needs only the customers permission, and --usage only coun
 
 describe("an import of counters", () => {
   it.each([
-    ["sku;stock\ncup;39,5", "--scale 100", 3_950],
-    ["sku,stock\ncup,3.0000000000000004", "--scale 1", 3],
-    [lines({ sku: "cup", stock: 6.6000000000000005 }), "--scale 100", 660],
-  ])("stops at the fraction in %j, and imports it with %s", async (content, flags, cup) => {
+    [
+      "the fraction 39,5, and imports it as 3950 with --scale 100",
+      "sku;stock\ncup;39,5",
+      "--scale 100",
+      3_950,
+    ],
+    [
+      "the float 3.0000000000000004, and imports it as 3 with --scale 1",
+      "sku,stock\ncup,3.0000000000000004",
+      "--scale 1",
+      3,
+    ],
+    [
+      "the JSON float 6.6000000000000005, and imports it as 660 with --scale 100",
+      lines({ sku: "cup", stock: 6.6000000000000005 }),
+      "--scale 100",
+      660,
+    ],
+  ])("stops at %s", async (_, content, flags, cup) => {
     const { exitCode, error } = await run(content);
     expect([exitCode, /--scale \D*([0-9]+)/.exec(error)?.[1]]).toEqual([1, flags.split(" ")[1]]);
     await run(content, flags);
@@ -594,15 +651,20 @@ describe("an import of counters", () => {
   });
 
   it.each([
-    ["sku,stock\ncup,1.250\njug,40", "--decimal-mark"],
-    ["sku,kg,shelf\ncup,1.5,7\njug,2.5,9", "--value-column kg"],
-  ])(
-    "imports nothing if --scale makes %j ambiguous, and names the option that resolves it",
-    async (content, option) => {
-      expect((await run(content, "--scale 100")).error).toContain(option);
-      expect(await counters()).toEqual({});
-    },
-  );
+    [
+      "1.250 could mean 1.25 or 1250, and suggests --decimal-mark",
+      "sku,stock\ncup,1.250\njug,40",
+      "--decimal-mark",
+    ],
+    [
+      "two columns could be the value, and suggests --value-column",
+      "sku,kg,shelf\ncup,1.5,7\njug,2.5,9",
+      "--value-column kg",
+    ],
+  ])("imports nothing with --scale if %s", async (_, content, option) => {
+    expect((await run(content, "--scale 100")).error).toContain(option);
+    expect(await counters()).toEqual({});
+  });
 
   it.each([
     ["25/11/2031", "dmy", "2031-11-25T00:00:00Z"],
@@ -664,18 +726,19 @@ describe("an import of counters", () => {
   );
 
   it.each([
-    ["key,value\nada,1", true],
-    ["key,value\nllm:bob,1", true],
-    ["customer,value\nbob,1", true],
-    ["key,value\nbob,1", false],
-    ["key,value\nllm:bob:2030-01,1", false],
-  ])(
-    "suggests --usage only if the keys of %j look like a policy's subjects (suggests: %s)",
-    async (content, warns) => {
-      await client.limit({ policy: "llm", subject: "ada" });
-      expect((await run(content)).error.includes("--usage llm")).toBe(warns);
-    },
-  );
+    ["suggests --usage if a key is a known subject", "key,value\nada,1", true],
+    ["suggests --usage if a key starts with the policy's name", "key,value\nllm:bob,1", true],
+    ["suggests --usage if the key column is named customer", "customer,value\nbob,1", true],
+    ["does not suggest --usage for an unrelated key", "key,value\nbob,1", false],
+    [
+      "does not suggest --usage for a key that already names its month",
+      "key,value\nllm:bob:2030-01,1",
+      false,
+    ],
+  ])("checks whether the file holds usage of a policy, and %s", async (_, content, warns) => {
+    await client.limit({ policy: "llm", subject: "ada" });
+    expect((await run(content)).error.includes("--usage llm")).toBe(warns);
+  });
 
   it.each([
     "site,sku,qty\neast,cup,8\nwest,cup,3",
@@ -690,16 +753,13 @@ describe("an import of counters", () => {
   );
 
   it.each([
-    ["user_id,0\nada,1", {}],
-    ["route,0\n/a,1", {}],
-    ["cup,0\njug,1", { cup: 0, jug: 1 }],
-  ])(
-    "asks for --header-line only if the first row of %j may be the header of a pandas series",
-    async (content, expected) => {
-      expect((await run(content)).error.includes("--header-line 1")).toBe(!("cup" in expected));
-      expect(await counters()).toEqual(expected);
-    },
-  );
+    ["asks for --header-line if that row starts with user_id", "user_id,0\nada,1", {}],
+    ["asks for --header-line if that row starts with route, above URL paths", "route,0\n/a,1", {}],
+    ["imports that row as data if its key resembles the other keys", "cup,0\njug,1", { cup: 0, jug: 1 }],
+  ])("with a first row that ends in 0, like a pandas header, %s", async (_, content, expected) => {
+    expect((await run(content)).error.includes("--header-line 1")).toBe(!("cup" in expected));
+    expect(await counters()).toEqual(expected);
+  });
 
   it("warns about open holds, and subtracts them from the imported value with --without-holds", async () => {
     await client.set("cup", 20);
@@ -712,14 +772,14 @@ describe("an import of counters", () => {
 });
 
 it.each([
-  "--usage llm --subjects",
-  "--usage llm --add",
-  "--id-column a",
-  "--duplicates latest",
-  "--usage llm --duplicates last",
-  "--usage llm --subject a --subject-column b",
-  "--subjects --where a",
-  "--add --without-holds",
-])("raftally import exits with 2 for the invalid options %s", async (flags) => {
+  ["--usage together with --subjects", "--usage llm --subjects"],
+  ["--usage together with --add", "--usage llm --add"],
+  ["--id-column without --usage", "--id-column a"],
+  ["--duplicates latest without --subjects", "--duplicates latest"],
+  ["--usage together with --duplicates", "--usage llm --duplicates last"],
+  ["--subject together with --subject-column", "--usage llm --subject a --subject-column b"],
+  ["a --where filter without a value", "--subjects --where a"],
+  ["--add together with --without-holds", "--add --without-holds"],
+])("raftally import exits with 2 for %s", async (_, flags) => {
   expect((await run("a,1", flags)).exitCode).toBe(2);
 });

@@ -74,25 +74,26 @@ describe("an imported expiry timestamp", () => {
   });
 
   it.each([
-    ["2031-05-06 07:08:09 +0000 UTC", Date.UTC(2031, 4, 6, 7, 8, 9)],
-    ["2031/5/6 7:08 GMT+02", Date.UTC(2031, 4, 6, 5, 8)],
-    ["06.05.2031 07:08", Date.UTC(2031, 4, 6, 7, 8)],
-    ["05/06/2031", expect.toBeMessage("expiry: day or month")],
-    ["2031-05-06 07:08 CST", expect.toBeMessage("expiry: unknown form")],
-    ["20310506", TTL_OR_TIME],
-    ["9999-12-31T23:59:59-05:00", LAST],
-    ["+010000-01-01T00:00:00.000Z", LAST],
-    ["+128781-06-07T08:09:10.000Z", LAST],
-    ["12345-06-07 08:09:10", LAST],
-    ["+012345-02-30T00:00:00.000Z", NO_DATE],
-    ["999999-01-01T00:00:00Z", NO_DATE],
-    ["infinity", "never"],
-  ])(
-    "%s parses to its instant (at most the end of 9999), unless it is ambiguous or not a real date",
-    (text, wanted) => {
-      expect(read(text, { zone: "UTC" })).toEqual(wanted);
-    },
-  );
+    ["a trailing +0000 UTC means UTC", "2031-05-06 07:08:09 +0000 UTC", Date.UTC(2031, 4, 6, 7, 8, 9)],
+    ["2031/5/6 7:08 GMT+02 means 05:08 UTC on 6 May", "2031/5/6 7:08 GMT+02", Date.UTC(2031, 4, 6, 5, 8)],
+    ["06.05.2031 means 6 May", "06.05.2031 07:08", Date.UTC(2031, 4, 6, 7, 8)],
+    [
+      "05/06/2031 is refused, because it could be May or June",
+      "05/06/2031",
+      expect.toBeMessage("expiry: day or month"),
+    ],
+    ["the ambiguous zone CST is refused", "2031-05-06 07:08 CST", expect.toBeMessage("expiry: unknown form")],
+    ["20310506 is refused as ambiguous between seconds and a date", "20310506", TTL_OR_TIME],
+    ["an offset that leads past 9999 gives the end of 9999", "9999-12-31T23:59:59-05:00", LAST],
+    ["the year +010000 gives the end of 9999", "+010000-01-01T00:00:00.000Z", LAST],
+    ["the year +128781 gives the end of 9999", "+128781-06-07T08:09:10.000Z", LAST],
+    ["the unsigned year 12345 gives the end of 9999", "12345-06-07 08:09:10", LAST],
+    ["30 February is refused, even after the year 9999", "+012345-02-30T00:00:00.000Z", NO_DATE],
+    ["the year 999999 is refused as an invalid date", "999999-01-01T00:00:00Z", NO_DATE],
+    ["infinity means no expiry", "infinity", "never"],
+  ])("is parsed so that %s", (_, text, wanted) => {
+    expect(read(text, { zone: "UTC" })).toEqual(wanted);
+  });
 
   it("in Unix ms is refused as out of range if the format is Unix seconds", () => {
     expect(read("1935000000000", { expiresFormat: "unix" })).toBeMessage("expiry: out of range");
@@ -110,19 +111,16 @@ describe("an imported TTL", () => {
   });
 
   it.each([
-    ["TTL", "90", "90s"],
-    ["pttl", "90", "0.09s"],
-    ["ttlMs", "1500", "1.5s"],
-    ["expires_in_days", "2", "172800s"],
-    ["ttl", "-1", "never"],
-    ["ttl", "0", expect.toBeMessage("expiry: zero")],
-    ["ttl", "1935000000", TTL_OR_TIME],
-    ["ttl_months", "2", TTL_OR_TIME],
-    ["expires", "90", TTL_OR_TIME],
-  ])(
-    "takes its unit from the column name %s, unless the value %s is zero or ambiguous there and is refused",
-    (column, text, wanted) => {
-      expect(read(text, {}, column)).toEqual(wanted);
-    },
-  );
+    ["TTL is read as seconds", "TTL", "90", "90s"],
+    ["pttl is read as milliseconds", "pttl", "90", "0.09s"],
+    ["ttlMs is read as milliseconds", "ttlMs", "1500", "1.5s"],
+    ["expires_in_days is read as days", "expires_in_days", "2", "172800s"],
+    ["ttl means no expiry if it is -1", "ttl", "-1", "never"],
+    ["ttl is refused if it is 0", "ttl", "0", expect.toBeMessage("expiry: zero")],
+    ["ttl is refused if it is large enough to be a Unix time", "ttl", "1935000000", TTL_OR_TIME],
+    ["ttl_months is refused, because months vary in length", "ttl_months", "2", TTL_OR_TIME],
+    ["expires is refused if it is a small number without a unit", "expires", "90", TTL_OR_TIME],
+  ])("in a column named %s", (_, column, text, wanted) => {
+    expect(read(text, {}, column)).toEqual(wanted);
+  });
 });

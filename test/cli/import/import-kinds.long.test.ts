@@ -180,17 +180,23 @@ const AMBIGUOUS: readonly (readonly [string, string, string, Counters])[] = [
   ["a bad value in a JSON map", '{"nuts":8,"pegs":0.5,"bolts":3}', "--skip-bad-rows", BOTH],
 ];
 
-describe("an ambiguous file stops the import, and the option in the error resolves it", () => {
-  it.each(AMBIGUOUS)("%s (%#)", async (kind, content, flags, wanted) => {
-    const stopped = await run(content);
-    expect(stopped).toMatchObject({ exitCode: 1, error: expect.toBeMessage(`ambiguous: ${kind}, ${flags}`) });
-    expect(stopped.error.split("try: ")[1]).toContain(flags.replace(/ userId.*/, ""));
-    expect(service.index).toBe(0);
-    expect(await run(content, flags)).toMatchObject({ exitCode: 0 });
-    expectCounters(wanted);
-  });
+describe("raftally import of an ambiguous file", () => {
+  it.each(AMBIGUOUS.map(([kind, content, flags, wanted]) => [kind, flags, content, wanted] as const))(
+    "stops at %s, and succeeds with the suggested %s",
+    async (kind, flags, content, wanted) => {
+      const stopped = await run(content);
+      expect(stopped).toMatchObject({
+        exitCode: 1,
+        error: expect.toBeMessage(`ambiguous: ${kind}, ${flags}`),
+      });
+      expect(stopped.error.split("try: ")[1]).toContain(flags.replace(/ userId.*/, ""));
+      expect(service.index).toBe(0);
+      expect(await run(content, flags)).toMatchObject({ exitCode: 0 });
+      expectCounters(wanted);
+    },
+  );
 
-  it("a .jsonl file with one object is not taken for a map of counters", async () => {
+  it("asks for --key-column for a .jsonl file with one object, instead of taking its fields for counters", async () => {
     const ran = await run('{"day":4,"logins":8}\n', "", "logins.jsonl");
     expect(ran).toMatchObject({ exitCode: 1, error: expect.stringContaining("--key-column NAME") });
   });
@@ -254,9 +260,13 @@ const CLEAR: readonly (readonly [string, Content, string, Counters])[] = [
   ["a total that is not the sum", "nuts,8\nbolts,3\nTotal,10\n", "--totals skip", BOTH],
 ];
 
-it.each(CLEAR)(
-  "imports a file with %s, and reports how it was read (%#)",
-  async (kind, content, flags, wanted) => {
+it.each(
+  CLEAR.map(
+    ([kind, content, flags, wanted]) => [kind, flags || "no options", content, flags, wanted] as const,
+  ),
+)(
+  "imports the right counters from a file with %s, given %s, and reports the detected format",
+  async (kind, _, content, flags, wanted) => {
     expect(await run(content, flags)).toMatchObject({
       exitCode: 0,
       error: expect.toBeMessage(`report: ${kind} ${flags}`.trim()),
@@ -368,7 +378,7 @@ describe("a small gzip file that expands to 15 MB is refused within a heap of 12
     ["a line of commas", () => `key,value\na,1\n${fill(",")}`],
     ["a row of quoted line breaks", () => `key,value\na,1\n${fill('"\n",')}`],
     ["rows of totals", () => fill("sum,1\n")],
-  ])("%s", { timeout: 120_000 }, async (kind, content) => {
+  ])("if it contains %s", { timeout: 120_000 }, async (kind, content) => {
     const file = join(directory.path, "counts");
     writeFileSync(file, gzipSync(content(), { level: 1 }));
     const args = ["--max-old-space-size=128", EXECUTABLE, "import", file, "--dry-run", "--url", url];

@@ -12,19 +12,24 @@ describe("a number imported with --scale", () => {
     valueIn(readNumber(text, scale), { mark: undefined });
 
   it.each([
-    ["6.6000000000000005", 100, 660n],
-    ["-6,5999999999999996", 100, -660n],
-    ["6.6000000000000005e-05", 1_000_000, 66n],
-    ["3.0000000000000004", 1, 3n],
-    ["3.0000000000000004", undefined, FRACTION],
-    ["1.000000000000001", 1, 1n],
-    ["1.0000000000000011", 1, FRACTION],
-    ["0.9999999999999989", 1, FRACTION],
-    ["5.551115123125783e-17", 100, FRACTION],
-    ["6.605", 100, undefined],
-    ["0.605", 100, FRACTION],
-    ["9223372036854775807.0", 1, 2n ** 63n - 1n],
-  ])("%s with the scale %s parses to %s", (text, scale, wanted) => {
+    ["6.6000000000000005 times 100 is rounded to 660", "6.6000000000000005", 100, 660n],
+    ["-6,5999999999999996 times 100 is rounded to -660", "-6,5999999999999996", 100, -660n],
+    ["6.6000000000000005e-05 times a million is rounded to 66", "6.6000000000000005e-05", 1_000_000, 66n],
+    ["3.0000000000000004 times 1 is rounded to 3", "3.0000000000000004", 1, 3n],
+    [
+      "3.0000000000000004 is refused as a fraction if no scale is given",
+      "3.0000000000000004",
+      undefined,
+      FRACTION,
+    ],
+    ["1.000000000000001, just within the float tolerance, is rounded to 1", "1.000000000000001", 1, 1n],
+    ["1.0000000000000011, just above the float tolerance, is refused", "1.0000000000000011", 1, FRACTION],
+    ["0.9999999999999989, too far below 1, is refused", "0.9999999999999989", 1, FRACTION],
+    ["5.551115123125783e-17 times 100 is refused, not rounded to 0", "5.551115123125783e-17", 100, FRACTION],
+    ["6.605 has no value yet, because its dot may separate thousands", "6.605", 100, undefined],
+    ["0.605 times 100 is refused as a fraction", "0.605", 100, FRACTION],
+    ["9223372036854775807.0 times 1 keeps every digit", "9223372036854775807.0", 1, 2n ** 63n - 1n],
+  ])("is parsed so that %s", (_, text, scale, wanted) => {
     expect(scaled(text, scale)).toBe(wanted);
   });
 
@@ -76,7 +81,7 @@ describe("an imported integer", () => {
     ["1.0E+3", 1_000n],
     ["-2,5e4", -25_000n],
     ["1.2345678E7", 12_345_678n],
-  ])("%j parses without a known decimal mark", (text, value) => {
+  ])("written as %j parses to %s without --decimal-mark", (text, value) => {
     expect(read(text)).toBe(value);
   });
 

@@ -124,30 +124,33 @@ describe("raftally import reads a file", () => {
   });
 });
 
-describe("raftally import refuses a whole file with a malformed or ambiguous value, key, expiry or layout, and gives the reason", () => {
+describe("raftally import refuses a whole file, and gives the reason,", () => {
   it.each([
-    "key,value\na,1\nb,1.5\n",
-    "key,value\na,1.234\n",
-    "key,value\na,1\n,2\n",
-    '[{"Page":"a","Views":5,"Users":2}]',
-    "key,value\na,\n",
-    "key,value\na,9223372036854775808\n",
-    "key,value\na,1.2E+10\n",
-    "key,value\na,1\nb,2\nTotal,3\n",
-    "key,value,expires\na,1,1M\n",
-    "key,value,expires\na,1,soon\n",
-    "key,value,expires\na,1,2030-01-31 12:00:00\n",
-    "sku,size,colour\na,1,2\n",
-    "a;1,5\nb;2,5\n",
-    "Visits, 2026\nvisits;1,000\nsold;2,000\n",
-    "key,value\na,1\nb,1,234\n",
-    'key,value\na,1\n"b,2\nc,3\nd,4\n',
-    'key,value\na,1\n"the "best" page",2\n',
-    '{"a":9007199254740993.0}',
-    "just text\n",
-    "",
-    '{"key":"a","value":1}\n{"key":"b",\n',
-  ])("%j", async (content) => {
+    ["a fractional value", "key,value\na,1\nb,1.5\n"],
+    ["the value 1.234, whose dot may separate thousands", "key,value\na,1.234\n"],
+    ["an empty key", "key,value\na,1\n,2\n"],
+    ["two JSON fields that could be the value", '[{"Page":"a","Views":5,"Users":2}]'],
+    ["an empty value", "key,value\na,\n"],
+    ["a value beyond 64 bits", "key,value\na,9223372036854775808\n"],
+    ["a value that a spreadsheet rounded to 1.2E+10", "key,value\na,1.2E+10\n"],
+    ["a last row that is the total of the others", "key,value\na,1\nb,2\nTotal,3\n"],
+    ["the TTL 1M, which could be minutes or months", "key,value,expires\na,1,1M\n"],
+    ["a word as an expiry", "key,value,expires\na,1,soon\n"],
+    ["an expiry without a time zone", "key,value,expires\na,1,2030-01-31 12:00:00\n"],
+    ["two numeric columns that could be the value", "sku,size,colour\na,1,2\n"],
+    ["semicolons and fractions with decimal commas", "a;1,5\nb;2,5\n"],
+    [
+      "a title and values such as 1,000, whose comma may be a decimal mark",
+      "Visits, 2026\nvisits;1,000\nsold;2,000\n",
+    ],
+    ["a row with more cells than the header", "key,value\na,1\nb,1,234\n"],
+    ["an unclosed quote", 'key,value\na,1\n"b,2\nc,3\nd,4\n'],
+    ["unescaped quotes inside a quoted key", 'key,value\na,1\n"the "best" page",2\n'],
+    ["a JSON float above 2^53", '{"a":9007199254740993.0}'],
+    ["only a line of prose", "just text\n"],
+    ["no content", ""],
+    ["a truncated JSON line", '{"key":"a","value":1}\n{"key":"b",\n'],
+  ])("if it has %s", async (_, content) => {
     const before = service.index;
     const ran = await imported(content);
     expect(ran.exitCode).toBe(1);

@@ -92,13 +92,15 @@ describe("cluster.json", () => {
     expect(refusal(() => plan())).toBeMessage("cluster.json: newer format", 2, 1);
   });
 
-  it.each([["{"], ["{}"], ['{"format":1,"clusterId":"c","secret":"s","members":[{}]}'], ["[]"]])(
-    "refuses the damaged content %s",
-    (content) => {
-      writeFileSync(join(data, "cluster.json"), content);
-      expect(refusal(() => plan())).toBeMessage(`cluster.json: ${content}`);
-    },
-  );
+  it.each([
+    ["truncated JSON", "{"],
+    ["an empty object", "{}"],
+    ["a member without fields", '{"format":1,"clusterId":"c","secret":"s","members":[{}]}'],
+    ["an array instead of an object", "[]"],
+  ])("is refused as damaged if it has %s", (_, content) => {
+    writeFileSync(join(data, "cluster.json"), content);
+    expect(refusal(() => plan())).toBeMessage(`cluster.json: ${content}`);
+  });
 
   it.each([
     ["a byte-order mark", (text: string) => Buffer.from(`\ufeff${text}`)],

@@ -7,10 +7,13 @@ it.each([
   [256, 139, 122],
   [1_024, 863, 756],
   [65_536, 65_055, 64_031],
-])("allows the documented number of client connections with an open-file limit of %i", (limit, both, one) => {
-  const { pools, warning } = planFiles(USUAL, limit);
-  expect([pools.common + 2 * pools.own, pools.common + pools.own, warning]).toEqual([both, one, undefined]);
-});
+])(
+  "an open-file limit of %i allows %i client connections in total, and %i on one port",
+  (limit, both, one) => {
+    const { pools, warning } = planFiles(USUAL, limit);
+    expect([pools.common + 2 * pools.own, pools.common + pools.own, warning]).toEqual([both, one, undefined]);
+  },
+);
 
 it("gives the HTTP port all client connections if there is no Redis port", () => {
   expect(planFiles({ ...USUAL, hasRedis: false }, 1_024).pools).toMatchObject({ common: 879, own: 0 });

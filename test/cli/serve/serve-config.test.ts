@@ -138,25 +138,34 @@ describe("the configuration of a node", () => {
   });
 
   it.each([
-    "",
-    "--id n1",
-    LOCAL.replace("--id n1", "--id n9"),
-    "--join 127.0.0.1:4100",
-    "--id n4 --join 10.0.0.1:4100 --listen 10.0.0.4:4000 --listen-peer 0.0.0.0:4100",
-    "--id n4 --join 10.0.0.1:4100 --listen 0.0.0.0:4000 --listen-peer 10.0.0.4:4100",
-    "--id n4 --join 127.0.0.1:4101,10.0.0.1:4100",
-    "--id n4 --join 10.0.0.1:4100 --listen-peer 10.0.0.4:4100",
-    `${LOCAL} --new-cluster`,
-    "--id n4 --join 127.0.0.1:4101 --new-cluster",
-    `${BASE} --listen 0.0.0.0:4000`,
-    `${BASE} --listen 127.0.0.1:4100`,
-    REMOTE,
-    `${LOCAL} --listen-peer 0.0.0.0:4100`,
-    `${REMOTE} --secret short`,
-    `${REMOTE} --secret 0123456789abcdef --secret-file /nowhere`,
-    `${REMOTE} --secret-file /nowhere/at/all`,
-    `${LOCAL} --election-timeout 100ms`,
-  ])("refuses the incomplete or contradictory flags `%s`", (line) => {
+    ["no --id", ""],
+    ["no --cluster-id", "--id n1"],
+    ["an --id that --members does not list", LOCAL.replace("--id n1", "--id n9")],
+    ["--join, no --id, and a host name that is unusable as an ID", "--join 127.0.0.1:4100"],
+    [
+      "a wildcard peer address and no --advertise-peer",
+      "--id n4 --join 10.0.0.1:4100 --listen 10.0.0.4:4000 --listen-peer 0.0.0.0:4100",
+    ],
+    [
+      "--join, a wildcard HTTP address and no --advertise",
+      "--id n4 --join 10.0.0.1:4100 --listen 0.0.0.0:4000 --listen-peer 10.0.0.4:4100",
+    ],
+    ["a loopback peer address and a remote node to join", "--id n4 --join 127.0.0.1:4101,10.0.0.1:4100"],
+    [
+      "--join, a non-loopback peer address and no secret",
+      "--id n4 --join 10.0.0.1:4100 --listen-peer 10.0.0.4:4100",
+    ],
+    ["--new-cluster and several members", `${LOCAL} --new-cluster`],
+    ["both --new-cluster and --join", "--id n4 --join 127.0.0.1:4101 --new-cluster"],
+    ["a wildcard HTTP address and no --advertise", `${BASE} --listen 0.0.0.0:4000`],
+    ["the same address for HTTP and peers", `${BASE} --listen 127.0.0.1:4100`],
+    ["remote members and no secret", REMOTE],
+    ["a wildcard peer address and no secret", `${LOCAL} --listen-peer 0.0.0.0:4100`],
+    ["a secret under 16 characters", `${REMOTE} --secret short`],
+    ["both --secret and --secret-file", `${REMOTE} --secret 0123456789abcdef --secret-file /nowhere`],
+    ["a --secret-file that does not exist", `${REMOTE} --secret-file /nowhere/at/all`],
+    ["an election timeout under three heartbeats", `${LOCAL} --election-timeout 100ms`],
+  ])("is refused with %s", (_, line) => {
     expect(refusal(line)).toBeMessage(`serve ${line}`.trim());
   });
 });

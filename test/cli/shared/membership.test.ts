@@ -18,7 +18,7 @@ describe("the fault tolerance of a cluster", () => {
     [3, "3 voters, 1 may fail"],
     [4, "4 voters, 1 may fail"],
     [5, "5 voters, 2 may fail"],
-  ])("is the largest minority of its %i voters, ignoring learners", (count, text) => {
+  ])("of one learner and %i voters is reported as `%s`", (count, text) => {
     const members = Array.from({ length: count }, (_, at) => member(`n${at + 1}`));
     expect(formatTolerance(faultTolerance([...members, member("n9", { role: "learner" })]))).toBe(text);
   });

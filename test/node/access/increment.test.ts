@@ -41,27 +41,33 @@ describe("the increment-only permission on the prefix views:, over HTTP", () => 
     expect(bench.service.counter("views:a")?.value).toBe(102n);
   });
 
-  it.each<[string, object]>([
-    ...[
-      { by: 0 },
-      { by: -1 },
-      { by: 101 },
-      { by: Number.MAX_SAFE_INTEGER },
-      { expires: "1ms" },
-      { once: "a" },
-      { once: "a", hold: "1m" },
-      { max: 5 },
-      { min: 5 },
-    ].map((body): [string, object] => [PAGE, body]),
-    ["/v1/counters/stock:a/increment", {}],
-    ["/v1/counters/views:a/allocate", { count: 1 }],
-    ["/v1/counters/views:a/release", { once: "a" }],
-    ["/v1/batch", { operations: [{ op: "delete", key: "views:a" }] }],
-    ["/v1/batch", { operations: [{ op: "confirm", key: "views:a", once: "a" }] }],
-    ["/increment", { key: "views:a", value: 101 }],
-    ["/metrics", { labels: ["views:a", "views:a"], increment: 51 }],
-    ["/v1/sessions", {}],
-  ])("refuses anything but plain adds of 1 to 100 to those keys: %s %j", async (path, body) => {
+  it.each<[string, string, object]>([
+    ["an add of 0", PAGE, { by: 0 }],
+    ["a negative add", PAGE, { by: -1 }],
+    ["an add of 101", PAGE, { by: 101 }],
+    ["an add of 2^53 - 1", PAGE, { by: Number.MAX_SAFE_INTEGER }],
+    ["an add that sets a TTL", PAGE, { expires: "1ms" }],
+    ["an add with a deduplication ID (once)", PAGE, { once: "a" }],
+    ["an add that makes a reservation", PAGE, { once: "a", hold: "1m" }],
+    ["an add with a maximum", PAGE, { max: 5 }],
+    ["an add with a minimum", PAGE, { min: 5 }],
+    ["an increment of a key outside the prefix", "/v1/counters/stock:a/increment", {}],
+    ["an allocation of numbers", "/v1/counters/views:a/allocate", { count: 1 }],
+    ["the release of a reservation", "/v1/counters/views:a/release", { once: "a" }],
+    ["a batch with a delete", "/v1/batch", { operations: [{ op: "delete", key: "views:a" }] }],
+    [
+      "a batch that confirms a reservation",
+      "/v1/batch",
+      { operations: [{ op: "confirm", key: "views:a", once: "a" }] },
+    ],
+    ["an add of 101 at the route /increment", "/increment", { key: "views:a", value: 101 }],
+    [
+      "two adds of 51 in one request to /metrics",
+      "/metrics",
+      { labels: ["views:a", "views:a"], increment: 51 },
+    ],
+    ["a request to open a session", "/v1/sessions", {}],
+  ])("does not allow %s", async (_, path, body) => {
     const bench = await publicBench();
     const before = bench.service.digest;
     expect((await send(bench, path, body)).status).toBe(401);
@@ -85,9 +91,12 @@ describe("the increment-only permission on the prefix views:, over HTTP", () => 
     await expectRefusal(await send(await publicBench(), PAGE, {}, headers), "NOT_ALLOWED");
   });
 
-  it.each<Headers>([{}, { Authorization: "Bearer page" }])(
-    "deduplicates a client's retries (headers %j), without colliding with an application that uses the same idempotency key",
-    async (caller) => {
+  it.each<[string, Headers]>([
+    ["an anonymous client", {}],
+    ["a client with a token", { Authorization: "Bearer page" }],
+  ])(
+    "deduplicates the retries of %s, without colliding with an application that uses the same idempotency key",
+    async (_, caller) => {
       const bench = await publicBench();
       const key = { "Idempotency-Key": "order-17" };
       for (const headers of [caller, caller, { Authorization: "Bearer app" }])
@@ -97,19 +106,16 @@ describe("the increment-only permission on the prefix views:, over HTTP", () => 
   );
 });
 
-it.each<[object, boolean]>([
-  [{}, true],
-  [{ at: 1 }, false],
-  [{ resolved: [] }, false],
-  [{ futureOption: true }, false],
-  [{ kind: "resizeHold" }, false],
-])(
-  "the increment-only permission allows an add only without extra fields (fields: %j, allowed: %s)",
-  (fields, isAllowed) => {
-    const operation = { kind: "add", key: "views:a", by: 1n, ...fields } as Operation;
-    expect(unmet(VIEWS, needsOfOperation(operation)) === undefined).toBe(isAllowed);
-  },
-);
+it.each<[string, object, boolean]>([
+  ["allows an add without extra fields", {}, true],
+  ["refuses an add with a timestamp (at)", { at: 1 }, false],
+  ["refuses an add with the extra field resolved", { resolved: [] }, false],
+  ["refuses an add with an unknown field", { futureOption: true }, false],
+  ["refuses an operation that resizes a hold", { kind: "resizeHold" }, false],
+])("the increment-only permission %s", (_, fields, isAllowed) => {
+  const operation = { kind: "add", key: "views:a", by: 1n, ...fields } as Operation;
+  expect(unmet(VIEWS, needsOfOperation(operation)) === undefined).toBe(isAllowed);
+});
 
 it("the increment permission's limit on a batch's total ignores adds that another permission allows", () => {
   const changes = ["stock:a", "views:a"].map((key) => ({ kind: "add", key, by: 100n }) as const);
@@ -134,14 +140,14 @@ describe("the increment-only permission for anonymous clients on the Redis port"
   });
 
   it.each([
-    "DECR views:a",
-    "INCRBY views:a 101",
-    "INCREX views:a PX 1",
-    "INCREX views:a PERSIST",
-    "INCREX views:a LBOUND 5000 SATURATE",
-    "MULTI\r\nINCRBY views:a 100\r\nINCR views:a\r\nEXEC",
-    `EVAL "for i = 1, 200 do redis.call('INCR', KEYS[1]) end" 1 views:a`,
-  ])("refuses anything but plain adds of 1 to 100 in total with NOAUTH: %j", async (command) => {
+    ["a decrement", "DECR views:a"],
+    ["an increment of 101", "INCRBY views:a 101"],
+    ["an increment that sets a TTL", "INCREX views:a PX 1"],
+    ["an increment that removes the TTL", "INCREX views:a PERSIST"],
+    ["an increment that saturates at a lower bound", "INCREX views:a LBOUND 5000 SATURATE"],
+    ["a transaction that adds 101 in total", "MULTI\r\nINCRBY views:a 100\r\nINCR views:a\r\nEXEC"],
+    ["a script that adds 200 in total", `EVAL "for i = 1, 200 do redis.call('INCR', KEYS[1]) end" 1 views:a`],
+  ])("replies NOAUTH to %s", async (_, command) => {
     expect(await run(command)).toEqual({ replies: expect.stringContaining("NOAUTH"), value: undefined });
   });
 });

@@ -102,10 +102,15 @@ const TOKEN_REQUESTS: typeof REQUESTS = [
   ["DELETE /v1/tokens/kept"],
 ];
 
+const labelled = (requests: typeof REQUESTS) =>
+  requests.map(
+    (row) => [row[2] ? `${row[0]} with the headers ${JSON.stringify(row[2])}` : row[0], row] as const,
+  );
+
 describe("over HTTP, at a node that has missed a change of the access rules", () => {
-  it.for([...REQUESTS, ...TOKEN_REQUESTS])(
-    "a revoked token is refused: %s %o %o",
-    async ([request, body, headers]) => {
+  it.for(labelled([...REQUESTS, ...TOKEN_REQUESTS]))(
+    "a revoked token is refused for %s",
+    async ([, [request, body, headers]]) => {
       const node = await startNode({});
       await node.changeUnnoticed("token:revoked", undefined);
       const { index } = node;
@@ -114,9 +119,9 @@ describe("over HTTP, at a node that has missed a change of the access rules", ()
     },
   );
 
-  it.for(REQUESTS)(
-    "an anonymous client is refused once tokens are required: %s %o %o",
-    async ([request, body, headers]) => {
+  it.for(labelled(REQUESTS))(
+    "an anonymous client is refused once tokens are required, for %s",
+    async ([, [request, body, headers]]) => {
       const node = await startNode(undefined);
       await node.changeUnnoticed("access", { may: {} });
       const { index } = node;
@@ -243,7 +248,7 @@ describe("on the Redis port, at a node that has missed a change of the access ru
     ["WATCH a"],
     ["SCRIPT FLUSH"],
     ["MULTI", "INCR a", "EXEC"],
-  ])("a revoked token is refused: %s", async (...commands) => {
+  ])("a revoked token is refused for the command %s", async (...commands) => {
     const node = await startNode({});
     const send = await connect(node);
     await send("AUTH revoked");

@@ -43,12 +43,14 @@ describe("a token with a rate limit", () => {
     expect(listed).toMatchObject({ tokens: [{ rateLimit: TWO }] });
   });
 
-  it.each(["2/s", { requests: 1 }, { requests: 0, seconds: 1 }, { requests: 1, seconds: 86_401 }])(
-    "is refused with INVALID_BODY if that limit is malformed or out of range: %j",
-    async (rateLimit) => {
-      await expectRefusal(await create(makeBench(), rateLimit), "INVALID_BODY", /rateLimit/);
-    },
-  );
+  it.each<[string, string | object]>([
+    ["is a string instead of an object", "2/s"],
+    ["has no window", { requests: 1 }],
+    ["allows 0 requests", { requests: 0, seconds: 1 }],
+    ["has a window longer than a day", { requests: 1, seconds: 86_401 }],
+  ])("cannot be created (INVALID_BODY) if that limit %s", async (_, rateLimit) => {
+    await expectRefusal(await create(makeBench(), rateLimit), "INVALID_BODY", /rateLimit/);
+  });
 
   it.each([
     ["no limit", undefined, [200, 200, 200, 200]],

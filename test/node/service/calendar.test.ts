@@ -14,45 +14,132 @@ function describePeriod(per: string, timestamp: string): string {
 
 describe("a calendar period", () => {
   it.each([
-    ["minute utc", "2026-12-24T15:04:59.999Z", "2026-12-24T1504 2026-12-24T15:04:00 2026-12-24T15:05:00"],
-    ["minute europe/berlin", "2026-10-25T00:30Z", "2026-10-25T0230 2026-10-25T00:30:00 2026-10-25T00:31:00"],
-    ["minute europe/berlin", "2026-10-25T01:30Z", "2026-10-25T02b30 2026-10-25T01:30:00 2026-10-25T01:31:00"],
-    ["week utc", "2027-01-03T23:59:59Z", "2026-W53 2026-12-28T00:00:00 2027-01-04T00:00:00"],
-    ["week utc", "2024-12-30T00:00Z", "2025-W01 2024-12-30T00:00:00 2025-01-06T00:00:00"],
-    ["week europe/berlin", "2026-03-29T12:00Z", "2026-W13 2026-03-22T23:00:00 2026-03-29T22:00:00"],
-    ["year pacific/auckland", "2027-12-31T11:00Z", "2028 2027-12-31T11:00:00 2028-12-31T11:00:00"],
-    ["year america/new_york", "1970-01-01T00:00Z", "1969 1969-01-01T05:00:00 1970-01-01T05:00:00"],
+    [
+      "the last millisecond of a minute",
+      "minute utc",
+      "2026-12-24T15:04:59.999Z",
+      "2026-12-24T1504 2026-12-24T15:04:00 2026-12-24T15:05:00",
+    ],
+    [
+      "the first occurrence of a minute that repeats when the clocks go back",
+      "minute europe/berlin",
+      "2026-10-25T00:30Z",
+      "2026-10-25T0230 2026-10-25T00:30:00 2026-10-25T00:31:00",
+    ],
+    [
+      "the second occurrence of a minute that repeats when the clocks go back",
+      "minute europe/berlin",
+      "2026-10-25T01:30Z",
+      "2026-10-25T02b30 2026-10-25T01:30:00 2026-10-25T01:31:00",
+    ],
+    [
+      "week 53, which extends into January",
+      "week utc",
+      "2027-01-03T23:59:59Z",
+      "2026-W53 2026-12-28T00:00:00 2027-01-04T00:00:00",
+    ],
+    [
+      "week 1, which begins in December",
+      "week utc",
+      "2024-12-30T00:00Z",
+      "2025-W01 2024-12-30T00:00:00 2025-01-06T00:00:00",
+    ],
+    [
+      "a week in which daylight saving time begins",
+      "week europe/berlin",
+      "2026-03-29T12:00Z",
+      "2026-W13 2026-03-22T23:00:00 2026-03-29T22:00:00",
+    ],
+    [
+      "a year that begins in Auckland before it does in UTC",
+      "year pacific/auckland",
+      "2027-12-31T11:00Z",
+      "2028 2027-12-31T11:00:00 2028-12-31T11:00:00",
+    ],
+    [
+      "the year 1969 in New York, at the Unix epoch",
+      "year america/new_york",
+      "1970-01-01T00:00Z",
+      "1969 1969-01-01T05:00:00 1970-01-01T05:00:00",
+    ],
     // The clocks skip midnight.
-    ["day america/havana", "2026-03-08T05:00Z", "2026-03-08 2026-03-08T05:00:00 2026-03-09T04:00:00"],
+    [
+      "a day whose midnight is skipped in Havana",
+      "day america/havana",
+      "2026-03-08T05:00Z",
+      "2026-03-08 2026-03-08T05:00:00 2026-03-09T04:00:00",
+    ],
     // Samoa skipped 30 December 2011.
-    ["day pacific/apia", "2011-12-30T10:00Z", "2011-12-31 2011-12-30T10:00:00 2011-12-31T10:00:00"],
+    [
+      "the day after the date that Samoa skipped",
+      "day pacific/apia",
+      "2011-12-30T10:00Z",
+      "2011-12-31 2011-12-30T10:00:00 2011-12-31T10:00:00",
+    ],
     // The clocks go back by two hours, and from 03:45 to 02:45.
-    ["hour antarctica/troll", "2026-10-25T02:30Z", "2026-10-25T02b 2026-10-25T02:00:00 2026-10-25T03:00:00"],
-    ["hour pacific/chatham", "2026-04-04T15:05Z", "2026-04-05T03b 2026-04-04T14:15:00 2026-04-04T15:15:00"],
-  ])("has the expected name, start and end for %s at %s", (per, timestamp, expected) => {
+    [
+      "a repeated hour where the clocks go back by two hours",
+      "hour antarctica/troll",
+      "2026-10-25T02:30Z",
+      "2026-10-25T02b 2026-10-25T02:00:00 2026-10-25T03:00:00",
+    ],
+    [
+      "a repeated hour where the clocks go back from 03:45 to 02:45",
+      "hour pacific/chatham",
+      "2026-04-04T15:05Z",
+      "2026-04-05T03b 2026-04-04T14:15:00 2026-04-04T15:15:00",
+    ],
+  ])("gets the correct name, start and end for %s", (_, per, timestamp, expected) => {
     expect(describePeriod(per, timestamp)).toBe(expected);
   });
 });
 
 describe("a billing month that starts on a custom day and time (its anchor)", () => {
   it.each([
-    ["utc 31T093000", "2027-02-28T09:29:59Z", "2027-01@31T093000 2027-01-31T09:30:00 2027-02-28T09:30:00"],
-    ["utc 31T093000", "2027-02-28T09:30:00Z", "2027-02@31T093000 2027-02-28T09:30:00 2027-03-31T09:30:00"],
-    ["utc 30T093000", "2027-02-28T09:30:00Z", "2027-02@30T093000 2027-02-28T09:30:00 2027-03-30T09:30:00"],
-    ["utc 31T000000", "2028-02-29T00:00Z", "2028-02@31T000000 2028-02-29T00:00:00 2028-03-31T00:00:00"],
-    ["utc 29T000007", "2028-02-28T12:00Z", "2028-01@29T000007 2028-01-29T00:00:07 2028-02-29T00:00:07"],
+    [
+      "on 28 February, just before an anchor on the 31st takes effect",
+      "utc 31T093000",
+      "2027-02-28T09:29:59Z",
+      "2027-01@31T093000 2027-01-31T09:30:00 2027-02-28T09:30:00",
+    ],
+    [
+      "on 28 February, exactly when an anchor on the 31st takes effect",
+      "utc 31T093000",
+      "2027-02-28T09:30:00Z",
+      "2027-02@31T093000 2027-02-28T09:30:00 2027-03-31T09:30:00",
+    ],
+    [
+      "on 28 February, for an anchor on the 30th",
+      "utc 30T093000",
+      "2027-02-28T09:30:00Z",
+      "2027-02@30T093000 2027-02-28T09:30:00 2027-03-30T09:30:00",
+    ],
+    [
+      "on 29 February of a leap year, for an anchor on the 31st",
+      "utc 31T000000",
+      "2028-02-29T00:00Z",
+      "2028-02@31T000000 2028-02-29T00:00:00 2028-03-31T00:00:00",
+    ],
+    [
+      "on 28 February of a leap year, for an anchor on the 29th",
+      "utc 29T000007",
+      "2028-02-28T12:00Z",
+      "2028-01@29T000007 2028-01-29T00:00:07 2028-02-29T00:00:07",
+    ],
     // 02:30 is skipped on 29 March 2026, and occurs twice on 25 October 2026.
     [
+      "if daylight saving time skips the time of the anchor",
       "europe/berlin 29T023000",
       "2026-03-29T01:00Z",
       "2026-03@29T023000 2026-03-29T01:00:00 2026-04-29T00:30:00",
     ],
     [
+      "if the time of the anchor occurs twice as the clocks go back",
       "europe/berlin 25T023000",
       "2026-10-25T01:15Z",
       "2026-10@25T023000 2026-10-25T00:30:00 2026-11-25T01:30:00",
     ],
-  ])("has the expected name, start and end for the anchor %s at %s", (anchor, timestamp, expected) => {
+  ])("gets the correct name, start and end %s", (_, anchor, timestamp, expected) => {
     expect(describePeriod(`month ${anchor}`, timestamp)).toBe(expected);
   });
 

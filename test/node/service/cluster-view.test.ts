@@ -16,18 +16,18 @@ function watched(): { cluster: ClusterWatch; change: (changes: Partial<ClusterVi
   return { cluster, change };
 }
 
-it.each<Partial<ClusterView>>([
-  { state: "joining" },
-  { apiUrl: N2.url },
-  { isLeader: false },
-  { leader: undefined },
-  { leader: { id: nodeId("n1"), url: N2.url } },
-  { configuration: { ...VIEW.configuration, voters: [N2.id] } },
-  { clusterVersion: 1 },
-  { leaderVersion: 3 },
-  { upgradeAwaits: [] },
-  { settingsChanged: 9 },
-])("notifies subscribers once when the same change of the cluster view is reported twice: %j", (changes) => {
+it.each<[string, Partial<ClusterView>]>([
+  ["the node's state", { state: "joining" }],
+  ["the API URL", { apiUrl: N2.url }],
+  ["the node's role", { isLeader: false }],
+  ["the leader to none", { leader: undefined }],
+  ["the leader's ID", { leader: { id: nodeId("n1"), url: N2.url } }],
+  ["the voters", { configuration: { ...VIEW.configuration, voters: [N2.id] } }],
+  ["the cluster version", { clusterVersion: 1 }],
+  ["the leader's version", { leaderVersion: 3 }],
+  ["the members that an upgrade waits for", { upgradeAwaits: [] }],
+  ["the settings", { settingsChanged: 9 }],
+])("notifies cluster view subscribers only once if a change of %s is reported twice", (_, changes) => {
   const { cluster, change } = watched();
   const listener = vi.fn();
   cluster.subscribe(listener);

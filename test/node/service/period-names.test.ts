@@ -47,18 +47,15 @@ it.each(PERIOD_UNITS)(
 );
 
 it.each([
-  ["month utc", "2026-12@31T000000"],
-  ["month utc 31T000000", "2026-12"],
-  ["month utc", "2026-13"],
-  ["day utc", "2026-02-30"],
-  ["day utc", "window"],
-  ["week utc", "2025-W53"],
-  ["hour utc", "2026-10-25T02b"],
-  ["hour europe/berlin", "2026-03-29T02"],
-  ["day pacific/apia", "2011-12-30"],
-])(
-  'finds no period for the schedule "%s" and the name %s, which is malformed or does not exist in that calendar',
-  (per, name) => {
-    expect(periodNamed(per, name)).toBeUndefined();
-  },
-);
+  ["a billing month, if the schedule has calendar months", "month utc", "2026-12@31T000000"],
+  ["a calendar month, if the schedule has billing months", "month utc 31T000000", "2026-12"],
+  ["month 13", "month utc", "2026-13"],
+  ["30 February", "day utc", "2026-02-30"],
+  ["a day that is not a date", "day utc", "window"],
+  ["week 53 in a year of 52 weeks", "week utc", "2025-W53"],
+  ["a repeated hour in UTC, where no hour repeats", "hour utc", "2026-10-25T02b"],
+  ["an hour that daylight saving time skips", "hour europe/berlin", "2026-03-29T02"],
+  ["the day that Samoa skipped", "day pacific/apia", "2011-12-30"],
+])("finds no period when it parses the name of %s", (_, per, name) => {
+  expect(periodNamed(per, name)).toBeUndefined();
+});

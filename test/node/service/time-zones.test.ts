@@ -24,9 +24,12 @@ describe("a calendar period", () => {
     ["day", "Europe/Berlin", "2026-12-24T23:00:00.000Z", "2026-12-25", "2026-12-25T23:00:00.000Z"],
     ["month", "Pacific/Auckland", "2026-12-31T12:00:00.000Z", "2027-01", "2027-01-31T11:00:00.000Z"],
     ["hour", "Asia/Kathmandu", "2026-12-24T14:14:00.000Z", "2026-12-24T19", "2026-12-24T14:15:00.000Z"],
-  ] as const)("has the expected name and end for the %s in %s at %s", (unit, zone, moment, name, until) => {
-    expect(at(unit, zone, moment)).toEqual([name, until]);
-  });
+  ] as const)(
+    "of one %s in %s that contains %s is named %s and ends at %s",
+    (unit, zone, moment, name, until) => {
+      expect(at(unit, zone, moment)).toEqual([name, until]);
+    },
+  );
 
   it("follows daylight saving time, with days of 23 and 25 hours", () => {
     // 23 hours on the last Sunday in March, and 25 on that in October.

@@ -41,7 +41,7 @@ it.each([
     [UNMARKED],
   ],
   ["is not submitted by a node that knows no leader", { leader: undefined, state: "joining" }, []],
-] as const)("a marked retry %s", async (_, view, expected) => {
+] as const)("a request marked as a retry %s", async (_, view, expected) => {
   const configuration = { ...FOLLOWER.configuration, version: 3 };
   const written: Command[] = [];
   const write = withUpgradeGate(new ClusterWatch(() => ({ ...FOLLOWER, configuration, ...view })), (one) => {

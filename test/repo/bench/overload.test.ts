@@ -30,16 +30,34 @@ describe("the protocols of the overload benchmark", () => {
   const chunked = 'Connection: close\r\n\r\n15\r\n{"code":"OVERLOADED"}\r\n0\r\n\r\n';
 
   it.each([
-    [http, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}", "served", false],
-    [http, `HTTP/1.1 503 Service Unavailable\r\n${chunked}`, "refused", true],
-    [http, 'HTTP/1.1 503 Service Unavailable\r\nContent-Length: 12\r\n\r\n{"code":"X"}', "failed", false],
-    [redis, ":12\r\n", "served", false],
-    [redis, "-OVERLOADED retry\r\n", "refused", false],
-    [redis, "-ERR max number of clients reached\r\n", "refused", true],
-    [redis, "-ERR other\r\n", "failed", false],
+    ["an HTTP 200 as served", http, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}", "served", false],
+    [
+      "a chunked HTTP 503 for overload as refused",
+      http,
+      `HTTP/1.1 503 Service Unavailable\r\n${chunked}`,
+      "refused",
+      true,
+    ],
+    [
+      "an HTTP 503 with another error code as failed",
+      http,
+      'HTTP/1.1 503 Service Unavailable\r\nContent-Length: 12\r\n\r\n{"code":"X"}',
+      "failed",
+      false,
+    ],
+    ["a Redis integer reply as served", redis, ":12\r\n", "served", false],
+    ["a Redis OVERLOADED error as refused", redis, "-OVERLOADED retry\r\n", "refused", false],
+    [
+      "the Redis error for too many clients as refused",
+      redis,
+      "-ERR max number of clients reached\r\n",
+      "refused",
+      true,
+    ],
+    ["any other Redis error as failed", redis, "-ERR other\r\n", "failed", false],
   ])(
-    "classify sample reply %# as served, refused or failed only once its last byte has arrived",
-    (protocol, text, outcome, closesConnection) => {
+    "classify %s, but only once its last byte has arrived",
+    (_, protocol, text, outcome, closesConnection) => {
       const replies = [...text].map((byte) => protocol.read(Buffer.from(byte)));
       const last = replies.pop();
       expect(replies.filter(Boolean)).toEqual([]);

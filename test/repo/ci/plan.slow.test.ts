@@ -37,12 +37,15 @@ describe("the CI plan", () => {
     expect(balance(["3", "9", "2", "1", "5"], Number, 2)).toEqual(expected);
   });
 
-  it.each(["--part 0", "--shard 3/2", "--all --since HEAD", "--resume --failed", "--quick"])(
-    "rejects the out-of-range, conflicting or unknown options %s",
-    (line) => {
-      expect(() => parseOptions(line.split(" "))).toThrow(line.split(" ")[0]);
-    },
-  );
+  it.each([
+    ["the part number 0", "--part 0"],
+    ["shard 3 of 2", "--shard 3/2"],
+    ["both --all and --since", "--all --since HEAD"],
+    ["both --resume and --failed", "--resume --failed"],
+    ["an unknown option", "--quick"],
+  ])("rejects the command line if it has %s", (_, line) => {
+    expect(() => parseOptions(line.split(" "))).toThrow(line.split(" ")[0]);
+  });
 });
 
 describe("the CI jobs for changed files", () => {

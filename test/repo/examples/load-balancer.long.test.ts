@@ -84,7 +84,7 @@ const WRITES = [
   ["GET", "/v1/policies/api/gate?header=X-Real-IP"],
 ] as const;
 
-describe.each(EXAMPLES)("$file", (example) => {
+describe.each(EXAMPLES)("the example load balancer $file", (example) => {
   it("retries a request whose response was lost only if it is a read or has an idempotency key or session", async (context) => {
     requires(context, example.program);
     const nodes = await fakes();

@@ -73,10 +73,10 @@ it("gives an incomplete subscription no plan until it is paid", async () => {
 });
 
 it.for([
-  ["past_due", "pro"],
-  ["unpaid", undefined],
-  ["paused", undefined],
-] as const)("gives a subscription that is %s the plan %s", async ([status, plan]) => {
+  ["past_due keeps its plan", "past_due", "pro"],
+  ["unpaid loses its plan", "unpaid", undefined],
+  ["paused loses its plan", "paused", undefined],
+] as const)("a Stripe subscription that becomes %s", async ([, status, plan]) => {
   const { stripe, deliver, buy, goTo, read } = await start();
   const subscription = buy();
   await deliver();
@@ -125,7 +125,7 @@ it.for([
   { days: 30, source: "plan", remaining: 500 },
   { days: 30, source: "grant", remaining: 100 },
 ])(
-  "leaves $remaining of a $source of 500 after a $days-day trial from 5 February that used 400 (only plans renew monthly)",
+  "a trial of $days days from 5 February that used 400 of 500 from a $source ends with $remaining left, because only a plan renews after a month",
   async ({ days, source, remaining }) => {
     const { client, service, stripe, deliver, read, use } = await start();
     service.time = Date.parse("2031-02-05T09:00Z");

@@ -56,7 +56,7 @@ describe("the Prometheus alert rules", () => {
   });
 
   it.each(RULES.map(({ alert }) => alert))(
-    "test %s on a healthy cluster, before its delay and when it fires",
+    "have three promtool cases for %s: silent when healthy, silent before its delay, and then firing",
     (name) => {
       const tests = TESTS.filter(({ alertname }) => alertname === name);
       expect(tests.map(({ exp_alerts: raised }) => raised.length > 0)).toEqual([false, false, true]);

@@ -63,7 +63,7 @@ beforeAll(() => {
   ({ diagnostics } = JSON.parse(stdout) as { diagnostics: Diagnostic[] });
 });
 
-it.each(OFFENDERS)("Biome reports the rule violation planted in %s", (path, _, rule) => {
+it.each(OFFENDERS)("Biome reports a lint error if %s contains `%s`", (path, _, rule) => {
   const found = diagnostics.filter(({ location }) => location.path === path);
   expect(found.map(({ category, message }) => `${category}: ${message}`).join("\n")).toContain(rule);
 });

@@ -36,8 +36,8 @@ const RULES: readonly Rule[] = [
 
 const tree = readTree(join(import.meta.dirname, "../../.."));
 
-describe.each(RULES.map((rule) => ({ title: rule.holds, rule })))("$title", ({ rule }) => {
-  it.each(Object.entries(rule.offenders))("reports the violation: %s", (_, files) => {
+describe.each(RULES.map((rule) => [rule.holds, rule] as const))("the rule that %s", (_, rule) => {
+  it.each(Object.entries(rule.offenders))("is reported as broken by a planted example: %s", (_, files) => {
     const [blamed] = Object.keys(files);
     expect(rule.check(treeOf(files)).map(({ path }) => path)).toContain(blamed);
   });

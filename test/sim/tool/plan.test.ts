@@ -16,15 +16,19 @@ describe("the command line of the simulator", () => {
   });
 
   it.each([
-    [[], "say what to run"],
-    [["--seed", "1", "--seeds", "2"], "say what to run"],
-    [["--seeds", "many"], "--seeds takes a whole number"],
-    [["--seeds", "-1"], "argument"],
-    [["--minutes", "0"], "--minutes takes a number above 0"],
-    [["--seeds", "5", "--jobs", "0"], "--jobs takes a number above 0"],
-    [["--seeds", "5", "--length", "quick"], "--length takes short, long, calm"],
-    [["--speed", "5"], "speed"],
-  ])("refuses missing, conflicting, unknown or invalid options: %j", (args, why) => {
+    ["an empty argument list", [], "say what to run"],
+    ["--seed together with --seeds", ["--seed", "1", "--seeds", "2"], "say what to run"],
+    ["a non-numeric --seeds", ["--seeds", "many"], "--seeds takes a whole number"],
+    ["a negative --seeds", ["--seeds", "-1"], "argument"],
+    ["--minutes 0", ["--minutes", "0"], "--minutes takes a number above 0"],
+    ["--jobs 0", ["--seeds", "5", "--jobs", "0"], "--jobs takes a number above 0"],
+    [
+      "an unknown value of --length",
+      ["--seeds", "5", "--length", "quick"],
+      "--length takes short, long, calm",
+    ],
+    ["an unknown option", ["--speed", "5"], "speed"],
+  ])("throws an error for %s", (_, args, why) => {
     expect(() => parsePlan(args, 99)).toThrow(why);
   });
 });

@@ -64,13 +64,13 @@ describe("a saved simulator case", () => {
   });
 
   it.each([
-    ["[]", "a seed"],
-    ["3", "an object"],
-    ['{"seed":1.5}', "a seed"],
-    ['{"seed":1,"fault":[]}', "has no fault"],
-    ['{"seed":1,"profile":{"crashes":3}}', "has no crashes"],
-    ['{"seed":1,"faults":["crash"]}', "faults are a list of names"],
-  ])("is rejected if it is malformed: %s", (text, why) => {
+    ["is an array", "[]", "a seed"],
+    ["is a number", "3", "an object"],
+    ["has a fractional seed", '{"seed":1.5}', "a seed"],
+    ["has an unknown field", '{"seed":1,"fault":[]}', "has no fault"],
+    ["has an unknown profile setting", '{"seed":1,"profile":{"crashes":3}}', "has no crashes"],
+    ["has a malformed fault name", '{"seed":1,"faults":["crash"]}', "faults are a list of names"],
+  ])("is rejected if its JSON %s", (_, text, why) => {
     expect(() => parseCase(text)).toThrow(why);
   });
 });

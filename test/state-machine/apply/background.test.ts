@@ -73,7 +73,7 @@ describe.each([
   ["events", 11],
   ["outcomes", 5],
   ["sessions", 20],
-] as const)("100 rows of the kind %s that expire at the same time", (kind, entries) => {
+] as const)("100 stored %s that expire at the same time", (kind, entries) => {
   it(`take ${entries} log entries to remove with a cleanup budget of 100`, () => {
     expect(withBacklog(kind).drain(100)).toBe(entries);
   });
@@ -103,21 +103,18 @@ it("releases expired holds before it runs an entry's commands, and before it rem
 });
 
 it.each([
-  [900, ["counters"]],
-  [1_010, []],
-])(
-  "removes a deleted counter's 100 deduplication IDs in one entry only if the cleanup budget exceeds 1,000 (budget: %i)",
-  (budget, backlog) => {
-    const state = new State();
-    state.apply(
-      1,
-      0,
-      times(100, (at) => item(add("a", 1n, { once: `${at}` }))),
-    );
-    state.apply(1, budget, [item(remove("a"))]);
-    expect(state.backlog).toEqual(backlog);
-  },
-);
+  ["needs more than one log entry with a cleanup budget of 900", 900, ["counters"]],
+  ["finishes in one log entry with a cleanup budget of 1,010", 1_010, []],
+])("the cleanup of a deleted counter's 100 deduplication IDs %s", (_, budget, backlog) => {
+  const state = new State();
+  state.apply(
+    1,
+    0,
+    times(100, (at) => item(add("a", 1n, { once: `${at}` }))),
+  );
+  state.apply(1, budget, [item(remove("a"))]);
+  expect(state.backlog).toEqual(backlog);
+});
 
 it("reports the next expiry time, and no backlog, while nothing has expired", () => {
   const state = new State();
@@ -125,17 +122,19 @@ it("reports the next expiry time, and no backlog, while nothing has expired", ()
   expect(findBackground(state.table, LIMITS)).toEqual({ nextDue: MIDNIGHT, backlog: undefined });
 });
 
-it.each([0, 1, 2, 3])(
-  "removes expired counters in key order after an upgrade, %i steps into a flush",
-  (steps) => {
-    const disk = new MemoryDisk();
-    const table = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });
-    const items = times(50, (at) => KINDS.counters(`k${99 - at}`, MIDNIGHT));
-    applyPayload(table, { format: 6, elapsed: 0, time: 1, items }, LIMITS);
-    const flush = steps > 0 ? table.beginFlush() : undefined;
-    if (flush && steps > 1) disk.write(flush);
-    if (steps > 2) table.endFlush();
-    applyPayload(table, { format: 7, elapsed: 0, time: MIDNIGHT, budget: 100, items: [] }, LIMITS);
-    expect(table.changes(50, 100).changes.map(({ key }) => key)).toEqual(["k50", "k51", "k52", "k53", "k54"]);
-  },
-);
+it.each([
+  ["has not begun", 0],
+  ["has begun", 1],
+  ["is written but has not ended", 2],
+  ["has ended", 3],
+])("removes expired counters in key order after an upgrade, if their flush to disk %s", (_, steps) => {
+  const disk = new MemoryDisk();
+  const table = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });
+  const items = times(50, (at) => KINDS.counters(`k${99 - at}`, MIDNIGHT));
+  applyPayload(table, { format: 6, elapsed: 0, time: 1, items }, LIMITS);
+  const flush = steps > 0 ? table.beginFlush() : undefined;
+  if (flush && steps > 1) disk.write(flush);
+  if (steps > 2) table.endFlush();
+  applyPayload(table, { format: 7, elapsed: 0, time: MIDNIGHT, budget: 100, items: [] }, LIMITS);
+  expect(table.changes(50, 100).changes.map(({ key }) => key)).toEqual(["k50", "k51", "k52", "k53", "k54"]);
+});

@@ -123,15 +123,21 @@ describe("a scheduled plan change whose timer is delayed by a backlog", () => {
   ];
 
   it.for([
-    [{ anchor: "2026-01-05" }, "2026-01-05T00:00Z", "2026-02-05T00:00Z"],
-    [{ zone: "Asia/Tokyo" }, "2026-01-11T10:00Z", "2026-01-31T15:00Z"],
-  ] as const)("gives a gained quota the calendar %j from its time", ([calendar, start, end]) => {
-    const pair = pairAfter(...setup, assign("x", { plan: "free", ...calendar, next: { plan: "pro", from } }));
-    pair.advanceTo(from);
-    pair.advanceTo(from + 60_000);
-    const { capacity, resetAt = 0, windowMs = 0 } = firstVerdict(pair.send(CALL));
-    expect([capacity, resetAt - windowMs, resetAt]).toEqual([9n, Date.parse(start), Date.parse(end)]);
-  });
+    ["billing anchor", { anchor: "2026-01-05" }, "2026-01-05T00:00Z", "2026-02-05T00:00Z"],
+    ["time zone", { zone: "Asia/Tokyo" }, "2026-01-11T10:00Z", "2026-01-31T15:00Z"],
+  ] as const)(
+    "applies the subject's %s to a quota that only the new plan has",
+    ([, calendar, start, end]) => {
+      const pair = pairAfter(
+        ...setup,
+        assign("x", { plan: "free", ...calendar, next: { plan: "pro", from } }),
+      );
+      pair.advanceTo(from);
+      pair.advanceTo(from + 60_000);
+      const { capacity, resetAt = 0, windowMs = 0 } = firstVerdict(pair.send(CALL));
+      expect([capacity, resetAt - windowMs, resetAt]).toEqual([9n, Date.parse(start), Date.parse(end)]);
+    },
+  );
 
   it("starts the new plan's period at the scheduled time, not when the timer runs", () => {
     const pair = pairAfter(
@@ -182,7 +188,7 @@ it.each([
   [1, 10],
   [17, 2],
 ])(
-  "when scheduled changes to a plan with %i limits fall due, one log entry's cleanup budget covers %i subjects",
+  "when 20 subjects are due to move to a plan with %i limit(s), one log entry moves only %i of them",
   (count, stored) => {
     const [replica, from] = [new Replica(), START_MS + DAY_MS];
     const names = Array.from({ length: count }, (_, at) => `p${at}`);

@@ -15,12 +15,15 @@ describe("a usage event that is resent with a corrected timestamp", () => {
     ["02-01", "01-31T23:59:59.999", "2030-02"],
     ["01-01", "02-28T23:59", "2030-01"],
     ["02-28T23:59", "01-01", "2030-02"],
-  ])("counts once if it moves from %s to %s", (first, corrected, period) => {
-    const account = new Account({ lateMs: undefined }).on("03-02");
-    expect(account.record("a", first)).toBe(`counted ${period}`);
-    expect(account.record("a", corrected)).toBe(`duplicate ${period}`);
-    expect(account.record("a", first)).toBe(`duplicate ${period}`);
-  });
+  ])(
+    "counts once if the timestamp moves to the adjacent month, from %s to %s",
+    (first, corrected, period) => {
+      const account = new Account({ lateMs: undefined }).on("03-02");
+      expect(account.record("a", first)).toBe(`counted ${period}`);
+      expect(account.record("a", corrected)).toBe(`duplicate ${period}`);
+      expect(account.record("a", first)).toBe(`duplicate ${period}`);
+    },
+  );
 
   it("counts as a new event if the timestamp moves by two billing periods", () => {
     const account = new Account({ lateMs: undefined }).on("04-02");
@@ -30,9 +33,12 @@ describe("a usage event that is resent with a corrected timestamp", () => {
     expect(account.record("b", "03-01")).toBe("counted 2030-03");
   });
 
-  it.each([{}, OR_CURRENT])(
-    "is a duplicate even if the original or the corrected billing period is closed (options: %j)",
-    (options) => {
+  it.each([
+    ["refused", {}],
+    ["billed in the current period", OR_CURRENT],
+  ])(
+    "is a duplicate even if the original or the corrected billing period is closed, and late events are %s",
+    (_, options) => {
       const account = new Account().on("02-02");
       account.record("january", "01-31");
       account.record("february", "02-01");
@@ -45,11 +51,14 @@ describe("a usage event that is resent with a corrected timestamp", () => {
   it.each([
     ["01-31", "02-01"],
     ["02-01", "01-31"],
-  ])("is a duplicate if it was billed late in a later period (moved from %s to %s)", (first, corrected) => {
-    const account = new Account();
-    expect(account.on("05-10").record("a", first, OR_CURRENT)).toBe("counted 2030-05");
-    expect(account.on("09-10").record("a", corrected, OR_CURRENT)).toBe("duplicate 2030-05");
-  });
+  ])(
+    "is a duplicate if the original arrived late and was billed in a later month (timestamp corrected from %s to %s)",
+    (first, corrected) => {
+      const account = new Account();
+      expect(account.on("05-10").record("a", first, OR_CURRENT)).toBe("counted 2030-05");
+      expect(account.on("09-10").record("a", corrected, OR_CURRENT)).toBe("duplicate 2030-05");
+    },
+  );
 
   it("settles its reservation even if the timestamp moves to the period before the reservation", () => {
     const account = new Account();

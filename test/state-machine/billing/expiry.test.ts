@@ -34,7 +34,7 @@ it("warns an invoicing job of an expired period whose removal is still queued", 
 });
 
 describe.each(["flushed", "unflushed"])(
-  "the usage report of policy p, while 450 %s expiry timers of billing periods are overdue",
+  "a policy's usage report, while 450 expired billing periods (%s) await removal",
   (storage) => {
     /** The 450 periods of January expire on 15 February, and that of "z", which ends on 20 January, too. */
     function openBacklog(policy: string): Account {
@@ -56,9 +56,13 @@ describe.each(["flushed", "unflushed"])(
     const isWarned = (account: Account, from: string, to: string): boolean =>
       account.list({ kind: "closed", from: parseTime(from), to: parseTime(to) }).mayHaveExpired;
 
-    it.each(["o", "p", "q"])(
-      "warns only for time ranges that have an expired period, if the backlog belongs to policy %s",
-      (policy) => {
+    it.each([
+      ["a policy that sorts earlier", "o"],
+      ["the same policy", "p"],
+      ["a policy that sorts later", "q"],
+    ])(
+      "warns of missing usage only for time ranges with an expired period, if the 450 belong to %s",
+      (_, policy) => {
         const account = openBacklog(policy);
         expect(isWarned(account, "01-10", "01-22")).toBe(false);
         expect(isWarned(account, "01-22", "01-25")).toBe(true);
@@ -69,12 +73,15 @@ describe.each(["flushed", "unflushed"])(
       },
     );
 
-    it.each(["o", "q"])("does not read all 450 timers of the unrelated policy %s", (policy) => {
-      const [account, read] = [openBacklog(policy), vi.spyOn(LimitStateRows.prototype, "storedAfter")];
-      isWarned(account, "01-10", "01-22");
-      expect(read.mock.results.flatMap(({ value }) => value).length).toBeLessThan(210);
-      read.mockRestore();
-    });
+    it.each(["o", "q"])(
+      "does not read all 450 expiry timers if they belong to the unrelated policy %s",
+      (policy) => {
+        const [account, read] = [openBacklog(policy), vi.spyOn(LimitStateRows.prototype, "storedAfter")];
+        isWarned(account, "01-10", "01-22");
+        expect(read.mock.results.flatMap(({ value }) => value).length).toBeLessThan(210);
+        read.mockRestore();
+      },
+    );
   },
 );
 

@@ -14,18 +14,18 @@ it("a new subscription ends the current billing period early, which is invoiced 
   expect(account.on("02-24").invoice()).toEqual(["2030-01@20T000000 01-20T00:00:00.001..02-20 2/500"]);
 });
 
-it.each(["01-20", "01-15"])(
-  "ignores a replayed or older request to start a new period (anchor %s)",
-  (anchor) => {
-    const account = new Account();
-    account.on("01-20").subscribe("01-20");
-    account.on("01-21").record("a");
-    account.patchOverride({ max: 600n });
-    account.on("01-22").subscribe(anchor);
-    account.on("01-23").record("b");
-    expect(account.on("02-24").invoice()).toEqual(["2030-01@20T000000 01-20..02-20 2/600"]);
-  },
-);
+it.each([
+  ["that of the current period", "01-20"],
+  ["before that of the current period", "01-15"],
+])("ignores a request to start a new billing period if its start date is %s", (_, anchor) => {
+  const account = new Account();
+  account.on("01-20").subscribe("01-20");
+  account.on("01-21").record("a");
+  account.patchOverride({ max: 600n });
+  account.on("01-22").subscribe(anchor);
+  account.on("01-23").record("b");
+  expect(account.on("02-24").invoice()).toEqual(["2030-01@20T000000 01-20..02-20 2/600"]);
+});
 
 it("ends the old period after its latest future-dated event when a new period starts", () => {
   const account = new Account();

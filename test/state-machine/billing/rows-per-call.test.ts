@@ -177,19 +177,16 @@ describe("a usage event with a label", () => {
   );
 
   it.each([
-    ["small", "smell"],
-    ['",1]', '",2]'],
-    ['",1]', '",1.5]'],
-    ["]]", "]"],
-    ['[["small",1]]', ""],
-  ])(
-    "has stored subtotals whose row hash changes if their JSON text %s is corrupted to '%s'",
-    (before, after) => {
-      const chain = restartedNode().disk.existing(CHAINS, KEY);
-      const text = String(CHAINS.encode(chain)[1]);
-      expect(CHAINS.decode([KEY, text])).toEqual(chain);
-      const damaged = CHAINS.decode([KEY, text.replace(before, after)]);
-      expect(damaged && CHAINS.hash(damaged)).not.toBe(CHAINS.hash(chain));
-    },
-  );
+    ["alters a label", "small", "smell"],
+    ["alters an amount", '",1]', '",2]'],
+    ["makes an amount fractional", '",1]', '",1.5]'],
+    ["truncates their JSON", "]]", "]"],
+    ["empties their JSON", '[["small",1]]', ""],
+  ])("has stored label subtotals whose row hash changes if corruption %s", (_, before, after) => {
+    const chain = restartedNode().disk.existing(CHAINS, KEY);
+    const text = String(CHAINS.encode(chain)[1]);
+    expect(CHAINS.decode([KEY, text])).toEqual(chain);
+    const damaged = CHAINS.decode([KEY, text.replace(before, after)]);
+    expect(damaged && CHAINS.hash(damaged)).not.toBe(CHAINS.hash(chain));
+  });
 });

@@ -141,9 +141,12 @@ it("drops the periods of a deleted policy that is recreated without adopt", () =
   expect(account.record("a", "01-10")).toBe("counted 2030-01");
 });
 
-it.each([false, true])(
-  "does not reuse the counter key of an expired hour after a time zone change (policy recreated: %s)",
-  (isDeleted) => {
+it.each([
+  ["changed to", false],
+  ["deleted and recreated with", true],
+])(
+  "does not reuse the counter key of an expired hour after a policy is %s another time zone",
+  (_, isDeleted) => {
     const hourly = { ...MONTHLY, unit: "hour", lateMs: 1_000, keepMs: HOUR_MS } as const;
     const account = new Account(hourly);
     expect(account.on("01-01T09:58").record("a", "01-01T10:01")).toBe("counted 2030-01-01T10");

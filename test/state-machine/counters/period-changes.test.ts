@@ -61,7 +61,7 @@ describe.each<Extract<Change, { kind: "set" | "expire" | "delete" }>>([
   });
 });
 
-describe("a set with the option refusesPast, which forbids an expiry in the past", () => {
+describe("a set with the option refusesPast (which forbids past expiries)", () => {
   const operation = { ...SET, refusesPast: true } as const;
 
   it("has the same request fingerprint and required cluster version as a plain set", () => {
@@ -70,10 +70,10 @@ describe("a set with the option refusesPast, which forbids an expiry in the past
   });
 
   it.each([
-    [3, operation, "done"],
-    [4, SET, "done"],
-    [4, operation, "refused"],
-  ] as const)("is refused only with the option, and from format 4 on (%#)", (format, set, kind) => {
+    ["deletes the counter in payload format 3, which ignores the option", 3, operation, "done"],
+    ["deletes the counter once the option is left out", 4, SET, "done"],
+    ["is refused in payload format 4", 4, operation, "refused"],
+  ] as const)("and an expiry that has passed %s", (_, format, set, kind) => {
     const table = new MemoryTable();
     const outcomes = applyPayload(
       table,

@@ -85,7 +85,7 @@ describe.each([
       { kind: "list", operations: [{ kind: "read", key: "stock" }, set("stock", 50n)] },
       50n,
     ],
-    ["a set with withoutHolds", setWithoutHolds("stock", 50n), 49n],
+    ["a set that subtracts open holds (withoutHolds)", setWithoutHolds("stock", 50n), 49n],
   ])("only the unexpired hold changes the value after %s", (_, operation, value) => {
     const shop = new Shop(holds);
     shop.send(operation);

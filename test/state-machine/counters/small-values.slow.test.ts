@@ -138,15 +138,15 @@ it("refuses a transaction that reads strings more than 1,000 times, before it ch
 });
 
 it.each([
-  "s12",
-  "s\u0100",
-  `s${"x".repeat(4_097)}`,
-  "h",
-  "h\0\x01a",
-  "h\0\x01a\0\x05b",
-  "h\0\0\0\0\0\0\0\0",
-  "x",
-])("rejects malformed string or hash value %# before it enters the log", (small) => {
+  ["an integer encoded as a string", "s12"],
+  ["a string with a character beyond one byte", "s\u0100"],
+  ["a string over 4 KiB", `s${"x".repeat(4_097)}`],
+  ["an empty hash", "h"],
+  ["a hash field without a value", "h\0\x01a"],
+  ["a hash with a truncated value", "h\0\x01a\0\x05b"],
+  ["a hash with a duplicate field", "h\0\0\0\0\0\0\0\0"],
+  ["neither a string nor a hash", "x"],
+])("rejects a Redis value before it enters the log if it is %s", (_, small) => {
   expect(commandProblem({ operation: { kind: "setSmall", key: "s", small: small as never } })).toBeDefined();
 });
 
@@ -162,7 +162,7 @@ it("decodes every hash that it encodes, and never throws on other bytes", () => 
   }
 });
 
-describe("the decimal numbers of INCRBYFLOAT (17 decimal places; undefined means invalid)", () => {
+describe("the decimal numbers of INCRBYFLOAT, which have 17 decimal places", () => {
   const print = (text: string) => {
     const units = parseDecimal(text);
     return units === undefined ? undefined : formatDecimal(units);
@@ -185,7 +185,7 @@ describe("the decimal numbers of INCRBYFLOAT (17 decimal places; undefined means
       text,
       undefined,
     ]),
-  ])("parses and formats %j as %j", (text = "", printed) => {
+  ])("the input %j is normalized to %j (undefined if it is rejected as invalid)", (text = "", printed) => {
     expect(print(text)).toBe(printed);
   });
 

@@ -67,7 +67,7 @@ function startComparison(
   };
 }
 
-describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
+describe.each(RELEASES)("the code of release $version", ({ commit, clusterVersion }) => {
   const format = current.payloadFormat(clusterVersion);
 
   async function load(context: TestContext): Promise<Released> {

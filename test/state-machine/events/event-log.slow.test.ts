@@ -189,16 +189,19 @@ it.each([
   ["a Bloom filter", RUNS, 16, "e20"],
   ["a hash bucket", RUNS, 17, "e20"],
   ["an index segment", SEGMENTS, 16, "e20"],
-] as const)("stops instead of counting a duplicate if %s is lost", (_, table, key, id) => {
-  const node = new Node();
-  node.apply(ids(40).map((one) => event("a", one)));
-  node.restart();
-  node.disk.writer(table).delete(key);
-  expect(() => {
-    node.table = new WorkingSet(node.disk, node.table.totals(), { bytesMax: 1e6, seed: 1 });
-    node.apply([event("a", id)]);
-  }).toThrow(/is damaged/);
-});
+] as const)(
+  "throws instead of counting a resent event twice if %s is missing from disk",
+  (_, table, key, id) => {
+    const node = new Node();
+    node.apply(ids(40).map((one) => event("a", one)));
+    node.restart();
+    node.disk.writer(table).delete(key);
+    expect(() => {
+      node.table = new WorkingSet(node.disk, node.table.totals(), { bytesMax: 1e6, seed: 1 });
+      node.apply([event("a", id)]);
+    }).toThrow(/is damaged/);
+  },
+);
 
 it("finds every sampled hash in a full index segment, even with a halved Bloom filter, with few false positives", () => {
   const start = 2 ** 33;

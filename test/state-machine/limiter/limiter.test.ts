@@ -116,14 +116,17 @@ describe("a limit check", () => {
   it.each([
     [7n, HOUR_MS, 514_286],
     [100_000n, 1_000, 1],
-  ])("weighs a full sliding window of %i in %i ms exactly, in payload format 4", (max, windowMs, firstMs) => {
-    const node = nodeWith({ max, algorithm: "sliding", windowMs }, 4);
-    node.count(max);
-    node.time += windowMs;
-    expect(node.count()).toMatchObject({ used: max, retryAfterMs: firstMs });
-    node.time += windowMs / 2;
-    expect([max / 2n + 1n, max / 2n].map((cost) => node.count(cost).isExceeded)).toEqual([true, false]);
-  });
+  ])(
+    "frees exactly half of a used-up sliding limit of %i per %i ms halfway through the next window, in payload format 4",
+    (max, windowMs, firstMs) => {
+      const node = nodeWith({ max, algorithm: "sliding", windowMs }, 4);
+      node.count(max);
+      node.time += windowMs;
+      expect(node.count()).toMatchObject({ used: max, retryAfterMs: firstMs });
+      node.time += windowMs / 2;
+      expect([max / 2n + 1n, max / 2n].map((cost) => node.count(cost).isExceeded)).toEqual([true, false]);
+    },
+  );
 
   it("reports resetAt and retryAfterMs from the new rate after a token bucket's rate was lowered", () => {
     const node = nodeWith({ max: 1_000n, algorithm: "bucket", windowMs: HOUR_MS });
@@ -158,7 +161,7 @@ describe("a limit check", () => {
 
 describe("a subject that has reached its limit", () => {
   it.each(EACH_KIND)(
-    "costs no log entry after its first refusal, even while the log is idle (%o)",
+    "causes no log entry with further refused calls, even while the log is idle, under the limit %o",
     (shape) => {
       const node = nodeWith({ max: 1n, ...shape });
       node.count();
@@ -172,16 +175,16 @@ describe("a subject that has reached its limit", () => {
     },
   );
 
-  it.each([keyed("k"), place(1, 0)])(
-    "gets the first verdict for the retry of a counted call (%o)",
-    (idempotency) => {
-      const node = nodeWith({ max: 1n, windowMs: HOUR_MS });
-      node.apply(OPEN);
-      const first = node.run(ONE, { idempotency });
-      expect(node.count().isExceeded).toBe(true);
-      expect(node.run(ONE, { idempotency })).toEqual({ ...first, replayed: true });
-    },
-  );
+  it.each([
+    ["idempotency key", keyed("k")],
+    ["session sequence number", place(1, 0)],
+  ])("gets the original response when it retries an allowed call with the same %s", (_, idempotency) => {
+    const node = nodeWith({ max: 1n, windowMs: HOUR_MS });
+    node.apply(OPEN);
+    const first = node.run(ONE, { idempotency });
+    expect(node.count().isExceeded).toBe(true);
+    expect(node.run(ONE, { idempotency })).toEqual({ ...first, replayed: true });
+  });
 
   it("is allowed once a hold on its counter has expired, even while the log is idle", () => {
     const node = nodeWith({ max: 1n, unit: "day" });

@@ -28,7 +28,7 @@ function wait(node: LimiterNode, ms: number): void {
   node.apply(add("other"));
 }
 
-describe("a fixed-window limit on which one check places a hold together with a monthly quota", () => {
+describe("a fixed-window limit that is reserved (held) in one call with a monthly quota", () => {
   function withQuota(format?: 4 | 5): LimiterNode {
     const node = nodeWith({ max: 100n, windowMs: HOUR_MS }, format);
     node.apply(putPolicy("quota", { max: 10_000n, unit: "month" }));
@@ -39,7 +39,7 @@ describe("a fixed-window limit on which one check places a hold together with a 
     [800, 4],
     [100, 5],
   ] as const)(
-    "admits %i in total under a limit of 100 in payload format %i if only the quota is settled (before format 5, holds lapse early)",
+    "admits %i units per window of 100 in payload format %i if usage is reported only to the quota (format 4 frees the holds early)",
     (expected, format) => {
       const node = withQuota(format);
       for (let call = 0; call < 8; call++) {
@@ -204,18 +204,18 @@ describe("a quota of 1,000", () => {
     expect(remainingAmount(node.count(1_200n))).toBe(300n);
   });
 
-  it.each([undefined, "refund"])(
-    "refunds the same amount with and without an open hold (event: %s)",
-    (event) => {
-      const afterRefund = (held: bigint, format?: 4 | 5): bigint => {
-        const node = nodeWith({ max: 1_000n, unit: "month" }, format);
-        node.count(100n);
-        reserve(node, ["p"], "e", held);
-        node.run(check({ policy: "p", subject: "x", cost: -500n, event }));
-        wait(node, MINUTE_MS);
-        return node.preview().used;
-      };
-      expect([afterRefund(0n), afterRefund(300n), afterRefund(300n, 4)]).toEqual([0n, 0n, -300n]);
-    },
-  );
+  it.each([
+    ["no event ID", undefined],
+    ["an event ID", "refund"],
+  ])("applies the same refund with and without an open hold, if the refund has %s", (_, event) => {
+    const afterRefund = (held: bigint, format?: 4 | 5): bigint => {
+      const node = nodeWith({ max: 1_000n, unit: "month" }, format);
+      node.count(100n);
+      reserve(node, ["p"], "e", held);
+      node.run(check({ policy: "p", subject: "x", cost: -500n, event }));
+      wait(node, MINUTE_MS);
+      return node.preview().used;
+    };
+    expect([afterRefund(0n), afterRefund(300n), afterRefund(300n, 4)]).toEqual([0n, 0n, -300n]);
+  });
 });

@@ -44,28 +44,74 @@ const inGrants = (fields: Partial<Grant>): Damage =>
   inAccount(({ grants }) => ({ grants: grants.map((grant) => ({ ...grant, ...fields })) }));
 const spans = (...times: number[]) => times.map((time) => ({ first: time, last: time, amount: 1n }));
 
-const DAMAGES: readonly (readonly [string, Damage])[] = [
-  ["no amount of a ledger is negative", inLedger({ overage: -1n })],
-  ["no amount of a ledger is negative", inLedger({ granted: -1n })],
-  ["the overage before a reset is a part of the overage", inLedger({ resetOverage: 1n })],
-  ["spilled credit is a part of granted", inLedger({ spilledGranted: 8n })],
-  ["the spans add up to the debt", inLedger({ overage: 2n, overages: spans(1) })],
-  ["the spans are ordered and not empty", inLedger({ overage: 2n, overages: spans(2, 1) })],
-  ["each draw takes something from a known grant", inLedger({ lastDraw: { id: "d", amount: 2n } })],
-  ["the draws add up to granted", inLedger({ granted: 6n })],
-  ["a grant has between 0 and its amount left", inGrants({ left: -1n })],
-  ["a grant has between 0 and its amount left", inGrants({ left: 6n })],
-  ["a grant has spent what the ledgers have drawn", inGrants({ left: 3n })],
-  ["a grant has spent what the ledgers have drawn", inLedger({ lastDraw: { id: "c", amount: 2n } })],
-  ["an account lists exactly the grants that can pay", inGrants({ isVoided: true })],
+const DAMAGES: readonly (readonly [label: string, invariant: string, damage: Damage])[] = [
+  ["a negative overage", "no amount of a ledger is negative", inLedger({ overage: -1n })],
+  ["a negative amount of credit used", "no amount of a ledger is negative", inLedger({ granted: -1n })],
   [
+    "more overage before a reset than in total",
+    "the overage before a reset is a part of the overage",
+    inLedger({ resetOverage: 1n }),
+  ],
+  ["more credit spilled than used", "spilled credit is a part of granted", inLedger({ spilledGranted: 8n })],
+  [
+    "overage time spans that do not add up",
+    "the spans add up to the debt",
+    inLedger({ overage: 2n, overages: spans(1) }),
+  ],
+  [
+    "overage time spans out of order",
+    "the spans are ordered and not empty",
+    inLedger({ overage: 2n, overages: spans(2, 1) }),
+  ],
+  [
+    "a charge to an unknown grant",
+    "each draw takes something from a known grant",
+    inLedger({ lastDraw: { id: "d", amount: 2n } }),
+  ],
+  ["charges that do not add up to the credit used", "the draws add up to granted", inLedger({ granted: 6n })],
+  ["a grant with a negative balance", "a grant has between 0 and its amount left", inGrants({ left: -1n })],
+  [
+    "a grant with a balance above its amount",
+    "a grant has between 0 and its amount left",
+    inGrants({ left: 6n }),
+  ],
+  [
+    "a grant balance that disagrees with the charges",
+    "a grant has spent what the ledgers have drawn",
+    inGrants({ left: 3n }),
+  ],
+  [
+    "a charge that disagrees with its grant's balance",
+    "a grant has spent what the ledgers have drawn",
+    inLedger({ lastDraw: { id: "c", amount: 2n } }),
+  ],
+  [
+    "voided grants listed as usable",
+    "an account lists exactly the grants that can pay",
+    inGrants({ isVoided: true }),
+  ],
+  [
+    "a usable grant missing from its list",
     "an account lists exactly the grants that can pay",
     inAccount(({ grants }) => ({ grants: grants.slice(0, 1) })),
   ],
-  ["grants are listed by expiry and age", inAccount(({ grants }) => ({ grants: grants.toReversed() }))],
-  ["the policy knows the latest expiry", inGrants({ expiresAt: START_MS + DAY_MS })],
-  ["an account's ledger belongs to a period", inLedger({ name: "1999-01" })],
   [
+    "grants listed in the wrong order",
+    "grants are listed by expiry and age",
+    inAccount(({ grants }) => ({ grants: grants.toReversed() })),
+  ],
+  [
+    "a grant that outlasts the policy's latest recorded expiry",
+    "the policy knows the latest expiry",
+    inGrants({ expiresAt: START_MS + DAY_MS }),
+  ],
+  [
+    "usage in a billing period that does not exist",
+    "an account's ledger belongs to a period",
+    inLedger({ name: "1999-01" }),
+  ],
+  [
+    "two reservations of credit for one period",
     "a period has at most one claim",
     inAccount(() => ({ claims: [0n, 1n].map((room) => ({ name: "1999-01", room })) })),
   ],
@@ -76,14 +122,14 @@ it("the invariant checker accepts an intact credit account", () => {
 });
 
 it.for(DAMAGES)(
-  "the invariant checker throws for a prepaid credit account that was corrupted to break the rule: %s",
-  ([invariant, damage]) => {
+  "the invariant checker throws for a prepaid credit account with %s",
+  ([, invariant, damage]) => {
     expect(() => storeDamaged(damage)).toThrow(invariant);
   },
 );
 
 it("every credit invariant has a test case that violates it", () => {
-  expect(new Set(DAMAGES.map(([invariant]) => invariant))).toEqual(new Set(CREDIT_INVARIANTS));
+  expect(new Set(DAMAGES.map(([, invariant]) => invariant))).toEqual(new Set(CREDIT_INVARIANTS));
 });
 
 it("storing a credit grant with a negative balance throws InvariantViolation", () => {

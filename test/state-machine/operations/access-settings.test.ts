@@ -19,24 +19,41 @@ const anyEnvelope = fc.constantFrom<Omit<Command, "operation">>(
 );
 
 it.each([
-  [true, setting("token:shop", undefined)],
-  [true, setting(`token:${"x".repeat(64)}`, "replaced")],
-  [true, setting("access", "{}")],
-  [true, setting("access", "{}", { ifValue: "1" })],
-  [true, { kind: "setting", name: "access", value: "{}", ifAbsent: true } as const],
-  [false, { kind: "setting", name: "token:shop", value: "{}", ifAbsent: true } as const],
-  [false, setting("backup", "{}")],
-  [false, { kind: "add", key: "access", by: 0x9201920dn } as const],
-])(
-  "mayRestrictAccess (true if a token or the access rule may be changed or removed) returns %s for a log entry with %o",
-  (expected, operation) => {
-    fc.assert(
-      fc.property(anyOther, anyEnvelope, anyOther, (before, envelope, after) => {
-        const items: Item[] = [...before, { kind: "command", command: { operation, ...envelope } }, ...after];
-        const entry = encodePayload({ format: 4, elapsed: 0, time: 1, periods: periodsAt(1), items });
-        expect(mayRestrictAccess(entry)).toBe(expected);
-      }),
-      { seed: ownSeed(20_261_226), numRuns: cases(60) },
-    );
-  },
-);
+  ["deletes an API token is flagged as possibly restricting access", true, setting("token:shop", undefined)],
+  [
+    "replaces an API token with a long name is flagged as possibly restricting access",
+    true,
+    setting(`token:${"x".repeat(64)}`, "replaced"),
+  ],
+  ["sets the anonymous permissions is flagged as possibly restricting access", true, setting("access", "{}")],
+  [
+    "conditionally replaces the anonymous permissions is flagged as possibly restricting access",
+    true,
+    setting("access", "{}", { ifValue: "1" }),
+  ],
+  [
+    "first sets the anonymous permissions is flagged as possibly restricting access",
+    true,
+    { kind: "setting", name: "access", value: "{}", ifAbsent: true } as const,
+  ],
+  [
+    "only creates an API token is not flagged as restricting access",
+    false,
+    { kind: "setting", name: "token:shop", value: "{}", ifAbsent: true } as const,
+  ],
+  ["changes the backup setting is not flagged as restricting access", false, setting("backup", "{}")],
+  [
+    "increments a counter named access is not flagged as restricting access",
+    false,
+    { kind: "add", key: "access", by: 0x9201920dn } as const,
+  ],
+])("a log entry that %s", (_, expected, operation) => {
+  fc.assert(
+    fc.property(anyOther, anyEnvelope, anyOther, (before, envelope, after) => {
+      const items: Item[] = [...before, { kind: "command", command: { operation, ...envelope } }, ...after];
+      const entry = encodePayload({ format: 4, elapsed: 0, time: 1, periods: periodsAt(1), items });
+      expect(mayRestrictAccess(entry)).toBe(expected);
+    }),
+    { seed: ownSeed(20_261_226), numRuns: cases(60) },
+  );
+});

@@ -87,9 +87,12 @@ describe("a reset of the log's clock after it has run ahead", () => {
     },
   );
 
-  it.each([keyed("retry"), place(1, 0)])(
-    "does not replay a stored LIMIT_REACHED whose limit had already expired (%o)",
-    (token) => {
+  it.each([
+    ["idempotency key", keyed("retry")],
+    ["session sequence number", place(1, 0)],
+  ])(
+    "makes a retry with the same %s run again, instead of replaying a LIMIT_REACHED whose counter had expired",
+    (_, token) => {
       const table = new MemoryTable();
       const limited = add("quota", 1n, { max: 1n, expiry: { afterMs: 5 } });
       const retry = [item(limited, token)];

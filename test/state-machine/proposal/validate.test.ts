@@ -41,40 +41,37 @@ describe("hasLoneSurrogate", () => {
 
 describe("the validation of counter keys", () => {
   it.each([
-    "a",
-    "items:acme",
-    "visits:2026-11-21",
-    "...",
-    ".a",
-    "größe/€ 😀",
-    "a".repeat(512),
-    "é".repeat(256),
-    "😀".repeat(128),
-    "/a?b=c#d%2F",
-    "\u{feff}marked",
-  ])("accepts the key %j", (key) => {
+    ["of one letter", "a"],
+    ["with a colon", "items:acme"],
+    ["with a date", "visits:2026-11-21"],
+    ["of three dots", "..."],
+    ["that starts with a dot", ".a"],
+    ["with non-ASCII characters and a space", "größe/€ 😀"],
+    ["of 512 ASCII characters", "a".repeat(512)],
+    ["of 512 bytes in two-byte characters", "é".repeat(256)],
+    ["of 512 bytes in emoji", "😀".repeat(128)],
+    ["with URL delimiters", "/a?b=c#d%2F"],
+    ["that starts with a byte order mark", "\u{feff}marked"],
+  ])("accepts a key %s", (_, key) => {
     expect(keyProblem(key)).toBeUndefined();
   });
 
   it.each([
-    ["", /empty/],
-    [".", /"\."/],
-    ["..", /"\.\."/],
-    ["a".repeat(513), /at most 512 bytes of UTF-8, but takes 513/],
-    ["é".repeat(257), /takes 514/],
-    [`${"😀".repeat(128)}a`, /takes 513/],
-    ["a\ud800", /surrogate/],
-    ["\udc00\ud800", /surrogate/],
-    ["a\nb", /control characters \(one is at position 1\)/],
-    ["\u0000", /control/],
-    ["a\u007f", /control/],
-    ["a\u0085", /control/],
-  ])(
-    "refuses a key that is empty, . or .., over 512 bytes, or has a lone surrogate or a control character: %j",
-    (key, problem) => {
-      expect(keyProblem(key)).toMatch(problem);
-    },
-  );
+    ["is empty", "", /empty/],
+    ["is a single dot", ".", /"\."/],
+    ["is two dots", "..", /"\.\."/],
+    ["has 513 ASCII characters", "a".repeat(513), /at most 512 bytes of UTF-8, but takes 513/],
+    ["has 514 bytes in two-byte characters", "é".repeat(257), /takes 514/],
+    ["has 513 bytes, mostly in emoji", `${"😀".repeat(128)}a`, /takes 513/],
+    ["has a lone surrogate", "a\ud800", /surrogate/],
+    ["has a reversed surrogate pair", "\udc00\ud800", /surrogate/],
+    ["contains a line feed", "a\nb", /control characters \(one is at position 1\)/],
+    ["is a NUL character", "\u0000", /control/],
+    ["contains the control character DEL", "a\u007f", /control/],
+    ["contains the control character U+0085", "a\u0085", /control/],
+  ])("refuses a key that %s", (_, key, problem) => {
+    expect(keyProblem(key)).toMatch(problem);
+  });
 });
 
 describe("the validation of deduplication IDs", () => {
@@ -87,12 +84,12 @@ describe("the validation of deduplication IDs", () => {
   });
 
   it.each([
-    ["ada\n", 3],
-    ["\u0000", 0],
-    ["a\tb", 1],
-    ["a\u007f", 1],
-    ["a\u0085", 1],
-  ])("refuses the control character in %j", (id, at) => {
+    ["a line feed", "ada\n", 3],
+    ["a NUL character", "\u0000", 0],
+    ["a tab", "a\tb", 1],
+    ["the control character DEL", "a\u007f", 1],
+    ["the control character U+0085", "a\u0085", 1],
+  ])("refuses an ID that contains %s, and reports its position", (_, id, at) => {
     expect(idProblem(id)).toBe(`must not contain control characters (one is at position ${at})`);
   });
 });
@@ -105,19 +102,16 @@ describe("the validation of idempotency keys", () => {
   });
 
   it.each([
-    ["", /empty/],
-    ["k".repeat(256), /at most 255 characters, but has 256/],
-    ["größe", /ASCII/],
-    ["a\nb", /ASCII/],
-    ["a\n", /ASCII/],
-    [" a", /space/],
-    ["a ", /space/],
-  ])(
-    "refuses a key that is empty, over 255 characters, not printable ASCII, or starts or ends with a space: %j",
-    (key, problem) => {
-      expect(idempotencyKeyProblem(key)).toMatch(problem);
-    },
-  );
+    ["is empty", "", /empty/],
+    ["has 256 characters", "k".repeat(256), /at most 255 characters, but has 256/],
+    ["is not ASCII", "größe", /ASCII/],
+    ["contains a line feed", "a\nb", /ASCII/],
+    ["ends with a line feed", "a\n", /ASCII/],
+    ["starts with a space", " a", /space/],
+    ["ends with a space", "a ", /space/],
+  ])("refuses a key that %s", (_, key, problem) => {
+    expect(idempotencyKeyProblem(key)).toMatch(problem);
+  });
 });
 
 describe("isInt64", () => {

@@ -15,7 +15,11 @@ import { applyBoth } from "../model/apply-both.ts";
 import { bareOutcomes, NaiveModel } from "../model/naive-model.ts";
 
 const DEFAULTS = [undefined, INCREMENT_TENANT, LIMIT_TENANT];
-const MOVES = DEFAULTS.flatMap((from) => DEFAULTS.filter((to) => to !== from).map((to) => ({ from, to })));
+const MOVES = DEFAULTS.flatMap((from) =>
+  DEFAULTS.filter((to) => to !== from).map(
+    (to) => [from ?? "default", to ?? "default", { from, to }] as const,
+  ),
+);
 const FIRST = command(add("a"), keyed("k"));
 const CAPPED = add("a", 1n, { max: 1n });
 const LIST: Operation = { kind: "list", operations: [CAPPED] };
@@ -32,8 +36,8 @@ function start(limits: Limits = WIDE, table = new MemoryTable()) {
 }
 
 describe.for(MOVES)(
-  "a retry whose client has moved from the built-in tenant $from to $to (tenants have separate idempotency keys)",
-  ({ from, to }) => {
+  "a retry after a permission change moved its client from the %s to the %s namespace of idempotency keys (tenant)",
+  ([, , { from, to }]) => {
     it("gets the first attempt's outcome, even if that attempt counted before the cluster upgrade", () => {
       const send = start();
       const outcome = send(from, FIRST, 6);
@@ -52,7 +56,7 @@ describe.for(MOVES)(
     });
 
     it.for([CAPPED, LIST])(
-      "runs its $kind operation instead of replaying a refusal that the other tenant has stored",
+      "is executed if the first attempt of its $kind operation was refused in the former namespace",
       (operation) => {
         const [send, retry] = [start(), asRetry(command(operation, keyed("k")))];
         send(from, command(set("a", 1n)));
@@ -63,7 +67,7 @@ describe.for(MOVES)(
       },
     );
 
-    it("runs if its idempotency key belongs to a different request under the former tenant", () => {
+    it("is executed if its key belongs to a different request in the former namespace", () => {
       const send = start();
       send(from, command(add("b"), keyed("k")));
       expect(send(to, asRetry(FIRST))).toMatchObject({ kind: "done", replayed: false });

@@ -67,10 +67,10 @@ describe("an idempotency key", () => {
 
 describe("a client session (which deduplicates retries by sequence number)", () => {
   it.each([
-    ["acme", "globex"],
-    ["acme", undefined],
-    [undefined, "acme"],
-  ])("does not exist for another tenant: owner %s, caller %s", (owner, other) => {
+    ["one tenant opened it and another tenant uses it", "acme", "globex"],
+    ["a tenant opened it and a client without a tenant uses it", "acme", undefined],
+    ["a client without a tenant opened it and a tenant uses it", undefined, "acme"],
+  ])("is refused with SESSION_EXPIRED if %s", (_, owner, other) => {
     send(owner, OPEN);
     const first = send(owner, add("a"), place(1, 1));
     const before = seen(table);
@@ -96,7 +96,12 @@ describe("a command", () => {
     expect(commands.map(commandVersion)).toEqual([2, 2, 2]);
   });
 
-  it.each(["", "a\nb", "é", "a".repeat(65)])("is rejected if it has the invalid tenant name %j", (tenant) => {
+  it.each([
+    ["is empty", ""],
+    ["contains a line feed", "a\nb"],
+    ["is not ASCII", "é"],
+    ["has 65 characters", "a".repeat(65)],
+  ])("is rejected if its tenant name %s", (_, tenant) => {
     expect(commandProblem({ operation: OPEN, tenant })).toBeMessage("invalid tenant");
   });
 });

@@ -17,16 +17,19 @@ const UNITS = [
   "\uffff",
 ];
 
-it.each(["differ", "collide"])("behaves like a Map if the hashes %s", (hashes) => {
-  if (hashes === "collide") vi.spyOn(KeyIndex.prototype, "hash").mockReturnValue(7);
-  onTestFinished(() => void vi.restoreAllMocks());
-  const [prng, map, model] = [new Prng(1), new PackedMap(1), new Map<string, number>()];
-  for (let step = 1; step <= 3_000; step++) {
-    const key = Array.from({ length: prng.between(0, 3) }, () => prng.pick(UNITS)).join("");
-    const position = map.open(key);
-    expect(map.get(position)).toBe(model.get(key) ?? 0);
-    if (prng.chance(0.3)) continue;
-    map.set(position, -step);
-    model.set(key, -step);
-  }
-});
+it.each(["differ", "collide"])(
+  "a packed map returns the same values as a built-in Map if the hashes of its keys %s",
+  (hashes) => {
+    if (hashes === "collide") vi.spyOn(KeyIndex.prototype, "hash").mockReturnValue(7);
+    onTestFinished(() => void vi.restoreAllMocks());
+    const [prng, map, model] = [new Prng(1), new PackedMap(1), new Map<string, number>()];
+    for (let step = 1; step <= 3_000; step++) {
+      const key = Array.from({ length: prng.between(0, 3) }, () => prng.pick(UNITS)).join("");
+      const position = map.open(key);
+      expect(map.get(position)).toBe(model.get(key) ?? 0);
+      if (prng.chance(0.3)) continue;
+      map.set(position, -step);
+      model.set(key, -step);
+    }
+  },
+);
