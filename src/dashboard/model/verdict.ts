@@ -107,7 +107,7 @@ function withoutQuorum(facts: Facts): ClusterVerdict {
     best.length === 0
       ? `none of ${voters.length} nodes answers the others, and ${needed} are needed`
       : best.length === 1 && facts.nodes.filter(({ fresh }) => fresh).length > 1
-        ? `no node reaches any of ${others}, and a leader needs ${needed - 1} of them`
+        ? `no node reaches any of ${others}, and each needs ${needed - 1}`
         : best.length === 1
           ? `${best[0]} reaches none of ${others}, and needs ${needed - 1} of them`
           : `${best.length} of ${voters.length} nodes reach each other, and ${needed} are needed`;
