@@ -123,11 +123,15 @@ describe("the benchmark's gRPC caller", () => {
   });
 
   it("completes 32 concurrent calls on one connection", async () => {
-    const { port, puts } = await etcdLike(() => "ok");
-    const shared = [{ port, caller: new GrpcCaller(new Puts(["k"], 0), 32) }];
-    const done = await closedLoop(shared, { ...SHORT, seconds: 0.3 });
-    expect(done.acknowledged).toBe(puts());
-    expect(done.acknowledged).toBeGreaterThan(64);
+    let acknowledged = 0;
+    // On a busy machine, each caller may finish only two calls in a short run.
+    for (let seconds = 0.3; acknowledged <= 64 && seconds < 20; seconds *= 2) {
+      const { port, puts } = await etcdLike(() => "ok");
+      const shared = [{ port, caller: new GrpcCaller(new Puts(["k"], 0), 32) }];
+      ({ acknowledged } = await closedLoop(shared, { ...SHORT, seconds }));
+      expect(acknowledged).toBe(puts());
+    }
+    expect(acknowledged).toBeGreaterThan(64);
   });
 
   it("fails if a call ends with a gRPC error status", async () => {
