@@ -48,7 +48,8 @@ export const MORE_CHAOS: readonly Job[] = chaos(
 const MUTANT_SHARDS = 20;
 
 export const COMMANDS_OF_EVERY_RUN: readonly Job[] = [
-  "npm run check",
+  // With that variable, vitest.config.ts has no global setup, and knip would report it as unused.
+  "env -u TEST_PROGRAM npm run check",
   "npm run sim -- --from 251 --seeds 50",
   ...chaos("kill-leader", "power-loss"),
 ];

@@ -231,7 +231,7 @@ describe("the options of a periodic counter", () => {
       message("invalid at", GOT),
     ],
     [
-      "a timestamp too far in the future (year 9999)",
+      "a timestamp too many days ahead (year 9999)",
       { per: "day", at: "9999-12-31T23:00:00Z" },
       message("invalid at", GOT),
     ],

@@ -120,7 +120,7 @@ it.for<[string, string, string, object | undefined, string]>([
   ["deleting a plan that a subject is scheduled to move to", "DELETE", FREE, undefined, "PLAN_CONFLICT"],
   ["deleting a policy that a plan uses", "DELETE", "/v1/policies/api", undefined, "POLICY_CONFLICT"],
   ["assigning an unknown plan", "PATCH", ACME, { plan: "gold" }, "PLAN_NOT_FOUND"],
-  ["a time zone for a subject without a plan", "PATCH", ACME, { zone: "UTC" }, "PLAN_CONFLICT"],
+  ["a time zone for a subject with no plan", "PATCH", ACME, { zone: "UTC" }, "PLAN_CONFLICT"],
   ["a scheduled change without a plan", "PATCH", ACME, { next: { from: DOWNGRADE.from } }, "INVALID_BODY"],
   [
     "a plan change that is scheduled for 1969",
