@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable
 from contextlib import ExitStack, closing, nullcontext
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from tempfile import TemporaryDirectory
 from typing import Any
 
 import httpx
@@ -194,7 +195,12 @@ def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
     node: Node, monkeypatch: pytest.MonkeyPatch, kind: str
 ) -> None:
     """A library written in C has no socket objects."""
-    descriptors = [connect(node).detach()] if kind in ("proxy variable", "unrelated") else []
+    descriptors = [connect(node).detach()] if kind == "proxy variable" else []
+    # The garbage collector may close another test's connection to the node during an attempt.
+    database = socket.create_server(("127.0.0.1", 0))
+    if kind == "unrelated":
+        descriptors.append(socket.create_connection(database.getsockname()).detach())
+        os.write(descriptors[0], b"SELECT 1")
     monkeypatch.setenv("http_proxy", node.url if kind == "proxy variable" else "")
     if kind == "crowded":
         monkeypatch.setattr("raftally._transports.WATCHED_DESCRIPTORS_MAX", 0)
@@ -219,6 +225,41 @@ def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
         fork(read)
     finally:
         os.close(descriptors[0])
+        database.close()
+
+
+@pytest.mark.parametrize("kind", ["TCP", "Unix", "closed after use"])
+def test_a_bare_descriptor_that_carried_a_request_does_not_cross_a_fork(kind: str) -> None:
+    """The pool connects before the first call, to a proxy that no variable names."""
+
+    class Native(httpx.BaseTransport):
+        def handle_request(self, request: httpx.Request) -> httpx.Response:
+            os.write(pool[-1], b"GET")
+            if kind == "closed after use":
+                os.close(pool.pop())
+            return httpx.Response(200, json={})
+
+    def read() -> None:
+        with pytest.raises(RuntimeError, match="before a fork"):
+            client.request("GET", "/v1/top")
+
+    def open_descriptor() -> int:
+        with socket.socket(family) as connection:
+            connection.connect(proxy.getsockname())
+            return connection.detach()
+
+    family = socket.AF_UNIX if kind == "Unix" else socket.AF_INET
+    with TemporaryDirectory() as directory, socket.socket(family) as proxy:
+        proxy.bind(f"{directory}/proxy" if kind == "Unix" else ("127.0.0.1", 0))
+        proxy.listen()
+        pool = [open_descriptor(), open_descriptor()]
+        client = Client("http://127.0.0.1:1", transport=Native())
+        try:
+            client.request("GET", "/v1/top")
+            fork(read)
+        finally:
+            for descriptor in pool:
+                os.close(descriptor)
 
 
 def test_a_transport_runs_in_the_thread_of_its_caller(node: Node, name: str) -> None:

@@ -6,13 +6,24 @@ import io
 import logging
 import os
 import stat
+import struct
+import sys
 from collections.abc import Iterable
 from contextlib import suppress
 from types import FrameType, FunctionType, ModuleType
-from typing import Any
+from typing import Any, NamedTuple
 
 # The socket of a `requests.Session` behind a proxy is 21 references away from the session.
 REFERENCES_DEPTH_MAX = 32
+
+# The fields `tcpi_segs_out` and `tcpi_data_segs_out` of Linux's `struct tcp_info`.
+TCP_INFO = struct.Struct("136xI16xI")
+
+
+class Socket(NamedTuple):
+    inode: int
+    peer: Any
+    sent_segments: int | None
 
 
 def list_descriptors() -> set[str]:
@@ -26,12 +37,12 @@ def list_descriptors() -> set[str]:
     return names - {str(free)}
 
 
-def find_peers(descriptors: Iterable[str]) -> set[Any]:
-    """Returns the remote addresses of the descriptors that are connected sockets."""
-    peers = set()
+def list_sockets(descriptors: Iterable[str]) -> set[Socket]:
+    """Returns the stream sockets that have a remote address, other than the standard streams."""
+    sockets = set()
     for descriptor in map(int, descriptors):
         with suppress(OSError):
-            if stat.S_ISSOCK(os.fstat(descriptor).st_mode):
+            if descriptor > 2 and stat.S_ISSOCK((status := os.fstat(descriptor)).st_mode):
                 # gevent's socket class, or a default timeout, would make the descriptor non-blocking.
                 kind = _socket.SOCK_STREAM | getattr(_socket, "SOCK_NONBLOCK", 0)
                 is_blocking = os.get_blocking(descriptor)
@@ -39,10 +50,23 @@ def find_peers(descriptors: Iterable[str]) -> set[Any]:
                 try:
                     if is_blocking and not os.get_blocking(descriptor):
                         os.set_blocking(descriptor, True)
-                    peers.add(socket.getpeername())
+                    is_stream = socket.getsockopt(_socket.SOL_SOCKET, _socket.SO_TYPE) == _socket.SOCK_STREAM
+                    if is_stream and (peer := socket.getpeername()):
+                        sockets.add(Socket(status.st_ino, peer, count_sent_segments(socket)))
                 finally:
                     socket.detach()
-    return peers - {"", b""}
+    return sockets
+
+
+def count_sent_segments(socket: _socket.socket) -> int | None:
+    """Counts only segments with data. Returns None if the system does not count them."""
+    with suppress(OSError, struct.error):
+        if sys.platform == "linux":
+            info = socket.getsockopt(_socket.IPPROTO_TCP, _socket.TCP_INFO, TCP_INFO.size)
+            segments, data_segments = TCP_INFO.unpack(info)
+            # Every connection has sent a handshake, but an emulated kernel may leave both fields at 0.
+            return int(data_segments) if segments else None
+    return None
 
 
 def holds_channel(roots: list[Any], ignored: type) -> bool:

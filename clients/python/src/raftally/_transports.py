@@ -9,7 +9,7 @@ from weakref import WeakSet
 
 import httpx
 
-from ._descriptors import find_peers, holds_channel, list_descriptors
+from ._descriptors import Socket, holds_channel, list_descriptors, list_sockets
 from ._retries import NEVER_SENT, Reply
 
 Owner = tuple[int, asyncio.AbstractEventLoop]
@@ -19,8 +19,8 @@ FOREIGN_LOOP = (
     "create a transport for each loop, or await aclose() before a loop ends"
 )
 
-# Listing more descriptors than this for each attempt would slow a busy server down.
-WATCHED_DESCRIPTORS_MAX = 256
+# Inspecting more descriptors than this for each attempt would slow a busy server down.
+WATCHED_DESCRIPTORS_MAX = 64
 
 # The connections of clients without a custom transport, which no transport can share.
 own_streams: WeakSet[Any] = WeakSet()
@@ -48,13 +48,13 @@ class Connections:
         self._is_revealing = False
         # The process that has used a transport which does not reveal its connections.
         self._opaque_pid: int | None = None
-        # Where its hidden connections may lead: to a node, or to a peer that an attempt stayed connected to.
+        # Where its hidden connections may lead: to a node, or to a peer that an attempt may have sent to.
         self._node_urls: set[str] = set()
         self._peers: set[Any] = set()
         self._is_crowded = False
         self._has_unwatched_attempt = False
 
-    def begin_attempt(self) -> set[str] | None:
+    def begin_attempt(self) -> set[Socket] | None:
         """Returns the argument for `end_attempt`."""
         self._close_inherited()
         is_known = self._is_local or (self._is_revealing and self._opaque_pid is None)
@@ -62,9 +62,9 @@ class Connections:
             return None
         descriptors = list_descriptors()
         self._is_crowded = len(descriptors) > WATCHED_DESCRIPTORS_MAX
-        return descriptors
+        return list_sockets(descriptors)
 
-    def end_attempt(self, node_url: str, reply: Reply, descriptors: set[str] | None) -> None:
+    def end_attempt(self, node_url: str, reply: Reply, before: set[Socket] | None) -> None:
         if self._is_local or isinstance(reply, NEVER_SENT):
             return
         if not isinstance(reply, httpx.Response):
@@ -79,10 +79,17 @@ class Connections:
                 return
         self._opaque_pid = os.getpid()
         self._node_urls.add(node_url)
-        if descriptors is None:
+        if before is None:
             self._has_unwatched_attempt = True
+            return
+        after = list_sockets(list_descriptors())
+        if self._is_mock:
+            # A mock's handler may use the application's database.
+            inodes = {socket.inode for socket in before}
+            used = {socket for socket in after if socket.inode not in inodes}
         else:
-            self._peers |= find_peers(list_descriptors() - descriptors)
+            used = (before ^ after) | {socket for socket in after if socket.sent_segments is None}
+        self._peers |= {socket.peer for socket in used}
 
     def add_stream(self, stream: Any) -> None:
         self._is_revealing = True
@@ -128,8 +135,9 @@ class Connections:
         descriptors = list_descriptors()
         if not descriptors:
             return not self._is_mock
-        sockets = [stream.get_extra_info("socket") for stream in own_streams.copy()]
-        peers = find_peers(descriptors - {str(socket.fileno()) for socket in sockets if socket})
+        own = [stream.get_extra_info("socket") for stream in own_streams.copy()]
+        descriptors -= {str(socket.fileno()) for socket in own if socket}
+        peers = {socket.peer for socket in list_sockets(descriptors)}
         # A mock has the URL of a node without connecting to it.
         if self._is_mock:
             return not self._peers.isdisjoint(peers)
