@@ -27,7 +27,8 @@ export async function fetchRedialing(...request: Parameters<typeof fetch>): Prom
       const dial = (): void => {
         const attempt = OPENED.run(sockets, () => fetch(...request));
         attempts.push(attempt);
-        attempt.then(resolve, reject);
+        // A proxy may reset the further connections, so only the first attempt can fail the read.
+        attempt.then(resolve, attempts.length === 1 ? reject : () => undefined);
       };
       dial();
       timer = setInterval(() => {

@@ -48,6 +48,16 @@ describe("a read at a node whose accept queue is full", () => {
     expect(sockets.filter(({ connecting }) => connecting)).toEqual([]);
   });
 
+  it("still gets a response if one of its further connections is reset", async (context) => {
+    const { url, unblock } = await startFullServer(context);
+    const sockets = recordSockets();
+    const reading = fetchRedialing(url);
+    await expect.poll(() => sockets.length).toBeGreaterThan(1);
+    sockets[1]?.destroy(new Error("ECONNRESET"));
+    unblock();
+    expect(await (await reading).text()).toBe("ok");
+  });
+
   it("cancels its pending connection attempts when it is aborted, but not those of other reads", async (context) => {
     const { url, dial } = await startFullServer(context);
     const sockets = recordSockets();
