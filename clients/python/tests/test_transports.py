@@ -12,6 +12,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, closing, nullcontext
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from tempfile import TemporaryDirectory
+from types import ModuleType
 from typing import Any
 
 import httpx
@@ -21,6 +22,8 @@ from raftally import AsyncClient, Client, OutcomeUnknown
 from raftally.testing import Node
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+
+POOL: Any = ModuleType("pool")
 
 
 def fork(work: Callable[[], object]) -> None:
@@ -186,6 +189,53 @@ def test_a_channel_from_before_the_first_call_does_not_cross_a_fork(node: Node, 
         fork(read)
 
 
+@pytest.mark.parametrize("is_mock", [False, True])
+def test_a_socket_pair_in_another_module_does_not_cross_a_fork(
+    monkeypatch: pytest.MonkeyPatch, is_mock: bool
+) -> None:
+    def forward(request: httpx.Request) -> httpx.Response:
+        POOL.connection.send(b"GET")
+        return httpx.Response(200, json={})
+
+    class Relay(httpx.BaseTransport):
+        def handle_request(self, request: httpx.Request) -> httpx.Response:
+            return forward(request)
+
+    def read() -> None:
+        with pytest.raises(RuntimeError, match="before a fork"):
+            client.request("GET", "/v1/top")
+
+    client = Client("http://127.0.0.1:1", transport=httpx.MockTransport(forward) if is_mock else Relay())
+    near, far = socket.socketpair()
+    with near, far:
+        monkeypatch.setattr(POOL, "connection", near, raising=False)
+        client.request("GET", "/v1/top")
+        fork(read)
+
+
+def test_a_stateless_async_transport_crosses_a_fork_beside_a_busy_database_connection() -> None:
+    class Stateless(httpx.AsyncBaseTransport):
+        async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
+            await asyncio.sleep(0)
+            return httpx.Response(200, json={})
+
+    async def query() -> None:
+        while True:
+            connection.send(b"SELECT 1")
+            await asyncio.sleep(0)
+
+    async def read_beside_queries() -> None:
+        queries = asyncio.create_task(query())
+        await client.request("GET", "/v1/top")
+        queries.cancel()
+
+    client = AsyncClient("http://127.0.0.1:1", transport=Stateless())
+    database = socket.create_server(("127.0.0.1", 0))
+    with database, socket.create_connection(database.getsockname()) as connection:
+        asyncio.run(read_beside_queries())
+        fork(lambda: asyncio.run(client.request("GET", "/v1/top")))
+
+
 def connect(node: Node) -> socket.socket:
     return socket.create_connection(("127.0.0.1", httpx.URL(node.url).port or 80))
 
@@ -203,7 +253,7 @@ def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
         os.write(descriptors[0], b"SELECT 1")
     monkeypatch.setenv("http_proxy", node.url if kind == "proxy variable" else "")
     if kind == "crowded":
-        monkeypatch.setattr("raftally._transports.WATCHED_DESCRIPTORS_MAX", 0)
+        monkeypatch.setattr("raftally._transports.MEASURED_DESCRIPTORS_MAX", 0)
     url, calls = node.url, itertools.count(1)
 
     class Native(httpx.BaseTransport):

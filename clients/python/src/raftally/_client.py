@@ -138,10 +138,10 @@ class Client(BaseClient, BlockingOperations):
 
     def _send(self, step: Send) -> Reply:
         http = self._find_http()
-        sockets = self._connections.begin_attempt() if self._connections else None
+        before = self._connections.begin_attempt(is_blocking=True) if self._connections else None
         reply = Attempt(http, step, self._connections).send(http)
         if self._connections:
-            self._connections.end_attempt(step.node_url, reply, sockets)
+            self._connections.end_attempt(step.node_url, reply, before)
         return reply
 
 
@@ -249,10 +249,10 @@ class AsyncClient(BaseClient, AsyncOperations):
             await room.acquire()
         http = pool.idle.pop() if pool.idle else httpx.AsyncClient(**self._settings)
         try:
-            sockets = self._connections.begin_attempt() if self._connections else None
+            before = self._connections.begin_attempt(is_blocking=False) if self._connections else None
             reply = await Attempt(http, replace(step, timeout=timeout), self._connections).send_async(http)
             if self._connections:
-                self._connections.end_attempt(step.node_url, reply, sockets)
+                self._connections.end_attempt(step.node_url, reply, before)
             return reply
         finally:
             pool.idle.append(http)

@@ -86,7 +86,11 @@ def list_referents(item: Any, ignored: type) -> list[Any]:
     if issubclass(type(item), (ignored, type, ModuleType, FrameType, logging.Logger)):
         return []
     if type(item) is FunctionType:
-        return [item.__closure__, item.__defaults__, *map(item.__globals__.get, item.__code__.co_names)]
+        names = item.__code__.co_names
+        values = list(map(item.__globals__.get, names))
+        scopes = [vars(value) for value in values if issubclass(type(value), (type, ModuleType))]
+        attributes = [scope.get(name) for scope in scopes for name in names]
+        return [item.__closure__, item.__defaults__, *values, *attributes]
     return gc.get_referents(item)
 
 

@@ -3,7 +3,8 @@
 import asyncio
 import os
 import re
-from typing import Any
+import sys
+from typing import Any, NamedTuple
 from urllib.request import getproxies
 from weakref import WeakSet
 
@@ -19,11 +20,19 @@ FOREIGN_LOOP = (
     "create a transport for each loop, or await aclose() before a loop ends"
 )
 
-# Inspecting more descriptors than this for each attempt would slow a busy server down.
-WATCHED_DESCRIPTORS_MAX = 64
+# Listing more descriptors for each attempt, or reading their traffic counts, would slow a busy server down.
+WATCHED_DESCRIPTORS_MAX = 256
+MEASURED_DESCRIPTORS_MAX = 40
 
 # The connections of clients without a custom transport, which no transport can share.
 own_streams: WeakSet[Any] = WeakSet()
+
+
+class Snapshot(NamedTuple):
+    """Taken before an attempt. With `sockets`, an old connection that the attempt uses is detected too."""
+
+    descriptors: set[str]
+    sockets: set[Socket] | None
 
 
 def find_owner() -> Owner:
@@ -54,17 +63,21 @@ class Connections:
         self._is_crowded = False
         self._has_unwatched_attempt = False
 
-    def begin_attempt(self) -> set[Socket] | None:
+    def begin_attempt(self, *, is_blocking: bool) -> Snapshot | None:
         """Returns the argument for `end_attempt`."""
         self._close_inherited()
         is_known = self._is_local or (self._is_revealing and self._opaque_pid is None)
-        if is_known or self._is_crowded:
+        # A mock's handler, or another task of the event loop, may use the application's database meanwhile.
+        is_measured = is_blocking and not self._is_mock
+        if is_known or self._is_crowded or (is_measured and sys.platform != "linux"):
             return None
         descriptors = list_descriptors()
-        self._is_crowded = len(descriptors) > WATCHED_DESCRIPTORS_MAX
-        return list_sockets(descriptors)
+        self._is_crowded = len(descriptors) > (
+            MEASURED_DESCRIPTORS_MAX if is_measured else WATCHED_DESCRIPTORS_MAX
+        )
+        return Snapshot(descriptors, list_sockets(descriptors) if is_measured else None)
 
-    def end_attempt(self, node_url: str, reply: Reply, before: set[Socket] | None) -> None:
+    def end_attempt(self, node_url: str, reply: Reply, before: Snapshot | None) -> None:
         if self._is_local or isinstance(reply, NEVER_SENT):
             return
         if not isinstance(reply, httpx.Response):
@@ -82,13 +95,11 @@ class Connections:
         if before is None:
             self._has_unwatched_attempt = True
             return
-        after = list_sockets(list_descriptors())
-        if self._is_mock:
-            # A mock's handler may use the application's database.
-            inodes = {socket.inode for socket in before}
-            used = {socket for socket in after if socket.inode not in inodes}
+        if before.sockets is None:
+            used = list_sockets(list_descriptors() - before.descriptors)
         else:
-            used = (before ^ after) | {socket for socket in after if socket.sent_segments is None}
+            after = list_sockets(list_descriptors())
+            used = (before.sockets ^ after) | {socket for socket in after if socket.sent_segments is None}
         self._peers |= {socket.peer for socket in used}
 
     def add_stream(self, stream: Any) -> None:
