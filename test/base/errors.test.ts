@@ -28,7 +28,7 @@ describe("the table of API errors", () => {
       if (info.byState) expect([info.outcome, info.retry]).toEqual(["not-applied", false]);
   });
 
-  it("has no two titles that are equal", () => {
+  it("gives every error code a different title", () => {
     expect(new Set(ALL.map(([, info]) => info.title)).size).toBe(ALL.length);
   });
 });
@@ -39,7 +39,7 @@ describe("assertions", () => {
     expect(() => assert(true, "the rule")).not.toThrow();
   });
 
-  it("defined returns falsy values, and throws on undefined", () => {
+  it("defined() returns a falsy argument such as 0 unchanged, and throws if the argument is undefined", () => {
     expect(defined(0, "there")).toBe(0);
     expect(defined("", "there")).toBe("");
     expect(() => defined(undefined, "there")).toThrow(InvariantViolation);

@@ -27,7 +27,7 @@ describe("a fair queue", () => {
     expect(shiftAll(queue)).toBe("b1 a2");
   });
 
-  it("evicts the newest item of the caller with the most items", () => {
+  it("makes room for a new caller by evicting the newest item of the caller with the most items", () => {
     const queue = queueWith("b1 b2 a1 a2 a3 c1 c2");
     expect(queue.evictFor("d")).toBe("a3");
     expect(shiftAll(queue)).toBe("b1 a1 c1 b2 a2 c2");

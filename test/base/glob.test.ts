@@ -79,7 +79,7 @@ describe("a glob", () => {
     expect(matches(pattern, key)).toBe(expected);
   });
 
-  it("reports its literal prefix, and whether it has no wildcards", () => {
+  it("reports the text before its first wildcard as its prefix, and is marked as literal only if it has no wildcard", () => {
     expect(compileGlob("items:*")).toMatchObject({ prefix: "items:", isLiteral: false });
     expect(compileGlob("a\\*b[c]")).toMatchObject({ prefix: "a*b", isLiteral: false });
     expect(compileGlob("a\\*b")).toMatchObject({ prefix: "a*b", isLiteral: true });

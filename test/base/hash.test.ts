@@ -18,7 +18,7 @@ function crcByDefinition(bytes: Uint8Array): number {
 describe("crc32c", () => {
   it.each([
     ["32 bytes of zeroes", new Uint8Array(32), 0x8a9136aa],
-    ["32 bytes of ones", new Uint8Array(32).fill(0xff), 0x62a8ab43],
+    ["32 bytes of 0xff", new Uint8Array(32).fill(0xff), 0x62a8ab43],
     ["32 bytes that count up", Uint8Array.from({ length: 32 }, (_, at) => at), 0x46dd794e],
     ["32 bytes that count down", Uint8Array.from({ length: 32 }, (_, at) => 31 - at), 0x113fdb5c],
     [
@@ -32,8 +32,8 @@ describe("crc32c", () => {
       0xd9963a56,
     ],
     ["the digits 1 to 9", ascii("123456789"), 0xe3069283],
-    ["nothing", new Uint8Array(0), 0],
-  ])("gives the value of RFC 3720 for %s", (_, bytes, crc) => {
+    ["an empty input", new Uint8Array(0), 0],
+  ])("returns the known checksum (RFC 3720 and other standard test vectors) for %s", (_, bytes, crc) => {
     expect(crc32c(bytes)).toBe(crc);
   });
 
@@ -54,7 +54,7 @@ describe("crc32c", () => {
     );
   });
 
-  it("notices every flipped bit", () => {
+  it("changes when any single bit of the input is flipped", () => {
     const bytes = ascii("The count of 31 bytes is counted.");
     const crc = crc32c(bytes);
     for (let bit = 0; bit < bytes.length * 8; bit++) {
@@ -89,7 +89,7 @@ describe("hash52", () => {
     expect(hash52(["ab"])).not.toBe(hash52(["ab", ""]));
   });
 
-  it("depends on the bits of a number above the lowest 32", () => {
+  it("differs for two numbers that differ only above their lowest 32 bits", () => {
     expect(hash52([1])).not.toBe(hash52([1 + 2 ** 32]));
     expect(hash52([2 ** 32])).not.toBe(hash52([2 ** 33]));
   });

@@ -32,7 +32,7 @@ function judged(
 }
 
 describe("the health of a cluster", () => {
-  it('is "led" while a leader reaches a majority, even if one node is down', () => {
+  it('is "led" (it has a working leader) while a leader reaches a majority, even if one node is down', () => {
     const misses = ["n3"];
     expect(judged({ n1: { role: "leader", misses }, n2: { misses } })).toMatchObject({
       state: "led",
@@ -41,7 +41,7 @@ describe("the health of a cluster", () => {
     });
   });
 
-  it('is "led" if a follower reports a leader that the health check itself cannot reach', () => {
+  it('is "led" (it has a working leader) if a follower reports a leader that the health check itself cannot reach', () => {
     expect(judged({ n1: { leader: "n2" } })).toMatchObject({ state: "led", leader: "n2" });
   });
 
@@ -55,7 +55,7 @@ describe("the health of a cluster", () => {
     expect(health).toMatchObject({ state: "noLeader", leader: "n1" });
   });
 
-  it("needs a majority of the old voters, too, while they are being replaced", () => {
+  it('is "noQuorum" during a joint-consensus change if a majority of the new voters is reachable, but not of the old voters', () => {
     expect(judged({ n1: { role: "leader" }, n2: {}, n3: {} }, ["n3", "n4", "n5"]).state).toBe("noQuorum");
   });
 

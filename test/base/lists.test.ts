@@ -5,7 +5,7 @@ import { ownSeed } from "../support/cases.ts";
 
 const numbers = fc.array(fc.integer({ min: -5, max: 5 }), { maxLength: 7 });
 
-it("insertSorted, joined and takeAll give the same results as the built-in array methods", () => {
+it("on random arrays, insertSorted equals a sort, joined equals a concatenation, and takeAll returns all items and empties the array", () => {
   fc.assert(
     fc.property(numbers, numbers, (first, second) => {
       const sorted: number[] = [];

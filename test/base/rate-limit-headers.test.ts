@@ -15,13 +15,13 @@ const MINUTE = '"api";q=100;w=60';
 it.each([
   ["the rate-limit headers round the time until the reset up", {}, MINUTE, '"api";r=37;t=4'],
   [
-    "the rate-limit headers cap the reset time at one window",
+    "the RateLimit header of an allowed request caps a reset time of 119 s at the window of 60 s",
     { resetAfterMs: 119_000 },
     MINUTE,
     '"api";r=37;t=60',
   ],
   [
-    "rounds a window below one second up to one second",
+    "the RateLimit-Policy header rounds a window below one second up to one second",
     { windowMs: 10 },
     '"api";q=100;w=1',
     '"api";r=37;t=1',
@@ -33,13 +33,13 @@ it.each([
     '"api";r=37',
   ],
   [
-    "the rate-limit headers name the unit of a concurrency limit",
+    "the RateLimit-Policy header of a concurrency limit has the unit concurrent-requests instead of a window",
     { windowMs: null },
     '"api";q=100;qu="concurrent-requests"',
     '"api";r=37;t=4',
   ],
   [
-    "omits the retry delay for a cost above the whole limit",
+    "a request that can never be allowed, because it costs more than the whole limit, gets no Retry-After header",
     { ...REFUSED, retryAfterMs: null },
     MINUTE,
     '"api";r=0',
@@ -57,7 +57,7 @@ it.each([
   });
 });
 
-it("reports the full retry delay of a rejected request, even if it exceeds the window", () => {
+it("the rate-limit headers of a rejected request report the full retry delay, even if it exceeds the window", () => {
   expect(rateLimitHeaders("api", { ...REFUSED, retryAfterMs: 70_001 })).toEqual({
     "RateLimit-Policy": MINUTE,
     RateLimit: '"api";r=0;t=71',
@@ -65,6 +65,6 @@ it("reports the full retry delay of a rejected request, even if it exceeds the w
   });
 });
 
-it("escapes quotes and backslashes in the policy name, and replaces unprintable characters", () => {
+it("the RateLimit header escapes quotes and backslashes in the policy name, and replaces unprintable characters with ?", () => {
   expect(rateLimitHeaders('a"\\\n😀', ALLOWED)["RateLimit"]).toBe('"a\\"\\\\??";r=37;t=4');
 });

@@ -5,17 +5,17 @@ function swapped(text: string): Buffer {
   return Buffer.from(text, "utf16le").swap16();
 }
 
-describe("detecting the encoding of a text file", () => {
+describe("the encoding that is detected from a text file's first bytes", () => {
   it.each([
     ["an empty file", Buffer.from(""), "utf-8", ""],
-    ["one character", Buffer.from("{"), "utf-8", "{"],
+    ["a file of one character", Buffer.from("{"), "utf-8", "{"],
     ["UTF-8", Buffer.from("{é"), "utf-8", "{é"],
     ["UTF-8 with a BOM", Buffer.from("\ufeff{é"), "utf-8", "{é"],
     ["UTF-16LE with a BOM", Buffer.from("\ufeff{é", "utf16le"), "utf-16le", "{é"],
     ["UTF-16LE without a BOM", Buffer.from("{é", "utf16le"), "utf-16le", "{é"],
     ["UTF-16BE with a BOM", swapped("\ufeff{é"), "utf-16be", "{é"],
     ["UTF-16BE without a BOM", swapped("{é"), "utf-16be", "{é"],
-  ])("from its first bytes lets TextDecoder decode %s", (_, bytes, encoding, text) => {
+  ])("is the right one, and decodes the text unchanged, for %s", (_, bytes, encoding, text) => {
     expect(encodingOf(bytes)).toBe(encoding);
     expect(new TextDecoder(encodingOf(bytes), { fatal: true }).decode(bytes)).toBe(text);
   });
@@ -27,25 +27,25 @@ describe("parseJson", () => {
   });
 
   it.each([
-    ["an empty string as empty", "", expect.toBeMessage("empty")],
-    ["a lone line break as empty", "\r\n", expect.toBeMessage("empty")],
+    ["an empty string, and reports it as empty", "", expect.toBeMessage("empty")],
+    ["a lone line break, and reports it as empty", "\r\n", expect.toBeMessage("empty")],
     [
-      "a trailing comma by line and column",
+      "text with a trailing comma, and reports the line and column of the error",
       '{\n  "secret": "hush",\n}',
       expect.toBeMessage("position", 3, 1),
     ],
     [
-      "a missing closing brace by line and column",
+      "text without its closing brace, and reports the line and column of the error",
       '{"secret": "hush"',
       expect.toBeMessage("position", 1, 18),
     ],
     [
-      "an unquoted value by its first character only",
+      "an unquoted value, and quotes only its first character in the error",
       '{"secret": hush}',
       expect.toBeMessage("character", '"h"'),
     ],
-    ["an unfinished array as truncated", "[1,", expect.toBeMessage("cut off")],
-  ])("fails and reports %s", (_, text, fault) => {
+    ["an unfinished array, and reports it as truncated", "[1,", expect.toBeMessage("cut off")],
+  ])("rejects %s", (_, text, fault) => {
     expect(parseJson(text)).toEqual({ ok: false, fault });
   });
 });

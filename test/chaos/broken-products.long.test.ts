@@ -85,14 +85,14 @@ describe("a chaos run", { timeout: 180_000 }, () => {
   }
 
   // `.ci/run` covers the other two with longer scenarios: power-loss, and kill-leader, which begins without faults.
-  it.for(["pause-follower", "lonely-death"])(
-    "reports no violation on the unmodified build (scenario %s)",
-    async (scenario) => {
-      const summary = await runWithMutants([], scenario);
-      expect(summary).toMatchObject({ ended: true, violations: [] });
-      expect(summary.figures).toMatchObject({ lost: "0", "counted twice": "0", linearizable: "yes" });
-      expect(summary.acknowledged).toBeGreaterThan(500);
-      expect(summary.faults).toBeGreaterThan(0);
-    },
-  );
+  it.for([
+    ["a follower is paused three times", "pause-follower"],
+    ["both followers are killed, and then the leader", "lonely-death"],
+  ] as const)("reports no violation on the unmodified build if %s", async ([, scenario]) => {
+    const summary = await runWithMutants([], scenario);
+    expect(summary).toMatchObject({ ended: true, violations: [] });
+    expect(summary.figures).toMatchObject({ lost: "0", "counted twice": "0", linearizable: "yes" });
+    expect(summary.acknowledged).toBeGreaterThan(500);
+    expect(summary.faults).toBeGreaterThan(0);
+  });
 });

@@ -90,7 +90,7 @@ function span(kind: string, fromMs: number, toMs: number, hitsLeader: boolean): 
   return { kind, nodes: ["n1"], fromMs, toMs, effective: true, hitsLeader, detail: undefined };
 }
 
-describe("the verdict on a chaos run", () => {
+describe("the overall result of a chaos run", () => {
   it("is a pass if there were enough requests and faults, and no checker found a violation", () => {
     traffic(100);
     faults.recordInstant("kill", ["n1"], { effective: true });
@@ -130,7 +130,7 @@ describe("the verdict on a chaos run", () => {
     expect(evaluate(buildRun()).inconclusiveReasons).toEqual(["only 101 of 251 requests succeeded"]);
   });
 
-  it("is inconclusive if the required faults had no effect", () => {
+  it("is inconclusive if the faults that the scenario requires were injected but had no effect", () => {
     traffic(100);
     faults.begin("partition", ["n1"]).end({ effective: false });
     faults.recordInstant("kill", ["n1"], { effective: false });
@@ -142,7 +142,7 @@ describe("the verdict on a chaos run", () => {
     ]);
   });
 
-  it("is inconclusive if a partition leaked bytes, or no new leader followed a fault of the leader", () => {
+  it("is inconclusive if bytes passed through a partition, or a fault hit the leader and no new leader was seen", () => {
     traffic(100);
     faults.markInconclusive("7 bytes passed through a cut");
     faults.recordInstant("kill", ["n1"], { effective: true, hitsLeader: true });
@@ -192,20 +192,26 @@ function figureValues(result: Evaluation): Record<string, string> {
 describe("the figures in the chaos report", () => {
   it.for([
     ["is correct", "+1=1 +1=2 =2", "0", "0", "yes"],
-    ["applies one of two unknown writes", "+1=1 +1? +1? =2", "0", "0", "yes"],
+    ["applies one of two writes with an unknown outcome", "+1=1 +1? +1? =2", "0", "0", "yes"],
     ["loses two counts", "+1=1 +1=2 +1=3 +1=2 =2", "at least 2", "unknown", "no"],
     ["doubles a count", "+1=1 +1=3 =3", "unknown", "at least 1", "no"],
     ["loses one large add", "+2=2 +500=502 =2", "at least 1", "unknown", "no"],
     ["doubles one large add", "+2=2 +500=1002 =1002", "unknown", "at least 1", "no"],
-    ["doubles a count beside an unknown write", "+1? +1=3 =3", "unknown", "at least 1", "no"],
+    ["doubles a count beside a write with an unknown outcome", "+1? +1=3 =3", "unknown", "at least 1", "no"],
     ["loses one count and doubles another", "+1=1 +1=1 +1=3 =3", "unknown", "unknown", "no"],
-    ["hides a loss behind an unknown write", "+1=1 +1=1 +1? =2", "unknown", "unknown", "no"],
+    [
+      "loses a count, which a write with an unknown outcome makes up for",
+      "+1=1 +1=1 +1? =2",
+      "unknown",
+      "unknown",
+      "no",
+    ],
     ["may have applied a failed write", "+1=1 +1! =2", "unknown", "unknown", "no"],
     ["lost an increment or doubled a decrement", "+1=1 +1=2 -1=1 =0", "unknown", "unknown", "no"],
     ["has a stale final read", "+1=1 +1=2 =1 =2", "unknown", "unknown", "no"],
     ["has no final read", "+1=1 +1=2", "unknown", "unknown", "yes"],
   ] as const)(
-    "for a history that %s (steps: %s) show lost counts: %s, double counts: %s, linearizable: %s",
+    "for a history that %s (%s, where +N=V adds and =V reads) show lost: %s, counted twice: %s, linearizable: %s",
     ([, steps, lost, twice, linearizable]) => {
       record(steps);
       const result = evaluate(buildRun());
@@ -216,7 +222,7 @@ describe("the figures in the chaos report", () => {
     },
   );
 
-  it("count a retried write as acknowledged once, and as counted twice if it was applied again", () => {
+  it('show "acknowledged: 1 write" and "counted twice: at least 1" for a write whose retry was applied a second time', () => {
     const client = recorder.process();
     const position = { revision: 0, index: 0, term: 0 };
     for (const value of ["1", "2"])
@@ -228,7 +234,7 @@ describe("the figures in the chaos report", () => {
     });
   });
 
-  it("leave linearizability unknown if a checker gave up", () => {
+  it('show linearizability and lost counts as "unknown" if the linearizability checker gave up its search', () => {
     traffic(3);
     const result = evaluate(buildRun());
     const verdicts = result.verdicts.map((one) =>
@@ -246,16 +252,19 @@ describe("the figures in the chaos report", () => {
   });
 });
 
-describe("the final summary of a chaos run", () => {
+describe('the final summary of a chaos run, in which "kept" means passed and "broken" means failed,', () => {
   it.for([
     [["kept", "skipped"], "kept"],
     [["kept", "inconclusive"], "inconclusive"],
     [["inconclusive", "broken", "kept"], "broken"],
     [["skipped"], "inconclusive"],
-  ] as const)('combines the scenario verdicts %j into the verdict "%s"', ([outcomes, expected]) => {
-    const { outcome, line } = conclude(outcomes.map((one) => ({ outcome: one })));
-    expect([outcome, line.split(":")[0]]).toEqual([expected, expected.toUpperCase()]);
-  });
+  ] as const)(
+    'given scenarios with the results %j, reports the overall result "%s"',
+    ([outcomes, expected]) => {
+      const { outcome, line } = conclude(outcomes.map((one) => ({ outcome: one })));
+      expect([outcome, line.split(":")[0]]).toEqual([expected, expected.toUpperCase()]);
+    },
+  );
 
   it("has a row for each scenario, even a skipped one", () => {
     record("+1=1 =0");
@@ -315,7 +324,7 @@ describe("the HTML chaos report", () => {
 });
 
 describe("the list of scenarios", () => {
-  it("gives each scenario a unique name, a one-line description and its required faults", () => {
+  it("includes the standard scenarios, each with a unique name, a one-line description and at least one fault that it must inject", () => {
     const names = SCENARIOS.map(({ name }) => name);
     expect(new Set(names).size).toBe(names.length);
     for (const { name, about, requiredFaults } of SCENARIOS) {

@@ -210,7 +210,7 @@ describe("the fault-injecting proxy between two nodes", () => {
     expect(performance.now() - narrowed).toBeGreaterThan(190);
   });
 
-  it("closes the connections between two nodes on a reset, and returns their number", async () => {
+  it("closes the connections between two nodes when told to reset their link, and returns how many it closed", async () => {
     await link();
     const broken = new Promise((resolve) => near.once("close", resolve));
     expect(proxies.reset("b", "a")).toBe(1);
@@ -219,14 +219,14 @@ describe("the fault-injecting proxy between two nodes", () => {
   });
 });
 
-describe("the proxy's identification of the connecting node", () => {
+describe("the fault-injecting proxy, which identifies a connecting node by its process ID,", () => {
   it("closes a connection from a process that is not a known node", async () => {
     await dial(false);
     await once(near, "close");
     expect(far.sockets).toEqual([]);
   });
 
-  it("reports a connection whose handshake names another node than its process", async () => {
+  it("reports an error if a connection comes from node a's process but its handshake names node c", async () => {
     await dial();
     near.write(HEAD);
     near.write(message('{"from":"c"}'));
@@ -235,7 +235,7 @@ describe("the proxy's identification of the connecting node", () => {
   });
 });
 
-describe("the proxy's message splitter", () => {
+describe("the fault-injecting proxy's splitter of a byte stream into messages", () => {
   it("finds the same messages however the stream is split into chunks", () => {
     const whole = Buffer.concat([
       Buffer.from(HEAD),

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { formatTimeLeft, PROGRESS_INTERVAL_MS, Progress } from "../../chaos/report/progress.ts";
 
-it("prints the current phase at each interval, and a fault as soon as it begins", () => {
+it("a chaos run's progress output repeats the current phase every 5 s, and prints a fault as soon as it begins", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const lines: string[] = [];
@@ -27,39 +27,48 @@ it.for([
   ["kill", "end", "restarted n1 (why)"],
   ["leader", "once", "n1 is the leader (why)"],
   ["power-loss", "once", "cut the power of n1"],
-] as const)("prints the fault event %s (%s) as: %s", ([f, phase, text]) => {
-  const lines: string[] = [];
-  new Progress((line) => lines.push(line)).note({ f, phase, nodes: ["n1"], detail: "why" });
-  expect(lines).toEqual([`[0:00] ${text}`]);
-});
+] as const)(
+  'a chaos run\'s progress output prints the event %s, in the phase %s, as "%s"',
+  ([f, phase, text]) => {
+    const lines: string[] = [];
+    new Progress((line) => lines.push(line)).note({ f, phase, nodes: ["n1"], detail: "why" });
+    expect(lines).toEqual([`[0:00] ${text}`]);
+  },
+);
 
 it.for([
-  ["the time left in a timed scenario", true, 0, 20_000, "1:40 left"],
+  ["the time left if the scenario has a fixed duration", true, 0, 20_000, "1:40 left"],
   ['"finishing" once a timed scenario is overdue', true, 0, 130_000, "finishing"],
-  ["no time estimate before the first required fault", false, 0, 20_000, "0 of 5 required faults"],
   [
-    "the fault count and a time estimate after 2 of 5 required faults",
+    "no estimate of the time left before the first of the faults that the scenario requires",
+    false,
+    0,
+    20_000,
+    "0 of 5 required faults",
+  ],
+  [
+    "the fault count and an estimate of the time left after 2 of the 5 faults that the scenario requires",
     false,
     2,
     20_000,
     "2 of 5 required faults, about 0:30 left",
   ],
   [
-    "an estimate that counts down between faults",
+    "an estimate of the time left that counts down while it waits for the next fault",
     false,
     2,
     25_000,
     "2 of 5 required faults, about 0:25 left",
   ],
   [
-    "an estimate that stops falling while the next fault is overdue",
+    "an estimate of the time left that stops falling while the next fault is overdue",
     false,
     2,
     90_000,
     "2 of 5 required faults, about 0:20 left",
   ],
-  ["5 of 5 required faults even after 7 faults", false, 7, 20_000, "5 of 5 required faults"],
-] as const)("the progress line shows %s", ([, isTimed, effective, elapsedMs, text]) => {
+  ["'5 of 5 required faults' even if 7 faults were injected", false, 7, 20_000, "5 of 5 required faults"],
+] as const)("a chaos scenario's progress line shows %s", ([, isTimed, effective, elapsedMs, text]) => {
   const spans = Array.from({ length: 9 }, (_, at) => ({
     kind: "kill",
     effective: at < effective,

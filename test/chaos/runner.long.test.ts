@@ -65,7 +65,7 @@ describe("a chaos scenario on real nodes", { timeout: 3 * PATIENT_MS }, () => {
     expect(readFileSync(join(directory, "nodes", "n1.log"), "utf8")).toContain('"msg":"ready"');
   });
 
-  it("includes an outage in the longest stall even if the outage lasts until the scenario fails", async () => {
+  it("that kills all nodes and then times out still counts that unfinished outage in its longest time without a successful write", async () => {
     const scenario: Scenario = {
       name: "short",
       about: "kills all nodes, and waits longer than any earlier outage",

@@ -69,19 +69,19 @@ async function runLoad(
   return { violations: [...problems, ...(await load.verify())], inSessions, replayed: replayedInSessions };
 }
 
-it("the workload reports no error if the service deduplicates retries by client session and sequence number", async () => {
+it("the chaos workload, which retries after lost responses, reports no error if a fake node deduplicates every retry", async () => {
   const { violations, inSessions, replayed } = await runLoad("remembers");
   expect(violations).toEqual([]);
   expect(inSessions).toBeGreaterThan(ENOUGH / 8);
   expect(replayed).toBeGreaterThan(ENOUGH / 80);
 });
 
-it("the workload detects double counts if the service does not deduplicate retries by client session and sequence number", async () => {
+it("the chaos workload detects double counts if a fake node deduplicates retries by idempotency key, but not by session and sequence number", async () => {
   const { violations } = await runLoad("forgets sessions");
   expect(violations.join("\n")).toMatch(/after \d+ increments|more than was ever sent/);
 });
 
-it("the workload detects double counts if the service deduplicates no retries at all", async () => {
+it("the chaos workload detects double counts if a fake node deduplicates no retries at all", async () => {
   const { violations } = await runLoad("forgets");
   expect(violations.join("\n")).toMatch(/after \d+ increments|more than was ever sent/);
 });

@@ -5,7 +5,7 @@ import { realOutages } from "./outages.ts";
 
 const SYNC_MS = 300;
 
-it("elects a leader and serves writes again after a leader's death, on disks slower than an election timeout", async (context) => {
+it("a cluster on disks slower than an election timeout elects a new leader and serves writes again after its leader is killed", async (context) => {
   requires(context, "compiler");
   const machines = await Machines.start();
   try {

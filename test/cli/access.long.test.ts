@@ -63,11 +63,14 @@ describe("raftally token create", () => {
     ["--may count=a:,count=b:,count=a:", { count: ["a:", "b:"] }],
     ["--may operate,count=a:", { operate: [""], count: ["a:"] }],
     ["read count=stock:", { read: [""], count: ["stock:"] }],
-  ])("parses %s into permissions with key prefixes", async (words, may) => {
-    const node = await fakeNode(made({ may }));
-    await raftally(["token", "create", "shop", ...words.split(" "), "--json", "--url", node.url]);
-    expect(JSON.parse(node.asked[0]?.body ?? "")).toEqual({ name: "shop", may });
-  });
+  ])(
+    "given %s, requests a token with the named permissions, each on its own key prefixes, else those of --prefix, else all keys",
+    async (words, may) => {
+      const node = await fakeNode(made({ may }));
+      await raftally(["token", "create", "shop", ...words.split(" "), "--json", "--url", node.url]);
+      expect(JSON.parse(node.asked[0]?.body ?? "")).toEqual({ name: "shop", may });
+    },
+  );
 
   it.each<[string, string[]]>([
     ["an empty --prefix", ["--may", "count", "--prefix", ""]],
@@ -138,8 +141,8 @@ describe("raftally token list", () => {
   });
 });
 
-describe("raftally token revoke, access require and access open", () => {
-  it("send the change, and print the access rule that now applies", async () => {
+describe("the commands for authentication", () => {
+  it("token revoke confirms the revocation, and access require and access open send and print what clients without a token may do", async () => {
     const node = await fakeNode(json(200, '{"revoked":"shop"}'));
     expect((await raftally(["token", "revoke", "shop", "--url", node.url])).out).toBe("shop was revoked.");
     const set: Answer = (asked, response) => json(200, asked.body)(asked, response);
@@ -162,7 +165,7 @@ describe("raftally token revoke, access require and access open", () => {
   });
 });
 
-it("raftally token create sends a rate limit and the increment permission", async () => {
+it("raftally token create with --rate-limit and --may increment=views: sends both in its request, and prints both", async () => {
   const fields = { may: { increment: ["views:"] }, rateLimit: { requests: 600, seconds: 60 } };
   const { url, asked } = await fakeNode(made(fields));
   const ran = await raftally([
@@ -173,7 +176,7 @@ it("raftally token create sends a rate limit and the increment permission", asyn
   expect(ran.error).toContain("shop may increment views:* at 600/60s");
 });
 
-describe("the credentials of a command", () => {
+describe("the bearer token that a CLI command sends", () => {
   const counted = json(200, COUNTED);
   const file = (text: string): string => {
     const path = join(folder(), "secret");
@@ -181,7 +184,7 @@ describe("the credentials of a command", () => {
     return path;
   };
 
-  it("are the given token, or the operator token derived from the cluster secret, never the secret itself", async () => {
+  it("is that of --token or RAFTALLY_TOKEN, or the operator token derived from a given cluster secret, and never the secret itself", async () => {
     const node = await fakeNode(counted);
     const line = ["incr", "k", "--url", node.url];
     await raftally(line);
@@ -201,7 +204,7 @@ describe("the credentials of a command", () => {
     expect(JSON.stringify(node.asked)).not.toContain(SECRET);
   });
 
-  it("are the operator token if --data names a local cluster, or RAFTALLY_SECRET is set", async () => {
+  it("is the operator (admin) token if --data names a local cluster, or RAFTALLY_SECRET is set", async () => {
     const node = await fakeNode(json(200, '{"revoked":"shop"}'));
     const data = localCluster(node);
     expect((await raftally(["token", "revoke", "shop", "--data", data])).exitCode).toBe(0);
@@ -217,7 +220,7 @@ describe("the credentials of a command", () => {
     expect([none.exitCode, none.error]).toEqual([2, expect.toBeMessage("no local cluster in --data")]);
   });
 
-  it("determine the advice after TOKEN_REQUIRED, which differs for none, a short secret, a wrong secret and a wrong token", async () => {
+  it("selects the advice printed after a TOKEN_REQUIRED error: a different one for no credentials, a short secret, a wrong secret and a wrong token", async () => {
     const node = await fakeNode(problem("TOKEN_REQUIRED"));
     const line = ["incr", "k", "--url", node.url];
     const tried = async (environment: Record<string, string>, ...more: readonly string[]): Promise<string> =>
@@ -234,7 +237,7 @@ describe("the credentials of a command", () => {
     expect([typed.exitCode, typed.error]).toEqual([2, expect.stringContaining("raftally incr --help")]);
   });
 
-  it("are sent with every API request of status, doctor, member list, backup and top", async () => {
+  it("is in every API request of status, doctor, member list, backup and top if RAFTALLY_SECRET is set", async () => {
     const view = {
       id: "n1",
       clusterId: "c",
@@ -277,8 +280,8 @@ describe("the credentials of a command", () => {
   });
 });
 
-describe("the operate permission with a key prefix", () => {
-  it("is refused by access require --anyone-may, without a request", async () => {
+describe("a key prefix on the cluster-wide operate permission", () => {
+  it("makes access require --anyone-may exit with 2, without a request", async () => {
     const node = await fakeNode(json(200, '{"anyone":{}}'));
     const ran = await raftally([
       ..."access require --anyone-may operate --prefix a: --url".split(" "),
@@ -291,7 +294,7 @@ describe("the operate permission with a key prefix", () => {
     ]);
   });
 
-  it("is listed without the prefix in a stored token, because it covers the whole cluster", async () => {
+  it("is omitted by token list if a stored token has one", async () => {
     const old = { name: "old", may: { operate: ["a:"] }, created: "2026-01-01T00:00:00Z" };
     const node = await fakeNode(
       routes({

@@ -7,7 +7,7 @@ import { startTestNode } from "../../src/testing/index.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 import { raftally } from "./terminal.ts";
 
-it("raftally doctor warns of a missed scheduled backup until --end-schedule, but gives only a note after a one-off backup", {
+it("raftally doctor warns of a missed scheduled backup, lowers that to a note after a manual backup, and drops it after backup --end-schedule", {
   timeout: 300_000,
 }, async () => {
   const [node, directory] = [await startTestNode(), temporaryDirectory()];

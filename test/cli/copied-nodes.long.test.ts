@@ -35,7 +35,7 @@ async function doctor(...line: readonly string[]): Promise<readonly { code: stri
 }
 
 describe("a copy of a data directory", { timeout: PATIENT_MS }, () => {
-  it("that is older than the node's acknowledged writes is refused at every start, until raftally recover runs", async () => {
+  it("that is older than the node's acknowledged writes makes the node exit with 2 at every start, until raftally recover runs", async () => {
     const data = cluster.data(follower);
     for (let count = 0; count < 3; count++) await cluster.client().increment("hits");
     await cluster.clientOf(follower).get("hits");
@@ -64,7 +64,7 @@ describe("a copy of a data directory", { timeout: PATIENT_MS }, () => {
     expect(await cluster.clientOf(follower).get("hits")).toMatchObject({ value: 1n });
   });
 
-  it("that runs beside its original is logged and reported with both addresses, until it stops", async () => {
+  it("that runs as a second node beside the original is reported with both addresses in the leader's log, and by doctor until it stops", async () => {
     const port = await freePortRange(1);
     const peer = `127.0.0.1:${port + 100}`;
     const clone = start(["serve", "--data", copy, "--listen", `127.0.0.1:${port}`, "--listen-peer", peer], {

@@ -67,7 +67,7 @@ describe("raftally set", () => {
 });
 
 describe("raftally delete", () => {
-  it("prints 0, and notes that nothing changed if the counter did not exist", async () => {
+  it('of a counter that does not exist prints the value 0 and "nothing changed"', async () => {
     const text = '{"key":"k","value":0,"revision":0,"changed":false,"index":7,"term":2}';
     const node = await fakeNode(json(200, text));
     const ran = await raftally(["delete", "k", "--if-revision", "3", "--url", node.url]);
@@ -118,7 +118,7 @@ describe("raftally allocate", () => {
   });
 });
 
-describe("the period options --per, --zone, --anchor and --at", () => {
+describe("the options --per, --zone, --anchor and --at, which select a counter's calendar period,", () => {
   const FLAGS = "--per month --zone Asia/Tokyo --anchor 2026-01-31 --at 2026-03-01T00:00:00+01:00".split(" ");
   const SENT = { per: "month", zone: "Asia/Tokyo", anchor: "2026-01-31", at: "2026-03-01T00:00:00+01:00" };
 
@@ -140,12 +140,15 @@ describe("the period options --per, --zone, --anchor and --at", () => {
     ["incr k --at 2026-03-01T00:00:00Z", "--at needs --per"],
     ["allocate k 1 --zone UTC", "--zone needs --per"],
     ["get k --per day --anchor 2026-01-31", "--anchor needs --per month"],
-  ])("are refused in `%s`, which lacks the matching --per", async (line, message) => {
-    expect(await raftally(line.split(" "))).toMatchObject({
-      exitCode: 2,
-      error: expect.stringContaining(message),
-    });
-  });
+  ])(
+    "make `%s` exit with 2, because it lacks the --per value that its last option needs",
+    async (line, message) => {
+      expect(await raftally(line.split(" "))).toMatchObject({
+        exitCode: 2,
+        error: expect.stringContaining(message),
+      });
+    },
+  );
 });
 
 describe("raftally incr --on-limit saturate", () => {
@@ -160,7 +163,7 @@ describe("raftally incr --on-limit saturate", () => {
 });
 
 describe("raftally list", () => {
-  it("sends --match and --order in the query, and reports that no key matches", async () => {
+  it('sends --match and --order in the query, and prints "No key matches" if the response is empty', async () => {
     const node = await fakeNode(json(200, '{"counters":[],"index":3,"term":1}'));
     const ran = await raftally(["list", "--match", "v:*", "--order", "-value", "--url", node.url]);
     expect(node.asked[0]?.path).toBe(
@@ -170,7 +173,7 @@ describe("raftally list", () => {
   });
 });
 
-describe("--min-index", () => {
+describe("--min-index, the lowest log index at which a read may be served,", () => {
   it.each([
     ["get k", "/v1/counters/k", ROW],
     ["list", "/v1/counters", '{"counters":[],"index":7,"term":2}'],
@@ -194,14 +197,14 @@ describe("raftally sum", () => {
     `{"prefix":"v:","sum":${huge},"counters":1200,"groups":[{"prefix":"v:a:","sum":${huge},"counters":1199},` +
     '{"prefix":"v:b","sum":0,"counters":1}],"more":true,"index":3,"term":1}';
 
-  it("prints only the sum, exactly, even beyond 64 bits", async () => {
+  it("prints a sum beyond 64 bits exactly, and nothing else", async () => {
     const node = await fakeNode(json(200, text));
     const ran = await raftally(["sum", "v:", "--url", node.url]);
     expect(node.asked[0]?.path).toBe("/v1/sum?prefix=v%3A&consistency=linearizable");
     expect(ran.out).toBe(huge);
   });
 
-  it("prints the groups of --depth as a table, and notes that more groups exist", async () => {
+  it("with --depth prints a table of the sums per key prefix, and a note if the node truncated the list", async () => {
     const node = await fakeNode(json(200, text));
     const ran = await raftally(["sum", "v:", "--depth", "1", "--url", node.url]);
     expect(ran.out.split("\n").map((line) => line.split(/ {2,}/))).toEqual([
@@ -213,7 +216,7 @@ describe("raftally sum", () => {
     expect(ran.error).toBeMessage("sum: more groups");
   });
 
-  it("prints JSON without losing a digit", async () => {
+  it("with --json prints a sum beyond 64 bits without losing a digit", async () => {
     const node = await fakeNode(json(200, text));
     const ran = await raftally(["sum", "v:", "--depth", "1", "--json", "--url", node.url]);
     expect(ran.out).toContain(`"sum":${huge},"counters":1200,"groups":[{"prefix":"v:a:"`);
@@ -242,7 +245,7 @@ describe("raftally watch", () => {
     expect(node.asked[0]?.path).toBe("/v1/watch?key=k&consistency=linearizable");
   });
 
-  it("prints value and key for a prefix, and resumes from the last event ID after a disconnect", async () => {
+  it("with --prefix prints the value and key of each change, and resumes from the last event ID after a disconnect", async () => {
     const resync = 'event: resync\nid: 8\ndata: {"revision":8,"index":1,"term":1,"reason":"too old"}\n\n';
     const node = await fakeNode(
       inTurn(
@@ -256,7 +259,7 @@ describe("raftally watch", () => {
     expect(node.asked.map(({ headers }) => headers["last-event-id"])).toEqual(["4", "5"]);
   });
 
-  it("prints events as JSON lines", async () => {
+  it("with --json prints the initial value and each change as one JSON line", async () => {
     const node = await fakeNode(stream(OPEN + change(5)));
     const ran = await raftally(["watch", "k", "--limit", "1", "--json", "--url", node.url]);
     expect(ran.out.split("\n").map((line) => JSON.parse(line))).toEqual([

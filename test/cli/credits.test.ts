@@ -19,7 +19,7 @@ beforeEach(async () => {
 const run = (line: string, answer?: string) =>
   raftally(line.split(" "), { RAFTALLY_URL: "http://localhost", RAFTALLY_TIMEOUT: "60s" }, answer);
 
-it("adds a repeated grant only once, and prints the credit that a prepaid subject has left", async () => {
+it("raftally grant add, run twice with one ID, adds the prepaid credit only once, and prints the credit that the customer has left", async () => {
   expect((await run("grant add tokens ada payment 10000")).out).toMatch(
     /^~ .*had 0 left, and now has 10000$/,
   );
@@ -31,7 +31,7 @@ it("adds a repeated grant only once, and prints the credit that a prepaid subjec
   expect((await run("grant add tokens ada unpaid")).exitCode).toBe(2);
 });
 
-it("reports a subject's maxOverage from its policy, plan or override, unless its limit is overridden to 0", async () => {
+it("a customer's maxOverage (usage allowed above the limit) comes from the override, else the plan, else the policy, and is absent if max is overridden to 0", async () => {
   const { policies, plans, subjects } = cluster.client;
   const read = async () => (await subjects.get("ada")).limits[0]?.maxOverage;
   expect(await read()).toBeUndefined();
@@ -46,7 +46,7 @@ it("reports a subject's maxOverage from its policy, plan or override, unless its
   expect(await read()).toBeUndefined();
 });
 
-it("prints 0 left for a subject that has spent all its prepaid credit", async () => {
+it('raftally policy show prints "0 left" for a customer who has spent all their prepaid credit', async () => {
   await run("grant add tokens acme payment 9000");
   await run("limit tokens acme --cost 9000");
   expect((await run("policy show tokens acme")).out).toMatch(/^9000 used, 0 left, resets/);
@@ -54,7 +54,7 @@ it("prints 0 left for a subject that has spent all its prepaid credit", async ()
   expect((await run("limit tokens acme")).out).toMatch(/not enforced: 9001 used$/);
 });
 
-it("grant void shows the amount already spent, and voids only after a confirmation", async () => {
+it("raftally grant void, which cancels prepaid credit, shows how much of it is already spent, and cancels only after a confirmation", async () => {
   await run("grant add tokens ada typo 5000000");
   await run("limit tokens ada --cost 70");
   for (const answer of [undefined, "no"])
@@ -68,7 +68,7 @@ it("grant void shows the amount already spent, and voids only after a confirmati
   expect((await run("grant void tokens ada none --yes")).exitCode).toBe(1);
 });
 
-it("grant void --rebill previews the resulting overage, and applies it once after a confirmation", async () => {
+it("raftally grant void --rebill previews how much usage the canceled prepaid credit leaves as overage, and rebills it once after a confirmation", async () => {
   const { usage } = cluster.client;
   const line = "grant void tokens ada typo --rebill";
   await usage.record({ policy: "tokens", subject: "ada", event: "calls", by: 150 });
@@ -85,7 +85,7 @@ it("grant void --rebill previews the resulting overage, and applies it once afte
   expect((await usage.page({ policy: "tokens" })).usage).toMatchObject([{ granted: 50n, overage: 100n }]);
 });
 
-it("raftally notices continues from the printed cursor without repeating a notice", async () => {
+it("raftally notices, which lists low-credit alerts, prints only the next alert when it is given the cursor of the previous run", async () => {
   await run("grant add tokens ada payment 1000");
   await run("limit tokens ada --cost 600");
   await run("limit tokens ada --cost 400");
@@ -95,7 +95,7 @@ it("raftally notices continues from the printed cursor without repeating a notic
   expect(second.out).toMatch(/^\S+ tokens "ada": credit is used up$/);
 });
 
-it("asks for confirmation at a terminal, but not in a script, before --late-events closes billing periods", async () => {
+it("setting or lowering --late-events, which can close past billing periods, asks for confirmation at a terminal, but not in a script", async () => {
   const change = async (line: string, answer?: string) => {
     await run(line, answer);
     return (await cluster.client.policies.get("tokens"))?.lateEvents;
@@ -110,7 +110,7 @@ it("asks for confirmation at a terminal, but not in a script, before --late-even
   expect(await change("policy update tokens --late-events 2d --json", "no")).toBe("2d");
 });
 
-it("usage that a voided credit grant has paid for becomes overage once it is refunded and recorded again as a new event", async () => {
+it("usage that was paid from prepaid credit which is later canceled becomes overage once it is refunded and recorded again as a new event", async () => {
   const { usage } = cluster.client;
   const record = (event: string, by: number) => usage.record({ policy: "tokens", subject: "ada", event, by });
   const read = async () => (await usage.page({ policy: "tokens" })).usage;
@@ -126,7 +126,7 @@ it("usage that a voided credit grant has paid for becomes overage once it is ref
   expect(await read()).toMatchObject([{ used: 109_800n, granted: 1_000n, overage: 8_800n }]);
 });
 
-it("raftally subject shows the usage carried into a new billing period after a backdated plan change", async () => {
+it('after a backdated plan change starts a new billing period, raftally subject shows the usage since that date in a "carried" column', async () => {
   const { client, service } = cluster;
   await client.plans.put("pro", { limits: { tokens: { max: 1_000 } } });
   const paidAt = new Date(service.time);
@@ -140,7 +140,7 @@ it("raftally subject shows the usage carried into a new billing period after a b
   expect(out).toMatch(/ used +carried +limit .*\n\S+ +\S+ +20 +300 +1000 /);
 });
 
-it("policy apply asks for confirmation before lateEvents in the file closes billing periods", async () => {
+it("raftally policy apply asks for confirmation if the file adds lateEvents, a deadline that closes past billing periods", async () => {
   const directory = temporaryDirectory();
   onTestFinished(() => directory.remove());
   const file = join(directory.path, "policies.json");

@@ -178,7 +178,7 @@ describe("docker-compose.yml", () => {
     }
   });
 
-  it("has an example application that connects by service name", () => {
+  it("points its example application at the nodes by their service names, and at Redis by an alias that all nodes share", () => {
     const { command = [], environment = {} } = app ?? {};
     const request = parseCommandLine(command, environment);
     const urls = services.map(([name, service]) => `http://${name}:${configOf(service).listen.port}`);
@@ -214,7 +214,7 @@ describe("docker-compose.yml", () => {
     }
   });
 
-  it("quotes only raftally commands that parse", () => {
+  it("mentions only raftally commands that the CLI's argument parser accepts", () => {
     const found = [...read("docker-compose.yml").matchAll(/npx raftally ([a-z0-9 ]+)/g)];
     const requests = found.map(([, line = ""]) => parseCommandLine(line.split(" "), {}));
     expect(requests.map((request) => request.kind === "run" && request.parsed.command.name)).toEqual([

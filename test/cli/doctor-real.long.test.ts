@@ -98,7 +98,7 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
     await cluster.startAll();
   });
 
-  it("reports a data directory that belongs to another cluster", async () => {
+  it("reports wrong-cluster if the --data directory belongs to another cluster than the nodes of --url", async () => {
     const other = join(directory, "other");
     const { exitCode } = await raftally([
       ...["restore", await backupOf(cluster), "--data", other, "--id", "r1", "--cluster-id", "another"],
@@ -122,7 +122,7 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
     expect((await doctor("--data", data, "--url", cluster.urls.join(","))).codes).toEqual([]);
   });
 
-  it("reports corruption in the log, in state.db, and a log that is older than state.db", async () => {
+  it("reports corruption for a flipped bit in the log, a flipped bit in state.db, and a log that is older than state.db", async () => {
     const log = copyOfStopped();
     const segment = segmentOf(log);
     const bytes = readFileSync(segment);

@@ -321,7 +321,7 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     ],
   ];
 
-  it(`exits with 1 and prints the finding and its remedy for each of ${rows.length} faults`, async () => {
+  it(`exits with 1 and prints the diagnosis and its remedy for each of ${rows.length} faults, such as a lagging node, a skewed clock or a full disk`, async () => {
     // All at once, for each takes its time to look twice.
     const judged = rows.map(async ([code, plan, configuration, name, ...values]) => {
       const report = await doctor(await cluster(plan, configuration));
@@ -332,7 +332,7 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     await Promise.all(judged);
   });
 
-  it("names the API tokens whose writes fill the table of idempotency keys, over all nodes", async () => {
+  it("names the API tokens that sent the most idempotency keys, summed over all nodes, when it warns of a short idempotency window", async () => {
     const metrics = (counts: Readonly<Record<string, number>>): string =>
       Object.entries(counts)
         .map(([token, keys]) => `raftally_idempotency_keys_recent{token="${token}"} ${keys}\n`)
@@ -349,7 +349,7 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     );
   });
 
-  it("notes a cluster that is on a network without authentication, but exits with 0", async () => {
+  it("prints a note, but exits with 0, if a cluster has a non-loopback address and requires no token", async () => {
     const status = { accessRequired: false, apiUrl: "http://10.0.0.1:4000" };
     const report = await doctor(await cluster(with_("n1", { status })));
     expect(report).toMatchObject({ exitCode: 0, codes: ["open-access"] });
@@ -360,21 +360,21 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
 
   it.each([
     [
-      "may make any write under a prefix, reports anonymous-count",
+      "may make any write under a key prefix, prints a note (anonymous-count) and exits with 0",
       { count: ["views:"] },
       ["anonymous-count"],
     ],
-    ["may only increment under a prefix, reports nothing", { increment: ["views:"] }, []],
+    ["may only increment under a key prefix, reports nothing", { increment: ["views:"] }, []],
   ])("if anonymous clients %s", async (_, anyone, codes) => {
     const urls = await cluster(WELL.map((node) => ({ ...node, anyone, status: { accessRequired: true } })));
     expect(await doctor(urls, "--token", "operator")).toMatchObject({ exitCode: 0, codes });
   });
 
   it.each([
-    ["reports state-mostly-free if they are half of 16 MiB", 8, 8, ["state-mostly-free"]],
-    ["reports nothing if they are less than half of the file", 9, 8, []],
-    ["reports nothing if they are most of the file but under 8 MiB", 1, 7, []],
-  ])("checks state.db for free pages, and %s", async (_, used, free, codes) => {
+    ["notes state-mostly-free if free pages are half of a 16 MiB state.db", 8, 8, ["state-mostly-free"]],
+    ["reports nothing if free pages are less than half of state.db", 9, 8, []],
+    ["reports nothing if free pages are most of state.db, but under 8 MiB", 1, 7, []],
+  ])("%s", async (_, used, free, codes) => {
     const metrics = `raftally_state_used_bytes ${used * 2 ** 20}\nraftally_state_free_bytes ${free * 2 ** 20}\n`;
     const report = await doctor(await cluster(with_("n2", { metrics })));
     expect(report).toMatchObject({ exitCode: 0, codes });
@@ -382,9 +382,13 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
   });
 
   it.each([
-    ["reports nothing if it is 10 minutes overdue on all nodes", 600.5, []],
-    ["reports backlog-grows if it is 16 minutes overdue on all nodes", 960.5, ["backlog-grows"]],
-  ])("checks background work, and %s", async (_, seconds, codes) => {
+    ["reports nothing if background cleanup is 10 minutes overdue on all nodes", 600.5, []],
+    [
+      "reports backlog-grows if background cleanup is 16 minutes overdue on all nodes",
+      960.5,
+      ["backlog-grows"],
+    ],
+  ])("%s", async (_, seconds, codes) => {
     const name = "raftally_backlog_kind_age_seconds";
     const metrics = `${name}{kind="holds"} 2\n${name}{kind="limiter"} ${seconds}\n`;
     const report = await doctor(await cluster(WELL.map((node) => ({ ...node, metrics }))));
@@ -395,10 +399,10 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
   });
 
   it.each([
-    ["reports nothing while no backup is overdue", [1, 1, 1], []],
+    ["reports nothing if no node considers a scheduled backup overdue", [1, 1, 1], []],
     ["reports nothing if only one of three nodes considers a backup overdue", [1, 1, -5], []],
     ["reports backup-overdue if all three nodes consider a backup overdue", [-2, -2, -5], ["backup-overdue"]],
-  ])("checks the backup schedule, and %s", async (_, hours, codes) => {
+  ])("%s", async (_, hours, codes) => {
     const nodes = WELL.map((node, at) => ({
       ...node,
       metrics: `raftally_backup_due_timestamp_seconds ${Date.now() / 1_000 + (hours[at] ?? 0) * 3_600}\n`,
@@ -413,7 +417,7 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     [1, 0],
     [3, 1],
   ])(
-    "with a backup that is 2 hours overdue and a one-off backup %d hours ago, exits with %d",
+    "reports a scheduled backup that is 2 hours overdue and, if a manual backup was taken %d h ago, exits with %d",
     async (hours, exitCode) => {
       const ago = (name: string, age: number) =>
         `raftally_backup_${name}_timestamp_seconds ${Date.now() / 1_000 - age * 3_600}\n`;
@@ -423,7 +427,7 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     },
   );
 
-  it("ignores overdue background work on a node that has no leader", async () => {
+  it("does not report a backlog of overdue cleanup work on a node that knows no leader", async () => {
     const metrics = 'raftally_backlog_kind_age_seconds{kind="holds"} 5000\n';
     const report = await doctor(await cluster(with_("n3", { metrics, status: { leader: undefined } })));
     expect(report.codes).not.toContain("backlog-grows");
@@ -441,14 +445,14 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     );
   });
 
-  it("blames the local clock if it differs from all nodes by the same amount", async () => {
+  it("blames the clock of its own machine if that clock differs from those of all nodes by the same amount", async () => {
     const headers = clockAhead(-90_000);
     const report = await doctor(await cluster(WELL.map((node) => ({ ...node, headers }))));
     expect(report.codes).toEqual(["clock-off"]);
     expect(report.what("clock-off")).toBeMessage("clock-off: this machine", /(?:89|90|91) s/);
   });
 
-  it("reports a URL whose node belongs to another cluster", async () => {
+  it("reports wrong-cluster if one of the given URLs leads to a node of another cluster", async () => {
     const other = await cluster([{ id: "x1", status: { clusterId: "other" } }]);
     const report = await doctor([...(await cluster(WELL)), ...other]);
     expect(report.codes).toContain("wrong-cluster");
@@ -458,7 +462,7 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     );
   });
 
-  it("diagnoses the cluster that most nodes belong to, even if the first URL is of another cluster", async () => {
+  it("takes the cluster of most nodes as the right one, and reports the first URL as wrong-cluster if its node belongs to another", async () => {
     const other = await cluster([{ id: "x1", status: { clusterId: "other" } }]);
     const report = await doctor([...other, ...(await cluster(WELL))]);
     expect(report.codes).toContain("wrong-cluster");
@@ -472,7 +476,7 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     expect(report.what("silent-url")).toBeMessage("silent-url", nowhere);
   });
 
-  it("reports a lost quorum and both unreachable nodes, and links to the runbook", async () => {
+  it("reports a lost quorum and both unreachable nodes if two of three nodes are down, and links to the runbook", async () => {
     const plan = WELL.map((node, at) =>
       at === 0
         ? { ...node, status: { role: "preCandidate", leader: undefined } }
@@ -490,7 +494,7 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     expect(report.codes).toEqual(["no-leader"]);
   });
 
-  it("distinguishes a node that is down from a node that its peers reach but the doctor cannot", async () => {
+  it("reports a node that is down as unreachable-peer, but as unreachable-from-here if another node still reaches it", async () => {
     const down = await doctor(await cluster(with_("n3", { isDown: true })));
     expect(down.codes).toEqual(["unreachable-peer"]);
     expect(down.what("unreachable-peer")).toBeMessage("unreachable-peer", "n3");
@@ -538,12 +542,15 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
   it.each([
     [101, "--election-timeout 400ms --heartbeat-interval 50ms"],
     [253, "--election-timeout 1000ms --heartbeat-interval 100ms"],
-  ])("recommends longer Raft timeouts for a round trip of %s ms", async (roundTripMs, options) => {
-    const report = await doctor(await cluster(distant(300, roundTripMs)));
-    expect(report.codes).toEqual(["short-timeout"]);
-    expect(report.what("short-timeout")).toBeMessage("short-timeout", "n1 and n3", `${roundTripMs} ms`);
-    expect(report.text).toContain(options);
-  });
+  ])(
+    "recommends a longer election timeout than the current 300 ms if the round trip to one voter takes %s ms",
+    async (roundTripMs, options) => {
+      const report = await doctor(await cluster(distant(300, roundTripMs)));
+      expect(report.codes).toEqual(["short-timeout"]);
+      expect(report.what("short-timeout")).toBeMessage("short-timeout", "n1 and n3", `${roundTripMs} ms`);
+      expect(report.text).toContain(options);
+    },
+  );
 
   it.each([
     ["the nodes already use the recommended timeouts", distant(1_000, 253), {}],
@@ -571,7 +578,7 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     );
   });
 
-  it("has exactly the finding codes that the runbook lists", () => {
+  it("has the same set of finding codes in its source code as the table in docs/operations/diagnose.md", () => {
     const sources = ["client/doctor", "cli/doctor"].flatMap((path) => {
       const folder = new URL(`../../src/${path}/`, import.meta.url);
       return readdirSync(folder).map((name) => readFileSync(new URL(name, folder), "utf8"));
@@ -587,7 +594,7 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     expect(listed.toSorted()).toEqual([...new Set(codes)].toSorted());
   });
 
-  it("refers only to sections that exist in the runbook", async () => {
+  it("refers only to sections that exist in docs/operations.md when it reports several faults", async () => {
     const plan = [
       { id: "n1", status: { alarm: "x", version: "2", clusterId: "c" }, readyz: "[-]a failed" },
       { id: "n2", isDown: true as const },
@@ -604,7 +611,7 @@ describe("raftally doctor and status, with a slow node", { timeout: 60_000 }, ()
   const slow = (part: string): Extra => ({ slowParts: [{ part, delayMs: 250 }] });
   const severities = ({ text }: Report): readonly string[] => text.match(/FAULT|WARNING/g) ?? [];
 
-  it("reports a node with a slow log as one fault, without extra findings for lag, fsync and readiness", async () => {
+  it("reports a node with slow log writes as a single fault, without extra findings for its lag, fsync latency and readiness", async () => {
     const urls = await cluster(
       with_("n2", {
         status: { ...slow("log"), sick: true, applied: 40 },
@@ -624,12 +631,15 @@ describe("raftally doctor and status, with a slow node", { timeout: 60_000 }, ()
   });
 
   it.each([
-    ["is still ready as a warning", "[+]all ok\n", "WARNING"],
-    ["fails its readiness check as a fault", "[-]health failed: x\n", "FAULT"],
-  ])("reports a slow single node that %s", async (_state, readyz, severity) => {
-    const report = await doctor(await cluster([{ id: "n1", status: slow("apply"), readyz }]));
-    expect([report.codes, severities(report)]).toEqual([["slow-node", "one-voter"], [severity]]);
-  });
+    ["as a warning if it is still ready", "[+]all ok\n", "WARNING"],
+    ["as a fault if it fails its readiness check", "[-]health failed: x\n", "FAULT"],
+  ])(
+    "reports the only node of a cluster, which applies entries slowly, %s",
+    async (_state, readyz, severity) => {
+      const report = await doctor(await cluster([{ id: "n1", status: slow("apply"), readyz }]));
+      expect([report.codes, severities(report)]).toEqual([["slow-node", "one-voter"], [severity]]);
+    },
+  );
 
   it("blames a node's stuck HTTP thread, not its advertised URL, if its peers report that thread as slow", async () => {
     const peers = [{ id: "n2", reachable: true, ...slow("frontEnd") }];
@@ -650,7 +660,7 @@ describe("raftally doctor and status, with a slow node", { timeout: 60_000 }, ()
     expect(await lines(await deadUrl())).toEqual([]);
   });
 
-  it("prints a warning below the status table that names the slow part of a node", async () => {
+  it("raftally status prints a warning that names the node and its delay if the node's writes of its state to disk are slow", async () => {
     const status = { ...slow("flush"), sick: true, peers: [], revision: 1, counters: 1, uptimeMs: 1 };
     const [url = ""] = await cluster([{ id: "n1", status }]);
     expect((await raftally(["status", "--url", url])).error).toBeMessage("status: sick node", "n1", "250 ms");

@@ -29,7 +29,7 @@ function makeFolder(): string {
 }
 
 describe("the --event option, which gives a write an event ID", () => {
-  it("lets incr hold an estimate and then record the actual amount once, and raftally events lists the event", async () => {
+  it("lets incr reserve an estimate with --hold and then replace it with the actual amount, which counts once and is listed by raftally events", async () => {
     expect((await run("incr k 40 --event a --hold 5m")).error).toBeMessage("event: reserved", NOW);
     expect(await run(`incr k 12 --event a --at ${NOW}`)).toEqual({ exitCode: 0, out: "12", error: "" });
     expect(await run("incr k 12 --event a")).toMatchObject({
@@ -51,11 +51,11 @@ describe("the --event option, which gives a write an event ID", () => {
     expect(JSON.parse(await out("events k --event b --json"))).toMatchObject({ state: "held", events: [] });
   });
 
-  it("raftally events reports that the counter does not exist, instead of listing its events", async () => {
+  it("has no events to list for a counter that does not exist, so raftally events reports the missing counter", async () => {
     expect(await out("events k --per month")).toBeMessage("events: no counter", "k:2030-03");
   });
 
-  it("identifies the hold for resize, confirm and release, and makes allocate idempotent", async () => {
+  it("selects the reservation that resize, confirm and release act on, and makes a repeated allocate return the same numbers", async () => {
     for (const event of "ab") await run(`incr k 10 --event ${event} --hold 5m`);
     expect(await out("resize k --event a 4")).toBe("14");
     expect(await out(`confirm k --event a --by 3 --at ${NOW}`)).toBe("13");
@@ -65,7 +65,7 @@ describe("the --event option, which gives a write an event ID", () => {
     expect([await allocate("a"), await allocate("b"), await allocate("a")]).toEqual(["1 1", "2 2", "1 1"]);
   });
 
-  it("reserves quota with limit --hold, and then settles the actual cost", async () => {
+  it("lets limit --hold reserve 60 of a quota, and a second call with the same ID replace that reservation with the actual cost of 7", async () => {
     await run("policy set tokens --max 100 --per week --anchor 2030-01-02");
     expect((await run("limit tokens acme --cost 60 --event a --hold 5m")).error).toBeMessage(
       "event: reserved",
@@ -92,12 +92,12 @@ describe("the --event option, which gives a write an event ID", () => {
   });
 });
 
-it("incr --once on an existing hold reports that the held amount was counted, not the new amount", async () => {
+it("incr --once with the ID of an open hold of 40 and the new amount 12 reports that the held 40 was counted, not 12", async () => {
   await run("incr k 40 --once a --hold 5m");
   expect((await run("incr k 12 --once a")).error).toBeMessage("incr: hold counted", 40, 12);
 });
 
-it("raftally events fetches several pages, up to --limit", async () => {
+it("raftally events --limit 1001 lists exactly 1,001 events, in order, although they span more than one page", async () => {
   await cluster.client.batch(Array.from({ length: 1_000 }, (_, at) => ({ key: "k", event: `e${at}` })));
   for (const event of ["e1000", "e1001"]) await cluster.client.increment("k", { event });
   const ids = (await out("events k --order newest --limit 1001"))
@@ -117,7 +117,7 @@ describe("the amount that holds have reserved in a counter", () => {
   ];
 
   it.each(["get k --per month", "sum", ...TABLES])(
-    "is reported on stderr by `%s`, whose stdout stays the same",
+    "is noted on stderr by `%s`, whose stdout is the same before and after the hold is confirmed",
     async (line) => {
       await run("incr k 1000 --per month");
       await run("incr k 57 --per month --event a --hold 5m");
@@ -142,7 +142,7 @@ describe("the amount that holds have reserved in a counter", () => {
   });
 });
 
-it("top --per month reports how many counters it omits because their months start on an --anchor date", async () => {
+it("top --per month reports how many counters it omits because their months start on a custom day (--anchor)", async () => {
   await run("incr k --per month --anchor 2030-01-05");
   expect((await run("top --per month --last 1")).error).toBeMessage("top: left out", "1 counter");
 });
@@ -202,7 +202,7 @@ describe("raftally usage", () => {
     expect((await run("history tokens:acme --per day")).error).toContain("--group-by");
   });
 
-  it("exports closed periods, and prints the closing time to resume from and the number of omitted counters", async () => {
+  it("with --closed-from exports only the billing periods that have closed, and prints the time to resume from and how many counters it omitted", async () => {
     await record(["acme"]);
     await run("incr tokens:acme --per day");
     const closedTo = "2030-04-05T00:00:00.000Z";
@@ -222,7 +222,7 @@ describe("raftally usage", () => {
     expect([JSON.parse(row).used, JSON.parse(error)]).toEqual([-7, { rows: 1, leftOut: 1, closedTo }]);
   });
 
-  it("writes all pages, and leaves no file if a later page fails", async () => {
+  it("exports all 1,001 rows of a result with several pages, and leaves no file if the request for a later page fails", async () => {
     await record(Array.from({ length: 1_000 }, (_, at) => `s${at}`));
     await record(["last"]);
     expect(new Set((await out("usage tokens")).split("\n")).size).toBe(1_002);
@@ -234,14 +234,14 @@ describe("raftally usage", () => {
   });
 });
 
-it("policy apply updates a policy's lateEvents from the file", async () => {
+it("policy apply changes a stored policy's deadline for late events from 3d to the file's 5d, and prints that change", async () => {
   await run("policy set tokens --max 100 --per month --late-events 3d");
   const file = join(makeFolder(), "policies.json");
   writeFileSync(file, JSON.stringify({ policies: { tokens: { max: 100, per: "month", lateEvents: "5d" } } }));
   expect(await out(`policy apply ${file}`)).toBe("~ policy tokens: lateEvents 3d -> 5d");
 });
 
-it("policy apply matches IPv6 addresses to overrides by /64 network, and refuses duplicates and CIDR ranges", async () => {
+it("policy apply treats an override for ::2 as the stored one for ::1 (same /64), and refuses two overrides in one /64 or a CIDR range", async () => {
   await run("policy set p --max 9 --window 1m --subjects ip");
   expect(await out("policy update p ::1 --max 0")).toBe('+ override p "0:0:0:0::/64": max 0');
   const file = join(makeFolder(), "policies.json");

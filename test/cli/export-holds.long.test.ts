@@ -2,7 +2,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { ProcessCluster } from "../../chaos/index.ts";
 import { raftally } from "./terminal.ts";
 
-it("raftally export warns that it omits holds and deduplication IDs, only for the exported counters", {
+it("raftally export warns that the file omits holds and deduplication IDs, but only if an exported counter has some", {
   timeout: 60_000,
 }, async () => {
   const cluster = await ProcessCluster.start();

@@ -43,7 +43,7 @@ describe("an export file", () => {
     expect(await textOf(ROWS, "jsonl")).toContain('{"key":"\'@home","value":9223372036854775807}');
   });
 
-  it("is valid JSON, even with no counters", async () => {
+  it("in the JSON format is valid JSON with zero, one or several counters", async () => {
     expect(JSON.parse(await textOf([], "json"))).toEqual([]);
     expect(JSON.parse(await textOf(ROWS.slice(-1), "json"))).toEqual([
       { key: 'a "b", c', value: 0, expires: "2030-01-31T00:00:00.000Z" },
@@ -69,7 +69,7 @@ describe("an export file", () => {
     );
   });
 
-  it("gets its format from the file extension", () => {
+  it("gets its format from its extension, such as JSON Lines for .NDJSON, and none from .txt or a name without an extension", () => {
     expect(FORMATS.map((format) => formatFromExtension(`counts.${format}`))).toEqual(FORMATS);
     expect([
       formatFromExtension("a.NDJSON"),
@@ -133,13 +133,13 @@ describe("raftally export", () => {
     },
   );
 
-  it("compresses a .gz file, in the format of the inner extension", async () => {
+  it("to counts.jsonl.gz writes gzip-compressed JSON Lines", async () => {
     const target = join(directory.path, "counts.jsonl.gz");
     await raftally(["export", target, "--from-backup", file, "--match", "hits"]);
     expect(String(gunzipSync(readFileSync(target)))).toBe('{"key":"hits","value":39}\n');
   });
 
-  it("warns that it omits the deduplication IDs of an old backup without an expiry table", async () => {
+  it("from a backup in an old format warns that the export omits the deduplication IDs of a counter that has some", async () => {
     const { error } = await raftally(["export", "--from-backup", file]);
     expect(error).toContain("omits the events and once IDs of 1 counter (visitors)");
   });
@@ -155,7 +155,7 @@ describe("raftally export", () => {
     });
   });
 
-  it("removes the unpacked backup if stdout is closed after the first line", async () => {
+  it("with --from-backup leaves no temporary file behind if stdout is closed in the middle of the export", async () => {
     const before = readdirSync(directory.path);
     const out = (line: string): void => {
       if (line.startsWith("hits")) throw new Error("closed");

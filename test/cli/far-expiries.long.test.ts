@@ -40,21 +40,24 @@ async function expectCounters(prefix: string): Promise<void> {
   ]);
 }
 
-it("an expiry after the year 9999 is returned over HTTP as the end of 9999, which a write accepts", async () => {
+it("a counter's expiry after the year 9999 is returned over HTTP as the last ms of 9999, and a write accepts that timestamp as an expiry", async () => {
   await expectCounters("");
   expect(await cluster.client().set("copy", 1, { expires: LAST })).toMatchObject({ expiresAt: LAST });
 });
 
-it.each(FORMATS)("expiries after the year 9999 survive an export and import as %s", async (format) => {
-  const file = join(cluster.directory, `new.${format}`);
-  await run("export", file, "--prefix", "c:");
-  expect(readFileSync(file, "utf8").split(LAST)).toHaveLength(3);
-  await run("import", file, "--yes", "--key-prefix", `${format}:`);
-  await expectCounters(`${format}:`);
-});
+it.each(FORMATS)(
+  "counters that expire after the year 9999 are exported as %s, and imported again, with the last ms of 9999 as their expiry",
+  async (format) => {
+    const file = join(cluster.directory, `new.${format}`);
+    await run("export", file, "--prefix", "c:");
+    expect(readFileSync(file, "utf8").split(LAST)).toHaveLength(3);
+    await run("import", file, "--yes", "--key-prefix", `${format}:`);
+    await expectCounters(`${format}:`);
+  },
+);
 
 it.each(FORMATS)(
-  "imports %s exports of releases up to 0.3.0 whose expiries have six-digit years",
+  "a %s export of release 0.3.0 or earlier with six-digit years in its expiries is imported with the last ms of 9999 instead",
   async (format) => {
     const file = join(cluster.directory, `old.${format}`);
     await run("export", file, "--prefix", "c:");

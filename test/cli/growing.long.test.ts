@@ -63,7 +63,7 @@ async function roles(at: number): Promise<string> {
 
 describe("a growing cluster", () => {
   it(
-    "adds a waiting node, promotes it, transfers leadership to it, and permanently removes the first node",
+    "keeps its counter while member commands add a second node, promote it, make it the leader and remove the first, which cannot rejoin",
     async () => {
       const n1 = await founded();
       await raftally(["incr", "k", "--by", "5", "--url", url(1)]);
@@ -123,7 +123,7 @@ describe("a growing cluster", () => {
   );
 
   it(
-    "learns a joined node's new address after a restart, and promotes it with --join-as voter",
+    "records the new address of a learner that restarts on other ports, and makes it a voter when it restarts with --join-as voter",
     async () => {
       await founded();
       const before = serve("n2", 2, "--join", peer(1));
@@ -154,7 +154,7 @@ describe("a growing cluster", () => {
   );
 
   it(
-    "accepts a node that discovers it through DNS and forwards writes with --writes forward",
+    "admits a node that finds it through DNS (--discover), and that node forwards writes to the leader with --writes forward",
     async () => {
       await founded();
       const found = `dns:localhost:${port + 100}`;

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { COMMANDS, GROUPS, parseCommandLine } from "../../src/cli/index.ts";
 import { raftally } from "./terminal.ts";
 
-describe("help", () => {
+describe("the CLI's help", () => {
   it("lists every top-level command and command group with its summary", async () => {
     const { out, exitCode } = await raftally(["--help"]);
     const single = COMMANDS.filter(({ name }) => !name.includes(" "));
@@ -13,7 +13,7 @@ describe("help", () => {
   });
 
   it.each(GROUPS.map(({ name }) => name))(
-    "lists the commands of the group %s, with --help, with help, or without a subcommand",
+    "lists the subcommands of `raftally %s`, identically for --help, for the help command, and if no subcommand is given",
     async (group) => {
       const { out, exitCode } = await raftally([group, "--help"]);
       for (const { name, summary } of COMMANDS.filter((command) => command.name.startsWith(`${group} `))) {
@@ -26,7 +26,7 @@ describe("help", () => {
   );
 
   it.each(COMMANDS.map((command) => [command.name, command] as const))(
-    "shows each option of %s with its default and environment variable, within 92 columns",
+    "for `raftally %s` shows each option with its default and environment variable, within 92 columns",
     async (name, command) => {
       const { out } = await raftally([...name.split(" "), "--help"]);
       const flat = out.replaceAll(/\s+/g, " ");
@@ -47,7 +47,7 @@ describe("help", () => {
   );
 
   it.each(COMMANDS.flatMap(({ examples }) => examples.map(({ line }) => line)))(
-    "gives the example `%s`, which parses",
+    "has only examples that the argument parser accepts: `%s`",
     (example) => {
       const environment: Record<string, string> = {};
       const lines = example.replaceAll("\\\n", "").split("\n");
@@ -68,7 +68,7 @@ describe("help", () => {
     expect((await raftally(["help", "incr"])).out).toContain("Usage: raftally incr KEY [N] [options]");
   });
 
-  it("is suggested in the error for an unknown option", async () => {
+  it("is suggested in the error for the unknown option --bye, along with the similar option --by", async () => {
     const { error, exitCode } = await raftally(["incr", "--bye", "3"]);
     expect(error).toBeMessage(
       "unknown option, without a correction",

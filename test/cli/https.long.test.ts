@@ -99,7 +99,7 @@ it("a rolling switch from HTTP to HTTPS loses no increment, and --tls-only then 
   expect((await run(["doctor", "--url", urlOf("n1", "https"), ...ca])).out).toContain("Asked 3 nodes");
 });
 
-it("a node responds with 401 after a redirect from http to https, unless the client resends its API token", {
+it("after a node's redirect from http to https, curl drops its API token and gets 401, but the CLI resends its token and succeeds", {
   timeout: 120_000,
 }, async (context) => {
   requires(context, "curl");
@@ -124,7 +124,7 @@ it("a node responds with 401 after a redirect from http to https, unless the cli
   expect((await run([...command, "--tls-ca", env.RAFTALLY_TLS_CA])).out).toBe("2\n");
 });
 
-it("refuses to start with a TLS certificate that does not match its key", async () => {
+it("a node exits with 2 at start if its TLS certificate does not match its private key", async () => {
   writeFileSync(join(directory, "other.pem"), AUTHORITY.issue().key);
   const flags = ["--tls-cert", join(directory, "cert.pem"), "--tls-key", join(directory, "other.pem")];
   const ended = await run([
@@ -144,7 +144,7 @@ it("refuses to start with a TLS certificate that does not match its key", async 
   ]);
 });
 
-it("warns when a renewed certificate does not cover the advertised name, and at the next start", {
+it("a node logs a warning when it reloads a TLS certificate that lacks its advertised host name, and again at its next start", {
   timeout: 120_000,
 }, async () => {
   const [cert, key] = [join(directory, "renewed.pem"), join(directory, "renewed.key")];

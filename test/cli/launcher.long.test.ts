@@ -15,7 +15,7 @@ function temporary(): string {
   return directory;
 }
 
-it("the shebang line of bin/raftally.js works with the env of BusyBox", (context) => {
+it("bin/raftally.js starts and prints its version if its shebang line is run by the env of BusyBox", (context) => {
   requires(context, "busybox");
   // Linux hands over what follows the interpreter as one argument (execve(2)).
   const [, rest = ""] = /^#!\/usr\/bin\/env (.*)\n/.exec(readFileSync(EXECUTABLE, "utf8")) ?? [];
@@ -73,7 +73,7 @@ describe("a node started through bin/raftally.js", () => {
     expect(log()).not.toContain("SIGHUP");
   });
 
-  it("runs with the server's Node.js flags, and stops cleanly on a SIGHUP that is not ignored", async () => {
+  it("runs with the Node.js flags that the script sets for servers, and exits with 0 on a SIGHUP that its shell does not ignore", async () => {
     const { pid, ended, log } = await start("bash", '"$@"; exit $?');
     expect(
       readFileSync(`/proc/${pid}/cmdline`, "latin1")

@@ -32,14 +32,14 @@ async function json(line: string): Promise<readonly unknown[]> {
 }
 
 describe("raftally limit", () => {
-  it("prints when the 15-minute block of a subject that exceeded its limit ends, as do the commands `policy get` and `subject`", async () => {
+  it("prints the time at which a customer's 15-minute block for exceeding a limit ends, and so do `policy get` and `subject`", async () => {
     await run("policy set login --max 1 --window 1m --block-for 15m");
     await run("limit login ada");
     for (const line of ["limit login ada", "policy get login ada", "subject ada"])
       expect((await run(line)).out).toContain("2030-03-10T12:30:00.000Z");
   });
 
-  it("enforces --max-overage after a backdated plan change, and usage reports the plan and the overage", async () => {
+  it("after a backdated plan change allows the new plan's limit plus --max-overage and no more, and `usage` then reports the plan and the overage", async () => {
     await json("policy set tokens --max 10 --per month --max-overage 5 --notify-below 3");
     await cluster.client.plans.put("pro", { limits: { tokens: { max: 100 } } });
     await json("limit tokens acme --cost 10 --event first");
@@ -53,7 +53,7 @@ describe("raftally limit", () => {
     expect(await json("policy get tokens")).toMatchObject([{ maxOverage: 5, notifyBelow: 3 }]);
   });
 
-  it("refuses a second seat of a concurrency limit of 1 until the first is released", async () => {
+  it("with a concurrency limit of 1 refuses a second holder until the first has released its slot", async () => {
     await run("policy set seats --max 1 --algorithm concurrent");
     const add = async (user: string) =>
       (await run(`limit seats acme --event ${user} --hold forever`)).exitCode;
@@ -80,17 +80,20 @@ describe("raftally limit", () => {
     expect(cluster.sent.map(({ line }) => line)).not.toContain("POST /v1/sessions");
   });
 
-  it.each(["--help", "-h", "--dry-run"])("takes %s after -- as the subject", async (subject) => {
-    await run("policy set api --max 0 --window 1m");
-    expect(await run(`limit -- api ${subject}`)).toMatchObject({ exitCode: 4 });
-  });
+  it.each(["--help", "-h", "--dry-run"])(
+    "takes %s after -- as the name of the customer to check, not as an option",
+    async (subject) => {
+      await run("policy set api --max 0 --window 1m");
+      expect(await run(`limit -- api ${subject}`)).toMatchObject({ exitCode: 4 });
+    },
+  );
 
-  it("escapes terminal control characters in the key in an error", async () => {
+  it("does not print a key's terminal escape character raw when it fails on that key", async () => {
     const { exitCode, error } = await run("limit \u001b[2J --max 1 --window 1m");
     expect([exitCode, error.includes("\u001b")]).toEqual([1, false]);
   });
 
-  it("checks a key against a limit given in flags, without a stored policy", async () => {
+  it("applies a token bucket or a daily quota that is given only in flags, without a stored policy, to a key", async () => {
     const bucket = "limit k --max 6 --window 1m --algorithm bucket --burst 2";
     expect(await json(bucket)).toMatchObject([{ limit: 2, remaining: 1 }]);
     const daily = "limit k --max 6 --per day --zone Asia/Tokyo --at 2030-03-08T20:00:00Z";
@@ -139,7 +142,7 @@ it("policy update changes or unsets only the given fields of a policy or an over
 });
 
 it.each(["update", "override"])(
-  "policy %s --new-period resets the subject's quota once, even if repeated",
+  "policy %s --new-period gives a customer a fresh quota the first time, and changes nothing if it is repeated",
   async (command) => {
     const line = `policy ${command} tokens acme --anchor 2030-03-05`;
     await run("policy set tokens --max 1 --per month");
@@ -159,25 +162,31 @@ it.each([
   ["policy override tokens acme --max 5 --dry-run", "FIELD_DROPPED"],
   ["policy update tokens --expires 2h", "EXPIRES_TOO_SOON"],
   ["usage tokens --closed-from 2030-01-01T00:00:00Z", "PERIODS_EXPIRED"],
-])("`%s` prints the server's warning, as text and as JSON", async (template, code) => {
-  const folder = mkdtempSync(join(tmpdir(), "raftally-warnings-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, "policies.json");
-  writeFileSync(file, '{"policies":{"tokens":{"max":1,"per":"day","expires":"2d"}}}');
-  await run("policy set tokens --max 1 --per day --late-events 1h --expires 2d");
-  await run("policy update tokens acme --zone Asia/Tokyo");
-  await run("limit tokens acme");
-  cluster.service.time += 5 * 86_400_000;
-  await run("limit tokens acme");
-  const line = template.replace("FILE", file);
-  const { out, error } = await run(`${line} --json`);
-  const { warnings } = JSON.parse(out + error);
-  expect(warnings).toMatchObject([{ code }]);
-  expect(await run(line)).toMatchObject({ exitCode: 0, error: expect.stringContaining(warnings[0].detail) });
-});
+])(
+  "`%s` succeeds, and prints the server's warning about a dropped setting or expiring usage, as text and as JSON",
+  async (template, code) => {
+    const folder = mkdtempSync(join(tmpdir(), "raftally-warnings-"));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const file = join(folder, "policies.json");
+    writeFileSync(file, '{"policies":{"tokens":{"max":1,"per":"day","expires":"2d"}}}');
+    await run("policy set tokens --max 1 --per day --late-events 1h --expires 2d");
+    await run("policy update tokens acme --zone Asia/Tokyo");
+    await run("limit tokens acme");
+    cluster.service.time += 5 * 86_400_000;
+    await run("limit tokens acme");
+    const line = template.replace("FILE", file);
+    const { out, error } = await run(`${line} --json`);
+    const { warnings } = JSON.parse(out + error);
+    expect(warnings).toMatchObject([{ code }]);
+    expect(await run(line)).toMatchObject({
+      exitCode: 0,
+      error: expect.stringContaining(warnings[0].detail),
+    });
+  },
+);
 
 describe("raftally policy", () => {
-  it("sets, lists and deletes a policy, and prints the differences", async () => {
+  it("prints + for a policy that it creates, ~ for a change, = for no change and - for a deletion, and lists the stored policies", async () => {
     const out = async (line: string): Promise<string> => (await run(line)).out;
     const rule = "max 5, window 1m, algorithm fixed, enforce true";
     expect(await out("policy set api --max 5 --window 60s")).toBe(`+ policy api: ${rule}`);
@@ -204,13 +213,13 @@ describe("raftally policy", () => {
     expect(await json("policy list")).toEqual([]);
   });
 
-  it("exits with 3 after a lost response, without suggesting --idempotency-key, which it lacks", async () => {
+  it("set exits with 3 if its outcome is unknown, and does not suggest --idempotency-key, an option that this command lacks", async () => {
     loseResponse("PUT /v1/policies/api");
     const { exitCode, error } = await run("policy set api --max 5 --window 1m");
     expect([exitCode, error.includes("--idempotency-key")]).toEqual([3, false]);
   });
 
-  it("overrides a subject's limit, shows and resets its usage, and deletes the override", async () => {
+  it("override raises one customer's limit, show prints the usage against it, reset clears the usage, and --delete restores the default", async () => {
     await run("policy set api --max 5 --window 1m");
     await run("policy override api acme --max 100");
     await run("policy override api \u001b[2J --enforce false");
@@ -259,7 +268,7 @@ describe("raftally policy apply", () => {
     expect((await run(`policy apply ${raised}`)).out).toBe('~ override api "acme": max 500 -> 600');
   });
 
-  it("deletes only with --prune, and keeps the overrides that the file does not manage", async () => {
+  it("deletes policies and overrides missing from the file only with --prune, and keeps a policy's overrides if it has no overrides field", async () => {
     const overrides = { a: { max: 1 }, b: { max: 2 } };
     await json(
       `policy apply ${file({ api: { ...API, overrides }, other: { ...API, overrides }, old: API })}`,
@@ -279,7 +288,7 @@ describe("raftally policy apply", () => {
     ["has an unknown field", { bad: { ...API, limit: 1 } }, "INVALID_BODY"],
     ["has a space in its name", { "bad name": API }, "INVALID_KEY"],
     [
-      "has an override with a burst that its algorithm lacks",
+      "has an override with a burst, which a fixed window does not support",
       { bad: { ...API, overrides: { a: { burst: 5 } } } },
       "INVALID_BODY",
     ],
@@ -325,7 +334,7 @@ describe("raftally policy apply", () => {
   });
 
   it.each(["utf8", "utf16le"] as const)(
-    "reads 64-bit amounts from %s with a byte order mark",
+    "reads the limit 2^63 - 1 exactly from a file in %s with a byte order mark",
     async (encoding) => {
       const text = '\ufeff{"policies":{"api":{"max":9223372036854775807,\r\n"per":"day"}}}';
       await json(`policy apply ${file(Buffer.from(text, encoding))}`);
@@ -333,7 +342,7 @@ describe("raftally policy apply", () => {
     },
   );
 
-  it("prunes a policy that has overrides only with --yes", async () => {
+  it("with --prune deletes a policy that is missing from the file but has per-customer overrides only if --yes is given too", async () => {
     await json(`policy apply ${file({ old: { ...API, overrides: { a: { max: 1 } } } })}`);
     const path = file({ api: API });
     expect(await run(`policy apply ${path} --prune`)).toMatchObject({ exitCode: 2, out: "" });
@@ -342,7 +351,7 @@ describe("raftally policy apply", () => {
     expect(await json("policy list")).toMatchObject([{ name: "api" }]);
   });
 
-  it("writes new overrides before their policy changes, and deletes old overrides after it", async () => {
+  it("first writes new per-customer overrides, then changes their policy, and last deletes the old overrides", async () => {
     await json(`policy apply ${file({ api: { ...API, overrides: { old: { max: 1 } } } })}`);
     cluster.sent.length = 0;
     await json(`policy apply ${file({ api: { ...API, max: 5, overrides: { a: { max: 100 } } } })} --prune`);
@@ -383,7 +392,7 @@ describe("raftally policy apply", () => {
     ]);
   });
 
-  it("works with a token that has only the policies permission, and so cannot open a client session", async () => {
+  it("stores a policy and its override with a token that has only the policies permission", async () => {
     const { token } = await cluster.client.createToken("ci", { policies: ["api:"] });
     await cluster.client.setAccess({});
     const path = file({ api: { ...API, overrides: { a: { max: 1 } } } });
@@ -396,7 +405,7 @@ describe("raftally policy apply", () => {
     const apply = (policies: object, plans?: object): string =>
       `policy apply ${file(JSON.stringify({ policies, plans }))} --prune`;
 
-    it("writes plans after new policies, and before policies change or are deleted", async () => {
+    it("creates new policies first, then writes the plans, and only then changes or deletes policies", async () => {
       await json(
         apply({ api: API, old: API }, { pro: { limits: { old: {} } }, gone: { limits: { old: {} } } }),
       );
@@ -455,7 +464,7 @@ describe("raftally policy apply", () => {
     });
   });
 
-  it("finds no change in policies with notifyAt or concurrent that policy set has stored", async () => {
+  it("reports no change if the file repeats a concurrency limit and notifyAt thresholds that were stored with policy set", async () => {
     await json("policy set jobs --max 2 --algorithm concurrent");
     await json("policy set mails --max 2 --per day --notify-at 100,80");
     expect(await json("policy update mails --notify-at 80 --notify-at 100")).toMatchObject([
@@ -468,20 +477,23 @@ describe("raftally policy apply", () => {
     expect(await json(`policy apply ${path}`)).toEqual([]);
   });
 
-  it("escapes a control character in a subject exactly once in an error", async () => {
+  it("prints a control character in an override's customer name as \\u{1b} in an error, without escaping it twice", async () => {
     const { error } = await run(
       `policy apply ${file({ api: { ...API, overrides: { "\u001b": { burst: 1 } } } })}`,
     );
     expect(error).toContain('"\\u{1b}"');
   });
 
-  it.each(["a", "b"])("exits with 3 if the response for the policy %s is lost", async (name) => {
-    loseResponse(`PUT /v1/policies/${name}`);
-    const { exitCode, error } = await run(`policy apply ${file({ a: API, b: API })}`);
-    expect([exitCode, /--idempotency-key|member list/.test(error)]).toEqual([3, false]);
-  });
+  it.each(["a", "b"])(
+    "of a file with the policies a and b exits with 3 (unknown outcome) if the response for policy %s is lost",
+    async (name) => {
+      loseResponse(`PUT /v1/policies/${name}`);
+      const { exitCode, error } = await run(`policy apply ${file({ a: API, b: API })}`);
+      expect([exitCode, /--idempotency-key|member list/.test(error)]).toEqual([3, false]);
+    },
+  );
 
-  it("reports the changes that it made before a failure", async () => {
+  it("exits with 1 and reports that 1 of 2 changes was made if writing the second policy fails", async () => {
     cluster.intercept = async (line, send) =>
       line === "PUT /v1/policies/b" ? Response.json({ code: "DISK_FULL" }, { status: 507 }) : send();
     const { exitCode, out, error } = await run(`policy apply ${file({ a: API, b: API })}`);

@@ -59,8 +59,8 @@ function play(calls: ChangeCalls, timeoutMs = 5_000): Played {
   };
 }
 
-describe("a change of the membership", () => {
-  it("retries while another change is in progress, and reports that change once", async () => {
+describe("a membership change by the CLI", () => {
+  it("is retried while another change is in progress, and prints only one message about that other change", async () => {
     const busy = new Unavailable("ALREADY_CHANGING", "a change is under way", []);
     const joint = [...VOTERS, member("n5", { role: "joining" }), member("n4", { role: "learner" })];
     const done = [...VOTERS, member("n4")];
@@ -95,7 +95,7 @@ describe("a change of the membership", () => {
     new Unavailable("UNREACHABLE", "nothing listens there", []),
     new Unavailable("ALREADY_CHANGING", "a change is under way", []),
     new Refused("WOULD_LOSE_QUORUM", "only 1 of 2 voters can be reached", []),
-  ])("has an unknown outcome if a lost response is followed by $code", async (later) => {
+  ])("ends with an unknown outcome if its response is lost and the retry fails with $code", async (later) => {
     const lost = new OutcomeUnknown(undefined, "no answer", []);
     const script = new Script([learner(), new Unavailable("UNREACHABLE", "gone", [])], [lost, later]);
     await expect(play(script).change.apply(PROMOTE, votes)).rejects.toMatchObject({
@@ -104,7 +104,7 @@ describe("a change of the membership", () => {
     });
   });
 
-  it("is reported as applied if a later request of the command fails", async () => {
+  it("is still reported as applied, in the error, if it succeeded but the command's next request fails", async () => {
     const down = new Unavailable("UNREACHABLE", "nothing listens there", []);
     const script = new Script([[...VOTERS, member("n4")], down]);
     const { change } = play(script);
@@ -114,7 +114,7 @@ describe("a change of the membership", () => {
     );
   });
 
-  it("is not retried after a permanent refusal", async () => {
+  it("is not retried after a permanent refusal such as WOULD_LOSE_QUORUM", async () => {
     const no = new Refused("WOULD_LOSE_QUORUM", "only 1 of 2 voters can be reached", []);
     const script = new Script([learner()], [no]);
     await expect(play(script).change.apply(PROMOTE, votes)).rejects.toBe(no);
@@ -126,13 +126,13 @@ describe("a change of the membership", () => {
     await expect(play(new Script([down], [down])).change.apply(PROMOTE, votes)).rejects.toBe(down);
   });
 
-  it("fails with the last error when it times out", async () => {
+  it("fails with the last refusal, ALREADY_CHANGING, if it is refused until its timeout", async () => {
     const busy = new Unavailable("ALREADY_CHANGING", "a change is under way", []);
     await expect(play(new Script([learner()], [busy]), 20).change.apply(PROMOTE, votes)).rejects.toBe(busy);
   });
 });
 
-describe("waiting for a joining node", () => {
+describe("the CLI's wait for a node to join or catch up", () => {
   it("fails if the node is removed, but not if a stale or leaderless member list omits it", async () => {
     const behind = learner({ catchUp: { percent: 20, msLeft: 4_000 } });
     const leaderless = VOTERS.map((each) => ({ ...each, leads: false }));
@@ -143,7 +143,7 @@ describe("waiting for a joining node", () => {
     );
   });
 
-  it("lasts until the node is a member, and prints how to start it", async () => {
+  it("lasts until the node appears in the member list, and meanwhile prints how to start that node", async () => {
     const { change, said } = play(new Script([VOTERS, VOTERS, learner()]));
     expect((await change.waitForJoin("n4")).role).toBe("learner");
     expect(said).toEqual([expect.toBeMessage("waiting to join", "n4", "n4")]);
@@ -161,7 +161,7 @@ describe("waiting for a joining node", () => {
     ]);
   });
 
-  it("fails at the timeout, and reports that the node continues to catch up", async () => {
+  it("fails if the node is still behind at the timeout, and reports that the node continues to catch up", async () => {
     const catching = learner({ catchUp: { percent: 50, msLeft: 60_000 } });
     await expect(play(new Script([catching]), 20).change.waitForCatchUp("n4")).rejects.toMatchObject({
       name: "CommandFailure",

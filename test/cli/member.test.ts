@@ -187,7 +187,7 @@ describe.concurrent("raftally member replace", () => {
     expect(ran.error).toBe("");
   });
 
-  it("removes no node if the old and new IDs are swapped", async () => {
+  it("exits with 1 and removes no node if the user gives the IDs of the old voter and the new learner in the wrong order", async () => {
     const detail = "n4 has no vote that n3 could take over.";
     const routes = { "POST /v1/cluster/members/n4/replace": problem("INVALID_CHANGE", { detail }) };
     const { url, asked } = await fakeNode(cluster([[...THREE, learner]], routes));

@@ -41,7 +41,7 @@ async function newerNode() {
 }
 
 describe("a backup from a node with a newer storage format", { timeout: 120_000 }, () => {
-  it("is saved with a warning, unless its checksum is wrong", async () => {
+  it("is saved by raftally backup with a warning if it is intact, and is discarded with exit code 1 if its checksum is wrong", async () => {
     const { url, bytes, folder } = await newerNode();
     const saved = await raftally(["backup", join(folder, "intact"), "--url", url, "--json"]);
     expect(saved).toMatchObject({ exitCode: 0, error: expect.stringContaining(VERSION) });
@@ -53,7 +53,7 @@ describe("a backup from a node with a newer storage format", { timeout: 120_000 
     expect(readdirSync(folder)).toEqual(["intact"]);
   });
 
-  it("is saved by backup --every, which still announces the next backup to the node", async () => {
+  it("is saved by backup --every, which then still tells the node when the next backup is due", async () => {
     const { url, bytes, folder, requests } = await newerNode();
     const job = start(["backup", folder, "--every", "6h", "--url", url]);
     await until(() => requests.includes("PUT /v1/backup"), "the announcement");

@@ -31,7 +31,7 @@ async function status(url: string): Promise<readonly string[]> {
 }
 
 describe("a cluster that is reachable through only one address", { timeout: 240_000 }, () => {
-  it("is shown in full by status and doctor if it forwards writes, and a killed node is reported", async () => {
+  it("has all its nodes listed by status and doctor if the nodes forward writes, and doctor reports a killed node as unreachable", async () => {
     const nodes = await startHiddenNodes({ size: 3, advertised: "closed", writes: "forward" });
     const { url, route } = await startBalancer(nodes.map((node) => node.url));
     const rows = await status(url);

@@ -49,7 +49,7 @@ const COUNTING: ReadonlySet<string> = new Set(
 );
 
 describe("the manual", () => {
-  it.each(commandLines())("shows `%s`, which parses", (line) => {
+  it.each(commandLines())("shows only commands that the CLI's argument parser accepts: `%s`", (line) => {
     expect(parseCommandLine(wordsOf(line), {}).kind).toMatch(/^(?:run|help)$/);
   });
 

@@ -117,7 +117,7 @@ describe.each([
   ["npm pack", () => ({ place: directory, ran: installed })],
   ["a git URL", () => ({ place: cloned, ran: fromGit })],
 ])("the package from %s", (_name, got) => {
-  it("runs three nodes, and increments from ESM and CommonJS clients across a leader kill", async (context) => {
+  it("starts a three-node cluster that counts the increments of ESM and CommonJS clients, before and after its leader is killed", async (context) => {
     needInstall(context, () => got().ran);
     const { place } = got();
     const port = await freePortRange(3);
@@ -166,7 +166,7 @@ describe.each([
 });
 
 describe("a git clone", () => {
-  it("runs npx raftally without building the package", async () => {
+  it("runs npx raftally --version from its sources, and creates no dist directory", async () => {
     const clone = join(cloned, "clone");
     await run("git", ["clone", "--quiet", join(cloned, "origin.git"), clone], cloned);
     symlinkSync(join(ROOT, "node_modules"), join(clone, "node_modules"));
@@ -181,7 +181,7 @@ describe("a git clone", () => {
 });
 
 describe("the npm tarball", () => {
-  it("is made from sources that compile", () => {
+  it("is built by npm pack, which compiles the sources and exits with 0", () => {
     expect(packed).toMatchObject({ exitCode: 0 });
   });
 
@@ -191,7 +191,7 @@ describe("the npm tarball", () => {
     expect(filesIn(cloned)).toEqual(filesIn(directory));
   });
 
-  it("runs raftally --version, and loads all modules of raftally serve", async (context) => {
+  it("once installed, prints its version, and runs raftally serve as far as its option check without a missing module", async (context) => {
     needInstall(context);
     const program = join(directory, "node_modules", "raftally", "bin", "raftally.js");
     const version = await run(process.execPath, [program, "--version"], directory);
@@ -281,7 +281,7 @@ describe("the npm tarball", () => {
     expect(await answer.text()).not.toBe("");
   });
 
-  it("passes the manual's example of raftally/testing under vitest, and has its types", async (context) => {
+  it("once installed, passes the manual's raftally/testing example under vitest, and that example type-checks", async (context) => {
     needInstall(context);
     const example = blocksOf("docs/how-to/testing.md").find(({ language }) => language === "ts");
     writeFileSync(join(directory, "quota.test.ts"), example?.text ?? "");

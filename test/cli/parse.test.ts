@@ -50,7 +50,7 @@ describe("option precedence", () => {
     expect(run("cluster", { RAFTALLY_NODES: "" }).values["nodes"]).toBe(3);
   });
 
-  it("does not read variables of options that the command does not have", () => {
+  it("ignores an invalid environment variable for an option that the command does not have", () => {
     expect(run("incr k", { RAFTALLY_NODES: "many" }).values).not.toHaveProperty("nodes");
   });
 });
@@ -65,7 +65,7 @@ describe("the command-line parser", () => {
     expect(run("incr k --by -9223372036854775808").values["by"]).toBe(-(2n ** 63n));
   });
 
-  it("takes everything after -- literally", () => {
+  it("takes a word after -- as an argument, even if it looks like an option", () => {
     expect(run("get -- --json").positionals).toEqual(["--json"]);
   });
 
@@ -78,7 +78,7 @@ describe("the command-line parser", () => {
     ]);
   });
 
-  it("reads durations as ms", () => {
+  it("converts a duration in ms, s, m or h to milliseconds", () => {
     expect(run("get k --timeout 1.5s").values["timeout"]).toBe(1_500);
     expect(run("get k --timeout 250ms").values["timeout"]).toBe(250);
     expect(run("get k --timeout 2m").values["timeout"]).toBe(120_000);
@@ -95,7 +95,7 @@ describe("the command-line parser", () => {
     expect(run("member transfer n2").positionals).toEqual(["n2"]);
   });
 
-  it("applies a different default --timeout for each command", () => {
+  it("defaults --timeout to 5 s for member list and to 10 min for member add, unless RAFTALLY_TIMEOUT is set", () => {
     expect(run("member list").values["timeout"]).toBe(5_000);
     expect(run("member add http://h:1").values["timeout"]).toBe(600_000);
     expect(run("member add http://h:1", { RAFTALLY_TIMEOUT: "7s" }).values["timeout"]).toBe(7_000);
@@ -163,11 +163,11 @@ describe("an invalid command line", () => {
     ["a slash in the cluster ID", "serve --cluster-id a/b"],
   ];
 
-  it.each(cases)("is refused with a specific error for %s", (_, line) => {
+  it.each(cases)("is refused with a usage error that explains the mistake: %s", (_, line) => {
     expect(refusal(line)).toBeMessage(`usage: ${line}`);
   });
 
-  it("names the environment variable that has the invalid value", () => {
+  it("that takes an invalid value from an environment variable is refused with an error that names the variable", () => {
     expect(refusal("cluster", { RAFTALLY_NODES: "x" })).toBeMessage(
       "invalid number",
       "RAFTALLY_NODES",
@@ -184,7 +184,7 @@ describe("an invalid command line", () => {
     ["the same ID twice", "n1=h:1@http://h:2,n1=h:3@http://h:4"],
     ["the same peer address twice", "n1=h:1@http://h:2,n2=h:1@http://h:4"],
     ["the same API URL twice", "n1=h:1@http://h:2,n2=h:3@http://h:2"],
-  ])("is refused with a specific error if --members has %s", (_, list) => {
+  ])("is refused with a usage error that explains the mistake if --members has %s", (_, list) => {
     expect(refusal(`serve --members ${list}`)).toBeMessage(`usage: serve --members ${list}`);
   });
 });
@@ -224,7 +224,7 @@ describe("a command line in the style of another tool, or with a typo", () => {
     ["-V", "version"],
     ["-help", "help"],
     ["member help", "help"],
-  ])("is accepted if it is unambiguous: %s", (line, expected) => {
+  ])("is parsed as the equivalent raftally command if its meaning is unambiguous: %s", (line, expected) => {
     expect(told(line.split(" "))).toEqual(expected);
   });
 
@@ -260,12 +260,12 @@ describe("a command line in the style of another tool, or with a typo", () => {
     ["snapshot save counts", "backup counts"],
     ["member ad http://h:1", "member add http://h:1"],
     ["incrment visits --count 5 --timeout 5", "incr visits --by 5 --timeout 5s"],
-  ])("is refused with a corrected command: %s", (line, expected) => {
+  ])("is refused, and the error for `%s` suggests `%s`", (line, expected) => {
     expect(correction(line)).toBe(expected);
   });
 
   it.each(["incr --bye 3", "incr a b", "cluster now", "stop", "get k --timeout 0", "status --yes-lose-data"])(
-    "gets no suggestion if no valid correction exists: %s",
+    "is refused without a suggested command if no valid correction exists: %s",
     (line) => {
       expect(correction(line)).toBeUndefined();
     },
@@ -276,9 +276,12 @@ describe("a command line in the style of another tool, or with a typo", () => {
     "set visits 5 --max 9",
     "allocate id 5 --if-absent",
     "delete visits --min 0",
-  ])("gets no suggested command if dropping the unsupported option would change its meaning: %s", (line) => {
-    expect(correction(line)).toBeUndefined();
-  });
+  ])(
+    "is refused without a suggested command if dropping the unsupported option would change its meaning: %s",
+    (line) => {
+      expect(correction(line)).toBeUndefined();
+    },
+  );
 
   function correction(line: string): string | undefined {
     try {
@@ -311,7 +314,7 @@ describe("option values with stray characters from files and editors", () => {
     );
   });
 
-  it("are parsed as a list even if folded over several lines", () => {
+  it("are parsed into the right members if a --members list is folded over several lines", () => {
     const members = "n1=h:1@http://h:2,\r\n  n2=h:3@http://h:4\n";
     expect(
       parseAs(serveCommand, ["serve"], { RAFTALLY_MEMBERS: members }).values.members?.map(({ id }) => id),
@@ -365,7 +368,7 @@ describe("unknown RAFTALLY_ variables", () => {
     ]);
   });
 
-  it("do not include those that Kubernetes sets for a service called raftally", () => {
+  it("are not reported if they are the variables that Kubernetes sets for a service called raftally", () => {
     const environment = {
       RAFTALLY_SERVICE_HOST: "10.0.0.1",
       RAFTALLY_SERVICE_PORT: "80",
@@ -376,8 +379,8 @@ describe("unknown RAFTALLY_ variables", () => {
   });
 });
 
-describe("the option and command tables", () => {
-  it("name each variable once, and each flag once for every command", () => {
+describe("the definitions of the CLI's options and commands", () => {
+  it("use no environment variable twice, and no flag twice within a command", () => {
     const variables = OPTIONS.flatMap((row) => row.env ?? []);
     for (const { name, options } of COMMANDS) {
       const flags = Object.values(options).map(({ flag }) => flag);
@@ -386,13 +389,13 @@ describe("the option and command tables", () => {
     expect(new Set(variables).size).toBe(variables.length);
   });
 
-  it("name each variable after its flag", () => {
+  it("name each environment variable RAFTALLY_ plus its flag in upper case", () => {
     for (const { flag, env } of OPTIONS) {
       if (env !== undefined) expect(env).toBe(`RAFTALLY_${flag.toUpperCase().replaceAll("-", "_")}`);
     }
   });
 
-  it("share only options that at least two commands take", () => {
+  it("list an option as shared only if at least two commands take it", () => {
     const { help: _, version: __, ...shared } = SHARED;
     for (const [name, option] of Object.entries(shared)) {
       const takers = COMMANDS.filter(({ options }) => Object.values(options).includes(option));
@@ -400,7 +403,7 @@ describe("the option and command tables", () => {
     }
   });
 
-  it("have only command defaults that their options accept", () => {
+  it("override an option's default for a command only with a value that the option's parser accepts", () => {
     for (const { name, options, defaults = {} } of COMMANDS) {
       for (const [option, shown] of Object.entries(defaults)) {
         expect(options[option]?.read(shown ?? "").ok, name).toBe(true);
@@ -408,7 +411,7 @@ describe("the option and command tables", () => {
     }
   });
 
-  it("show each default as text that parses to the actual default", () => {
+  it("give each default a help text that parses to the actual default value", () => {
     for (const { fallback, fallbackText, read } of OPTIONS) {
       if (fallbackText === undefined || fallback === "") continue;
       expect(read(fallbackText)).toEqual({ ok: true, value: fallback });

@@ -28,7 +28,7 @@ function pretend(version: string): readonly string[] {
 
 describe("the executable", () => {
   it.each(["12.22.12", "20.20.2", "22.17.1"])(
-    "says in one sentence that Node.js %s is too old",
+    "exits with 1 and names the minimum version when it is started on Node.js %s, which is too old",
     async (version) => {
       const ended = await run(["--version"], { executable: SOURCE_EXECUTABLE, node: pretend(version) });
       expect(ended).toEqual({
@@ -42,11 +42,14 @@ describe("the executable", () => {
     },
   );
 
-  it.each(["22.18.0", "23.0.0", "100.1.0"])("runs on Node.js %s", async (version) => {
-    expect(
-      (await run(["--version"], { executable: SOURCE_EXECUTABLE, node: pretend(version) })).out,
-    ).toContain(`(Node.js ${version})`);
-  });
+  it.each(["22.18.0", "23.0.0", "100.1.0"])(
+    "passes its Node.js version check, and prints --version, on Node.js %s",
+    async (version) => {
+      expect(
+        (await run(["--version"], { executable: SOURCE_EXECUTABLE, node: pretend(version) })).out,
+      ).toContain(`(Node.js ${version})`);
+    },
+  );
 
   it("requires the same minimum Node.js version as package.json", () => {
     expect(manifest.engines.node).toBe(">=22.18");
@@ -70,13 +73,13 @@ describe("the executable", () => {
     expect(ended.error).toBeMessage("serve: unsupported system", "2.34", /(?<=cannot run).*(?=\. Use)/);
   });
 
-  it("prints its version", async () => {
+  it("prints its own version and the Node.js version for --version, and exits with 0", async () => {
     const { out, exitCode } = await run(["--version"]);
     expect(out).toBe(`raftally ${manifest.version} (Node.js ${process.versions.node})\n`);
     expect(exitCode).toBe(0);
   });
 
-  it("prints help on standard output, and refusals on standard error with exit code 2", async () => {
+  it("prints --help to stdout with exit code 0, and an unknown command's error to stderr with exit code 2", async () => {
     const help = await run(["--help"]);
     expect([help.exitCode, help.error]).toEqual([0, ""]);
     const refused = await run(["clutser"]);

@@ -21,7 +21,7 @@ function page(once: string, more: object = {}): string {
   });
 }
 
-it("raftally holds lists the holds of several pages, up to --limit", async () => {
+it("raftally holds follows the cursor to the next page, requests no more than --limit, and prints the holds of both pages", async () => {
   const node = await fakeNode(
     inTurn(json(200, page("a", { next: "x" })), json(200, page("b", { next: "y" }))),
   );
@@ -62,7 +62,7 @@ it.each([
   ["raftally history with both --from and --last", "history k --per day --from 2026 --last 1"],
   ["raftally top --last without --per", "top --last 7"],
   ["raftally top with both --per and --match", "top --per day --last 7 --match a*"],
-])("exits with 2 for %s", async (_, line) => {
+])("exits with 2 and a usage error for %s", async (_, line) => {
   expect(await raftally(line.split(" "))).toMatchObject({
     exitCode: 2,
     error: expect.toBeMessage(`usage: ${line}`),

@@ -98,7 +98,7 @@ describe("raftally incr", () => {
     });
   });
 
-  it("says how to start a cluster when there is none", async () => {
+  it("exits with 1 and explains how to start a cluster if nothing listens at the URL", async () => {
     const ran = await raftally(["incr", "visits", "--url", await deadUrl(), "--timeout", "300ms"]);
     expect(ran.exitCode).toBe(1);
     expect(ran.error).toBeMessage("incr: unreachable", 'add 1 to "visits"', "UNREACHABLE");
@@ -155,7 +155,7 @@ describe("raftally list", () => {
     ]);
   });
 
-  it("notes on stderr that there are no counters", async () => {
+  it("prints nothing on stdout, notes on stderr that there are no counters, and exits with 0 if the list is empty", async () => {
     const node = await fakeNode(json(200, '{"counters":[],"index":3,"term":1}'));
     expect(await raftally(["list", "--url", node.url])).toEqual({
       exitCode: 0,
@@ -250,7 +250,7 @@ describe("raftally status", () => {
     expect(ran.error).toBeMessage("status: no leader");
   });
 
-  it("prints a node's divergence alarm", async () => {
+  it("prints an ALARM line on stderr if a node reports that another node's state has diverged", async () => {
     const node = await fakeNode(json(200, view("n1", { alarm: "n2 differs at index 1024" })));
     expect((await raftally(["status", "--url", node.url])).error).toContain("ALARM from n1: n2 differs");
   });
@@ -261,7 +261,7 @@ describe("raftally status", () => {
     expect(ran.error).toBeMessage("status: no answer");
   });
 
-  it("waits up to --timeout for slow nodes, and queries the nodes concurrently", async () => {
+  it("shows a slow node that responds within --timeout, and shows a silent node as down once that timeout has passed", async () => {
     const busy = await fakeNode((asked, response) => {
       setTimeout(
         () => json(200, view("n3", { leader: { id: "n1", url: "http://n1" } }))(asked, response),
@@ -281,7 +281,7 @@ describe("raftally status", () => {
     ]);
   });
 
-  it("and other reads advise a longer --timeout, not a new cluster, if a node accepts but never responds", async () => {
+  it("advises a longer --timeout, not starting a cluster, if a node accepts connections but never responds, as get, list, sum and top do", async () => {
     const { url } = await fakeNode(silence);
     const commands = [["status"], ["get", "k"], ["list"], ["member", "list"], ["sum"], ["top", "--once"]];
     const all = commands.map((words) => raftally([...words, "--url", url, "--timeout", "1900ms"]));
@@ -294,7 +294,7 @@ describe("raftally status", () => {
     }
   });
 
-  it("and other reads fall back to the other nodes of a local cluster running in the working directory", async () => {
+  it("and other reads, here get, fall back from a dead URL to another node of the local cluster that runs in the working directory", async () => {
     const folder = mkdtempSync(join(tmpdir(), "raftally-here-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const data = join(folder, "data");
@@ -330,7 +330,7 @@ describe("raftally health", () => {
     expect(ran).toEqual({ exitCode: 1, out: "", error: "[-]leader failed: the node's reason" });
   });
 
-  it("exits with 1 when nothing answers in time", async () => {
+  it("exits with 1 if the node does not respond within --timeout, or nothing listens at the URL", async () => {
     const node = await fakeNode(silence);
     expect((await raftally(["health", "--url", node.url, "--timeout", "200ms"])).exitCode).toBe(1);
     expect((await raftally(["health", "--url", await deadUrl()])).exitCode).toBe(1);

@@ -159,7 +159,7 @@ describe("raftally backup and restore", () => {
     ["recover without --data", "recover"],
     ["recover with a directory that does not exist", "recover --data /nowhere"],
   ])(
-    "exit with 2 and a specific error for %s",
+    "exit with 2 and a usage error that explains the mistake for %s",
     async (_, line) => {
       const { exitCode, error } = await raftally(line.split(" "));
       expect(error).toBeMessage(`usage: ${line}`);
@@ -195,7 +195,7 @@ it(
 
 describe("raftally recover", () => {
   it(
-    "turns a stopped survivor into a one-node cluster after a confirmation, and bars the old members",
+    "turns a stopped node into a one-node cluster with its counters once the operator confirms, and a former member cannot join it",
     async () => {
       const n1 = await serve("n1", "old");
       const n2 = start(["serve", ...flags("n2", 2), "--join", peer(1), "--join-as", "voter"]);
@@ -243,7 +243,7 @@ describe("raftally recover", () => {
   );
 
   it(
-    "completes an interrupted recovery with the cluster ID of the first attempt",
+    "run again after an interruption finishes the recovery, with the cluster ID that the first attempt chose",
     async () => {
       const n1 = await serve("n1", "old");
       await raftally(["incr", "k", "--by", "7", "--url", url()]);

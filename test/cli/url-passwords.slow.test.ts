@@ -60,13 +60,13 @@ describe("the command line", () => {
     expect(ran.error).not.toMatch(SECRET);
   });
 
-  it("does not mistake a member list or a key with @ for credentials", async () => {
+  it("does not mask a member list or a key that contains @ as if it were a password, when it repeats them in an error", async () => {
     const members = "n1=127.0.0.1:1@http://127.0.0.1:2,n2=127.0.0.1:3@127.0.0.1:4";
     expect((await raftally(["serve", "--membrs", members])).error).toContain(members);
     expect((await raftally(["gett", "user:ann@example.com"])).error).toContain("user:ann@example.com");
   });
 
-  it("asks for percent-encoding in a Redis password, and then connects", async (context) => {
+  it("refuses a Redis URL with a raw # in its password and advises %23, and connects once the password is encoded", async (context) => {
     requires(context, "redis-server");
     const directory = temporaryDirectory();
     const redis = await startRedis(directory.path, ["--requirepass", "a#b@c"]);

@@ -8,7 +8,10 @@ import { type MemoryCluster, memoryCluster } from "./memory-cluster.ts";
 
 const ALL = [""];
 const RULES: readonly Anyone[] = ["everything", { increment: ALL }, { count: ALL }];
-const CHANGES = RULES.flatMap((from) => RULES.filter((to) => to !== from).map((to) => ({ from, to })));
+const label = (rule: Anyone): string => (rule === "everything" ? rule : `only ${Object.keys(rule).join()}`);
+const CHANGES = RULES.flatMap((from) =>
+  RULES.filter((to) => to !== from).map((to) => ({ from, to, before: label(from), after: label(to) })),
+);
 const CHECK = { policy: "api", subject: "acme" };
 
 /** Loses the response to the next write, after `change` has run. */
@@ -35,7 +38,7 @@ async function start(anyone: Anyone, max = 5) {
 }
 
 describe.for(CHANGES)(
-  "when the permissions of anonymous clients change from $from to $to between a lost response and the retry",
+  "when the permissions of anonymous clients change from $before to $after between a lost response and the retry",
   ({ from, to }) => {
     it.for(["keys", "sessions"] as const)(
       "a limit check with an API token counts once (deduplication by %s)",
@@ -57,7 +60,7 @@ describe.for(CHANGES)(
   },
 );
 
-describe("a cross-origin retry in a browser whose probe request fails", () => {
+describe("a browser's cross-origin retry of a write, after the client's probe of the node's features has failed,", () => {
   async function retryIncrement(version: string | undefined, anyone: Anyone): Promise<unknown[]> {
     const { cluster, client, connect } = await start("everything");
     vi.stubGlobal("location", { origin: "http://page.localhost" });
@@ -99,7 +102,7 @@ describe("when a client's access is revoked between a lost response and the retr
     expect(await caller.limit(CHECK)).toMatchObject({ allowed: true, used: 1n });
   });
 
-  it("a write in a session fails with OutcomeUnknown, and the next write succeeds with the new token", async () => {
+  it("a write that is deduplicated by sequence number fails with OutcomeUnknown, and the next write succeeds with a new token", async () => {
     const { cluster, client, connect, gateway, app } = await start({});
     const tokens = [gateway];
     loseResponse(cluster, () => client.revokeToken("gateway"));
@@ -143,7 +146,7 @@ it("does not replay one token's refused limit check to another token that uses t
   expect(await retry(app)).toMatchObject({ allowed: true });
 });
 
-it("scopes idempotency keys by token only from cluster version 8, and counts a retry across the upgrade once", async () => {
+it("two callers share an idempotency key in cluster version 7 but not in version 8, and a retry across that upgrade counts once", async () => {
   const { cluster, connect, gateway } = await start("everything");
   const setVersion = (clusterVersion: number): void => {
     cluster.service.logVersion = clusterVersion;

@@ -9,7 +9,7 @@ const SHOP = { name: "shop", may: { read: [""], count: ["stock:"] } };
 const made = json(201, JSON.stringify({ ...SHOP, token: "raftally_abc" }));
 
 describe("API tokens", () => {
-  it("are created at the leader after a redirect, and the result contains the secret", async () => {
+  it("are created by createToken() at the leader after a redirect, and the result contains the token's secret", async () => {
     const leader = await fakeNode(made);
     const follower = await fakeNode(redirect(() => leader.url));
     const token = await clientOf(follower).createToken("shop", SHOP.may, { expires: "90d" });
@@ -25,7 +25,7 @@ describe("API tokens", () => {
     expect(node.asked).toEqual([]);
   });
 
-  it("are listed unchanged, including permissions that only a later version knows", async () => {
+  it("are returned by tokens() as the server lists them, including permissions that only a later version knows", async () => {
     const shop = { ...SHOP, created: "2026-12-01T00:00:00.000Z", lastUsed: "2026-12-02T00:00:00.000Z" };
     const later = { name: "b", may: { dream: [""] }, created: shop.created, expiresAt: shop.lastUsed };
     for (const anyone of ["everything", {}, { count: ["views:"] }]) {
@@ -34,7 +34,7 @@ describe("API tokens", () => {
     }
   });
 
-  it("fail to be created with OutcomeUnknown if a response is lost and the retry gets TOKEN_EXISTS", async () => {
+  it("make createToken() throw OutcomeUnknown if its response is lost and the retry gets TOKEN_EXISTS", async () => {
     const node = await fakeNode(hangUp, problem("TOKEN_EXISTS"));
     const error = await failure(clientOf(node).createToken("shop", SHOP.may));
     expect(error).toBeInstanceOf(OutcomeUnknown);
@@ -62,7 +62,7 @@ describe("API tokens", () => {
 
 describe("access control", () => {
   it.each(["everything", {}, { count: ["views:"] }] as const)(
-    "setAccess sends and returns the anonymous permissions %j",
+    "setAccess() sends the permissions for anonymous clients in PUT /v1/access, and returns them (permissions: %j)",
     async (anyone) => {
       const node = await fakeNode(json(200, JSON.stringify({ anyone })));
       expect(await clientOf(node).setAccess(anyone)).toEqual(anyone);
@@ -78,10 +78,10 @@ describe("access control", () => {
   });
 });
 
-describe("a token function", () => {
+describe("a callback that supplies the client's API token", () => {
   const unknown = problem("TOKEN_REQUIRED");
 
-  it("is called once, and again after a node rejects the token", async () => {
+  it("is called once for several requests, and again only after a node rejects the token", async () => {
     const node = await fakeNode(counted("1"), counted("2"), unknown, counted("3"));
     let asked = 0;
     const client = new RaftallyClient({ urls: [node.url], token: () => `t${++asked}`, discoverMs: 0 });

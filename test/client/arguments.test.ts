@@ -14,7 +14,7 @@ const MISTAKES: readonly [string, (client: RaftallyClient) => Promise<unknown>, 
   ["null for a number", (client) => client.set("k", null as never), "INVALID_BODY"],
   ["a misspelt field", (client) => client.increment("k", { By: 5 } as never), "INVALID_BODY"],
   [
-    "an option in the argument for the amount",
+    "idempotencyKey in the amount argument instead of the options",
     (client) => client.increment("k", { idempotencyKey: "order-17" } as never),
     "INVALID_BODY",
   ],
@@ -24,12 +24,12 @@ const MISTAKES: readonly [string, (client: RaftallyClient) => Promise<unknown>, 
     "INVALID_BODY",
   ],
   [
-    "a field of another operation",
+    "an increment's field `by` in a batch's set operation",
     (client) => client.batch([{ op: "set", key: "k", value: 1n, by: 2n } as never]),
     "INVALID_BODY",
   ],
   [
-    "a condition under another name",
+    "`ifMatch` in place of `ifRevision` in a batch",
     (client) => client.batch([{ op: "delete", key: "k", ifMatch: 2 } as never]),
     "INVALID_BODY",
   ],
@@ -118,11 +118,11 @@ const METHODS: Readonly<Record<string, readonly unknown[]>> = {
   passOn: ["kA==", "n1"],
 };
 
-describe("the options of every method", () => {
+describe("every client method validates its options", () => {
   const methods = Object.getOwnPropertyNames(Client.prototype).filter((name) => name !== "constructor");
 
   it.each(methods)(
-    "are validated: %s() refuses a misspelt option, and options that are not an object",
+    "%s() throws for a misspelt option, and for options that are not an object",
     async (method) => {
       const before = METHODS[method];
       if (before === undefined) throw new Error(`add ${method} to METHODS`);
@@ -169,7 +169,7 @@ describe("the amount of an increment", () => {
     });
   });
 
-  it("is refused in combining mode if options such as min follow it", async () => {
+  it("is refused if options such as min follow it, when the client sums increments locally with combining()", async () => {
     const node = await fakeNode(counted("1"));
     const counting = clientOf(node).combining();
     const refused = failure(counting.increment("k", -1, { min: 0 } as never));

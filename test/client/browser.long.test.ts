@@ -47,7 +47,7 @@ async function inPage(page: Page, urls: readonly string[], program: string): Pro
 }
 
 describe("the client in Chromium", { timeout: PATIENT_MS }, () => {
-  it("has its writes forwarded from a follower to the leader, with idempotency keys and with sessions", async (context) => {
+  it("sends its writes only to a follower, which forwards them to the leader, whether they are deduplicated by key or by sequence number", async (context) => {
     requires(context, "chromium");
     if (cluster === undefined) throw new Error("there is no cluster");
     const leader = await cluster.leader();
@@ -71,7 +71,7 @@ describe("the client in Chromium", { timeout: PATIENT_MS }, () => {
     expect(asked.filter((line) => line.includes(cluster?.node(leader).url ?? "?"))).toEqual([]);
   });
 
-  it("combines the increments of 500 concurrent callers, and counts each increment once", async (context) => {
+  it("sums the increments of 500 concurrent callers into batches, and each increment counts once", async (context) => {
     requires(context, "chromium");
     if (cluster === undefined) throw new Error("there is no cluster");
     const page = await pageOf(cluster.nodes[0]?.url ?? "");

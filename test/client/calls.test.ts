@@ -58,7 +58,7 @@ describe("a delete", () => {
 });
 
 describe("the result of an increment", () => {
-  it("has the exact amount that was applied if onLimit is saturate", async () => {
+  it("has the exact amount that was applied if the increment is clamped to its maximum (onLimit: saturate)", async () => {
     const text =
       '{"key":"k","value":10,"revision":3,"changed":true,"applied":9007199254740993,"index":7,"term":2}';
     const node = await fakeNode(json(200, text));
@@ -140,7 +140,7 @@ describe("a read", () => {
     });
   });
 
-  it("of several key expressions is one request, in which commas inside an expression are encoded", async () => {
+  it("of several key patterns with query() is one request, in which commas inside a pattern are percent-encoded", async () => {
     const node = await fakeNode(json(200, page));
     const found = await clientOf(node).query(["a,b", "items:*", escapeGlob("50% [*]?\\")], { minIndex: 4 });
     expect(node.asked[0]?.path).toBe(

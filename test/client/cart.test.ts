@@ -60,7 +60,7 @@ it("refuses a cart with `ttl` in place of `hold`, and leaves the stock unchanged
 });
 
 it.each([
-  ["a period", { per: "day" }, 'unknown field "per"'],
+  ["the unsupported option `per`", { per: "day" }, 'unknown field "per"'],
   [
     "an idempotencyKey field, which belongs in the call's options",
     { idempotencyKey: "edit-1" },
@@ -73,12 +73,15 @@ it.each([
     { items: new Map([["pears", 2]]) },
     "items in the cart must be an object",
   ],
-])("refuses a cart with %s", async (_, fields, message) => {
-  const { client, stock } = await openShop();
-  const cart = { event: "order-1", items: { pears: 2 }, hold: "15m", ...fields };
-  await expect(client.holdCart(cart as never)).rejects.toMatchObject({
-    code: "INVALID_BODY",
-    message: expect.stringContaining(message),
-  });
-  expect(await stock()).toEqual([5, 5]);
-});
+])(
+  "holdCart throws INVALID_BODY, and leaves the stock unchanged, for a cart with %s",
+  async (_, fields, message) => {
+    const { client, stock } = await openShop();
+    const cart = { event: "order-1", items: { pears: 2 }, hold: "15m", ...fields };
+    await expect(client.holdCart(cart as never)).rejects.toMatchObject({
+      code: "INVALID_BODY",
+      message: expect.stringContaining(message),
+    });
+    expect(await stock()).toEqual([5, 5]);
+  },
+);

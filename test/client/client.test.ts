@@ -132,7 +132,7 @@ describe.concurrent("finding the leader", () => {
     expect(follower.asked.length).toBe(3);
   });
 
-  it("gives up at its deadline when two nodes point at each other", async () => {
+  it("fails with Unavailable at its deadline when two nodes keep redirecting to each other", async () => {
     const urls: string[] = [];
     const a = await fakeNode(redirect(() => urls[1] ?? ""));
     const b = await fakeNode(redirect(() => urls[0] ?? ""));
@@ -235,7 +235,7 @@ describe.concurrent("the retry logic", () => {
 });
 
 describe("a request that gets 408 because the node timed out an idle connection", () => {
-  it("is retried, unlike other requests that get MALFORMED_REQUEST", async () => {
+  it("is retried and succeeds, although the same error code MALFORMED_REQUEST with status 400 is thrown as Refused", async () => {
     const body = JSON.stringify({ code: "MALFORMED_REQUEST", outcome: "not-applied", status: 408 });
     const node = await fakeNode(json(408, body), counted("1"), problem("MALFORMED_REQUEST"));
     const client = clientOf(node);

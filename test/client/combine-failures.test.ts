@@ -18,8 +18,8 @@ const PATIENT = { timeout: 60_000 };
 const POLL = { timeout: 20_000, interval: 1 };
 const SAFE = Number.MAX_SAFE_INTEGER;
 
-describe("when the client combines increments into batches, a refusal", PATIENT, () => {
-  it("of one counter fails only that counter's callers, and the rest is resent with a new idempotency key", async () => {
+describe("when the client sums increments locally and sends them in batches", PATIENT, () => {
+  it("a counter that overflows fails only its own callers, and the rest of the batch is resent with a new idempotency key", async () => {
     const node = await batchNode();
     node.values.set("full", INT64_MAX - 1n);
     node.values.set("empty", INT64_MIN);
@@ -54,7 +54,7 @@ describe("when the client combines increments into batches, a refusal", PATIENT,
     expect(counting.pending).toBe(0);
   });
 
-  it("of a whole request fails all callers of that request, and no later caller", async () => {
+  it("a refusal of a whole batch fails all callers in that batch, and a later increment succeeds", async () => {
     const node = await batchNode({
       instead: (at) => (at === 0 ? problem("BODY_TOO_LARGE") : undefined),
     });
@@ -65,7 +65,7 @@ describe("when the client combines increments into batches, a refusal", PATIENT,
     expect(await counting.increment("a")).toMatchObject({ value: 1n });
   });
 
-  it("of an invalid key happens before sending, and does not affect the other calls", async () => {
+  it("an increment with an invalid key fails before anything is sent, and the other increments succeed", async () => {
     const node = await batchNode();
     const told: CombiningFailure[] = [];
     const counting = patientClient(node).combining({ onFailure: (failed) => told.push(failed) });
@@ -80,8 +80,8 @@ describe("when the client combines increments into batches, a refusal", PATIENT,
   });
 });
 
-describe.concurrent("a request of client-side combined increments whose response is lost", PATIENT, () => {
-  it("is resent with the same idempotency key and body, and counts once", async () => {
+describe.concurrent("a batch of increments that the client has summed locally", PATIENT, () => {
+  it("is resent with the same idempotency key and body after a lost response, and counts once", async () => {
     const node = await batchNode({ instead: (at) => (at === 0 ? hangUp : undefined) });
     const counting = patientClient(node).combining();
     const calls = [counting.increment("k", 3), counting.increment("é\u0001", 2n ** 62n)];
@@ -93,7 +93,7 @@ describe.concurrent("a request of client-side combined increments whose response
     expect(node.values.get("k")).toBe(3n);
   });
 
-  it("fails all its callers with OutcomeUnknown, and counts once when repeated with the error's idempotency key", async () => {
+  it("fails all its callers with OutcomeUnknown if every attempt gets OUTCOME_UNKNOWN, and counts once when repeated with the error's key", async () => {
     let isDark = true;
     const node = await batchNode({ instead: () => (isDark ? problem("OUTCOME_UNKNOWN") : undefined) });
     const client = patientClient(node);
@@ -126,7 +126,7 @@ describe.concurrent("a request of client-side combined increments whose response
     expect(await counting.increment("a")).toMatchObject({ value: 5n });
   });
 
-  it("also has an unknown outcome if a response arrives that lacks a result for a counter", async () => {
+  it("fails with OutcomeUnknown if the response lacks the result for a counter", async () => {
     const node = await batchNode({ instead: () => json(200, '{"results":[],"index":1,"term":1}') });
     const counting = patientClient(node).combining({ timeoutMs: 200 });
     expect(await failure(counting.increment("k"))).toBeInstanceOf(OutcomeUnknown);
@@ -172,7 +172,7 @@ describe.concurrent("a request of client-side combined increments whose response
   });
 });
 
-describe("client-side combining of increments while the cluster has no leader", PATIENT, () => {
+describe("a client that sums increments into batches, while the cluster has no leader,", PATIENT, () => {
   it("fails all callers with Unavailable, counts nothing, and succeeds once a leader is back", async () => {
     let isUp = false;
     const later = { retryAfterMs: 60_000 };
@@ -186,7 +186,7 @@ describe("client-side combining of increments while the cluster has no leader", 
     expect(node.values).toEqual(new Map([["a", 1n]]));
   });
 
-  it("sends a queued request whose timeout has passed if the request before it succeeded", async () => {
+  it("still sends a queued batch whose timeout has passed if a leader is back and the batch before it succeeded", async () => {
     const later = { retryAfterMs: 60_000 };
     const node = await batchNode({
       instead: (at) => (at === 0 ? problem("NO_LEADER", later) : undefined),
@@ -206,7 +206,7 @@ describe("client-side combining of increments while the cluster has no leader", 
     expect(await second).toMatchObject({ value: 2n });
   });
 
-  it("fails all queued requests, unsent, as soon as the request in flight reaches its deadline", async () => {
+  it("fails all queued batches with Unavailable, unsent, as soon as the batch in flight reaches its deadline", async () => {
     const refuse = atDeadline(problem("NO_LEADER"));
     const node = await batchNode({ instead: () => refuse });
     const counting = patientClient(node).combining({ maxKeys: 1, maxInFlight: 1 });
@@ -221,7 +221,7 @@ describe("client-side combining of increments while the cluster has no leader", 
     expect(counting.pending).toBe(0);
   });
 
-  it("still sends a queued request whose deadline has not passed when the request before it fails", async () => {
+  it("still sends a queued batch whose deadline has not passed when the batch before it fails", async () => {
     const node = await batchNode({
       instead: () => problem("NO_LEADER", { retryAfterMs: 60_000 }),
       hold: true,
@@ -241,7 +241,7 @@ describe("client-side combining of increments while the cluster has no leader", 
   });
 });
 
-describe("backpressure when the client combines increments into batches", PATIENT, () => {
+describe("backpressure when the client sums increments locally and sends them in batches", PATIENT, () => {
   it("fails calls beyond maxPending with OVERLOADED, even for one counter, until the pending calls finish", async () => {
     const node = await batchNode({ hold: true });
     const told: CombiningFailure[] = [];
@@ -282,7 +282,7 @@ describe("backpressure when the client combines increments into batches", PATIEN
   });
 });
 
-describe("a program that does not await its combined increments", PATIENT, () => {
+describe("a program that does not await the increments that the client sums into batches", PATIENT, () => {
   it("gets every failure through onFailure, and no unhandled rejection", async () => {
     const unhandled: unknown[] = [];
     const hear = (error: unknown): void => void unhandled.push(error);
@@ -314,7 +314,7 @@ describe("a program that does not await its combined increments", PATIENT, () =>
     );
   });
 
-  it("gets an uncaught exception if onFailure throws, and all calls still settle", async () => {
+  it("gets an uncaught exception if its onFailure callback throws, and every increment's promise still resolves or rejects", async () => {
     const thrown: unknown[] = [];
     const listeners = process.listeners("uncaughtException");
     process.removeAllListeners("uncaughtException");

@@ -72,7 +72,7 @@ function checkHistory(calls: readonly Call[], begin: bigint, end: bigint): void 
   expect(value).toBe(end);
 }
 
-it("gives combined calls results that add up to each counter's history, despite refusals and lost messages", {
+it("when the client sums random increments into batches, each result is the previous value plus its callers' amounts, despite refusals and lost messages", {
   timeout: 60_000,
 }, async () => {
   let refused = 0;

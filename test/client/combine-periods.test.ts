@@ -9,7 +9,7 @@ function results(...keys: string[]): string {
   return JSON.stringify({ results: rows, index: 1, term: 1 });
 }
 
-describe("client-side combined increments of per-period counters", () => {
+describe("increments of per-period counters that the client sums locally before sending", () => {
   it("are added up only if they certainly fall into the same period, and each result has the key of that period's counter", async () => {
     const node = await fakeNode(json(200, results("k", "k:1", "k:2", "k:3", "k:4", "k:5")));
     const counting = patientClient(node).combining();

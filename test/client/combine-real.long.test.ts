@@ -18,7 +18,7 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop(), PATIENT_MS);
 
 describe.each(["keys", "sessions"] as const)(
-  "client-side combining of increments against real nodes (deduplication by %s)",
+  "a client that sums increments into batches for real nodes (retries deduplicated by %s)",
   { timeout: PATIENT_MS },
   (exactlyOnce) => {
     const p = `${exactlyOnce}:`;
@@ -33,7 +33,7 @@ describe.each(["keys", "sessions"] as const)(
       expect(sum).toMatchObject({ sum: (1_199n * 1_200n) / 2n + 1_200n, counters: 1_200 });
     });
 
-    it("counts exactly across the 64-bit range, and splits a sum that would overflow", async () => {
+    it("sends amounts whose sum exceeds 64 bits as separate increments, and fails only the calls that overflow the counter", async () => {
       const client = cluster.client(0, { exactlyOnce });
       await client.set(`${p}low`, INT64_MIN);
       await using counting = client.combining();
@@ -96,7 +96,9 @@ describe.each(["keys", "sessions"] as const)(
   },
 );
 
-describe("a combined request with an unknown outcome", { timeout: PATIENT_MS }, () => {
+describe("a batch of increments that the client has summed locally, and whose outcome is unknown,", {
+  timeout: PATIENT_MS,
+}, () => {
   it("is replayed, not counted again, when its sums are resent with its idempotency key", async () => {
     const loses: typeof fetch = async (input, init) => {
       // The deadline passes once the write has been applied.

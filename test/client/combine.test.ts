@@ -24,7 +24,7 @@ import { clientOf, failure, keysOf } from "./kit.ts";
 const PATIENT = { timeout: 60_000 };
 const SAFE = Number.MAX_SAFE_INTEGER;
 
-describe("client-side combining of increments into batches", PATIENT, () => {
+describe("a client that sums increments locally and sends them in batches (combining())", PATIENT, () => {
   it("adds up the increments of one event loop turn, and gives each caller the result of its counter's sum", async () => {
     const node = await batchNode();
     node.values.set("hot", 100n);
@@ -59,7 +59,7 @@ describe("client-side combining of increments into batches", PATIENT, () => {
     expect(node.asked.length).toBe(3);
   });
 
-  it("sends after lingerMs, whether or not a request is in flight", async () => {
+  it("sends the buffered increments once the batching delay lingerMs has passed, even while a request is in flight", async () => {
     const node = await batchNode({ hold: true });
     const counting = patientClient(node).combining({ lingerMs: 60 });
     const begun = performance.now();
@@ -75,7 +75,7 @@ describe("client-side combining of increments into batches", PATIENT, () => {
     await Promise.all(calls);
   });
 
-  it("with lingerMs 0 sends at the end of each event loop turn, even while requests are in flight", async () => {
+  it("with a batching delay (lingerMs) of 0 sends at the end of each event loop turn, even while requests are in flight", async () => {
     const node = await batchNode({ hold: true });
     const counting = patientClient(node).combining({ lingerMs: 0 });
     const calls: Promise<Combined>[] = [];
@@ -88,7 +88,7 @@ describe("client-side combining of increments into batches", PATIENT, () => {
     await Promise.all(calls);
   });
 
-  it("sends full requests at once up to maxInFlight, and keeps adding to the sums that are queued", async () => {
+  it("sends batches that reach maxKeys at once, up to maxInFlight requests, and adds later increments to the batches still queued", async () => {
     const node = await batchNode({ hold: true });
     const counting = patientClient(node).combining({ maxKeys: 2, maxInFlight: 2 });
     const calls = ["a", "b", "c", "d", "e", "f", "g"].map((key) => counting.increment(key));
@@ -108,7 +108,7 @@ describe("client-side combining of increments into batches", PATIENT, () => {
     expect(node.values).toEqual(new Map(Object.entries({ a: 2n, b: 1n, c: 1n, d: 1n, e: 2n, f: 1n, g: 2n })));
   });
 
-  it("puts 1,000 counters into a request, or as many as a body may hold", async () => {
+  it("splits many counters into requests of at most 1,000 counters and at most 1 MiB", async () => {
     const node = await batchNode();
     const counting = patientClient(node).combining();
     await Promise.all(Array.from({ length: 2_500 }, (_, at) => counting.increment(`k${at}`)));
@@ -157,7 +157,7 @@ describe("client-side combining of increments into batches", PATIENT, () => {
     expect(keysOf(node)).toEqual([undefined, undefined]);
   });
 
-  it("throws a RangeError that names the invalid option", () => {
+  it("throws a RangeError that names the option if an option such as lingerMs or maxKeys is out of range", () => {
     const client = clientOf("http://127.0.0.1:4000");
     const wrong = [
       { lingerMs: -1 },
@@ -176,52 +176,63 @@ describe("client-side combining of increments into batches", PATIENT, () => {
   });
 });
 
-describe("the per-counter sums of client-side combined increments", PATIENT, () => {
-  it("are exact beyond 2^53, from a mix of numbers and bigints", async () => {
-    const node = await batchNode();
-    const counting = patientClient(node).combining();
-    const increments = [SAFE, SAFE, 1, 3n, 2n ** 60n, -7, 1n, SAFE - 1];
-    const [combined] = await Promise.all(increments.map((by) => counting.increment("k", by)));
-    const exact = increments.reduce<bigint>((sum, by) => sum + BigInt(by), 0n);
-    expect(sent(node)).toEqual([`k ${exact}`]);
-    expect(combined).toMatchObject({ value: exact, by: exact, calls: increments.length });
-    const back = await Promise.all(increments.map((by) => counting.increment("k", -by)));
-    expect(back[0]).toMatchObject({ value: 0n, by: -exact });
-  });
+describe(
+  "the per-counter sums that the client computes before it sends increments in a batch",
+  PATIENT,
+  () => {
+    it("are exact beyond 2^53, from a mix of numbers and bigints", async () => {
+      const node = await batchNode();
+      const counting = patientClient(node).combining();
+      const increments = [SAFE, SAFE, 1, 3n, 2n ** 60n, -7, 1n, SAFE - 1];
+      const [combined] = await Promise.all(increments.map((by) => counting.increment("k", by)));
+      const exact = increments.reduce<bigint>((sum, by) => sum + BigInt(by), 0n);
+      expect(sent(node)).toEqual([`k ${exact}`]);
+      expect(combined).toMatchObject({ value: exact, by: exact, calls: increments.length });
+      const back = await Promise.all(increments.map((by) => counting.increment("k", -by)));
+      expect(back[0]).toMatchObject({ value: 0n, by: -exact });
+    });
 
-  it("that would overflow 64 bits are split, and both parts count", async () => {
-    const node = await batchNode();
-    node.values.set("up", INT64_MIN);
-    node.values.set("down", INT64_MAX);
-    const counting = patientClient(node).combining();
-    const ups = [INT64_MAX, 1, INT64_MAX - 1n].map((by) => counting.increment("up", by));
-    const downs = [INT64_MIN, -1n].map((by) => counting.increment("down", by));
-    const [first, second, third] = await Promise.all(ups);
-    expect(first).toMatchObject({ by: INT64_MAX, calls: 1, value: -1n });
-    expect(second).toMatchObject({ by: INT64_MAX, calls: 2, value: INT64_MAX - 1n });
-    expect(third).toBe(second);
-    const [low, lower] = await Promise.all(downs);
-    expect([low?.by, low?.value, lower?.by, lower?.value]).toEqual([INT64_MIN, -1n, -1n, -2n]);
-    expect(sent(node)).toEqual([`up ${INT64_MAX}, up ${INT64_MAX}, down ${INT64_MIN}, down -1`]);
-  });
+    it("are split into two operations if they would overflow 64 bits, and both parts count", async () => {
+      const node = await batchNode();
+      node.values.set("up", INT64_MIN);
+      node.values.set("down", INT64_MAX);
+      const counting = patientClient(node).combining();
+      const ups = [INT64_MAX, 1, INT64_MAX - 1n].map((by) => counting.increment("up", by));
+      const downs = [INT64_MIN, -1n].map((by) => counting.increment("down", by));
+      const [first, second, third] = await Promise.all(ups);
+      expect(first).toMatchObject({ by: INT64_MAX, calls: 1, value: -1n });
+      expect(second).toMatchObject({ by: INT64_MAX, calls: 2, value: INT64_MAX - 1n });
+      expect(third).toBe(second);
+      const [low, lower] = await Promise.all(downs);
+      expect([low?.by, low?.value, lower?.by, lower?.value]).toEqual([INT64_MIN, -1n, -1n, -2n]);
+      expect(sent(node)).toEqual([`up ${INT64_MAX}, up ${INT64_MAX}, down ${INT64_MIN}, down -1`]);
+    });
 
-  it("exclude an amount that is not a 64-bit integer, and only that call fails", async () => {
-    const node = await batchNode();
-    const told: CombiningFailure[] = [];
-    const counting = patientClient(node).combining({ onFailure: (failed) => told.push(failed) });
-    const good = counting.increment("k");
-    const wrong: unknown[] = [0.5, 2 ** 53, Number.NaN, Number.POSITIVE_INFINITY, 2n ** 63n, INT64_MIN - 1n];
-    for (const by of [...wrong, -0.25]) {
-      expect(await failure(counting.increment("k", by as number)), String(by)).toMatchObject({
-        code: "INVALID_BODY",
-      });
-    }
-    expect(await good).toMatchObject({ by: 1n, calls: 1 });
-    expect(told).toEqual([]);
-  });
-});
+    it("exclude an amount that is not a 64-bit integer, and only that call fails", async () => {
+      const node = await batchNode();
+      const told: CombiningFailure[] = [];
+      const counting = patientClient(node).combining({ onFailure: (failed) => told.push(failed) });
+      const good = counting.increment("k");
+      const wrong: unknown[] = [
+        0.5,
+        2 ** 53,
+        Number.NaN,
+        Number.POSITIVE_INFINITY,
+        2n ** 63n,
+        INT64_MIN - 1n,
+      ];
+      for (const by of [...wrong, -0.25]) {
+        expect(await failure(counting.increment("k", by as number)), String(by)).toMatchObject({
+          code: "INVALID_BODY",
+        });
+      }
+      expect(await good).toMatchObject({ by: 1n, calls: 1 });
+      expect(told).toEqual([]);
+    });
+  },
+);
 
-describe("flush() of combined increments", PATIENT, () => {
+describe("flush() of a client that buffers increments and sends their sums", PATIENT, () => {
   it("sends the buffered increments without waiting for lingerMs, and resolves after the response", async () => {
     const node = await batchNode();
     const counting = patientClient(node).combining({ lingerMs: 3_600_000 });
@@ -258,7 +269,7 @@ describe("flush() of combined increments", PATIENT, () => {
   });
 });
 
-describe("close() of combined increments", PATIENT, () => {
+describe("close() of a client that buffers increments and sends their sums", PATIENT, () => {
   it("sends the buffered increments, waits for all responses, and rejects new calls", async () => {
     const node = await batchNode({ hold: true });
     const counting = patientClient(node).combining({ lingerMs: 3_600_000, maxKeys: 2 });
@@ -299,7 +310,7 @@ describe("close() of combined increments", PATIENT, () => {
   });
 });
 
-describe("aborting the signal that was passed to combining()", PATIENT, () => {
+describe("aborting the signal of a client that buffers increments and sends their sums", PATIENT, () => {
   it("rejects unsent and later calls with the reason, and calls in flight with OutcomeUnknown", async () => {
     const node = await batchNode({ instead: () => silence });
     const stop = new AbortController();

@@ -11,7 +11,7 @@ async function start() {
   return { cluster, client, exceed };
 }
 
-it("creates, lists and voids a credit grant, with exact 64-bit amounts", async () => {
+it("grants a customer prepaid credit with an exact 64-bit amount, lists what remains after usage over the quota, and voids the credit", async () => {
   const { client, exceed } = await start();
   const [amount, expires] = [2n ** 60n + 1n, new Date("2031-01-01")];
   await client.grants.put("tokens", "a/b", "order/7", { amount, expires });
@@ -28,7 +28,7 @@ it("creates, lists and voids a credit grant, with exact 64-bit amounts", async (
   expect(usage).toMatchObject([{ granted: 3n, overage: 0n, parts: [{ day: "2030-03-10", used: 13n }] }]);
 });
 
-it("computes a usage row's overage itself if the server's response lacks the field", async () => {
+it("computes the usage above the quota (overage) itself if the server's usage report lacks that field", async () => {
   const { cluster, client, exceed } = await start();
   await exceed("a");
   cluster.intercept = async (_, send) =>
@@ -42,7 +42,7 @@ it("computes a usage row's overage itself if the server's response lacks the fie
   ]);
 });
 
-it("following the feed of quota notices continues through an outage, and ends when the signal aborts", async () => {
+it("notices.follow(), which polls for quota threshold alerts, continues in order after an outage, and ends when its signal aborts", async () => {
   const { cluster, client, exceed } = await start();
   for (const subject of "ab") await exceed(subject);
   const [stop, seen] = [new AbortController(), [] as string[]];
@@ -64,7 +64,7 @@ it("following the feed of quota notices continues through an outage, and ends wh
   expect(onUnavailable).toHaveBeenCalledWith(expect.any(Unavailable));
 });
 
-it("the feed of quota notices omits low-balance notices unless the caller asks for them", async () => {
+it('the feed of quota alerts omits low-balance alerts unless the caller passes include: "low"', async () => {
   const { client, exceed } = await start();
   await client.policies.update("tokens", { notifyAt: null, notifyBelow: 5n, maxOverage: 3 });
   await exceed("a");
@@ -75,7 +75,7 @@ it("the feed of quota notices omits low-balance notices unless the caller asks f
   });
 });
 
-it("following the feed of quota notices calls onGap if notices after the cursor have expired, and throws for an invalid cursor", async () => {
+it("notices.follow(), which polls for quota alerts, calls onGap if alerts after its cursor have expired, and throws for an invalid cursor", async () => {
   const { cluster, client, exceed } = await start();
   const { cursor } = await client.notices.page();
   await exceed("a");

@@ -49,7 +49,7 @@ it.each([
   },
 );
 
-it("returns a compressed result and a compressed refusal without a retry", async () => {
+it("decodes a gzip-compressed success response and a gzip-compressed error response, and retries neither", async () => {
   const result = { key: "k", value: 5, revision: 3, changed: true, index: 7, term: 2 };
   const refusal = { ...ERRORS.EVENT_CONFLICT, code: "EVENT_CONFLICT", detail: "no" };
   const node = await fakeNode(
@@ -98,8 +98,8 @@ it.each(["cancel", "abort", "disconnect"])(
 
 it.each([
   ["a damaged body", "gzip", { code: "Z_DATA_ERROR" }],
-  ["too many codings", "br,br,br,br,br,br", { name: "TypeError" }],
-])("rejects a response with %s, and closes the connection", async (_, coding, error) => {
+  ["six nested content encodings", "br,br,br,br,br,br", { name: "TypeError" }],
+])("rejects a compressed response with %s, and closes the connection", async (_, coding, error) => {
   const node = await unfinished(coding, Buffer.from("plain"));
   await expect(globalTransport()(node.url, REQUEST, new Abort())).rejects.toMatchObject(error);
   await expect.poll(node.isClosed).toBe(true);
@@ -116,7 +116,7 @@ it("rejects a compressed response that expands to gigabytes with a RangeError", 
     await expect(transport(node.url, REQUEST, new Abort())).rejects.toBeInstanceOf(RangeError);
 });
 
-it("treats a multiplexed response as lost if one of its lines expands to gigabytes", async () => {
+it("fails a call in a multi-call request as a lost response, with a RangeError, if a line of the response decompresses to gigabytes", async () => {
   const node = await fakeNode(encoded("gzip, gzip", compressTwice(8_192)));
   const options = { transport: globalTransport(), timeoutMs: 60_000, signal: undefined };
   const result = new Promise((resolve) => {
@@ -125,7 +125,7 @@ it("treats a multiplexed response as lost if one of its lines expands to gigabyt
   expect(await result).toMatchObject({ kind: "lost", cause: { name: "RangeError" } });
 });
 
-it("decodes a stream of any length, but only as far as it is read", async () => {
+it("decompresses a streamed response of 8 GiB as it is read, beyond the size limit for buffered responses", async () => {
   const node = await fakeNode(encoded("gzip, gzip", compressTwice(8_192)));
   const { body } = await globalTransport()(node.url, { ...REQUEST, isShared: true }, new Abort());
   let bytes = 0;
@@ -136,7 +136,7 @@ it("decodes a stream of any length, but only as far as it is read", async () => 
   expect(bytes).toBeGreaterThan(BUFFERED_BYTES_MAX);
 });
 
-it("stops decoding at an abort, although the whole response has arrived", async () => {
+it("fails a decompressing stream with AbortError when it is aborted, although all compressed bytes have already arrived", async () => {
   const bytes = compressTwice(8_192);
   const node = await fakeNode((_, response) =>
     response.writeHead(200, { "Content-Encoding": "gzip, gzip" }).end(bytes),

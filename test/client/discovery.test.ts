@@ -62,7 +62,7 @@ describe("the client's list of nodes", () => {
     expect([nodes.knows(A), nodes.knows(C)]).toEqual([true, false]);
   });
 
-  it("keeps a leader that is known only from a redirect until a request to it fails", () => {
+  it("tries a leader that it knows only from a redirect first, and drops that leader once a request to it fails", () => {
     const nodes = new Nodes([A]);
     nodes.prefer(D);
     expect(nodes.candidates()).toEqual([D, A]);
@@ -148,7 +148,9 @@ describe.concurrent("a client with member discovery", () => {
     expect((await client.increment("k")).value).toBe(1n);
   });
 
-  it("discovers the members from a minimal status that has only their URLs", async ({ expect }) => {
+  it("fails over to a member that it discovered from a status response with only the members' URLs", async ({
+    expect,
+  }) => {
     const other = await fakeNode(routes({ "": counted("1") }));
     const view = { clusterId: "c", commit: 1, configuration: { members: [{ api: other.url }] } };
     const node = await fakeNode(
@@ -187,7 +189,7 @@ describe.concurrent("a client with member discovery", () => {
     expect(cluster.looks).toBe(0);
   });
 
-  it("keeps working when requests for the member list fail or return malformed bodies", async ({
+  it("still completes increments when its requests for the member list fail or return malformed bodies", async ({
     expect,
   }) => {
     for (const answer of [

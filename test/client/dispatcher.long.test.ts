@@ -17,7 +17,7 @@ const VERSIONS = [20, 22, 24].flatMap((node) =>
 );
 
 it.for(VERSIONS)(
-  "bypasses fetch unless the program has replaced or intercepted it, in Node.js %i with undici %i",
+  "the client sends through undici's dispatcher, but through fetch if the program has replaced or intercepted fetch (Node.js %i, undici %i)",
   async ([version, undici], context) => {
     requires(context, "runtimes");
     const transports: Record<string, string> = {};

@@ -8,7 +8,7 @@ import { counted, deadUrl, fakeNode, hangUp, inTurn, problem, silence } from "./
 
 const REQUEST: HttpRequest = { method: "POST", path: "/v1/calls", headers: {}, body: '"é"' };
 
-it("keeps the base URL's path prefix, and decodes a UTF-8 character that is split across two chunks", async () => {
+it("the undici transport sends a request under the base URL's path prefix, and decodes a UTF-8 character split across two response chunks", async () => {
   const node = await fakeNode((_, response) => {
     response.writeEarlyHints({ link: "</docs>; rel=preload" });
     response.writeHead(201, { "X-Twice": ["a", "b"] });
@@ -22,7 +22,7 @@ it("keeps the base URL's path prefix, and decodes a UTF-8 character that is spli
   expect(node.asked[0]?.headers).not.toHaveProperty("sec-fetch-mode");
 });
 
-it("streams a multiplexed response, and fails the stream when the connection closes", async () => {
+it("the undici transport delivers the first chunk of an unfinished multi-call response, and fails the stream when the connection closes", async () => {
   const node = await fakeNode((_, response) => void response.write("first"));
   const { body } = await globalTransport()(node.url, { ...REQUEST, isShared: true }, new Abort());
   const reader = (body as ReadableStream<Uint8Array>).getReader();
@@ -77,7 +77,7 @@ it("reports a refused connection as Unavailable, and a lost response as OutcomeU
   await expect(increment((await fakeNode(hangUp)).url)).rejects.toMatchObject({ name: "OutcomeUnknown" });
 });
 
-it("reports Unavailable, not an unknown outcome, for a port that fetch blocks", async () => {
+it("an increment fails with Unavailable, not OutcomeUnknown, if fetch blocks the URL's port as a bad port", async () => {
   const client = new RaftallyClient({
     urls: ["http://127.0.0.1:9"],
     fetch,
@@ -92,7 +92,7 @@ it("reports Unavailable, not an unknown outcome, for a port that fetch blocks", 
   });
 });
 
-it("gives a program's own fetch the token in a Headers object, as earlier releases did", async () => {
+it("passes the API token to a custom fetch function in a Headers object, as earlier releases did", async () => {
   const node = await fakeNode(inTurn(problem("TOKEN_REQUIRED"), counted("1")));
   const [tokens, sent] = [["new", "old"], [] as unknown[]];
   const client = new RaftallyClient({

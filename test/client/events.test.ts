@@ -22,7 +22,7 @@ describe("an increment with an event ID", () => {
     ["a plain counter", {}],
     ["a daily counter", { per: "day" }],
   ] as const)(
-    "records the final amount once on %s, two days after its hold expired, if it passes the hold's timestamp",
+    "that reserved an estimate on %s records the final amount once, two days after the hold expired, if given the hold's timestamp",
     async (_, period) => {
       const { client, service } = await start();
       const reserved = await client.increment("k", { by: 4_000, event: "a", hold: "5m", ...period });
@@ -65,7 +65,7 @@ describe("an increment with an event ID", () => {
     ]);
   });
 
-  it("is refused when the client combines increments, and nothing is sent", async () => {
+  it("is refused with INVALID_BODY, and nothing is sent, if the client sums increments locally with combining()", async () => {
     const { client, sent } = await start();
     await using counting = client.combining();
     expect(await failure(counting.increment("k", 1, { event: "a" } as never))).toMatchObject({
@@ -97,7 +97,7 @@ describe("an increment with an event ID", () => {
 });
 
 describe("limit()", () => {
-  it("holds a cost under an event ID and settles it once, for a quota without a policy", async () => {
+  it("reserves an estimated cost under an event ID, and a repeat with the actual cost replaces it and counts once, for a quota without a policy", async () => {
     const { client } = await start();
     const quota = { max: 100, per: "day" } as const;
     const { at, ...reserved } = await client.limit("k", { ...quota, cost: 60, event: "a", hold: "5m" });
@@ -109,7 +109,7 @@ describe("limit()", () => {
     expect(await client.limit("k", quota, { event: "b" })).toMatchObject({ allowed: false });
   });
 
-  it("applies the options event, hold and at to every limit of a list", async () => {
+  it("with a list of limits and the options event, hold and at reserves the cost in every limit, in the period that contains `at`", async () => {
     const { client } = await start();
     const limits = [ACME, { key: "all", max: 5, per: "day" }] as const;
     const options = { event: "a", hold: "5m", at: new Date("2030-03-09T10:00:00Z") };
@@ -125,7 +125,7 @@ describe("limit()", () => {
   });
 });
 
-it("every kind of read reports a counter's held amount, and the top() ranking reports that it omits a counter with a custom billing period", async () => {
+it("get, list, query, sum, history, top and watch all report a counter's reserved amount, and top counts the counters that it leaves out", async () => {
   const { client } = await start();
   const { key } = await client.increment("k", { by: 5, event: "a", hold: "5m", per: "month" });
   await client.increment("other", { per: "month", anchor: "2030-01-05" });
@@ -145,7 +145,7 @@ it("every kind of read reports a counter's held amount, and the top() ranking re
 });
 
 describe("usage metering", () => {
-  it("settles a reservation, and reports each event as counted, duplicate, conflict or tooLate", async () => {
+  it("replaces a reserved cost with the recorded usage, and reports a repeat as duplicate, another amount as conflict and an old event as tooLate", async () => {
     const { client } = await start();
     expect(await client.policies.get("tokens")).toMatchObject({ lateEvents: "3d" });
     const { at } = await client.limit({ ...ACME, cost: 4_000, event: "a", hold: "5m" });
@@ -159,7 +159,7 @@ describe("usage metering", () => {
     });
   });
 
-  it("is retried without an idempotency key or a session, and counts once", async () => {
+  it("retries an event after a lost response without any deduplication header, and the event ID alone makes it count once", async () => {
     const cluster = await start();
     const client = cluster.connect({ exactlyOnce: "sessions" });
     cluster.intercept = async (_, send) => {
@@ -177,7 +177,7 @@ describe("usage metering", () => {
     expect(await failure(client.usage.record({ ...ACME, event: "b" }))).toBeInstanceOf(OutcomeUnknown);
   });
 
-  it("is listed in pages, by period or by closing time", async () => {
+  it("lists each subject's total in pages, selected either by billing period or by the time at which the period closed", async () => {
     const { client, service } = await start();
     await client.usage.record([..."abc"].map((subject) => ({ ...ACME, subject, event: "e", by: 7 })));
     service.time += 4 * DAY_MS;

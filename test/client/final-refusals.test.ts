@@ -4,7 +4,7 @@ import { memoryCluster } from "./memory-cluster.ts";
 const API = { policy: "api", subject: "acme" };
 
 it.for(["keys", "sessions"] as const)(
-  "a delayed first attempt of a limit check stays refused if its retry was refused, even in a new window (exactlyOnce: %s)",
+  "if the retry of a limit check was denied, its delayed first attempt is denied too, even when it arrives in a new window (exactlyOnce: %s)",
   async (exactlyOnce) => {
     const cluster = memoryCluster();
     await cluster.client.policies.put("api", { max: 1, window: "1m" });

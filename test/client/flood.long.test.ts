@@ -11,7 +11,7 @@ import { nodeRateLimit, RaftallyClient } from "../../src/client/index.ts";
 const CONNECTIONS = 2_000;
 const REQUESTS_PER_CONNECTION = 5;
 
-it("the middleware serves a flood from 2,000 connections at most its limit, and still checks other subjects", async () => {
+it("the middleware serves at most 100 of 10,000 requests from one subject with a limit of 100, and still checks other subjects meanwhile", async () => {
   const cluster = await ProcessCluster.start({ flags: ["--election-timeout", "3s"] });
   onTestFinished(() => cluster.stop());
   const operator = cluster.client();

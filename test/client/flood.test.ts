@@ -134,7 +134,7 @@ describe("in the rate limit middleware, a flood of requests from one subject", (
     ["local", 200],
     ["closed", 503],
   ] as const)(
-    "in the outage mode fail: %s gets status %i for all waiting requests once the circuit breaker opens",
+    "whose limit checks all time out, with the option fail: %s, gets status %i for every request once the circuit breaker opens",
     async (fail, status) => {
       const { cluster, run } = start(10n, { fail });
       cluster.latencyMs = Infinity;
@@ -152,7 +152,7 @@ it("retries a limit check that timed out while the event loop was blocked, and c
   expect(onError).not.toHaveBeenCalled();
 });
 
-it("the open circuit breaker probes again after a probe that never settles, as in a frozen process", async () => {
+it("the open circuit breaker sends a new probe after a probe that never completes, and closes once the cluster responds", async () => {
   const { cluster, run } = start(5n, { fail: "closed" });
   cluster.latencyMs = Infinity;
   for (let round = 0; round < 3; round++) await run("a", 1, 2_000);
@@ -163,7 +163,7 @@ it("the open circuit breaker probes again after a probe that never settles, as i
   expect(await run("a", 1)).toEqual({ 200: 1 });
 });
 
-it("recovers from a long outage although a limit check never settles, as in a cancelled Worker", async () => {
+it("the middleware serves requests again after a long outage, although one limit check never completes, as in a cancelled Cloudflare Worker", async () => {
   const { cluster, run } = start(5n, { fail: "closed" });
   cluster.latencyMs = Infinity;
   for (let round = 0; round < 3; round++) await run("a", 1, 6_000);
@@ -173,7 +173,7 @@ it("recovers from a long outage although a limit check never settles, as in a ca
   expect(await run("a", 1)).toEqual({ 200: 1 });
 });
 
-it("shares the circuit breaker between the limiters of a client, unless their timeouts differ", async () => {
+it("a circuit breaker that one limiter opened also skips the checks of the client's other limiters, except those with a different timeout", async () => {
   const { cluster, run } = start(0n);
   cluster.latencyMs = 300;
   for (let round = 0; round < 3; round++) await run("a", 1, 300);
@@ -205,7 +205,7 @@ it("reports a failed probe to onError, and reopens the circuit breaker at the fi
   expect(await run("a", 1, 0)).toEqual({ 503: 1 });
 });
 
-it("middleware that limits in memory during an outage allows a known subject its remaining quota and then its limit per window, and allows new subjects", async () => {
+it("in an outage, fail: local serves a known subject its remaining quota, then its limit in each new window, and does not limit new subjects", async () => {
   const { cluster, run } = start(5n, { fail: "local" });
   await run("a", 2);
   cluster.latencyMs = Infinity;
@@ -235,7 +235,7 @@ describe("requests whose limit checks time out in an overload", () => {
     return { ...started, burst };
   }
 
-  it("are limited in memory, even by fail-open middleware, while other checks succeed and no outage is certain", async () => {
+  it("are limited from the last known quota, even by fail-open middleware, if another subject's check has just succeeded", async () => {
     const { send, burst } = await overload("open");
     const first = burst();
     send("fast", 1);
@@ -245,7 +245,7 @@ describe("requests whose limit checks time out in an overload", () => {
     expect(await burst()).toEqual({ 200: 10 });
   });
 
-  it("are limited in memory, even by fail-open middleware, in a burst of many subjects, even if no check succeeds", async () => {
+  it("are limited from the last known quota, even by fail-open middleware, if 100 other subjects are waiting for checks too", async () => {
     const { send, burst } = await overload("open");
     for (let at = 0; at < 100; at++) send(`other-${at}`, 1);
     expect(await burst()).toEqual({ 200: 3, 429: 7 });
@@ -289,7 +289,7 @@ it("keeps refusing a flooding subject, and serves others, while the cluster resp
   }
 });
 
-it("queues the checks of all addresses in an IPv6 /64 together if the policy counts them as one subject", async () => {
+it("500 concurrent requests from one IPv6 /64 that the policy counts as one subject share a queue, so only 32 checks are sent at once", async () => {
   const { cluster, send } = start(5n);
   const count = cluster.count.bind(cluster);
   cluster.count = (_, cost) => ({ ...count("network", cost), network: "2001:db8:0:0::/64" });
@@ -334,7 +334,7 @@ it("does not retry limit checks that the node has shed with OVERLOADED", async (
   expect(limit).toHaveBeenCalledTimes(33);
 });
 
-it("the middleware keeps limiting, instead of failing open, after one check fails because its session has dropped the result", async () => {
+it("the middleware keeps limiting, instead of failing open, after one check fails because the server has discarded its deduplication record", async () => {
   const { cluster, send } = start(5n);
   const limit = cluster.limit.bind(cluster);
   const forgotten = new OutcomeUnknown(undefined, "forgotten", [], undefined, { session: 1, seq: 1 });

@@ -81,7 +81,7 @@ function calls({ asked }: FakeNode): readonly string[] {
 }
 
 describe("a follower's redirect of a write", () => {
-  it("is followed once the target has identified itself, and later writes go there directly", async () => {
+  it("is followed once a status request shows that the target is a member of the cluster, and later writes go there directly", async () => {
     const leader = await fakeNode(nodeAt("leader"));
     const follower = await followerOf(leader.url, { forwarded: "ignored" });
     const client = connect(follower, { discoverMs: 0 });
@@ -125,7 +125,7 @@ describe("a follower's redirect of a write", () => {
     expect(writes(follower).at(-1)).toBe("forward");
   });
 
-  it("is followed again after the target has become reachable", async () => {
+  it("is followed again, instead of asking the follower to forward, once a leader that was unreachable responds", async () => {
     let answer = hangUp;
     const leader = await fakeNode((asked, response) => answer(asked, response));
     const client = connect(await followerOf(leader.url), { discoverMs: 0 });
@@ -147,7 +147,7 @@ describe("a follower's redirect of a write", () => {
     expect(calls(stranger)).toEqual([]);
   });
 
-  it("leaves the outcome unknown if the response to the forwarded write is lost", async () => {
+  it("to an unreachable leader ends in OutcomeUnknown if the follower then forwards the write and its response is lost", async () => {
     const follower = await followerOf(await deadUrl(), { forwarded: hangUp });
     const error = await failure(
       connect(follower, { backoffMsMin: 20_000, backoffMsMax: 20_000 }).increment("k"),
@@ -193,7 +193,7 @@ describe("a member URL that the client has discovered", () => {
 describe("a configured URL that no member advertises, such as a sharding proxy", () => {
   const advertised = "http://127.0.0.1:1";
 
-  it("is not bypassed after a redirect, or while it is down", async () => {
+  it("remains the client's only route: the leader is not contacted directly after a redirect, or while that URL is down", async () => {
     const leader = await fakeNode(nodeAt("leader"));
     const proxy = await followerOf(leader.url, { advertised });
     const client = connect(proxy, { discoverMs: 1 });
@@ -208,7 +208,7 @@ describe("a configured URL that no member advertises, such as a sharding proxy",
     ["passes on", {}],
     ["refuses", { status: problem("ROUTE_NOT_FOUND") }],
   ])(
-    "is tried first for every write, if it %s status requests and older nodes redirect",
+    "gets every write first, before the client follows the redirect of a node too old to forward (the proxy %s status requests)",
     async (_, options) => {
       const leader = await fakeNode(nodeAt("leader"));
       const proxy = await followerOf(leader.url, { advertised, forwarded: "ignored", ...options });

@@ -26,7 +26,7 @@ async function failureOf(url: string, ca?: string): Promise<Error> {
 }
 
 describe("a client that is given the CA certificate", () => {
-  it("counts and watches over https", async () => {
+  it("increments, watches and reads a counter over https", async () => {
     const client = new RaftallyClient({ urls: [await node()], ca: AUTHORITY.cert, discoverMs: 0 });
     expect(await client.increment("a")).toMatchObject({ value: 1n });
     const signal = AbortSignal.timeout(60_000);

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { parseExact, printExact } from "../../src/client/index.ts";
 import { anyText } from "../support/any-text.ts";
 
-describe("exact JSON", () => {
+describe("the client's JSON parser and printer for 64-bit integers", () => {
   it("keeps every digit of a 64-bit integer in both directions", () => {
     const text = '{"value":9223372036854775807,"low":-9223372036854775808}';
     const parsed = parseExact(text);
@@ -114,7 +114,7 @@ describe("exact JSON", () => {
     expect(printExact({ by: 1n, min: undefined })).toBe('{"by":1}');
   });
 
-  it("prints methods, dates and infinite numbers as JSON.stringify does", () => {
+  it("prints functions, dates and infinite numbers as JSON.stringify does", () => {
     const value = { settle() {}, at: new Date(0), retryAfterMs: Infinity, list: [undefined, () => 1] };
     expect(printExact(value)).toBe(JSON.stringify(value));
   });

@@ -30,7 +30,7 @@ function problem(code: ErrorCode, retryAfterMs?: number): Response {
   return Response.json({ code, retryAfterMs }, { status: ERRORS[code].status });
 }
 
-it("by default deduplicates limit checks with one session, other writes with idempotency keys, and dry runs not at all", async () => {
+it("by default limit checks carry a session's sequence number for deduplication, other writes an idempotency key, and dry runs neither", async () => {
   const cluster = await start();
   const { client } = cluster;
   await client.limit({ ...API, dryRun: true });
@@ -64,7 +64,7 @@ it("counts a limit check once if it is retried after a lost response", async () 
   expect(tokens(cluster)).toEqual(["open", "session", "session"]);
 });
 
-it("counts a limit check once when it is repeated with the session position from its OutcomeUnknown error", async () => {
+it("counts a limit check once when the caller repeats it with the session ID and sequence number from its OutcomeUnknown error", async () => {
   const cluster = await start();
   cluster.intercept = async (line, send) => {
     const response = await send();
@@ -76,7 +76,7 @@ it("counts a limit check once when it is repeated with the session position from
   expect(await cluster.client.limit(API, { place: error.place })).toMatchObject({ used: 1n });
 });
 
-it("keeps using one session after 300 denied checks, more than the session's window of sequence numbers", async () => {
+it("opens no second deduplication session after 300 denied checks, although that exceeds the session's window of sequence numbers", async () => {
   const cluster = await start(1);
   const client = cluster.connect({ shareRequests: false });
   await client.limit(API);
@@ -91,7 +91,7 @@ it("keeps using one session after 300 denied checks, more than the session's win
 });
 
 it.each(["NOT_ALLOWED", "IDEMPOTENCY_CAPACITY"] as const)(
-  "falls back to idempotency keys for a while after opening a session fails with %s",
+  "deduplicates limit checks with idempotency keys for a while, and then tries again, if opening a deduplication session fails with %s",
   async (code) => {
     const cluster = await start();
     cluster.intercept = async (line, send) => (line === OPEN ? problem(code, 120_000) : send());
@@ -107,7 +107,7 @@ it.each(["NOT_ALLOWED", "IDEMPOTENCY_CAPACITY"] as const)(
   },
 );
 
-it("does not fall back to idempotency keys if the program has asked for sessions", async () => {
+it('a limit check fails with NOT_ALLOWED, instead of using an idempotency key, if exactlyOnce is "sessions" and no session may be opened', async () => {
   const cluster = await start();
   cluster.intercept = async (line, send) => (line === OPEN ? problem("NOT_ALLOWED") : send());
   const client = cluster.connect({ exactlyOnce: "sessions" });

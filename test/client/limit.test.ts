@@ -36,7 +36,7 @@ describe("limit() with one quota", () => {
     expect(await call()).toMatchObject(allowed(1n));
   });
 
-  it("is sent as an increment, or as a batch if given as a list, and omits result fields that the response cannot supply", async () => {
+  it("is sent as an increment, or as a batch if given as a list, and an allowed daily quota's result has no reset time", async () => {
     const { client, sent } = memoryCluster();
     const window = { limit: 3n, used: 2n, resetAt: "2030-03-10T12:16:00.000Z", windowMs: MINUTE_MS };
     const call = (): Promise<unknown> => client.limit("k", { max: 3, window: "1m", cost: 2, dryRun: false });
@@ -55,7 +55,7 @@ describe("limit() with one quota", () => {
     expect(sent.every(({ headers }) => headers.has("idempotency-key"))).toBe(true);
   });
 
-  it("shares its counter with a dry run, and with a call that names the fixed algorithm", async () => {
+  it("sees the same count whether the call is plain, a dry run, or sets algorithm: fixed", async () => {
     const { client } = memoryCluster();
     const quota = { max: 2, window: "1m" };
     await client.limit("k", quota);
@@ -78,7 +78,7 @@ describe("limit() with one quota", () => {
     expect(await call(-1)).toMatchObject(allowed(1n));
   });
 
-  it("resets at the end of the period in its time zone, and keeps the counter until its TTL expires", async () => {
+  it("per day in a time zone resets at that zone's midnight, and its counter expires the given TTL after that", async () => {
     const { client } = memoryCluster();
     const quota = { max: 1, per: "day", zone: "Asia/Tokyo", expires: "2d" } as const;
     expect(await client.limit("k", quota)).toMatchObject(allowed(0n));
@@ -118,7 +118,7 @@ describe("limit() with one quota", () => {
     expect([await call(), await call()]).toMatchObject([allowed(0n), allowed(0n)]);
   });
 
-  it("throws for every failure other than a reached limit", async () => {
+  it("throws, instead of returning a denial, for an invalid window or a cluster without a leader", async () => {
     const { client } = memoryCluster();
     expect(await failure(client.limit("k", { max: 1, window: "soon" }))).toMatchObject({
       code: "INVALID_BODY",
@@ -167,7 +167,7 @@ describe("several quotas in one limit() call", () => {
     expect(await client.limit(quotas)).toMatchObject(denied(0n, Infinity, 1));
   });
 
-  it("may limit the calendar month and the billing month of one key", async () => {
+  it("may limit one key both per calendar month and per billing month, and a denial waits for the billing month's anchor day", async () => {
     const { client, service } = memoryCluster();
     // The API resolves billing months with the real clock.
     service.time = Date.now();
@@ -180,7 +180,7 @@ describe("several quotas in one limit() call", () => {
     expect(new Date(service.time + retryAfterMs).toISOString()).toMatch(/-15T09:30:00.000Z$/);
   });
 
-  it("take the options as the second argument", async () => {
+  it("count once if the call is repeated with the same idempotency key in its second argument", async () => {
     const { client } = memoryCluster();
     const call = (): Promise<unknown> => client.limit([{ key: "k", max: 1 }], { idempotencyKey: "a" });
     expect([await call(), await call()]).toMatchObject([allowed(0n), allowed(0n)]);
@@ -190,7 +190,7 @@ describe("several quotas in one limit() call", () => {
 describe("limit() with a policy", () => {
   const API = { policy: "api", subject: "a:b/ü" };
 
-  it("allows and refuses calls, and describes the subject's usage", async () => {
+  it("allows a call within the limit, denies the next call over it, and reports used, remaining and the reset time for both", async () => {
     const { client, service } = memoryCluster();
     await client.policies.put("api", { max: 3, window: "1m" });
     const usage = { limit: 3n, used: 2n, resetAt: "2030-03-10T12:16:00.000Z", windowMs: MINUTE_MS };
@@ -207,7 +207,7 @@ describe("limit() with a policy", () => {
     expect(await client.limit(API)).toMatchObject({ ...allowed(0n), exceeded: true, used: 1n });
   });
 
-  it("counts in the past period that `at` names", async () => {
+  it("counts in a past day's counter if the timestamp `at` lies in that day", async () => {
     const { client } = memoryCluster();
     await client.policies.put("api", { max: 1, per: "day" });
     const event = { policy: "api", subject: "a", at: new Date("2030-03-08T10:00:00Z") };
@@ -215,7 +215,7 @@ describe("limit() with a policy", () => {
     expect(await client.limit(event)).toMatchObject(denied(0n, Infinity));
   });
 
-  it("counts in neither the policy nor a quota of the same list if one of them refuses", async () => {
+  it("and a plain quota in one list charges neither if one of them denies the call", async () => {
     const { client } = memoryCluster();
     await client.policies.put("api", { max: 5, window: "1m" });
     const limits = [API, { key: "trial", max: 1 }];

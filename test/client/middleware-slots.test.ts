@@ -90,7 +90,7 @@ describe.each(Object.entries(FRAMEWORKS))(
   },
 );
 
-it("frees the slots of pipelined requests after a disconnect", async () => {
+it("frees the concurrency slots of two pipelined HTTP requests when their connection closes", async () => {
   await cluster.client.policies.update("jobs", { max: 2 });
   const socket = connect((await listen(FRAMEWORKS.node())).port, "127.0.0.1");
   socket.write("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(2));
@@ -140,7 +140,7 @@ describe("concurrency limit middleware that falls back to limiting in memory", (
     return handle;
   }
 
-  it("limits the running requests during an outage", async () => {
+  it("allows one running request at a limit of 1 during an outage, refuses a second with 429, and allows another once the first ends", async () => {
     const handle = await start();
     cluster.intercept = async () => outage("NO_LEADER");
     const [first, second] = [await handle(request()), await handle(request())];
@@ -150,7 +150,7 @@ describe("concurrency limit middleware that falls back to limiting in memory", (
     expect([first.status, second.status, third.status]).toEqual([200, 429, 200]);
   });
 
-  it("frees the slot of a check whose response was lost", async () => {
+  it("releases the slot at the cluster if a limit check took it but the check's response was lost", async () => {
     const handle = await start();
     cluster.intercept = async (_, send) => {
       cluster.intercept = undefined;

@@ -86,7 +86,7 @@ async function noLeader(): Promise<Response> {
   return Response.json({ code: "NO_LEADER", retryAfterMs: 600_000 }, { status: 503 });
 }
 
-it("counts no preflight behind Hono's CORS middleware, and lets the page read a refusal", async () => {
+it("behind Hono's CORS middleware, a preflight request is not counted, and a 429 response has the CORS headers", async () => {
   const { client } = await start();
   const app = new Hono().use(cors({ origin: "*", exposeHeaders: ["Retry-After"] }));
   app.use(honoRateLimit(client, { ...API, subject: () => "a" })).all("/", () => new Response("ok"));
@@ -100,7 +100,7 @@ it("counts no preflight behind Hono's CORS middleware, and lets the page read a 
 });
 
 describe.each(Object.entries(FRAMEWORKS))("the rate limit middleware in %s", (_, serve) => {
-  it("limits each subject, and sets the headers", async () => {
+  it("serves a subject up to its limit with RateLimit headers, then responds with 429 and Retry-After, and still serves another subject", async () => {
     const { client, service } = await start();
     const call = await serve(client, API);
     expect(await summary(call("a"))).toEqual([200, true, '"api";q=1;w=60', '"api";r=0;t=60', null]);
@@ -135,7 +135,7 @@ describe.each(Object.entries(FRAMEWORKS))("the rate limit middleware in %s", (_,
     expect(onError.mock.calls.map(([error]) => error.code)).toEqual(["NO_LEADER"]);
   });
 
-  it("does not fail open for a missing policy or a wrong token", async () => {
+  it("responds with 500, instead of failing open, if the policy does not exist or the token is wrong", async () => {
     const { client, connect } = await start();
     await client.setAccess({});
     const onError = vi.fn();
@@ -199,7 +199,7 @@ describe("a custom 429 response, with two rate limit middlewares on one route,",
 describe("the middleware", () => {
   const ok = (): Response => new Response("ok");
 
-  it("passes every argument of a Fetch handler to its callbacks, and adds headers to an immutable response", async () => {
+  it("passes a Fetch handler's extra arguments to subject, skip and onResult, and adds RateLimit headers even to an immutable response", async () => {
     const { client } = await start();
     const used: unknown[] = [];
     const handle = fetchRateLimit(
@@ -218,7 +218,7 @@ describe("the middleware", () => {
     expect(used).toEqual([["outside", 1n]]);
   });
 
-  it("counts subjects that are different lists separately, even if their parts contain commas", async () => {
+  it('keeps separate counts for the subjects ["a,b", "c"] and ["a", "b,c"], which would look alike if joined with commas', async () => {
     const subjects = [
       ["a,b", "c"],
       ["a", "b,c"],
@@ -281,7 +281,7 @@ describe("the middleware", () => {
     expect(() => nodeRateLimit(memoryCluster().client, options)).toThrow(RangeError);
   });
 
-  it("by default times out after 250 ms, logs the error and serves the request", async () => {
+  it("by default gives up a limit check after 250 ms without a response, logs the error and serves the request", async () => {
     const log = vi.spyOn(console, "error").mockImplementation(() => undefined);
     onTestFinished(() => log.mockRestore());
     const client = clientOf(await fakeNode(silence));
@@ -293,7 +293,7 @@ describe("the middleware", () => {
   });
 });
 
-it("opens the circuit breaker after three failures in a row, then probes in the background without counting", async () => {
+it("opens the circuit breaker after three failed checks in a row, then probes in the background without using up the subject's quota", async () => {
   const cluster = await start(100);
   const clock = vi.spyOn(performance, "now").mockReturnValue(0);
   onTestFinished(() => clock.mockRestore());
@@ -371,7 +371,7 @@ describe("a middleware that fails open", () => {
   });
 });
 
-it("counts concurrent failures as one, so that they do not open the circuit breaker", async () => {
+it("four limit checks that fail at the same time count as one failure, so the circuit breaker stays closed", async () => {
   const cluster = await start(100);
   const options = {
     ...API,
@@ -388,7 +388,7 @@ it("counts concurrent failures as one, so that they do not open the circuit brea
   expect(await status()).toBe(200);
 });
 
-it("returns a Hono response that cannot be copied, such as Response.error(), unchanged", async () => {
+it("the Hono middleware returns a handler's response unchanged if it cannot be copied to add headers, such as Response.error()", async () => {
   const response = Response.error();
   const app = new Hono().use(honoRateLimit((await start()).client, { ...API, subject: () => "a" }));
   expect(await app.get("/", () => response).request("/")).toBe(response);
@@ -464,7 +464,7 @@ describe.each([
     expect(seen).toEqual(Array(20).fill([429, null]));
   });
 
-  it("still serves requests up to the limit if the last check before the outage was refused for an oversized cost", async () => {
+  it("still serves requests up to the limit if the last check before the outage was denied for a cost above the whole limit", async () => {
     const responses = await afterRefusal(3, 4);
     expect(responses.filter(({ ok }) => ok)).toHaveLength(3);
     expect(responses.filter(({ headers }) => headers.has("Retry-After"))).toHaveLength(17);
@@ -472,7 +472,7 @@ describe.each([
   });
 });
 
-it("passes onResult a result for a single policy in the format that limit() returns for a list of policies", async () => {
+it("middleware with a single policy passes onResult the same result that limit() returns for a list of that one policy", async () => {
   const onResult = vi.fn();
   const options = { ...API, subject: async () => "a", skip: async () => false, onResult };
   await fetchRateLimit((await start()).client, options, () => new Response("ok"))(new Request(URL));

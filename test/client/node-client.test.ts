@@ -38,7 +38,7 @@ describe("NodeClient, the client for a single node,", () => {
     expect(node.asked).toHaveLength(1);
   });
 
-  it("rejects a status from a server that is not a node", async () => {
+  it("throws BadResponse if a status request gets JSON that is not a node's status", async () => {
     const node = await fakeNode(json(200, '{"hello":"world"}'));
     await expect(new NodeClient(node.url).status()).rejects.toMatchObject({
       name: "BadResponse",
@@ -46,7 +46,7 @@ describe("NodeClient, the client for a single node,", () => {
     });
   });
 
-  it("follows a redirect to the leader when it announces a backup, but not for other requests", async () => {
+  it("follows a redirect to the leader when it reports the next scheduled backup, but not when it requests metrics", async () => {
     const leader = await fakeNode(json(200, "{}"));
     const client = new NodeClient((await fakeNode(redirect(() => leader.url))).url);
     await expect(client.metrics()).rejects.toBeInstanceOf(NoResponse);
@@ -70,7 +70,7 @@ describe("NodeClient, the client for a single node,", () => {
       await expect(client.announceBackup("90s")).resolves.toBeUndefined();
     });
 
-    it("follows the redirect to https for both of two concurrent requests", async () => {
+    it("sends the token to the https URL for both of two concurrent requests that are redirected there", async () => {
       let earlier: Promise<string> | undefined;
       const client = new NodeClient("http://n1:4000", {
         token: "t",
@@ -84,7 +84,7 @@ describe("NodeClient, the client for a single node,", () => {
     });
   });
 
-  it("distinguishes a timeout from a refused connection", async () => {
+  it("sets timedOut on its error if the node is silent, but not if the connection is refused", async () => {
     const silent = new NodeClient((await fakeNode(silence)).url);
     await expect(silent.probe("livez", { timeoutMs: 20 })).rejects.toMatchObject({ timedOut: true });
     const refused = { timedOut: false, cause: { code: "ECONNREFUSED" } };

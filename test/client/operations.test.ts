@@ -128,7 +128,7 @@ describe.each(CHANGES)("a membership change that %s", (_, change, method, path, 
 });
 
 describe("a membership change", () => {
-  it("is sent to the matching route by the methods to add, promote, remove, replace and move", async () => {
+  it("is sent with its own HTTP method and path by each of addMember, promoteMember, removeMember, replaceMember and moveMember", async () => {
     const node = await fakeNode(done);
     const client = clientOf(node);
     await client.addMember(N4);
@@ -218,7 +218,7 @@ describe.concurrent("a membership change whose response was lost", () => {
   const NOT_MADE: readonly (readonly [string, MembershipChange, readonly Shown[]])[] = [
     ["lacks the node to add", { kind: "add", member: N4 }, [{ id: "n1" }]],
     [
-      "has another incarnation of the node to add",
+      "has the ID of the node to add, but with a different incarnation (data directory)",
       { kind: "add", member: N4 },
       [{ id: "n4", incarnation: "f".repeat(32) }],
     ],
@@ -278,7 +278,7 @@ describe.concurrent("a membership change whose response was lost", () => {
     expect(error).toMatchObject({ code: "OUTCOME_UNKNOWN", outcome: "unknown", idempotencyKey: undefined });
   });
 
-  it("is retried, and succeeds if the retry does", async () => {
+  it("is sent again, and returns the result of that second attempt", async () => {
     const node = await fakeNode(hangUp, done);
     expect(await clientOf(node).removeMember("n3")).toMatchObject({ index: 42 });
   });
@@ -293,7 +293,7 @@ describe.concurrent("a membership change whose response was lost", () => {
 describe("a leadership transfer", () => {
   const leads = json(200, '{"leader":{"id":"n2","url":"http://b:1"}}');
 
-  it("sends the target node if one is given, and otherwise the current leader to step down", async () => {
+  it("names the target node in its request if one is given, and otherwise names the current leader as the node to step down", async () => {
     const node = await fakeNode(routes({ [LIST]: listing({ id: "n1" }), "": leads }));
     expect(await clientOf(node).transfer("n2")).toEqual({ id: "n2", url: "http://b:1" });
     await clientOf(node).transfer();
@@ -338,7 +338,7 @@ describe.concurrent("a backup", () => {
     };
   };
 
-  it("comes as a stream, with its length, index and digest", async () => {
+  it("is returned by backup() as a stream, with the length, log index and digest from the response headers", async () => {
     const node = await fakeNode(file("onetwo"));
     const { stream, ...about } = await clientOf(await deadUrl(), node).backup();
     expect(about).toEqual({

@@ -38,7 +38,7 @@ function start(options: Partial<ClientOptions> = {}) {
 }
 
 describe("the client's requests in flight", () => {
-  it("stay limited while the only node pauses, and every call succeeds afterwards", async () => {
+  it("stay limited while the only node pauses for 4 s (at most 256 are open), and every call succeeds afterwards", async () => {
     const { nodes, outcomes, offer } = start();
     nodes.latencyMs = () => Math.max(1, 4_000 - performance.now());
     await offer(2, 1_500);
@@ -57,7 +57,7 @@ describe("the client's requests in flight", () => {
     expect([outcomes, nodes.requests.length]).toEqual([{ done: 600 }, 600]);
   });
 
-  it("of slow scans and watches do not block an increment", async () => {
+  it("do not delay an increment, even with 300 slow sum queries and 300 watches pending", async () => {
     const { nodes, client, outcomes, send } = start();
     const controller = new AbortController();
     const { signal } = controller;
@@ -72,7 +72,7 @@ describe("the client's requests in flight", () => {
     controller.abort();
   });
 
-  it("do not delay a failover from a frozen node", async () => {
+  it("do not delay a failover: 400 calls to a frozen node all succeed at the next node after one attempt timeout", async () => {
     const { nodes, outcomes, send } = start({ urls: ["http://a", "http://b"] });
     nodes.latencyMs = ({ host }) => (host === "a" ? 60_000 : 1);
     send(400);
@@ -80,7 +80,7 @@ describe("the client's requests in flight", () => {
     expect(outcomes).toEqual({ done: 400 });
   });
 
-  it("cause no failover and no unknown outcome while a slow node still responds", async () => {
+  it("stay at a slow node that still responds, and calls that time out in the client's queue fail with Unavailable, not OutcomeUnknown", async () => {
     const { nodes, outcomes, send } = start({ urls: ["http://a", "http://b"] });
     nodes.latencyMs = () => (nodes.requests.length === 1 ? 1 : 1_400);
     send(1);
@@ -94,7 +94,7 @@ describe("the client's requests in flight", () => {
 });
 
 describe("a call that is queued behind 256 requests in flight", () => {
-  it("is known not to be applied if it times out or is aborted before it is sent", async () => {
+  it("fails with Unavailable if it times out, or with the abort reason if it is aborted, and is never sent", async () => {
     const { nodes, client, outcomes, send } = start();
     nodes.latencyMs = () => 60_000;
     send(256);
@@ -107,7 +107,7 @@ describe("a call that is queued behind 256 requests in flight", () => {
     expect(nodes.requests).toHaveLength(256);
   });
 
-  it("has an unknown outcome if an earlier attempt was sent", async () => {
+  it("has an unknown outcome if an earlier attempt was sent and the retry times out in the queue", async () => {
     const { nodes, outcomes, offer, send } = start();
     nodes.latencyMs = () => 60_000;
     send(1, 2_000);
@@ -118,7 +118,7 @@ describe("a call that is queued behind 256 requests in flight", () => {
   });
 });
 
-describe("multiplexing calls into shared requests", () => {
+describe("sending several concurrent calls in one HTTP request", () => {
   async function startSharing() {
     const started = start({ shareRequests: true });
     await started.offer(2, 100);
@@ -133,7 +133,7 @@ describe("multiplexing calls into shared requests", () => {
     ["a period in which the node does not respond", { latencyMs: () => 60_000 }],
     ["a period of TOO_MANY_REQUESTS errors", { respond: () => refusal("TOO_MANY_REQUESTS") }],
     ["a period of connection resets", { respond: reset }],
-  ])("continues through %s", async (_, fault) => {
+  ])("continues through %s, so ten later calls still share one request", async (_, fault) => {
     const { nodes, offer, send } = await startSharing();
     const { latencyMs, respond } = nodes;
     Object.assign(nodes, fault);
@@ -157,7 +157,7 @@ describe("multiplexing calls into shared requests", () => {
     expect(outcomes).toEqual({ done: 220 });
   });
 
-  it("limits the open requests to a distant node that pauses", async () => {
+  it("keeps fewer than 80 requests open for 300 calls when a node with 100 ms of latency stops responding", async () => {
     const { nodes, send } = start({ shareRequests: true, attemptTimeoutMs: 10_000 });
     nodes.latencyMs = () => 100;
     send(2);
@@ -170,7 +170,7 @@ describe("multiplexing calls into shared requests", () => {
     expect(nodes.openMax).toBeLessThan(80);
   });
 
-  it("sends fewer and larger requests when a nearby node slows down", async () => {
+  it("packs 1,000 calls per second into fewer than 20 requests when a fast node's response time rises to 400 ms", async () => {
     const { nodes, offer } = await startSharing();
     nodes.latencyMs = () => 400;
     await offer(10, 1_000);
@@ -179,7 +179,7 @@ describe("multiplexing calls into shared requests", () => {
     expect(nodes.requests.length).toBeLessThan(20);
   });
 
-  it("delays a call by at most a quarter of a nearby node's response time", async () => {
+  it("holds a call back for at most a quarter of the node's response time when a fast node slows down to 160 ms", async () => {
     const { nodes, outcomes, offer } = await startSharing();
     nodes.latencyMs = () => 160;
     for (let steps = 1; steps <= 100; steps++) {
@@ -189,27 +189,34 @@ describe("multiplexing calls into shared requests", () => {
   });
 });
 
-describe("the client's limit on its total retries during an overload", () => {
+describe("the client's retry budget, which all its calls share,", () => {
   const urls = ["http://a", "http://b", "http://c"];
 
-  it.each(["OVERLOADED", "TOO_MANY_REQUESTS"] as const)("limits the retries after %s", async (code) => {
-    const { nodes, outcomes, offer } = start({ urls });
-    nodes.respond = () => refusal(code);
-    await offer(1, 500);
-    await offer(0, 10_000);
-    expect(outcomes).toEqual({ [`Unavailable ${code}`]: 50 });
-    expect(nodes.requests.length).toBeLessThanOrEqual(50 + 100 + 10.5 * 10);
-  });
+  it.each(["OVERLOADED", "TOO_MANY_REQUESTS"] as const)(
+    "limits the retries after %s from every node, so 50 calls send about 250 requests at most in 10 s",
+    async (code) => {
+      const { nodes, outcomes, offer } = start({ urls });
+      nodes.respond = () => refusal(code);
+      await offer(1, 500);
+      await offer(0, 10_000);
+      expect(outcomes).toEqual({ [`Unavailable ${code}`]: 50 });
+      expect(nodes.requests.length).toBeLessThanOrEqual(50 + 100 + 10.5 * 10);
+    },
+  );
 
   it.each([
-    ["limits the retries of shared calls that are shed", {}, true],
     [
-      "limits the retries of shed shared calls even if the token is within its rate limit",
+      "limits the retries of calls in a multi-call request that an overloaded node rejects with 429",
+      {},
+      true,
+    ],
+    [
+      "limits the retries of calls in a multi-call request that get 429 while the API token's rate limit has room left",
       { ratelimit: '"default";r=5;t=1' },
       true,
     ],
     [
-      "does not limit the retries of shared calls that a token's rate limit refuses",
+      "does not limit the retries of calls in a multi-call request that get 429 because the API token's rate limit is used up",
       { ratelimit: "r=0" },
       false,
     ],
@@ -228,7 +235,7 @@ describe("the client's limit on its total retries during an overload", () => {
     expect(nodes.requests.reduce((sum, { calls }) => sum + calls, 0) < 400).toBe(isLimited);
   });
 
-  it("lets all 300 calls of a burst succeed after a short overload", async () => {
+  it("still lets all 300 calls of a burst succeed after an overload of 900 ms", async () => {
     const { nodes, outcomes, offer, send } = start({ urls });
     nodes.respond = () => (performance.now() < 900 ? refusal("OVERLOADED") : undefined);
     send(300);

@@ -28,7 +28,12 @@ import { Authority } from "../support/certificates.ts";
 import { launch } from "../support/chromium.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
-const RUNTIMES = [process.execPath, "/usr/bin/node"].filter((path) => existsSync(path));
+const RUNTIMES = (
+  [
+    ["the project's Node.js", process.execPath],
+    ["the system's Node.js", "/usr/bin/node"],
+  ] as const
+).filter(([, path]) => existsSync(path));
 
 let directory: string;
 let project: string;
@@ -98,17 +103,20 @@ it("raftally-client installs without any dependency", () => {
   expect(names).toEqual(["raftally-client"]);
 });
 
-describe.each(RUNTIMES)("raftally-client on %s", (node) => {
+describe.each(RUNTIMES)("the installed raftally-client on %s", (_runtime, node) => {
   it.each([
     ["import", "use.mjs", 'import * as library from "raftally-client";'],
     ["require", "use.cjs", 'const library = require("raftally-client");'],
     ["the CommonJS build", "use.cjs", 'const library = require("./node_modules/raftally-client/index.cjs");'],
-  ])("has all exports and works against a cluster through %s", async (how, name, load) => {
-    const call = `use(library, ${JSON.stringify([cluster.urls, `${node} ${how}`]).slice(1, -1)})`;
-    const program = `${load}\n${USE}\nconsole.log(Object.keys(library).sort().join());\n${call}.then(console.log);`;
-    const printed = await run(project, node, write(project, name, program));
-    expect(printed).toBe(`${Object.keys(source).sort().join()}\n${EXPECTED}\n`);
-  });
+  ])(
+    "has all exports, and increments, limits and watches at a real cluster, when it is loaded through %s",
+    async (how, name, load) => {
+      const call = `use(library, ${JSON.stringify([cluster.urls, `${node} ${how}`]).slice(1, -1)})`;
+      const program = `${load}\n${USE}\nconsole.log(Object.keys(library).sort().join());\n${call}.then(console.log);`;
+      const printed = await run(project, node, write(project, name, program));
+      expect(printed).toBe(`${Object.keys(source).sort().join()}\n${EXPECTED}\n`);
+    },
+  );
 
   it("rate-limits the requests of Express and of Hono", async () => {
     const copy = mkdtempSync(join(directory, "frameworks-"));
@@ -153,7 +161,7 @@ describe.each(RUNTIMES)("raftally-client on %s", (node) => {
   });
 });
 
-it("runs the example in its README", async () => {
+it("the example in the installed client's README runs against a cluster and prints the expected values", async () => {
   const readme = readFileSync(join(project, "node_modules/raftally-client/README.md"), "utf8");
   const example = /```js\n(.*?)```/s.exec(readme)?.[1] ?? "";
   const program = example.replace(/urls: \[.*?\]/, `urls: ${JSON.stringify(cluster.urls)}`);
@@ -200,7 +208,7 @@ printExact(await client.usage.record({ policy: "a", subject: "b", event: "c" }))
 export const wrong: number = result;
 `;
 
-it("has types that let printExact take every result", async () => {
+it("the client's types allow the result of every method as the argument of printExact, its JSON printer", async () => {
   const files = [write(project, "printed.mts", PRINTED)];
   const compilerOptions = { strict: true, noEmit: true, target: "ES2022", module: "NodeNext", types: [] };
   write(project, "tsconfig.json", JSON.stringify({ compilerOptions, files }));
@@ -208,7 +216,7 @@ it("has types that let printExact take every result", async () => {
   expect(printed.match(/^.*error TS\d+/gm)).toEqual(["printed.mts(11,14): error TS2322"]);
 });
 
-it("works in Chromium after Vite has bundled and minified it", async (context) => {
+it("increments, limits and watches from Chromium after Vite has bundled and minified the client without warnings", async (context) => {
   requires(context, "chromium");
   const entry = `import * as library from "raftally-client";\n${USE}\nglobalThis.use = (urls) => use(library, urls, "page");`;
   const warnings: string[] = [];

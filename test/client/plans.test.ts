@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { failure } from "./kit.ts";
 import { memoryCluster } from "./memory-cluster.ts";
 
-it("stores a plan, assigns it, and deletes it once it is unused", async () => {
+it("a subject that is assigned to a pricing plan gets the plan's limit, and the plan can be deleted only once no subject uses it", async () => {
   const { policies, plans, subjects } = memoryCluster().client;
   const [subject, from, max] = ["a/b?c %2F:ü", "2040-01-01T00:00:00.000Z", 2n ** 60n + 1n];
   const plan = { name: "pro", limits: { api: { max } }, subjects: 0 };

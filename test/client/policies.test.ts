@@ -25,7 +25,7 @@ it("refuses to create a policy whose key prefix already has counters, unless the
   expect(await client.policies.put("api", RULE, { adopt: true })).toMatchObject({ changed: true });
 });
 
-it("overrides, reads and resets a subject whose name contains reserved URL characters", async () => {
+it("sets a per-subject limit, reads the usage and resets it for a subject whose name contains reserved URL characters", async () => {
   const { client } = memoryCluster();
   const { policies } = client;
   const subject = "a/b?c#d %2F:ü";
@@ -45,7 +45,7 @@ it("overrides, reads and resets a subject whose name contains reserved URL chara
   expect(await policies.subject("tokens", subject)).not.toHaveProperty("override");
 });
 
-it("lists overrides in pages", async () => {
+it("lists a policy's three per-subject overrides in pages of two, linked by a cursor", async () => {
   const { policies } = memoryCluster().client;
   await policies.put("api", RULE);
   for (const subject of ["a", "b", "c"]) await policies.override("api", subject, { enforce: false });
@@ -70,12 +70,12 @@ it('refuses a subject such as ".." or a misplaced dryRun option before anything 
   expect(sent).toEqual([]);
 });
 
-it("creates a token with the permissions `limit` and `policies`", async () => {
+it("createToken() with the permissions `limit` and `policies` returns a token with exactly these permissions", async () => {
   const may = { limit: ["api:"], policies: ["tokens:"] };
   expect((await memoryCluster().client.createToken("web", may)).may).toEqual(may);
 });
 
-it("updates and removes single fields of a policy or override, and accepts a result with warnings as input", async () => {
+it("an update of a policy or override changes only the given fields and removes those set to null, and put() accepts its own result as input", async () => {
   const { policies } = memoryCluster().client;
   const stored = await policies.put("tokens", { max: 10, per: "month", lateEvents: "3d", expires: "14d" });
   expect(await policies.put("tokens", stored)).toMatchObject({ warnings: [{ code: "EXPIRES_TOO_SOON" }] });
@@ -90,7 +90,7 @@ it("updates and removes single fields of a policy or override, and accepts a res
   });
 });
 
-it("bills a late event to the current period with ifClosed, and flags an expired period in results, errors and usage lists", async () => {
+it("ifClosed: current bills a late usage event to the current period, and a period whose counters have expired is flagged in results and lists", async () => {
   const { client, service } = memoryCluster();
   await client.policies.put("tokens", { max: 10, per: "day", lateEvents: "1h", expires: "2d" });
   const call = { policy: "tokens", subject: "acme", event: "a", at: "2030-03-09T12:00:00Z" };
@@ -115,7 +115,7 @@ it("bills a late event to the current period with ifClosed, and flags an expired
   expect(warn).toHaveBeenCalledOnce();
 });
 
-it("reports more remaining than the limit after negative usage, with a policy and with a plain quota", async () => {
+it("after a refund of 500 recorded as negative usage, limit() reports more remaining than the limit, with a policy or a plain quota", async () => {
   const { client } = memoryCluster();
   await client.policies.put("tokens", { max: 1_000, per: "month" });
   await client.usage.record({ policy: "tokens", subject: "acme", event: "credit", by: -500 });

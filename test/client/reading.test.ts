@@ -23,7 +23,7 @@ describe.concurrent("a read", () => {
     ]);
   });
 
-  it("has an infinite ageMs if the node has had no contact with a leader since it started", async () => {
+  it("with consistency=stale reports an infinite staleness (ageMs) if the node has had no contact with a leader since it started", async () => {
     const headers = { "raftally-age-ms": "unknown" };
     const row = '"key":"k","value":4,"revision":2';
     const node = await fakeNode(
@@ -67,7 +67,7 @@ describe.concurrent("a read", () => {
 });
 
 describe("a batch", () => {
-  it("encodes increments, sets and deletes in the API's format", async () => {
+  it("is sent to /v1/batch as a JSON list of operations, with exact 64-bit values and no `op` field for increments", async () => {
     const node = await fakeNode(json(200, '{"results":[],"index":3,"term":1}'));
     await clientOf(node).batch([
       { key: "a", by: 2 },

@@ -24,7 +24,7 @@ describe.each(["keys", "sessions"] as const)(
   (exactlyOnce) => {
     const p = `${exactlyOnce}:`;
 
-    it("sets and deletes counters conditionally, and allocates ranges of numbers", async () => {
+    it("sets or deletes a counter only if its condition holds, and allocates consecutive ranges of numbers up to a maximum", async () => {
       const client = cluster.client(0, { exactlyOnce });
       const first = await client.set(`${p}a`, 2n ** 63n - 1n, { ifAbsent: true });
       expect(first).toMatchObject({ value: 2n ** 63n - 1n, changed: true });
@@ -52,7 +52,7 @@ describe.each(["keys", "sessions"] as const)(
       await client.delete(`${p}orders`);
     });
 
-    it("counts each of many writes in flight once, and reads its own writes from any node", async () => {
+    it("counts each of 600 concurrent increments once, and a stale read with minIndex returns 600 at every node", async () => {
       const client = cluster.client(0, { exactlyOnce, timeoutMs: 50_000, attemptTimeoutMs: 10_000 });
       const many = Array.from({ length: 600 }, () => client.increment(`${p}many`));
       const index = Math.max(...(await Promise.all(many)).map((done) => done.index));
@@ -62,7 +62,7 @@ describe.each(["keys", "sessions"] as const)(
       }
     });
 
-    it("combines 3,000 increments, whose sums are readable at the returned log index", async () => {
+    it("sums 3,000 increments into batches, and a stale read at the returned log index sees their exact total", async () => {
       await using counting = cluster.client(0, { exactlyOnce, timeoutMs: 50_000 }).combining();
       const keys = Array.from({ length: 3_000 }, (_, at) => `${p}combined:${at % 300}`);
       const told = await Promise.all(keys.map((key) => counting.increment(key, 2n ** 40n)));
@@ -71,7 +71,7 @@ describe.each(["keys", "sessions"] as const)(
       expect(sum).toMatchObject({ sum: 3_000n * 2n ** 40n, counters: 300 });
     });
 
-    it("lists by value, sums by group and selects by glob", async () => {
+    it("lists counters in order of value, sums them by key prefix, and selects them by glob pattern", async () => {
       const client = cluster.client(0, { exactlyOnce });
       const values = { "v:a:1": 3, "v:a:2": 4, "v:b:1": 2n ** 63n - 1n, "v:*,?": 9 };
       for (const [key, value] of Object.entries(values)) await client.set(p + key, value);
@@ -190,7 +190,7 @@ describe("a watch", { timeout: PATIENT_MS }, () => {
 });
 
 describe("the cluster event stream", { timeout: PATIENT_MS }, () => {
-  it("delivers a node's events and status snapshots", async () => {
+  it("of one node delivers both events and status snapshots, each with that node's ID", async () => {
     const { id, url } = cluster.node("n2");
     const kinds = new Set<string>();
     for await (const event of cluster.client(0).clusterEvents({ url, pictures: 100 })) {

@@ -27,7 +27,7 @@ async function remaining({ client }: MemoryCluster, ...names: string[]): Promise
   return Promise.all(names.map(async (name) => (await client.policies.subject(name, "acme")).remaining));
 }
 
-it("settles a reservation of every kind of limit in one request, and a second settle changes nothing", async () => {
+it("settle() records the final usage of a reservation across five policies in one request, and a second settle() changes nothing", async () => {
   const cluster = await start();
   const names = Object.keys(POLICIES);
   const call = await cluster.client.reserve(limits(...names), { hold: "5s" });
@@ -55,14 +55,17 @@ it.each([
     { window: 4 },
     96n,
   ],
-])("settling a reservation of 10 charges a fixed window %s", async (_, names, amounts, left) => {
-  const cluster = await start();
-  await (await cluster.client.reserve(limits(...names))).settle(amounts);
-  await pass(cluster, 120_000);
-  expect(await remaining(cluster, "window")).toEqual([left]);
-});
+])(
+  "finalizing a reservation of 10 with settle() charges a fixed window %s",
+  async (_, names, amounts, left) => {
+    const cluster = await start();
+    await (await cluster.client.reserve(limits(...names))).settle(amounts);
+    await pass(cluster, 120_000);
+    expect(await remaining(cluster, "window")).toEqual([left]);
+  },
+);
 
-it("a reservation can be renewed until its hold expires, and a later settle still counts in its period and under its label", async () => {
+it("a reservation can be renewed until it expires, and final usage recorded after that still counts in the original period and label", async () => {
   const cluster = await start();
   const call = await cluster.client.reserve(limits("tokens"), { hold: "3m", label: "large" });
   for (let round = 0; round < 2; round++) {
@@ -76,7 +79,7 @@ it("a reservation can be renewed until its hold expires, and a later settle stil
   expect(usage).toMatchObject([{ key: call.key, parts: [{ label: "large", used: 7n }] }]);
 });
 
-it("a token with only the limit permission renews and frees a concurrency slot, and policy activity counts just one check", async () => {
+it("a token with only the limit permission can renew and free a concurrency slot, and the policy's statistics count only the first check", async () => {
   const cluster = await start();
   const { token } = await cluster.client.createToken("web", { limit: [""] });
   await cluster.client.setAccess({});
@@ -91,7 +94,7 @@ it("a token with only the limit permission renews and frees a concurrency slot, 
 });
 
 it.for(Object.keys(POLICIES))(
-  "a reservation across five policies stays open, and settling it is refused, if the amount for the policy '%s' is negative",
+  "finalizing a reservation across five policies fails with INVALID_BODY, and leaves it open, if the amount for the policy '%s' is negative",
   async (policy) => {
     const cluster = await start();
     const call = await cluster.client.reserve(limits(...Object.keys(POLICIES)));
@@ -105,7 +108,7 @@ it.for(Object.keys(POLICIES))(
   },
 );
 
-it("settle records nothing for a refused reservation or a misspelled policy", async () => {
+it("settle(), which records a reservation's final usage, records nothing if the reservation was denied or a policy name is misspelled", async () => {
   const cluster = await start();
   const first = await cluster.client.reserve(limits("tokens", "jobs"));
   const second = await cluster.client.reserve(limits("tokens", "jobs"));

@@ -104,7 +104,7 @@ describe.each(Object.entries(RUNTIMES))("the rate limit middleware in %s", (name
   const untilFreed = (): Promise<void> =>
     expect.poll(async () => (await operator.policies.subject("slots", subject)).used, BEFORE_EXPIRY).toBe(0n);
 
-  it("serves 5 of 30 concurrent requests at a limit of 5, before and after the client starts multiplexing", async () => {
+  it("serves 5 of 30 concurrent requests at a limit of 5, before and after the client starts to send several checks in one request", async () => {
     const expected = [...Array(5).fill(200), ...Array(25).fill(429)];
     expect(await visitAtOnce(30, { policy: "rate" })).toEqual(expected);
     await until(async () => {
@@ -180,7 +180,7 @@ describe.each(Object.entries(RUNTIMES))("the rate limit middleware in %s", (name
     await untilFreed();
   });
 
-  it("fails open, closed or locally as configured in an outage, and limits again afterwards", async () => {
+  it("in an outage serves (fail: open), responds with 503 (closed) or limits in memory (local), and asks the cluster again afterwards", async () => {
     const [local, blocked] = [
       { policy: "rate", fail: "local" },
       { policy: "blocked", fail: "local" },
@@ -204,7 +204,7 @@ it.for([
   'compatibilityDate = "2024-09-23", compatibilityFlags = ["nodejs_compat"]',
   'compatibilityDate = "2026-12-01"',
 ])(
-  "keeps limiting in a Cloudflare Worker after visitors have disconnected, with the settings %s",
+  "a Cloudflare Worker still enforces its limit after visitors disconnected during their limit checks (settings: %s)",
   async (compatibility) => {
     const cluster = memoryCluster();
     await cluster.client.policies.put("api", { max: 3, window: "1h" });

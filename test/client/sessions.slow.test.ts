@@ -154,8 +154,10 @@ describe.concurrent("a client that deduplicates writes by session and sequence n
   });
 });
 
-describe.concurrent("a write that gets SESSION_EXPIRED", { timeout: 180_000 }, () => {
-  it("on its first attempt is resent in a new session", async () => {
+describe.concurrent("a write that gets SESSION_EXPIRED for its deduplication session", {
+  timeout: 180_000,
+}, () => {
+  it("is resent in a new session, and succeeds, if that was its first attempt", async () => {
     const node = await sessionNode(problem("SESSION_EXPIRED"), counted("1"));
     expect((await sessionClient(node).increment("k")).value).toBe(1n);
     expect(writesOf(node).map(placeOf)).toEqual([
@@ -172,7 +174,7 @@ describe.concurrent("a write that gets SESSION_EXPIRED", { timeout: 180_000 }, (
     expect(writesOf(node).length).toBe(2);
   });
 
-  it("after a lost response is OutcomeUnknown, and is not resent in a new session", async () => {
+  it("fails with OutcomeUnknown, and is not resent in a new session, if an earlier response was lost", async () => {
     const node = await sessionNode(hangUp, problem("SESSION_EXPIRED"), counted("1"));
     const client = sessionClient(node);
     const error = await failure(client.increment("k"));
@@ -189,7 +191,7 @@ describe.concurrent("a write that gets SESSION_EXPIRED", { timeout: 180_000 }, (
 describe.concurrent("a write with an unknown outcome in a deduplication session", {
   timeout: 180_000,
 }, () => {
-  it("can be resolved by repeating the write with the error's `place`, whose sequence number stays reserved", async () => {
+  it("gets its result when the caller repeats it with the sequence number in the error (`place`), even after other writes", async () => {
     let isKnown = false;
     const node = await sessionNode((asked, response) => {
       const { seq } = placeOf(asked);
@@ -278,7 +280,7 @@ describe.concurrent("opening a deduplication session for a write", { timeout: 18
     expect((await client.increment("k")).value).toBe(1n);
   });
 
-  it("continues for a caller with a long timeout after another caller has timed out", async () => {
+  it("continues, and a write with a long timeout succeeds once there is a leader, after another write that waited for it has timed out", async () => {
     const { client, comeUp } = await leaderless();
     const hasty = failure(client.increment("k", {}, { timeoutMs: 400 }));
     const patient = client.increment("k", {}, { timeoutMs: 60_000 });

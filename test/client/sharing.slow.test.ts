@@ -58,7 +58,7 @@ it("sends the calls of one event loop turn in one request to /v1/calls, and a lo
   expect(takeLines()).toEqual([CALLS, LIMIT]);
 });
 
-it("confirms, releases and resizes holds in one request", async () => {
+it("sends concurrent confirm, release and resize calls for holds in one request to /v1/calls, and only the call for a missing hold fails", async () => {
   const { cluster, client, takeLines } = await startSharing({ shareRequests: true });
   await Promise.all(["a", "b", "c"].map((once) => client.increment("seats", { by: 4, once, hold: "1m" })));
   const [missing] = await Promise.all([
@@ -79,13 +79,13 @@ it("splits 600 calls into three requests to /v1/calls, and sends oversized calls
   expect(takeLines()).toEqual([LIMIT, LIMIT]);
 });
 
-it("does not probe for the multiplexing route /v1/calls if calls are sequential, or with shareRequests: false", async () => {
+it("never requests the multi-call route /v1/calls if calls are sequential, or with shareRequests: false", async () => {
   const { cluster, client, takeLines } = await start({ shareRequests: false });
   for (let round = 0; round < 3; round++) await Promise.all([check(client, 5), check(cluster.client, 1)]);
   expect(takeLines()).not.toContain(CALLS);
 });
 
-it("sends no probe of /v1/calls through a mocked fetch", async () => {
+it("sends no extra request to test for the multi-call route /v1/calls if fetch is a mock, so the mock sees one request per call", async () => {
   const mock = vi.fn(async () => Response.json({ status: "counted" }));
   const client = new RaftallyClient({ urls: ["http://localhost"], fetch: mock, discoverMs: 0 });
   for (let round = 0; round < 3; round++)
@@ -94,7 +94,7 @@ it("sends no probe of /v1/calls through a mocked fetch", async () => {
 });
 
 it.each([200, 404])(
-  "probes /v1/calls only once if a proxy responds to it with HTML and status %d",
+  "tries the multi-call route /v1/calls only once, and sends calls singly, if a proxy responds to it with HTML and status %d",
   async (status) => {
     const { cluster, client, takeLines, used } = await start();
     cluster.intercept = async (line, send) => (line === CALLS ? new Response("<html>", { status }) : send());
@@ -104,7 +104,7 @@ it.each([200, 404])(
 );
 
 it.each([200, 302, 403, 404, 413, 502])(
-  "resends the calls singly if /v1/calls starts to respond with HTML and status %d",
+  "resends each call in its own request, and counts it once, if the multi-call route /v1/calls starts to return HTML with status %d",
   async (status) => {
     const { cluster, client, takeLines, used } = await startSharing();
     cluster.intercept = async (line, send) => (line === CALLS ? new Response("<html>", { status }) : send());
@@ -113,14 +113,14 @@ it.each([200, 302, 403, 404, 413, 502])(
   },
 );
 
-it("reads a response of /v1/calls that a proxy has pretty-printed", async () => {
+it("parses a response of the multi-call route /v1/calls without a retry, although a proxy has pretty-printed its JSON", async () => {
   const { cluster, client, takeLines } = await startSharing();
   cluster.intercept = async (_, send) => new Response(JSON.stringify(await (await send()).json(), null, 2));
   await check(client, 2);
   expect(takeLines()).toEqual([CALLS]);
 });
 
-it("retries only the calls that a truncated response lacks, with Raftally-Retry, and counts each call once", async () => {
+it("if the response to a multi-call request is truncated, retries only the unanswered calls, with Raftally-Retry, and counts each once", async () => {
   const { cluster, client, used } = await startSharing();
   cluster.intercept = async (line, send) =>
     line === CALLS ? new Response((await (await send()).text()).slice(0, -20)) : send();
@@ -151,7 +151,7 @@ it("follows a redirect to the leader for calls that share a request, and counts 
   expect([used(), cluster.sent.some(({ headers }) => headers.has("raftally-retry"))]).toEqual([2n, false]);
 });
 
-it("by default lets increments share a request only if the URL is a member's, not a proxy's", async () => {
+it("by default sends concurrent increments in one request only if the configured URL is a cluster member's, not a proxy's", async () => {
   const increment = (client: RaftallyClient) => Promise.all([client.increment("a"), client.increment("b")]);
   const [proxied, direct] = [
     await start({ discoverMs: 1 }),
@@ -174,7 +174,7 @@ it.each([
   ["limit checks", /limit|sessions/, [50n, undefined], "POST /v1/usage"],
   ["usage events", /usage/, [undefined, 50n], LIMIT],
 ])(
-  "keeps %s out of shared requests to /v1/calls if a proxy routes them to a different cluster than other calls",
+  "sends %s to their own route, not the multi-call route /v1/calls, if a proxy routes them to a different cluster than other calls",
   async (_, routes, counts, shared) => {
     const [chosen, other] = [await start(), await start()];
     const proxy: typeof fetch = async (url, init) => {
@@ -198,7 +198,7 @@ it.each([
   },
 );
 
-it("does not send a call that is aborted before its shared request leaves", async () => {
+it("leaves a call out of a multi-call request if it is aborted before that request is sent", async () => {
   const { client, used } = await startSharing({ exactlyOnce: "keys" });
   const controller = new AbortController();
   const aborted = failure(client.limit({ policy: "api", subject: "acme" }, { signal: controller.signal }));
@@ -261,7 +261,7 @@ it("resolves a call while other calls in the same request are slow, time out or 
   expect(spy).toHaveBeenCalledTimes(1);
 });
 
-it("gives up a slow call at its timeout, after another call with the same timeout has finished", async () => {
+it("gives up a slow call at its timeout with OutcomeUnknown, although another call in the same request with the same timeout has finished", async () => {
   const { cluster, client } = await startSharing();
   onTestFinished(delaySlowWrites(cluster.service));
   const errors: unknown[] = [];

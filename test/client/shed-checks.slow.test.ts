@@ -46,7 +46,7 @@ it.each(["TOO_MANY_REQUESTS", "OVERLOADED"] as const)(
 );
 
 it.for(releasesSince(SIXTH_RELEASE))(
-  "the middleware of $version keeps refusing a subject over its limit while checks are shed",
+  "the middleware of $version keeps refusing a subject over its limit while an overloaded node rejects checks with TOO_MANY_REQUESTS",
   async ({ commit }, context) => {
     requires(context, "history");
     await expectBlocked(

@@ -38,12 +38,12 @@ async function sum(pausedMs: number): Promise<string[]> {
   return asked;
 }
 
-it("waits for a slow scan, without a failover, while the node responds to readiness probes", async () => {
+it("waits for a sum query that takes 4 s, without a failover, while the node responds to readiness probes", async () => {
   expect(await sum(Number.POSITIVE_INFINITY)).toEqual(["a"]);
 });
 
 it.each([0, 2_200])(
-  "fails a scan over to the next node within the attempt timeout if the node pauses after %i ms",
+  "retries a slow sum query at the next node within one attempt timeout if the first node freezes %i ms into the query",
   async (pausedMs) => {
     expect(await sum(pausedMs)).toEqual(["a", "b"]);
   },

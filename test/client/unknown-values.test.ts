@@ -9,7 +9,7 @@ import { memoryCluster } from "./memory-cluster.ts";
 
 const ENUMERATION = /"(algorithm|per|subjects|status|state|source|kind)":"\w+"/g;
 
-it("returns a newer server's unknown algorithms, periods, statuses, states, sources and kinds unchanged", async () => {
+it("the client passes enum values that only a newer server knows, such as a new algorithm or status, to the caller unchanged", async () => {
   const cluster = memoryCluster();
   const { client } = cluster;
   await client.policies.put("tokens", { max: 10, per: "day", notifyAt: [50], subjects: "ip" });

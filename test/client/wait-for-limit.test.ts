@@ -50,7 +50,7 @@ it("waitForLimit sleeps for the refusal's retry time plus jitter, checks again, 
   expect(await result).toMatchObject({ allowed: true, used: 1n });
 });
 
-it("waitForLimit sends each repeated check of a quota without a policy with a new idempotency key", async () => {
+it("waitForLimit uses a new idempotency key when it checks again after a denial, for a quota that is given inline instead of as a policy", async () => {
   const { cluster, client, pass } = await start();
   const quota = { max: 1, window: "2s" };
   await client.limit("mails", quota);
@@ -80,14 +80,17 @@ it.each([
   ["a concurrency slot", JOBS],
   ["a hold", TOKENS],
   ["a concurrency slot and a hold", [JOBS, TOKENS]],
-])("waitForLimit stops waiting after the early release of %s", async (_, limits) => {
-  const { client, holder, pass } = await start();
-  const result = client.waitForLimit(limits, { waitMs: 5_000, event: "next", hold: "1m" });
-  await pass(1_500);
-  await holder.settle({ tokens: 0 });
-  await pass(1_000);
-  expect(await result).toMatchObject({ allowed: true, remaining: 0n });
-});
+])(
+  "waitForLimit stops waiting after the early release of %s by another caller, and returns an allowed result",
+  async (_, limits) => {
+    const { client, holder, pass } = await start();
+    const result = client.waitForLimit(limits, { waitMs: 5_000, event: "next", hold: "1m" });
+    await pass(1_500);
+    await holder.settle({ tokens: 0 });
+    await pass(1_000);
+    expect(await result).toMatchObject({ allowed: true, remaining: 0n });
+  },
+);
 
 it("waitForLimit checks a last time at its deadline, and returns the refusal if the limit is still used up", async () => {
   const { client, times, pass } = await start();
@@ -104,7 +107,7 @@ it("waitForLimit awaits the result of a limit check that is still in flight at i
   expect(result).toMatchObject({ allowed: true, used: 1n });
 });
 
-it("waitForLimit does not check again after an unknown outcome", async () => {
+it("waitForLimit throws OutcomeUnknown, and does not count a second time, if all responses to its check are lost", async () => {
   const { cluster, client, pass } = await start();
   cluster.intercept = (_, send) => send().then(() => Promise.reject(new TypeError("lost")));
   const error = failure(client.waitForLimit("mails", { max: 9 }, { timeoutMs: 200 }));
@@ -126,7 +129,7 @@ it("waitForLimit rejects with the signal's reason when it is aborted during a wa
   expect(times).toEqual([0, 0]);
 });
 
-it("waitForLimit rejects an idempotency key and an invalid wait before it sends anything", async () => {
+it("waitForLimit throws before it sends anything if it is given an idempotency key, or a waitMs that is negative or not a number", async () => {
   const { client, times } = await start();
   await expect(client.waitForLimit(API, { idempotencyKey: "a" } as never)).rejects.toMatchObject({
     code: "INVALID_BODY",

@@ -61,7 +61,7 @@ describe("the parser of server-sent events", () => {
 });
 
 describe.concurrent("a watch", () => {
-  it("yields open, change and resync events with exact 64-bit values, and skips unknown events", async () => {
+  it("yields the server's open, change and resync (history lost) events with exact 64-bit values, and skips unknown event types", async () => {
     const node = await fakeNode(
       stream(
         `retry: 1000\n\n${OPEN}: heartbeat\n\n${change(5, 5, 2n ** 63n - 1n)}event: novelty\ndata: {}\n\n` +

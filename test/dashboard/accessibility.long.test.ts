@@ -36,7 +36,7 @@ describe("the manual", { timeout: 180_000 }, () => {
     },
   );
 
-  it("shows the index at /docs, and the API reference at the anchors that /docs used to have", async (context) => {
+  it("shows its table of contents at /docs, and scrolls to the API reference for an old link such as /docs#writeBatch", async (context) => {
     const cluster = await stage.real(context);
     const { page: index } = await stage.open(new URL("/docs", cluster.home).href);
     expect(await index.locator("#how-to-guides").isVisible()).toBe(true);
@@ -61,7 +61,7 @@ describe("axe-core finds no accessibility violation on the dashboard", { timeout
   });
 
   it.for(["light", "dark"] as const)(
-    "in the %s theme, with every kind of node and link",
+    "in the %s theme, with nodes that are candidate, learner, diverged, down and silent, and a broken link",
     async (scheme, context) => {
       const cluster = await stage.recorded(context, 7);
       const { page } = await stage.open(cluster.url, { scheme });

@@ -67,7 +67,7 @@ describe("the partition for a selection of nodes", () => {
 });
 
 describe("a chaos action", () => {
-  it("maps to the method, path and body of the control server's API", () => {
+  it("such as pausing a node or cutting links is turned into the HTTP method, path and body that the fault injection API expects", () => {
     expect(toRequest({ kind: "node", id: "a/b", verb: "pause" })).toEqual({
       method: "POST",
       path: "/v1/local/nodes/a%2Fb/pause",
@@ -92,12 +92,12 @@ describe("the description of a chaos action", () => {
   });
 });
 
-describe("the plan to repair all faults", () => {
-  it("is empty without a fault", () => {
+describe("the actions with which the chaos panel undoes all injected faults", () => {
+  it("are none if no node is stopped or paused and no link is cut", () => {
     expect(repairs({ ...WHOLE, nodes: [node("running"), node("starting"), node("gone")] })).toEqual([]);
   });
 
-  it("heals a one-way cut, starts a stopped node and resumes a paused node", () => {
+  it("heal a one-way partition, start a stopped node and resume a paused node", () => {
     const nodes = [node("stopped"), node("paused", { id: "n3" })];
     expect(repairs({ nodes, links: { cut: [], oneWay: [["n1", "n2"]] } })).toEqual([
       { kind: "links", groups: [], oneWay: false },

@@ -6,7 +6,7 @@ const THREE = configurationOf(["n1", "n2", "n3"]);
 const LEADS = { role: "leader" } as const;
 
 describe("the dashboard's cluster model", () => {
-  it("streams from every member in the configuration, starting with the page's own origin", () => {
+  it("opens a status stream to every member in the configuration, starting with the page's own origin", () => {
     const model = new ClusterModel("http://localhost:4000", START);
     model.addSnapshot("http://localhost:4000", pictureOf("n2", THREE, LEADS), START);
     expect(model.streamUrls(START)).toEqual(["http://localhost:4000", urlOf("n1"), urlOf("n3")]);
@@ -25,13 +25,13 @@ describe("the dashboard's cluster model", () => {
     ]);
   });
 
-  it("reports whether the node that served the page still responds", () => {
+  it("marks the node that served the page as not responding after 5 s without its status, and as responding while it is up", () => {
     const scene = { configuration: THREE, nodes: { n2: LEADS, n3: {} }, gone: { n1: 5_000 } };
     expect(sceneView(scene).home).toEqual({ id: "n1", url: urlOf("n1"), responds: false });
     expect(sceneView({ ...scene, home: "n2" }).home.responds).toBe(true);
   });
 
-  it("discards its state when a new cluster ID appears at the same address", () => {
+  it("shows the new cluster's lower commit index, not the old one, when a different cluster ID appears at the same address", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     model.addSnapshot(urlOf("n1"), pictureOf("n1", THREE, { ...LEADS, commit: 9_000, digest: 5 }), START);
     model.addSnapshot(
@@ -42,7 +42,7 @@ describe("the dashboard's cluster model", () => {
     expect(model.view(START + 1_000).commit).toBe(3);
   });
 
-  it("has no digest to compare for a node whose status omits the digest", () => {
+  it("lists no state checksum for a node whose status contains none", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     const picture = pictureOf("n1", THREE, LEADS);
     const { digest: _, ...status } = picture.status;
@@ -62,7 +62,7 @@ describe("the dashboard's cluster model", () => {
     expect(events.at(-1)?.seq).toBe(599);
   });
 
-  it("drops a replaced node 70 s after its last status", () => {
+  it("no longer shows a node that was replaced in the configuration once its last status is 70 s old", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     model.addSnapshot(urlOf("n3"), pictureOf("n3", THREE), START);
     model.addSnapshot(
@@ -92,7 +92,7 @@ describe("the dashboard's cluster model", () => {
     });
   });
 
-  it("ignores peers' reports that a node is reachable if they predate the loss of that node's status stream", () => {
+  it("counts a node as down when its status stream is lost, although older statuses of its peers still report it as reachable", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     for (const id of ["n1", "n2", "n3"]) {
       model.addSnapshot(urlOf(id), pictureOf(id, THREE, id === "n2" ? LEADS : {}), START);

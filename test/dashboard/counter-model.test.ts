@@ -44,7 +44,7 @@ describe("the period chart of a counter", () => {
     expect(anchor).toBe("2025-12-31T23:30:00Z");
   });
 
-  it("shifts its range without skipping a period, and follows the clock again on reaching the present", () => {
+  it("pages back and forth without skipping a period, and drops its fixed end date once it is paged up to the present", () => {
     const shown = { from: "2024-01-01T00:00:00Z", to: "2025-01-01T00:00:00Z", count: 12 };
     expect(shiftRange({ per: "month" }, shown, -1, nowMs).to).toBe(shown.from);
     expect(shiftRange({ per: "month" }, shown, 1, nowMs).to).toMatch(/^2025-12-/);
@@ -79,7 +79,7 @@ describe("the redis-cli snippet for a counter", () => {
   const redis = { redisAddress: "[::]:6379", apiUrl: "https://n1.example:4000", hasDatabases: false };
   const target = { url: "https://proxy.example", hasToken: false, redis };
 
-  it("uses the node's host name instead of a wildcard address, and warns that databases may be disabled", () => {
+  it("replaces a wildcard listen address with the node's host name, and for a key in Redis database 15 notes that databases must be enabled", () => {
     expect(redisSnippet({ kind: "read", key: "__db:15:a" }, target)).toEqual({
       code: "redis-cli -h n1.example -p 6379 --tls -n 15 GET a",
       note: expect.stringContaining("databases enable"),

@@ -164,16 +164,20 @@ it(
   },
 );
 
-it("explains an invalid key, and offers no action for it", LONG, async (context) => {
-  const cluster = await stage.real(context);
-  const { page } = await stage.open(cluster.home + counterAddress("valid"));
-  for (const key of ["", "..", "a\nb", "x".repeat(513)]) {
-    await page.goto(cluster.home + counterAddress(key));
-    await page.locator("#one-summary [role=alert]", { hasText: /key/i }).waitFor();
-    expect(await page.locator("#one-summary button, #one-code-card").count()).toBe(0);
-    expect(await violations(page)).toEqual([]);
-  }
-});
+it(
+  "a counter's page shows an error and no buttons if the key is empty, two dots, too long or contains a line break",
+  LONG,
+  async (context) => {
+    const cluster = await stage.real(context);
+    const { page } = await stage.open(cluster.home + counterAddress("valid"));
+    for (const key of ["", "..", "a\nb", "x".repeat(513)]) {
+      await page.goto(cluster.home + counterAddress(key));
+      await page.locator("#one-summary [role=alert]", { hasText: /key/i }).waitFor();
+      expect(await page.locator("#one-summary button, #one-code-card").count()).toBe(0);
+      expect(await violations(page)).toEqual([]);
+    }
+  },
+);
 
 it(
   "counts once when the user retries an unconditional add whose responses were lost",

@@ -40,7 +40,7 @@ async function openWithToken(url: string, token: string): Promise<Page> {
 }
 
 it(
-  "without --chaos, writes only to the demo counter, and offers no load generator (Hammer)",
+  "on a cluster started without --chaos, the dashboard increments only the demo counter, and offers no load generator",
   LONG,
   async (context) => {
     const cluster = await stage.recorded(context, 1);

@@ -117,7 +117,7 @@ describe("the dashboard of a real cluster", { timeout: 180_000 }, () => {
     await recover();
   });
 
-  it("draws a paused follower as silent, not as down", async () => {
+  it("draws a follower whose process is paused as silent rather than down, even after 8 s", async () => {
     const [paused] = await followers();
     await act(paused, "pause");
     expect(await verdict(page, /2 of 3 nodes, \w+ leads/)).toContain(paused);
@@ -168,7 +168,7 @@ describe("the dashboard of a real cluster", { timeout: 180_000 }, () => {
     await recover();
   });
 
-  it("switches to other nodes when the node that served the page is killed, reports that, and still counts", async () => {
+  it("switches to other nodes when the node that served the page is killed, reports the switch, and can still increment", async () => {
     const [home = ""] = ids;
     await act(home, "kill");
     const said = await verdict(page, /2 of 3 nodes, \w+ leads/);
@@ -252,7 +252,9 @@ describe("the dashboard of a real cluster", { timeout: 180_000 }, () => {
   });
 });
 
-describe("the health summary for recorded status snapshots", { timeout: 180_000 }, () => {
+describe("the dashboard's health summary, given the statuses of a mock cluster,", {
+  timeout: 180_000,
+}, () => {
   it.for<{
     readonly state: string;
     readonly count: number;
@@ -260,25 +262,25 @@ describe("the health summary for recorded status snapshots", { timeout: 180_000 
     readonly says: RegExp;
   }>([
     {
-      state: "that replicas differ",
+      state: "which node differs if two nodes agree on a digest and the third has another",
       count: 3,
       changes: { n3: { picture: { digests: [{ index: 1_024, digest: 1 }] } } },
       says: /Replicas differ: at index 1,024 n3 has different counters than n1 and n2/,
     },
     {
-      state: "that a node has a divergence alarm",
+      state: "why replicas differ if a node reports a divergence alarm",
       count: 3,
       changes: { n2: { status: { alarm: "its digest differs" } } },
       says: /Replicas differ.*n2: its digest differs/,
     },
     {
-      state: "which node is behind",
+      state: "which node is behind if one node has applied far fewer entries",
       count: 3,
       changes: { n3: { status: { last: 300, commit: 300, applied: 300, first: 1 }, picture: { tail: [] } } },
       says: /3 of 3 nodes, n1 leads term 7.*n3/,
     },
     {
-      state: "who is a candidate in which term",
+      state: "who is a candidate in which term if no node leads",
       count: 3,
       changes: {
         n1: { status: { role: "follower" } },
@@ -287,19 +289,19 @@ describe("the health summary for recorded status snapshots", { timeout: 180_000 
       says: /Electing: 3 of 3 nodes are up, n2 stands for term 8/,
     },
     {
-      state: "that two nodes lead the same term",
+      state: "that there are two leaders if two nodes claim the same term",
       count: 3,
       changes: { n2: { status: { role: "leader" } } },
       says: messagePattern("two leaders", "n1 and n2", "7"),
     },
     {
-      state: "that an old leader claims to lead",
+      state: "which node is the former leader if two nodes claim different terms",
       count: 3,
       changes: { n2: { status: { role: "leader", term: 8 } } },
       says: messagePattern("former leader", "n2 leads term 8.*n1", "7"),
     },
     {
-      state: "that the nodes wait to bootstrap",
+      state: "which nodes are waiting if the cluster has not bootstrapped yet",
       count: 3,
       changes: {
         n1: { status: { state: "forming" } },
@@ -309,7 +311,7 @@ describe("the health summary for recorded status snapshots", { timeout: 180_000 
       says: messagePattern("nodes forming", "n1, n2 and n3"),
     },
     {
-      state: "that a disk is slow",
+      state: "whose disk is slow if one node's median fsync takes 400 ms",
       count: 3,
       changes: { n3: { picture: { fsync: { count: 3, p50: 400, p99: 900, max: 950 } } } },
       says: /The disk of n3 is slow/,

@@ -22,7 +22,7 @@ describe("the side-by-side view of the Raft logs", () => {
     expect(lanes.map(({ behind }) => behind)).toEqual([0, 0, 5]);
   });
 
-  it("distinguishes appended, stable, committed and applied entries", () => {
+  it("marks each entry as appended, stable (on disk), committed or applied, according to the node's reported indexes", () => {
     const view = viewOf(3, {
       n2: ({ status: { last } }) => ({
         status: { commit: last - 2, applied: last - 3 },

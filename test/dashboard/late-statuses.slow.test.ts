@@ -183,42 +183,45 @@ const KEPT = {
 };
 
 describe.each([
-  ["with process IDs", true],
-  ["of older releases", false],
-])("delayed, reordered and lost statuses from nodes %s", (_, hasIds) => {
-  it.each<[string, Scenario, object]>([
-    ["raise no false alarm about lost or double-counted writes", {}, {}],
-    ["raise no false alarm while the state machines are stalled", { incident: "stall" }, {}],
-    ["raise no false alarm when the nodes' clocks jump", { incident: "clock jump" }, {}],
-    [
-      "raise no false alarm when a new cluster reuses the revisions of earlier writes",
-      { incident: "new cluster" },
-      {},
-    ],
-    [
-      "do not hide lost writes, or retries that a node recognised as duplicates",
-      { restarts: false, lostChanges: 6 },
-      { lost: 6, unseenReplays: 0 },
-    ],
-    // Changes that a dead process never reported raise the revision, so they hide a loss of the same size.
-    [
-      "do not hide lost changes after restarts",
-      { lostChanges: 300 },
-      { lost: expect.toSatisfy((lost) => lost > 0 && lost <= 300) },
-    ],
-    ["do not hide a diverged replica", { incident: "divergence" }, { hasDiverged: true }],
-    [
-      "do not hide two increments that got the same revision",
-      { incident: "repeated revision" },
-      { sameRevision: 1 },
-    ],
-    ["do not hide an increment that counts twice", { incident: "forgotten key" }, { countedTwice: 1 }],
-  ])("%s", async (_, scenario, expected) => {
-    for (const seed of SEEDS)
-      expect({ seed, ...(await watch(seed, hasIds, scenario)) }).toMatchObject({
-        seed,
-        ...KEPT,
-        ...expected,
-      });
-  });
-});
+  ["that report a process ID", true],
+  ["of older releases without a process ID", false],
+])(
+  "the dashboard's safety checks, given delayed, reordered and lost statuses from nodes %s,",
+  (_, hasIds) => {
+    it.each<[string, Scenario, object]>([
+      ["raise no false alarm about lost or double-counted writes", {}, {}],
+      ["raise no false alarm while the state machines are stalled", { incident: "stall" }, {}],
+      ["raise no false alarm when the nodes' clocks jump", { incident: "clock jump" }, {}],
+      [
+        "raise no false alarm when a new cluster reuses the revisions of earlier writes",
+        { incident: "new cluster" },
+        {},
+      ],
+      [
+        "report exactly 6 lost writes if 6 are lost, and count every deduplicated retry",
+        { restarts: false, lostChanges: 6 },
+        { lost: 6, unseenReplays: 0 },
+      ],
+      // Changes that a dead process never reported raise the revision, so they hide a loss of the same size.
+      [
+        "report a loss if 300 writes are lost after random restarts",
+        { lostChanges: 300 },
+        { lost: expect.toSatisfy((lost) => lost > 0 && lost <= 300) },
+      ],
+      ["report a replica whose state digest differs", { incident: "divergence" }, { hasDiverged: true }],
+      [
+        "report two increments that got the same revision",
+        { incident: "repeated revision" },
+        { sameRevision: 1 },
+      ],
+      ["report a retried increment that counted twice", { incident: "forgotten key" }, { countedTwice: 1 }],
+    ])("%s", async (_, scenario, expected) => {
+      for (const seed of SEEDS)
+        expect({ seed, ...(await watch(seed, hasIds, scenario)) }).toMatchObject({
+          seed,
+          ...KEPT,
+          ...expected,
+        });
+    });
+  },
+);

@@ -46,8 +46,8 @@ function numbered(prefix: string, count: number): string[] {
 
 const keysOf = ({ rows }: Listing): string[] => rows.map(({ key }) => key);
 
-describe("the query of the counter list", () => {
-  it("round-trips through a URL", () => {
+describe("the search of the dashboard's counter list", () => {
+  it("keeps its text, order, page and expanded groups when it is written to a URL and parsed again", () => {
     const query = { search: "a+b &c/%[x]*", order: "tree", page: 3, open: ["a:", "a:#:"] } as const;
     expect(parseListQuery(new URL(listAddress(query), "http://localhost").searchParams)).toEqual(query);
   });
@@ -57,32 +57,32 @@ describe("the query of the counter list", () => {
   });
 
   it.for([
-    ["all keys lists just the searched prefix", "items:", [""], ["items:"], undefined],
+    ["all keys, lists just the searched prefix", "items:", [""], ["items:"], undefined],
     [
-      "overlapping prefixes lists each prefix once if the search is empty",
+      "overlapping prefixes, lists each prefix once if the search is empty",
       "",
       ["b:", "a:x", "a:", "b:"],
       ["a:", "b:"],
       undefined,
     ],
     [
-      "two prefixes lists just the searched prefix inside one of them",
+      "two prefixes, lists just the searched prefix if it lies inside one of them",
       "a:x",
       ["a:", "b:"],
       ["a:x"],
       undefined,
     ],
-    ["two prefixes lists nothing for a search outside both", "c", ["a:", "b:"], [], undefined],
-    ["two prefixes applies a glob that starts with * to both", "*:1", ["a:", "b:"], ["a:", "b:"], "*:1"],
+    ["two prefixes, lists nothing for a search outside both", "c", ["a:", "b:"], [], undefined],
+    ["two prefixes, applies a glob that starts with * to both", "*:1", ["a:", "b:"], ["a:", "b:"], "*:1"],
     [
-      "two prefixes applies a glob only to the prefix that it starts with",
+      "two prefixes, applies a glob only to the prefix that the glob starts with",
       "b:?x",
       ["a:", "b:"],
       ["b:"],
       "b:?x",
     ],
     [
-      "all keys treats escaped brackets in a glob as part of the prefix",
+      "all keys, matches escaped brackets in a glob literally, as part of the prefix",
       prefixSearch("a[0]:"),
       [""],
       ["a[0]:"],
@@ -119,7 +119,7 @@ describe("paging through the counter list", () => {
     expect(keysOf(await pager.read(source, 2))).toEqual(second);
   });
 
-  it("merges the rankings of several prefixes, with exact values", async () => {
+  it("sorts the counters of several prefixes into one order by value, ascending or descending, without rounding 64-bit values", async () => {
     const source = await fill();
     const ascending = readable.map((_, at) => 2n ** 62n + BigInt(at));
     for (const [order, values] of [
@@ -154,7 +154,7 @@ describe("the per-period counters of one key in the counter list", () => {
     return { client: { list } as unknown as Source["client"], signal: new AbortController().signal };
   }
 
-  it("collapse into one row with the latest period's value, unless their suffixes look like IDs or the search names them", async () => {
+  it('collapse into one row with the latest period\'s value, unless the suffix could be an ID (user:2025) or the user searches for "key:"', async () => {
     const others = ["user:2025", "user:2026", "v", "v:2026-01-01:home", "v:2026-W01"];
     const source = await fill([...others, ...days("v", 3)]);
     const listing = await new KeyPager(findScope("", [""])).read(source, 1);
@@ -210,7 +210,7 @@ describe("the tree of counters", () => {
     expect(totals).toEqual({ counters: 5, sum: 31n });
   });
 
-  it("adds a `more` row to a group whose children the node has truncated", async () => {
+  it("ends an expanded group of 1,001 counters with a `more` row, because the node returns only some of them", async () => {
     const source = await sourceWith(numbered("a:", 1_001).map((key) => [key, 1]));
     const { rows } = await readTree(source, [""], ["a:"]);
     expect(rows.at(-1)).toMatchObject({ kind: "more", key: "a:", parents: ["a:"] });
@@ -238,7 +238,7 @@ describe("the meter that ranks the busiest keys", () => {
     expect(meter.endTurn(6_000, false)).toMatchObject([{ key: "once", up: 1 }]);
   });
 
-  it("does not take an expiry for a decrease", () => {
+  it("counts no decrease when a counter expires, and counts its next value as an increase from 0", () => {
     const meter = new RateMeter(2, 0);
     record(meter, "limit", 100);
     meter.record({ key: "limit", value: 0n, deleted: true });
@@ -247,7 +247,7 @@ describe("the meter that ranks the busiest keys", () => {
     expect(meter.endTurn(1_000, false)).toMatchObject([{ key: "limit", up: 3, down: 0 }]);
   });
 
-  it("reports no rate for a change whose previous value is older than the window", () => {
+  it("reports a rate of 0 for a changed key if its previous value was seen before the measuring window began", () => {
     const meter = new RateMeter(2, 0);
     record(meter, "slow", 0);
     for (const nowMs of [1_000, 2_000, 3_000]) meter.endTurn(nowMs, true);
@@ -267,7 +267,7 @@ describe("the meter that ranks the busiest keys", () => {
   });
 });
 
-describe("the change feed for the busiest keys", () => {
+describe("the watch stream that feeds the dashboard's ranking of the busiest keys", () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => void vi.useRealTimers());
 
@@ -290,7 +290,7 @@ describe("the change feed for the busiest keys", () => {
     return { watches, reports, write, stop };
   }
 
-  it("samples a flood of changes, reports the overload, and still finds the rate of a hot key", () => {
+  it("only samples the changes when there are too many, reports the overload, and still measures the rate of a hot key", () => {
     const { watches, reports, write } = start("", [""]);
     for (let turn = 0; turn < 3; turn++) {
       write("hot", turn * 600);
@@ -304,7 +304,7 @@ describe("the change feed for the busiest keys", () => {
     expect(reports.at(-1)).toMatchObject({ state: "live", keys: [], isOverloaded: false });
   });
 
-  it("watches several prefixes in turn with one stream, and ranks only matching keys", () => {
+  it("alternates between the two prefixes that a token may read, and ranks only the keys that match the search", () => {
     const { watches, reports, write, stop } = start("*:x", ["a:", "b:"]);
     for (let turn = 0; turn < 12; turn++) {
       expect([...watches.values()]).toEqual([turn % 2 === 0 ? "a:" : "b:"]);
@@ -324,7 +324,7 @@ describe("the change feed for the busiest keys", () => {
     expect([watches.size, vi.getTimerCount()]).toEqual([0, 0]);
   });
 
-  it("does not report an idle cluster while the watch is disconnected", () => {
+  it("reports itself as disconnected while it waits to reconnect, so that the cluster does not look idle", () => {
     const { watches, reports } = start("", [""]);
     for (const listener of watches.keys()) listener.state("waiting");
     vi.advanceTimersByTime(TURN_MS);

@@ -116,7 +116,7 @@ it(
 );
 
 it(
-  "updates values, TTLs and the busiest keys live, at phone width in the dark theme",
+  "the counter list updates values, TTLs and the busiest keys as counters change, and fits a phone's width in the dark theme",
   LONG,
   async (context) => {
     const cluster = await stage.real(context);

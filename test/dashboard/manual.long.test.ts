@@ -65,7 +65,7 @@ async function search(page: Page, query: string): Promise<string> {
 
 describe("the manual", { timeout: 120_000 }, () => {
   it.for(["/docs", "/docs/", "/docs/security"])(
-    "is searched with the keyboard from %s",
+    "opens the matching page when the user presses /, types part of an error code and presses Enter, starting at %s",
     async (path, context) => {
       const { page, complaints } = await visit(context, path);
       await page.keyboard.press("/");
@@ -170,7 +170,7 @@ describe("the manual", { timeout: 120_000 }, () => {
     expect(complaints).toEqual([]);
   });
 
-  it("has diagrams, highlighting and the dark theme without JavaScript, and no dead buttons", async (context) => {
+  it("with JavaScript disabled still shows diagrams, syntax highlighting and the dark theme, and hides all buttons", async (context) => {
     const page = await (await start(context)).newPage({ javaScriptEnabled: false, colorScheme: "dark" });
     onTestFinished(() => page.close());
     await page.goto(`${root}/docs/internals/architecture`);

@@ -53,14 +53,14 @@ describe("the dashboard's check for lost writes", () => {
     }
   });
 
-  it("keeps counting the writes that a node acknowledged before its restart", () => {
+  it("includes the writes that a node acknowledged before its restart in the total, and reports no loss", () => {
     const ledger = new PromiseTracker();
     ledger.addSnapshot(counting("n1", { acknowledged: 50, revision: 50, uptimeMs: 90_000 }));
     ledger.addSnapshot(counting("n1", { acknowledged: 5, revision: 55, start: 50, uptimeMs: 700 }));
     expect(ledger.promises(leaderAt(55), START)).toMatchObject({ acknowledged: 55, lost: 0 });
   });
 
-  it("detects a restart even if the new process already has a longer uptime than the old process had", () => {
+  it("adds up the writes of a node's old and new process, even if the new process reports the longer uptime", () => {
     const ledger = new PromiseTracker();
     ledger.addSnapshot(counting("n1", { acknowledged: 35_000, revision: 35_000, uptimeMs: 120_000 }));
     ledger.promises(leaderAt(35_000), START);
@@ -158,7 +158,7 @@ describe("the time series behind the charts", () => {
     expect(history.series(60).increments).toEqual([null, 100, null, 7]);
   });
 
-  it("samples each status snapshot only once, so that a curve ends when updates stop", () => {
+  it("records a gap instead of repeating the last value if no new status has arrived since the previous sample", () => {
     const history = new History();
     const [view] = views([5]);
     if (view === undefined) throw new Error("no view");

@@ -28,7 +28,7 @@ it("reports a healthy cluster from statuses that one node relays for its peers, 
   expect(rankUrls(view, "leader")).toEqual([HOME]);
 });
 
-it("warns that a node may still be running if the node that relays its status to the page cannot reach it", () => {
+it("warns that a missing node may still be running if the page's only source of statuses is a peer that cannot reach it", () => {
   const model = new ClusterModel(HOME, START);
   model.addSnapshot(HOME, snapshot("n1", undefined, { misses: ["n2", "n3"] }), START + 5_000);
   const [caveat, , missing] = model.view(START + 5_000).verdict.notes;
@@ -51,7 +51,7 @@ it("prefers a node's direct status stream, and uses the relayed stream when the 
   expect(rankUrls(model.view(START + 2_000), "leader")).toEqual([HOME]);
 });
 
-it("identifies a node by its status, not by the URL that delivered it, and ignores other clusters", () => {
+it("attributes a status to the node ID in it, even if it came from another node's URL, and ignores a status from another cluster", () => {
   const model = new ClusterModel(HOME, START);
   model.addSnapshot(HOME, snapshot("n1"), START);
   model.addSnapshot(urlOf("n2"), snapshot("n3"), START);
@@ -63,7 +63,7 @@ it("identifies a node by its status, not by the URL that delivered it, and ignor
   expect(rankUrls(view, "leader")).toEqual([HOME, urlOf("n2")]);
 });
 
-it("marks only the relaying node as disconnected when the load balancer moves the stream to another node", () => {
+it("when the stream through a load balancer breaks, marks only the node that served it as disconnected, and keeps the other nodes live", () => {
   const model = relayAll();
   const links = (): readonly string[] => model.view(START + 200).nodes.map(({ link }) => link);
   model.setLinkState(HOME, "connecting", START + 100);
@@ -72,7 +72,7 @@ it("marks only the relaying node as disconnected when the load balancer moves th
   expect(links()).toEqual(["connecting", "live", "live"]);
 });
 
-it("stops connecting to member URLs that never work, and tries them again when the relayed snapshots stop", () => {
+it("stops dialing unreachable member URLs while one node passes on all statuses, and dials them again when those statuses stop", () => {
   const model = relayAll();
   expect(model.streamUrls(START)).toEqual([HOME, urlOf("n2"), urlOf("n3")]);
   for (let second = 1; second <= 11; second++) relayAll(model, START + second * 1_000);

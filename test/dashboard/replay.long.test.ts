@@ -85,7 +85,7 @@ describe("the election replay", { timeout: 180_000 }, () => {
   });
 
   it.for(["isolated", "silent"])(
-    "shows that the old leader was %s, scrolls into view on a phone, and does not play under reduced motion",
+    "after a failover shows that the old leader was %s, fits a phone's screen, and does not autoplay under reduced motion",
     async (fault, context) => {
       const cluster = await stage.real(context);
       await cluster.heal();

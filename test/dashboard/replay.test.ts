@@ -168,7 +168,7 @@ describe("the election replay", () => {
     expect(outline(replay(failOver().events(), watching(...views)))[1]).toBe(cause);
   });
 
-  it("shows a cut-off leader step down and return", () => {
+  it("shows a partitioned leader stepping down, and then following the new leader once the partition heals", () => {
     const cluster = failOver();
     cluster.tick(60);
     cluster.cut.clear();
@@ -208,7 +208,7 @@ describe("the election replay", () => {
     },
   );
 
-  it("shows the restart of the old leader before the election that it wins", () => {
+  it("shows a killed leader's restart before the election steps if that node wins the election again", () => {
     const cluster = new ReportingCluster(3);
     cluster.reportStart(cluster.at(1));
     cluster.loseLeader().tick(60, [cluster.at(1)]);
@@ -220,7 +220,7 @@ describe("the election replay", () => {
     expect(steps.slice(-6, -1)).toEqual(["vote n2", "win n1", "follow n2", "missing", "commit n1"]);
   });
 
-  it("shows the commit after the restart if the majority needed the restarted node", () => {
+  it("shows the new leader's first commit after the old leader's restart if that commit needed the restarted node", () => {
     const cluster = new ReportingCluster(3).loseLeader();
     cluster.drops = ({ kind, to }) => to === "n3" && !/vote/i.test(kind);
     cluster.elect(cluster.at(2));

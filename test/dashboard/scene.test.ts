@@ -24,7 +24,7 @@ function missing(node: ViewedNode, id: string): ViewedNode {
 }
 
 describe("the cluster diagram", () => {
-  it("gives each Raft role an appearance and a label", () => {
+  it("labels each node by its role (leader, candidate, learner, joining), and draws a pre-candidate like a candidate", () => {
     const view = viewOf(5, {
       n2: { status: { role: "preCandidate" } },
       n3: { status: { role: "candidate" } },
@@ -40,7 +40,7 @@ describe("the cluster diagram", () => {
     ]);
   });
 
-  it("draws a role of a later version as a follower, with the role's name", () => {
+  it("draws a node with an unknown role from a newer release like a follower, labelled with that role's name", () => {
     const view = viewOf(3, { n2: { status: { role: "witness" as never } } });
     expect(buildScene(view).nodes[1]).toMatchObject({ appearance: "follower", role: "witness" });
   });
@@ -53,7 +53,7 @@ describe("the cluster diagram", () => {
     expect(leader?.appearance).toBe("leader");
   });
 
-  it("distinguishes a node that refuses connections, a silent node, and a node that never responded", () => {
+  it("draws a node as down if it refuses connections, as silent if it stops responding, and as unheard if it never responded", () => {
     const [, down, silent] = buildScene(viewWithout(3, { refused: ["n2"], silent: ["n3"] })).nodes;
     expect(down).toMatchObject({
       appearance: "down",
@@ -83,7 +83,7 @@ describe("the cluster diagram", () => {
     expect(edges[0]).toMatchObject({ state: "open", roundTripMs: 0.3, touchesLeader: true });
   });
 
-  it("distinguishes cut links, one-way cuts, and links to a node that is down", () => {
+  it("draws a link as cut if neither node reaches the other, as half cut if one direction fails, and as gone if a node never responded", () => {
     const both = buildScene(viewOf(3, { n1: cutFrom("n2"), n2: cutFrom("n1") }));
     expect(both.edges.map(({ state }) => state)).toEqual(["cut", "open", "open"]);
     expect(both.nodes[0]?.description).toBeMessage("figure with a cut link");
@@ -165,7 +165,7 @@ describe("the Raft message traffic in the diagram", () => {
     expect(new MessageTraffic().dots(viewOf(3))).toEqual([]);
   });
 
-  it("animates 3 dots once for 500 appends, and counts all 500 in the rate", () => {
+  it("animates only 3 dots for a status that reports 500 append messages, but counts all 500 in the link's message rate", () => {
     const traffic = new MessageTraffic();
     traffic.dots(later([], 1));
     const next = later([{ to: "n2", kind: "append", count: 500 }], 2);
@@ -207,7 +207,7 @@ describe("the Raft message traffic in the diagram", () => {
   });
 });
 
-describe("the animated message dots", () => {
+describe("the dots that animate Raft messages in the cluster diagram", () => {
   const dot = {
     from: { x: 0, y: 0 },
     to: { x: 650, y: 65 },
@@ -235,7 +235,7 @@ describe("the animated message dots", () => {
     expect(flight.advanceTo(325)).toEqual([]);
   });
 
-  it("are limited to DOTS_MAX, and the dots that start first are kept", () => {
+  it("are limited to 64 when 200 are added, and those that start first are kept", () => {
     const flight = new DotAnimation();
     const many = Array.from({ length: 100 }, (_, at) => ({ ...dot, delayMs: 100 - at }));
     flight.add(many, 0);

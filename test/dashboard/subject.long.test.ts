@@ -242,58 +242,62 @@ it(
   },
 );
 
-it("leads support staff from the list of subjects to voiding a mistyped grant", SLOW, async (context) => {
-  await stage.begin(context);
-  const { node, client } = await startCustomer();
-  await client.subjects.update("globex", { plan: "team" });
-  await client.usage.record({ policy: "tokens", subject: "acme", event: "over", by: 2_500 });
-  const { token } = await client.createToken("support", { customers: [""] });
-  await client.setAccess({});
-  const { page, complaints } = await stage.open(node.url);
-  await page.getByLabel("Token", { exact: true }).fill(token);
-  await page.keyboard.press("Enter");
-  await page.getByRole("table", { name: "Notices" }).getByText("credit is used up").waitFor();
-  await page.getByLabel("Plan", { exact: true }).selectOption("pro");
-  await expectRows(page, "Subjects", [
-    ["acme", "pro", expect.stringContaining("tokens: 0 left"), "by tokens"],
-  ]);
-  expect(await violations(page)).toEqual([]);
+it(
+  "support staff can find a customer in the subject list, grant credit, and void the mistyped grant, which leaves 0 credit",
+  SLOW,
+  async (context) => {
+    await stage.begin(context);
+    const { node, client } = await startCustomer();
+    await client.subjects.update("globex", { plan: "team" });
+    await client.usage.record({ policy: "tokens", subject: "acme", event: "over", by: 2_500 });
+    const { token } = await client.createToken("support", { customers: [""] });
+    await client.setAccess({});
+    const { page, complaints } = await stage.open(node.url);
+    await page.getByLabel("Token", { exact: true }).fill(token);
+    await page.keyboard.press("Enter");
+    await page.getByRole("table", { name: "Notices" }).getByText("credit is used up").waitFor();
+    await page.getByLabel("Plan", { exact: true }).selectOption("pro");
+    await expectRows(page, "Subjects", [
+      ["acme", "pro", expect.stringContaining("tokens: 0 left"), "by tokens"],
+    ]);
+    expect(await violations(page)).toEqual([]);
 
-  await page.getByRole("table", { name: "Subjects" }).getByRole("link", { name: "acme" }).click();
-  await page.getByRole("button", { name: "Grant credit…" }).click();
-  await page.getByLabel("Amount").fill("5,000,000");
-  await expectTexts(page, "dialog dd", ["0", "100", "4,999,900"]);
-  await page.keyboard.press("Enter");
-  await page.locator(".limits-left", { hasText: "4,999,900 left" }).waitFor();
-  await page.getByRole("button", { name: "Void…" }).click();
-  await expectTexts(page, "dialog dd", ["5,000,000", "100", "4,999,900"]);
-  await page.getByRole("dialog").getByRole("button", { name: "Void" }).click();
-  await expectTexts(page, ".limits-left", [ANY, ANY, "0 left"]);
-  expect(await client.grants.list("tokens", "acme")).toContainEqual(
-    expect.objectContaining({ state: "voided", used: 100n }),
-  );
-  await expectTexts(page, "#subject-overview .one-actions [role=status]", [
-    expect.stringMatching(/^Voided.* 100 /),
-  ]);
-  await expectRows(page, "Grants", [
-    [ANY, "voided", "5,000,000", "100", "0", ANY, ANY, "Bill again…"],
-    ["order-7", "spent", "5,000", "5,000", "0", ANY, ANY, "Bill again…"],
-  ]);
-  await client.policies.update("tokens", { maxOverage: 20_000 });
-  await expectTexts(page, ".limits-left", [ANY, ANY, "20,000 left"]);
-  await expectTexts(page, ".limits-used[data-part=overage]", ["0 of 20,000 overage used"]);
+    await page.getByRole("table", { name: "Subjects" }).getByRole("link", { name: "acme" }).click();
+    await page.getByRole("button", { name: "Grant credit…" }).click();
+    await page.getByLabel("Amount").fill("5,000,000");
+    await expectTexts(page, "dialog dd", ["0", "100", "4,999,900"]);
+    await page.keyboard.press("Enter");
+    await page.locator(".limits-left", { hasText: "4,999,900 left" }).waitFor();
+    await page.getByRole("button", { name: "Void…" }).click();
+    await expectTexts(page, "dialog dd", ["5,000,000", "100", "4,999,900"]);
+    await page.getByRole("dialog").getByRole("button", { name: "Void" }).click();
+    await expectTexts(page, ".limits-left", [ANY, ANY, "0 left"]);
+    expect(await client.grants.list("tokens", "acme")).toContainEqual(
+      expect.objectContaining({ state: "voided", used: 100n }),
+    );
+    await expectTexts(page, "#subject-overview .one-actions [role=status]", [
+      expect.stringMatching(/^Voided.* 100 /),
+    ]);
+    await expectRows(page, "Grants", [
+      [ANY, "voided", "5,000,000", "100", "0", ANY, ANY, "Bill again…"],
+      ["order-7", "spent", "5,000", "5,000", "0", ANY, ANY, "Bill again…"],
+    ]);
+    await client.policies.update("tokens", { maxOverage: 20_000 });
+    await expectTexts(page, ".limits-left", [ANY, ANY, "20,000 left"]);
+    await expectTexts(page, ".limits-used[data-part=overage]", ["0 of 20,000 overage used"]);
 
-  await page.getByRole("button", { name: "Bill again…" }).last().click();
-  await page.getByRole("dialog").getByRole("alert").waitFor();
-  expect(await page.getByRole("dialog").getByRole("button", { name: "Void" }).isDisabled()).toBe(true);
-  await page.getByRole("button", { name: "Cancel" }).click();
-  await page.getByRole("button", { name: "Bill again…" }).first().click();
-  await expectTexts(page, "dialog dd", ["5,000,000", "0", "5,000,000", "100", "100"]);
-  expect(await violations(page)).toEqual([]);
-  await page.getByRole("dialog").getByRole("button", { name: "Void" }).click();
-  await expectTexts(page, ".limits-used[data-part=overage]", ["100 of 20,000 overage used"]);
-  expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
-});
+    await page.getByRole("button", { name: "Bill again…" }).last().click();
+    await page.getByRole("dialog").getByRole("alert").waitFor();
+    expect(await page.getByRole("dialog").getByRole("button", { name: "Void" }).isDisabled()).toBe(true);
+    await page.getByRole("button", { name: "Cancel" }).click();
+    await page.getByRole("button", { name: "Bill again…" }).first().click();
+    await expectTexts(page, "dialog dd", ["5,000,000", "0", "5,000,000", "100", "100"]);
+    expect(await violations(page)).toEqual([]);
+    await page.getByRole("dialog").getByRole("button", { name: "Void" }).click();
+    await expectTexts(page, ".limits-used[data-part=overage]", ["100 of 20,000 overage used"]);
+    expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
+  },
+);
 
 it("shows a customer as out of credit if its grant was spent in an earlier period", SLOW, async (context) => {
   await stage.begin(context);
@@ -321,7 +325,7 @@ it("shows a customer as out of credit if its grant was spent in an earlier perio
 });
 
 it(
-  "previews that a credit grant first pays off the overage from before a usage reset",
+  "the dialog for granting credit previews that 100 of 1,000 credits pay off earlier overage, even after a usage reset",
   SLOW,
   async (context) => {
     await stage.begin(context);
@@ -361,21 +365,25 @@ it(
   },
 );
 
-it("tags periods as ended or closed after a customer's billing anchor changes", SLOW, async (context) => {
-  await stage.begin(context);
-  const { node, client } = await startCustomer();
-  // The new period's name is earlier than both its start and the name of the period that it ends.
-  await client.subjects.update("acme", { anchor: "2030-02-25T00:00:00Z", newPeriod: true });
-  await node.advance("1m");
-  const { key } = await client.limit({ policy: "tokens", subject: "acme" });
-  const { page } = await stage.open(`${node.url}/counters?key=tokens:acme:2030-03`);
-  await expectTexts(page, "#one-summary .tag", ["ended"]);
-  await node.advance("10d");
-  await page.goto(`${node.url}/counters?key=${key}`);
-  await expectTexts(page, "#one-summary .tag", ["closed"]);
-  await page.goto(`${node.url}/subjects?name=acme`);
-  await page.getByRole("button", { name: "from 2030-03-21" }).waitFor();
-});
+it(
+  "after a customer's billing anchor changes, tags the old period's counter as ended, and the next period's as closed 10 days later",
+  SLOW,
+  async (context) => {
+    await stage.begin(context);
+    const { node, client } = await startCustomer();
+    // The new period's name is earlier than both its start and the name of the period that it ends.
+    await client.subjects.update("acme", { anchor: "2030-02-25T00:00:00Z", newPeriod: true });
+    await node.advance("1m");
+    const { key } = await client.limit({ policy: "tokens", subject: "acme" });
+    const { page } = await stage.open(`${node.url}/counters?key=tokens:acme:2030-03`);
+    await expectTexts(page, "#one-summary .tag", ["ended"]);
+    await node.advance("10d");
+    await page.goto(`${node.url}/counters?key=${key}`);
+    await expectTexts(page, "#one-summary .tag", ["closed"]);
+    await page.goto(`${node.url}/subjects?name=acme`);
+    await page.getByRole("button", { name: "from 2030-03-21" }).waitFor();
+  },
+);
 
 it("trims the spaces around a pasted subject name in the search", SLOW, async (context) => {
   await stage.begin(context);

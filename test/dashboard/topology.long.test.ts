@@ -94,7 +94,7 @@ describe("the cluster diagram", { timeout: 180_000 }, () => {
 });
 
 describe("the cluster view", { timeout: 180_000 }, () => {
-  it("shows every column for five nodes with long names in a window of 1280 px", async (context) => {
+  it("fits its tables into a window of 1280 px without clipping a column, with five nodes that have long names", async (context) => {
     await stage.begin(context);
     const cluster = await FakeCluster.start(5, "127.0.0.1", (number) => `raftally-production-${number}`);
     context.onTestFinished(() => cluster.close());
@@ -109,7 +109,7 @@ describe("the cluster view", { timeout: 180_000 }, () => {
     expect(clipped).toEqual([0, 0]);
   });
 
-  it("keeps the data of the charts during a visit to another view, and resumes the animation", async (context) => {
+  it("still has the charts' earlier samples, and animates messages again, when the user returns from another view", async (context) => {
     const cluster = await stage.recorded(context, 3);
     const { page, complaints } = await stage.open(cluster.url);
     const lines = page.locator(".chart", { hasText: "Entries behind" }).locator(".chart-now > span");

@@ -68,7 +68,7 @@ describe("the lookup of a counter's quota", () => {
     expect(periods.at(-1)).toMatchObject({ period: "2030-03-11", value: 7n });
   });
 
-  it("finds nothing while a node runs an earlier release", async () => {
+  it("returns no quota, rather than an error, while a node runs an earlier release that lacks the API", async () => {
     const cluster = memoryCluster();
     const maySee = (prefix: string): boolean => prefix === "tokens:acme:";
     await cluster.client.policies.put("tokens", { max: 100, per: "day" });
@@ -88,8 +88,8 @@ describe("the lookup of a counter's quota", () => {
   }, 30_000);
 });
 
-describe("the periods of a key without a policy", () => {
-  it("finds the current period in the chosen zone, whatever range the chart has", async () => {
+describe("the dashboard's choice of period for a per-period counter that has no quota policy", () => {
+  it("uses today's date in the chosen time zone for the current key, even if the chart shows a range in the past", async () => {
     const cluster = memoryCluster();
     const selection = { per: "day", zone: AUCKLAND, from: "2020-01-01", to: "2020-01-31" } as const;
     setTime(cluster, "2030-03-10T10:00:00Z");
@@ -124,12 +124,12 @@ describe("the periods of a key without a policy", () => {
 describe("the amount that reservations hold, in a counter's bar chart,", () => {
   const layOutOne = (value: bigint, held: bigint) => layOut([{ period: "2030", value, held }]);
 
-  it("is drawn as the top part of the bar", () => {
+  it("is drawn as the top quarter of the bar if 25 of a value of 100 are held", () => {
     const { bars, heldBars } = layOutOne(100n, 25n);
     expect([bars, heldBars]).toEqual([["M0.12 100v-100h0.76v100z"], "M0.12 25v-25h0.76v25z"]);
   });
 
-  it("is above the bar and within the axis if it is negative", () => {
+  it("is drawn above the bar, with the axis extended to fit, if the held amount is negative", () => {
     const { ticks, heldBars } = layOutOne(50n, -50n);
     expect([ticks.at(-1), heldBars]).toEqual([100, "M0.12 0v50h0.76v-50z"]);
   });
@@ -148,7 +148,7 @@ describe("saving a subject's policy override", () => {
     expect(await read()).toEqual({ max: 300n, enforce: false, zone: AUCKLAND });
   });
 
-  it("can be repeated after a lost response", async () => {
+  it("succeeds and keeps the new limit if the same form is submitted twice, as after a lost response", async () => {
     const { client } = memoryCluster();
     await client.policies.put("tokens", { max: 100, per: "month" });
     const stored = fillForm(undefined);

@@ -85,7 +85,7 @@ describe("the health summary during a network partition", () => {
     expect(verdict.notes).toHaveLength(2);
   });
 
-  it("describes a split into two groups in a single note", () => {
+  it("names both groups in a single note if five nodes are split into groups of two and three", () => {
     const [few, many] = [
       ["n1", "n2"],
       ["n3", "n4", "n5"],
@@ -122,7 +122,7 @@ describe("the health summary during a network partition", () => {
     ]);
   });
 
-  it("distinguishes a node that can only receive, a node that can only send, and a single one-way cut", () => {
+  it("says that a node can only receive, that it can only send, or that one link is cut one way, depending on which directions fail", () => {
     const unheard = { n1: LEADS, n2: {}, n3: cut };
     expect(verdictOf({ nodes: unheard }).notes).toEqual([expect.toBeMessage("only receives", "n3")]);
     const deaf = { n1: { ...LEADS, misses: ["n3"] }, n2: { misses: ["n3"] }, n3: {} };

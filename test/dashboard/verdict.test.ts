@@ -57,7 +57,7 @@ describe("the health summary when no node responds", () => {
     });
   });
 
-  it("reports no response after 5 s", () => {
+  it("shows an error with the node's address if nothing has responded 5 s after loading", () => {
     const verdict = new ClusterModel("http://127.0.0.1:4000", START).view(START + 5_000).verdict;
     expect(verdict).toMatchObject({
       tone: "bad",
@@ -82,7 +82,7 @@ describe("the health summary when no node responds", () => {
 });
 
 describe("the health summary when a node is missing", () => {
-  it("warns that the cluster cannot lose another node", () => {
+  it("warns that the cluster cannot lose another node if one of three is down", () => {
     const verdict = verdictOf({
       nodes: { n1: LEADS, n2: { misses: ["n3"] } },
       gone: { n3: 9_000 },
@@ -116,7 +116,7 @@ describe("the health summary when a node is missing", () => {
     ]);
   });
 
-  it("reports a node that has never responded", () => {
+  it("adds a note that names a node which has never responded", () => {
     const verdict = verdictOf({ nodes: { n1: { ...LEADS, misses: ["n3"] }, n2: { misses: ["n3"] } } });
     expect(verdict.notes).toEqual([expect.toBeMessage("node never seen", "n3")]);
   });
@@ -127,7 +127,7 @@ describe("the health summary when a node is missing", () => {
     expect(verdict.notes).toEqual([expect.toBeMessage("reached by peers", "n3", "n1 and n2")]);
   });
 
-  it("relies on one node's report of the leader and its peers if the page reaches only that node", () => {
+  it("counts all three nodes as up if the page reaches only one node, and that node reports that it reaches the other two", () => {
     const verdict = verdictOf({ nodes: { n1: { leader: "n2" } } });
     expect(verdict.sentence).toBeMessage("spare nodes", 3, 3, "n2", 7, 1);
     expect(verdict.notes).toEqual([
@@ -221,7 +221,7 @@ describe("the health summary when replicas diverge", () => {
     });
   });
 
-  it("also compares the nodes' current digests at the same applied index", () => {
+  it("names the differing node if three nodes at the same applied index report their current digests and one differs", () => {
     const nodes = { n1: LEADS, n2: {}, n3: { digest: 1 } };
     expect(verdictOf({ nodes }).sentence).toBeMessage("one replica differs", 100, "n3", "n1 and n2");
   });
@@ -263,7 +263,7 @@ describe("the health summary for slow or unhealthy nodes", () => {
     expect(verdict.notes).toEqual([expect.toBeMessage("slow disk", "n2", "340 ms")]);
   });
 
-  it("reports a cluster time that is ahead of most clocks, but not one slow clock", () => {
+  it("warns if the cluster time is 8 h ahead of two of three system clocks, but not if it is ahead of only one", () => {
     const slow = { clockAheadMs: -28_800_000 };
     expect(verdictOf({ nodes: { n1: LEADS, n2: slow, n3: {} } }).notes).toEqual([]);
     expect(verdictOf({ nodes: { n1: LEADS, n2: slow, n3: slow } }).notes).toEqual([

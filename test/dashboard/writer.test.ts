@@ -88,7 +88,7 @@ describe("a click on the increment button", () => {
     expect(sent).toHaveLength(2);
   });
 
-  it("is reported as retried if the node replays a stored result", async () => {
+  it("is reported as retried if the node responds that it had already applied the idempotency key", async () => {
     const { writer } = writerFor(counted(3, { replayed: true }));
     expect(await writer.increment("visits", 1n)).toMatchObject({ retries: 1, replayed: true });
   });

@@ -5,7 +5,7 @@ import { ProcessCluster } from "../../chaos/index.ts";
 
 const CALL = { policy: "tokens", subject: "acme" };
 
-it("a credit grant unblocks the next limit check at every node, and grants and usage notices survive a crash of all nodes", {
+it("granting credit lets a refused customer's next limit check pass at every node, and grants and usage alerts survive a crash of all nodes", {
   timeout: 300_000,
 }, async () => {
   const cluster = await ProcessCluster.start();

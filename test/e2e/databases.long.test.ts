@@ -14,7 +14,7 @@ import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 const SECRET = "the secret of an upgraded cluster";
 const REFUSED = "-ERR DB index is out of range\r\n";
 
-it("an upgraded cluster refuses Redis SELECT 1 until the operator enables databases, and keys can then be moved", {
+it("an upgraded cluster refuses Redis SELECT 1 until the operator enables databases, and export and import then copy keys to database 1", {
   timeout: 180_000,
 }, async (context) => {
   requires(context, "history");

@@ -145,7 +145,7 @@ async function expectOldHolds(cluster: ProcessCluster): Promise<void> {
   expect(await client.events(SEATS)).toMatchObject({ recorded: 4n, held: 2n, unexplained: 7n });
 }
 
-it("an upgrade from 0.3.0 counts each forwarded write and script once, and 0.3.0 then refuses to start", {
+it("a rolling upgrade from 0.3.0 counts each forwarded write and script once, and 0.3.0 then refuses to start on the upgraded data", {
   timeout: 600_000,
 }, async (context) => {
   requires(context, "history");

@@ -198,30 +198,36 @@ it(
   },
 );
 
-it("moves leadership away from a full disk, and lets the full node catch up later", LONG, async (context) => {
-  const { cluster, client, fill } = await startSmall(context, 96);
-  await makeLeader(cluster, "n1");
-  fill("n1", 10 * MIB);
-  await until(async () => (await cluster.leader()) !== "n1", "n1 hands over");
-  await until(() => isAccepted(client.increment("a")), "the new leader accepts writes");
-  const own = cluster.clientOf("n1", { token: OPERATOR });
-  expect(await own.get("a")).toMatchObject({ value: 1n });
+it(
+  "a leader whose disk fills up hands over leadership, and catches up with the new leader once space is freed",
+  LONG,
+  async (context) => {
+    const { cluster, client, fill } = await startSmall(context, 96);
+    await makeLeader(cluster, "n1");
+    fill("n1", 10 * MIB);
+    await until(async () => (await cluster.leader()) !== "n1", "n1 hands over");
+    await until(() => isAccepted(client.increment("a")), "the new leader accepts writes");
+    const own = cluster.clientOf("n1", { token: OPERATOR });
+    expect(await own.get("a")).toMatchObject({ value: 1n });
 
-  fill("n1", 300_000);
-  await untilLevel(cluster, "full", ["n1"]);
-  for (let batch = 0; batch < 10; batch++)
-    await client.batch(Array.from({ length: 500 }, (_, at) => ({ key: `${batch}:${at}:`.padEnd(200, "x") })));
-  await client.increment("a");
-  expect(await own.get("a", { consistency: "stale" })).toMatchObject({ value: 1n });
-  const ping = async (): Promise<string | undefined> => (await pipeline(cluster, "n1", ["PING"]))[0];
-  await until(async () => (await ping()) === "", "n1 closes its Redis port");
+    fill("n1", 300_000);
+    await untilLevel(cluster, "full", ["n1"]);
+    for (let batch = 0; batch < 10; batch++)
+      await client.batch(
+        Array.from({ length: 500 }, (_, at) => ({ key: `${batch}:${at}:`.padEnd(200, "x") })),
+      );
+    await client.increment("a");
+    expect(await own.get("a", { consistency: "stale" })).toMatchObject({ value: 1n });
+    const ping = async (): Promise<string | undefined> => (await pipeline(cluster, "n1", ["PING"]))[0];
+    await until(async () => (await ping()) === "", "n1 closes its Redis port");
 
-  fill("n1");
-  await untilLevel(cluster, "ok", ["n1"]);
-  expect(await own.get("a")).toMatchObject({ value: 2n });
-  await until(async () => (await ping()) === "+PONG", "n1 reopens its Redis port");
-  expect(cluster.crashes).toEqual([]);
-});
+    fill("n1");
+    await untilLevel(cluster, "ok", ["n1"]);
+    expect(await own.get("a")).toMatchObject({ value: 2n });
+    await until(async () => (await ping()) === "+PONG", "n1 reopens its Redis port");
+    expect(cluster.crashes).toEqual([]);
+  },
+);
 
 it(
   "a cluster starts on nearly full disks, serves reads, and refuses writes until space is freed",

@@ -7,7 +7,7 @@ import { raftally } from "../cli/terminal.ts";
 import { oldBackup } from "../store/backup-source.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 
-it("after a backup is restored twice, a client whose deduplication session dates from the first restore loses no increment", {
+it("after a backup is restored twice, a client that opened its retry-deduplication session after the first restore has its next increment counted", {
   timeout: 180_000,
 }, async () => {
   const directory = temporaryDirectory();

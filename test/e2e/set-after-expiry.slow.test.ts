@@ -37,7 +37,7 @@ const WRITES: [string, (key: string) => Promise<unknown>, bigint][] = [
 
 describe.each([900, 3_000])("while %i holds on one counter expire together", (holds) => {
   it.each(WRITES)(
-    "a write through %s is not corrupted by the release of the remaining holds",
+    "a write through %s that arrives midway leaves the expected value, which the remaining expiries do not change",
     async (name, write, value) => {
       const key = `${name}:${holds}`;
       await client.set(key, 10_000);

@@ -159,7 +159,7 @@ describe("a log entry that crashes every node", { timeout: PATIENT_MS }, () => {
     expect((await cluster.clientOf("n3").get("other"))?.value).toBe(1n);
   });
 
-  it("is not acknowledged, and a node that applies it after the others skipped it stops serving", async () => {
+  it("gets no success response, and a node that applies it after the others skipped it detects its divergence and stops serving", async () => {
     let fixed = "";
     const cluster = await startCluster((id) => bugIn(id === fixed ? "nothing" : "apply"));
     expect(await trigger(cluster)).not.toBe(200);
@@ -199,7 +199,7 @@ describe("a log entry that crashes every node", { timeout: PATIENT_MS }, () => {
 
 describe("an exception in the main thread", { timeout: PATIENT_MS }, () => {
   it.each(["response telemetry", "apply telemetry"])(
-    "makes the node exit and name the log entry, if thrown in the %s",
+    "makes the node exit with 1 and name the log entry being applied, if it is thrown by the %s code",
     async (part) => {
       const cluster = await startCluster(() => bugIn(part), 1);
       const { commit } = await cluster.client().status();

@@ -1,3 +1,4 @@
+import { basename } from "node:path";
 import { describe, expect, it } from "vitest";
 import { cases } from "./corpus.ts";
 import { feedAlone } from "./fuzz.ts";
@@ -7,9 +8,9 @@ import { TARGETS, targetOf } from "./targets/index.ts";
 const HANG_MS = 60_000;
 
 describe("a saved fuzz input that once found a bug", () => {
-  it.each(cases().map((kept) => [kept.file.slice(import.meta.dirname.length), kept] as const))(
-    "no longer fails its target: %s",
-    async (_, { target, input }) => {
+  it.each(cases().map((kept) => [kept.target, basename(kept.file), kept] as const))(
+    "causes no crash, hang or invariant violation in the fuzz target %s (input %s)",
+    async (_target, _file, { target, input }) => {
       const known = targetOf(target);
       if (known === undefined) throw new Error(`there is no target ${target}`);
       expect(await feedAlone({ ...known, msMax: HANG_MS }, input)).toBeUndefined();
@@ -30,11 +31,14 @@ describe("a deeply nested input that once found a bug", () => {
     ["3,300", "payloads", payload(3_300)],
     ["4,500", "payloads", payload(4_500)],
     ["9,000", "snapshot-manifest", Buffer.concat([Buffer.from([1]), Buffer.from(manifest)])],
-  ])("with arrays nested %s deep no longer fails the fuzz target %s", async (_, name, input) => {
-    const target = targetOf(name);
-    if (target === undefined) throw new Error(`there is no target ${name}`);
-    expect(await feedAlone({ ...target, msMax: HANG_MS }, input)).toBeUndefined();
-  });
+  ])(
+    "with arrays nested %s deep causes no crash, hang or invariant violation in the fuzz target %s",
+    async (_, name, input) => {
+      const target = targetOf(name);
+      if (target === undefined) throw new Error(`there is no target ${name}`);
+      expect(await feedAlone({ ...target, msMax: HANG_MS }, input)).toBeUndefined();
+    },
+  );
 });
 
 describe("the fuzz targets", () => {

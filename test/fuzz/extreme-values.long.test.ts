@@ -68,7 +68,7 @@ it.each([
   ["10", "4000000000000", "1"],
   ["10", "9223372036854775807", "1"],
 ])(
-  "a sliding-window script whose first argument is %s and whose second is the out-of-range value %s creates no log entry that cannot be applied",
+  "the sliding-window script of Python's limits, with a limit of %s and an out-of-range window of %s s, creates no log entry that cannot be applied",
   async (...args) => {
     const script = ["EVALSHA", "e8ac2a60cb040b0dbb56815a1e9c6fd032ce62e7", "2", "a", "b", ...args];
     expect(await runSteps([[script]])).toEqual([]);

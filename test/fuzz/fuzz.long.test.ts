@@ -13,7 +13,7 @@ const HANG_MS = 60_000;
 
 describe("a fixed sample of fuzz inputs", PATIENT, () => {
   it.each(TARGETS.map((target) => [target.name, target] as const))(
-    "causes no crash, hang, leak or invariant violation in the target %s",
+    'causes no crash, hang, leak or invariant violation when it is fed to the fuzz target "%s"',
     async (_, target) => {
       const inputs = target.sample;
       const outcome = await fuzz({ ...target, msMax: HANG_MS }, { seed: SEED, from: 0, inputs });

@@ -64,7 +64,7 @@ describe("the catalogue of mutants", () => {
     expect(without.map(({ name }) => name)).toEqual([]);
   });
 
-  it("declares only tests that exist", () => {
+  it("names only tests that exist as the tests that must catch a mutant", () => {
     const missing = MUTANTS.flatMap(({ tests }) => tests).filter((declared) => {
       const { file, title } = testOf(declared);
       return title === "" || !titlesIn(withStories(file)).some((known) => mayBe(known, title));
@@ -72,7 +72,7 @@ describe("the catalogue of mutants", () => {
     expect(missing).toEqual([]);
   });
 
-  it("declares only checkers of the simulator and assertions that exist", () => {
+  it("names only simulator checks and assertions that exist as the checks that must catch a mutant", () => {
     const checkers = codeUnder("test/sim") + textOf("test/state-machine/model/credit-invariants.ts");
     const assertions = codeUnder("src") + checkers;
     const missing = MUTANTS.flatMap(({ simulator }) => simulator).filter((declared) => {
@@ -170,9 +170,9 @@ one too high
   });
 
   it.each([
-    ["no reason", section.replace("A number is\none too high\n", ""), "what it stands for"],
-    ["no difference", section.replace(/^-const.*\n^\+const.*\n/m, ""), "changes nothing"],
-    ["no block", section.slice(0, section.indexOf("```")), "plants nothing"],
+    ["no description of the bug", section.replace("A number is\none too high\n", ""), "what it stands for"],
+    ["a diff that changes nothing", section.replace(/^-const.*\n^\+const.*\n/m, ""), "changes nothing"],
+    ["no diff block", section.slice(0, section.indexOf("```")), "plants nothing"],
     [
       "a diff line with an unknown prefix",
       section.replace(" const one", "~const one"),
@@ -183,7 +183,7 @@ one too high
       section.replace("- slow", "- somebody"),
       "nothing that is known: - somebody",
     ],
-  ])("is refused with %s", (_what, broken, message) => {
+  ])("fails to parse, with an error that names the defect, if it has %s", (_what, broken, message) => {
     expect(broken).not.toBe(section);
     expect(() => parseCatalogue(broken)).toThrow(message);
   });

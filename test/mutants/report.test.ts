@@ -10,8 +10,8 @@ function verdict(name: string, changes: Partial<Verdict>): Verdict {
   return { mutant, by: [], strays: [], failed: [], seed: undefined, seeds: undefined, ms: 1, ...changes };
 }
 
-describe("the summary of the mutants", () => {
-  it("names the bug, the checker, the seed and the evidence of a single mutant", () => {
+describe("the summary of a mutation test run", () => {
+  it("reports PASSED for a single caught mutant, with its bug, the check that caught it, the seed and the evidence", () => {
     const lines = formatSummary([
       verdict("local", { by: ["I13 fresh"], detail: "I13 fresh: n2 is behind", seed: 7 }),
     ]);
@@ -21,13 +21,17 @@ describe("the summary of the mutants", () => {
 
   it.for([
     ["survived", {}, "NOT CAUGHT"],
-    ["failed only an undeclared check", { strays: ["I7 committed stays"] }, "I7 committed stays"],
     [
-      "was missed by one killer with --all",
+      "was caught only by a check that its catalogue entry does not name",
+      { strays: ["I7 committed stays"] },
+      "I7 committed stays",
+    ],
+    [
+      "was caught by its test but missed by the simulator, under --all",
       { by: [TEST], failed: ["the simulator"] },
       "NOT BY the simulator",
     ],
-  ] as const)("fails, and describes only the mutant that %s", ([, changes, reason]) => {
+  ] as const)("reports FAILED for two mutants, and describes only the one that %s", ([, changes, reason]) => {
     const lines = formatSummary([verdict("first", { by: [TEST] }), verdict("second", changes)]);
     expect(lines.join("\n")).toContain("second");
     expect(lines.join("\n")).toContain(reason);

@@ -24,7 +24,7 @@ function start(applied: number, ...bodies: readonly EntryBody[]) {
 }
 
 describe("a change of the access rules in the log", () => {
-  it("invalidates writes authorized under older rules at once, and reads only once it is applied", () => {
+  it("makes writes that were authorized under the older rules outdated as soon as it is appended, but reads only once it is applied", () => {
     const { log, changes } = start(0, ADD, REVOCATION, ADD);
     expect([1, 2, undefined].map((version) => changes.isOutdatedInLog(version))).toEqual([
       true,
@@ -43,7 +43,7 @@ describe("a change of the access rules in the log", () => {
     expect([changes.isOutdatedInLog(1), changes.isOutdatedInLog(2)]).toEqual([true, false]);
   });
 
-  it("is detected in entries that a new leader wrote over already scanned entries", () => {
+  it("makes earlier authorizations outdated even if a new leader wrote it over log entries that the node had already checked", () => {
     const { log, changes } = start(0, ADD, ADD, ADD);
     expect(changes.isOutdatedInLog(1)).toBe(false);
     log.entries = append(log.entries.slice(0, 1), 2, REVOCATION, ADD);

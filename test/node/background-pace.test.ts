@@ -8,15 +8,15 @@ function applied(index: number, backlog: Background["backlog"]): PackedApplied {
   return { index, background: { nextDue: 0, backlog } } as PackedApplied;
 }
 
-describe("a follower's request that the leader slow down the removal of expired rows", () => {
-  it("is no longer sent once an apply has hung for 200 ms, even if an earlier apply without an expiry backlog was slow", () => {
+describe("a lagging follower's request that the leader slow down the deletion of expired counters", () => {
+  it("stops once the follower's current apply has run for over 200 ms and so counts as hung, even if an earlier ordinary apply was slow", () => {
     const pace = new BackgroundPace();
     pace.applied(applied(1, undefined), { tookMs: 100, waitedMs: 100 }, 0);
     expect(pace.takeSlowDown(150, 1_150)).toBe(true);
     expect(pace.takeSlowDown(250, 1_250)).toBe(false);
   });
 
-  it("is still sent after an apply has run for 750 ms if an earlier apply of the expiry backlog was slow too", () => {
+  it("is still sent when the current apply has run for 750 ms, if the previous apply of expirations was slow too", () => {
     const pace = new BackgroundPace();
     pace.applied(applied(1, { counters: 0 }), { tookMs: 100, waitedMs: 100 }, 0);
     expect(pace.takeSlowDown(750, 1_750)).toBe(true);

@@ -30,7 +30,7 @@ describe.each([
   ["is only an old voter", joint([3, 4, 5], [1, 2, 3])],
 ])("in a joint configuration in which n1 %s", (_, configuration) => {
   it.each(SETS.map((set) => [set.join(" ") || "nobody", set] as const))(
-    "n1's staleness and divergence checks require both an old and a new majority, given reports from %s",
+    "n1 trusts its own freshness, or blames its own state digest, only if old and new voters each have a majority, given responses from %s",
     (_who, set) => {
       const decided = hasQuorum(configuration, ({ id }) => id === SELF || set.includes(id));
       const contact = new Contact();

@@ -12,7 +12,7 @@ function at(
   return new Map([[LEARNER, { match, last, snapshot }]]);
 }
 
-it("measures a learner's progress against the initial end of the log, and estimates the time left from its rate", () => {
+it("reports a learner at 25% after 250 of the 1,000 entries that it first lacked, even as the log grows, and estimates the time left", () => {
   const catchUp = new CatchUp();
   expect(catchUp.progress(LEARNER)).toBeUndefined();
   catchUp.sample(at(0, 1_000), 0);

@@ -25,7 +25,7 @@ function corrected(): ReducerCluster {
 }
 
 describe("a reset of a cluster time that ran a year ahead", () => {
-  it("resets the clock of every node", () => {
+  it("brings the cluster time back to the system clocks on every node, so that reads use the current year's counter", () => {
     const cluster = corrected();
     const excess = (): number[] =>
       cluster.members.map(({ reducer }) => reducer.clusterTimeAheadMs(cluster.nowMs));
@@ -54,7 +54,7 @@ describe("a reset of a cluster time that ran a year ahead", () => {
     expect(leader.answer(write)).toMatchObject(THIS_YEAR);
   });
 
-  it("applies to the writes and reads at a new leader that has not applied the reset entry yet", () => {
+  it("makes writes and reads use the corrected year even at a new leader that has not applied the reset entry yet", () => {
     const cluster = corrected();
     const [old, next, follower] = [cluster.at(1), cluster.at(2), cluster.at(3)];
     next.holdMachine = true;
@@ -87,7 +87,7 @@ describe("a reset of a cluster time that ran a year ahead", () => {
     expect(leader.answer(read)).toMatchObject({ answer: { key: "visits:2027" } });
   });
 
-  it("does not adopt the time of a single slow clock, even if only a bare majority has reported", () => {
+  it("picks the later time if only two of three clocks have reported, so that a single slow clock cannot set the time", () => {
     const voters = ["n1", "n2", "n3"].map((id) => nodeId(id));
     const clock = new ClusterClock();
     clock.record(nodeId("n1"), 1_000, 0);

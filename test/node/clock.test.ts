@@ -55,7 +55,7 @@ describe("the cluster's time", () => {
     ["a follower's clock is a day behind", [0, -DAY, 0]],
     ["the leader's clock is a day ahead", [DAY, 0, 0]],
     ["the leader's clock is a day behind", [-DAY, 0, 0]],
-  ])("is right although %s", (_title, aheadMs) => {
+  ])("equals the time of the two correct clocks although %s", (_title, aheadMs) => {
     const clock = new ClusterClock();
     for (let now = 0; now <= 60_000; now += 500) {
       tell(clock, now, aheadMs);
@@ -93,7 +93,7 @@ describe("the cluster's time", () => {
     expect(clock.next(VOTERS, 4_000)).toBe(START + 2_500 + DAY);
   });
 
-  it("advances from the time of the latest entry, and reports each node's clock offset", () => {
+  it("advances from the latest entry's timestamp without going back, and gives a node's clock offset only while its report is recent", () => {
     const clock = new ClusterClock();
     clock.reached(START, 100);
     expect(clock.at(350)).toBe(START + 250);

@@ -18,7 +18,7 @@ describe("the staleness of a node's state", () => {
     expect(new Contact().ageMs(100, leads)).toBeUndefined();
   });
 
-  it("is measured on a follower from the last commit index of the leader that it has fully applied", () => {
+  it("is, on a follower, the time since the leader announced the newest commit index that the follower has applied", () => {
     const contact = new Contact();
     contact.recordContact(THREE, 5);
     expect(contact.ageMs(8, follows)).toBeUndefined();
@@ -35,7 +35,7 @@ describe("the staleness of a node's state", () => {
     expect(contact.ageMs(100, follows)).toBe(40);
   });
 
-  it("stays correct while the state machine lags 10,000 commits behind", () => {
+  it("dates from the last applied commit even if the state machine lags 10,000 commits behind", () => {
     const contact = new Contact();
     for (let at = 1; at <= 10_000; at++) contact.leaderCommitted(at, at, 0);
     contact.applied(40);

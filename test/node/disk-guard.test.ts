@@ -58,35 +58,35 @@ function leaders(cluster: ReducerCluster): readonly string[] {
 
 describe("the free-space level of a disk (ok, low or full)", () => {
   it.each<[string, Partial<StoreSpace>, string]>([
-    ["when free space equals the disk reserve: ok", { freeBytes: 84 * MIB }, "ok"],
-    ["when free space is one byte below the disk reserve: low", { freeBytes: 84 * MIB - 1 }, "low"],
+    ["ok when free space equals the disk reserve", { freeBytes: 84 * MIB }, "ok"],
+    ["low when free space is one byte below the disk reserve", { freeBytes: 84 * MIB - 1 }, "low"],
     [
-      "when a larger database raises the disk reserve above the free space: low",
+      "low when a larger database raises the disk reserve above the free space",
       { freeBytes: 100 * MIB, databaseBytes: 20 * MIB },
       "low",
     ],
     [
-      "when reusable SQLite pages make up the rest of the disk reserve: ok",
+      "ok when reusable SQLite pages make up the rest of the disk reserve",
       { freeBytes: 50 * MIB, reusableBytes: 34 * MIB },
       "ok",
     ],
     [
-      "with reusable SQLite pages but no room for a snapshot: low",
+      "low with reusable SQLite pages but no room for a snapshot",
       { freeBytes: 41 * MIB, reusableBytes: 500 * MIB },
       "low",
     ],
     [
-      "when a pending checkpoint will use part of the disk reserve: low",
+      "low when a pending checkpoint will use part of the disk reserve",
       { freeBytes: 90 * MIB, pendingCheckpointBytes: 7 * MIB },
       "low",
     ],
     [
-      "on a small volume, whose disk reserve is smaller: ok",
+      "ok with 36 MiB free on a 64 MiB volume, whose disk reserve is smaller",
       { freeBytes: 36 * MIB, totalBytes: 64 * MIB, databaseBytes: 2 * MIB },
       "ok",
     ],
-    ["with less than 1 MiB free: full", { freeBytes: MIB - 1, reusableBytes: 500 * MIB }, "full"],
-  ])("is right %s", (_title, space, level) => {
+    ["full with less than 1 MiB free", { freeBytes: MIB - 1, reusableBytes: 500 * MIB }, "full"],
+  ])("is classified as %s", (_title, space, level) => {
     const cluster = start(["ok"]);
     measure(cluster, cluster.at(1), space);
     expect(cluster.at(1).reducer.diskSpace?.level).toBe(level);
@@ -109,7 +109,7 @@ describe("the free-space level of a disk (ok, low or full)", () => {
     expect(write(cluster, add("a"))).toBe("applied");
   });
 
-  it("emits one trace event for each change", () => {
+  it("is traced once when it becomes low and once when it is ok again, not at every tick", () => {
     const cluster = start(["low"]);
     cluster.tick(3);
     measure(cluster, cluster.at(1), {});
@@ -149,15 +149,15 @@ describe("a leader whose free disk space is below the reserve", () => {
   });
 
   it.each([
-    ["an add with a delete is refused at cluster version 5", 5, [add("b"), DELETE], "failed"],
+    ["refuses an add with a delete at cluster version 5", 5, [add("b"), DELETE], "failed"],
     [
-      "an add with a delete is applied at cluster version 4, whose followers cannot resend the delete alone",
+      "applies an add with a delete at cluster version 4, whose followers cannot resend the delete alone",
       4,
       [add("b"), DELETE],
       "applied",
     ],
-    ["an add alone is refused at cluster version 4", 4, [add("b")], "failed"],
-  ])("checks forwarded batches: %s", (_, version, commands, kind) => {
+    ["refuses an add alone at cluster version 4", 4, [add("b")], "failed"],
+  ])("given writes that a follower forwards together, %s", (_, version, commands, kind) => {
     const cluster = start(["low", "low", "low"], { version });
     const combiner = new Combiner();
     combiner.addAll(commands);
@@ -178,7 +178,7 @@ describe("a leader whose free disk space is below the reserve", () => {
     expect(cluster.at(1).table.totals().counters).toBe(left);
   });
 
-  it("starts a snapshot to free space when it refuses a write just above the reserve", () => {
+  it("starts a snapshot to free space if a write is refused with DISK_FULL because it would cross the reserve", () => {
     const cluster = start(["ok"]);
     const leader = cluster.at(1);
     const space = { freeBytes: 84 * MIB + 1, snapshotBytes: 20 * MIB };
@@ -192,7 +192,7 @@ describe("a leader whose free disk space is below the reserve", () => {
     expect(leader.reducer.needsSpace).toBe(false);
   });
 
-  it("takes a snapshot as soon as deletes have made the last one too large", () => {
+  it("takes a new snapshot to free space if deletes have left the last snapshot much larger than the database", () => {
     const cluster = start(["ok"]);
     const asked = (space: Partial<StoreSpace>): number => {
       measure(cluster, cluster.at(1), space);
@@ -204,7 +204,7 @@ describe("a leader whose free disk space is below the reserve", () => {
     expect(asked({ snapshotBytes: 20 * MIB, freeBytes: FREE.low })).toBe(1);
   });
 
-  it("compacts its log before the log takes the rest of the disk", () => {
+  it("starts a snapshot to compact its log once a series of deletes has grown the log, with only 4 MiB free", () => {
     const cluster = start(["ok"]);
     const changes = Array.from(
       { length: 500 },
@@ -231,7 +231,7 @@ describe("a cluster whose nodes have different levels of free disk space", () =>
     [["full", "low", "low"], "n2", "DISK_FULL", "applied"],
     [["full", "full", "full"], "n1", "DISK_FULL", "DISK_FULL"],
   ] as const)(
-    "with the levels %j (n1 first) is led by %s, and the result is %s for an add and %s for a delete",
+    "with the disk levels %j (n1 first, and the initial leader) ends up led by %s; an add's result is %s, and a delete's is %s",
     (levels, leader, added, deleted) => {
       const cluster = start(levels);
       cluster.tick(20);
@@ -251,7 +251,7 @@ describe("a cluster whose nodes have different levels of free disk space", () =>
 });
 
 describe("a follower whose disk is full", () => {
-  it("stores no commands until it has room", () => {
+  it("appends no client writes to its log, and catches up once space is freed", () => {
     const cluster = start(["ok", "full", "ok"]);
     write(cluster, add("a"));
     expect(cluster.at(2).appended).toEqual([]);
@@ -315,7 +315,7 @@ describe("a long log on a disk with a reserve", () => {
     },
   );
 
-  it("triggers no snapshot by its entry count if the disk already has a large snapshot", () => {
+  it("triggers no snapshot when it passes the configured entry count, if it is still small and the last snapshot has 512 MiB", () => {
     const cluster = start(["ok"], { node: { snapshotEntries: 5 } });
     measure(cluster, cluster.at(1), { snapshotBytes: 512 * MIB });
     for (let count = 0; count < 10; count++) write(cluster, add("a"));

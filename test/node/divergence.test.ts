@@ -38,7 +38,7 @@ describe("the comparison of state digests", () => {
     expect(watch.add(FOUR, at(10, 2), configuration)).toMatchObject({ kind: "differ", ownIsWrong: true });
   });
 
-  it("keeps the latest indexes and forgets the oldest", () => {
+  it("remembers digests for only the latest 32 log indexes, and so reports no mismatch at an older index", () => {
     const watch = new DigestWatch(ONE);
     watch.add(TWO, at(1, 2), configuration);
     for (let position = 2; position <= 33; position++) watch.add(TWO, at(position, 2), configuration);

@@ -146,7 +146,7 @@ async function live(seed: number): Promise<number> {
   return claimed.length;
 }
 
-it("reports each finished store job to the reducer exactly once and in order, under random schedules", async () => {
+it("the driver reports each finished storage operation to the node's logic exactly once and in order, whatever the random timing", async () => {
   let claims = 0;
   for (let seed = 1; seed <= cases(100); seed++) {
     claims += await live(seed).catch((cause: unknown) => {

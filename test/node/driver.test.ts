@@ -41,7 +41,7 @@ function recordedDriver(wants: readonly Partial<Effects>[]): { driver: NodeDrive
   return { driver: scriptedDriver({ wants, store, onFatal: (error) => calls.push(error.message) }), calls };
 }
 
-it("keeps the files of installed snapshots, even superseded ones, until the state has been restored", async () => {
+it("when two snapshots are installed in a row, keeps both files until the state machine has been restored from the second", async () => {
   const { driver, calls } = recordedDriver([
     { write: { seq: 1, append: [], install: metaAt(5) } },
     { write: { seq: 2, append: [], install: metaAt(9) } },
@@ -56,7 +56,7 @@ it("keeps the files of installed snapshots, even superseded ones, until the stat
   expect(calls).toEqual(["hold 5", "write 5", "hold 9", "write 9", "restore 9", "release 5", "release 9"]);
 });
 
-it("replies to the first clock report on each new link with its own clock, and not to later reports", () => {
+it("replies with its own clock to a peer's first clock report after each connect, and not to that peer's later reports", () => {
   const peer = nodeId("n2");
   const sent: string[] = [];
   const onSend = (to: string, { kind }: { readonly kind: string }): void =>
@@ -72,7 +72,7 @@ it("replies to the first clock report on each new link with its own clock, and n
   driver.close();
 });
 
-it("has Raft acknowledge an offered snapshot that it does not need, so that the leader learns its position", () => {
+it("passes an offered snapshot that the node does not need to Raft as received, so that the leader gets an acknowledgement", () => {
   const events: NodeEvent[] = [];
   const driver = scriptedDriver({
     wants: [],
@@ -125,9 +125,9 @@ async function fatal(
 }
 
 // Nothing here waits for more than promises: what has not ended by then never will.
-describe("an error of the store", { timeout: 10_000 }, () => {
+describe("an I/O error (EIO) in the storage layer", { timeout: 10_000 }, () => {
   it.each(Object.entries(ASKS))(
-    "stops the node, and no success is reported, if it occurs in the operation %s",
+    "stops the node without reporting success if it occurs in the storage call %s()",
     async (_name, effects) => {
       const { error, events } = await fatal(effects);
       expect(error.message).toBe("EIO");
@@ -228,7 +228,7 @@ describe("the timer of an idle node", () => {
 
   const HEARTBEAT = { kind: "raft", message: { kind: "heartbeat" } } as unknown as Packet;
 
-  it("delivers ticks in batches, and one by one again once there is work", () => {
+  it("delivers Raft ticks five at a time, and one by one again once an event arrives", () => {
     const { driver, told } = watched(5);
     vi.advanceTimersByTime(320);
     expect(told(200)).toEqual(["202: tick × 5", "252: tick × 5", "302: tick × 5"]);

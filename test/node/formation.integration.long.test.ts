@@ -73,7 +73,7 @@ describe("the first start of a cluster", { timeout: PATIENT_MS }, () => {
     expect(await cluster.machine("n2").value("hits")).toBe(1n);
   });
 
-  it("lets the first requests wait until there is a leader", async () => {
+  it("holds increments that arrive before the first election, and responds with 200 once there is a leader", async () => {
     const machines = await Promise.all(["n1", "n2", "n3"].map((id) => cluster.start(id)));
     const first = machines.map(async ({ started, url }) => {
       await started;

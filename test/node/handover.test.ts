@@ -57,7 +57,7 @@ describe("an entry that is slow to apply on all nodes", () => {
     expect(leader.answer(write)).toMatchObject({ kind: "applied" });
   });
 
-  it("doubles the pause between the leader's transfer attempts up to a limit, and a quiet period resets it", () => {
+  it("makes the leader retry a leadership transfer at doubling intervals up to a limit, which reset after ten quiet minutes", () => {
     const [cluster, leader] = led(3);
     const pauses = (count: number): readonly number[] =>
       Array.from({ length: count }, () => Math.round(ticksToAttempt(cluster, leader) / STALL_TICKS));

@@ -44,8 +44,8 @@ function start(size = 3, setup: Setup = {}) {
   return { cluster, threads, pass, failing };
 }
 
-describe("a follower that is unhealthy because it is slow", () => {
-  it("refuses to forward new writes, and drops its clients only after its pending write has a response", () => {
+describe("a follower that is unhealthy because one of its threads is slow or stuck", () => {
+  it("refuses to forward new writes, and signals clients to switch nodes only after its pending write has a response", () => {
     const { cluster, pass } = start();
     const follower = cluster.at(2);
     follower.holdMachine = true;
@@ -63,7 +63,7 @@ describe("a follower that is unhealthy because it is slow", () => {
     expect(follower.reducer.isEvacuated).toBe(true);
   });
 
-  it("drops its clients even if it never applies a write that it committed as the leader", () => {
+  it("signals clients to switch nodes even if a write that it committed as the leader is never applied, and so ends as OUTCOME_UNKNOWN", () => {
     const { cluster, pass } = start();
     const former = cluster.at(1);
     former.holdMachine = true;
@@ -75,7 +75,7 @@ describe("a follower that is unhealthy because it is slow", () => {
     ]);
   });
 
-  it("fails its health check but keeps its clients if only its state flushes hang", () => {
+  it("fails its health check but keeps serving its clients if only the saving of its state to disk hangs", () => {
     const { cluster, threads, pass, failing } = start();
     const follower = cluster.at(2);
     threads.flush = { id: 1, allowanceMs: 1_000, isDone: false };
@@ -95,7 +95,7 @@ describe("a follower that is unhealthy because it is slow", () => {
     expect(failing(follower)).toEqual([]);
   });
 
-  it("forwards writes again after a while, for the clients that know no other node", () => {
+  it("resumes forwarding writes once its state machine has been stuck for long, for the sake of clients that know no other node", () => {
     const { cluster, pass, failing } = start();
     const follower = cluster.at(2);
     follower.holdMachine = true;
@@ -107,7 +107,7 @@ describe("a follower that is unhealthy because it is slow", () => {
     expect(failing(follower)).toEqual(["health"]);
   });
 
-  it("refuses the queued writes that a stuck front-end thread submits when it resumes", () => {
+  it("refuses the queued writes that an HTTP thread submits when it resumes after being stuck for 20 s", () => {
     const { cluster, threads, pass } = start();
     const follower = cluster.at(2);
     threads.frontEnd = { id: 1, allowanceMs: 100, isDone: false };
@@ -122,8 +122,8 @@ describe("a follower that is unhealthy because it is slow", () => {
   });
 });
 
-describe("a node stays ready", () => {
-  it("while the disks of all nodes hang for less than the write timeout", () => {
+describe("the health check of a node", () => {
+  it("still passes after the disks of all nodes have hung for 2.5 s, and fails after 5.5 s", () => {
     const { cluster, pass, failing } = start();
     for (const member of cluster.members) member.holdDisk = true;
     cluster.write(cluster.at(1), add("a"));
@@ -133,7 +133,7 @@ describe("a node stays ready", () => {
     expect(cluster.members.map(failing)).toEqual([["health"], ["health"], ["health"]]);
   });
 
-  it("if it is alone and only its flushes hang", () => {
+  it("passes in a single-node cluster if only the saving of its state to disk hangs", () => {
     const { cluster, threads, pass, failing } = start(1);
     const node = cluster.at(1);
     threads.flush = { id: 1, allowanceMs: 1_000, isDone: false };
@@ -142,9 +142,9 @@ describe("a node stays ready", () => {
   });
 
   it.each([
-    ["while it takes a snapshot", true, []],
-    ["only during a snapshot, and fails its health check without a snapshot", false, ["health"]],
-  ])("despite slow fsyncs %s", (_, isCopying, failed) => {
+    ["passes while the node takes a snapshot", true, []],
+    ["fails while no snapshot is being taken", false, ["health"]],
+  ])("on a follower with slow fsyncs %s", (_, isCopying, failed) => {
     const { cluster, threads, pass, failing } = start();
     const follower = cluster.at(2);
     threads.isCopying = isCopying;
@@ -157,7 +157,7 @@ describe("a node stays ready", () => {
     expect(failing(follower)).toEqual(failed);
   });
 
-  it("while it applies a large entry for longer than its peers", () => {
+  it("passes on a follower that takes longer than its peers to apply very large entries", () => {
     const { cluster, pass, failing } = start();
     const follower = cluster.at(2);
     follower.holdMachine = true;
@@ -170,7 +170,7 @@ describe("a node stays ready", () => {
   });
 });
 
-it("a follower whose log write hangs fails its disk check after a second in a cluster of an older version", () => {
+it("in a cluster of an older version, a follower fails its disk health check once a log write has hung for over a second", () => {
   const { cluster, pass, failing } = start(3, { version: HEALTH_VERSION - 1 });
   cluster.at(2).holdDisk = true;
   cluster.write(cluster.at(1), add("a"));
@@ -204,7 +204,7 @@ describe("the detection of slow nodes", () => {
     return health.verdict.sickParts.length;
   }
 
-  it("a node that has just started does not report that it is fast", () => {
+  it("a node that has just started and has no measurements reports a delay of 2 s to its peers, so that it does not look fast", () => {
     expect(new Health(2_000).report(0).map(({ delayMs }) => delayMs)).toEqual([2_000, 2_000, 2_000, 2_000]);
   });
 
@@ -218,7 +218,7 @@ describe("the detection of slow nodes", () => {
     expect(verdicts).toEqual([1, 1, 0]);
   });
 
-  it("a node reports its slowness as a leader for one minute after the first time, and for two minutes after the second", () => {
+  it("a node that was slow as the leader keeps reporting that delay for one minute, and for two minutes if it happens again", () => {
     const health = new Health(2_000);
     const reportAt = (nowMs: number) => {
       for (let seq = nowMs - 50; seq < nowMs; seq++) {

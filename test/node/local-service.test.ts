@@ -67,7 +67,7 @@ function runningNode(ageMs: () => number | undefined) {
   return { service, asked, run };
 }
 
-it("refuses to read the settings until a new node has caught up, because an empty state has no access rules", async () => {
+it("a stale read of the settings fails with NO_LEADER until a new node has caught up, because its empty state has no access rules", async () => {
   let ageMs: number | undefined;
   const { service, asked, run } = runningNode(() => ageMs);
   run();

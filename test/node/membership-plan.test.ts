@@ -196,7 +196,7 @@ describe("the dry run of a membership change", () => {
     expect(impossible.refusal?.code).toBe("MEMBER_NOT_FOUND");
   });
 
-  it("reports no effect if the change is already made, or another change is in progress", () => {
+  it("reports unchanged voters if the change is already made, and also ALREADY_CHANGING if another change is in progress", () => {
     expect(plan(THREE, promote("n2"))).toMatchObject({ after: { voters: 3 }, refusal: undefined });
     const joint = { voters: ["n1", "n2"], outgoing: ["n1", "n2", "n3"], unsettled: true };
     const refused = plan(joint, remove("n2"));

@@ -122,7 +122,7 @@ describe("a crashed learner", { timeout: PATIENT_MS }, () => {
 });
 
 describe("leadership transfer and backup", { timeout: PATIENT_MS }, () => {
-  it("the named follower becomes the leader, and the old leader's backup matches its applied state", async () => {
+  it("after a transfer to a named follower, that node leads, and a backup at the old leader has its applied index and digest", async () => {
     cluster = await InProcessCluster.formed();
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();

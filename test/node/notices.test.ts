@@ -48,7 +48,7 @@ function written(notice: (at: number) => NodeNotice, forMs: number): readonly st
 }
 
 describe("a repeated log message", () => {
-  it("is logged five times, and then every ten minutes with a count", () => {
+  it("is logged the first five times, and after that only once every ten minutes, with the number of repeats", () => {
     expect(written(() => unlinked, 21 * MINUTE_MS)).toEqual([
       ...Array.from({ length: 4 }, () => "down"),
       expect.toBeMessage("notice is suppressed", "down", 10),
@@ -57,7 +57,7 @@ describe("a repeated log message", () => {
     ]);
   });
 
-  it("is throttled across the ports of one host, but separately for other hosts and other texts", () => {
+  it("counts as a repeat if only the remote port differs, but not if the remote host or the text differs", () => {
     const from = (remote: string): NodeNotice =>
       transportNotice({ event: "badRequest", remote, detail: "no" });
     expect(written((ms) => from(`10.0.0.9:${30_000 + ms / 5_000}`), MINUTE_MS)).toHaveLength(5);
@@ -65,11 +65,11 @@ describe("a repeated log message", () => {
     expect(written((ms) => (ms % 10_000 === 0 ? linked : unlinked), MINUTE_MS)).toHaveLength(10);
   });
 
-  it("is not throttled by this filter if it carries a Raft term", () => {
+  it("is logged every time, without throttling, if it carries a Raft term", () => {
     expect(written(() => ({ ...linked, term: term(3) }), MINUTE_MS)).toHaveLength(12);
   });
 
-  it("is forgotten after 1,000 other messages, so that the filter's memory is limited", () => {
+  it("is logged again after 1,000 other messages, because the throttle remembers only that many", () => {
     const filter = new NoticeFilter();
     const of = (at: number): NodeNotice => ({ ...linked, detail: `n${at} is reachable` });
     for (let at = 0; at < 1_001; at++) for (let time = 0; time < 5; time++) filter.filter(of(at), 0);

@@ -71,7 +71,7 @@ describe("operator requests at a follower", { timeout: PATIENT_MS }, () => {
   });
 
   it.each(["follower", "leader"] as const)(
-    "get a response even if they remove the %s from the cluster",
+    "get a success response even if they remove the %s from the cluster",
     async (role) => {
       await formCluster();
       const [leader, [follower]] = [await cluster.leader(), await cluster.followers()];

@@ -13,7 +13,7 @@ it.each<[string, (per: string) => Operation]>([
   ["a release", (per) => ({ kind: "resolveHold", key: "a", id: "cart", confirms: false, per })],
   ["a resize", (per) => ({ kind: "resizeHold", key: "a", id: "cart", by: 2n, per })],
 ])(
-  "the leader refuses %s of a per-period counter, forwarded by a follower, only if it does not know the time zone",
+  "when a follower forwards %s for a per-period counter, the leader accepts known time zones and refuses an unknown one with UPGRADE_PENDING",
   (_, inPeriod) => {
     const periods = ["day utc", "hour europe/berlin", "day mars/olympus"];
     expect(periods.map((per) => refusalOf(inPeriod(per)))).toEqual([undefined, undefined, "UPGRADE_PENDING"]);

@@ -48,8 +48,8 @@ class World {
   }
 }
 
-describe("the peers of a node", () => {
-  it("are the members of the latest and the committed configuration, passed to the transport once per change", () => {
+describe("the list of peers that a node connects to", () => {
+  it("has the members of both the latest and the committed configuration, and is passed to the transport only when it changes", () => {
     const world = new World();
     const before = configuration(["n1", "n2", "n3"]);
     const after = configuration(["n1", "n2", "n4"]);
@@ -68,7 +68,7 @@ describe("the peers of a node", () => {
     expect(world.subject.isRemoved).toBe(false);
   });
 
-  it("are dialed alternately at the address in the log and at a different address hint, until they are reached", () => {
+  it("alternates between an unreachable peer's address in the log and a different configured address, until the peer is reached", () => {
     const world = new World();
     const three = configuration(["n1", "n2", "n3"]);
     world.subject.alternateAddresses(new Set());
@@ -88,13 +88,13 @@ describe("the peers of a node", () => {
     ]);
   });
 
-  it("are not updated while the log has no configuration", () => {
+  it("is not passed to the transport while the log has no configuration", () => {
     const world = new World();
     world.subject.follow({ configuration: NO_CONFIGURATION, committedConfiguration: NO_CONFIGURATION });
     expect(world.peers).toEqual([]);
   });
 
-  it("are dropped only when a committed configuration removes this node, and not another data directory with its ID", () => {
+  it("treats the node itself as removed only once its removal commits, and not if another data directory with its ID is removed", () => {
     const world = new World();
     const other = { id: OWN.id, incarnation: "f".repeat(32) };
     const without = configuration(["n2", "n3"]);

@@ -105,7 +105,7 @@ describe("a restarted node that is cut off", () => {
     expect(readStale(REVOKE)).toMatchObject({ kind: "failed" });
   });
 
-  it("withholds the access rules if its log has an unapplied revocation", () => {
+  it("refuses a stale read of the access rules if its log has an unapplied revocation", () => {
     expect(readStale(REVOKE, { kind: "settings" })).toMatchObject({
       kind: "failed",
       isAccessUnapplied: true,
@@ -120,7 +120,7 @@ describe("a restarted node that is cut off", () => {
 describe("the reported staleness of a node after a process pause", () => {
   const PAUSE_MS = 30_000;
 
-  it("is not reset by a heartbeat that waited in the follower's socket", () => {
+  it("still includes the pause after a follower reads a heartbeat that had waited in its socket", () => {
     const { cluster, leader, follower } = start();
     cluster.tick(5);
     const heartbeat = leader.sent.findLast(({ kind, to }) => kind === "heartbeat" && to === follower.id);
@@ -135,7 +135,7 @@ describe("the reported staleness of a node after a process pause", () => {
     expect(follower.reducer.ageMs(cluster.nowMs)).toBe(0);
   });
 
-  it("is not reset by a response that waited in the leader's socket", () => {
+  it("still includes the pause after a leader reads a follower's response that had waited in its socket", () => {
     const { cluster, leader, follower } = start();
     const response = follower.sent.findLast(({ kind }) => kind === "appendResponse");
     cluster.nowMs += PAUSE_MS;
@@ -146,7 +146,7 @@ describe("the reported staleness of a node after a process pause", () => {
     expect(leader.reducer.ageMs(cluster.nowMs)).toBeLessThan(100);
   });
 
-  it("recovers even if the first request for a read index is lost", () => {
+  it("falls below 100 ms again on a follower, even if its first ReadIndex request after the pause is lost", () => {
     const { cluster, follower } = start();
     cluster.cut.add(follower.id);
     cluster.step(follower, { kind: "resumed" });

@@ -32,7 +32,7 @@ function led(): { cluster: ReducerCluster; leader: Member } {
   return { cluster, leader: cluster.at(1) };
 }
 
-describe("state digests", () => {
+describe("the state checksums (digests) that nodes compare", () => {
   it("are sent to the peers when the state machine computes them", () => {
     const { cluster, leader } = led();
     tell(cluster, leader, { n1: 7 });
@@ -94,7 +94,7 @@ describe("state digests", () => {
     }
   });
 
-  it("raise an alarm but do not stop the node if all three differ", () => {
+  it("raise an alarm but do not stop the node if each of the three nodes has a different digest", () => {
     const { cluster, leader } = led();
     tell(cluster, leader, { n1: 7, n2: 8, n3: 9 });
     expect(leader.reducer.alarm).toBeMessage("no majority for a digest", leader.reducer.self, /n\d, n\d/, AT);

@@ -119,18 +119,21 @@ describe("a write that a follower forwards to the leader", () => {
     expect([n2.answer(first), n2.answer(second)]).toMatchObject([counted(1n), counted(2n)]);
   });
 
-  it.each([2, 3])("is not sent again if the old leader had replicated it, and n%i takes over", (next) => {
-    const { cluster, n1, n2, n3 } = started();
-    const id = cluster.write(n2, add("a"), FORWARD);
-    deliver(cluster, n2);
-    cluster.act(n1);
-    failOver(cluster, cluster.at(next));
-    expect([n2.answer(id), n2.forwards]).toMatchObject([counted(1n), []]);
-    cluster.tick(5);
-    expect(n3.table.counter("a")?.value).toBe(1n);
-  });
+  it.each([2, 3])(
+    "is not sent again, and counts once, if the old leader had replicated it before n%i became the leader",
+    (next) => {
+      const { cluster, n1, n2, n3 } = started();
+      const id = cluster.write(n2, add("a"), FORWARD);
+      deliver(cluster, n2);
+      cluster.act(n1);
+      failOver(cluster, cluster.at(next));
+      expect([n2.answer(id), n2.forwards]).toMatchObject([counted(1n), []]);
+      cluster.tick(5);
+      expect(n3.table.counter("a")?.value).toBe(1n);
+    },
+  );
 
-  it("with an undecided outcome is sent to the next leader before any later write", () => {
+  it("is resent to the next leader ahead of a later write if the old leader was cut off before it responded", () => {
     const { cluster, n1, n2, n3 } = started();
     cluster.write(n2, add("a"), FORWARD);
     cluster.cut.add(n1.id);
@@ -187,7 +190,7 @@ describe("a write that a follower forwards to the leader", () => {
     expect([n2.reducer.isIdle, n2.reducer.pendingBytes]).toEqual([true, 0]);
   });
 
-  it("is refused, and not sent to the next leader, once a later write has overtaken it", () => {
+  it("fails with OVERLOADED, and is not resent after a failover, if the leader's refusal was lost and a later write has committed", () => {
     const { cluster, n1, n2, n3 } = started({ node: { pendingBytesMax: 400 } });
     for (const key of ["b", "c"]) cluster.write(n1, add(key));
     const first = cluster.write(n2, add("a"), FORWARD);
@@ -255,7 +258,7 @@ describe("a write that a follower forwards to the leader", () => {
     expect(n2.answer(id)).toMatchObject(counted(1n));
   });
 
-  it("waits at a former leader until the earlier proposals of that node are decided", () => {
+  it("is held back if the follower was the leader before and the outcome of its own earlier proposals is still unknown", () => {
     const { cluster, n1, n3 } = started();
     cluster.cut.add(n1.id);
     cluster.write(n1, add("a"), FORWARD);
@@ -268,7 +271,7 @@ describe("a write that a follower forwards to the leader", () => {
     expect([n1.reducer.leader, n1.forwards]).toEqual([n3.id, []]);
   });
 
-  it("ends as unknown as soon as a snapshot of a later term is installed, so that later writes need not wait", () => {
+  it("fails with OUTCOME_UNKNOWN as soon as the follower installs a snapshot of a later term, so that later writes need not wait", () => {
     const { cluster, n2, n3 } = started();
     const id = cluster.write(n2, add("a"), FORWARD);
     cluster.act(n2);
@@ -287,7 +290,7 @@ describe("a write that a follower forwards to the leader", () => {
   });
 
   it.each([3, 5])(
-    "waits at a leader that does not know yet that the upgrade from version %i is committed",
+    "is held by the leader until the upgrade from cluster version %i commits, and is then logged in the new format",
     (version) => {
       const { cluster, n1, n2 } = started();
       cluster.write(n2, add("a"), FORWARD);
@@ -313,7 +316,7 @@ describe("a write that a follower forwards to the leader", () => {
     },
   );
 
-  it("waits while too many bytes are in flight", () => {
+  it("is held back while earlier forwarded writes exceed the limit of bytes in flight, and is applied afterwards", () => {
     const { cluster, n2 } = started({ node: { forwardedBytesMax: 100 } });
     const ids = ["a", "b", "c"].map((key) => cluster.write(n2, add(key), FORWARD));
     cluster.settle();
@@ -354,7 +357,7 @@ describe("a Lua script that a follower forwards to the leader", () => {
     return forwarded.takeContained({ kind: "command", index: index(1), term: term(1), data } as Entry);
   }
 
-  it("stays pending when a later write is committed first", () => {
+  it("stays pending, and is not treated as lost, if a write that was forwarded later commits first", () => {
     expect(commit([SCRIPT, WRITE], { seq: 2 })).toMatchObject({
       found: [{ write: { bundle: WRITE } }],
       skipped: [],
@@ -365,7 +368,7 @@ describe("a Lua script that a follower forwards to the leader", () => {
     expect(commit([SCRIPT], { seq: 1, note: "" })).toEqual({ found: [], skipped: [] });
   });
 
-  it("takes its response from the committed log entry, and leaves an earlier write pending", () => {
+  it("gets its reply from the committed log entry, while a write that was forwarded earlier stays pending", () => {
     const note = "\xff:1\r\n";
     expect(commit([WRITE, SCRIPT], { seq: 2, note })).toMatchObject({ found: [{ note }], skipped: [] });
   });

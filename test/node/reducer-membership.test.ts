@@ -129,7 +129,7 @@ describe("a membership change", () => {
     expect(leader.reducer.configuration.voters).toEqual(["n1", "n2", "n3"]);
   });
 
-  it("that arrives before the election is applied once the new leader may change the configuration", () => {
+  it("that arrives before there is a leader waits, and succeeds once the node is elected", () => {
     const cluster = new ReducerCluster(3);
     const leader = cluster.at(1);
     leader.holdDisk = false;
@@ -168,7 +168,7 @@ describe("a membership change", () => {
     expect(ask(cluster, leader, request)).toMatchObject({ kind: "changed" });
   });
 
-  it("fails with ALREADY_CHANGING while a different change is in progress, but a duplicate shares the result", () => {
+  it("fails with ALREADY_CHANGING while a different change is in progress, but a repeat of the running change gets that change's result", () => {
     const [cluster, leader] = led(3);
     cluster.cut.add(id("n2")).add(id("n3"));
     const first = cluster.change(leader, { kind: "add", member: memberNamed("n4") });

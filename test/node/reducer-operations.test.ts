@@ -85,7 +85,7 @@ describe("the automatic removal of silent members", () => {
     });
   });
 
-  it("gives a newly added node the full timeout to start", () => {
+  it("removes a newly added learner that never responds only after the full timeout, counted from its addition", () => {
     const [cluster, leader] = led(3, LONG);
     cluster.tick(500);
     ask(cluster, leader, { kind: "add", member: memberNamed("n4") });
@@ -95,7 +95,7 @@ describe("the automatic removal of silent members", () => {
     expect(leader.reducer.configuration.learners).toEqual([]);
   });
 
-  it("removes silent voters as long as the remaining voters have a quorum", () => {
+  it("shrinks five voters to three and then two as voters fall silent, if the configured minimum is one", () => {
     const [cluster, leader] = led(5, { node: { autoremoveMs: 2_000, wantedVoters: 1 } });
     cluster.cut.add(id("n5"));
     silence(cluster, "n4", 500);
@@ -142,7 +142,7 @@ describe("a requested leadership transfer", () => {
     expect(cluster.at(3).outcome(redirected)).toMatchObject({ kind: "redirect" });
   });
 
-  it("moves leadership only once, even if repeated, if it names the leader to replace", () => {
+  it("that names the leader to replace moves leadership once, and repeats of it return the same new leader", () => {
     const [cluster, leader] = led(3);
     const first = cluster.transfer(leader, undefined, leader.id);
     cluster.settle();

@@ -74,8 +74,8 @@ describe("a state machine that is slower than the log", () => {
   });
 });
 
-describe("pending reads", () => {
-  it("above the limit are refused with OVERLOADED, counting timed-out reads still queued at the state machine", () => {
+describe("a new read", () => {
+  it("is refused with OVERLOADED while too many reads are queued at a stalled state machine, even if those have timed out", () => {
     const { cluster, leader } = slow({ node: { pendingReadsMax: 3, readMs: 100 } });
     const stale = [1, 2, 3].map(() => cluster.read(leader, GET, "stale"));
     cluster.settle();

@@ -130,7 +130,7 @@ describe("a linearizable read", () => {
     expect(follower.answer(later)).toMatchObject({ answer: { key: "a:2027-01-17" } });
   });
 
-  it("of a billing month picks the period by the cluster's time, or fails with CLOCK_SKEW if none fits", () => {
+  it("of a billing month uses the candidate period that contains the cluster time, and fails with CLOCK_SKEW if none contains it", () => {
     const { cluster } = led(3);
     const follower = cluster.at(2);
     const read = (...days: number[]) => {
@@ -171,7 +171,7 @@ describe("a linearizable read", () => {
     expect(leader.answer(read)).toMatchObject({ kind: "failed", code: "READ_TIMEOUT" });
   });
 
-  it("gets a longer timeout if it is a scan, but only once the scan has begun", () => {
+  it("that sums a key prefix gets a longer timeout once it is running, but the usual timeout while it waits for a majority", () => {
     const { cluster, leader } = led(3, { node: { readMs: 50, scanMs: 100 }, raft: { electionTicks: 30 } });
     const sum = { kind: "sum", prefix: "", depth: 0, limit: 1 } as const;
     leader.holdMachine = true;
@@ -214,7 +214,7 @@ describe("a stale read", () => {
     expect(answer?.kind === "answer" && answer.ageMs).toBeGreaterThanOrEqual(70);
   });
 
-  it("has no age on a node that has heard of no leader since it started", () => {
+  it("succeeds with an unknown age on a node that has heard from no leader since it started", () => {
     const cluster = new ReducerCluster(3);
     const read = cluster.read(cluster.at(1), GET, "stale");
     cluster.settle();
@@ -259,7 +259,7 @@ describe("a read with a minimum index", () => {
     });
   });
 
-  it("waits for an index above its read index, without delaying other reads of the same round", () => {
+  it("waits if that index is not committed yet, without delaying another read that shares its ReadIndex round", () => {
     const { cluster, leader } = led(3);
     const follower = cluster.at(2);
     const now = cluster.read(follower, GET);
@@ -272,7 +272,7 @@ describe("a read with a minimum index", () => {
     expect(follower.answer(later)).toMatchObject({ index: 3, ageMs: 0, answer: { row: { value: 2n } } });
   });
 
-  it("still waits for its read index if the minimum index is lower", () => {
+  it("still waits for the leader's commit index if it is linearizable and the minimum index is lower", () => {
     const { cluster, leader } = led(3);
     const follower = cluster.at(2);
     cluster.tick(2);
@@ -308,7 +308,7 @@ describe("a read with a minimum index", () => {
   });
 });
 
-describe("a scan", () => {
+describe("a read that scans many keys, such as a sum by prefix,", () => {
   it("runs as a separate job, so that it does not delay reads of single keys", () => {
     const { cluster, leader } = led(1);
     leader.holdMachine = true;

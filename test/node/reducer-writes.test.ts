@@ -19,7 +19,7 @@ function led(
 }
 
 describe("group commit", () => {
-  it("makes one entry of everything that arrived while the previous one was being written", () => {
+  it("puts all writes that arrive while the previous log entry is being written to disk into one new entry", () => {
     const { cluster, leader } = led(3);
     leader.holdDisk = true;
     const first = cluster.write(leader, add("a"));
@@ -45,7 +45,7 @@ describe("group commit", () => {
     ]);
   });
 
-  it("does not wait for the commit of the previous entry", () => {
+  it("appends an entry for each new write even while the earlier entries are uncommitted", () => {
     const { cluster, leader } = led(3);
     cluster.cut.add(leader.id);
     const writes = [1, 2, 3].map(() => {
@@ -259,8 +259,8 @@ describe("a write", () => {
   });
 });
 
-describe("the elapsed time recorded in log entries", () => {
-  it("is 0 for the first entry of a term, then whole milliseconds with the rest carried over", () => {
+describe("the time since the previous entry, which a leader records in each log entry,", () => {
+  it("is 0 for the first entry of a term, and then whole milliseconds, with fractions carried over to the next entry", () => {
     const { cluster, leader } = led(1);
     const elapsed: (number | undefined)[] = [];
     for (const passed of [123.9, 0.7, 0.7, 0.7, 10.1]) {
@@ -272,7 +272,7 @@ describe("the elapsed time recorded in log entries", () => {
     expect(elapsed).toEqual([0, 0, 1, 1, 10]);
   });
 
-  it("begins again at 0 with each term", () => {
+  it("is 0 again for the first write after each change of leader", () => {
     const { cluster, leader } = led(3);
     cluster.write(leader, add("a"));
     cluster.settle();
@@ -418,14 +418,21 @@ describe("snapshots", () => {
   it.each([
     [2_048, 1_024],
     [10_240, 3_072],
-  ])("of %i MiB let a leader keep %i MiB of log for a lagging peer", (snapshotMib, keptMib) => {
-    const { cluster, leader } = led(3, { raft: { retainedBytesMax: 2 ** 30 } });
-    cluster.at(3).holdDisk = true;
-    grow(cluster, leader, 2);
-    cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes: snapshotMib * 2 ** 20 });
-    cluster.settle();
-    expect(leader.reducer.retention?.bytesMax).toBe(keptMib * 2 ** 20);
-  });
+  ])(
+    "of %i MiB raise the limit of log that a leader keeps for a lagging follower to %i MiB",
+    (snapshotMib, keptMib) => {
+      const { cluster, leader } = led(3, { raft: { retainedBytesMax: 2 ** 30 } });
+      cluster.at(3).holdDisk = true;
+      grow(cluster, leader, 2);
+      cluster.step(leader, {
+        kind: "snapshotTaken",
+        snapshot: leader.position,
+        bytes: snapshotMib * 2 ** 20,
+      });
+      cluster.settle();
+      expect(leader.reducer.retention?.bytesMax).toBe(keptMib * 2 ** 20);
+    },
+  );
 
   it("begin at once if a peer needs entries that the disk cannot return", () => {
     const { cluster, leader } = led(3, { raft: { cachedEntriesMax: 2 } });
@@ -475,7 +482,7 @@ describe("the next timer wake-up of a node", () => {
   });
 });
 
-it("applies the entries of several ticks together on a follower, unless a read waits", () => {
+it("a follower under steady writes applies entries in batches every few ticks, but at once when a read arrives", () => {
   const cluster = new ReducerCluster(3);
   const [leader, follower] = [cluster.at(1), cluster.at(2)];
   cluster.elect(leader);

@@ -96,7 +96,7 @@ describe("a cluster of three real nodes", { timeout: PATIENT_MS }, () => {
     ]);
   });
 
-  it("shows a changed setting at every node, and counts the change in the status", async () => {
+  it("returns a changed setting at every node, and each node's status reports one settings change", async () => {
     const operation = { kind: "setting", name: "a", value: "1" } as const;
     const written = await (await cluster.leader()).service.write({ operation });
     expect(written).toMatchObject({ kind: "applied", outcome: { kind: "done", results: [] } });
@@ -108,7 +108,7 @@ describe("a cluster of three real nodes", { timeout: PATIENT_MS }, () => {
     }
   });
 
-  it("returns 200 distinct values for 200 concurrent HTTP increments of a key, in fewer log entries", async () => {
+  it("returns 200 distinct values for 200 concurrent HTTP increments of a key, in fewer than 200 log entries", async () => {
     const leader = await cluster.leader();
     const before = leader.traces("entry").length;
     const answers = await Promise.all(Array.from({ length: 200 }, () => increment(leader, "warm")));
@@ -158,7 +158,7 @@ describe("a retry with an idempotency key or in a session", { timeout: PATIENT_M
     expect([reused.status, reused.body.code]).toEqual([422, "IDEMPOTENCY_KEY_REUSED"]);
   }
 
-  it("counts once: across a change of leader, and a crash of all nodes", async () => {
+  it("gets the original response and counts once, even after a change of leader and after a crash of all nodes", async () => {
     const first = await cluster.leader();
     const { session } = (await ask(`${first.url}/v1/sessions`)).body;
     const attempts = [

@@ -29,7 +29,7 @@ describe("a change of a member's address", () => {
     expect(memberOf(leader.reducer.committedConfiguration, elsewhere.id)).toEqual(elsewhere);
   });
 
-  it("waits at a new leader until it knows whether the member is running", () => {
+  it("waits while a new leader has not heard from the member yet, and fails with INVALID_CHANGE once the member proves to be running", () => {
     const [cluster, leader] = led(3);
     cluster.cut.add(leader.id);
     const next = cluster.at(3);
@@ -51,7 +51,7 @@ describe("a change of a member's address", () => {
 
 describe("a learner that has just stopped responding", () => {
   it.each(["promote", "replace"] as const)(
-    "does not become a voter by a %s request, so that writes continue",
+    "stays a learner, because a %s request for it fails after a wait, and writes continue",
     (kind) => {
       const [cluster, leader] = led(2);
       learner(cluster, leader, "n4");
@@ -73,7 +73,7 @@ describe("a learner that has just stopped responding", () => {
     },
   );
 
-  it("is promoted when it was only slow to answer", () => {
+  it("is promoted if it responds again while the promote request is waiting", () => {
     const [cluster, leader] = led(2);
     learner(cluster, leader, "n4");
     cluster.cut.add(nodeId("n4"));

@@ -16,7 +16,7 @@ it("the Lua script cache evicts the least recently used scripts, by count and by
   expect(present()).toEqual(["d", "e"]);
 });
 
-it("stores and finds scripts at one peer while another does not respond", async () => {
+it("a Lua script that one node stores at its peers is found by another node, even if one of the peers never responds", async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const peer = new ScriptCache(CLUSTER, () => []);
@@ -26,7 +26,7 @@ it("stores and finds scripts at one peer while another does not respond", async 
   expect(await connect().find(["a"])).toEqual({ a: "return 1" });
 });
 
-it("limits the lookups at peers for a flood of unknown script hashes, and shares identical lookups", async () => {
+it("100 concurrent lookups of one unknown script hash ask the peers once, and 100 different hashes ask them only 12 times", async () => {
   const askPeers = vi.fn(() => [Promise.resolve({ kind: "scripts" })]);
   const cache = new ScriptCache(CLUSTER, askPeers);
   await Promise.all(Array.from({ length: 100 }, () => cache.find(["a"])));

@@ -63,7 +63,7 @@ describe("the random seed of a script that is rerun", () => {
     },
   );
 
-  it("is drawn by the leader at cluster version 4, whose forwarded scripts carry no seed", () => {
+  it("is drawn once by the leader if a follower forwards the script without a seed, as in the old cluster version 4", () => {
     rig.clusterVersion = 4;
     const [one, other] = times(2, () => run(order, { keys: ["id"], at: "follower" }));
     expect(Buffer.from(rig.forwarded[0]?.data ?? []).toString()).toMatch(/^\[0,"id"\]\n\{"sources"/);
@@ -91,7 +91,7 @@ describe("Lua scripts that compute an undeclared key's name from a counter's val
     },
   );
 
-  it("are not refused for too many keys if they used those keys only in a speculative run", () => {
+  it("are not refused for too many keys if they used 2,001 keys only in a discarded run, before an undeclared key's value was loaded", () => {
     rig.apply({ kind: "set", key: "small", value: 1n });
     const wide = (call: RedisCall) =>
       times(call("GET", "small") === undefined ? 2_001 : 1, (at) => call("GET", `${at}`));
@@ -109,7 +109,7 @@ describe("Lua scripts that compute an undeclared key's name from a counter's val
     },
   );
 
-  it("keep their key lock after repeated conflicts while they load the undeclared keys, and then release it", () => {
+  it("keep the key lock that they took after repeated write conflicts while they load the undeclared keys, and release it when done", () => {
     interfere("id");
     const sent = run(order, { keys: ["id"] });
     expect(value(`item:${sent.result}`)).toBe(1n);
@@ -117,7 +117,7 @@ describe("Lua scripts that compute an undeclared key's name from a counter's val
     expect(rig.locked).toBeUndefined();
   });
 
-  it("release their key lock after four reruns if they keep needing new keys", () => {
+  it("release their key lock every four reruns if each rerun needs yet another key", () => {
     const locked: boolean[] = [];
     const unlocks = new Set<number>();
     rig.duringRound = () => void locked.push(rig.locked !== undefined);
@@ -143,7 +143,7 @@ describe("a script that writes", () => {
     expect(value("a")).toBe(1n);
   });
 
-  it("takes effect once even if its optimistic check fails while it holds the lock", () => {
+  it("takes effect once even if its keys are changed concurrently during four runs, including a run that holds the key lock", () => {
     rig.duringRound = () => {
       if (rig.writes.length <= 4) rig.apply({ kind: "add", key: "a", by: 1n });
     };
@@ -179,7 +179,7 @@ describe("a script that writes", () => {
     expect(both.waitedMs).toBeLessThan(20);
   });
 
-  it("does not see a counter that has expired since the last entry", () => {
+  it("sees a counter as missing if its TTL has passed, even if no log entry has removed it yet", () => {
     rig.apply({ kind: "set", key: "a", value: 7n, expiry: { afterMs: 10 } });
     rig.queue.after(10, () => undefined);
     rig.pass();
@@ -238,7 +238,7 @@ describe("a forwarded script", () => {
     expect(resend({ term: 2, seq: 1 })).toMatchObject([{ code: "NO_LEADER" }]);
   });
 
-  it("has its response stored in the log entry, unless the entry's responses are too long", () => {
+  it("has its reply stored in the log entry, except the third of three 90 kB replies in one entry, which exceeds the size limit", () => {
     times(3, () => rig.send(() => "x".repeat(90_000), { keys: ["a"], at: "follower" }));
     rig.pass();
     const tags = rig.writes.flatMap(({ tags = [] }) => tags);
@@ -251,7 +251,7 @@ describe("a forwarded script", () => {
 });
 
 describe("a read-only script", () => {
-  it("treats a counter as changed if it has expired, or if the change history is too short to tell", () => {
+  it("is told that a counter may have changed since a revision if the counter has expired, or if the record of changes is too short", () => {
     for (const at of times(LIMITS.expiredRemoved, String))
       rig.apply({ kind: "set", key: at, value: 1n, expiry: { afterMs: 1 } });
     rig.apply({ kind: "set", key: "hidden", value: 1n, expiry: { afterMs: 2 } });
@@ -282,7 +282,7 @@ describe("a read-only script", () => {
     expect([slow, ...sent].map(({ result }) => result)).toEqual(["0", "1", "undefined"]);
   });
 
-  it("finishes in two runs if it derives a key from a counter that keeps changing", () => {
+  it("finishes in two runs with consistent values if it computes a key's name from a counter that changes during every run", () => {
     let id = 0;
     rig.duringRound = () => {
       rig.increment("id");
@@ -297,22 +297,28 @@ describe("a read-only script", () => {
   });
 
   it.each([
-    ["succeeds if it may use a log entry", { mayAddEntry: true, result: /^\d+$/, hasWrites: true }],
     [
-      "fails with OVERLOADED if it may not use a log entry",
+      "succeeds if it is allowed to fall back to writing a log entry",
+      { mayAddEntry: true, result: /^\d+$/, hasWrites: true },
+    ],
+    [
+      "fails with OVERLOADED if it is not allowed to write a log entry",
       { mayAddEntry: false, result: /^OVERLOADED$/, hasWrites: false },
     ],
-  ])("whose computed key is overwritten after each run %s", (_, { mayAddEntry, result, hasWrites }) => {
-    rig.duringRound = () => {
-      if (rig.locked !== undefined) return;
-      rig.increment(`item:${value("id")}`);
+  ])(
+    "that computes a key's name, while concurrent writes invalidate every run, %s",
+    (_, { mayAddEntry, result, hasWrites }) => {
+      rig.duringRound = () => {
+        if (rig.locked !== undefined) return;
+        rig.increment(`item:${value("id")}`);
+        rig.increment("id");
+      };
       rig.increment("id");
-    };
-    rig.increment("id");
-    const latest = (call: RedisCall) => call("GET", `item:${call("GET", "id")}`) ?? 0n;
-    expect(run(latest, { keys: ["id"], isReadOnly: true, mayAddEntry }).result).toMatch(result);
-    expect(rig.writes.length > 0).toBe(hasWrites);
-  });
+      const latest = (call: RedisCall) => call("GET", `item:${call("GET", "id")}`) ?? 0n;
+      expect(run(latest, { keys: ["id"], isReadOnly: true, mayAddEntry }).result).toMatch(result);
+      expect(rig.writes.length > 0).toBe(hasWrites);
+    },
+  );
 
   it("runs with a timestamp just before a counter's expiry if it reads a counter that is past its TTL but not yet removed", () => {
     rig.apply({ kind: "add", key: "a", by: 1n, expiry: { afterMs: 10 } });
@@ -329,16 +335,19 @@ describe("a read-only script", () => {
   it.each([
     ["changed", () => rig.increment("b"), "2,2"],
     ["deleted", () => rig.apply({ kind: "delete", key: "b" }), "2,"],
-  ])("sees one state if an undeclared key is %s between its runs", (_, change, result) => {
-    for (const key of ["a", "b"]) rig.increment(key);
-    rig.duringRound = () => {
-      rig.duringRound = () => undefined;
-      rig.increment("a");
-      change();
-    };
-    const both = (call: RedisCall) => [call("GET", "a"), call("GET", "b")];
-    expect(run(both, { keys: ["a"], isReadOnly: true }).result).toBe(result);
-  });
+  ])(
+    "returns values from a single point in time if a key that it did not declare is %s between its first run and its rerun",
+    (_, change, result) => {
+      for (const key of ["a", "b"]) rig.increment(key);
+      rig.duringRound = () => {
+        rig.duringRound = () => undefined;
+        rig.increment("a");
+        change();
+      };
+      const both = (call: RedisCall) => [call("GET", "a"), call("GET", "b")];
+      expect(run(both, { keys: ["a"], isReadOnly: true }).result).toBe(result);
+    },
+  );
 
   it.each([true, false])(
     "finishes although a reservation on its counter expires every ms (declared as read-only: %s)",
@@ -382,14 +391,14 @@ describe("clients that run scripts", () => {
     },
   );
 
-  it("are batched together again once a slow client's scripts have become fast", () => {
+  it("share one log entry again once the scripts of a client that was slow have become fast", () => {
     for (const isSlow of [true, false]) run(() => 0, { caller: "one", isSlow });
     for (const caller of ["one", "other"]) rig.send(incr("a"), { keys: ["a"], caller });
     rig.pass();
     expect(rig.writes).toHaveLength(3);
   });
 
-  it("take turns if one batch cannot hold all their scripts", () => {
+  it("take turns: if one client queues 20 large scripts, another client's script runs right after the first of them", () => {
     times(20, (job) =>
       rig.send(incr("0"), { keys: ["0", ...times(1_999, (at) => `${job}.${at}`)], caller: "busy" }),
     );

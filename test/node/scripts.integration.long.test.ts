@@ -61,14 +61,14 @@ const sorted = (responses: readonly string[]) => responses.map(Number).sort((a, 
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at + 1);
 
 describe("Lua scripts", { timeout: PATIENT_MS }, () => {
-  it("on one key from all nodes run once each, without conflicts", async () => {
+  it("that increment one key, 50 from each of three nodes at once, each run once and return distinct values", async () => {
     const jobs = cluster.machines.flatMap((machine) => upTo(50).map(() => run(machine, "hot")));
     expect(sorted(await Promise.all(jobs))).toEqual(upTo(150));
     expect(rounds.flatMap(({ groups }) => groups.flatMap(({ requests }) => requests))).toHaveLength(150);
     expect(rounds.length).toBeLessThan(20);
   });
 
-  it("of a follower that has restarted are not mistaken for those of its previous process", async () => {
+  it("each run and return a new value if a follower restarts between them, instead of being taken for resends", async () => {
     const [{ id }] = await cluster.followers();
     for (const value of ["1", "2", "3"]) {
       const follower = cluster.machine(id);
@@ -85,7 +85,7 @@ describe("Lua scripts", { timeout: PATIENT_MS }, () => {
     expect(await run(defined(follower, "test: a follower"), "a other", ["a"])).toBe("1 2");
   });
 
-  it("that derive a key from a counter finish although that counter keeps changing", async () => {
+  it("that compute a key's name from a counter finish within five runs, although that counter changes during every run", async () => {
     const leader = await cluster.leader();
     duringRound = async () => {
       void leader.increment("hot");
@@ -96,13 +96,13 @@ describe("Lua scripts", { timeout: PATIENT_MS }, () => {
     expect(rounds.length).toBeLessThanOrEqual(5);
   });
 
-  it("are refused if they use too many keys", async () => {
+  it("are refused with INVALID_BODY and write nothing if they use 2,001 keys", async () => {
     const keys = upTo(2_001).join(" ");
     expect(await run(await cluster.leader(), keys, [])).toBe("INVALID_BODY");
     expect(await (await cluster.leader()).value("1")).toBeUndefined();
   });
 
-  it("block increments of their keys after three conflicts, but do not block writes of other keys", async () => {
+  it("delay increments of their keys until they finish, once such increments have forced three reruns, but do not delay other keys", async () => {
     const leader = await cluster.leader();
     let held: Promise<unknown> | undefined;
     duringRound = async () => {

@@ -124,7 +124,9 @@ describe("a follower that lacks entries which its peers have evicted from memory
   });
 });
 
-describe("a node that skipped old log segments at startup", { timeout: PATIENT_MS }, () => {
+describe("a restarted node that did not read its old log segments at startup", {
+  timeout: PATIENT_MS,
+}, () => {
   const parts: typeof REAL_PARTS = {
     ...REAL_PARTS,
     openStore: (directory, onFailure, limits) =>
@@ -138,7 +140,7 @@ describe("a node that skipped old log segments at startup", { timeout: PATIENT_M
     return machines;
   }
 
-  it("sends a follower the entries of those segments", async () => {
+  it("still sends the entries of those segments to a lagging follower, which needs no snapshot", async () => {
     cluster = await InProcessCluster.formed();
     await cluster.crash("n3");
     await restart("n1", "n2");
@@ -150,7 +152,7 @@ describe("a node that skipped old log segments at startup", { timeout: PATIENT_M
     expect(back.traces("install")).toEqual([]);
   });
 
-  it("replaces a damaged segment with a snapshot, from which it can rebuild its state", async () => {
+  it("raises an alarm if one of them is truncated, replaces it with a snapshot, and can still rebuild a deleted state database", async () => {
     cluster = await InProcessCluster.formed(undefined, 1);
     await restart("n1");
     await cluster.write({ kind: "add", key: "early", by: 7n });
@@ -241,7 +243,7 @@ describe("a lagging follower", { timeout: PATIENT_MS }, () => {
     await until(() => retainedSegments(leader) === 0, "the leader deletes what it retained");
   });
 
-  it("is not ready while it lacks committed entries, even if it has applied its whole log", async () => {
+  it("fails /readyz while it lacks committed entries, even if it has applied its whole log", async () => {
     cluster = await InProcessCluster.formed({ node: { readMs: 500 } });
     const [{ id }] = await cluster.followers();
     let dropsAppends = false;

@@ -132,7 +132,7 @@ describe("the sender of a snapshot", () => {
     expect([world.ended, world.withdrawn, world.released]).toEqual([[[PEER, false]], ["token1"], [7]]);
   });
 
-  it("reports the share that was sent until the transfer ends", () => {
+  it("reports the fraction of bytes sent while a transfer runs, and no progress before or after it", () => {
     expect(world.transfers.sendingTo(PEER)).toBeUndefined();
     world.transfers.send(PEER, metaAt(5));
     world.sentBytes = 4;
@@ -147,7 +147,7 @@ describe("the sender of a snapshot", () => {
   });
 });
 
-describe("failed snapshot transfers", () => {
+describe("a snapshot sender, when a transfer fails or ends,", () => {
   /** Sends, and hears that the peer could do nothing with it. */
   function fail(sentBytes = 10): void {
     world.sentBytes = sentBytes;
@@ -155,7 +155,7 @@ describe("failed snapshot transfers", () => {
     world.transfers.result(PEER, metaAt(7), false);
   }
 
-  it("do not end a new transfer that began during their backoff", async () => {
+  it("lets a new transfer to the same peer continue when the backoff timer of the failed transfer fires", async () => {
     vi.useFakeTimers();
     fail();
     world.transfers.send(PEER, metaAt(5));
@@ -163,7 +163,7 @@ describe("failed snapshot transfers", () => {
     expect(world.ended).toEqual([]);
   });
 
-  it("are retried with an exponential backoff of up to 10 s", async () => {
+  it("delays each retry with an exponential backoff from 100 ms to 10 s, which a success resets", async () => {
     vi.useFakeTimers();
     for (const pauseMs of [100, 200, 400, 800, 1_600, 3_200, 6_400, 10_000, 10_000]) {
       fail();
@@ -183,7 +183,7 @@ describe("failed snapshot transfers", () => {
     ]);
   });
 
-  it("make the sender suspect that its file is corrupt after the third failure", async () => {
+  it("reports its snapshot file as possibly corrupt after the third failure", async () => {
     vi.useFakeTimers();
     for (let failure = 1; failure <= 3; failure++) {
       fail();
@@ -193,7 +193,7 @@ describe("failed snapshot transfers", () => {
     expect(world.ended).toHaveLength(3);
   });
 
-  it("make the sender suspect its file only if they keep failing at the same offset", async () => {
+  it("reports its file as possibly corrupt only after repeated failures at the same offset, not while the transfers get further", async () => {
     vi.useFakeTimers();
     for (const sentBytes of [4, 4, 6, 6, 8, 8, 2, 9, 9, 9]) {
       fail(sentBytes);
@@ -205,13 +205,13 @@ describe("failed snapshot transfers", () => {
     expect(world.doubted).toEqual([[PEER, 7]]);
   });
 
-  it("ignore a duplicate result from the peer", () => {
+  it("accepts the peer's first report of the result, and ignores a duplicate", () => {
     world.transfers.send(PEER, metaAt(5));
     const said = [1, 2].map(() => world.transfers.result(PEER, metaAt(7), true));
     expect(said).toEqual([true, false]);
   });
 
-  it("withdraw their download tokens and release their snapshot files when the sender loses leadership", () => {
+  it("revokes the download tokens and releases the snapshot files of all its transfers if it has lost leadership", () => {
     world.transfers.send(PEER, metaAt(5));
     world.transfers.send(OTHER, metaAt(5));
     world.transfers.endSending();
@@ -219,8 +219,8 @@ describe("failed snapshot transfers", () => {
   });
 });
 
-describe("the progress of a snapshot transfer", () => {
-  it("is accepted by the sender only from a peer with a running transfer", () => {
+describe("a progress message of a snapshot transfer", () => {
+  it("is ignored by the snapshot's sender unless a transfer to that peer is running", () => {
     world.transfers.progress(PEER);
     world.transfers.send(PEER, metaAt(5));
     world.transfers.progress(PEER);
@@ -228,7 +228,7 @@ describe("the progress of a snapshot transfer", () => {
     expect(world.alive).toEqual([PEER]);
   });
 
-  it("is reported by the receiver only for seconds in which a chunk arrived", async () => {
+  it("is sent by the receiver only after a second in which a chunk arrived, and not while the download stalls", async () => {
     vi.useFakeTimers();
     world.transfers.offered(PEER, offerAt(7, "a"));
     await vi.advanceTimersByTimeAsync(0);

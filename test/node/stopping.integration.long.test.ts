@@ -101,7 +101,7 @@ describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
     await node.drain(NO_DEADLINE_MS);
   });
 
-  it("stops at once in a single-node cluster, and keeps exactly the acknowledged writes", async () => {
+  it("stops without waiting in a single-node cluster, and has exactly the acknowledged writes after a restart", async () => {
     cluster = await InProcessCluster.formed(undefined, 1);
     const alone = await cluster.leader();
     const writes = Array.from({ length: 50 }, () => alone.increment("hits"));

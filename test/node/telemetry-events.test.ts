@@ -23,7 +23,7 @@ function told(
 
 const SEVEN = { term: term(7), why: "timeout" };
 
-describe("the node's event stream has a human-readable message for the Raft event", () => {
+describe("the node's event stream shows a human-readable message", () => {
   const configuration = {
     voters: [nodeId("n1"), nodeId("n2")],
     outgoing: [],
@@ -112,18 +112,18 @@ describe("the node's event stream has a human-readable message for the Raft even
       "The states differ.",
     ],
   ];
-  it.each(cases)("of %s", (_, name, trace, kind, ...values) => {
+  it.each(cases)("for the Raft event of %s", (_, name, trace, kind, ...values) => {
     expect(told(trace)).toEqual([kind, expect.toBeMessage(`event: ${name}`, ...values)]);
   });
 
-  it("of a role change, and a different message for a new term in the same role", () => {
+  it("for a role change, and a different message for a new term in the same role", () => {
     const trace = { kind: "role", role: "follower", ...SEVEN } as const;
     expect(told(trace, { role: "leader" })?.[1]).toBeMessage("event: new role", "follower", 7, "timeout");
     expect(told(trace)?.[1]).toBeMessage("event: new term", 7, "timeout");
   });
 });
 
-describe("the event stream omits the redundant or routine trace event", () => {
+describe("the node's event stream shows no message", () => {
   const silent: [label: string, NodeTrace][] = [
     [
       "becoming a follower on hearing from a leader",
@@ -138,7 +138,7 @@ describe("the event stream omits the redundant or routine trace event", () => {
     ["a commit", { kind: "commit", index: index(3), term: term(3), byLeader: true }],
     ["a new log entry", { kind: "entry", commands: 1, bytes: 10 }],
   ];
-  it.each(silent)("of %s", (_, trace) => {
+  it.each(silent)("for the routine Raft event of %s", (_, trace) => {
     expect(told(trace)).toBeUndefined();
   });
 });
@@ -154,13 +154,13 @@ const leads: NodeTrace = { kind: "leader", leader: nodeId("n1"), term: term(6) }
 const lost: NodeTrace = { kind: "leader", leader: undefined, term: term(6) };
 
 describe("a node that keeps repeating its pre-vote", () => {
-  it("reports the first attempt, and then one attempt per minute", () => {
+  it("shows the first attempt in its event stream, and then only one attempt per minute", () => {
     const filter = new TraceFilter();
     const times = Array.from({ length: 400 }, (_, at) => at * 300);
     expect(times.filter((ms) => filter.accepts(asks(6), ms))).toEqual([0, 60_000]);
   });
 
-  it("reports an attempt at once in a new term, or after it has had a leader", () => {
+  it("shows an attempt in its event stream without the one-minute pause if the term is new, or if it has had a leader meanwhile", () => {
     const filter = new TraceFilter();
     expect(filter.accepts(asks(6), 0)).toBe(true);
     expect(filter.accepts(asks(7), 300)).toBe(true);

@@ -52,7 +52,7 @@ function metricBecomes(
 }
 
 describe("the state machine", { timeout: PATIENT_MS }, () => {
-  it("exports its apply wait as a metric on every node, and a stalled task is logged", async () => {
+  it("has samples in the apply_wait_seconds metric of every node after writes, and logs a stall when a statement hangs", async () => {
     cluster = await InProcessCluster.formed();
     await increment(3);
     const leader = await cluster.leader();
@@ -68,7 +68,7 @@ describe("the state machine", { timeout: PATIENT_MS }, () => {
 });
 
 describe("status snapshots", { timeout: PATIENT_MS }, () => {
-  it("count several changes of one key in a batch once, while the metrics count each change", async () => {
+  it("count a batch that changes one key several times as one change of that key, while /metrics counts each change", async () => {
     cluster = await InProcessCluster.formed();
     const leader = await cluster.leader();
     const hits = { kind: "add", key: "hits", by: 1n } as const;
@@ -81,7 +81,7 @@ describe("status snapshots", { timeout: PATIENT_MS }, () => {
     expect(await metric(leader, "changes_acknowledged_total")).toBe(7);
   });
 
-  it("show the log tail, request counts and latencies on the leader and on a follower", async () => {
+  it("show the last log entries and fsync latencies on leader and follower after 12 writes, but write counts and commit latency only on the leader", async () => {
     cluster = await InProcessCluster.formed();
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();
@@ -130,7 +130,7 @@ describe("status snapshots", { timeout: PATIENT_MS }, () => {
     for (const { viewer } of views) viewer.close();
   });
 
-  it("come with events for the election's winner and votes, a lost link and a stopping node", async () => {
+  it("have events after a leader is stopped: it reports stopping, and the new leader reports its win, its votes and the lost link", async () => {
     cluster = await InProcessCluster.formed();
     const old = await cluster.leader();
     await cluster.stop(old.id);

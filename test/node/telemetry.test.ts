@@ -65,7 +65,7 @@ describe("the commit latency", () => {
 describe("a telemetry subscriber", () => {
   const N2 = nodeId("n2");
 
-  it("gets the latency percentiles of the samples since its last read", () => {
+  it("gets the latency percentiles of the samples since its last read, and nothing if there are no new samples", () => {
     const viewer = new Viewer(new Map(), () => undefined);
     expect(viewer.take("fsync")).toBeUndefined();
     for (let ms = 1; ms <= 100; ms++) viewer.record("fsync", ms);
@@ -79,7 +79,7 @@ describe("a telemetry subscriber", () => {
     expect(viewer.take("commit")).toBeUndefined();
   });
 
-  it("records durations from 0 to an hour", () => {
+  it("counts both samples when the extreme durations of 0 ms and one hour are recorded", () => {
     const viewer = new Viewer(new Map(), () => undefined);
     viewer.record("apply", 0);
     viewer.record("apply", 3_600_000);
@@ -138,7 +138,7 @@ describe("the telemetry of a node", () => {
     return live.events(0).events.flatMap(({ kind, text }) => (kind === "disk" ? [text] : []));
   }
 
-  it("emits one event while a log write hangs, and another when the write completes", async () => {
+  it("emits one 'write stalled' event while a log write hangs for 1.5 s, and a 'slow write' event when it completes", async () => {
     const finish = live.writing(write({ append: [entry(2)] }));
     const passMs = (ms: number): void => {
       for (let passed = 0; passed < ms; passed += 50) {
@@ -169,7 +169,7 @@ describe("the telemetry of a node", () => {
     expect((await live.measures()).counts.slowWrites).toBe(0);
   });
 
-  it("keeps the last 200 events, with consecutive sequence numbers", () => {
+  it("keeps only the last 200 of 500 events, with consecutive sequence numbers", () => {
     for (let time = 0; time < 500; time++) live.report({ kind: "linked", peer: nodeId("n2") });
     const { events, first } = live.events(0);
     expect(events).toHaveLength(200);
@@ -181,7 +181,7 @@ describe("the telemetry of a node", () => {
 });
 
 describe("a node that is still starting", () => {
-  it("already has a status snapshot, and emits link events to its listeners", () => {
+  it("reports the state 'forming' in its status, and notifies listeners when a peer connects or disconnects", () => {
     const service = startingService();
     const viewer = service.telemetry.viewer();
     const before = service.telemetry.statusSnapshot(viewer);

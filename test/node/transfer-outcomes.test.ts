@@ -27,7 +27,7 @@ function delayed(setup: Setup = {}): Delayed {
   return { cluster, leader, request, timeoutNow: defined(timeoutNow, "test: timeoutNow was sent") };
 }
 
-describe("a leadership transfer whose TimeoutNow message has been sent", () => {
+describe("a leadership transfer whose TimeoutNow message is delayed in the network", () => {
   it("succeeds if the successor takes over after more than an election timeout", () => {
     const { cluster, leader, request, timeoutNow } = delayed();
     cluster.tick(2 * RAFT.electionTicks);
@@ -36,7 +36,7 @@ describe("a leadership transfer whose TimeoutNow message has been sent", () => {
     expect(leader.outcome(request)).toMatchObject({ kind: "transferred", leader: "n3" });
   });
 
-  it("has an unknown outcome at the write timeout, and the leader takes writes while it waits", () => {
+  it("returns OUTCOME_UNKNOWN at the write timeout, and the leader accepts writes in the meantime", () => {
     const { cluster, leader, request, timeoutNow } = delayed();
     const write = cluster.write(leader, add("a"));
     cluster.tick(2 * RAFT.electionTicks);
@@ -48,12 +48,12 @@ describe("a leadership transfer whose TimeoutNow message has been sent", () => {
     expect(cluster.at(3).reducer.status().role).toBe("leader");
   });
 
-  it("has an unknown outcome if the node stops", () => {
+  it("returns OUTCOME_UNKNOWN if the old leader shuts down", () => {
     const { leader, request } = delayed();
     expect(leader.reducer.abandon()).toMatchObject([{ id: request, result: { code: "OUTCOME_UNKNOWN" } }]);
   });
 
-  it("has an unknown outcome if a third node leads next", () => {
+  it("returns OUTCOME_UNKNOWN if a node other than the chosen successor becomes leader", () => {
     const { cluster, leader, request } = delayed();
     const second = cluster.transfer(leader, cluster.at(2).id);
     cluster.tick(2 * RAFT.electionTicks);
@@ -71,7 +71,7 @@ describe("a leadership transfer whose successor is still catching up", () => {
     return { cluster, leader, request: cluster.transfer(leader, cluster.at(3).id) };
   }
 
-  it("fails after an election timeout, and does not happen later", () => {
+  it("returns TRANSFER_FAILED after an election timeout, and the leader stays even after the successor has caught up", () => {
     const { cluster, leader, request } = lagging();
     cluster.tick(2 * RAFT.electionTicks);
     expect(leader.outcome(request)).toMatchObject({ code: "TRANSFER_FAILED" });
@@ -80,7 +80,7 @@ describe("a leadership transfer whose successor is still catching up", () => {
     expect(leader.reducer.status()).toMatchObject({ role: "leader", term: 1 });
   });
 
-  it("has an unknown outcome if the write timeout is over first", () => {
+  it("returns OUTCOME_UNKNOWN if the request times out before the election timeout, and can still take effect afterwards", () => {
     const { cluster, leader, request } = lagging({ node: { writeMs: 3 * TICK_MS } });
     cluster.tick(5);
     expect(leader.outcome(request)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
@@ -103,8 +103,8 @@ describe("a leadership transfer that names no successor", () => {
   });
 });
 
-describe("a membership change that is committed and undone before it is answered", () => {
-  it("gets OUTCOME_UNKNOWN instead of a refusal", () => {
+describe("a membership change that the next leader commits and reverts while the old leader is partitioned", () => {
+  it("gets OUTCOME_UNKNOWN from the old leader instead of a refusal", () => {
     const [cluster, leader] = led(3);
     const [, successor, moving] = cluster.members as [Member, Member, Member];
     const original = defined(leader.reducer.configuration.members[2], "test: n3 is a member");

@@ -58,7 +58,7 @@ describe("an upgrade of the cluster version", () => {
     expect(versionsIn(cluster)).toEqual(cluster.members.map(() => NEWEST_VERSION));
   });
 
-  it("delays a concurrent membership change instead of refusing it, and that change keeps the new version", () => {
+  it("that is still uncommitted delays a membership change instead of refusing it, and the changed configuration has the new version", () => {
     const { cluster, leader } = upgraded();
     leader.holdDisk = true;
     for (const other of cluster.members.slice(1)) other.holdDisk = true;

@@ -19,14 +19,14 @@ function proposed(): { readonly queue: WriteQueue; readonly id: number } {
   };
 }
 
-describe("a write in the log", () => {
-  it("is proposed again if another entry has replaced its entry", () => {
+describe("a client's write that the leader has appended to its log", () => {
+  it("is queued to be proposed again, without a response, if another leader's entry overwrites it", () => {
     const { queue, id } = proposed();
     queue.settle({ id, kind: "rejected", reason: "superseded" });
     expect([queue.hasWaiting, queue.takeResponses()]).toEqual([true, []]);
   });
 
-  it("is not proposed again after OUTCOME_UNKNOWN, because the client may have retried it", () => {
+  it("is not proposed again if it is overwritten after its client got OUTCOME_UNKNOWN, because the client may have retried it", () => {
     const { queue, id } = proposed();
     queue.expire(5_000, LIMITS);
     expect(queue.takeResponses()).toMatchObject([{ id: 1, result: { code: "OUTCOME_UNKNOWN" } }]);
@@ -41,7 +41,7 @@ describe("a write in the log", () => {
     expect(queue.takeResponses()).toMatchObject([{ id: 1, result: { code: "OUTCOME_UNKNOWN" } }]);
   });
 
-  it("fails with OUTCOME_UNKNOWN at its deadline or at shutdown, whether or not it is committed", () => {
+  it("fails with OUTCOME_UNKNOWN if it is still unapplied at its deadline or at shutdown, even if it is committed", () => {
     for (const end of [
       (queue: WriteQueue) => queue.expire(5_000, LIMITS),
       (queue: WriteQueue) => queue.abandon(),

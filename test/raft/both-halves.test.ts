@@ -48,8 +48,16 @@ const silent = (answering: readonly string[]): readonly string[] =>
   OTHERS.filter((id) => !answering.includes(id));
 
 describe.each([
-  ["remains a voter", { promote: ["d", "e"], remove: ["b", "c"] }, ["a", "d", "e"]],
-  ["is being removed", { promote: ["d", "e"], remove: ["a", "b"] }, ["c", "d", "e"]],
+  [
+    "remains a voter (leader a; old voters a, b, c; new voters a, d, e)",
+    { promote: ["d", "e"], remove: ["b", "c"] },
+    ["a", "d", "e"],
+  ],
+  [
+    "is being removed (leader a; old voters a, b, c; new voters c, d, e)",
+    { promote: ["d", "e"], remove: ["a", "b"] },
+    ["c", "d", "e"],
+  ],
 ] as const satisfies readonly (readonly [string, Change, readonly string[]])[])(
   "a joint configuration whose leader %s",
   (_, change, voters) => {
@@ -88,10 +96,19 @@ describe.each([
 );
 
 describe.each([
-  ["is being added", { voters: ["a", "d", "e"], outgoing: ["b", "c", "d"] }],
-  ["remains", { voters: ["a", "d", "e"], outgoing: ["a", "b", "c"] }],
-  ["is being removed", { voters: ["c", "d", "e"], outgoing: ["a", "b", "c"] }],
-])("a voter that %s in a joint configuration", (_, shape) => {
+  [
+    "is being added (candidate a; old voters b, c, d; new voters a, d, e)",
+    { voters: ["a", "d", "e"], outgoing: ["b", "c", "d"] },
+  ],
+  [
+    "remains (candidate a; old voters a, b, c; new voters a, d, e)",
+    { voters: ["a", "d", "e"], outgoing: ["a", "b", "c"] },
+  ],
+  [
+    "is being removed (candidate a; old voters a, b, c; new voters c, d, e)",
+    { voters: ["c", "d", "e"], outgoing: ["a", "b", "c"] },
+  ],
+])("a joint configuration with a voter that %s", (_, shape) => {
   it.each(rows(shape, "wins the pre-vote and the election", "wins neither the pre-vote nor the election"))(
     "with votes from %s, the candidate has %s",
     (_who, _result, answering) => {

@@ -49,7 +49,7 @@ describe("elections and votes", () => {
     expect(cluster.status("a").role).toBe("leader");
   });
 
-  it("T02: term and vote reach the disk in one write, and a candidate that asks again with a shorter log is refused", () => {
+  it("T02: a voter saves term and vote in one disk write, and refuses the same candidate if it asks again with a log that is too short", () => {
     const cluster = new RaftCluster({ ...THREE, nodes: { b: { log: [1, 1], term: 3, vote: "c" } } });
     cluster.receive(requestVote("a", "b", 4, [2, 1]));
     expect(cluster.node("b").writes).toMatchObject([{ hardState: { term: 4, vote: "a" } }]);
@@ -92,7 +92,7 @@ describe("elections and votes", () => {
     expect(granted(cluster, "voteResponse")).toEqual([false, true]);
   });
 
-  it("T05: stepping down within a term keeps the vote", () => {
+  it("T05: a candidate or leader that steps down without a term change keeps its vote for itself", () => {
     const cluster = new RaftCluster(THREE);
     cluster.stand("a");
     cluster.receive(
@@ -139,7 +139,7 @@ describe("elections and votes", () => {
     expect(cluster.status(cluster.leader ?? "").term).toBeGreaterThan(9);
   });
 
-  it("T07: a pre-candidate forgets its leader and the rejections of its previous pre-vote round", () => {
+  it("T07: a node that starts a new pre-vote round forgets its leader, and a rejection from the previous round no longer counts", () => {
     const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     cluster.campaign("b");
@@ -159,7 +159,7 @@ describe("elections and votes", () => {
     cluster.elect("a");
   });
 
-  it("T09: a pre-vote is granted to the current leader, resets no election timer, and does not count as a vote", () => {
+  it("T09: a follower grants its own leader a pre-vote; a pre-vote request resets no election timer; a granted pre-vote does not count as a vote", () => {
     const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     cluster.receive(message("requestPreVote", { from: "a", to: "b", term: 2 }, { last: entryId(1, 1) }));
@@ -245,7 +245,7 @@ describe("elections and votes", () => {
     expect(timeouts.size).toBeGreaterThan(4);
   });
 
-  it("T14: learners grant votes and unknown candidates get them, but only the votes of voters count", () => {
+  it("T14: a learner grants a vote, and so does a voter to an unknown candidate, but votes from learners or unknown nodes elect nobody", () => {
     const cluster = new RaftCluster({ voters: ["a", "b"], learners: ["d"] });
     cluster.receive(requestVote("stranger", "b", 3, [0, 0]));
     cluster.receive(requestVote("a", "d", 3, [0, 0]));

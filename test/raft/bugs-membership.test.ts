@@ -35,7 +35,7 @@ function votersOf(cluster: RaftCluster, id: string): string {
 }
 
 describe("changes of the configuration", () => {
-  it("T34: no leader changes the configuration before it has committed an entry of its own term", () => {
+  it("T34: a new leader rejects a membership change until it has committed an entry of its own term", () => {
     const cluster = led({ voters: ["a", "b", "c", "d"], learners: ["e"] });
     // a begins to replace d by e, but nobody hears of it.
     cluster.configure("a", { promote: ["e"], remove: ["d"] });
@@ -56,7 +56,7 @@ describe("changes of the configuration", () => {
     expect(votersOf(cluster, "b")).toBe("b c d");
   });
 
-  it("T35: a committed configuration that is not applied yet decides who is elected", () => {
+  it("T35: a former sole voter that restarts before applying a committed promotion needs the new voter's vote to be elected", () => {
     const cluster = led({ voters: ["a"], learners: ["b"] });
     cluster.configure("a", { promote: ["b"] });
     settleUnapplied(cluster);
@@ -100,7 +100,7 @@ describe("changes of the configuration", () => {
     expect(configurations(cluster, "b")).toEqual([2, 4, 5, 6]);
   });
 
-  it("T37: a restarted leader leaves a joint configuration only after the old and the new majority commit it", () => {
+  it("T37: a restarted leader stays in its joint configuration until majorities of both the old and the new voters have committed it", () => {
     const cluster = led({ ...THREE, learners: ["d", "e"] });
     cluster.configure("a", { promote: ["d", "e"], remove: ["b", "c"] });
     cluster.persist("a");

@@ -19,7 +19,7 @@ function fresh(): RaftCluster {
   return cluster;
 }
 
-describe("reads", () => {
+describe("linearizable reads (ReadIndex)", () => {
   it("T28: a leader answers no read before it has committed an entry of its own term", () => {
     const cluster = fresh();
     expect(cluster.status("c")).toMatchObject({ role: "leader", opened: false });

@@ -165,7 +165,7 @@ describe("replication and commitment", () => {
     expect(cluster.status("b").last).toBe(SETTINGS.inflightMessagesMax + 3);
   });
 
-  it("T23: in-flight bytes do not leak when a peer repeatedly becomes unreachable", () => {
+  it("T23: a peer that repeatedly becomes unreachable still catches up, and the leader counts no lost append as in flight", () => {
     const cluster = led({ inflightBytesMax: 300, messageBytesMax: 100 });
     for (let time = 0; time < 5; time++) {
       for (let count = 0; count < 8; count++) cluster.propose("a", "x".repeat(40));
@@ -241,7 +241,7 @@ describe("replication and commitment", () => {
     ).toBeGreaterThan(20);
   });
 
-  it("T26: entries inherited from an earlier leader do not change the new leader's budget of uncommitted bytes", () => {
+  it("T26: a new leader that inherits uncommitted entries still accepts proposals up to its full limit of uncommitted bytes", () => {
     const cluster = led({ uncommittedBytesMax: 1_000 });
     for (let count = 0; count < 9; count++) cluster.propose("a", "x".repeat(36));
     cluster.deliverAll({ to: "b" });

@@ -28,7 +28,7 @@ function file(cluster: RaftCluster, at: number): SnapshotFile {
 }
 
 describe("snapshots", () => {
-  it("T45: a snapshot replaces a conflicting log, also a longer one, and is sent once", () => {
+  it("T45: a follower whose longer log conflicts with the leader's snapshot discards that log, and is sent the snapshot only once", () => {
     const long = Array.from({ length: 20 }, () => 1);
     const cluster = compacted(2, { a: { log: [2] }, c: { log: long } });
     let sent = 0;
@@ -107,7 +107,7 @@ describe("snapshots", () => {
     cluster.checks.converged();
   });
 
-  it("T49: a follower throws on a snapshot whose chain hash differs from that of its own log at the same index and term", () => {
+  it("T49: a follower throws on a snapshot whose hash of the log history differs from its own at the same index and term", () => {
     const cluster = new RaftCluster({ ...THREE, nodes: { b: { log: [1, 1, 1] } } });
     const meta = { ...cluster.metaAt("b", 2), chain: 4_711 };
     const foreign = { meta, machine: { applied: meta.index, history: ["other", "other"] } };
@@ -158,7 +158,7 @@ describe("snapshots", () => {
 });
 
 describe("the outcome of a proposal", () => {
-  it("T55: each proposal ends exactly once: committed, rejected or unknown", () => {
+  it("T55: across a leader change, each proposal gets exactly one outcome: committed, or rejected if it was overwritten or sent to a follower", () => {
     const cluster = new RaftCluster(THREE);
     cluster.elect("a");
     cluster.heartbeat("a");
@@ -195,7 +195,7 @@ describe("the outcome of a proposal", () => {
     expect(cluster.node("a").outcomes).toEqual([{ id, kind: "committed", at: entryId(2, 1) }]);
   });
 
-  it("T55: a pending proposal whose index an installed snapshot covers has the outcome unknown", () => {
+  it("T55: a deposed leader reports its pending proposal as unknown when it installs a snapshot that includes the proposal's index", () => {
     const cluster = new RaftCluster(THREE);
     cluster.elect("c");
     cluster.heartbeat("c");

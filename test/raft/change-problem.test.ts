@@ -30,7 +30,11 @@ describe("a change of the configuration", () => {
     ["changes nothing", "empty", {}],
     ["adds and promotes the same node", "duplicate node", { add: ["x"], promote: ["x"] }],
     ["promotes and removes the same node", "duplicate node", { promote: ["z"], remove: ["z"] }],
-    ["moves and removes the same node", "duplicate node", { move: [memberNamed("a")], remove: ["a"] }],
+    [
+      "both changes the address of a node and removes it",
+      "duplicate node",
+      { move: [memberNamed("a")], remove: ["a"] },
+    ],
     ["adds an existing voter", "adds a member", { add: ["a"] }, "a"],
     ["adds an existing learner", "adds a member", { add: ["z"] }, "z"],
     ["adds a node that was removed earlier", "adds a removed node", { add: ["g"] }, "g"],
@@ -38,9 +42,9 @@ describe("a change of the configuration", () => {
     ["promotes an unknown node", "not a learner", { promote: ["x"] }, "x"],
     ["removes an unknown node", "not a member", { remove: ["x"] }, "x"],
     ["removes a node that was already removed", "not a member", { remove: ["g"] }, "g"],
-    ["moves an unknown node", "not a member", { move: [memberNamed("x")] }, "x"],
+    ["changes the address of an unknown node", "not a member", { move: [memberNamed("x")] }, "x"],
     [
-      "moves a member but gives a different incarnation",
+      "changes the address of a member but gives a different data directory ID",
       "wrong incarnation",
       { move: [{ ...memberNamed("a"), incarnation: "0".repeat(32) }] },
       "a",
@@ -50,7 +54,7 @@ describe("a change of the configuration", () => {
     expect(changeProblem(PRESENT, buildChange(change))).toBeMessage(`change: ${name}`, ...values);
   });
 
-  it("is rejected if an added node has the data directory of a current, removed or other added node", () => {
+  it("is rejected if an added node has the same data directory ID as a current member, a removed node or another added node", () => {
     for (const id of ["a", "z", "g"]) {
       const add = [{ ...memberNamed("x"), incarnation: memberNamed(id).incarnation }];
       expect(changeProblem(PRESENT, { ...buildChange({}), add })).toBeMessage("change: used directory", id);

@@ -57,8 +57,8 @@ function isQuorumObviously(configuration: Configuration, set: readonly NodeId[])
 
 const anySet = fc.subarray(IDS);
 
-describe("quorums", () => {
-  it("are a majority of both the old and the new voters, and any two quorums overlap", () => {
+describe("in random simple and joint configurations", () => {
+  it("a set of nodes is a quorum exactly if it has a majority of both the old and the new voters, and any two quorums overlap", () => {
     fc.assert(
       fc.property(anyConfiguration, anySet, anySet, (configuration, first, second) => {
         const isOne = (set: readonly NodeId[]): boolean => isQuorum(configuration, (id) => set.includes(id));
@@ -70,7 +70,7 @@ describe("quorums", () => {
     expect([0, 1, 2, 3, 4, 5].map(majority)).toEqual([0, 1, 2, 2, 3, 3]);
   });
 
-  it("yield as quorum index the highest index that a quorum has matched", () => {
+  it("the index that may be committed is the highest index that a quorum has replicated", () => {
     const matches = fc.array(fc.nat(9), { minLength: IDS.length, maxLength: IDS.length });
     fc.assert(
       fc.property(anyConfiguration, matches, (configuration, values) => {
@@ -91,7 +91,7 @@ describe("quorums", () => {
     );
   });
 
-  it("decide an election as soon as its result is certain", () => {
+  it("an election is won once a quorum has granted its votes, lost once no quorum is possible, and otherwise pending", () => {
     fc.assert(
       fc.property(
         anyConfiguration,
@@ -129,7 +129,7 @@ const anyMove = fc.oneof(
 );
 
 describe("the leader's replication progress for a peer", () => {
-  it("never lowers the match index, keeps the next index above it, and respects the in-flight limits", () => {
+  it("never lowers the match index, keeps the next index above it, and respects the in-flight limits, under random sends and responses", () => {
     const max = { messages: 3, bytes: 100 };
     fc.assert(
       fc.property(fc.array(anyMove, { maxLength: 60 }), (moves) => {

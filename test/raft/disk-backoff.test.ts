@@ -23,7 +23,7 @@ function stallLeader(cluster: RaftCluster): number {
   return ticks / SETTINGS.electionTicks;
 }
 
-it("a leader with a stalled disk waits twice as long before each further step-down, until a quiet period resets it", () => {
+it("a leader whose disk stalls repeatedly steps down after 1, 2, 4 and at most 8 election timeouts, and after 1 again following a quiet period", () => {
   const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.elect("a");
   cluster.heartbeat("a");

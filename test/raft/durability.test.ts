@@ -44,7 +44,7 @@ describe("the next disk write that the Raft core requests", () => {
     expect(take(2)).toBeUndefined();
   });
 
-  it("includes the commit index, but a new commit index alone causes no write", () => {
+  it("saves a new commit index together with new entries, but is not requested for a new commit index alone", () => {
     const { take, extend, log } = node([1, 1]);
     log.commitTo(index(1));
     expect(take()).toBeUndefined();
@@ -54,7 +54,7 @@ describe("the next disk write that the Raft core requests", () => {
     expect(take()?.hardState).toBeUndefined();
   });
 
-  it("truncates from the lowest of several truncations, and appends the replacing entries", () => {
+  it("after two truncations and an append truncates once, from the lower index, and appends the new entry", () => {
     const { take, log, durability } = node([1, 1, 1, 1]);
     for (const from of [4, 2]) {
       log.truncateFrom(index(from));
@@ -64,7 +64,7 @@ describe("the next disk write that the Raft core requests", () => {
     expect(take()).toMatchObject({ truncateFrom: 2, append: [{ index: 2 }] });
   });
 
-  it("gets the next sequence number, and the number of the last write that changed the term or vote is tracked", () => {
+  it("is numbered consecutively, and a write of entries alone does not count as the latest write of the term or vote", () => {
     const { take, extend, durability } = node([1]);
     expect([durability.latestSeq, durability.hardStateSeq, durability.persistedSeq]).toEqual([0, 0, 0]);
     take(2);
@@ -142,10 +142,10 @@ describe("tracking which log writes are durable", () => {
   });
 });
 
-describe("a snapshot on its way to the Raft log on disk", () => {
+describe("the log writes for a snapshot", () => {
   const meta = { ...BASE, index: index(3), term: term(1), chain: 7 };
 
-  it("counts as installing until its write is durable, and is then reported as installed once", () => {
+  it("report a received snapshot as installing until its write is durable, and then as installed exactly once", () => {
     const { take, durability, log } = node([1, 1, 1, 1]);
     expect(durability.installing).toBe(false);
     log.install(meta);
@@ -159,7 +159,7 @@ describe("a snapshot on its way to the Raft log on disk", () => {
     expect(durability.takeInstalled()).toBeUndefined();
   });
 
-  it("supersedes a pending truncation and compaction", () => {
+  it("drop a pending truncation and compaction when a received snapshot is installed", () => {
     const { take, durability, log } = node([1, 1, 1, 1]);
     durability.compacted({ ...BASE, index: index(1) });
     log.truncateFrom(index(2));
@@ -171,7 +171,7 @@ describe("a snapshot on its way to the Raft log on disk", () => {
     expect([write?.truncateFrom, write?.compact]).toEqual([undefined, undefined]);
   });
 
-  it("causes exactly one write when the log is compacted", () => {
+  it("consist of exactly one write, without entries, when the log is compacted", () => {
     const { take, durability } = node([1, 1]);
     const compacted = { ...BASE, index: index(1) };
     durability.compacted(compacted);

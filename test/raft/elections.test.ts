@@ -16,7 +16,7 @@ it("an isolated node repeats pre-votes without raising its term or requesting vo
   expect(cluster.packets({ from: "c", kind: "requestPreVote" }).length).toBeGreaterThan(2);
 });
 
-it("a voter that does not lead reports its election timer; a leader and a learner do not", () => {
+it("a follower's status shows its election timer, which a heartbeat resets; the status of a leader or a learner shows none", () => {
   const cluster = new RaftCluster({ voters: ["a", "b", "c"], learners: ["d"] });
   cluster.elect("a");
   cluster.heartbeat("a");
@@ -97,7 +97,7 @@ it("a new peer connection neither deposes a leader nor changes the election time
   expect(cluster.status("b")).toMatchObject({ role: "candidate", election: standing });
 });
 
-it("a node that campaigns early because of a new peer connection does not disturb a live leader", () => {
+it("a restarted node that campaigns early because of a new peer connection neither deposes the live leader nor raises its term", () => {
   const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
   cluster.elect("a");
   cluster.heartbeat("a");

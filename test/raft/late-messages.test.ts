@@ -18,8 +18,8 @@ function again(): RaftCluster {
   return cluster;
 }
 
-describe("a late acknowledgement", () => {
-  it("neither ends the probing of a peer nor makes the leader resend entries", () => {
+describe("a repeated acknowledgement of old entries from a peer that the leader is probing", () => {
+  it("leaves the peer in the probe state, and makes the leader send no further append", () => {
     const cluster = again();
     const { id } = cluster.node("b");
     cluster.step("a", { kind: "unreachable", peer: id });
@@ -60,7 +60,7 @@ describe("messages of an earlier term", () => {
     expect(cluster.status("a").progress.get(cluster.node("b").id)).toEqual(before);
   });
 
-  it("the rejection of a leader's append from its earlier term does not reset its current replication progress", () => {
+  it("when a follower rejects a delayed append from the leader's earlier term, the leader keeps its replication progress for that follower", () => {
     const cluster = again();
     cluster.snapshot("b");
     cluster.settle();
@@ -99,8 +99,8 @@ describe("messages of an earlier term", () => {
   });
 });
 
-describe("a read that was forwarded", () => {
-  it("fails when its follower enters another term, and a late answer is ignored", () => {
+describe("a ReadIndex request that a follower has forwarded to the leader", () => {
+  it("fails when the follower enters a new term, and a late response is ignored", () => {
     const cluster = again();
     const read = cluster.read("b");
     const asked = cluster.drop({ kind: "readIndex" })[0]?.message;
@@ -114,7 +114,7 @@ describe("a read that was forwarded", () => {
   });
 });
 
-describe("a write to a log that a snapshot has replaced", () => {
+describe("a pending disk write of entries that a received snapshot has since replaced", () => {
   it("does not advance the durable index when it completes, even if it ends at the snapshot's index", () => {
     const cluster = new RaftCluster({ ...THREE, nodes: { a: { log: [2, 2] }, b: { log: [2, 2] } } });
     cluster.elect("a", ["c"]);

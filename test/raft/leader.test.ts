@@ -84,7 +84,7 @@ describe("a learner", () => {
     expect(cluster.node("a").reads.map(({ id }) => id)).toEqual([read]);
   });
 
-  it("does not count for check-quorum", () => {
+  it("cannot keep a leader in office by responding: the leader steps down if no other voter responds (check-quorum)", () => {
     const cluster = new RaftCluster({ voters: ["a", "b"], learners: ["y", "z"] });
     cluster.elect("a");
     for (let tick = 0; tick <= 2 * SETTINGS.electionTicks; tick++) {

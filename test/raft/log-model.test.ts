@@ -190,7 +190,7 @@ describe("the log", () => {
     );
   });
 
-  it("slices, finds conflicts and compacts as an array would", () => {
+  it("returns the same slices, conflict positions and compaction points as a plain array model", () => {
     fc.assert(
       fc.property(
         fc.array(anyStep, { maxLength: 30 }),

@@ -79,7 +79,7 @@ describe("the entries handed to the state machine", () => {
     expect([log.applying, log.applied]).toEqual([3, 0]);
   });
 
-  it("are limited in bytes: at least one entry for a positive limit, and none for a limit of 0", () => {
+  it("are cut off at the byte limit of one call: at least one entry for a positive limit, and none for a limit of 0", () => {
     const log = logOf([1, 1, 1, 1], { committed: 4 });
     const bytes = entryBytes(log.entry(index(1)) as Entry);
     const take = (max: number): number => log.takeUnapplied(index(4), max).length;
@@ -106,7 +106,7 @@ describe("the entries handed to the state machine", () => {
 });
 
 describe("the count of unapplied bytes", () => {
-  it("decreases by the entries of each apply", () => {
+  it("equals the size of the third entry after the first two of three entries are applied one by one", () => {
     const log = logOf([1, 1, 1]);
     commitAndApply(log, 1);
     commitAndApply(log, 2);
@@ -115,7 +115,7 @@ describe("the count of unapplied bytes", () => {
 });
 
 describe("the commit index", () => {
-  it("never decreases, and cannot exceed the last index of the log", () => {
+  it("ignores a lower value, and throws on a value beyond the last index of the log", () => {
     const log = logOf([1, 1, 1]);
     log.commitTo(index(2));
     log.commitTo(index(1));
@@ -124,7 +124,7 @@ describe("the commit index", () => {
     expect(() => log.truncateFrom(index(2))).toThrow(expect.toBeMessage("truncates a committed entry"));
   });
 
-  it("is at least what the state machine has applied when a node starts", () => {
+  it("is raised to the applied index at startup if the stored commit index is lower", () => {
     const log = logOf([1, 1, 1], { committed: 1, applied: 2 });
     expect([log.committed, log.applied, log.applying]).toEqual([2, 2, 2]);
     expect(() => logOf([1], { applied: 2 })).toThrow(expect.toBeMessage("state after the log"));
@@ -155,7 +155,7 @@ describe("the log's active configuration", () => {
     expect(log.isConfigurationCommitted).toBe(true);
   });
 
-  it("at a given index is the last configuration entry up to that index (T40)", () => {
+  it("for a snapshot at a given index is the last configuration entry up to that index (T40)", () => {
     const { log, second, third } = configured();
     const said = [1, 2, 3, 4, 5].map((at) => log.metaAt(index(at)));
     expect(said.map(({ configuration }) => configuration)).toEqual([FIRST, second, second, third, third]);
@@ -163,7 +163,7 @@ describe("the log's active configuration", () => {
     expect(said.map(({ chain }) => chain)).toEqual([1, 2, 3, 4, 5].map((at) => log.chainAt(index(at))));
   });
 
-  it("stays when its entry is compacted away", () => {
+  it("is still known after compaction has removed its entry, and applies again when a later configuration is truncated", () => {
     const { log, second, third } = configured();
     commitAndApply(log, 3);
     expect(log.appliedConfiguration).toEqual(second);
@@ -174,7 +174,7 @@ describe("the log's active configuration", () => {
     expect(log.configuration).toEqual(second);
   });
 
-  it("comes from an installed snapshot, which replaces the whole log (T41, T45)", () => {
+  it("becomes that of a snapshot when the snapshot is installed, even if the log had a later configuration (T41, T45)", () => {
     const { log, second } = configured();
     const [configurationIndex, chain] = [index(2), 5];
     const meta = { index: index(3), term: term(2), chain, configuration: second, configurationIndex };
@@ -191,7 +191,7 @@ describe("the log's active configuration", () => {
 describe("the configuration at the start of the log", () => {
   const nobody: Configuration = { ...FIRST, voters: [], members: [] };
 
-  it("may be empty only at index 0, as on a joining node", () => {
+  it("may be empty at index 0, as on a joining node, but an empty one at a later index throws", () => {
     const log = new RaftLog(initialMeta(nobody), [], NOTHING);
     expect(log.configuration).toEqual(nobody);
     const later = { ...initialMeta(nobody), index: index(3), term: term(1) };
@@ -211,7 +211,7 @@ describe("a compaction", () => {
     expect(log.bytes).toBe(bytes);
   });
 
-  it("drops applied entries only, and keeps the others unchanged", () => {
+  it("drops the applied entries up to its index, keeps the later entries, and throws if it would drop an unapplied entry", () => {
     const log = logOf([1, 1, 2, 2]);
     commitAndApply(log, 3);
     const chain = log.chainAt(index(2));

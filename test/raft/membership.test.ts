@@ -84,7 +84,7 @@ describe("a change of the configuration", () => {
     expect(halves(cluster, "a")).toEqual([["a", "b", "c", "d"], []]);
   });
 
-  it("is undone when its entry is truncated, on disk too", () => {
+  it("is undone when a new leader overwrites its uncommitted entry, and stays undone after a restart", () => {
     const cluster = led({ ...THREE, learners: ["d"] });
     cluster.configure("a", { promote: ["d"], remove: ["c"] });
     cluster.persist("a");
@@ -98,7 +98,7 @@ describe("a change of the configuration", () => {
     expect(cluster.status("a")).toMatchObject({ configurationIndex: 0, role: "follower" });
   });
 
-  it("makes the leader replicate to exactly the members", () => {
+  it("makes the leader start replicating to an added node at once, and stop replicating to a removed node when the change completes", () => {
     const cluster = led({ ...THREE, learners: ["d"] });
     const peers = (): readonly string[] => [...cluster.status("a").progress.keys()].toSorted();
     const matchOfD = cluster.status("a").progress.get(nodeId("d"))?.match;
@@ -175,7 +175,7 @@ describe("a leader that removes itself", () => {
     expect(cluster.raft("a").transferring).toBe(false);
   });
 
-  it("fails its open reads, so that they are retried elsewhere", () => {
+  it("fails its unconfirmed reads when it steps down, so that they are retried elsewhere", () => {
     const cluster = led();
     cluster.configure("a", { remove: ["a"] });
     cluster.until(() => cluster.status("a").configurationIndex === 3);
@@ -214,7 +214,7 @@ describe("a leader that removes itself", () => {
     expect(cluster.status(`${cluster.leader}`).configuration.voters).toEqual(["b", "c"]);
   });
 
-  it("steps down if the remaining voters have no quorum", () => {
+  it("steps down if one of the two remaining voters crashes before the removal is committed", () => {
     const cluster = led();
     cluster.configure("a", { remove: ["a"] });
     cluster.until(() => cluster.status("a").configurationIndex === 3);
@@ -241,7 +241,7 @@ describe("a leader that removes itself", () => {
   });
 });
 
-describe("the only new voter of a joint configuration", () => {
+describe("a node that is the only voter in the new half of a joint configuration", () => {
   it("waits for its election timeout after a restart, and cannot win without the old majority", () => {
     const cluster = led({ voters: ["a", "b", "c"] });
     cluster.configure("a", { remove: ["b", "c"] });
@@ -336,8 +336,8 @@ describe("a node that joins", () => {
   });
 });
 
-describe("responses and events from a removed node", () => {
-  it("change nothing on a leader", () => {
+describe("late responses and transport events from a removed node", () => {
+  it("leave the leader's status unchanged, and make it send no message", () => {
     const cluster = led();
     cluster.configure("a", { remove: ["c"] });
     cluster.settle();

@@ -60,7 +60,7 @@ describe("a successful append response", () => {
     expect(accepted(all, index(12))).toMatchObject({ match: 12, next: 13, inflight: [] });
   });
 
-  it("that is outdated changes nothing", () => {
+  it("at or below the peer's match index is ignored as stale", () => {
     expect(accepted(replicating(), index(5))).toBeUndefined();
     expect(accepted(replicating(), index(4))).toBeUndefined();
   });
@@ -73,7 +73,7 @@ describe("a successful append response", () => {
 });
 
 describe("a rejected append", () => {
-  it("during pipelining returns the peer to probing just after its match index", () => {
+  it("during pipelined replication returns the peer to the probe state, with the next index just after its match index", () => {
     expect(refused(replicating(), index(7), index(6))).toMatchObject({
       state: "probe",
       next: 6,
@@ -97,7 +97,7 @@ describe("a rejected append", () => {
     expect(refused(start, index(0), index(0))).toMatchObject({ next: 1, paused: false });
   });
 
-  it("during probing keeps the next index above the match index", () => {
+  it("during probing keeps the next index above the match index, even if the peer's hint is lower", () => {
     const known = toProbe(replicating());
     expect(refused(known, index(5), index(1))).toMatchObject({ match: 5, next: 6 });
   });
@@ -123,7 +123,7 @@ describe("the window of in-flight appends", () => {
     expect(inflightBytes([])).toBe(0);
   });
 
-  it("is cleared when the peer's state changes, and sending resumes after the match index", () => {
+  it("is emptied when the peer falls back to probing, and sending resumes after the match index", () => {
     expect(toReplicate(toProbe(replicating()))).toMatchObject({ next: 6, inflight: [] });
     expect(toProbe(replicating())).toMatchObject({ next: 6, paused: false, match: 5, sentCommit: 4 });
   });

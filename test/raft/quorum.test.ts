@@ -51,7 +51,7 @@ describe("a majority", () => {
     expect(isQuorum(NO_CONFIGURATION, () => true)).toBe(false);
   });
 
-  it("in a joint configuration has replicated up to the lower of the old and the new voters' majority indexes, ignoring learners", () => {
+  it("of voters determines the index that may commit, without learners; a joint configuration uses the lower index of its two majorities", () => {
     const at: Readonly<Record<string, number>> = { a: 9, b: 8, c: 3, d: 5, e: 2, z: 20 };
     const matchOf = (id: string): ReturnType<typeof index> => index(at[id] ?? 0);
     expect(quorumIndex(buildConfiguration(["a", "b", "c"], ["z"]), matchOf)).toBe(8);
@@ -83,19 +83,19 @@ describe("an election", () => {
   });
 });
 
-describe("the nodes of a configuration", () => {
+describe("in a configuration", () => {
   const joint = buildConfiguration(["a", "b"], ["z"], ["b", "c"]);
 
-  it("are voters if they are among the old or the new voters, but not if they are learners", () => {
+  it("both old and new voters count as voters, and learners and unknown nodes do not", () => {
     expect(["a", "b", "c", "z", "x"].filter((id) => isVoter(joint, nodeId(id)))).toEqual(["a", "b", "c"]);
   });
 
-  it("are all replication peers, except the local node", () => {
+  it("a node's replication peers are all old voters, new voters and learners except itself", () => {
     expect(peersOf(joint, nodeId("b"))).toEqual(["a", "c", "z"]);
     expect(peersOf(joint, nodeId("x"))).toEqual(["a", "b", "c", "z"]);
   });
 
-  it("must include no voter, learner or member record for the configuration to count as empty", () => {
+  it("any voter, learner or member record makes it non-empty, but a record of a removed node does not", () => {
     expect(isNoConfiguration(NO_CONFIGURATION)).toBe(true);
     expect(isNoConfiguration({ ...NO_CONFIGURATION, removed: [memberNamed("a")] })).toBe(true);
     for (const set of ["voters", "outgoing", "learners"] as const) {
@@ -109,7 +109,7 @@ describe("a configuration", () => {
   const sound = buildConfiguration(["a", "b"], ["z"], ["b", "c"]);
   const ids = (...names: readonly string[]): Configuration["voters"] => names.map(nodeId);
 
-  it("is valid if each node is in one set and has one member record", () => {
+  it("is valid if no node is both voter and learner or listed twice, and each node has one member record", () => {
     expect(configurationProblem(sound)).toBeUndefined();
     expect(configurationProblem({ ...sound, removed: [memberNamed("g")] })).toBeUndefined();
   });

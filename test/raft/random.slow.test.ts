@@ -238,7 +238,7 @@ function run(seed: number, steps: number): World {
 }
 
 describe("clusters under random faults and membership changes", () => {
-  it("are safe at every step, and converge when the faults end", () => {
+  it("violate no Raft invariant at any step, and converge when the faults end", () => {
     let committed = 0;
     let faults = 0;
     let changed = 0;

@@ -20,7 +20,7 @@ function kinds(cluster: RaftCluster, from: string): readonly string[] {
 }
 
 describe("if two followers start a pre-vote at the same time", () => {
-  it("the node with the lower ID wins without a split vote", () => {
+  it("and their logs are equal, the node with the lower ID wins without a split vote", () => {
     for (const first of ["b", "c"]) {
       const cluster = bereaved();
       cluster.campaign("b");
@@ -111,7 +111,7 @@ describe("while a slow disk is still writing a vote", () => {
     expect(cluster.status("b")).toMatchObject({ role: "leader", term: 2 });
   });
 
-  it("two candidates that have refused each other do not wait for a dead third node for ever", () => {
+  it("two candidates that have refused each other start a new pre-vote within six election timeouts if the third node is dead", () => {
     const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.stand("a", "b");
     cluster.crash("c");
@@ -121,7 +121,7 @@ describe("while a slow disk is still writing a vote", () => {
     expect(kinds(cluster, "a")).toContain("requestPreVote");
   });
 
-  it("a node that has granted a pre-vote grants none to others for a while", () => {
+  it("a node that has granted a pre-vote ignores another node's request, and answers it again four election timeouts later", () => {
     const cluster = bereaved(["a", "b", "c", "d", "e"]);
     cluster.campaign("c");
     cluster.deliverAll({ to: "e" });
@@ -156,7 +156,7 @@ describe("while a slow disk is still writing a vote", () => {
 });
 
 describe("a leader", () => {
-  it("sends proposals that arrive with its election in the same append as its no-op entry", () => {
+  it("sends a proposal that arrives together with its winning vote in the same append as its no-op entry", () => {
     const cluster = bereaved();
     cluster.stand("b");
     cluster.deliverAll({ from: "b" });
@@ -188,7 +188,7 @@ describe("a leader", () => {
     }
   });
 
-  it("steps down when its disk has not answered for ten election timeouts, although no other is faster", () => {
+  it("steps down when its disk has completed no write for ten election timeouts, even if no follower's disk is faster", () => {
     const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     cluster.heartbeat("a");

@@ -167,7 +167,7 @@ class SlowLink {
   }
 }
 
-describe("a returning follower, with 150 MB of state and 2.5 MB/s of writes", () => {
+describe("a follower that returns after an outage, while the state is 150 MB and clients write 2.5 MB/s", () => {
   it.each([
     { link: 4 * MB, entry: 100_000 },
     { link: 3 * MB, entry: 1_000_000 },

@@ -58,8 +58,8 @@ function loading(): RaftCluster {
   return cluster;
 }
 
-describe("compaction on a leader (P14)", () => {
-  it("retains the entries after a snapshot that is being transferred, so that one snapshot is enough", () => {
+describe("a leader that compacts its log while a peer lags (P14)", () => {
+  it("retains the entries after the snapshot that it is transferring, so that the peer needs only one snapshot", () => {
     const cluster = secondSnapshot(1_000_000);
     expect(cluster.status("a")).toMatchObject({ first: 10, last: 9, snapshot: 9 });
     expect(cluster.raft("a").retention).toEqual({ from: 6, bytesMax: 1_000_000 });
@@ -75,7 +75,7 @@ describe("compaction on a leader (P14)", () => {
     expect(snapshotsSent(cluster)).toBe(2);
   });
 
-  it("retains entries that a live peer has not acknowledged", () => {
+  it("retains the entries that a live peer has not acknowledged, so that the peer needs no snapshot", () => {
     const cluster = new RaftCluster({ ...THREE, settings: { retainedBytesMax: 1_000_000 } });
     cluster.elect("a");
     for (let at = 0; at < 4; at++) cluster.propose("a", `x${at}`);
@@ -104,7 +104,7 @@ describe("compaction on a leader (P14)", () => {
     expect(snapshotsSent(cluster)).toBe(1);
   });
 
-  it("sends another snapshot if the entries are no longer on disk", () => {
+  it("sends a second snapshot if the entries that follow the first one are no longer on disk", () => {
     const cluster = loading();
     cluster.load(0);
     converge(cluster);
@@ -229,7 +229,7 @@ describe("a peer that waits for a snapshot", () => {
     expect(cluster.status("a").progress.get(id)).toMatchObject({ state: "replicate", match: 4 });
   });
 
-  it("acknowledges the snapshot even if its log already covers it", () => {
+  it("acknowledges a snapshot even if it already has all of the snapshot's entries", () => {
     const cluster = sending();
     const file = cluster.node("a").disk.files.get(4);
     if (file === undefined) throw new Error("the snapshot is there");
@@ -245,7 +245,7 @@ describe("a peer that waits for a snapshot", () => {
     }
   });
 
-  it("acknowledges the snapshot even if it only advances the commit index", () => {
+  it("keeps its log, advances its commit index and acknowledges the snapshot if it already has the entries but not as committed", () => {
     const cluster = sending();
     const file = cluster.node("a").disk.files.get(4);
     if (file === undefined) throw new Error("the snapshot is there");

@@ -33,27 +33,30 @@ const NOISE = {
 } as const;
 
 describe("a node without contact to a leader", () => {
-  it.each(Object.entries(NOISE))("keeps campaigning although another node %s", (_, noise) => {
-    const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
-    cluster.elect("c");
-    cluster.elect("a");
-    const { trace } = cluster.node("b");
-    let last = 0;
-    for (let at = 1; at <= 12 * electionTicks; at++) {
-      const seen = trace.length;
-      cluster.tick("b");
-      cluster.persist("b");
-      if (trace.slice(seen).some((event) => event.kind === "role" && event.role === "preCandidate"))
-        last = at;
-      expect(at - last, "ticks since it asked last").toBeLessThan(2 * electionTicks);
-      cluster.receive(noise(cluster.status("b").term));
-      cluster.wire = [];
-    }
-  });
+  it.each(Object.entries(NOISE))(
+    "starts a new pre-vote at each election timeout, even if on every tick another node %s",
+    (_, noise) => {
+      const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
+      cluster.elect("c");
+      cluster.elect("a");
+      const { trace } = cluster.node("b");
+      let last = 0;
+      for (let at = 1; at <= 12 * electionTicks; at++) {
+        const seen = trace.length;
+        cluster.tick("b");
+        cluster.persist("b");
+        if (trace.slice(seen).some((event) => event.kind === "role" && event.role === "preCandidate"))
+          last = at;
+        expect(at - last, "ticks since it asked last").toBeLessThan(2 * electionTicks);
+        cluster.receive(noise(cluster.status("b").term));
+        cluster.wire = [];
+      }
+    },
+  );
 });
 
-describe("a leader that is busy all the time", () => {
-  it("steps down when no majority answers", () => {
+describe("a leader under continuous load", () => {
+  it("steps down within two election timeouts if only a minority responds", () => {
     const cluster = new RaftCluster({ voters: ["a", "b", "c", "d", "e"] });
     cluster.elect("a");
     for (let at = 0; at < 2 * electionTicks; at++) {
@@ -65,7 +68,7 @@ describe("a leader that is busy all the time", () => {
     expect(cluster.raft("a").isLeader).toBe(false);
   });
 
-  it("steps down when its disk does not answer", () => {
+  it("steps down after an election timeout if its own disk completes no write", () => {
     const cluster = new RaftCluster({ voters: ["a", "b", "c"] });
     cluster.elect("a");
     for (let at = 0; at <= electionTicks; at++) {

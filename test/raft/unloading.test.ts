@@ -46,7 +46,7 @@ function untilLoading(cluster: RaftCluster, leader = "a"): void {
 }
 
 describe("applied entries in memory", () => {
-  it("are limited in number on every node, while the log on disk stays whole", () => {
+  it("are evicted on every node once they exceed the maximum count, while the log on disk keeps all entries", () => {
     const cluster = led();
     write(cluster, 30);
     for (const id of ["a", "b", "c"]) {
@@ -56,7 +56,7 @@ describe("applied entries in memory", () => {
     }
   });
 
-  it("are limited in bytes", () => {
+  it("are evicted once their total size exceeds the byte limit", () => {
     const cluster = led({ cachedEntriesMax: 1_000, cachedBytesMax: 300 });
     write(cluster, 30);
     expect(inMemory(cluster, "a").reduce((sum, entry) => sum + entryBytes(entry), 0)).toBeLessThanOrEqual(
@@ -64,7 +64,7 @@ describe("applied entries in memory", () => {
     );
   });
 
-  it("are evicted to make room for unapplied entries", () => {
+  it("are evicted at the next apply if they and the unapplied entries together exceed the byte limit", () => {
     const cluster = led({ cachedEntriesMax: 1_000, cachedBytesMax: 2_000 });
     write(cluster, 100);
     const held = (): number => inMemory(cluster, "a").reduce((sum, entry) => sum + entryBytes(entry), 0);
@@ -81,7 +81,7 @@ describe("applied entries in memory", () => {
     expect(held()).toBeLessThanOrEqual(2_000);
   });
 
-  it("are limited in number right after a restart", () => {
+  it("do not exceed the maximum count right after a restart with a longer log on disk", () => {
     const cluster = led();
     write(cluster, 30);
     cluster.crash("b");
@@ -115,7 +115,7 @@ describe("a peer that lacks entries evicted from the leader's memory", () => {
     },
   );
 
-  it("gets them from a new leader, which knows nothing of its log", () => {
+  it("still catches up after a leadership transfer, although the new leader does not know the peer's match index", () => {
     const cluster = led();
     write(cluster, 10);
     write(cluster, 20, ["c"]);
@@ -125,7 +125,7 @@ describe("a peer that lacks entries evicted from the leader's memory", () => {
     converge(cluster, "b");
   });
 
-  it("makes a new leader load from near the peer's last entry, not from the start of the log", () => {
+  it("makes a new leader read its disk from near the peer's last entry, not from the start of the log", () => {
     const cluster = led();
     write(cluster, 50);
     write(cluster, 20, ["c"]);
@@ -136,7 +136,7 @@ describe("a peer that lacks entries evicted from the leader's memory", () => {
     expect(cluster.loads[0]?.from).toBeLessThanOrEqual(52);
   });
 
-  it("is probed at the first loaded entry, so that a restarted leader does not load its whole log", () => {
+  it("is probed as soon as a restarted leader has read the first batch from disk, so that the leader does not read its whole log", () => {
     const cluster = led();
     write(cluster, 20);
     write(cluster, 20, ["c"]);
@@ -153,7 +153,7 @@ describe("a peer that lacks entries evicted from the leader's memory", () => {
     });
   });
 
-  it("needs no snapshot if they are among the trailing entries that compaction has kept on disk", () => {
+  it("needs no snapshot if those entries precede the leader's snapshot but compaction has kept them on disk", () => {
     const cluster = led({ trailingEntriesMax: 3 });
     write(cluster, 10);
     write(cluster, 1, ["c"]);

@@ -92,7 +92,7 @@ it("gives a client without a valid token only the anonymous permissions, and ans
   await expect(stranger.incr("stock:a")).rejects.toThrow("NOAUTH");
 });
 
-it("drops the authentication at RESET, even if AUTH and RESET are in one pipeline", async () => {
+it("answers NOAUTH to a command after RESET, even if AUTH and RESET are in one pipeline", async () => {
   const { connect } = await closed();
   const client = connect();
   const replies = await Promise.allSettled([
@@ -115,7 +115,7 @@ it("refuses a revoked token on an open connection within a second", async () => 
   await expect(client.incr("stock:a")).rejects.toThrow("NOAUTH");
 });
 
-it("deduplicates INCREX idempotency keys (IDMP) per tenant, and tracks how many each token has used", async () => {
+it("an INCREX idempotency key (IDMP) that several tokens send counts once per tenant, and is attributed to the token that used it first", async () => {
   const service = new MemoryService();
   const tenants = { "acme-1": "acme", globex: "globex", plain: undefined, "acme-2": "acme" };
   for (const [name, tenant] of Object.entries(tenants))

@@ -68,7 +68,7 @@ it("shows command and key statistics in INFO only to a client with a token", asy
   expect(await client.reply()).toMatch(/total_commands_processed:\d+.*db0:keys=\d+/s);
 });
 
-it("lets client libraries connect without a token", async () => {
+it("ioredis and node-redis connect and increment without a token where anonymous clients may only increment", async () => {
   const { server } = await serveRestricted({ anonymous: INCREMENT });
   const ioredis = new Redis(server.port, "127.0.0.1", { enableReadyCheck: true });
   onTestFinished(() => ioredis.disconnect());
@@ -77,7 +77,7 @@ it("lets client libraries connect without a token", async () => {
   expect([await ioredis.incr("a"), await nodeRedis.incr("a")]).toEqual([1, 2]);
 });
 
-it("attributes a KEYS scan to the client's tenant, or else its token, or else its address", async () => {
+it("for fair scheduling, identifies the caller of KEYS by its tenant, or by its token if it has no tenant, or by its address if it has no token", async () => {
   const { service, connect } = await serveRestricted({ anonymous: { read: [""] } });
   await setSetting(service, "token:t", { hash: hashOfToken("t"), may: {}, tenant: "acme" });
   const client = connect();
@@ -111,7 +111,7 @@ it("splits a long pipeline into batches of 1,024 commands only while another cli
   expect(await largestBatch()).toBe(1_024);
 });
 
-it("weighs pipelines and transactions by their number of operations when clients take turns for fair scheduling", async () => {
+it("fair scheduling between clients charges a transaction and a pipeline in proportion to their number of commands", async () => {
   const turns = new CallerTurns(() => undefined);
   const run = vi.spyOn(turns, "run");
   const client = (await serveRestricted({ anonymous: { read: [""], write: [""] }, turns })).connect();

@@ -95,7 +95,7 @@ it("counts an INCREX with an idempotency key once when it is sent to every live 
   expect(replies.toSorted()).toEqual(["", "", answer, answer, answer, answer]);
 });
 
-it("counts every INCR that redis-benchmark sends", async (context) => {
+it("after redis-benchmark sends 5,000 INCRs to a real cluster, the counter is exactly 5,000", async (context) => {
   requires(context, "redis-tools");
   const args = ["-p", String(balancer.port), "-t", "incr", "-n", "5000", "-c", "20", "-P", "4", "-q"];
   // The balancer is in this process.

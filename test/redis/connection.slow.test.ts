@@ -106,12 +106,12 @@ it.concurrent("retries writes that an overloaded node has refused until the node
 });
 
 describe.concurrent.each(["NO_LEADER", "OVERLOADED"] as const)(
-  "the server's own retry of writes that were refused with %s",
+  "when the node refuses a write once with %s, and the Redis port retries it",
   (code) => {
     it.each<[string, (by: string) => readonly string[]]>([
       ["increments", (by) => ["INCRBY", "a", by]],
       ["commands with idempotency keys", (by) => ["INCREX", "a", "BYINT", by, "IDMP", "shop", by]],
-    ])("keeps the order of pipelined %s", async (_, command) => {
+    ])("the retry keeps the order of pipelined %s", async (_, command) => {
       const { service, client } = await start();
       service.refusal = { ...NO_LEADER, code };
       service.refusesOnce = true;
@@ -180,7 +180,7 @@ it.concurrent.each([
   expect(await client.ask("EXEC")).toBe(result === "runs" ? "*1\r\n:1\r\n" : "*-1\r\n");
 });
 
-it.concurrent("replies to a pending command during shutdown, and then closes the connection", async () => {
+it.concurrent("a command that is pending when shutdown begins still gets its reply, and then the connection closes", async () => {
   const { service, server, client } = await start();
   service.refusal = NO_LEADER;
   client.send(INCR);
@@ -354,7 +354,7 @@ describe("a connection under heavy load", () => {
     expect([...new Set(refused)]).toEqual([expect.toBeMessage("queue is full", "-OVERLOADED")]);
   });
 
-  it("accepts multi-key commands up to the size limits of a log entry, and refuses larger commands", async () => {
+  it("accepts DEL with 10,000 keys and MSETNX with 1,000, and refuses one key more, or a transaction with over 700 KB of keys", async () => {
     const { client } = await start();
     const keys = (count: number) => Array.from({ length: count }, (_, at) => `k${at}`);
     const pairs = (count: number) => keys(count).flatMap((key) => [key, "5"]);

@@ -94,7 +94,7 @@ it("a node that loses its leader fails queued commands with CLUSTERDOWN before i
   expect(node.refused).toBe(0);
 });
 
-it("lets a command at a starting node wait for the first leader", async () => {
+it("an INCR at a starting node waits for the first leader, and then succeeds", async () => {
   const starting = new Node();
   starting.hasLeader = false;
   const { node, client, changes } = await start({ cutOffMs: 600_000 }, starting);
@@ -105,7 +105,7 @@ it("lets a command at a starting node wait for the first leader", async () => {
   expect(changes).toEqual([]);
 });
 
-it("closes the port of a starting node that finds no leader", async () => {
+it("a starting node that finds no leader within the timeout closes its Redis port", async () => {
   const starting = new Node();
   starting.hasLeader = false;
   const { port, changes } = await start({}, starting);
@@ -113,7 +113,7 @@ it("closes the port of a starting node that finds no leader", async () => {
   await expectRefused(port);
 });
 
-it("a node that loses its leader closes TLS and silent connections, and later reopens its port with TLS", async () => {
+it("a node that loses its leader closes TLS connections and those that have sent nothing, and accepts TLS again once it has a leader", async () => {
   const authority = new Authority();
   const tls = { certificate: { ...authority.issue(), expiresMs: 0 }, only: false };
   const { node, port, client, cutOff, reopened } = await start({ tls });
@@ -134,7 +134,7 @@ it("a node that loses its leader closes TLS and silent connections, and later re
   (await ping()).destroy();
 });
 
-it("reports EADDRINUSE if another program took the closed port, and reopens the port once it is free", async () => {
+it("if another program takes the Redis port while a leaderless node has it closed, the node reports EADDRINUSE and reopens it once it is free", async () => {
   const errors: Error[] = [];
   const { node, port, cutOff, reopened } = await start({ onError: (error) => errors.push(error) });
   await cutOff();
@@ -148,7 +148,7 @@ it("reports EADDRINUSE if another program took the closed port, and reopens the 
 });
 
 it.each(["before", "after"])(
-  "does not reopen the closed port if the node stops just %s a leader appears",
+  "a leaderless node that has closed its Redis port does not reopen it if it stops just %s a leader appears",
   async (order) => {
     const { node, server, port, cutOff } = await start();
     await cutOff();
@@ -159,7 +159,7 @@ it.each(["before", "after"])(
   },
 );
 
-it("considers a node cut off only after an uninterrupted timeout without a leader", () => {
+it("a node counts as cut off from the cluster only after a full timeout without a leader, and a leader in between restarts the timer", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const node = new Node();

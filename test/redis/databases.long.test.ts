@@ -41,7 +41,7 @@ function connect(): RedisConnection {
   return connection;
 }
 
-it("keeps the same key separate in each numbered database, on every node of a new cluster", async () => {
+it("the same key holds independent values in databases 0, 1 and 2, through different nodes of a new cluster", async () => {
   const [zero, one, two] = [open(0, "n1"), open(1, "n2"), open(2, "n3")];
   expect(await Promise.all([zero.incrby("a", 5), one.incr("a"), two.incrby("a", 2)])).toEqual([5, 1, 2]);
   expect(await zero.incrby("__db:1:a", 7)).toBe(7);
@@ -83,7 +83,7 @@ it("finds an empty, binary or overlong key under the escaped name that SCAN retu
   }
 });
 
-it("handles SELECT in pipelines and transactions as Redis does", async () => {
+it("SELECT affects the later commands of a pipeline or transaction, but not if it is out of range or its transaction is discarded or aborted", async () => {
   const [client, other] = [connect(), connect()];
   expect(await pipeline(client, "SELECT 3", "INCR t", "SELECT 16", "INCR t", "RESET", "EXISTS t")).toBe(
     "+OK :1 -ERR DB index is out of range :2 +RESET :0",
@@ -105,7 +105,7 @@ it("keeps a key in its numbered database after all nodes restart", { timeout: 12
   expect(await pipeline(connect(), "SELECT 1", "GET a")).toBe("+OK $1 1");
 });
 
-it("limits a token to one database if its permitted prefix names that database", async () => {
+it("a token for the prefix __db:5:rl: may increment rl: keys in database 5, and gets NOPERM in database 0", async () => {
   const { leader } = await findRoles(cluster);
   const operator = cluster.clientOf(leader, { token: operatorToken(SECRET) });
   const { token } = await operator.createToken("app", { count: ["__db:5:rl:"] });
@@ -122,7 +122,7 @@ it.each([
   [["EVAL", "return 1", "0"], ":1\r\n"],
   [["DBSIZE"], ":0\r\n"],
 ])(
-  "answers %j once a starting node has a leader, instead of failing with the first NO_LEADER",
+  "at a starting node, the command %j waits through NO_LEADER errors, and succeeds once there is a leader",
   async (request, reply) => {
     const service = new MemoryService();
     const read = service.read.bind(service);

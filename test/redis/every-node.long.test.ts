@@ -20,7 +20,7 @@ it.each([
   ["a follower", 0],
   ["the leader", 1],
 ])(
-  "%s gives the same replies to random commands as an in-memory server",
+  "%s of a real cluster gives the same replies to random Redis commands as a single in-memory Raftally server",
   { timeout: 120_000 },
   async (_, wanted) => {
     const leader = await cluster.leader();
@@ -38,7 +38,9 @@ it.each([
   },
 );
 
-it("has the same limits and errors at a follower as at the leader", { timeout: 120_000 }, async () => {
+it("a follower gives the same replies as the leader to a large transaction and to commands that hit limits or errors", {
+  timeout: 120_000,
+}, async () => {
   const { leader, follower } = await findRoles(cluster);
   const cases = [LARGE_TRANSACTION, ...COMMON_CASES];
   await expectSameReplies(cluster.node(leader).redisPort, cluster.node(follower).redisPort, cases);

@@ -19,7 +19,7 @@ async function repliesTo(commands: readonly (readonly string[])[]): Promise<read
   return replies;
 }
 
-it("runs a transaction of several large MSETNX commands", async () => {
+it("applies a transaction of 11 MSETNX commands with 1,000 keys each, and stores all 11,000 keys", async () => {
   const replies = await repliesTo([["MULTI"], ...COMMANDS, ["EXEC"], ["DBSIZE"]]);
   expect(replies.slice(-2)).toEqual([`*11\r\n${":1\r\n".repeat(11)}`, ":11000\r\n"]);
 });

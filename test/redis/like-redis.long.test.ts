@@ -37,21 +37,24 @@ const SUBSCRIBING = [
   "PUNSUBSCRIBE\r\nUNSUBSCRIBE\r\nGET k\r\nSUBSCRIBE a\r\nRESET\r\nPING\r\nQUIT\r\n",
 ].join("\r\n");
 
-it.each(["2", "3"])("confirms subscriptions as Redis does, with protocol %s", async (protocol) => {
-  const server = await serveMemory();
-  const said = [];
-  for (const port of [server.port, redis.port]) {
-    const client = new RedisConnection(port);
-    await client.ask("HELLO", protocol);
-    client.write(SUBSCRIBING);
-    const replies: string[] = [];
-    for (let reply = await client.reply(); reply !== ""; reply = await client.reply()) replies.push(reply);
-    said.push(replies);
-  }
-  await server.close(0);
-  expect(said[0]).toEqual(said[1]);
-  expect(said[0]?.length).toBeGreaterThan(15);
-});
+it.each(["2", "3"])(
+  "replies to SUBSCRIBE, PSUBSCRIBE and their UNSUBSCRIBE commands with the same bytes as Redis, in RESP%s",
+  async (protocol) => {
+    const server = await serveMemory();
+    const said = [];
+    for (const port of [server.port, redis.port]) {
+      const client = new RedisConnection(port);
+      await client.ask("HELLO", protocol);
+      client.write(SUBSCRIBING);
+      const replies: string[] = [];
+      for (let reply = await client.reply(); reply !== ""; reply = await client.reply()) replies.push(reply);
+      said.push(replies);
+    }
+    await server.close(0);
+    expect(said[0]).toEqual(said[1]);
+    expect(said[0]?.length).toBeGreaterThan(15);
+  },
+);
 
 /** Sends each text on its own connection to Redis and to an empty node, and compares the replies. */
 async function expectSameReplies(texts: readonly string[]): Promise<void> {
@@ -61,7 +64,7 @@ async function expectSameReplies(texts: readonly string[]): Promise<void> {
     expect(await exchange(server.port, text), JSON.stringify(text)).toBe(await exchange(redis.port, text));
 }
 
-it("splits an inline command at the same bytes as Redis", async () => {
+it("splits an inline command into the same arguments as Redis, whichever byte stands between or before them", async () => {
   // Redis reads the line as a C string, so it never answers one with a NUL byte.
   const bytes = Array.from({ length: 255 }, (_, at) => String.fromCharCode(at + 1));
   await expectSameReplies(
@@ -69,7 +72,7 @@ it("splits an inline command at the same bytes as Redis", async () => {
   );
 });
 
-it("treats expiry times far in the past as Redis does", async () => {
+it("gives the same replies as Redis to EXPIRE, SET and GETEX with hugely negative expiry times", async () => {
   const times = [
     "-4000000000001",
     "-4000000000000001",

@@ -284,15 +284,18 @@ describe.for([
   });
   afterAll(() => deployment.stop());
 
-  it.for(TITLED)("%s admits exactly the limit", async ([, { runtime, library, id }], context) => {
-    check(context, runtime);
-    const counts = await deployment.call(runtime, { library, key: `${id}limit`, limit: 50 }, 12, 8);
-    expect(counts).toEqual({ admitted: 50, refused: 46 });
-  });
+  it.for(TITLED)(
+    "%s admits exactly 50 of 96 concurrent calls at a limit of 50",
+    async ([, { runtime, library, id }], context) => {
+      check(context, runtime);
+      const counts = await deployment.call(runtime, { library, key: `${id}limit`, limit: 50 }, 12, 8);
+      expect(counts).toEqual({ admitted: 50, refused: 46 });
+    },
+  );
 
   // Redis 7.0 refuses a flag of Upstash's scripts.
   it.for(WITH_VALUES.filter(([library]) => name !== "Redis" || !library.includes("upstash")))(
-    "%s, which stores strings, floats or hashes, admits exactly the limit",
+    "%s, which stores strings, floats or hashes, admits exactly 20 of 36 calls at a limit of 20",
     async ([library, runtime, order], context) => {
       check(context, runtime);
       if (runtime === PYTHON) requires(context, "rest-framework");
@@ -326,7 +329,7 @@ describe.for([
     { title: "600 bytes", prefix: "long", rest: "x".repeat(595) },
     { title: "a tab", prefix: "tab", rest: "\t" },
   ])(
-    "Rack::Attack limits two keys with $title separately if only their last character differs, and stores them in database 1",
+    "Rack::Attack gives two keys that contain $title and differ only in the last character separate limits, stored in database 1",
     async ({ prefix, rest }, context) => {
       check(context, RUBY);
       for (const last of ["a", "b"]) {

@@ -67,12 +67,12 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
 describe.each([
   ["without a rate limit", false],
   ["with a rate limit", true],
-])("%s, a client that reads nothing", (_, isCharged) => {
+])("%s, a client that never reads its replies", (_, isCharged) => {
   const transaction = `MULTI\r\n${"COMMAND\r\n".repeat(100)}INCR a\r\nEXEC\r\n`;
   it.each([
-    ["COMMAND", "COMMAND\r\n".repeat(7_000)],
-    ["transactions of COMMAND", transaction.repeat(70)],
-    ["watched transactions of COMMAND", `WATCH b\r\n${transaction}`.repeat(70)],
+    ["thousands of COMMAND requests, each with a 4 kB reply", "COMMAND\r\n".repeat(7_000)],
+    ["transactions of 100 COMMAND requests each", transaction.repeat(70)],
+    ["transactions with WATCH and 100 COMMAND requests each", `WATCH b\r\n${transaction}`.repeat(70)],
   ])("is paused with under 3 MB of buffered replies when it pipelines %s", async (_, chunk) => {
     const { socket, planned } = connectDeaf(new MemoryService(), isCharged);
     for (let at = 0; at < 3; at++) socket.push(chunk);
@@ -91,7 +91,7 @@ describe.each([
     expect(socket.writableLength).toBeLessThan(200_000);
   });
 
-  it("cannot queue large requests without limit behind a slow command", async () => {
+  it("is paused before it has queued 40 MB of large requests behind a command that hangs", async () => {
     const { socket } = connectDeaf(new MemoryService(), isCharged, () => new Promise(() => undefined));
     const request = Buffer.from(`*2\r\n$4\r\nINFO\r\n$65000\r\n${"x".repeat(65_000)}\r\n`);
     for (let sent = 0; sent < 40 * MEGABYTE && !socket.isPaused(); sent += request.length) {

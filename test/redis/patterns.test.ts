@@ -31,7 +31,7 @@ it.each(COMMANDS)(
 );
 
 it.each(COMMANDS)(
-  "the command %j matches its pattern in the scan worker, and replies with an error if the worker runs out of time",
+  "the command %j returns the matches that a worker thread finds for its pattern, and an error if that thread runs out of time",
   async (command) => {
     const { service, client } = await start();
     service.insteadOfAnswers = {
@@ -45,7 +45,7 @@ it.each(COMMANDS)(
   },
 );
 
-it("KEYS retries while the scan worker is busy, and then succeeds", async () => {
+it("KEYS retries while the worker thread that matches patterns is busy, and then succeeds", async () => {
   const { service, client } = await start();
   await client.ask("SET", "a", "1");
   const read = service.read.bind(service);

@@ -94,7 +94,7 @@ function suffices(holder: Permission | "both", needs: readonly Permission[]): bo
 }
 
 it.each(TABLE)(
-  "the command $name requires exactly the permissions $needs",
+  "the command $name gets NOPERM only if the token lacks one of the permissions in the list $needs",
   async ({ name, keys: [first], needs }) => {
     const line = [name, first > 0 ? "a" : (WHOLE[name] ?? ""), ARGUMENTS[name] ?? ""].join(" ").trim();
     for (const holder of ["read", "increment", "count", "write", "operate", "both"] as const) {

@@ -13,7 +13,7 @@ const LARGE_SET = `SET s ${"x".repeat(4_097)}`;
 const lines = (...commands: readonly string[]) => commands.map((command) => `${command}\r\n`).join("");
 
 describe("the Redis port", () => {
-  it("explains what it can store when it refuses a list, a sorted set or an oversized string", async () => {
+  it("refuses LPUSH, ZADD and an oversized SET with errors that name the unsupported data type or the size limit", async () => {
     const {
       server: { port },
     } = await serveRestricted({ anonymous: EVERYTHING });
@@ -26,7 +26,7 @@ describe("the Redis port", () => {
     ]);
   });
 
-  it("counts and explains a refused command inside a script, even if the script catches the error", async () => {
+  it("records an unsupported ZADD inside a script in its refusal statistics, and names the data type, even if the script catches the error", async () => {
     const {
       server: { port },
       service,
@@ -69,12 +69,12 @@ describe("the Redis port", () => {
 
   it.for([
     [
-      "EXEC, not SET, if a transaction sets an oversized string",
+      "a refusal of EXEC, not of SET, if a transaction sets an oversized string",
       ["MULTI", "INCR a", LARGE_SET, "EXEC"],
       [["non_integer_value", "exec"]],
     ],
     [
-      "EXEC, not EVAL, if a transaction contains a script",
+      "a refusal of EXEC, not of EVAL, if a script fails inside a transaction",
       ["MULTI", "EVAL x 0", "EXEC"],
       [["failed_script", "exec"]],
     ],
@@ -85,12 +85,12 @@ describe("the Redis port", () => {
     ],
     ["nothing for a GETEX with a non-integer TTL on a missing key", ["GETEX a EX soon"], []],
     [
-      "a GETEX with a non-integer TTL on an existing key",
+      "a refusal of GETEX if it has a non-integer TTL and the key exists",
       ["INCR a", "GETEX a EX soon"],
       [["non_integer_value", "getex"]],
     ],
     [
-      "EXEC, not GETEX, if a queued GETEX has a non-integer TTL",
+      "a refusal of EXEC, not of GETEX, if a queued GETEX has a non-integer TTL",
       ["INCR a", "MULTI", "GETEX a EX soon", "EXEC"],
       [["non_integer_value", "exec"]],
     ],
@@ -103,7 +103,7 @@ describe("the Redis port", () => {
     );
   });
 
-  it("counts a wrong number of arguments as a rejected call", async () => {
+  it("counts an MSET with a wrong number of arguments under rejected_calls in INFO, and one with an oversized value under failed_calls", async () => {
     const { server } = await serveRestricted({ anonymous: EVERYTHING });
     await exchange(server.port, lines("MSET a 1 b", `M${LARGE_SET}`));
     const info = await exchange(server.port, lines("AUTH reader", "INFO commandstats"));
@@ -120,7 +120,7 @@ describe("the Redis port", () => {
   });
 });
 
-it("attributes error replies to their commands across partial writes, and ignores error text in bulk strings", () => {
+it("the error statistics match each error in the reply stream to its command, across several writes, and ignore -ERR inside a bulk string", () => {
   const found: string[] = [];
   const tracker = new ErrorTracker((command, message) => found.push(`${command}: ${message}`));
   for (const name of ["echo", "incr", "incr", "exec", "get"]) tracker.queued(name);
@@ -131,7 +131,7 @@ it("attributes error replies to their commands across partial writes, and ignore
 
 const ZADD = { kind: "unsupported_command", command: "zadd", count: 3, ageMs: 0, client: "shop" } as const;
 
-it("logs refused commands in at most one line a minute", () => {
+it("when Redis commands are refused repeatedly, the node logs the first at once, and sums up the rest in one line a minute later", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const logged: string[] = [];

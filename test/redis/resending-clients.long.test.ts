@@ -139,7 +139,7 @@ it.for(
       ] as const,
   ),
 )(
-  "when the leader dies before its reply to an applied INCR arrives, the client setup %s fails over and %s",
+  "when the leader dies after applying an INCR but before its reply arrives, the client (library:settings) %s fails over and %s",
   async ([, , { key, needs, resends }], context) => {
     if (needs !== undefined) requires(context, needs);
     const value = await until(() => outputs.get(key)?.[2], `${key} has failed over`);

@@ -64,28 +64,37 @@ it("SCRIPT LOAD and SCRIPT FLUSH on one node take effect on every node", LONG, a
     expect(await client.ask("EVALSHA", SHA, "1", "everywhere")).toMatch(/^-NOSCRIPT/);
 });
 
-it("does not let plain increments starve a script", LONG, async () => {
-  const { leader, follower } = await findRoles(cluster);
-  const load = repeat([leader, leader, follower, follower].map(connect), ["INCR", "hot"]);
-  await load.advance();
-  const client = connect(follower);
-  for (let left = 20; left > 0; left--) expect(await client.ask("EVAL", ADD, "1", "hot")).toMatch(/^:/);
-  const { length } = await load.stop();
-  expect(await client.ask("INCRBY", "hot", "0")).toBe(`:${length + 20}\r\n`);
-});
-
-it("does not bias math.random when a script is rerun because it uses an undeclared key", LONG, async () => {
-  const { follower } = await findRoles(cluster);
-  const sample = "if math.random() < 0.1 then redis.call('INCRBY', KEYS[1]..':n', 10) end";
-  const counts = Array.from({ length: 30 }, async () => {
+it(
+  "a script that reads and writes a key succeeds every time while other clients flood that key with INCR, and no update is lost",
+  LONG,
+  async () => {
+    const { leader, follower } = await findRoles(cluster);
+    const load = repeat([leader, leader, follower, follower].map(connect), ["INCR", "hot"]);
+    await load.advance();
     const client = connect(follower);
-    for (let left = 100; left > 0; left--) expect(await client.ask("EVAL", sample, "1", "c")).toBe("$-1\r\n");
-  });
-  await Promise.all(counts);
-  // The expected count is 3,000, with a standard deviation of 164.
-  const count = Number((await connect(follower).ask("INCRBY", "c:n", "0")).slice(1));
-  expect(Math.abs(count - 3_000)).toBeLessThan(1_000);
-});
+    for (let left = 20; left > 0; left--) expect(await client.ask("EVAL", ADD, "1", "hot")).toMatch(/^:/);
+    const { length } = await load.stop();
+    expect(await client.ask("INCRBY", "hot", "0")).toBe(`:${length + 20}\r\n`);
+  },
+);
+
+it(
+  "a script that uses an undeclared key when math.random() < 0.1 takes that branch in about 10% of calls, although the key forces a rerun",
+  LONG,
+  async () => {
+    const { follower } = await findRoles(cluster);
+    const sample = "if math.random() < 0.1 then redis.call('INCRBY', KEYS[1]..':n', 10) end";
+    const counts = Array.from({ length: 30 }, async () => {
+      const client = connect(follower);
+      for (let left = 100; left > 0; left--)
+        expect(await client.ask("EVAL", sample, "1", "c")).toBe("$-1\r\n");
+    });
+    await Promise.all(counts);
+    // The expected count is 3,000, with a standard deviation of 164.
+    const count = Number((await connect(follower).ask("INCRBY", "c:n", "0")).slice(1));
+    expect(Math.abs(count - 3_000)).toBeLessThan(1_000);
+  },
+);
 
 it("aborts a transaction whose watched key two scripts have changed and changed back", LONG, async () => {
   const [watcher, other] = [connect("n1"), connect("n2")];
@@ -127,21 +136,25 @@ it("adds no log entry for a read-only script, or for a client that may not write
   expect((await lastIndex()) - before).toBeLessThan(5);
 });
 
-it("stops an endless loop without any effect, and serves other clients", LONG, async () => {
-  const { leader } = await findRoles(cluster);
-  const [looping, other] = [connect(leader), connect(leader)];
-  const load = repeat([connect(leader)], ["INCR", "served"]);
-  const reply = looping.ask("EVAL", "redis.call('INCR', KEYS[1]); while true do end", "1", "endless");
-  // On a busy machine, replacing the Lua thread can take longer than a script waits. A refused script must not count.
-  const beside = await until(async () => {
-    const text = await other.ask("EVAL", ADD, "1", "beside");
-    return text.startsWith("-OVERLOADED ") ? undefined : text;
-  }, "the other script runs");
-  expect(beside).toBe(":1\r\n");
-  expect(await reply).toMatch(/^-/);
-  expect((await load.stop()).filter((text) => !text.startsWith(":"))).toEqual([]);
-  expect(await looping.ask("EXISTS", "endless")).toBe(":0\r\n");
-});
+it(
+  "a script with an endless loop fails and leaves no write behind, while other clients' commands succeed",
+  LONG,
+  async () => {
+    const { leader } = await findRoles(cluster);
+    const [looping, other] = [connect(leader), connect(leader)];
+    const load = repeat([connect(leader)], ["INCR", "served"]);
+    const reply = looping.ask("EVAL", "redis.call('INCR', KEYS[1]); while true do end", "1", "endless");
+    // On a busy machine, replacing the Lua thread can take longer than a script waits. A refused script must not count.
+    const beside = await until(async () => {
+      const text = await other.ask("EVAL", ADD, "1", "beside");
+      return text.startsWith("-OVERLOADED ") ? undefined : text;
+    }, "the other script runs");
+    expect(beside).toBe(":1\r\n");
+    expect(await reply).toMatch(/^-/);
+    expect((await load.stop()).filter((text) => !text.startsWith(":"))).toEqual([]);
+    expect(await looping.ask("EXISTS", "endless")).toBe(":0\r\n");
+  },
+);
 
 it(
   "counts each EVALSHA sent to followers once when the leader, which received the SCRIPT LOAD, is killed",
@@ -169,15 +182,19 @@ it(
   },
 );
 
-it("checks the client's permissions for each command inside a script", LONG, async () => {
-  const { leader, follower } = await findRoles(cluster);
-  const operator = cluster.clientOf(leader, { token: operatorToken(SECRET) });
-  await operator.setAccess({});
-  const { token } = await operator.createToken("shop", { count: ["shop:"] });
-  const client = connect(follower);
-  expect(await client.ask("AUTH", token)).toBe("+OK\r\n");
-  const incr = "return redis.call('INCR', ARGV[1])";
-  expect(await client.ask("EVAL", incr, "1", "bank:a", "shop:a")).toBe(":1\r\n");
-  expect(await client.ask("EVAL", incr, "1", "bank:a", "bank:a")).toMatch(/^-.*the token shop/);
-  expect(await client.ask("EVAL", ADD, "1", "shop:a")).toMatch(/^-.*the token shop/);
-});
+it(
+  "a script may increment a key that the client's token permits, and fails on a key or command that the token does not permit",
+  LONG,
+  async () => {
+    const { leader, follower } = await findRoles(cluster);
+    const operator = cluster.clientOf(leader, { token: operatorToken(SECRET) });
+    await operator.setAccess({});
+    const { token } = await operator.createToken("shop", { count: ["shop:"] });
+    const client = connect(follower);
+    expect(await client.ask("AUTH", token)).toBe("+OK\r\n");
+    const incr = "return redis.call('INCR', ARGV[1])";
+    expect(await client.ask("EVAL", incr, "1", "bank:a", "shop:a")).toBe(":1\r\n");
+    expect(await client.ask("EVAL", incr, "1", "bank:a", "bank:a")).toMatch(/^-.*the token shop/);
+    expect(await client.ask("EVAL", ADD, "1", "shop:a")).toMatch(/^-.*the token shop/);
+  },
+);

@@ -101,7 +101,7 @@ describe("pipelined scripts", () => {
     expect(jobs.map(({ seed }) => seed - (jobs[0]?.seed ?? 0))).toEqual([0, 2, 4]);
   });
 
-  it("are sent to the leader as one job, in which EVALSHA finds only scripts from earlier commands", async () => {
+  it("reach the leader in one request, and an EVALSHA finds a script from an earlier EVAL of the pipeline, but not from a later one", async () => {
     const { pipeline, jobs } = await start();
     const replies = await pipeline(
       ["EVALSHA", SHA, "0", "early"],
@@ -113,13 +113,13 @@ describe("pipelined scripts", () => {
     expect(jobs[0]?.calls.map(({ isReadOnly }) => isReadOnly)).toEqual([undefined, true]);
   });
 
-  it("are sent to the leader in jobs of at most 256 scripts", async () => {
+  it("are split into requests to the leader of at most 256 scripts", async () => {
     const { pipeline, jobs } = await start();
     expect(await pipeline(...calls(600))).toEqual(echoes(600));
     expect(Math.max(...jobs.map((job) => job.calls.length))).toBe(256);
   });
 
-  it("are resubmitted from the first script that the leader did not run", async () => {
+  it("are resubmitted from the first script that did not run if the leader runs only some of them", async () => {
     const { pipeline, jobs } = await start(() => 2);
     expect(await pipeline(...calls(5))).toEqual(echoes(5));
     expect(jobs.map(({ keys }) => keys[0])).toEqual(["k0", "k2", "k4"]);
@@ -130,7 +130,7 @@ describe("pipelined scripts", () => {
     expect(await pipeline(...calls(6))).toEqual(echoes(6).with(2, "-ERR no\r\n"));
   });
 
-  it("are retried after a refusal, but never after an unknown outcome", async () => {
+  it("are retried after NO_LEADER or OVERLOADED, but fail with UNKNOWNOUTCOME and no retry if they may have run", async () => {
     const codes: NodeRefusal["code"][] = ["NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN"];
     const { pipeline, jobs } = await start(() => codes.shift());
     expect(await pipeline(...calls(2))).toEqual(Array(2).fill(expect.stringMatching(/^-UNKNOWNOUTCOME/)));
@@ -158,7 +158,7 @@ describe("the script cache", () => {
     ]);
   });
 
-  it("stores a repeated script once, and needs no lookup for a later EVALSHA", async () => {
+  it("stores a script only once if EVAL sends it twice, and serves a later EVALSHA without asking the cluster for it", async () => {
     const { client, service } = await start();
     const [find, store] = [vi.spyOn(service, "findScripts"), vi.spyOn(service, "storeScripts")];
     for (const command of ["EVAL", "EVAL", "EVALSHA"])
@@ -166,7 +166,7 @@ describe("the script cache", () => {
     expect([find.mock.calls.length, store.mock.calls.length]).toEqual([0, 1]);
   });
 
-  it("loads a script while there is no leader", async () => {
+  it("accepts SCRIPT LOAD and returns the hash even while there is no leader", async () => {
     const { client, service, jobs } = await start();
     service.about = { leader: undefined, role: "follower" };
     expect(await client.ask("SCRIPT", "LOAD", TEXT)).toBe(`$40\r\n${SHA}\r\n`);
@@ -191,7 +191,7 @@ describe("built-in scripts (known rate limiter scripts)", () => {
     ]);
   });
 
-  it("are the only scripts that run inside MULTI", async () => {
+  it("run inside MULTI, while any other script in the transaction gets an error", async () => {
     const { pipeline } = await start();
     const replies = await pipeline(
       ["MULTI"],
@@ -202,7 +202,7 @@ describe("built-in scripts (known rate limiter scripts)", () => {
     expect(replies[3]).toBeMessage("script in MULTI", /^\*2\r\n\*2\r\n:1\r\n:\d+\r\n-ERR/);
   });
 
-  it("are the only scripts that run at cluster version 3", async () => {
+  it("run before the cluster is upgraded to version 4, while any other script gets UPGRADEPENDING", async () => {
     const { pipeline, service, jobs } = await start();
     service.about = { clusterVersion: 3, upgradeAwaits: [service.id] };
     const pending = expect.toBeMessage("scripts need an upgrade", "-UPGRADEPENDING", 4);

@@ -54,7 +54,7 @@ function stopClock(): void {
   onTestFinished(() => spy.mockRestore());
 }
 
-it("returns the net writes of scripts with absolute expiry times, including writes made before a script error", async () => {
+it("the Lua engine returns each written key's final value and absolute expiry time, including writes made before a script error", async () => {
   stopClock();
   const { changes, jobs } = await run([
     job([INCR, "redis.call('set', 'b', 1, 'px', 50) redis.call('incr', 'b') error('no')"]),
@@ -73,7 +73,7 @@ it("returns the net writes of scripts with absolute expiry times, including writ
   ]);
 });
 
-it("turns a script's DEL and SET of one key into a delete and a set, and caps the expiry at the log's maximum", async () => {
+it("a script's DEL and SET of one key yield a delete and a set, and a huge TTL is capped at the latest supported expiry time", async () => {
   const { changes } = await run([job(["redis.call('del', 'a', 'b') redis.call('set', 'a', 5, 'px', 4e15)"])]);
   expect(changes).toEqual([
     { kind: "delete", key: "a" },
@@ -174,11 +174,11 @@ it.each([
   },
 );
 
-it("keeps working when many different scripts have filled its cache", async () => {
+it("still runs each of 80 different scripts of 60 kB correctly after they have filled the cache of compiled scripts", async () => {
   for (let n = 0; n < 80; n++) expect(await reply(`return ${n} --${"x".repeat(60_000)}`)).toBe(`:${n}\r\n`);
 });
 
-it("does not count time in which the thread is suspended against a script's CPU budget", async () => {
+it("a script succeeds although its thread is suspended for 500 ms, because only CPU time counts against its budget", async () => {
   const cpuUsage = process.threadCpuUsage.bind(process);
   let calls = 0;
   const spy = vi.spyOn(process, "threadCpuUsage").mockImplementation((before) => {
@@ -191,7 +191,7 @@ it("does not count time in which the thread is suspended against a script's CPU 
   expect(calls).toBeGreaterThan(3);
 });
 
-it("enforces a script's time budget on a Node.js without process.threadCpuUsage", async () => {
+it("stops a slow script at its 250 ms budget even on a Node.js without process.threadCpuUsage", async () => {
   const measure = Object.getOwnPropertyDescriptor(process, "threadCpuUsage");
   Reflect.deleteProperty(process, "threadCpuUsage");
   onTestFinished(() => void Object.defineProperty(process, "threadCpuUsage", measure ?? {}));
@@ -212,7 +212,7 @@ it("math.randomseed uses the lowest 32 bits of a large seed, so that timestamps 
   expect(await draw("2^40 + 2")).not.toBe(await draw("1"));
 });
 
-it("lets no state leak to the next script", async () => {
+it("a script that changes KEYS, ARGV, cjson settings, the RESP version or the random seed does not affect the next script", async () => {
   stopClock();
   const probe = `return {cjson.encode(1/3), tostring(rawget(_G, 'x')), tostring(redis.x), #KEYS, true, #_G.ARGV,
     loadstring('return #ARGV')()}`;

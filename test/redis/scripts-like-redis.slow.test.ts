@@ -53,7 +53,7 @@ async function expectSameReplies(scripts: readonly string[], protocol: 2 | 3): P
 }
 
 it.each([2, 3] as const)(
-  "converts values and reports errors as Redis does, with protocol %i",
+  "scripts that return each kind of Lua value, or fail, get the same reply bytes as in Redis, in RESP%i",
   async (protocol) => {
     const values = VALUES.flatMap((value) => [`return ${value}`, `redis.setresp(3)\nreturn {${value}}`]);
     await expectSameReplies(
@@ -77,7 +77,7 @@ function exactly(call: string): string {
     for i, v in ipairs(t) do t[i] = type(v) == 'number' and string.format('%.17g', v) or v end return t`;
 }
 
-it("packs and unpacks integers of every size as Redis does", async () => {
+it("Lua's struct.pack and struct.unpack give the same results as in Redis for integers of every size", async () => {
   const sized = Array.from({ length: 33 }, (_, size) => [`i${size}`, `I${size}`]).flat();
   const numbers = [...NUMBERS, ...OVERFLOWING];
   const scripts = [..."bBhHiIlLT", ...sized].flatMap((option) =>
@@ -95,7 +95,7 @@ it("packs and unpacks integers of every size as Redis does", async () => {
   await expectSameReplies(scripts.map(exactly), 2);
 });
 
-it("struct.pack and struct.unpack handle mixed 64-bit layouts and invalid formats as Redis does", async () => {
+it("Lua's struct.pack and struct.unpack give the same results and errors as in Redis for mixed 64-bit layouts and invalid formats", async () => {
   const calls = `
     struct.pack('!b l s L c2 >T c0 x f !2 b d i8', 1, -2^40, 'ab', 2^41, 'cde', 2^42, 12, 0.5, 2, 0.1, -2^43)
     struct.unpack('!b l s >Lc0 x f Bc0 d c2 i8', struct.pack('!b l s >Lc0 x f B d c2 i8', 1, -2^40, 'ab', 3, 'cde', 0.5, 0, 0.1, 'fg', -2^43))
@@ -110,7 +110,7 @@ it("struct.pack and struct.unpack handle mixed 64-bit layouts and invalid format
   await expectSameReplies(calls.trim().split("\n").map(exactly), 2);
 });
 
-it("formats, parses and encodes integers beyond 32 bits as Redis does", async () => {
+it("Lua's string.format, tonumber and cmsgpack.pack give the same results as in Redis for integers beyond 32 bits", async () => {
   const formats = "%d %i %u %o %x %X %+d %+u %25d %-25x %025d %#o %#X %#025x %.22d %025.22o %.0d %#.3x".split(
     " ",
   );
@@ -127,7 +127,7 @@ it("formats, parses and encodes integers beyond 32 bits as Redis does", async ()
   await expectSameReplies([...calls, ...parsed, nested].map(exactly), 2);
 });
 
-it.each([1, 2])("runs random scripts as Redis does, with seed %i", async (seed) => {
+it.each([1, 2])("300 random Lua scripts get the same reply bytes as in Redis, with seed %i", async (seed) => {
   const prng = new Prng(seed);
   await expectSameReplies(
     Array.from({ length: 300 }, () => randomScript(prng)),

@@ -62,21 +62,24 @@ function expectCountedOnce({ clients }: Awaited<ReturnType<typeof startClients>>
   }
 }
 
-it.for(["killed", "frozen"])("clients fail over when the leader is %s", async (fault, context) => {
-  requires(context, "redis-py");
-  const cluster = await startCluster();
-  const running = await startClients(cluster);
-  if (fault === "killed") await cluster.kill(running.leader);
-  else cluster.pause(running.leader);
-  try {
-    await running.progress();
-  } finally {
-    if (fault === "frozen") cluster.resume(running.leader);
-  }
-  expectCountedOnce(running);
-});
+it.for(["killed", "frozen"])(
+  "Sentinel clients fail over and keep counting, with no increment lost or doubled, when the leader is %s",
+  async (fault, context) => {
+    requires(context, "redis-py");
+    const cluster = await startCluster();
+    const running = await startClients(cluster);
+    if (fault === "killed") await cluster.kill(running.leader);
+    else cluster.pause(running.leader);
+    try {
+      await running.progress();
+    } finally {
+      if (fault === "frozen") cluster.resume(running.leader);
+    }
+    expectCountedOnce(running);
+  },
+);
 
-it("clients fail over when the leader is cut off from its peers", async (context) => {
+it("Sentinel clients fail over and keep counting, with no increment lost or doubled, when the leader is cut off from its peers", async (context) => {
   requires(context, "redis-py");
   const network = new ProxiedNetwork(1);
   const cluster = await startCluster({ network });
@@ -89,7 +92,7 @@ it("clients fail over when the leader is cut off from its peers", async (context
   expectCountedOnce(running);
 });
 
-it("clients leave a leader whose disk hangs, and no command counts twice", async (context) => {
+it("Sentinel clients switch to another node when the leader's disk hangs, and no command counts twice", async (context) => {
   requires(context, "redis-py");
   requires(context, "compiler");
   const machines = await DegradableMachines.start();
@@ -108,7 +111,7 @@ it("clients leave a leader whose disk hangs, and no command counts twice", async
   expectCountedOnce(running);
 });
 
-it("leadership transfers under load leave every count exact", async (context) => {
+it("Sentinel clients see no error and no lost or doubled increment while leadership is transferred to each node in turn", async (context) => {
   requires(context, "redis-py");
   const cluster = await startCluster();
   const { clients, progress } = await startClients(cluster);
@@ -119,7 +122,7 @@ it("leadership transfers under load leave every count exact", async (context) =>
   for (const { name, lines } of clients) expect(lines, name).toEqual(lines.map((_, at) => `${at + 1}`));
 });
 
-it("concurrent increments of one field and one float on all nodes each count once", async () => {
+it("concurrent HINCRBY and INCRBYFLOAT commands at all nodes each count once during a leadership transfer", async () => {
   const cluster = await startCluster();
   const connections = cluster.nodes.flatMap(({ redisPort }) =>
     [1, 2, 3, 4].map(() => new RedisConnection(redisPort)),

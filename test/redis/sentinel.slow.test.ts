@@ -52,10 +52,10 @@ async function start(leader: string) {
 }
 
 it.each([
-  ["n1", ["pod-1.peers", "4300"]],
-  ["n2", ["fd00::2", "6379"]],
-  ["n3", ["10.0.0.3", "4300"]],
-])("reports the leader %s as master, with an address that clients can reach", async (leader, [ip, port]) => {
+  ["its peer host name if its Redis port listens on 0.0.0.0", "n1", ["pod-1.peers", "4300"]],
+  ["its advertised Redis address if it has one", "n2", ["fd00::2", "6379"]],
+  ["the IP address that its Redis port listens on", "n3", ["10.0.0.3", "4300"]],
+])("SENTINEL reports the leader as master, at %s", async (_, leader, [ip, port]) => {
   const { sentinel } = await start(leader);
   expect(await sentinel("get-master-addr-by-name", "raftally")).toEqual([ip, port]);
   const master = await sentinel("MASTER", "raftally");
@@ -106,7 +106,7 @@ it("publishes +switch-master away from an unhealthy node only once that node has
   expect(await client.reply()).toContain("\r\nraftally 10.0.0.3 4300 pod-1.peers 4300\r\n");
 });
 
-it("a drained unhealthy node disconnects its clients, keeps its subscribers, and accepts new connections", async () => {
+it("an unhealthy node with no unanswered writes left disconnects its clients, but keeps its subscribers and accepts new connections", async () => {
   const { node, port } = await start("n3");
   const client = new RedisConnection(port);
   const subscriber = new RedisConnection(port);
@@ -118,7 +118,7 @@ it("a drained unhealthy node disconnects its clients, keeps its subscribers, and
   expect(await new RedisConnection(port).ask("PING")).toBe("+PONG\r\n");
 });
 
-it("publishes +sdown to a client that subscribed while the old leader was already unreachable", async () => {
+it("publishes +sdown after a leader change to a client that subscribed while the old leader was already unreachable", async () => {
   const { node, port } = await start("n3");
   node.reports.delete("n3");
   const client = new RedisConnection(port);

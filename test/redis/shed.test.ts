@@ -35,7 +35,7 @@ describe("the Redis port of an overloaded node", () => {
     expect(admit).toHaveBeenCalledOnce();
   });
 
-  it("runs every command of a pipeline, even a last one that arrives alone", async () => {
+  it("does not refuse a single command from a connection that has just sent a pipeline, as it may be the pipeline's last command", async () => {
     const client = new RedisConnection(await serveOverloaded());
     client.send(["INCR", "a"], ["INCR", "a"]);
     expect([await client.reply(), await client.reply()]).toEqual([":1\r\n", ":2\r\n"]);

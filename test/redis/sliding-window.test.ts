@@ -26,7 +26,7 @@ const acquire = (key: string, amount = 1) =>
   client.ask("EVALSHA", ACQUIRE, "2", `${key}/-1`, key, "6", "1000", String(amount));
 const [YES, NO] = [":1\r\n", "$-1\r\n"];
 
-it("the sliding-window script of the Python library limits admits calls up to the limit, and sets a TTL of two windows", async () => {
+it("the sliding-window script of Python's 'limits' library admits calls up to the limit, refuses the next, and sets a TTL of two windows", async () => {
   expect([await acquire("a", 5), await acquire("a"), await acquire("a")]).toEqual([YES, YES, NO]);
   expect(await client.ask("GET", "a")).toBe("$1\r\n6\r\n");
   expect(await client.ask("TTL", "a")).toMatch(/^:(?:2000|199\d)\r\n/);
@@ -34,7 +34,7 @@ it("the sliding-window script of the Python library limits admits calls up to th
   expect(await client.ask("EXISTS", "new")).toBe(":0\r\n");
 });
 
-it("the sliding-window script of the Python library limits weights the previous window by its overlap with the sliding window", async () => {
+it("the sliding-window script of Python's 'limits' library counts the previous window's hits in proportion to their overlap with the window", async () => {
   // Its own window is over since 450 s: 8 × 0.55 weigh 4.
   await client.ask("SET", "b", "8", "EX", "550");
   const read = ["EVALSHA", READ, "2", "b/-1", "b", "1000"];

@@ -59,7 +59,7 @@ it("refuses with WRONGTYPE to turn a counter that has deduplication IDs into a s
   expect(await ask("GET n")).toBe("$4\r\ntext\r\n");
 });
 
-it("hides strings and hashes from the HTTP API, except for a delete", async () => {
+it("the HTTP API answers WRONG_TYPE for a Redis string or hash, omits it from lists and sums, but can delete it", async () => {
   const { ask, http } = await start();
   for (const line of ["SET k:n 5", "SET k:s text", "HSET k:h f 1"]) await ask(line);
   const requests = [
@@ -83,7 +83,7 @@ it("hides strings and hashes from the HTTP API, except for a delete", async () =
   expect(await ask("EXISTS k:h")).toBe(":0\r\n");
 });
 
-it("limits the amount of data that one command writes or reads, but not the total of a pipeline", async () => {
+it("refuses one command that writes over 400 KB or reads over 1,000 values, but accepts a pipeline that exceeds these limits in total", async () => {
   const { ask, client } = await start();
   const keys = Array.from({ length: 1_001 }, (_, at) => `k${at}`);
   const pairs = (count: number) => keys.slice(0, count).flatMap((key) => [key, FULL]);
@@ -122,7 +122,7 @@ it("aborts a transaction whose watched hash a script has changed and changed bac
   expect([await ask("EXEC"), await ask("HGET h f")]).toEqual(["*-1\r\n", "$1\r\n1\r\n"]);
 });
 
-it("refuses HSET with UPGRADEPENDING before the cluster upgrade, and runs the pipeline's counter commands", async () => {
+it("refuses HSET with UPGRADEPENDING while the cluster version is too old for hashes, and runs the pipeline's counter commands", async () => {
   const { client, service } = await start();
   service.about = { clusterVersion: 4, upgradeAwaits: ["n2" as never] };
   client.send(["SET", "n", "1"], ["HSET", "h", "f", "1"], ["INCR", "n"]);
@@ -130,7 +130,7 @@ it("refuses HSET with UPGRADEPENDING before the cluster upgrade, and runs the pi
   expect(replies).toEqual(["+OK\r\n", expect.stringMatching(/^-UPGRADEPENDING /), ":2\r\n"]);
 });
 
-it("refuses a script's write of a string with UPGRADEPENDING before the cluster upgrade", async () => {
+it("refuses a script's write of a string with UPGRADEPENDING while the cluster version is too old for strings", async () => {
   const sources = { a: "redis.call('INCR', 'n') return redis.call('SET', 'n', 'text')" };
   const request = encodeJob({ sources, calls: [{ sha: "a", keys: [], args: [] }], protocol: 2, database: 0 });
   const groups = [{ counters: [{ key: "n", value: 0n, revision: 0 }], requests: [request], seeds: [1] }];

@@ -31,7 +31,7 @@ describe.each([
   ["without a rate limit", {}],
   ["with a rate limit", { rateLimit: GENEROUS_RATE_LIMIT }],
 ])("a port that requires authentication, %s", (_, options) => {
-  it("replies as Redis with requirepass does", async (context) => {
+  it("gives the same replies as Redis with requirepass to commands before AUTH, after AUTH and after a wrong password", async (context) => {
     requires(context, "redis-server");
     const directory = mkdtempSync(join(tmpdir(), "raftally-"));
     const redis = await startRedis(directory, ["--requirepass", "writer"]);
@@ -84,7 +84,7 @@ it("discards a transaction whose token is revoked before EXEC", async () => {
   expect(await client.ask("GET", "a")).toBe("$-1\r\n");
 });
 
-describe("the AUTH timeout", () => {
+describe("the timeout for unauthenticated connections", () => {
   const authority = new Authority();
   const tls = { certificate: { ...authority.issue(), expiresMs: 0 }, only: false };
   const authTimeoutMs = 1_000;
@@ -113,7 +113,7 @@ describe("the AUTH timeout", () => {
     await until(() => socket.closed, "the client is disconnected");
   });
 
-  it("does not apply where anonymous clients have a permission", async () => {
+  it("does not close a silent connection if anonymous clients have any permission", async () => {
     const open = await serveRestricted({ authTimeoutMs: 1, tls, anonymous: { read: ["a"] } });
     const silent = open.connect();
     // A longer timeout on another port shows that the short one has passed.
@@ -140,7 +140,7 @@ describe("a transaction without writes", () => {
     expect(await lastIndex()).toBe(before);
   });
 
-  it("returns its reads, and is aborted if a watched counter has changed", async () => {
+  it("returns the values that it reads, and is aborted if a watched counter has changed", async () => {
     const { connect } = await serveRestricted();
     const [reader, writer] = [connect(), connect()];
     await reader.ask("AUTH", "reader");

@@ -7,8 +7,8 @@ const FOLDER = join(import.meta.dirname, "checkers");
 const SHARED = ["committed-log.ts", "configurations.ts", "reference.ts"];
 const CHECKERS = readdirSync(FOLDER).filter((name) => name.endsWith(".ts") && !SHARED.includes(name));
 
-describe("the checkers of the simulator", () => {
-  it.each(CHECKERS)("%s has a test in which it detects a violation", (file) => {
+describe("the test suite of the simulator's invariant checkers", () => {
+  it.each(CHECKERS)("includes a test that imports the checker %s and expects a violation", (file) => {
     const tests = readdirSync(import.meta.dirname).filter((name) => name.endsWith(".test.ts"));
     const using = tests.filter((name) => {
       const text = readFileSync(join(import.meta.dirname, name), "utf8");

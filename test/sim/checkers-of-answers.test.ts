@@ -59,7 +59,7 @@ describe("the checkers of client responses", () => {
     }
   });
 
-  it("detect a result that is not in the log, one result given to two writes, and a wrong read value", () => {
+  it("detect a write result that is not in the log, one result returned for two writes, and a read that returns a wrong value", () => {
     const { reference } = history(payload([command(PLAIN)]));
     const answered = hook(answersAreTrue(reference), "answered");
     expect(() => answered(fake(1), attempt(PLAIN), applied(2n, 1))).toThrow("answers are true");
@@ -108,7 +108,7 @@ describe("the checkers of client responses", () => {
     expect(() => answered(fake(1), sumAttempt(), sumAnswer(2n, 0, 2))).toThrow("answers are true");
   });
 
-  it("allow a prefix sum to be older than reads that began after it, but detect one older than a read that preceded it", () => {
+  it("accept a slow prefix sum that is older than a later read, but detect a sum that is older than a read finished before it began", () => {
     const checker = staleReadsGoForward();
     const [asked, answered] = [hook(checker, "asked"), hook(checker, "answered")];
     const [node, early, late] = [fake(1), sumAttempt(), sumAttempt()];
@@ -210,7 +210,7 @@ describe("the checkers of availability", () => {
     expect(() => hook(checker, "drained")(node, after)).toThrow("I20");
   });
 
-  it("detect a term raised by a partitioned node, a missing election, and an isolated leader that stays (I16, I20)", () => {
+  it("detect a partitioned node that raises the term, a lost leader that nobody replaces, and an isolated leader that keeps leading (I16, I20)", () => {
     const trial = (nodes: readonly SimNode[], pass: () => void): Trial => ({
       nodes,
       electionMs: 100,

@@ -50,7 +50,7 @@ describe("the checker of forwarded writes in the log", () => {
   });
 });
 
-describe("the checker of forwarded bytes", () => {
+describe("the checker of the writes that a follower forwards to the leader", () => {
   it("detects more bytes in flight than the limit allows (I17)", () => {
     const see = forwardingIsBounded({ forwardedBytesMax: 50 }) as Observer;
     const node = fake(2);
@@ -70,7 +70,7 @@ describe("the checker of forwarded bytes", () => {
   });
 });
 
-describe("the checker of forwarded writes that fail", () => {
+describe("the checker that forwarded writes complete", () => {
   function end(code: NodeRefusal["code"], afterMs: number, restore?: typeof INITIAL): void {
     let nowMs = 0;
     const see = forwardedWritesSurvive({ holdMs: 100, writeMs: 200 }, () => nowMs) as Observer;
@@ -83,7 +83,7 @@ describe("the checker of forwarded writes that fail", () => {
     );
   }
 
-  it("detects a node that fails a write before its deadline (I20)", () => {
+  it("detects a follower that gives up on a forwarded write before the write's timeout (I20)", () => {
     end("OUTCOME_UNKNOWN", 200);
     end("OUTCOME_UNKNOWN", 1, INITIAL);
     end("NO_LEADER", 100);

@@ -92,7 +92,7 @@ describe("the checker of invoices", () => {
     expect(() => checker.ended(model.limiter)).toThrow(text);
   });
 
-  it("is exercised with invoices, settlements and late events in a run with crashes and an upgrade", () => {
+  it("passes a simulated run with crashes and an upgrade, in which invoices, finalized reservations and late events all occur", () => {
     const sizes = { nodes: 3, clients: 1, thinkMs: 100, faultyMs: 8_000, operators: 0 };
     const profile = {
       ...calm(new World(1, { length: "short" }).profile),

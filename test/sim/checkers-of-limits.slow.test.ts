@@ -48,7 +48,7 @@ describe("the checker of rate limits", () => {
     expect(() => checker.ended()).toThrow("limits match the model");
   });
 
-  it("detects a call that was refused from a state which still had capacity", () => {
+  it("detects a call that was refused although the limit still had capacity at the log index that it read", () => {
     answer(afterLog(), CALL, REFUSED, 2)();
     expect(answer(afterLog(), CALL, REFUSED, 1)).toThrow("limits match the model");
   });
@@ -61,7 +61,7 @@ describe("the checker of rate limits", () => {
     expect(answer(afterLog(), CALL, ALLOWED, 1)).toThrow("an allowed call counts once");
   });
 
-  it("detects a refusal that used the last entry's time instead of the current time", () => {
+  it("detects a refusal whose retry time was computed from the last log entry's timestamp instead of the current time", () => {
     expect(answer(afterLog(100), CALL, REFUSED, 3)).toThrow("a read of a limit uses the running time");
   });
 
@@ -79,7 +79,7 @@ describe("the checker of rate limits", () => {
     );
   });
 
-  it("is exercised with limit checks, dry runs, retries and policy changes in a run with crashes", () => {
+  it("passes a simulated run in which refused checks, dry runs, retries, policy changes and crashes all occur", () => {
     const sizes = { nodes: 3, clients: 3, thinkMs: 30, faultyMs: 3_000, operators: 0 };
     const profile = {
       ...calm(new World(1, { length: "short" }).profile),

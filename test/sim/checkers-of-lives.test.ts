@@ -54,7 +54,7 @@ describe("the checker of crash recovery", () => {
     return log;
   }
 
-  it("accepts only the synced log, with or without the whole batch that was in flight (I22)", () => {
+  it("accepts a recovered log that has all synced entries and all or none of the unsynced writes, and rejects any other (I22)", () => {
     const onItsWay = [
       { seq: 2, append: [second] },
       { seq: 3, append: [third] },

@@ -289,7 +289,7 @@ describe("the checkers of the state machine", () => {
     );
   });
 
-  it("detect elapsed time in log entries that runs ahead, falls behind, or does not begin at 0", () => {
+  it("detect log entries whose time since the previous entry differs from the simulated clock, or is not 0 in the first entry", () => {
     const run = (...steps: readonly (readonly [ms: number, elapsed: number])[]): void => {
       let now = 0;
       const drained = hook(

@@ -117,7 +117,7 @@ describe("the checkers of membership changes", () => {
     expect(() => elect([fake(1), fake(2)], gone)).toThrow("is no voter");
   });
 
-  it("detect a second change before the first is committed, and configurations with disjoint quorums (I12)", () => {
+  it("detect a membership change begun before the previous one is committed, and successive configurations with disjoint quorums (I12)", () => {
     const entries = chain(WITH_LEARNER, JOINT);
     const append = (log: CommittedLog, all: readonly Entry[]): void => {
       const node = holding(1, all);

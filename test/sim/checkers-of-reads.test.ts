@@ -87,7 +87,7 @@ describe("the checkers of read freshness", () => {
     expect(() => see.answered(leader, read, readAnswer(1n, 1))).not.toThrow();
   });
 
-  it("detect a leader that confirms a follower's ReadIndex request with older heartbeat responses (I13)", () => {
+  it("detect a leader that confirms a follower's ReadIndex request with heartbeat responses sent before that request (I13)", () => {
     const { see, leader, follower } = watched();
     const [early, late] = [answer(N2), answer(N2)];
     see.sent(follower, early);
@@ -120,7 +120,7 @@ describe("the checkers of read freshness", () => {
     expect(() => see.sent(Object.assign(follower, { boot: 2 }), request(7))).toThrow("an earlier process");
   });
 
-  it("require no quorum confirmation for a stale read", () => {
+  it("accept a read with consistency=stale that no quorum has confirmed", () => {
     const { see, leader } = watched();
     const read = attempt("read");
     const stale = { ...read, event: { ...read.event, consistency: "stale" } as typeof read.event };
@@ -138,7 +138,7 @@ describe("the checkers of read freshness", () => {
     expect(() => see.answered(node, attempt("read"), readAnswer(1n, 4))).not.toThrow();
   });
 
-  it("detect a linearizable read that reports a nonzero age", () => {
+  it("detect a linearizable read whose response claims that the data is 3 ms old instead of current", () => {
     const see = staleReadsGoForward() as Observer;
     const old = readAnswer(1n, 5);
     const result = { ...old.result, ageMs: 3 } as typeof old.result;
@@ -193,7 +193,7 @@ describe("the checker of queue limits", () => {
     expect(often(node)).toThrow("not committed");
   });
 
-  it("detects a message storm (I17)", () => {
+  it("detects a node that sends 3,000 messages within 10 ms (I17)", () => {
     const checker = bounds();
     const node = fake(1);
     hook(checker, "started")(node);

@@ -34,12 +34,12 @@ function check(
   hook(checker, "ended")([node]);
 }
 
-describe("the checker of clock resets", () => {
+describe("the checker of clock resets, which set the cluster's time back after it ran ahead", () => {
   const wrong = { time: AHEAD, clocks: [AHEAD, AHEAD, START_MS] };
   const corrected = { time: AHEAD, clocks: [AHEAD, START_MS, START_MS] };
   const reset = { ...corrected, resetTo: START_MS };
 
-  it("detects an entry with the time from before a reset, unless most clocks are ahead again", () => {
+  it("detects a later log entry that jumps to the future time again, unless a majority of the node clocks shows that time", () => {
     check(wrong, reset, wrong);
     expect(() => check(wrong, reset, corrected)).toThrow("undoes a reset");
   });

@@ -32,7 +32,7 @@ function commit(
   checker.applied([{ index, command: { operation: { kind: "list", operations } }, outcome }]);
 }
 
-describe("the checker of scripts", () => {
+describe("the simulator's checker of Redis scripts", () => {
   it("accepts a script that runs once, and detects a wrong reply or a second run", () => {
     const checker = asked("add");
     commit(checker, 1, A, 1n);
@@ -42,7 +42,7 @@ describe("the checker of scripts", () => {
     expect(() => commit(checker, 2, A, 2n)).toThrow("a script counts once");
   });
 
-  it("detects a script's wrong writes, and an acknowledged script that is not in the log", () => {
+  it("detects a script that commits a wrong value, and an acknowledged script that is not in the log", () => {
     expect(() => commit(asked("add"), 1, A, 2n)).toThrow("scripts are serializable");
     expect(() => asked("add").answered(1, "1")).toThrow("scripts are serializable");
   });
@@ -67,13 +67,13 @@ describe("the checker of scripts", () => {
     );
   });
 
-  it("detects a script whose random seed changes between runs", () => {
+  it("detects a script call that gets a different random seed when it is executed again", () => {
     const checker = asked("sample");
     for (const seed of [7, 7]) checker.seeded(1, seed);
     expect(() => checker.seeded(1, 8)).toThrow("a script keeps its seed");
   });
 
-  it("detects a script's write that does not create a new revision", () => {
+  it("detects a script that changes a counter and changes it back without giving it a new revision", () => {
     expect(() => commit(asked("changeBack"), 1, B, 0n, false)).toThrow(
       "a script's change gives a new revision",
     );

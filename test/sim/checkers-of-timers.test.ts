@@ -124,7 +124,7 @@ describe("the checker of expiries", () => {
     return { checker, reference, pass, write, useVoters, now: () => nowMs };
   }
 
-  it("rejects an entry's timestamp that only one of three clocks has reached, and accepts it with two", () => {
+  it("rejects a log entry whose timestamp only one of three node clocks has reached, and accepts it if two have", () => {
     const one = clocks(DAY, 0, 0);
     one.write(one.now());
     expect(() => one.write(DAY)).toThrow("later than a majority shows");
@@ -136,7 +136,7 @@ describe("the checker of expiries", () => {
     ["accepts it 1 s", 1_000, false],
     ["rejects it 21 s", 21_000, true],
   ])(
-    "given a timestamp that only the former voters' clocks had reached, %s after the membership change",
+    "given a log timestamp that only a majority of the previous voters' clocks had reached, %s after the membership change",
     (_, agoMs, fires) => {
       const { pass, write, useVoters } = clocks(DAY, DAY, 0);
       pass(200);

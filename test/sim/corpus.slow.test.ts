@@ -8,14 +8,18 @@ const MINUTES = 300_000;
 const CORPUS = readCorpus(join(import.meta.dirname, "corpus"));
 
 describe("the saved simulator cases that once found a bug", () => {
-  it("number at least five, and each describes its bug", () => {
+  it("include at least five cases, each with a description of its bug", () => {
     expect(CORPUS.length).toBeGreaterThan(4);
     for (const { name, case: one } of CORPUS) expect(one.showed, name).toBeDefined();
   });
 
-  it.each(CORPUS)("no longer violate any invariant: $name", { timeout: MINUTES }, ({ case: one }) => {
-    const { broken, result } = tryCase(one);
-    if (broken !== undefined) throw new Error(storyOf(one));
-    expect(result).toBeDefined();
-  });
+  it.each(CORPUS)(
+    "violate no invariant when replayed on the current code: $name",
+    { timeout: MINUTES },
+    ({ case: one }) => {
+      const { broken, result } = tryCase(one);
+      if (broken !== undefined) throw new Error(storyOf(one));
+      expect(result).toBeDefined();
+    },
+  );
 });

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { range, runBatch } from "./batch.ts";
 
-it("seeds 1 to 250 violate no invariant, and together reach every coverage event", {
+it("simulations of seeds 1 to 250 violate no invariant, and together trigger every situation that the coverage report tracks", {
   timeout: 1_800_000,
 }, async () => {
   const { coverage, results } = await runBatch(range(1, 250));

@@ -10,7 +10,7 @@ function outages(death: Omit<Death, "seed">, seeds: number = SEEDS): readonly Ou
   return Array.from({ length: seeds }, (_, seed) => outage({ seed, ...death }));
 }
 
-describe("after the death of a leader", () => {
+describe("after the leader of a simulated cluster dies", () => {
   const all: Outage[] = [];
 
   it.each(SYNCS_MS)("writes resume within a few fsync times if an fsync takes %s ms", (syncMs) => {
@@ -26,7 +26,7 @@ describe("after the death of a leader", () => {
   });
 
   it.each([1, 300, 1_000])(
-    "whose connections stay open, writes still resume within a few fsync times if an fsync takes %s ms",
+    "without closing its connections, writes still resume within a few fsync times if an fsync takes %s ms",
     (syncMs) => {
       const { p50, p99 } = summary(outages({ syncMs, silent: true }));
       expect(p50).toBeLessThanOrEqual(500 + 4 * syncMs);

@@ -22,7 +22,7 @@ describe("the simulator's list of faults", () => {
     expect(one.due("crash")?.prng.next()).not.toBe(one.due("pause")?.prng.next());
   });
 
-  it("records a fault only once it has had an effect, with the description of its first effect", () => {
+  it("lists a scheduled crash that took effect, with its first description, and omits a scheduled pause that never did", () => {
     const list = faults();
     const crash = list.due("crash");
     list.due("pause");

@@ -13,7 +13,7 @@ describe("the simulated cluster on disks that fill up", () => {
   });
 });
 
-describe("the checker of disk reserves", () => {
+describe("the checker of the disk reserve (free space in which a leader may only delete, down to a hard minimum)", () => {
   const DELETE = { operation: { kind: "delete", key: "a" } } as const;
 
   it.each([

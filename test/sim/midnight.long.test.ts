@@ -23,7 +23,7 @@ function drawNight(seed: number): Night {
 }
 
 it.each([...range(1, 12)])(
-  "keeps latency low and clears the backlog during a random mass expiry (seed %i)",
+  "a simulated cluster keeps latency under 75 ms and removes all rows within 5 s when many expire at once (seed %i)",
   { timeout: 300_000 },
   (seed) => {
     const { waitsMs, holdsMs, drainMs, lagMs } = simulateMidnight(drawNight(seed));
@@ -35,7 +35,7 @@ it.each([...range(1, 12)])(
 );
 
 it.each([...range(1, 6)])(
-  "keeps latency low and clears a mass expiry with round trips of 10 to 100 ms (seed %i)",
+  "a simulated cluster with round trips of 10 to 100 ms keeps latency low and removes a mass of expired rows within 5 s (seed %i)",
   { timeout: 300_000 },
   (seed) => {
     const roundTripMs = new Prng(hash52([seed, "distance"])).between(10, 100);
@@ -48,7 +48,7 @@ it.each([...range(1, 6)])(
 );
 
 it.each([...range(1, 12)])(
-  "violates no invariant under random faults with an expiry backlog (seed %i)",
+  "a simulated cluster violates no invariant under random faults while many expired rows await removal (seed %i)",
   { timeout: 300_000 },
   (seed) => {
     const world = new World(seed, { length: "short", profile: { massRows: 240, rowMs: 0.1 } });

@@ -19,9 +19,19 @@ describe("a simulated cluster in which thousands of rows expire at once", { time
     expect(drainMs).toBeLessThan(1_500);
   });
 
-  it.each(MASS_KINDS)(
-    "needs no client traffic to remove expired rows of the kind %s within 800 ms",
-    (kind) => {
+  const ROWS = {
+    counters: "expired counters",
+    holds: "expired holds",
+    ids: "deduplication IDs of an expired counter",
+    events: "usage events of an expired counter",
+    buckets: "token buckets that are full again",
+    plans: "scheduled plan changes",
+    retries: "expired idempotency keys",
+  };
+
+  it.each(MASS_KINDS.map((kind) => [ROWS[kind], kind] as const))(
+    "processes all due rows within 800 ms even without any client traffic, if the rows are %s",
+    (_, kind) => {
       // The counter causes the entry that shows the idempotency keys to have expired.
       const due = { ...(kind === "retries" && { counters: 1 }), [kind]: kind === "plans" ? 500 : 2_000 };
       expect(simulate({ due, probeMs: undefined, size: 1 }).drainMs).toBeLessThan(800);
@@ -43,7 +53,7 @@ describe("a simulated cluster in which thousands of rows expire at once", { time
     expect(waitsMs[Math.floor(0.8 * waitsMs.length)]).toBeLessThan(30);
   });
 
-  it("combines the writes that wait behind an expiry batch into one entry", () => {
+  it("needs under one log entry per five requests, because the writes that wait behind a batch of expiries share an entry", () => {
     const { waitsMs, entries } = simulate({ due: { holds: 3_000 }, probeMs: 1, size: 1 });
     expect(entries).toBeLessThan(waitsMs.length / 5);
   });
@@ -60,24 +70,27 @@ describe("a simulated cluster in which thousands of rows expire at once", { time
     expect([sick, drainMs > 4_000]).toEqual([[], true]);
   });
 
-  it("releases holds as fast with a hung follower as with a dead one, once the hang is recognized", () => {
+  it("releases the expired holds at most 150 ms later if a follower hangs than if it is dead", () => {
     const due = { holds: 5_000 };
     const { holdsMs, waitsMs } = simulate({ due, follower: "hung" });
     expect(holdsMs).toBeLessThan(simulate({ due, follower: "dead" }).holdsMs + 150);
     expect(waitsMs.at(-1)).toBeLessThan(WAIT_MS_MAX);
   });
 
-  it("queues no expiry batches while the network stalls", () => {
+  it("pauses the expiry work while the network stalls, so that no request waits much longer than the stall", () => {
     const { waitsMs, holdsMs } = simulate({ due: { holds: 7_000 }, fault: "stall" });
     expect(holdsMs).toBeGreaterThan(500 + 2 * STALL_MS);
     expect(waitsMs.at(-1)).toBeLessThan(STALL_MS + 40);
   });
 
-  it.each(["failover", "restart"] as const)("finishes the expiry with low latency after a %s", (fault) => {
-    const { waitsMs, drainMs } = simulate({ due: { counters: 3_000, holds: 300 }, fault });
-    expect(waitsMs.at(-1)).toBeLessThan(WAIT_MS_MAX);
-    expect(drainMs).toBeLessThan(2_000);
-  });
+  it.each(["failover", "restart"] as const)(
+    "still removes all expired rows within 2 s, with latency under 75 ms, after a %s",
+    (fault) => {
+      const { waitsMs, drainMs } = simulate({ due: { counters: 3_000, holds: 300 }, fault });
+      expect(waitsMs.at(-1)).toBeLessThan(WAIT_MS_MAX);
+      expect(drainMs).toBeLessThan(2_000);
+    },
+  );
 
   it("keeps latency under 250 ms at an older cluster version that does not limit the expiry work per log entry", () => {
     const { waitsMs, drainMs } = simulate({ due: { counters: 7_000 }, clusterVersion: BUDGET_VERSION - 1 });
@@ -100,7 +113,7 @@ describe("a mass expiry in a simulated cluster with a round trip of 100 ms", { t
     expect(waitsMs[waitsMs.length >> 1] ?? 0).toBeLessThan(roundTripMs + 25);
   });
 
-  it("removes counters without waiting for each commit", () => {
+  it("removes 6,000 expired counters within 1.2 s, because it does not wait for each batch to commit", () => {
     expect(simulate({ due: { counters: 6_000 }, roundTripMs }).drainMs).toBeLessThan(1_200);
   });
 

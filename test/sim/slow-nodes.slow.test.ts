@@ -14,7 +14,12 @@ const FAULTS = [
   { part: "frontEnd", ms: HANG_MS },
   { part: "flush", ms: HANG_MS },
 ] as const;
-const STEPS = { log: "log write", apply: "apply", frontEnd: "front-end task", flush: "state flush" };
+const STEPS = {
+  log: "log write",
+  apply: "apply",
+  frontEnd: "task of the API thread",
+  flush: "write of the state to disk",
+};
 const CASES = FAULTS.map(
   (fault) =>
     [
@@ -57,7 +62,7 @@ describe("a simulated cluster with one slow node", { timeout: 120_000 }, () => {
     }
   });
 
-  it("does not replace a leader that has a slow log with a follower that has a slow front end", () => {
+  it("recovers within 3 s and a single election if the leader has a slow disk and one follower has a slow API thread", () => {
     const faults = [
       { part: "log", ms: 250, of: "leader" },
       { part: "frontEnd", ms: 600, of: "follower" },
@@ -66,7 +71,7 @@ describe("a simulated cluster with one slow node", { timeout: 120_000 }, () => {
       expect([elections, recoveryMs < 3_000]).toEqual([1, true]);
   });
 
-  it("replaces a stuck leader although all disks are slow", () => {
+  it("replaces a leader whose API thread hangs, even though the disks of all nodes are slow", () => {
     const faults = [
       { part: "log", ms: 90, of: "all" },
       { part: "frontEnd", ms: HANG_MS, of: "leader", fromMs: 5_000 },
@@ -75,18 +80,20 @@ describe("a simulated cluster with one slow node", { timeout: 120_000 }, () => {
       expect([elections, recoveryMs < 5_000 + 4_000]).toEqual([1, true]);
   });
 
-  it("does not transfer leadership to the slow node, even on request", () => {
+  it("holds no election if an operator asks to transfer leadership to a follower with a slow disk", () => {
     for (const result of simulate([{ part: "log", ms: 150, of: "follower" }], { transferAtMs: 5_000 }))
       expect(result.elections).toBe(0);
   });
 
-  it("marks the node as healthy again when its fault has ended", () => {
+  it("marks a former leader as healthy again once its disk is no longer slow", () => {
     for (const result of simulate([{ part: "log", ms: 250, of: "leader", untilMs: RUN_MS - 6_000 }]))
       expect(result).toMatchObject({ elections: 1, everSick: ["leader"], stillSick: [], slowParts: [] });
   });
 });
 
-describe("a simulated cluster in which a new leader would not help", { timeout: 120_000 }, () => {
+describe("a simulated cluster with slowness that a change of leader would not fix", {
+  timeout: 120_000,
+}, () => {
   const CALM = { elections: 0, everSick: [] };
 
   it.each(CASES.filter(([, { part, ms }]) => part === "flush" || ms < HANG_MS))(
@@ -120,7 +127,7 @@ describe("a simulated cluster in which a new leader would not help", { timeout: 
     for (const result of simulate(faults, run)) expect(result).toMatchObject({ ...CALM, slowParts: [] });
   });
 
-  it("keeps a slow leader whose followers are of an older release", () => {
+  it("keeps a leader with a slow disk if its followers run an older release", () => {
     for (const result of simulate([{ part: "log", ms: 250, of: "leader" }], {
       hasOlderFollowers: true,
       checkMs: 400,
@@ -128,12 +135,12 @@ describe("a simulated cluster in which a new leader would not help", { timeout: 
       expect(result).toMatchObject({ ...CALM, slowParts: ["log"] });
   });
 
-  it("reports the slow component of a single node, without marking the node as unhealthy", () => {
+  it("reports slow applies in a one-node cluster, but does not mark the node as unhealthy", () => {
     for (const result of simulate([{ part: "apply", ms: 500, of: "leader" }], { size: 1 }))
       expect(result).toMatchObject({ ...CALM, slowParts: ["apply"] });
   });
 
-  it("stops transferring leadership once every node has been slow as the leader", () => {
+  it("stops after two leadership transfers if the disk of each node becomes slow as soon as that node leads", () => {
     for (const result of simulate([{ part: "log", ms: 200, of: "whoever leads" }]))
       expect(result).toMatchObject({ elections: 2, stillSick: [] });
   });

@@ -39,17 +39,17 @@ function apply(time: number, changes: readonly Change[], expiredRemoved = 0): vo
 }
 
 describe.each([
-  ["expired before the last flush", 0, true],
-  ["expired since the last flush", 0, false],
-  ["were removed since the last flush", KEYS.length, false],
-])("with 4,000 counters that %s", (_, removed, isFlushed) => {
+  ["expired before the last flush to disk", 0, true],
+  ["expired since the last flush to disk", 0, false],
+  ["were removed since the last flush to disk", KEYS.length, false],
+])("with 4,000 dead rows in state.db, of counters that %s", (_, removed, isFlushed) => {
   beforeEach(() => {
     apply(2_000, [], removed);
     if (isFlushed) state.flush();
     apply(2_000, UNFLUSHED.map(add));
   });
 
-  it("listing counters moves to a background thread after skipping 1,500 of these rows", () => {
+  it("listing counters skips 1,500 dead rows, and then gives up so that a background thread can take over", () => {
     const read = vi.spyOn(RowReader.prototype, "counter");
     expect(runQuery(state.table, { kind: "list", ...RANGE }).kind).toBe("tooMuch");
     expect(read).toHaveBeenCalledTimes(1_502);
@@ -58,7 +58,7 @@ describe.each([
     expect(state.table.list("p:", "p:13", 10)?.map(({ key }) => key)).toEqual(["p:z:3", "p:zz:3"]);
   });
 
-  it("a report of period counters skips them in several short pages, and returns every live counter", () => {
+  it("a usage report by period skips the dead rows over three short pages, and returns every live counter", () => {
     const pages: string[][] = [];
     let after: string | undefined;
     do {
@@ -90,7 +90,7 @@ describe("listing counters among Redis strings", () => {
     state.flush();
   }
 
-  it("skips 20,000 strings without needing the scan thread", () => {
+  it("skips 20,000 strings and returns the counters around them, without handing over to a background thread", () => {
     storeStrings(20_000);
     expect(list()).toEqual(["s:a", "s:z"]);
   });
@@ -111,7 +111,7 @@ describe("listing counters among Redis strings", () => {
   });
 });
 
-it("a scan that meets only expired counters still stops at its time limit", () => {
+it("a sum over a key prefix that meets only expired counters is still aborted at its time limit", () => {
   apply(2_000, []);
   state.flush();
   const sum = (reason: string | undefined) => {
@@ -123,7 +123,7 @@ it("a scan that meets only expired counters still stops at its time limit", () =
   expect(sum("late")).toEqual({ kind: "tooMuch", detail: "late" });
 });
 
-it("after 1,100 holds expire, listing a counter's holds needs the scan thread until the next flush, but summing them does not", () => {
+it("after 1,100 holds expire, listing a counter's holds needs a background thread until the next flush to disk, but summing them does not", () => {
   const hold = (id: string, at: number): Change => ({ ...add("h"), once: id, expiry: { at, holds: true } });
   apply(1_000, [...KEYS.slice(0, 1_100).map((id) => hold(id, 1_500)), hold("z", 9_000)]);
   state.flush();

@@ -56,8 +56,8 @@ function sealed(content: Buffer): Buffer {
   return whole;
 }
 
-describe("a backup", { timeout: 180_000 }, () => {
-  it("passes verification, returns its manifest, and has the announced length", async () => {
+describe("a backup file", { timeout: 180_000 }, () => {
+  it("that is intact passes verification, which returns its manifest, and is as long as its writer announces in advance", async () => {
     const found = await readBackup(backup.file);
     expect(found).toEqual({ ...backup.manifest, createdBy: "1.2.3", counters: 2, revision: 40 });
     expect(found.meta.index).toBe(40);
@@ -117,7 +117,7 @@ describe("a backup", { timeout: 180_000 }, () => {
     expect((await refusal(withHeader(() => "{}"))).code).toBe("damaged");
   });
 
-  it("in a newer format and a file that is no backup are rejected with different errors", async () => {
+  it("is rejected with the code newerFormat if its format is newer, and with the code foreign if it is no backup at all", async () => {
     const foreign = await refusal(Buffer.from("\u007fELF something else entirely"));
     expect(foreign.code).toBe("foreign");
     expect(foreign.message).toBeMessage("not a backup");
@@ -155,7 +155,7 @@ describe("a backup", { timeout: 180_000 }, () => {
     ["bzip2", "425a6839", "bunzip2"],
     ["zip", "504b0304", "unzip"],
   ])(
-    "compressed with the unsupported format %s is rejected with the command that unpacks it",
+    "compressed with the unsupported format %s is rejected, and the error names the command that unpacks it",
     async (_, start, command) => {
       expect((await refusal(Buffer.concat([Buffer.from(start, "hex"), bytes]))).message).toBeMessage(
         start === "504b0304" ? "backup in archive" : "backup compressed",
@@ -194,13 +194,13 @@ describe("a backup", { timeout: 180_000 }, () => {
     expect((await readBackup(path)).digest).toBe(backup.manifest.digest);
   });
 
-  it("file that does not exist is reported as unreadable", async () => {
+  it("that does not exist is reported as unreadable", async () => {
     const error = await readBackup(join(directory.path, "nothing")).catch((caught: unknown) => caught);
     expect(error).toMatchObject({ code: "unreadable" });
     expect(String(error)).toBeMessage("backup unreadable");
   });
 
-  it("of a damaged snapshot fails before the trailer is written, so the output is rejected as truncated", async () => {
+  it("that is being written from a damaged snapshot fails before its trailer, so that the partial output is rejected as truncated", async () => {
     const folder = join(directory.path, "damaged");
     mkdirSync(folder);
     const file = join(folder, "snapshot.db");

@@ -195,7 +195,7 @@ it.for([
   ["increments with event IDs", eventHistory, 6],
   ["strings and hashes", smallHistory, 6],
 ] as const)(
-  "the state machine matches release 0.4.0 on %s, through evictions, flushes and crashes",
+  "the state machine gives the same results and rows as release 0.4.0 for random %s, despite cache evictions, flushes and crashes",
   async ([, makeHistory, seeds], context) => {
     requires(context, "history");
     const checkout = checkOutRelease(FOURTH_RELEASE.commit);
@@ -216,7 +216,7 @@ it.for([
     (seed: number, entries: number, _legacyEntries: number) => planHistory(seed, entries),
   ],
 ] as const)(
-  "the state machine matches release 0.5.0 on %s, through evictions, flushes and crashes",
+  "the state machine gives the same results and rows as release 0.5.0 for random %s, despite cache evictions, flushes and crashes",
   async ([, makeHistory], context) => {
     requires(context, "history");
     const release = await loadProgram(checkOutRelease(FIFTH_RELEASE.commit));
@@ -241,7 +241,7 @@ const FORMAT_6_HISTORIES: Histories = [
 ];
 
 it.for(FORMAT_6_HISTORIES)(
-  "the state machine matches release 0.6.0 on %s, through evictions, flushes and crashes",
+  "the state machine gives the same results and rows as release 0.6.0 for random %s, despite cache evictions, flushes and crashes",
   async ([, makeHistory], context) => {
     requires(context, "history");
     const release = await loadProgram(checkOutRelease(SIXTH_RELEASE.commit));
@@ -282,7 +282,7 @@ describe.each(releasesSince(SEVENTH_RELEASE))(
     it.for<Histories[number]>([
       ...FORMAT_6_HISTORIES,
       ["changes during a backlog of expired holds", expiredHoldsHistory],
-      ["voids that rebill", (seed) => rebillHistory(seed, 60)],
+      ["voided credit grants whose usage is billed again", (seed) => rebillHistory(seed, 60)],
       [
         "retries in other tenants",
         (seed) => withDefaultTenants(withRetries(eventHistory(seed, 40, 6)), seed),

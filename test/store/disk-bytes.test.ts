@@ -8,7 +8,7 @@ it("computes disk space from the fragment size if the block size is larger, as o
   });
 });
 
-it("uses the block size if Node.js reports no fragment size", () => {
+it("computes free and total disk space from the block size if statfs reports no fragment size", () => {
   expect(diskBytes({ bavail: 10, blocks: 100, bsize: 512 })).toEqual({
     freeBytes: 5_120,
     totalBytes: 51_200,

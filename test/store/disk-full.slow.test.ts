@@ -70,7 +70,7 @@ describe("a full disk", { timeout: 180_000 }, () => {
     expect((await readContents(directory.path)).entries.length).toBe(acknowledged.entries.length + 1);
   });
 
-  it("fails the whole store, which recovers every acknowledged increment once space is freed (needs root)", async (ctx) => {
+  it("makes the store reject all writes and queries, and a restart with free space recovers every acknowledged increment (needs root)", async (ctx) => {
     const missing = mount("-t", "tmpfs", "-o", "size=1m", "tmpfs", directory.path);
     if (missing !== undefined) ctx.skip(missing);
     mounted = true;

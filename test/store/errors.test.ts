@@ -23,8 +23,8 @@ async function messageOf(promise: Promise<unknown>): Promise<string> {
   );
 }
 
-describe("the advice for a node that has lost data", () => {
-  it("names the commands that replace the node in every corruption error", async () => {
+describe("the advice in the error messages of a node that has lost data", () => {
+  it("names `raftally serve --join` and `raftally member replace` for a corrupt log, snapshot or state.db", async () => {
     const file = "log/00000000000000000001.wal";
     const found = "append 7 is damaged";
     for (const advice of [undefined, SNAPSHOT_ADVICE, STATE_ADVICE]) {
@@ -36,7 +36,7 @@ describe("the advice for a node that has lost data", () => {
     expect(new CorruptionError({ file, found }).message).toBeMessage("default corruption advice");
   });
 
-  it("names the same commands if identity.json is damaged or missing", async () => {
+  it("names `raftally serve --join` and `raftally member replace` if identity.json is damaged or missing", async () => {
     writeFileSync(join(directory.path, "identity.json"), "{");
     expect(await messageOf(loadIdentity(directory.path))).toMatch(COMMANDS);
     const lost = join(directory.path, "lost");

@@ -123,22 +123,25 @@ describe("a background flush of applied entries to state.db", () => {
   });
 
   it.each([
-    ["the applies took a second", 1, 500],
-    ["the changed rows would take a second to read again", 126_000, 0],
-  ])("begins right after the response if %s", async (_name, rows, ms) => {
-    fake.apply(rows, ms);
-    await advance(10);
-    fake.apply(rows, ms);
-    expect(fake.beganMs).toEqual([]);
-    await advance(0);
-    expect(fake.beganMs).toEqual([10]);
-    // The estimate starts again with each flush.
-    fake.apply(rows, ms);
-    await advance(400);
-    expect(fake.beganMs).toEqual([10]);
-  });
+    ["the unflushed entries took a second in total to apply", 1, 500],
+    ["so many rows have changed that a replay after a crash would take a second to read them", 126_000, 0],
+  ])(
+    "begins without the usual delay, as soon as the current apply has returned, if %s",
+    async (_name, rows, ms) => {
+      fake.apply(rows, ms);
+      await advance(10);
+      fake.apply(rows, ms);
+      expect(fake.beganMs).toEqual([]);
+      await advance(0);
+      expect(fake.beganMs).toEqual([10]);
+      // The estimate starts again with each flush.
+      fake.apply(rows, ms);
+      await advance(400);
+      expect(fake.beganMs).toEqual([10]);
+    },
+  );
 
-  it("begins right after the response if the changed rows take much memory", async () => {
+  it("begins without the usual delay, as soon as the current apply has returned, if the changed rows take too much memory", async () => {
     fake.needsFlush = true;
     fake.apply();
     await advance(0);
@@ -158,13 +161,13 @@ describe("a background flush of applied entries to state.db", () => {
     expect(fake.beganMs).toEqual([0, 0]);
   });
 
-  it("is sent to the flush thread in pieces during applies, even if the event loop is busy", () => {
+  it("keeps being sent to the writer thread while applies occupy the event loop: one piece for each started millisecond of applying", () => {
     fake.apply(1, 0.1);
     fake.apply(1, 20);
     expect(fake.pieces).toBe(21);
   });
 
-  it("reports a failure if starting it throws", async () => {
+  it("passes the error to the failure callback if starting the flush throws", async () => {
     const error = new Error("no flush");
     fake.beginFlush = (): void => {
       throw error;
@@ -175,13 +178,13 @@ describe("a background flush of applied entries to state.db", () => {
   });
 });
 
-describe("a flush requested by a scan or snapshot", () => {
-  it("is not needed if everything is flushed", async () => {
+describe("a flush to state.db that a scan (a query that reads the file) or a snapshot requests", () => {
+  it("resolves without writing anything if all applied entries are already in state.db", async () => {
     await Promise.all([fake.schedule.flush(), fake.schedule.flushForScan()]);
     expect(fake.beganMs).toEqual([]);
   });
 
-  it("is shared by all scans that wait for the same entries", async () => {
+  it("runs only once for ten scans that wait for the same entries", async () => {
     fake.apply(5_000);
     const scans = Array.from({ length: 10 }, () => fake.schedule.flushForScan());
     await advance(50);
@@ -190,7 +193,7 @@ describe("a flush requested by a scan or snapshot", () => {
     expect(fake.beganMs).toEqual([0]);
   });
 
-  it("begins at most twice in any second for scans, which never block applies", async () => {
+  it("begins at most twice per second under constant scans, so that no scan waits over a second and no apply is blocked", async () => {
     let longestMs = 0;
     for (let step = 0; step < 500; step++) {
       fake.apply(2_048);
@@ -206,7 +209,7 @@ describe("a flush requested by a scan or snapshot", () => {
     expect(fake.blocks).toBe(0);
   });
 
-  it("begins at once for a snapshot, even while scans have to wait", async () => {
+  it("begins at once for a snapshot, even when scans have used up their two flushes per second", async () => {
     for (const wait of ["flushForScan", "flushForScan", "flushForScan", "flush"] as const) {
       fake.apply();
       void fake.schedule[wait]();
@@ -215,7 +218,7 @@ describe("a flush requested by a scan or snapshot", () => {
     expect([fake.beganMs, fake.flushed]).toEqual([[0, 100, 300], 4]);
   });
 
-  it("resolves every waiter, and none before its entries are flushed", async () => {
+  it("resolves for every caller under random applies and requests, and never before the caller's entries are in state.db", async () => {
     const random = new Prng(1);
     const results: boolean[] = [];
     let waiters = 0;
@@ -240,7 +243,7 @@ describe("a flush requested by a scan or snapshot", () => {
   });
 });
 
-describe("a stopped flush schedule", () => {
+describe("stopping the scheduler of flushes to state.db", () => {
   it("cancels the timer of the next flush, so that the flush never begins", async () => {
     fake.apply();
     fake.schedule.stop();
@@ -249,7 +252,7 @@ describe("a stopped flush schedule", () => {
     expect(fake.beganMs).toEqual([]);
   });
 
-  it("begins no further flush after the running flush, even if a caller is waiting", async () => {
+  it("lets the running flush finish but begins no further flush, even if a caller is waiting for one", async () => {
     for (let count = 0; count < 2; count++) {
       fake.apply();
       void fake.schedule.flush();
@@ -261,7 +264,7 @@ describe("a stopped flush schedule", () => {
 });
 
 it.each(["replay time", "memory"])(
-  "sets the overload flag when %s nears the limit that blocks applies, and clears it after the flush",
+  "the flush scheduler sets the overload flag when the %s of unflushed entries nears its limit, and clears it after they are written to state.db",
   async (cause) => {
     fake.apply(1, 1_000);
     await vi.advanceTimersByTimeAsync(1);

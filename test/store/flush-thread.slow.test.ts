@@ -9,7 +9,7 @@ import { openToRead } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
-describe("the flush thread", { timeout: 60_000 }, () => {
+describe("the thread that flushes applied changes to state.db", { timeout: 60_000 }, () => {
   let directory: string;
   let thread: FlushThread;
   let state: StateDatabase;
@@ -34,13 +34,13 @@ describe("the flush thread", { timeout: 60_000 }, () => {
     removeDirectory(directory);
   });
 
-  it("unblocks an apply that waits for memory once the rows are written, before the WAL checkpoint", () => {
+  it("lets an apply that is blocked by a full cache continue once the rows are written, without waiting for the WAL checkpoint", () => {
     const log = new LogMaker(1);
     state.apply([log.adds("k", 0, 1_000), log.adds("k", 0, 1)], false);
     expect([state.flushed, thread.isBusy]).toEqual([1, true]);
   });
 
-  it("gets a large flush in pieces, without the changes that are applied between them", async () => {
+  it("receives a flush of 9,000 rows in pieces, and stores the state from the flush's start, without changes applied between the pieces", async () => {
     const log = new LogMaker(1);
     state.close();
     state = new StateDatabase(options(), thread);
@@ -60,7 +60,7 @@ describe("the flush thread", { timeout: 60_000 }, () => {
     expect(state.totals()).toEqual(totals);
   });
 
-  it("syncs the WAL in steps while a reader blocks its checkpoints", () => {
+  it("fsyncs SQLite's WAL after each flush while an open reader blocks checkpoints, and stops once the reader closes", () => {
     state.close();
     state = new StateDatabase(options());
     const [log, reader] = [new LogMaker(1), openToRead(options().path)];
@@ -91,7 +91,7 @@ describe("the flush thread", { timeout: 60_000 }, () => {
   );
 });
 
-it("a flush split into pieces is rejoined unchanged, and no piece copies a whole shared buffer", () => {
+it("changed rows that are split into pieces for the writer thread are rejoined unchanged, and no piece copies a whole shared buffer", () => {
   const shared = Uint8Array.from({ length: 1_000_000 }, (_, at) => at);
   const keys = Array.from({ length: PIECE_VALUES + 9 }, (_, at) => `k${at}`);
   const values = keys.map((_, at) => (at % 8 === 0 ? shared.subarray(at, at + (at % 3)) : at));

@@ -44,7 +44,7 @@ function randomChange(random: Prng): Change {
   return hold(id, BigInt(random.between(-5, 5)), random.between(1, 200));
 }
 
-it("reading a counter's holds gives the same result however flushes interleave with changes", () => {
+it("a counter's holds read the same whether random changes are flushed to disk immediately or at random later times", () => {
   const random = new Prng(1);
   const disk = new MemoryDisk();
   const table = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });
@@ -92,7 +92,7 @@ describe("the holds in state.db", () => {
     return answer.page;
   }
 
-  it("read the same from the apply thread before a flush as from the scan thread after it", async () => {
+  it("are listed identically from memory before a flush to disk and from the file after it, under random changes", async () => {
     const random = new Prng(2);
     expect(await read("scanHolds")).toEqual({ row: undefined, held: 0n, count: 0, holds: [], more: false });
     for (let round = 0; round < 60; round++) {
@@ -105,14 +105,14 @@ describe("the holds in state.db", () => {
     }
   });
 
-  it("are read only by the scan thread if a counter has more than 1,000, flushed or not", async () => {
+  it("of a counter with 1,001 holds are not listed by the thread that applies entries, but are by the background query thread", async () => {
     await state.apply([log.commands(holds(1_001))], false);
     expect(await read("holds")).toBeUndefined();
     expect(await read("scanHolds")).toMatchObject({ held: -1_001n, count: 1_001, more: true });
     expect(await read("holds")).toBeUndefined();
   });
 
-  it("include expired holds until their amounts are removed from the counter's value", async () => {
+  it("are still listed after they expire, marked as expired, until their amounts have been returned to the counter", async () => {
     await state.apply([log.commands(holds(1_002, 50)), log.commands([], 50)], false);
     const expired = { by: -1n, isExpired: true };
     const page = { row: { value: -2n }, held: -2n, count: 2, holds: [expired, expired] };
@@ -120,7 +120,7 @@ describe("the holds in state.db", () => {
     expect(await read("holds")).toMatchObject(page);
   });
 
-  it("exclude those of a deleted counter that have not been removed yet", async () => {
+  it("of a deleted counter are not listed for a new counter with the same key, even while their rows await removal", async () => {
     const again = items([{ kind: "delete", key: "seats" }, hold("order-7", -3n)]);
     await state.apply([log.commands(holds(900)), log.commands(again)], false);
     expect((await state.totals()).ends).toBeGreaterThan(600);

@@ -57,8 +57,8 @@ async function refusal(promise: Promise<unknown>): Promise<IdentityError> {
   return error as IdentityError;
 }
 
-describe("the identity of a data directory", () => {
-  it("gets a random incarnation at initialization, and is loaded back unchanged", async () => {
+describe("the identity of a data directory (identity.json)", () => {
+  it("gets a random incarnation (directory ID) at initialization, and is loaded back unchanged", async () => {
     expect(await loadIdentity(data)).toBeUndefined();
     const identity = await initIdentity(options());
     expect(identity.incarnation).toMatch(/^[0-9a-f]{32}$/);
@@ -74,7 +74,7 @@ describe("the identity of a data directory", () => {
     expect(other.incarnation).not.toBe(identity.incarnation);
   });
 
-  it("creates the log once all members' incarnations are known, and refuses to overwrite a used log", async () => {
+  it("lets bootstrap create the log once every member's incarnation (directory ID) is known, but never over a log that has been written to", async () => {
     const drawn = await initIdentity(options());
     const file = new IdentityFile(data, drawn);
     expect(() => initialBase(drawn)).toThrow(expect.toBeMessage("base without incarnations"));
@@ -108,7 +108,7 @@ describe("the identity of a data directory", () => {
     expect(node.message).toBeMessage("identity of another node", /^\S+/, "n1", "n2");
   });
 
-  it("is refused when a newer version wrote it or it cannot be read", async () => {
+  it("fails to load with the code newerFormat if a newer version wrote it, and with unreadable if it is truncated or invalid", async () => {
     await initIdentity(options());
     const path = join(data, "identity.json");
     const text = readFileSync(path, "utf8");
@@ -172,7 +172,7 @@ describe("the identity of a data directory", () => {
     expect(["unwritable", "unreadable"]).toContain(error.code);
   });
 
-  it("is written after syncing the parent directory, where EACCES and EINVAL are tolerated but EIO is not", async () => {
+  it("is written only after an fsync of the parent directory, and initialization survives EACCES or EINVAL from that fsync but fails on EIO", async () => {
     const disk = new MemoryDisk();
     await initIdentity(options({ directory: "/above/data" }), disk);
     const named = disk.trace.indexOf("rename /above/data/identity.json.tmp /above/data/identity.json");
@@ -198,8 +198,8 @@ describe("the identity of a data directory", () => {
   });
 });
 
-describe("the incarnations of other members", () => {
-  it("are pinned durably, and a different incarnation for the same node is rejected", async () => {
+describe("the incarnations (data directory IDs) of other members", () => {
+  it("are stored durably in identity.json at first contact, and a different incarnation for the same node is then rejected", async () => {
     const file = new IdentityFile(data, await initIdentity(options()));
     await Promise.all([
       file.pinMember(nodeId("n2"), OTHER),
@@ -221,7 +221,7 @@ describe("the incarnations of other members", () => {
     expect(await loadIdentity(data)).toEqual(loaded);
   });
 
-  it("are not pinned if the sync to disk fails", async () => {
+  it("are recorded neither in memory nor on disk if the fsync of identity.json fails", async () => {
     const disk = new MemoryDisk();
     const file = new IdentityFile("/data", await initIdentity(options({ directory: "/data" }), disk), disk);
     disk.before = (operation) => {

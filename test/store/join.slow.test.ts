@@ -80,8 +80,8 @@ function taken(previous: { index: number; chain: number }, incarnation: string):
   return { ...id, ...body, chain: chainHash(previous.chain, id, body) };
 }
 
-describe("a node that joins", { timeout: 180_000 }, () => {
-  it("generates its incarnation once, and keeps it after a restart", async () => {
+describe("a node that joins an existing cluster", { timeout: 180_000 }, () => {
+  it("generates its incarnation (data directory ID) once, and keeps it after a restart", async () => {
     const first = await joining();
     expect(first.identity).toEqual({
       format: 1,
@@ -130,7 +130,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     }
   });
 
-  it("learns the configuration from its log, and only then takes a snapshot", async () => {
+  it("applies the configuration entry that adds it as a learner, and then takes a snapshot that has this configuration and survives a restart", async () => {
     const found = await joining();
     const { incarnation } = found.identity;
     const opened = await found.joined("c1", membersWith(incarnation));
@@ -154,7 +154,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     await last.close();
   });
 
-  it("can neither take nor receive a snapshot that has no configuration", async () => {
+  it("throws when it takes or receives a snapshot that has no cluster configuration, and stores no snapshot file", async () => {
     const found = await joining();
     const opened = await found.joined("c1", membersWith(found.identity.incarnation));
     const store = await opened.openStore({ onFailure: () => undefined });
@@ -197,7 +197,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     await again.close();
   });
 
-  it("gets a specific error for a directory of another node or cluster, or a mix-up of join and bootstrap", async () => {
+  it("refuses a data directory of another node or cluster or of an unfinished bootstrap, and cannot bootstrap from its half-joined directory", async () => {
     (await joining()).close();
     const start = {
       directory: data,
@@ -225,7 +225,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     if (found.kind === "member") found.data.close();
   });
 
-  it("throws and creates no log if the member list lacks its ID or incarnation", async () => {
+  it("throws and creates no log if the member list that it receives lacks its node ID, or has that ID with another data directory", async () => {
     const found = await joining();
     await expect(found.joined("c1", OTHERS)).rejects.toThrow(expect.toBeMessage("joined without self"));
     await expect(found.joined("c1", membersWith("e".repeat(32)))).rejects.toThrow(
@@ -235,7 +235,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     found.close();
   });
 
-  it("keeps fields that a later version has added to its identity", async () => {
+  it("keeps unknown fields from a later version in identity.json when it rewrites the file on becoming a member", async () => {
     const found = await joining();
     found.close();
     const path = join(data, "identity.json");
@@ -245,7 +245,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     expect(JSON.parse(readFileSync(path, "utf8"))).toMatchObject({ zone: "west", joined: true });
   });
 
-  it("keeps its incarnation after a power loss at any disk operation, and can finish joining", async () => {
+  it("keeps its incarnation (data directory ID) after a power loss at any disk operation, and can finish joining", async () => {
     const seen = { none: 0, joining: 0, member: 0 };
     for (let seed = 0; seed < 300; seed++) {
       const prng = new Prng(seed);
@@ -302,7 +302,7 @@ describe("the member list given at startup", () => {
     expect(without.message).toBeMessage("not in list of members");
   });
 
-  it("must equal the initial list until the cluster has formed", async () => {
+  it("is refused if it differs from the list of the first start while the cluster's bootstrap is unfinished", async () => {
     const path = join(directory.path, "n1");
     const start = { directory: path, clusterId: "c1", id: nodeId("n1") };
     (await openDirectory({ ...start, members: MEMBERS })).close();

@@ -125,17 +125,18 @@ it.for([
 );
 
 it.for([
-  { release: FOURTH_RELEASE, version: 5, result: "restored" },
-  { release: FOURTH_RELEASE, version: 6, result: "newerFormat" },
-  { release: FIFTH_RELEASE, version: 6, result: "restored" },
-  { release: FIFTH_RELEASE, version: 7, result: "newerFormat" },
+  { release: FOURTH_RELEASE, version: 5, result: "restored", label: "succeeds" },
+  { release: FOURTH_RELEASE, version: 6, result: "newerFormat", label: "fails as a newer format" },
+  { release: FIFTH_RELEASE, version: 6, result: "restored", label: "succeeds" },
+  { release: FIFTH_RELEASE, version: 7, result: "newerFormat", label: "fails as a newer format" },
   ...releasesSince(SIXTH_RELEASE).map((release) => ({
     release,
     version: NEWEST_VERSION,
     result: "restored",
+    label: "succeeds",
   })),
 ])(
-  "restoring a backup of cluster version $version with release $release.version has the result $result",
+  "restoring a backup of cluster version $version with the code of the earlier release $release.version $label",
   async ({ release, version, result }, context) => {
     requires(context, "history");
     const released: { restoreBackup: typeof restoreBackup } = await import(

@@ -88,8 +88,8 @@ async function sentBy(store: NodeStore): Promise<Sent> {
   return { manifest, file: readFileSync(store.holdSnapshot(manifest.meta) ?? "") };
 }
 
-describe("a store", { timeout: 180_000 }, () => {
-  it("begins empty, and gives back after a restart what was written", async () => {
+describe("a node's store (log, snapshots and state.db)", { timeout: 180_000 }, () => {
+  it("is empty when new, and returns the written entries, term, vote and counter value after a restart", async () => {
     const first = await open();
     expect(first.recovered).toMatchObject({ entries: [], applied: 0, tornBytes: 0, snapshot: undefined });
     expect(first.recovered.base.configuration.voters).toEqual(["n1", "n2", "n3"]);
@@ -211,7 +211,7 @@ describe("a store", { timeout: 180_000 }, () => {
     expect(String(error)).toBeMessage("gap before log", 0, 20);
   });
 
-  it("refuses a log that ends before what state.db has applied, and leaves it as it was", async () => {
+  it("refuses to open if the log ends before the last entry applied to state.db, and leaves the log file unchanged", async () => {
     const store = await open();
     await grow(store, store.recovered.base, 12);
     await store.close();
@@ -335,7 +335,7 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     expect(await store.checkLog()).toBeUndefined();
   });
 
-  it("reads older segments at startup if state.db is behind, but not the whole log", async () => {
+  it("reads more than the usual last two log segments at startup if state.db is an older copy, but not the whole log", async () => {
     await fill();
     copyFileSync(join(directory.path, "older.db"), join(data, "state.db"));
     const { store, read } = await openCounting();
@@ -372,7 +372,7 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     expect(await refusal(openCounting())).toBeInstanceOf(CorruptionError);
   });
 
-  it("reports an older segment with a bad sector, and keeps running", async () => {
+  it("opens and serves reads although an old segment fails with EIO, and the later log check names that segment", async () => {
     await fill();
     const bad = join(data, "log", segments()[1] ?? "");
     const read = (path: string) =>
@@ -404,7 +404,7 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     expect(await refusal(openCounting())).toMatchObject({ name: "CorruptionError", file: "state.db" });
   });
 
-  it("includes the entries of old segments in an inspection and in a disaster recovery", async () => {
+  it("counts the entries of old segments, which startup skips, in an offline inspection, and applies them in a disaster recovery", async () => {
     await fill();
     copyFileSync(join(directory.path, "older.db"), join(data, "state.db"));
     expect(await inspectDirectory(data)).toMatchObject({ log: { entries: 380 }, failing: [] });
@@ -454,7 +454,7 @@ describe("a snapshot from another node", { timeout: 180_000 }, () => {
     }
   });
 
-  it("can be restored while it is pinned, even after a newer snapshot has arrived", async () => {
+  it("can still be restored after a newer snapshot has arrived, if it was pinned against deletion", async () => {
     const path = join(directory.path, "n2");
     const other = await open(path, await form(path, "n2"));
     await grow(other, other.recovered.base, 20);
@@ -499,7 +499,7 @@ describe("a snapshot from another node", { timeout: 180_000 }, () => {
     }
   });
 
-  it("cannot be installed before its file has been received", async () => {
+  it("is rejected with an error if its install is written to the log before its file has been received", async () => {
     const store = await open();
     const install = { ...store.recovered.base, index: index(50) };
     await expect(store.write({ seq: 1, append: [], install })).rejects.toThrow(
@@ -508,8 +508,8 @@ describe("a snapshot from another node", { timeout: 180_000 }, () => {
   });
 });
 
-describe("leftovers of a crash", { timeout: 180_000 }, () => {
-  it("include a partly received snapshot, which is deleted at startup once the state has reached its index", async () => {
+describe("cleanup at startup after a crash", { timeout: 180_000 }, () => {
+  it("deletes a partly received snapshot if state.db has reached the snapshot's index, and keeps it until then", async () => {
     const { manifest, file } = await sender(15);
     const parts = () => readdirSync(join(data, "snapshots")).filter((name) => name.endsWith(".part"));
     let store = await open();
@@ -526,7 +526,7 @@ describe("leftovers of a crash", { timeout: 180_000 }, () => {
     expect((await store.receiveSnapshot(manifest)).offset).toBe(0);
   });
 
-  it("are removed from the log's folder when it is opened, and other files are left alone", async () => {
+  it("deletes a temporary segment file from the log's folder, and leaves an unrelated file alone", async () => {
     const folder = join(data, "log");
     const leftover = join(folder, `${segmentName(2)}.tmp`);
     copyFileSync(join(folder, segmentName(1)), leftover);

@@ -52,7 +52,7 @@ function found(base: number, last: number, state: number, snapshots: LocalSnapsh
 const NOTHING = { install: undefined, restore: undefined, takeSnapshot: false };
 
 describe("the startup repair plan for log, state and snapshots", () => {
-  it("is empty if all three are consistent", () => {
+  it("contains no repair if the log, state.db and the snapshots agree with each other", () => {
     expect(planRepair(found(0, 0, 0))).toEqual(NOTHING);
     expect(planRepair(found(0, 20, 12))).toEqual(NOTHING);
     expect(planRepair(found(10, 20, 20, [snapshot(10), snapshot(15)]))).toEqual(NOTHING);
@@ -86,21 +86,25 @@ describe("the startup repair plan for log, state and snapshots", () => {
     expect(planRepair(found(0, 20, 10, [received, ofLaterHistory(25)])).install?.index).toBe(25);
   });
 
-  it("takes a new snapshot if none covers the compacted entries but the state does", () => {
+  it("takes a new snapshot if the log was compacted, no snapshot reaches the compaction point, and state.db is past it", () => {
     expect(planRepair(found(10, 20, 15))).toEqual({ ...NOTHING, takeSnapshot: true });
     expect(planRepair(found(10, 20, 15, [snapshot(5)]))).toEqual({ ...NOTHING, takeSnapshot: true });
   });
 
   it.each([
-    ["a state older than the log without a snapshot between", found(10, 20, 4), "gap after old state"],
     [
-      "a state older than the log with too old a snapshot",
+      "a state.db that is behind the start of the compacted log, with no snapshot to fill the gap",
+      found(10, 20, 4),
+      "gap after old state",
+    ],
+    [
+      "a state.db that is behind the start of the compacted log, with a snapshot too old to fill the gap",
       found(10, 20, 4, [snapshot(9)]),
       "gap after old state",
     ],
     ["a log that ends before what state.db has applied", found(0, 11, 12), "log ends at 11 before state"],
     [
-      "a log that ends before a snapshot taken here",
+      "a log that ends before the index of a locally taken snapshot",
       found(0, 11, 10, [snapshot(12)]),
       "log ends at 11 before snapshot",
     ],
@@ -149,7 +153,7 @@ describe("the startup repair plan for log, state and snapshots", () => {
     expect(() => planRepair(parts)).toThrow(expect.toBeMessage(name));
   });
 
-  it("raises the stored commit index to the applied index or the snapshot's index", () => {
+  it("raises a stored commit index that is below the applied index or the snapshot's index, and never lowers it", () => {
     expect(withKnownCommit(HARD_STATE, index(7), at(3)).commit).toBe(7);
     expect(withKnownCommit(HARD_STATE, index(2), at(3)).commit).toBe(3);
     expect(withKnownCommit({ ...HARD_STATE, commit: index(9) }, index(2), at(3)).commit).toBe(9);

@@ -75,7 +75,7 @@ function configured(previous: SnapshotMeta, configuration: Configuration): Entry
 }
 
 describe("a disaster recovery from one node's directory", { timeout: 120_000 }, () => {
-  it("keeps every entry of the log, the unconfirmed ones too, under a new cluster and incarnation", async () => {
+  it("applies every entry of the log, even those not known to be committed, and gives the node a new cluster ID and data directory ID", async () => {
     const last = await survivor();
     const recovery = await recoverDirectory(options());
     expect(recovery).toMatchObject({
@@ -114,7 +114,7 @@ describe("a disaster recovery from one node's directory", { timeout: 120_000 }, 
     expect(readdirSync(join(data, "snapshots"))).toHaveLength(2);
   });
 
-  it("gives a state with the same digest as the old node would have had", async () => {
+  it("keeps the state digest of a node that had applied its whole log, even after a second recovery", async () => {
     await oldNode(data, 25);
     const before = await opened(data, "c1");
     const moved = { peer: "10.0.0.9:4100", api: "http://10.0.0.9:4000" };
@@ -261,7 +261,7 @@ describe("a disaster recovery from one node's directory", { timeout: 120_000 }, 
     expect(seen.done).toBeGreaterThan(0);
   });
 
-  it("that was interrupted completes with its original cluster ID, and reports an error if given another", async () => {
+  it("that was interrupted is finished by a rerun under the cluster ID of the first run, and a rerun with another ID reports an error", async () => {
     await oldNode(data, 8);
     const into = join(directory.path, "crashes");
     mkdirSync(into);
@@ -281,7 +281,7 @@ describe("a disaster recovery from one node's directory", { timeout: 120_000 }, 
   });
 });
 
-describe("a recovered node", { timeout: 120_000 }, () => {
+describe("a node after a disaster recovery", { timeout: 120_000 }, () => {
   it("keeps its counters, and applies new increments durably", async () => {
     await oldNode(data, 6);
     await recoverDirectory(options());

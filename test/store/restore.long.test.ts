@@ -52,7 +52,7 @@ async function opened(path: string, clusterId = "c2") {
 }
 
 describe("restoring a backup", { timeout: 120_000 }, () => {
-  it("says how many counters have expired since the backup", async () => {
+  it("reports how many of the backup's counters have passed their expiry time by the time of the restore", async () => {
     const now = Date.now();
     const ends = [now - 5_000, now - 1, now + 3_600_000];
     const { file } = await oldBackup(directory.path, 4, { ends });
@@ -109,7 +109,7 @@ describe("restoring a backup", { timeout: 120_000 }, () => {
     expect(readdirSync(data).sort()).toEqual(["identity.json", "lock", "log", "snapshots", "state.db"]);
   });
 
-  it("keeps the counter values and the `once` IDs, so that a repeated ID is not counted again", async () => {
+  it("keeps the counter values and the deduplication IDs, so that an increment with a repeated ID is not counted again", async () => {
     const { file } = await oldBackup(directory.path, 10);
     await restoreBackup(options(file, { id: nodeId("x1") }));
     const found = await openDirectory({ directory: data, clusterId: "c2", id: nodeId("x1"), members: [] });
@@ -154,10 +154,10 @@ describe("restoring a backup", { timeout: 120_000 }, () => {
   });
 
   it.each([
-    ["too low", 1_000, { revision: 4 + 2 ** 32, sessionsOpened: 2 ** 32 }],
+    ["near 1970", 1_000, { revision: 4 + 2 ** 32, sessionsOpened: 2 ** 32 }],
     ["centuries ahead", 2e13, { revision: 2 ** 52, sessionsOpened: Math.floor(2 ** 52 / 10) }],
   ])(
-    "into two directories gives each different next revisions and client session IDs, even if the clock is %s",
+    "into two directories gives the two copies different next revisions and client session IDs, even if the clock is %s",
     async (_, now, lowest) => {
       const { file } = await oldBackup(directory.path, 4);
       const clock = vi.spyOn(Date, "now").mockReturnValue(now);
@@ -174,7 +174,7 @@ describe("restoring a backup", { timeout: 120_000 }, () => {
   );
 
   it.each([1, 150])(
-    "with %i cluster settings excluded by prefix leaves their names in no file, and keeps the other settings",
+    "with %i cluster settings excluded by prefix leaves no trace of their names in any file, and keeps the other settings",
     async (count) => {
       const names = (prefix: string) => Array.from({ length: count }, (_, at) => `${prefix}:${1e15 + at}`);
       const kept = [...names("token"), ...names("zone")];
@@ -187,7 +187,7 @@ describe("restoring a backup", { timeout: 120_000 }, () => {
     },
   );
 
-  it("sets the cluster time back on request, and first removes all counters that had expired", async () => {
+  it("whose cluster time is a day ahead sets that time back with resetClock, after removing the counters that had expired by it", async () => {
     const time = Date.now() + 86_400_000;
     const ends = [...Array.from({ length: 5_000 }, (_, at) => time - at), time + 1];
     const { file } = await oldBackup(directory.path, 4, { ends, time });

@@ -24,14 +24,14 @@ beforeEach(async () => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-describe("a data directory marked as reverted to an older copy", () => {
-  it("is refused with and without --join, and an inspection reports it", async () => {
+describe("a data directory with the marker file that records its rollback to an older copy", () => {
+  it("is refused at startup with and without --join, and an offline inspection reports it as damaged", async () => {
     await expect(open("c1")).rejects.toMatchObject(REVERTED);
     await expect(joinDirectory({ directory, id })).rejects.toMatchObject(REVERTED);
     expect((await inspectDirectory(directory)).damage).toMatchObject([REVERTED]);
   });
 
-  it("opens again after a disaster recovery, even if the marker file is left behind, as an older release does", async () => {
+  it("opens again after a disaster recovery, even if the marker file remains, as after a recovery by an older release", async () => {
     const mark = revertedMarkPath(directory, identity.incarnation);
     await recoverDirectory({ directory, clusterId: "c2" });
     expect(existsSync(mark)).toBe(false);
@@ -39,7 +39,7 @@ describe("a data directory marked as reverted to an older copy", () => {
     (await open("c2")).close();
   });
 
-  it("still gets the reverted error, with the I/O cause, if the marker file cannot be written", () => {
+  it("still gets the RevertedDirectory error, which then includes the I/O error, if writing the marker file fails", () => {
     const error = markReverted(join(directory, "missing"), identity);
     expect(error).toMatchObject({ ...REVERTED, message: expect.stringContaining("ENOENT") });
   });

@@ -11,7 +11,7 @@ function begin(ms: number) {
   return { machine, whyStop: watchLimits({ ms, isConfigured: true }, environment) };
 }
 
-it("stops a scan at its time limit, with a message that names --scan-timeout", () => {
+it("a query that scans state.db is stopped at its time limit, with a message that names --scan-timeout", () => {
   const { machine, whyStop } = begin(30_000);
   machine.now += 29_999;
   expect(whyStop()).toBeUndefined();
@@ -19,7 +19,7 @@ it("stops a scan at its time limit, with a message that names --scan-timeout", (
   expect(whyStop()).toContain("--scan-timeout");
 });
 
-it("stops a long scan once the WAL has taken a quarter of the spare disk space", () => {
+it("a long query that scans state.db is stopped once SQLite's WAL has grown by more than a quarter of the spare disk space", () => {
   const { machine, whyStop } = begin(30_000);
   machine.now += SHORT_SCAN_MS;
   expect(whyStop()).toBeUndefined();

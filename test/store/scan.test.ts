@@ -36,7 +36,7 @@ const anyGlob = fc.option(fc.constantFrom("*", "a*", "items:*:1", "*é*", "[ab]?
   nil: undefined,
 });
 
-describe("a scan", () => {
+describe("a scan of counters by key prefix and glob", () => {
   it("returns each matching counter once across pages, sorted by key or by value", () => {
     fc.assert(
       fc.property(
@@ -96,7 +96,7 @@ describe("a scan", () => {
     );
   });
 
-  it("ordered by value resumes from a cursor whose counter has changed or been deleted", () => {
+  it("ordered by value continues with the next counter in order if the cursor's counter has changed or been deleted", () => {
     const rows = [row("a", 1n), row("b", 2n), row("c", 2n), row("d", 3n)];
     const query = { kind: "scan", prefix: "", match: undefined, limit: 9 } as const;
     const keys = (answer: QueryAnswer): unknown =>
@@ -111,7 +111,7 @@ describe("a scan", () => {
     ]);
   });
 
-  it("notices an exceeded time limit within 50 rows, because matching a glob can take milliseconds per row", () => {
+  it("is aborted within 50 rows once its time limit has passed, because matching a glob can take milliseconds per row", () => {
     const rows = Array.from({ length: 50 }, (_, at) => row(`k${at}`, 1n));
     const query = {
       kind: "scan",
@@ -158,7 +158,7 @@ describe("a scan", () => {
 });
 
 describe("a sum over a key prefix", () => {
-  it("matches a naive grouping by key segments, and does not overflow at 64 bits", () => {
+  it("gives the same total and subtotals per key segment as a naive implementation, and does not overflow at 64 bits", () => {
     fc.assert(
       fc.property(
         anyRows,

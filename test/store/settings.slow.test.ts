@@ -79,7 +79,7 @@ it("a snapshot carries the cluster settings to another node", async () => {
   expect(await other.totals()).toEqual(await state.totals());
 });
 
-it("state.db keeps the format of the first release until a cluster setting is stored", async () => {
+it("state.db stays at file format 1, that of the first release, until storing a cluster setting raises it to format 3", async () => {
   const log = new LogMaker(1);
   const state = await open();
   await state.apply([log.adds("a", 0, 3), log.commands([item(setting("a", undefined))])], false);

@@ -21,7 +21,7 @@ async function open() {
 
 const SUM = { kind: "sum", prefix: "", depth: 0, limit: 1 } as const;
 
-it("applying a single increment updates the shared timestamp of the last rate-limit check, but applying a batch does not", async () => {
+it("a single increment counts as a rate-limit check and updates the last-check timestamp in shared memory, but a batch does not", async () => {
   const { state, log } = await open();
   const operation = { kind: "batch", changes: [{ kind: "add", key: "a", by: 1n }] } as const;
   await state.apply([log.commands([{ kind: "command", command: { operation } }])], false);
@@ -30,7 +30,7 @@ it("applying a single increment updates the shared timestamp of the last rate-li
   expect(state.load.checkedAtMs[0]).toBeGreaterThan(0);
 });
 
-it("an increment marks a tenant as active in shared memory only if the command names that tenant", async () => {
+it("applying a tenant's increment and an increment without a tenant marks only that tenant as recently active in shared memory", async () => {
   const { state, log } = await open();
   const operation = { kind: "add", key: "a", by: 1n } as const;
   const named = { operation, idempotency: { kind: "key", key: "k" }, tenant: "acme" } as const;
@@ -42,7 +42,7 @@ it("an increment marks a tenant as active in shared memory only if the command n
   expect(othersActiveAtMs(state.load.tenants, "")).toBeGreaterThan(0);
 });
 
-it("the apply thread reports in shared memory that it is waiting for a flush, until the flush ends", async () => {
+it("while a lock on state.db stalls a flush, the thread that applies entries shows as waiting in shared memory, until the flush ends", async () => {
   const { state, path, log } = await open();
   const lock = new Sqlite(path).exec("BEGIN IMMEDIATE");
   await state.apply([log.adds("a", 0, 1)], false);
@@ -54,7 +54,7 @@ it("the apply thread reports in shared memory that it is waiting for a flush, un
   expect(readTask(state.load)).toBeUndefined();
 });
 
-it("cancelled scans are not run, and free their slots in a full scan queue for new scans", async () => {
+it("33 cancelled sum queries that fill the scan queue are answered as busy without running, and a new query is accepted", async () => {
   const { state } = await open();
   const cancelled = new Int32Array(new SharedArrayBuffer(4));
   const abandoned = state.query(Array(33).fill({ ...SUM, cancelled }));
@@ -63,7 +63,7 @@ it("cancelled scans are not run, and free their slots in a full scan queue for n
   expect((await abandoned).answers).toMatchObject(Array(33).fill({ kind: "tooMuch", busy: true }));
 });
 
-it("stops a cancelled scan that has reached its thread", async () => {
+it("a sum query that is cancelled but has already reached the scan thread is aborted there instead of returning a sum", async () => {
   const { state, path, log } = await open();
   await state.apply([log.adds("a", 0, 100)], false);
   await state.flush();

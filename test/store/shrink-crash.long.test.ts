@@ -29,7 +29,7 @@ it.for([
   { crash: "is killed", point: "beforeName" },
   { crash: "loses power", point: "beforeSync" },
 ] as const)(
-  "loses nothing if a shrink $crash at any step, and the next shrink succeeds",
+  "no data is lost if raftally shrink (which compacts a data directory) $crash at any step, and a rerun succeeds",
   { timeout: 900_000 },
   async ({ point }, context) => {
     requires(context, "compiler");

@@ -68,8 +68,10 @@ function damage(file: string): void {
   writeFileSync(file, bytes);
 }
 
-describe("raftally shrink", { timeout: 180_000 }, () => {
-  it("frees the space that the doctor reports, and keeps every row, the vote and the uncommitted entries", async () => {
+describe("raftally shrink, which frees unused disk space in a stopped node's directory", {
+  timeout: 180_000,
+}, () => {
+  it("frees the space that raftally doctor reports as unused, and keeps every row, the vote and the uncommitted entries", async () => {
     const directory = await makeSparseNode(200);
     const promised = await promisedBy(directory);
     const found = await findSuggestion(directory);
@@ -95,7 +97,7 @@ describe("raftally shrink", { timeout: 180_000 }, () => {
     expect(await promisedBy(directory)).toEqual(promised);
   });
 
-  it("uses a snapshot that is ahead of state.db and of the stored commit index, unless it is damaged", async () => {
+  it("succeeds without data loss if a snapshot is ahead of state.db and of the stored commit index, but refuses if that snapshot is damaged", async () => {
     const directory = await makeSparseNode(3);
     const earlier = copyDirectory(directory);
     await withStore(directory, (store) => readPromised(store).then(() => store.takeSnapshot()));
@@ -124,7 +126,7 @@ describe("raftally shrink", { timeout: 180_000 }, () => {
     });
   });
 
-  it("refuses a node that has not caught up", async () => {
+  it("refuses a joining node that has not yet caught up with the cluster", async () => {
     const directory = newDirectory();
     const joining = await joinDirectory({ directory, id: nodeId("n1") });
     if (joining.kind !== "joining") throw new Error("the directory was empty");
@@ -168,7 +170,7 @@ describe("raftally shrink", { timeout: 180_000 }, () => {
     await expectRefusal(directory, "shrink with failing entry", /\d{6,}/, /1 to \d+/);
   });
 
-  it("refuses a disk without room, and succeeds with the room that it asks for", async (context) => {
+  it("refuses to run with 10 MiB of free disk space, asks for 16 MiB, and succeeds with 17 MiB", async (context) => {
     requires(context, "tmpfs");
     const original = await makeSparseNode(1);
     const volume = newDirectory();
@@ -188,7 +190,7 @@ describe("raftally shrink", { timeout: 180_000 }, () => {
     expect(await promisedBy(directory)).toEqual(await promisedBy(original));
   });
 
-  it("gives the node's files to the directory's owner, even those that a killed run has left to root", async (context) => {
+  it("when run as root, makes the directory's owner own all the node's files, even those that a killed earlier run left owned by root", async (context) => {
     requires(context, "root");
     const USER = 12_345;
     const directory = await makeSparseNode(3);

@@ -131,7 +131,7 @@ describe("raftally doctor --data, on a log with entries that cannot be applied",
     );
   });
 
-  it("prints the --chain-hash for skip-entry only after the node has stopped at the entry, which proves it committed", async () => {
+  it("withholds the --chain-hash for skip-entry while the entry may be uncommitted, and prints it once the node has failed on the entry", async () => {
     const node = await makeNode(["add", "bad"], 1);
     const [unsure] = await faults(node.directory);
     expect(unsure?.code).toBe("failing-entry");
@@ -140,7 +140,7 @@ describe("raftally doctor --data, on a log with entries that cannot be applied",
     expect((await faults(node.directory))[0]?.command).toContain(`--chain-hash ${node.entries[1]?.chain}`);
   });
 
-  it("replays from the snapshot if state.db is missing", async () => {
+  it("still finds the failing entry if state.db is missing, by replaying the log from the snapshot", async () => {
     const node = await makeNode(["add", "bad", "add", "bad"]);
     await skip(node, 2);
     rmSync(join(node.directory, "state.db"));
@@ -168,7 +168,7 @@ describe("raftally doctor --data, on a log with entries that cannot be applied",
   });
 });
 
-describe("raftally skip-entry", { timeout: 60_000 }, () => {
+describe("raftally skip-entry, which skips a log entry that cannot be applied", { timeout: 60_000 }, () => {
   it("rejects any entry but the first failing entry, a wrong hash and a running node, and stores nothing", async () => {
     const node = await makeNode(["add", "configuration", "noop", "add", "bad", "bad"]);
     await withStore(node.directory, (store) => store.apply(node.entries.slice(0, 1), false));
@@ -198,7 +198,7 @@ describe("raftally skip-entry", { timeout: 60_000 }, () => {
     expect(await withStore(node.directory, hits)).toBe(1n);
   });
 
-  it("gives the same state as a no-op entry, however far the node had applied its log", async () => {
+  it("leaves the same state as if the skipped entry had been a no-op, however many earlier entries were already applied", async () => {
     const totalsAfter = async (middle: Kind, applied: number): Promise<unknown> => {
       const node = await makeNode(["add", "add", middle]);
       await withStore(node.directory, (store) => store.apply(node.entries.slice(0, applied), false));
@@ -229,7 +229,7 @@ describe("raftally skip-entry", { timeout: 60_000 }, () => {
     expect(again).toMatchObject({ exitCode: 0, out: expect.stringContaining("entry 2 was already skipped") });
   });
 
-  it("either has no effect or is completed by the next start, whichever rename or sync fails", {
+  it("that is interrupted by a failed rename or fsync at any step either has no effect or is completed by the next start", {
     timeout: 240_000,
   }, async () => {
     const original = await makeNode(["add", "bad", "add"]);
@@ -260,7 +260,7 @@ describe("raftally skip-entry", { timeout: 60_000 }, () => {
     expect([...seen]).toEqual(["absent", "completed"]);
   });
 
-  it("reports a damaged skipped.json instead of ignoring it", async () => {
+  it("makes startup fail and raftally doctor report corruption if its list of skipped entries (skipped.json) is damaged", async () => {
     const node = await makeNode(["bad"]);
     writeFileSync(join(node.directory, "skipped.json"), '{"format":1,"entries":[{"index":1}]}');
     await expect(replay(node.directory)).rejects.toThrow(expect.toBeMessage("skip list damaged"));
@@ -281,7 +281,7 @@ describe("raftally recover", { timeout: 60_000 }, () => {
   });
 });
 
-describe("classifying a failure to apply a log entry", () => {
+describe("deciding whether the disk or the entry is at fault when applying a log entry fails", () => {
   it.each([
     ["an SQLite write error to the disk", { code: "SQLITE_IOERR_WRITE" }, false],
     ["a full SQLite database to the disk", { code: "SQLITE_FULL" }, false],

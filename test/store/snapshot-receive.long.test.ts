@@ -58,7 +58,7 @@ describe("receiving a snapshot", () => {
     expect((await openSnapshots()).latest()).toEqual({ manifest, origin: "received" });
   });
 
-  it("needs no bytes if the same snapshot is already stored", async () => {
+  it("succeeds without transferring any bytes if the same snapshot is already stored", async () => {
     const snapshots = await openSnapshots();
     const first = await snapshots.receive(manifest);
     await first.write(bytes);
@@ -73,7 +73,7 @@ describe("receiving a snapshot", () => {
     ["chain hash", { chain: 1 }, {}],
     ["term", { term: term(2) }, {}],
   ])(
-    "rejects a snapshot with a different %s at a stored index, and keeps the stored snapshot",
+    "rejects a snapshot that has the index of a stored snapshot but a different %s, and keeps the stored snapshot",
     async (_name, meta, change) => {
       const snapshots = await openSnapshots();
       const own = await snapshots.receive(manifest);
@@ -203,7 +203,7 @@ describe("receiving a snapshot", () => {
     expect((await openState()).opened.index).toBe(10);
   });
 
-  it("runs the restore in call order with earlier and later applies and snapshots", async () => {
+  it("queues its restore behind an earlier apply and a running local snapshot, and runs a later apply on the restored state", async () => {
     const snapshots = await openSnapshots();
     const incoming = await snapshots.receive(manifest);
     await incoming.write(bytes);

@@ -176,7 +176,7 @@ describe("taking a snapshot", () => {
     expect(await snapshots.bytes()).toBeGreaterThan(4_096);
   });
 
-  it("leaves temporary files after a crash, which the next open removes, keeping complete and partly received ones", async () => {
+  it("that crashes leaves temporary files, which the next start deletes while it keeps complete and partly received snapshots", async () => {
     const folder = join(directory, "snapshots");
     cpSync(join(source, "snapshots"), folder, { recursive: true });
     const part = `${"a".repeat(64)}.part`;
@@ -211,7 +211,7 @@ describe("taking a snapshot", () => {
 });
 
 describe("verifying a snapshot", () => {
-  it("passes an intact or unknown snapshot, and leaves it unpinned", async () => {
+  it("succeeds for an intact snapshot and for one that is not stored, and does not keep a newer snapshot from deleting the verified file", async () => {
     const state = await openState();
     const snapshots = await openSnapshots();
     const log = new LogMaker(35);
@@ -226,7 +226,7 @@ describe("verifying a snapshot", () => {
     expect(filesOf()).toEqual([`${nameAt(2)}.db`, `${nameAt(2)}.json`]);
   });
 
-  it("deletes a damaged snapshot even if it is pinned, so that another can be taken at the same index", async () => {
+  it("deletes a damaged snapshot even if it is pinned against deletion, so that another can be taken at the same index", async () => {
     const state = await openState();
     const snapshots = await openSnapshots();
     await state.apply([new LogMaker(36).adds("a", 0, 500)], false);

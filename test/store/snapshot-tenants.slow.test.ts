@@ -19,7 +19,7 @@ function of(tenant: string | undefined, command: Command): Item {
   return { kind: "command", command: withTenant(command, tenant) };
 }
 
-it("keeps sessions and idempotency keys private to their tenant on a node that receives a snapshot", async () => {
+it("after a node restores a received snapshot, client sessions and idempotency keys are still private to the tenant that created them", async () => {
   const log = new LogMaker(1);
   const leader = await openState("leader.db");
   const first = [of("acme", OPEN), of("globex", OPEN), of("acme", inSession(1)), of("acme", KEYED)];

@@ -8,7 +8,7 @@ it.each([
   [1_024, 400, 0],
   [2_048, 128, 640],
 ])(
-  "spare memory is half of what the cache and a 640 MiB base leave: %i MiB of RAM and a %i MiB cache give %i MiB",
+  "the spare memory budget is (RAM - cache - 640 MiB) / 2, and at least 0: %i MiB of RAM and a %i MiB cache give %i MiB",
   (memoryMib, cacheMib, spareMib) => {
     expect(findSpareBytes(cacheMib * MIB, memoryMib * MIB)).toBe(spareMib * MIB);
   },

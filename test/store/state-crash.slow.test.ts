@@ -71,7 +71,7 @@ function endsOfApplies(from: number, to: number): number[] {
   return ends;
 }
 
-describe("a state whose process is killed", () => {
+describe("state.db, after its process is killed", () => {
   it("reopens at an apply boundary at or after the last flush, and replaying the log restores the rest", {
     timeout: TIMEOUT_MS,
   }, async () => {
@@ -101,7 +101,7 @@ describe("a state whose process is killed", () => {
     expect(from).toBeGreaterThan(0);
   });
 
-  it("leaves only complete, restorable snapshots if killed while taking snapshots", {
+  it("has only complete, restorable snapshots if the kill came while snapshots were being taken", {
     timeout: TIMEOUT_MS,
   }, async () => {
     const directory = newDirectory();
@@ -133,7 +133,7 @@ describe("a state whose process is killed", () => {
     expect(found).toBeGreaterThanOrEqual(4);
   });
 
-  it("starts empty if the kill left a zero-length state.db", { timeout: TIMEOUT_MS }, async () => {
+  it("opens as an empty state if the kill left a zero-length file", { timeout: TIMEOUT_MS }, async () => {
     const directory = newDirectory();
     const path = join(directory, "state.db");
     writeFileSync(path, "");
@@ -142,7 +142,7 @@ describe("a state whose process is killed", () => {
     await state.close();
   });
 
-  it("is the old or the new state after a restore interrupted at any step, and the restore can be repeated", {
+  it("holds either the old or the new state if the kill came at any step of a snapshot restore, and the restore can be repeated", {
     timeout: TIMEOUT_MS,
   }, async () => {
     const directory = newDirectory();

@@ -131,7 +131,7 @@ describe("a damaged state.db", () => {
     [100, "refused"],
     [20_000, "opened without verifying each row"],
   ])(
-    "with %i long keys left in SQLite's WAL by a kill is %s, because only a large WAL skips the startup check",
+    "with an altered counter and %i keys left in SQLite's WAL by a kill is %s, because only a large WAL skips the startup check",
     (keys, fate) => {
       const state = new StateDatabase({ path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: 1e9 });
       state.apply([new LogMaker(20).adds("k".repeat(480), 0, keys)], false);
@@ -150,7 +150,7 @@ describe("a damaged state.db", () => {
     },
   );
 
-  it("is detected when the damaged row is read, if the damage happens while it is open", () => {
+  it("makes a get or a list fail with an error that names the counter, if that counter's row is altered while the file is open", () => {
     fill();
     const state = openHere();
     const list = { kind: "list", prefix: "", after: undefined, limit: 1_000 } as const;
@@ -165,7 +165,7 @@ describe("a damaged state.db", () => {
     state.close();
   });
 
-  it("is refused wherever a byte of a row is flipped", () => {
+  it("is rejected at open with a corruption error if a random bit of a counter row is flipped", () => {
     fill();
     const whole = readFileSync(path);
     const kept = join(directory, "kept.db");

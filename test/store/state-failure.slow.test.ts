@@ -45,7 +45,7 @@ function unreadable(log: LogMaker): Entry {
   return { ...body, ...id, chain: chainHash(chain, id, body) };
 }
 
-it("a failed apply is never flushed, even if a flush was requested before it", async () => {
+it("an entry that fails to apply never advances the applied index in state.db, even if a flush was already waiting", async () => {
   const state = await StateStore.open({ path, clusterId: CLUSTER, initial: INITIAL });
   const log = new LogMaker(1);
   const entries = Array.from({ length: 30 }, (_, at) => log.adds("k", 1_000 * at, 1_000));
@@ -87,7 +87,7 @@ it("the state store can still be closed after a requested flush fails on a full 
   expect(await Promise.race([ended, late])).toBe("ended");
 });
 
-it("a blocking wait for the flush thread throws after 60 polls without a response", () => {
+it("a blocking wait for the thread that writes state.db throws after 60 polls without a response", () => {
   const thread = new FlushThread({ path, walBytesMax: 1_000_000, pollMs: 0.01, onFailure: () => undefined });
   // It takes longer than 60 looks to start.
   thread.send({ kind: "checkpoint" });

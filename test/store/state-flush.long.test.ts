@@ -60,7 +60,7 @@ async function openToFail(): Promise<{ readonly state: StateStore; readonly fail
   return { state: await open({ onFailure: (failure) => tell(failure) }), failed };
 }
 
-describe("applied state", () => {
+describe("applied state, which is kept in memory until a flush writes it to state.db", () => {
   it("is flushed to state.db in the background, without a further request", async () => {
     const state = await open();
     const log = new LogMaker(21);
@@ -76,7 +76,7 @@ describe("applied state", () => {
     await expect.poll(flushed, { interval: 2, timeout: 10_000 }).toBe(1);
   });
 
-  it("counts each changed row once as dirty until the next flush", () => {
+  it("counts a row that changes twice as one dirty row, and has no dirty rows after a flush", () => {
     const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
     const database = new StateDatabase(options);
     const log = new LogMaker(23);
@@ -95,7 +95,7 @@ describe("applied state", () => {
     database.close();
   });
 
-  it("is flushed before the next entry when its `once` IDs fill the memory", () => {
+  it("is flushed before the next entry is applied when its deduplication IDs exceed the cache size", () => {
     const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
     const database = new StateDatabase({ ...options, cacheBytes: 100_000 });
     const log = new LogMaker(23);
@@ -126,7 +126,7 @@ describe("applied state", () => {
     expect(completed).toEqual([true]);
   });
 
-  it("stays consistent when large flushes run concurrently with applies and scans", async () => {
+  it("gives exact sums and reopens at the last applied index when flushes of 33,000 rows overlap with applies and sum queries", async () => {
     const state = await open();
     const log = new LogMaker(29);
     for (let round = 0; round < 12; round++) {
@@ -166,7 +166,7 @@ describe("applied state", () => {
     expect(await again.totals()).toEqual(replay(new LogMaker(24).many(log.position.index)).table.totals());
   });
 
-  it("is visible to every later scan, even before the scheduled flush", async () => {
+  it("is included in every later sum query, even before the scheduled flush", async () => {
     const state = await open();
     const log = new LogMaker(25);
     for (let round = 1; round <= 20; round++) {
@@ -204,8 +204,8 @@ class LateThread extends FlushThread {
   }
 }
 
-describe("a running flush", () => {
-  it("delays neither applies nor lists, and ends before the next flush begins", () => {
+describe("a flush to state.db that is still running", () => {
+  it("blocks neither applying entries nor listing counters, and a second flush waits for it to end", () => {
     const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
     const thread = new LateThread({ ...options, onFailure: () => undefined });
     const state = new StateDatabase(options, thread);
@@ -226,7 +226,7 @@ describe("a running flush", () => {
 });
 
 describe("a list of counters", () => {
-  it("merges unflushed changes with the stored rows and their expiry times", () => {
+  it("shows both the changes that are only in memory and the counters in state.db, with their expiry times", () => {
     const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
     const state = new StateDatabase(options);
     const log = new LogMaker(32);
@@ -245,8 +245,10 @@ describe("a list of counters", () => {
   });
 });
 
-describe("a failed background flush", () => {
-  it("stops the state permanently, and reports it", { timeout: 20_000 }, async () => {
+describe("a background flush to state.db that fails because the WAL file was deleted", () => {
+  it("is reported to the failure callback, and every later apply, flush or snapshot is rejected with the same error", {
+    timeout: 20_000,
+  }, async () => {
     const { state, failed } = await openToFail();
     const log = new LogMaker(26);
     await state.apply(log.many(3), false);
@@ -280,7 +282,7 @@ function smallDisk(): { fill(): void; empty(): void } {
   };
 }
 
-describe("a full disk during a flush", () => {
+describe("a full disk during a flush of applied entries to state.db", () => {
   it("fails the state store and loses the unflushed applies atomically, and replaying the log restores them", async (context) => {
     requires(context, "tmpfs");
     const disk = smallDisk();

@@ -50,8 +50,8 @@ const restart = (): void => {
 
 describe("outcomes of idempotency keys", () => {
   it.each([
-    ["while they wait for a flush", nothing],
-    ["once they are flushed", flush],
+    ["while they are only in memory", nothing],
+    ["once they are on disk", flush],
     ["after a restart", restart],
   ])("are replayed for retries, and expire at the end of their window, %s", (_name, between) => {
     const log = new LogMaker(1);

@@ -111,7 +111,7 @@ describe("the SQL queries of the state machine", () => {
   });
 });
 
-describe("deleting a counter whose `once` IDs are partly unflushed", () => {
+describe("deleting a counter whose deduplication IDs are partly in state.db and partly only in memory", () => {
   /** Returns the number of queries plus the number of rows that the deletion has read. */
   function countReads(count: number, format: 1 | 2): number {
     const { stored, database, table } = state;
@@ -146,22 +146,29 @@ describe("deleting a counter whose `once` IDs are partly unflushed", () => {
     return reads;
   }
 
-  it.each([1, 2] as const)("reads each of 20,000 IDs about once, in payload format %i", (format) => {
-    expect(countReads(20_000, format)).toBeLessThan(22_000);
-  });
+  it.each([1, 2] as const)(
+    "reads at most about one SQLite row for each of its 20,000 IDs, in a log entry of format version %i",
+    (format) => {
+      expect(countReads(20_000, format)).toBeLessThan(22_000);
+    },
+  );
 
-  it("reads each of a million IDs about once", () => {
+  it("reads at most about one SQLite row for each of its million IDs", () => {
     expect(countReads(1_000_000, 2)).toBeLessThan(1_100_000);
   });
 });
 
-describe("paging through a list with 100,000 unflushed new counters", () => {
+describe("paging through the counters while 100,000 new counters are in memory but not yet on disk", () => {
   const PAGE_ROWS = 1_000;
 
   it.each([
     ["between the stored counters", (at: number) => `s${padded(at % 20_000)}-${at}`, 0],
     ["before the stored counters", (at: number) => `a${padded(at)}`, 0],
-    ["before stored counters whose deletion is unflushed", (at: number) => `a${padded(at)}`, 19_000],
+    [
+      "before 19,000 stored counters that are deleted only in memory",
+      (at: number) => `a${padded(at)}`,
+      19_000,
+    ],
   ])(
     "reads at most two pages of rows from disk per page returned, if the new keys sort %s",
     (_name, newKey, deleted) => {

@@ -39,7 +39,7 @@ function totalOf({ answers: [answer] }: QueryAnswers): bigint | undefined {
   return answer?.kind === "sum" ? answer.total.sum : undefined;
 }
 
-describe("a scan of state.db", () => {
+describe("a scan (a sum, search or listing over many counters in state.db)", () => {
   it("sees every earlier apply, and reports the index of the state that it read", async () => {
     const log = new LogMaker(1);
     const state = await open();
@@ -58,7 +58,7 @@ describe("a scan of state.db", () => {
     }
   });
 
-  it("reads a page of keys or a list of keys from memory, without a flush", async () => {
+  it("of one page in key order, or of named keys, returns the latest values even while a lock blocks writes to state.db", async () => {
     const log = new LogMaker(1);
     const state = await open();
     await state.apply([log.commands(["a1", "a2", "b2", "c2"].map((key) => run(key)))], false);
@@ -88,7 +88,7 @@ describe("a scan of state.db", () => {
     ]);
   });
 
-  it("starts no thread for a selection without globs", async () => {
+  it("starts no worker thread if it selects only exact keys, but starts one if it has a glob", async () => {
     const state = await open();
     await state.apply([new LogMaker(1).commands([run("a")])], false);
     const onWorker = vi.fn();
@@ -187,7 +187,7 @@ describe("a scan of state.db", () => {
     expect(served.join("")).toBe(`abab${"a".repeat(29)}`);
   });
 
-  it("that runs long lets short scans overtake it, and is aborted by a restore", {
+  it("that runs for minutes does not block a later short scan, and is aborted as busy by a snapshot restore", {
     timeout: 120_000,
   }, async () => {
     const state = await open({ longScanMs: 0, scanMs: 600_000 });
@@ -209,7 +209,7 @@ describe("a scan of state.db", () => {
     snapshots.release(manifest.meta);
   });
 
-  it("reads pages of many counters with their exact values and expiry times", async () => {
+  it("over 5,000 counters returns exact sums and values above 2^62, and the counters' expiry times", async () => {
     const log = new LogMaker(4);
     const state = await open();
     const [huge, at] = [2n ** 62n + 1n, 4_000_000_000_000];
@@ -228,7 +228,7 @@ describe("a scan of state.db", () => {
     ]);
   });
 
-  it("leaves out expired counters that no entry has removed yet", async () => {
+  it("leaves expired counters out of a sum, even if their rows have not been deleted yet", async () => {
     const log = new LogMaker(4);
     const state = await open();
     const expiring = Array.from({ length: 3_000 }, (_, at): Item => {
@@ -243,7 +243,7 @@ describe("a scan of state.db", () => {
     expect(totalOf(await state.query([SUM]))).toBe(5n);
   });
 
-  it("fails the state store permanently when it reads a damaged row", async () => {
+  it("that reads a damaged row is rejected, and so are later calls to the state store, which reports the failure once", async () => {
     const log = new LogMaker(5);
     const failures: Error[] = [];
     const state = await open({ onFailure: (failure) => failures.push(failure) });
@@ -257,7 +257,7 @@ describe("a scan of state.db", () => {
     expect(failures).toHaveLength(1);
   });
 
-  it("requested after a restore waits for it, and reads the new file", async () => {
+  it("that is requested during a snapshot restore waits for the restore, and reads the restored state", async () => {
     const log = new LogMaker(6);
     const state = await open();
     const snapshots = await SnapshotStore.open({

@@ -56,58 +56,61 @@ function expectAsInMemory(entries: readonly Entry[], flushEvery: number): void {
   expect(state.totals()).toEqual(table.totals());
 }
 
-describe.each([1, 2, 100])("client sessions, with a flush every %i entries,", (flushEvery) => {
-  it("give the same outcomes as the in-memory model, including retries, when they exceed the cache", () => {
-    const log = new LogMaker(1);
-    const ids = Array.from({ length: SESSIONS }, (_, at) => at + 1);
-    const first = ids.map((id) => add(id, 1));
-    expectAsInMemory(
-      [
-        log.commands(ids.map(() => OPEN)),
-        log.commands(first),
-        // Those that were used first are not in memory any more, and those that were used last are.
-        log.commands(first),
-        log.commands(ids.map((id) => add(id, id % 3 === 0 ? 1 : 2))),
-        log.commands([...ids].reverse().map((id) => add(id, 2))),
-      ],
-      flushEvery,
-    );
-  });
+describe.each([1, 2, 100])(
+  "client sessions (which deduplicate retries), with a flush to state.db every %i entries,",
+  (flushEvery) => {
+    it("give the same outcomes as the in-memory model for requests and retries when 5,000 sessions do not fit in the cache", () => {
+      const log = new LogMaker(1);
+      const ids = Array.from({ length: SESSIONS }, (_, at) => at + 1);
+      const first = ids.map((id) => add(id, 1));
+      expectAsInMemory(
+        [
+          log.commands(ids.map(() => OPEN)),
+          log.commands(first),
+          // Those that were used first are not in memory any more, and those that were used last are.
+          log.commands(first),
+          log.commands(ids.map((id) => add(id, id % 3 === 0 ? 1 : 2))),
+          log.commands([...ids].reverse().map((id) => add(id, 2))),
+        ],
+        flushEvery,
+      );
+    });
 
-  it("give the same outcomes as the in-memory model when their stored outcomes grow large and shrink again", () => {
-    const log = new LogMaker(1);
-    expectAsInMemory(
-      [
-        log.commands([OPEN, OPEN]),
-        log.commands([add(1, 1), add(2, 1, 900)]),
-        log.commands([add(1, 1), add(2, 1, 900)]),
-        log.commands([add(1, 2, 900), add(2, 2)]),
-        log.commands([add(1, 2, 900), add(2, 2)]),
-        log.commands([add(1, 1), add(2, 1, 900)]),
-        log.commands([add(1, 3), add(2, 3)]),
-        log.commands([add(1, 3), add(2, 3)]),
-      ],
-      flushEvery,
-    );
-  });
+    it("give the same outcomes as the in-memory model when their stored outcomes grow large and shrink again", () => {
+      const log = new LogMaker(1);
+      expectAsInMemory(
+        [
+          log.commands([OPEN, OPEN]),
+          log.commands([add(1, 1), add(2, 1, 900)]),
+          log.commands([add(1, 1), add(2, 1, 900)]),
+          log.commands([add(1, 2, 900), add(2, 2)]),
+          log.commands([add(1, 2, 900), add(2, 2)]),
+          log.commands([add(1, 1), add(2, 1, 900)]),
+          log.commands([add(1, 3), add(2, 3)]),
+          log.commands([add(1, 3), add(2, 3)]),
+        ],
+        flushEvery,
+      );
+    });
 
-  it("expire after their idle window, whether or not they are cached", () => {
-    const log = new LogMaker(1);
-    expectAsInMemory(
-      [
-        log.commands([OPEN, OPEN]),
-        log.commands([add(1, 1), add(2, 1, 900)]),
-        log.commands([add(1, 2)], 86_400_000),
-        log.commands([add(1, 2), add(2, 1, 900), OPEN]),
-        log.commands([add(3, 1)]),
-      ],
-      flushEvery,
-    );
-    expect(state.totals().sessions).toBe(1);
-  });
-});
+    it("expire after their idle window, whether or not they are cached", () => {
+      const log = new LogMaker(1);
+      expectAsInMemory(
+        [
+          log.commands([OPEN, OPEN]),
+          log.commands([add(1, 1), add(2, 1, 900)]),
+          log.commands([add(1, 2)], 86_400_000),
+          log.commands([add(1, 2), add(2, 1, 900), OPEN]),
+          log.commands([add(3, 1)]),
+        ],
+        flushEvery,
+      );
+      expect(state.totals().sessions).toBe(1);
+    });
+  },
+);
 
-it("keeps the tenant of a session and of an idempotency key across a restart", () => {
+it("after a restart, a client session and an idempotency key still replay outcomes only for the tenant that created them", () => {
   const of = (tenant: string, item: Item): Item =>
     item.kind === "command" ? { kind: "command", command: { ...item.command, tenant } } : item;
   const keyed: Item = {

@@ -72,14 +72,16 @@ describe("the state store", () => {
     expect(answers).toEqual([{ kind: "list", rows, more: false }]);
   });
 
-  it("deletes a counter with more `once` IDs than fit into the heap", { timeout: 180_000 }, async () => {
+  it("deletes a counter with 200,000 deduplication IDs in a 32 MB heap without running out of memory, and leaves no ID behind", {
+    timeout: 180_000,
+  }, async () => {
     const program = fileURLToPath(new URL("./delete-ids.ts", import.meta.url));
     const args = ["--max-old-space-size=32", program, join(directory, "members.db"), "200000"];
     const { stdout } = await promisify(execFile)(process.execPath, args);
     expect(stdout).toBe("0 members, digest 0\n");
   });
 
-  it("returns the outcomes of an apply only on request", async () => {
+  it("returns the commands' outcomes from apply() if the caller asks for them, and an empty list otherwise", async () => {
     const log = new LogMaker(2);
     const state = await open();
     const applied = await state.apply([log.adds("a", 0, 3)], false);
@@ -153,7 +155,7 @@ describe("the state store", () => {
     }
   });
 
-  it("lists from a cursor that is before or after the prefix, or is not an existing key", async () => {
+  it("lists only the keys with the prefix that sort after the cursor, even if the cursor is outside the prefix or is not an existing key", async () => {
     const log = new LogMaker(5);
     const state = await open();
     await state.apply(
@@ -192,7 +194,7 @@ describe("the state store", () => {
     expect(await state.digests()).toEqual(seen.slice(-64));
   });
 
-  it("keeps SQLite's WAL within its size limit under load", async () => {
+  it("keeps SQLite's WAL below three times its configured size limit under sustained writes", async () => {
     const walBytesMax = 4_194_304;
     const state = await open({ walBytesMax });
     const log = new LogMaker(7);
@@ -217,7 +219,7 @@ describe("the state store", () => {
 });
 
 describe("SQLite's WAL", () => {
-  it("grows while a reader needs it, without waiting for the reader, and is emptied afterwards", () => {
+  it("grows beyond its size limit while a read transaction is open, without blocking writes, and shrinks after the reader ends", () => {
     const path = join(directory, "state.db");
     const walBytesMax = 65_536;
     const state = new StateDatabase({ path, clusterId: CLUSTER, initial: INITIAL, walBytesMax });
@@ -256,23 +258,26 @@ describe("a failure of the state store", () => {
     ["a broken hash chain", (log) => ({ ...log.next(), chain: 7 }), "entry breaks chain"],
     ["an entry of an earlier term", (log) => ({ ...log.next(), term: term(0) }), "entry of earlier term"],
     ["a payload with a wrong checksum", (log) => flipped(log.adds("x", 0, 2)), "entry payload damaged"],
-  ])("is permanent after %s, and nothing of that apply is stored", async (_name, spoil, message) => {
-    const log = new LogMaker(8);
-    const failures: Error[] = [];
-    const state = await open({ onFailure: (failure) => failures.push(failure) });
-    await state.apply([log.adds("x", 0, 1)], false);
-    await state.flush();
-    const before = log.position;
-    const good = log.adds("x", 0, 1);
-    await expect(state.apply([good, spoil(log)], false)).rejects.toThrow(expect.toBeMessage(message));
-    await expect(state.totals()).rejects.toThrow(expect.toBeMessage(message));
-    await expect(state.apply([good], false)).rejects.toThrow(expect.toBeMessage(message));
-    expect(failures).toEqual([state.failure]);
-    await state.close();
-    expect((await open()).opened).toEqual(before);
-  });
+  ])(
+    "is permanent after it is given %s: later calls are rejected, and nothing of that batch of entries is stored",
+    async (_name, spoil, message) => {
+      const log = new LogMaker(8);
+      const failures: Error[] = [];
+      const state = await open({ onFailure: (failure) => failures.push(failure) });
+      await state.apply([log.adds("x", 0, 1)], false);
+      await state.flush();
+      const before = log.position;
+      const good = log.adds("x", 0, 1);
+      await expect(state.apply([good, spoil(log)], false)).rejects.toThrow(expect.toBeMessage(message));
+      await expect(state.totals()).rejects.toThrow(expect.toBeMessage(message));
+      await expect(state.apply([good], false)).rejects.toThrow(expect.toBeMessage(message));
+      expect(failures).toEqual([state.failure]);
+      await state.close();
+      expect((await open()).opened).toEqual(before);
+    },
+  );
 
-  it("rejects all pending and later calls if the worker thread throws", async () => {
+  it("through an uncaught exception in its worker thread rejects all pending and later calls", async () => {
     let worker: Worker | undefined;
     process.once("worker", (started) => {
       worker = started;
@@ -322,7 +327,7 @@ describe("a failure of the state store", () => {
     await expect(state.apply([], false)).rejects.toThrow(expect.toBeMessage("worker exited"));
   });
 
-  it("is reported for calls after close, while a second close is harmless", async () => {
+  it("is returned to a call made after close(), while an apply made before close() completes and a second close() succeeds", async () => {
     const state = await open();
     const log = new LogMaker(10);
     const last = state.apply([log.adds("x", 0, 1)], false);

@@ -62,7 +62,7 @@ function read(): {
   }
 }
 
-describe("a flush", () => {
+describe("a flush of applied entries to state.db", () => {
   it("is one transaction: rows, totals, digests and the applied index come together or not at all (T52)", () => {
     const state = openState();
     const log = new LogMaker(7);
@@ -125,7 +125,7 @@ describe("state.db", () => {
     database.close();
   });
 
-  it("loses its old -wal and -shm files when a new file is swapped in", () => {
+  it("has its old -wal and -shm files deleted when a new database file replaces it", () => {
     const old = openState();
     old.apply(new LogMaker(7).many(3), false);
     old.flush();

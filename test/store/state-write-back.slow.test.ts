@@ -49,19 +49,19 @@ function readFile(): { readonly index: number; readonly optionalTables: readonly
 const ADD = { kind: "add", key: "k", by: 1n } as const;
 const EXPIRY = { afterMs: 1_000_000 };
 
-describe("applies wait for a flush when memory is full", () => {
+describe("applying more changes than the cache holds", () => {
   /** Each command adds one row. An entry has 50 commands, so that the memory holds at most 4 entries of any kind. */
   const kinds: Record<string, (at: number) => Command> = {
     counters: (at) => ({ operation: { ...ADD, key: `k${at}` } }),
-    "`once` IDs": (at) => ({ operation: { ...ADD, once: `id${at}` } }),
-    outcomes: (at) => ({ operation: ADD, idempotency: { kind: "key", key: `key${at}` } }),
-    sessions: () => ({ operation: { kind: "openSession" } }),
+    "deduplication IDs": (at) => ({ operation: { ...ADD, once: `id${at}` } }),
+    "idempotency records": (at) => ({ operation: ADD, idempotency: { kind: "key", key: `key${at}` } }),
+    "client sessions": () => ({ operation: { kind: "openSession" } }),
     // The 50 counters alone would fit.
-    expiries: (at) => ({ operation: { kind: "set", key: `k${at % 50}`, value: 1n, expiry: EXPIRY } }),
+    "expiry times": (at) => ({ operation: { kind: "set", key: `k${at % 50}`, value: 1n, expiry: EXPIRY } }),
   };
 
   it.each(Object.entries(kinds))(
-    "when it fills with %s, and replaying the rest of the log gives the same state",
+    "waits for flushes to state.db when %s fill the cache, so that the file lags by under four entries, which a replay restores",
     async (_name, command) => {
       const log = new LogMaker(1);
       const entries = Array.from({ length: 20 }, (_, entry) =>
@@ -84,7 +84,7 @@ describe("applies wait for a flush when memory is full", () => {
   );
 });
 
-describe("the apply thread", () => {
+describe("the thread that applies log entries", () => {
   let thread: FlushThread;
   let state: StateDatabase;
 
@@ -104,7 +104,7 @@ describe("the apply thread", () => {
     thread.stop();
   });
 
-  it("never writes to SQLite itself, whatever it applies", () => {
+  it("applies 1,100 random entries over a read-only SQLite connection, because another thread does all the writing", () => {
     const entries = new LogMaker(2).many(1_100);
     for (let at = 0; at < entries.length; at += 100) {
       state.apply(entries.slice(at, at + 100), false);
@@ -116,7 +116,7 @@ describe("the apply thread", () => {
     expect(state.totals()).toEqual(replay(entries).table.totals());
   });
 
-  it("reads the tables that the flush thread creates on first use", () => {
+  it("reads expiry times and settings from SQLite tables that the writer thread created only after startup", () => {
     const log = new LogMaker(3);
     const flush = (entry: Entry): readonly unknown[] => {
       state.apply([entry], false);
@@ -140,7 +140,7 @@ describe("the apply thread", () => {
 });
 
 describe("a store", () => {
-  it("scans the table of expiries even if the scan thread started before the table existed", async () => {
+  it("returns a counter's expiry time from a scan even if the scan thread started before the table of expiry times existed", async () => {
     const state = await StateStore.open(options);
     const log = new LogMaker(4);
     const scan = {
@@ -159,7 +159,7 @@ describe("a store", () => {
     await state.close();
   });
 
-  it("resolves the flushes that are still waiting when it is closed", async () => {
+  it("that is closed while two flush() calls are pending resolves both, and writes their entries to state.db", async () => {
     const state = await StateStore.open(options);
     const log = new LogMaker(5);
     const calls = [1, 2].flatMap(() => [state.apply([log.adds("k", 0, 1)], false), state.flush()]);

@@ -39,7 +39,7 @@ describe("the write-back cache over SQLite", () => {
     );
   });
 
-  it("lists a counter that is created again while its expired row is still stored", () => {
+  it("lists the new value of a counter that is created again while its expired row is still in SQLite", () => {
     const late = new SteppedFlush(10_000);
     const limits = { ...SMALL, expiredRemoved: 0 };
     const apply = (time: number, ...items: Item[]): unknown =>
@@ -53,7 +53,7 @@ describe("the write-back cache over SQLite", () => {
     expect(late.table.list("", undefined, 10)).toMatchObject([{ key: "a", value: 7n }]);
   });
 
-  it("lists a stored string that has become a counter before the next flush", () => {
+  it("lists a key as a counter once an increment turns its stored Redis string into an integer, even before the flush to disk", () => {
     const late = new SteppedFlush(10_000);
     const apply = (...items: Item[]): unknown =>
       applyPayload(late.table, { format: 7, elapsed: 0, time: 1, items }, SMALL);
@@ -63,7 +63,7 @@ describe("the write-back cache over SQLite", () => {
     expect(late.table.list("", undefined, 9)).toEqual([{ key: "s", value: 1n, revision: 2 }]);
   });
 
-  it("skips a prefetched idempotency record once its deletion has been flushed", () => {
+  it("does not return a prefetched idempotency record as the oldest once its deletion has been flushed to disk", () => {
     const late = new SteppedFlush(10_000);
     const items = ["k1", "k2", "k3"].map((key) => item(add("a"), keyed(key)));
     applyPayload(late.table, { elapsed: 0, items }, { ...SMALL, capacity: 10 });
@@ -78,7 +78,7 @@ describe("the write-back cache over SQLite", () => {
     expect(outcomes.oldest()?.key).toBe("k3");
   });
 
-  it("skips an idempotency record whose deletion is part of the running flush", () => {
+  it("does not return a prefetched idempotency record as the oldest while its deletion is being flushed to disk", () => {
     const late = new SteppedFlush(10_000);
     const items = ["k1", "k2", "k3"].map((key) => item(add("a"), keyed(key)));
     applyPayload(late.table, { elapsed: 0, items }, { ...SMALL, capacity: 10 });
@@ -94,8 +94,8 @@ describe("the write-back cache over SQLite", () => {
   });
 });
 
-describe("the order of keys", () => {
-  it("is that of their UTF-8 bytes", () => {
+describe("compareKeys", () => {
+  it("orders any two strings as their UTF-8 bytes do, even where the UTF-16 order differs", () => {
     const unit = fc.constantFrom("a", "b", "\u0800", "\uD7FF", "\uE000", "\uFFFD", "\u{10000}", "\u{1F600}");
     fc.assert(
       fc.property(fc.string({ unit }), fc.string({ unit }), (one, other) => {

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { searchSubjects } from "../../src/state-machine/index.ts";
 import { subjectKeys } from "../../src/store/state/subject-keys.ts";
 
-it("a search for rate-limit subjects reads one key per subject, and finds prefix matches even if it hits its scan limit", () => {
+it("a text search for rate-limit subjects examines only one key per subject, and still finds a name that starts with the text at its limit of examined keys", () => {
   const database = new Database(":memory:").exec("CREATE TABLE counters (key TEXT PRIMARY KEY)");
   const insert = database.prepare("INSERT INTO counters VALUES (?)");
   for (let subject = 10; subject < 60; subject++)

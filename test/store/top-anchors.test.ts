@@ -17,7 +17,7 @@ function consecutive(per: string, time: number, count: number): CalendarPeriod[]
 }
 
 it.each(["week", "month", "year"] as const)(
-  "a top-keys query by %s reports how many counters it left out because their periods have a different start date",
+  "a ranking of keys by %s leaves out counters whose billing periods start on other dates than the requested periods, and reports how many",
   (unit) => {
     const prng = new Prng(1);
     const pers = [undefined, ...ANCHORS].map((anchor) =>

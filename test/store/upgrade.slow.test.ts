@@ -76,46 +76,50 @@ async function refusal(promise: Promise<unknown>): Promise<Error> {
   return error as Error;
 }
 
-describe.each(FIXTURE_RELEASES)("the data directory of $version", { timeout: 180_000 }, (release) => {
-  it("replays its log from the snapshot to the same state", async () => {
-    const expected = copyFixture(release);
-    rmSync(join(data, "state.db"));
-    const store = await open("fixture");
-    expect(store.recovered.applied).toBe(expected.base.index);
-    await store.apply(store.recovered.entries.slice(0, -1), false);
-    expect(await countersOf(store)).toEqual(expected.counters);
-    expect(await store.totals()).toMatchObject(expected.totals);
-  });
+describe.each(FIXTURE_RELEASES)(
+  "a data directory written by release $version",
+  { timeout: 180_000 },
+  (release) => {
+    it("yields the counters and totals that the release recorded when state.db is rebuilt from the snapshot and the log", async () => {
+      const expected = copyFixture(release);
+      rmSync(join(data, "state.db"));
+      const store = await open("fixture");
+      expect(store.recovered.applied).toBe(expected.base.index);
+      await store.apply(store.recovered.entries.slice(0, -1), false);
+      expect(await countersOf(store)).toEqual(expected.counters);
+      expect(await store.totals()).toMatchObject(expected.totals);
+    });
 
-  it("opens with all its counters, accepts new increments, and survives a snapshot and a restart", async () => {
-    const expected = copyFixture(release);
-    expect(Object.keys(expected.counters).length).toBeGreaterThan(8);
-    expect(await loadIdentity(data)).toEqual(expected.identity);
-    const store = await open("fixture");
-    const { recovered } = store;
-    expect(recovered).toMatchObject({ applied: expected.applied, base: expected.base, tornBytes: 0 });
-    expect(recovered.snapshot).toEqual(recovered.base);
-    expect(recovered.entries.at(-1)?.index).toBe(expected.last);
-    expect(recovered.base.configuration.removed).toEqual([]);
-    expect(await countersOf(store)).toEqual(expected.counters);
-    expect(await store.totals()).toMatchObject(expected.totals);
-    expect(await store.verifySnapshot(recovered.base)).toBe(true);
-    await store.apply(recovered.entries.slice(-1), false);
-    const [before] = expected.counters["run:1"] ?? ["0"];
-    expect((await countersOf(store))["run:1"]?.[0]).toBe(String(BigInt(before) + 1_000n));
-    const last = recovered.entries.at(-1) as Entry;
-    const more = increments(last, 5, 3);
-    const hardState = { term: term(3), vote: undefined, commit: index(last.index + 5) };
-    await store.write({ seq: 1, hardState, append: more });
-    await store.apply(more, false);
-    const { meta } = await store.takeSnapshot();
-    await store.write({ seq: 2, append: [], compact: meta });
-    await store.close();
-    const again = await open("fixture");
-    expect(again.recovered).toMatchObject({ base: meta, applied: last.index + 5, entries: [] });
-    expect((await countersOf(again))["hits"]?.[0]).toBe("5");
-  });
-});
+    it("opens with all its counters, accepts new increments, and survives a snapshot and a restart", async () => {
+      const expected = copyFixture(release);
+      expect(Object.keys(expected.counters).length).toBeGreaterThan(8);
+      expect(await loadIdentity(data)).toEqual(expected.identity);
+      const store = await open("fixture");
+      const { recovered } = store;
+      expect(recovered).toMatchObject({ applied: expected.applied, base: expected.base, tornBytes: 0 });
+      expect(recovered.snapshot).toEqual(recovered.base);
+      expect(recovered.entries.at(-1)?.index).toBe(expected.last);
+      expect(recovered.base.configuration.removed).toEqual([]);
+      expect(await countersOf(store)).toEqual(expected.counters);
+      expect(await store.totals()).toMatchObject(expected.totals);
+      expect(await store.verifySnapshot(recovered.base)).toBe(true);
+      await store.apply(recovered.entries.slice(-1), false);
+      const [before] = expected.counters["run:1"] ?? ["0"];
+      expect((await countersOf(store))["run:1"]?.[0]).toBe(String(BigInt(before) + 1_000n));
+      const last = recovered.entries.at(-1) as Entry;
+      const more = increments(last, 5, 3);
+      const hardState = { term: term(3), vote: undefined, commit: index(last.index + 5) };
+      await store.write({ seq: 1, hardState, append: more });
+      await store.apply(more, false);
+      const { meta } = await store.takeSnapshot();
+      await store.write({ seq: 2, append: [], compact: meta });
+      await store.close();
+      const again = await open("fixture");
+      expect(again.recovered).toMatchObject({ base: meta, applied: last.index + 5, entries: [] });
+      expect((await countersOf(again))["hits"]?.[0]).toBe("5");
+    });
+  },
+);
 
 describe.each(releasesSince(FOURTH_RELEASE))(
   "the current store, reading data written by release $version,",
@@ -129,7 +133,7 @@ describe.each(releasesSince(FOURTH_RELEASE))(
     });
 
     it.each(WINDOW_ALGORITHMS)(
-      "finds a policy of the algorithm %s, with its override and usage",
+      "answers a limit check on a %s rate-limit policy with the stored per-subject limit and usage",
       async (policy) => {
         copyFixture(release);
         const command = { operation: check({ policy, subject: "acme", cost: 1n }) };
@@ -138,7 +142,7 @@ describe.each(releasesSince(FOURTH_RELEASE))(
       },
     );
 
-    it("finds the stored usage events, holds, and a billing period that received an event after it closed", async () => {
+    it("returns the stored usage events and holds, including an event that arrived after its billing period had closed", async () => {
       copyFixture(release);
       const keys = ["orders", "billed:acme:2026-01-09", "billed:acme:2026-01-10"];
       const store = await open("fixture");
@@ -155,7 +159,7 @@ describe.each(releasesSince(FOURTH_RELEASE))(
       expect(await store.totals()).toMatchObject({ heldCounters, closingPolicies });
     });
 
-    it("finds the options of policies and overrides, and the usage of a period with a custom start date", async () => {
+    it("returns the stored time zone, burst and start date of policies and per-subject overrides, and the usage of such a period", async () => {
       copyFixture(release);
       const store = await open("fixture");
       const subjects = ["plan", "bursty"].map((policy) => ({ policy, subject: "acme" }));
@@ -173,7 +177,7 @@ describe.each(releasesSince(FOURTH_RELEASE))(
       expect((await countersOf(store))["plan:acme:2025-12@31T000000"]?.[0]).toBe("6");
     });
 
-    it("finds a Redis hash, a string and a float", async () => {
+    it("returns the stored values of a Redis hash, a string and a float", async () => {
       copyFixture(release);
       const store = await open("fixture");
       const { answers } = await store.query(["bucket", "text", "spend"].map((key) => ({ kind: "get", key })));
@@ -196,7 +200,7 @@ describe.each(releasesSince(FIFTH_RELEASE))(
       store = await open("fixture");
     });
 
-    it("finds plans, a scheduled plan change, credit grants, notices and a concurrency slot", async () => {
+    it("returns the stored plans, a scheduled plan change, credit grants, quota alerts and an occupied concurrency slot", async () => {
       const { answers } = await store.query([
         { kind: "plans", subject: "acme" },
         { kind: "grants", ...subscriber, page: { after: "", limit: 10 } },
@@ -218,14 +222,14 @@ describe.each(releasesSince(FIFTH_RELEASE))(
       ]);
     });
 
-    it("lists the subjects of a plan", async () => {
+    it("lists the one customer that the release assigned to the plan pro", async () => {
       const ranges = [{ table: "plans", set: "subjects", prefix: ":", start: "" }] as const;
       const page = { ranges, seesAll: true, after: undefined, limit: 9, examinedMax: 9 };
       const { answers } = await store.query([{ kind: "subjects", plan: "pro", time: 0, ...page }]);
       expect(answers).toMatchObject([{ subjects: ["acme"], more: false }]);
     });
 
-    it("computes an invoice with credit, overage, labels and a hold", async () => {
+    it("returns a month's invoice amounts as stored: usage, held amount, spent credit, overage and subtotals per label", async () => {
       const [rules] = (await store.query([{ kind: "rules", subjects: [subscriber] }])).answers;
       const policy = defined(rules?.kind === "rules" ? rules.rules[0]?.policy : undefined, "test: it exists");
       const [from, until] = [Date.parse("2026-01-01"), Date.parse("2026-02-01")];
@@ -252,7 +256,7 @@ describe.each(releasesSince(SIXTH_RELEASE))(
   "the current store, reading customers written by release $version,",
   { timeout: 180_000 },
   (release) => {
-    it("finds a dated subscription, an overage limit, a seat, a block and a webhook", async () => {
+    it("returns a stored subscription with its dates, an overage limit, an occupied seat, a blocked subject and a webhook", async () => {
       copyFixture(release);
       const [store, subject] = [await open("fixture"), "initech"];
       const { answers } = await store.query([
@@ -293,7 +297,7 @@ describe.each(releasesSince(SEVENTH_RELEASE))(
       expect(answers).toMatchObject([{ amounts: [{ max: 50n, granted: 0n, overage: 6n }] }]);
     });
 
-    it("does not count a restricted token's increment again when it is retried without the token", async () => {
+    it("does not count an increment again that was stored under a restricted API token and is retried without the token", async () => {
       copyFixture(release);
       const store = await open("fixture");
       const { entries } = store.recovered;

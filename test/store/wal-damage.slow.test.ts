@@ -171,7 +171,7 @@ describe("reading a damaged log", () => {
     }
   });
 
-  it("treats trailing zeros as preallocated space, but zeros before an append as corruption", async () => {
+  it("ignores zeros at the end of the last segment as preallocated space, but fails as corrupt on zeros before an append", async () => {
     const extended = damaged(LAST, (copy) => Buffer.concat([copy, Buffer.alloc(5_000)]));
     expect(await verdict(extended)).toEqual({ contents: whole, tornBytes: 0 });
     const start = [...ends.keys()].sort((a, b) => a - b)[1] ?? 0;
@@ -217,7 +217,7 @@ describe("reading a damaged log", () => {
     await expect(read(replaced)).rejects.toThrow(expect.toBeMessage("previous segment length wrong"));
   });
 
-  it("fails if a segment's opening record disagrees with the log before it", async () => {
+  it("fails if the vote, last index or compaction point that a segment repeats at its start differs from the preceding segments", async () => {
     const bytes = sound.peek(LAST) ?? Buffer.alloc(0);
     const seed = appendSeed(bytes);
     const opening = readAppend(bytes, SEGMENT_HEADER_BYTES, seed);
@@ -251,7 +251,7 @@ describe("reading a damaged log", () => {
     expect((error as Error).message).toBeMessage("append damaged");
   });
 
-  it("still treats a last append as torn if its client data looks like a valid later append", async () => {
+  it("drops a truncated last append as a torn write, even if its client data looks like a valid later append", async () => {
     const foreign = encodeAppend(
       [{ kind: "close" }],
       99,
@@ -370,7 +370,7 @@ describe("a log with valid checksums", () => {
     await expect(read(disk)).rejects.toThrow(expect.toBeMessage("log format newer"));
   });
 
-  it("is refused under another cluster or another incarnation", async () => {
+  it("is refused when it is opened with another cluster ID or another incarnation (data directory ID)", async () => {
     const elsewhere = { ...OWNER, clusterId: "other" };
     await expect(readLog(sound, DIRECTORY, elsewhere)).rejects.toMatchObject({ code: "otherCluster" });
     const reborn = { ...OWNER, incarnation: "f".repeat(32) };

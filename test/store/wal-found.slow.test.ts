@@ -126,7 +126,7 @@ describe("an append that is only in the page cache after a failed fsync", () => 
     }
   });
 
-  it("is durable before the next segment begins", async () => {
+  it("survives a power loss after the next process has reopened the log and started a new segment", async () => {
     for (const seed of SEEDS) {
       const disk = await afterFailedSync();
       const third = simpleWrite(AFTER_SECOND);
@@ -152,7 +152,7 @@ describe("an append that is only in the page cache after a failed fsync", () => 
     }
   });
 
-  it("is made durable by the next open even if it is only the clean-shutdown record", async () => {
+  it("survives a power loss once the log is reopened, even if it holds only the record of a clean shutdown", async () => {
     const model = await fresh();
     await (await open(model)).append({ seq: 1, ...simpleWrite(EMPTY, 0) });
     // So that the append that says so begins a sector, and shares it with nothing that comes before.
@@ -172,7 +172,7 @@ describe("an append that is only in the page cache after a failed fsync", () => 
   });
 });
 
-describe("a segment whose sync has failed", () => {
+describe("a new log segment whose fsync has failed", () => {
   it("keeps its temporary name, so that the next process ignores it and can write the segment again", async () => {
     for (const seed of SEEDS) {
       const disk = await fresh();

@@ -64,7 +64,7 @@ describe("the preallocated space of a log segment", () => {
     expect(sizeOf(disk)).toBeGreaterThan(room + 200_000);
   });
 
-  it("is ignored by reads, truncated at the next start, and added again by the next write", async () => {
+  it("is ignored when the log is read, truncated at the next start, and added again by the next write", async () => {
     const disk = await fresh();
     const wal = await open(disk);
     const state = await append(wal, EMPTY, 5);

@@ -87,7 +87,7 @@ function retainedFiles(disk: MemoryDisk): readonly string[] {
 }
 
 describe("compacted segments retained for a lagging follower", () => {
-  it("return exactly the compacted entries, after any truncations and installs", async () => {
+  it("return exactly the entries that were compacted, after random appends, log truncations and snapshot installs", async () => {
     let compared = 0;
     for (let seed = 1; seed <= cases(100); seed++) {
       const prng = new Prng(seed);
@@ -142,7 +142,7 @@ describe("compacted segments retained for a lagging follower", () => {
     expect(retainedFiles(disk)).toEqual([]);
   });
 
-  it("never return a truncated entry in place of its damaged replacement", async () => {
+  it("return no entry if an entry that replaced a truncated entry is damaged, rather than the old entry at that index", async () => {
     const log = await Log.create();
     log.wal.retain(EVERYTHING);
     await log.write(simpleWrite(log.contents));

@@ -10,7 +10,7 @@ function baseAt(at: number): SnapshotMeta {
 const HARD_STATE = { term: term(2), vote: undefined, commit: index(7) };
 
 describe("the log's index of segments", () => {
-  it("stops reporting the entries of deleted segment files as missing once they are compacted or truncated", () => {
+  it("reports the entries of deleted segment files as missing only until a compaction or truncation removes them from the log", () => {
     const shape = new LogShape(baseAt(5));
     // A segment that begins after entry 8, of which those before are in segments that are gone.
     const last = { index: index(8), term: term(2) };
@@ -24,7 +24,7 @@ describe("the log's index of segments", () => {
     expect(shape.last).toEqual({ index: 7, term: 2 });
   });
 
-  it("needs the segment of the first remaining entry, and no segment once all entries are truncated", () => {
+  it("names the segment of the first remaining entry as the oldest to keep, and names none once all entries are truncated", () => {
     const shape = new LogShape(INITIAL_BASE);
     const entries = entriesAfter({ ...EMPTY, hardState: { ...EMPTY.hardState, term: term(1) } }, 3);
     for (const [at, entry] of entries.entries()) {

@@ -159,7 +159,7 @@ describe("the write-ahead log", () => {
     expect((await contents(disk)).base.index).toBe(38);
   });
 
-  it("begins new segments, and deletes those that lie wholly below a compaction", async () => {
+  it("starts a new segment file whenever one is full, and deletes the segments whose entries have all been compacted", async () => {
     const disk = await fresh();
     const wal = await open(disk, 1_200);
     const { list, end } = writes(40);
@@ -176,7 +176,7 @@ describe("the write-ahead log", () => {
     expect(await contents(disk)).toEqual(contentsAfter(end, { append: [], compact }));
   });
 
-  it("accepts a compaction and the install of a later snapshot in one write", async () => {
+  it("is empty and starts at the snapshot's index after one write that both compacts it and installs a later snapshot", async () => {
     const disk = await fresh();
     const wal = await open(disk);
     const { list, end } = writes(5);
@@ -192,7 +192,7 @@ describe("the write-ahead log", () => {
     expect(await contents(disk)).toEqual({ hardState: end.hardState, base: install, entries: [] });
   });
 
-  it("writes an append that is longer than a segment", async () => {
+  it("stores an append that exceeds the segment size whole in one segment, and reads it back unchanged", async () => {
     const disk = await fresh();
     const wal = await open(disk, 600);
     const first = simpleWrite(EMPTY, 5_000);

@@ -55,7 +55,7 @@ afterEach(() => {
   removeDirectory(directory);
 });
 
-describe("reading a whole table in pages", () => {
+describe("reading a whole table of state.db in pages", () => {
   it("returns the same rows as a single SELECT", () => {
     const counters = database.prepare("SELECT * FROM counters ORDER BY key").raw().safeIntegers().all();
     const outcomes = database
@@ -70,7 +70,7 @@ describe("reading a whole table in pages", () => {
   });
 
   it.each([0, 1, 200, 401, ROWS - 1])(
-    "stops after one extra row if the table has more than the expected %i rows",
+    "stops after one extra row if the caller expects %i rows and the table has 650",
     (expected) => {
       expect([...readTable(database, COUNTERS, expected)]).toHaveLength(expected + 1);
       expect([...readTable(database, OUTCOMES, expected)]).toHaveLength(expected + 1);
@@ -78,17 +78,29 @@ describe("reading a whole table in pages", () => {
   );
 
   it.each([
-    ["a counter without a name", "INSERT INTO counters VALUES ('', 1, 1, 1)", /a row of counters \(""\)/],
-    ["an extra outcome with serial number 0", copyOutcomeTo(0), /a row of outcomes/],
-    ["an extra outcome with a negative serial number", copyOutcomeTo(-3), /a row of outcomes/],
-  ])("fails verification with %s", (_name, sql, found) => {
+    [
+      "an inserted counter whose key is empty",
+      "INSERT INTO counters VALUES ('', 1, 1, 1)",
+      /a row of counters \(""\)/,
+    ],
+    [
+      "an inserted idempotency record with the row number 0, before the first valid row",
+      copyOutcomeTo(0),
+      /a row of outcomes/,
+    ],
+    [
+      "an inserted idempotency record with a negative row number, before the first valid row",
+      copyOutcomeTo(-3),
+      /a row of outcomes/,
+    ],
+  ])("fails the integrity check if the table contains %s", (_name, sql, found) => {
     const { totals } = readMeta(database);
     expect(() => verifyRows(database, totals)).not.toThrow();
     database.exec(sql);
     expect(() => verifyRows(database, totals)).toThrow(found);
   });
 
-  it("fails verification if an outcome is stored as text instead of a blob with the same bytes", () => {
+  it("fails the integrity check if an idempotency key's outcome is stored as text instead of a blob with the same bytes", () => {
     database.unsafeMode();
     database.pragma("writable_schema = ON");
     database.exec("UPDATE sqlite_schema SET sql = replace(sql, 'STRICT', '') WHERE name = 'outcomes'");
@@ -104,10 +116,10 @@ describe("reading a whole table in pages", () => {
   it.each([
     ["is missing", "DELETE FROM outcomes WHERE serial = 400"],
     [
-      "is not counted in the totals",
+      "is not included in the stored row count",
       "UPDATE meta SET totals = replace(totals, ':650,\"outcome', ':649,\"outcome')",
     ],
-  ])("fails when the idempotency outcomes are loaded, if a row %s", (_name, sql) => {
+  ])("throws while loading the idempotency records at startup if one row %s", (_name, sql) => {
     const { totals } = readMeta(database);
     expect(() => openWorkingSet(totals)).not.toThrow();
     database.exec(sql);

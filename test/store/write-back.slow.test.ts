@@ -51,8 +51,8 @@ function contents(file: string): unknown {
 
 const ALL = { counters: 3_500, sum: 4_000 };
 
-describe("rows that change while a flush is running", () => {
-  it("are included in a sum", async () => {
+describe("counters that change while an earlier flush to state.db is still running", () => {
+  it("are included with their new values in a sum that is requested right afterwards", async () => {
     const changed = changeDuringFlush();
     const { answers, index } = await state.query([SUM]);
     expect(answers).toMatchObject([{ total: { counters: ALL.counters, sum: BigInt(ALL.sum) } }]);
@@ -66,7 +66,7 @@ describe("rows that change while a flush is running", () => {
     await changed;
   });
 
-  it("are included in a snapshot", async () => {
+  it("are included with their new values in a snapshot that is taken right afterwards", async () => {
     const snapshots = await SnapshotStore.open({
       directory: join(directory, "snapshots"),
       clusterId: CLUSTER,

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { SNAPSHOT, toBeMessage } from "./messages.ts";
 
-describe("toBeMessage", () => {
-  it("matches strings, errors and fields, with the values that the test supplies", () => {
+describe("the test matcher toBeMessage, which compares a text with a recorded message template", () => {
+  it("matches a string, a thrown error or an object's field that equals the template filled with the given values", () => {
     expect("limit: 1001 is above 1000").toBeMessage("above", "limit", 1001);
     expect({ detail: "top: 5000 is above 1000" }).toMatchObject({
       detail: expect.toBeMessage("above", "top", 5000),
@@ -22,7 +22,7 @@ describe("toBeMessage", () => {
     expect(undefined).not.toBeMessage("above");
   });
 
-  it("records a new message only when snapshots are updated, and does not overwrite it in the same run", () => {
+  it("throws for an unrecorded message unless snapshots are being updated, and then records the first text and fails a different second text", () => {
     const folder = mkdtempSync(join(tmpdir(), "raftally-messages-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const state = (snapshotUpdateState: string) => ({

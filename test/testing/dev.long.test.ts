@@ -83,7 +83,7 @@ async function post(url: string, token: string | undefined, body = "") {
 }
 
 describe("raftally dev --control-port", () => {
-  it("moves the clock, resets the node at the same addresses, and deletes its data", async () => {
+  it("advances the clock on POST /advance, empties the node at the same addresses on POST /reset, and deletes its data on exit", async () => {
     const TMPDIR = temporaryDirectory();
     const { node, url, redisUrl, controlUrl, token = "" } = await startDev({ TMPDIR }, "--control-port", "0");
     const now = async (path: string, body?: object) =>
@@ -105,7 +105,7 @@ describe("raftally dev --control-port", () => {
     expect(readdirSync(TMPDIR)).toEqual([]);
   });
 
-  it("changes nothing without the operator token, or for an invalid request", async () => {
+  it("refuses /advance and /reset without the operator token or with an invalid body, and leaves the counters unchanged", async () => {
     const TMPDIR = temporaryDirectory();
     const { node, url, controlUrl, token = "" } = await startDev({ TMPDIR }, "--control-port", "0");
     const client = new RaftallyClient({ urls: [url], token });
@@ -142,7 +142,7 @@ describe("raftally dev --control-port", () => {
   });
 
   it.each(["serve", "cluster"])(
-    "is refused by raftally %s, which has no /advance or /reset route",
+    "is refused as a flag of raftally %s, whose nodes answer /advance and /reset with ROUTE_NOT_FOUND",
     async (command) => {
       const [data, port, peer] = [temporaryDirectory(), await freePortRange(1), await reservePort()];
       const flags =

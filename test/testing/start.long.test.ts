@@ -62,11 +62,11 @@ describe("advancing the clock of a test node", () => {
   });
 
   it.each([
-    { max: 2, per: "month" },
-    { max: 2, per: "month", anchor: "2019-12-15T00:00:00Z" },
-    { max: 2, window: "20d", algorithm: "sliding" },
-    { max: 2, window: "20d", algorithm: "bucket" },
-  ] as const)("renews the exhausted limit %j", async (settings) => {
+    ["calendar-month quota", { max: 2, per: "month" }],
+    ["monthly quota that starts on the 15th", { max: 2, per: "month", anchor: "2019-12-15T00:00:00Z" }],
+    ["20-day sliding window", { max: 2, window: "20d", algorithm: "sliding" }],
+    ["20-day token bucket", { max: 2, window: "20d", algorithm: "bucket" }],
+  ] as const)("by 62 days makes an exhausted %s allow requests again", async (_, settings) => {
     const policy = `p${Object.values(settings).join("").replace(/\W/g, "").toLowerCase()}`;
     await client.policies.put(policy, settings);
     const check = async (): Promise<boolean> =>
@@ -76,7 +76,7 @@ describe("advancing the clock of a test node", () => {
     expect([await check(), await check()]).toEqual([true, false]);
   });
 
-  it("expires idempotency keys and client sessions", async () => {
+  it("by 11 minutes expires idempotency keys and client sessions, so that a retry counts again and the session is refused", async () => {
     const retry = async (): Promise<bigint> =>
       (await client.increment("keyed", 1, { idempotencyKey: "k" })).value;
     const { session } = (await (await post("/v1/sessions")).json()) as { session: number };
@@ -91,7 +91,7 @@ describe("advancing the clock of a test node", () => {
     expect(await late.json()).toMatchObject({ code: "SESSION_EXPIRED" });
   });
 
-  it("moves the time and the TTLs of the Redis port", async () => {
+  it("by an hour moves the Redis TIME forward and shortens a key's TTL by an hour, and the key expires when its TTL is used up", async () => {
     const redis = new Redis(node.redisUrl);
     onTestFinished(() => redis.disconnect());
     await redis.set("r", 1, "EX", 7_200);
@@ -103,7 +103,7 @@ describe("advancing the clock of a test node", () => {
     expect(await redis.get("r")).toBeNull();
   });
 
-  it("expires API tokens, and renews their rate limits", async () => {
+  it("renews an API token's exhausted rate limit, and makes the token get 401 once its expiry time is reached", async () => {
     const operator = connect({ token: node.token });
     const { token } = await operator.createToken(
       "app",
@@ -120,7 +120,7 @@ describe("advancing the clock of a test node", () => {
     expect(await status()).toBe(401);
   });
 
-  it("refuses invalid times and leaves the clock unchanged", async () => {
+  it("throws for a malformed duration, a time in the past or a time too far ahead, and leaves the clock unchanged", async () => {
     const target = new Date("2031-05-01T00:00:00Z");
     await node.advance(target);
     for (const time of ["soon", "1M", "", -1, 0.5, Number.NaN, new Date(Number.NaN)])
@@ -159,14 +159,14 @@ describe("resetting a test node", () => {
 });
 
 describe("a test node", () => {
-  it("fails to start with the reason for a port in use, an unknown flag or an invalid time", async () => {
+  it("fails to start on a port in use, an unknown flag or an invalid start time, with an error that gives the reason", async () => {
     const { port } = new URL(node.url);
     await expect(startTestNode({ port: Number(port) })).rejects.toThrow(`127.0.0.1:${port}`);
     await expect(startTestNode({ args: ["--bogus"] })).rejects.toThrow("--bogus");
     await expect(startTestNode({ now: "tomorrow" })).rejects.toThrow(RangeError);
   });
 
-  it("finishes earlier calls before it stops, and refuses later calls", async () => {
+  it("finishes a pending advance() when stop() is called, and then refuses HTTP requests and reset()", async () => {
     const own = await startTestNode({ args: ["--rate-limit", "1/1h"] });
     onTestFinished(() => own.stop());
     const status = async (): Promise<number> => (await post("/v1/counters/t/increment", {}, own.url)).status;

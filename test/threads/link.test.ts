@@ -47,7 +47,7 @@ it("a call to another thread resolves with the handler's result, whether the han
   ).toEqual([4, "see you later", 1.5]);
 });
 
-it("calls and notifications of one event-loop turn are sent as one message, in order", async () => {
+it("calls and notifications to another thread in one event-loop turn are sent as one message, in order", async () => {
   const { here, notes, messages } = linked();
   for (let note = 0; note < 100; note++) here.notify("note", String(note));
   await here.call("half", 1);
@@ -57,12 +57,12 @@ it("calls and notifications of one event-loop turn are sent as one message, in o
   expect(messages()).toBe(2);
 });
 
-it("a call rejects with the error that the remote handler throws", async () => {
+it("a call to another thread rejects with the error that the handler there throws", async () => {
   const { here } = linked();
   await expect(here.call("fail")).rejects.toThrow("too far");
 });
 
-it("a call rejects with the remote error even if its cause cannot be cloned", async () => {
+it("a call to another thread rejects with the handler's error even if the error's cause cannot be cloned", async () => {
   const { here } = linked();
   await expect(here.call("fail", "uncopied")).rejects.toThrow("too far");
   expect(await here.call("half", 4)).toBe(2);
@@ -75,7 +75,7 @@ it("pending calls are rejected when the link to the other thread fails", async (
   await expect(waiting).rejects.toThrow("it is gone");
 });
 
-it("a late reply to an already rejected call is ignored", async () => {
+it("another thread's late reply to an already rejected call is ignored, and the next call gets its own result", async () => {
   const { here } = linked();
   const rejected = here.call("half", 1);
   here.fail(new Error("given up"));
@@ -83,7 +83,7 @@ it("a late reply to an already rejected call is ignored", async () => {
   expect(await here.call("half", 4)).toBe(2);
 });
 
-it("callWithTransfer transfers buffers instead of copying them", async () => {
+it("callWithTransfer moves a buffer to the other thread instead of copying it, which leaves the sender's buffer empty", async () => {
   const { here } = linked();
   const buffer = new ArrayBuffer(8);
   await here.callWithTransfer("half", [1], [buffer]);

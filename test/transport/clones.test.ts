@@ -44,7 +44,7 @@ describe("detecting two nodes with the same identity", () => {
       expect([reports, originsAfter(0)], name).toEqual([[], undefined]);
   });
 
-  it("logs one notice with both addresses when two running nodes connect with the same identity", async () => {
+  it("logs one message with both addresses when two running nodes connect with the same identity", async () => {
     const world = await World.of("n1", "n2");
     onTestFinished(() => world.close());
     const a = await world.open("n1");
@@ -57,7 +57,7 @@ describe("detecting two nodes with the same identity", () => {
     expect(notices.map(({ detail }) => detail)).toEqual([expect.stringContaining(origins.join(" and "))]);
   });
 
-  it("does not suspect a transport that restarts at alternating addresses", async () => {
+  it("reports no duplicate for one node that shuts down and restarts five times, alternating between two addresses", async () => {
     const world = await World.of("n1", "n2");
     onTestFinished(() => world.close());
     const a = await world.open("n1");

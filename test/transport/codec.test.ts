@@ -22,7 +22,7 @@ function why(value: unknown): string {
   return decoded.kind === "undecodable" ? decoded.why : `decoded as ${decoded.kind}`;
 }
 
-describe("the codec", () => {
+describe("the codec of packets between nodes", () => {
   it.each(MESSAGE_KINDS)("round-trips random %s messages", (kind) => {
     fc.assert(
       fc.property(message(kind), (drawn) => {
@@ -95,7 +95,7 @@ describe("the codec", () => {
     }
   });
 
-  it("refuses a command whose data does not have its checksum", () => {
+  it("rejects an append message if an entry's data does not match the entry's checksum", () => {
     const data = new Uint8Array([1, 2, 3]);
     const entry = [1, 1, 5, 1, data, crc32c(data)];
     const append = [2, MESSAGE_CODES.append, "n1", "n2", 1, [0, 0], 0, 0];
@@ -188,7 +188,7 @@ describe("the codec", () => {
     expect(why([5, [3, 1, 5, [["n1"], [], [], []], 0], true])).toBeMessage("field is not a list", "removed");
   });
 
-  it("distinguishes a packet of an unknown kind from a malformed packet", () => {
+  it("rejects both a packet of an unknown kind and a malformed packet, but flags only the first as being of an unknown kind", () => {
     const heartbeat = [2, MESSAGE_CODES.heartbeat, "n1", "n2", 3, 4, 4, 5];
     for (const [value, isUnknown] of [
       [heartbeat.with(0, 99), true],

@@ -28,7 +28,7 @@ function detours(): ReadonlyMap<string, string> {
 }
 
 describe("a detour (a local override of a peer's address)", () => {
-  it("is used only for the outgoing link of the node that configures it", async () => {
+  it("carries the connection that the configuring node dials, but not the peer's connection in the other direction", async () => {
     const a = await world.open("n1", { detours: detours() });
     const b = await world.open("n2");
     way.target = b.transport.port;
@@ -55,7 +55,7 @@ describe("a detour (a local override of a peer's address)", () => {
     expect([way.connections, world.relay("n2").connections]).toEqual([1, 0]);
   });
 
-  it("is used to fetch snapshots", async () => {
+  it("is used instead of the peer's own address when a snapshot is downloaded from that peer", async () => {
     const directory = mkdtempSync(join(tmpdir(), "raftally-detour-"));
     const path = join(directory, "snapshot");
     writeFileSync(path, "content");
@@ -85,7 +85,7 @@ describe("a detour (a local override of a peer's address)", () => {
     expect([way.recorded.length, world.relay("n2").recorded.length]).toEqual([1, 0]);
   });
 
-  it("is rejected if an address is invalid, or if it leaves loopback without a secret", async () => {
+  it("is rejected if an address is invalid, or if it points to a non-loopback address and no cluster secret is set", async () => {
     const open = (entry: readonly [string, string], secret?: string): Promise<unknown> =>
       world.open("n1", { detours: new Map([entry]), ...(secret === undefined ? {} : { secret }) });
     await expect(open(["n2", "127.0.0.1:1"])).rejects.toThrow(TransportError);

@@ -67,7 +67,7 @@ describe("a peer link of protocol version 3", () => {
     expect(await overheard(c, d)).toContain(COUNTER);
   });
 
-  it("is encrypted as soon as both nodes are upgraded", async () => {
+  it("is encrypted as soon as the peer that spoke version 2 restarts with the newest version", async () => {
     const [a, old] = await pair({}, { versions: OLD });
     expect(a.heard.versions.get(old.id)).toBe(2);
     await old.close();
@@ -101,8 +101,8 @@ describe("a peer link of protocol version 3", () => {
   });
 });
 
-describe("a peer that proves the secret but does not complete TLS with the session key", () => {
-  it("gets no link with a wrong key, and does not disturb the existing link", async () => {
+describe("a peer that authenticates with the cluster secret but does not complete TLS with the derived pre-shared key", () => {
+  it("fails the TLS handshake if it uses a wrong key, and the existing link of the real node stays up", async () => {
     const [a, b] = await pair();
     const peer = await RawPeer.dial(b.transport.port);
     peer.socket.write(UPGRADE);
@@ -137,7 +137,7 @@ describe("a peer that proves the secret but does not complete TLS with the sessi
     expect(b.heard.packets).toEqual([]);
   });
 
-  it("is reported without waiting for the timeout if it disconnects", async () => {
+  it("is logged as a failed handshake as soon as it disconnects, without waiting for the handshake timeout", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2", { settings: { handshakeMsMax: 60_000 } });
     const peer = await RawPeer.dial(b.transport.port);
@@ -186,7 +186,7 @@ function answersOf(id: string): Buffer[] {
   return chunks;
 }
 
-describe("a snapshot", () => {
+describe("a snapshot transfer between nodes", () => {
   const configuration = { voters: [], outgoing: [], learners: [], members: [], removed: [] };
   const meta = { index: index(1), term: term(1), chain: 1, configuration, configurationIndex: index(0) };
   const content = Buffer.from(COUNTER.repeat(1000));
@@ -210,7 +210,7 @@ describe("a snapshot", () => {
     return { bytes: Buffer.concat(chunks), overheard: Buffer.concat(overheard).toString("latin1") };
   }
 
-  it("is encrypted between nodes of version 3", async () => {
+  it("is encrypted if both nodes speak protocol version 3 or later", async () => {
     const [a, b] = await pair();
     const { bytes, overheard } = await fetched(a, b);
     expect(bytes.equals(content)).toBe(true);
@@ -220,14 +220,14 @@ describe("a snapshot", () => {
   it.each([
     ["to", {}, { versions: OLD }],
     ["from", { versions: OLD }, {}],
-  ])("is not encrypted %s a node of version 2", async (_title, first, second) => {
+  ])("is sent unencrypted %s a node that speaks only protocol version 2", async (_title, first, second) => {
     const [a, b] = await pair(first, second);
     const { bytes, overheard } = await fetched(a, b);
     expect(bytes.equals(content)).toBe(true);
     expect(overheard).toContain(COUNTER);
   });
 
-  it("is not served over plain HTTP once the cluster has version 3", async () => {
+  it("over plain HTTP gets 404 once the cluster version is raised to 3, which requires encryption", async () => {
     const [a] = await pair();
     const url = `http://127.0.0.1:${a.transport.port}/raft/snapshots/${a.transport.offer(path, 10)}`;
     expect((await fetch(url)).status).toBe(206);
@@ -252,8 +252,8 @@ describe("a request to join", () => {
   });
 });
 
-describe("a downgrade to an unencrypted version", () => {
-  it("by tampering with the challenge fails authentication, so no link is established", async () => {
+describe("an attempt to downgrade a link to the unencrypted protocol version", () => {
+  it("by altering the version range in the handshake's first message fails authentication, so no link is established", async () => {
     world = await World.of("n1", "n2");
     world.relay("n2").tamperBack = (chunk) => {
       const at = chunk.indexOf(`"max":${NEWEST_VERSION}`);

@@ -58,7 +58,7 @@ describe("the frame reader", () => {
     );
   });
 
-  it("refuses a frame that is too long after its first four bytes, and an empty one", () => {
+  it("rejects an oversized frame as soon as its 4-byte length has arrived, and also rejects an empty frame", () => {
     const reader = new FrameReader(1000);
     expect(read(reader, [Buffer.from([0, 0, 3, 0xe9])]).fault).toBeMessage("long frame", 1001, 1000);
     expect(read(new FrameReader(1000), [toFrame(Buffer.alloc(1000))]).fault).toBeUndefined();
@@ -84,7 +84,7 @@ describe("the frame reader", () => {
     expect(got[0]?.equals(Buffer.alloc(bytes, 7))).toBe(true);
   });
 
-  it("reads nothing more after a fault or when told to stop", () => {
+  it("delivers no further frame after an invalid frame, or after its callback has returned false", () => {
     const reader = new FrameReader(100);
     expect(read(reader, [Buffer.alloc(8)]).fault).toBeDefined();
     expect(read(reader, [toFrame(Buffer.from("x"))]).got).toEqual([]);

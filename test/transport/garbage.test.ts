@@ -105,12 +105,12 @@ describe("invalid input on the peer port", () => {
     const peer = await RawPeer.dial(b.transport.port);
     peer.socket.write(request);
     await peer.end();
-    expect(peer.unread.toString()).toMatch(/^(HTTP\/1.1 4\d\d .*)?/);
+    expect(peer.unread.toString()).toMatch(/^(HTTP\/1.1 4\d\d |$)/);
     expect(peer.unread.toString()).not.toContain("101");
     await expectOthersUnaffected();
   });
 
-  it("random bytes between the upgrade and the handshake close the connection, with a notice", async () => {
+  it("random bytes between the HTTP upgrade and the handshake close the connection, and one message is logged", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.uint8Array({ minLength: 1, maxLength: 300 }),
@@ -155,7 +155,7 @@ describe("invalid input on the peer port", () => {
     await expectOthersUnaffected();
   });
 
-  it("random bytes on an established link close it with a notice, and deliver no packet", async () => {
+  it("random bytes on an established link close it, are logged as a bad frame, and deliver no packet", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.uint8Array({ minLength: 1, maxLength: 300 }),
@@ -242,14 +242,14 @@ describe("invalid input on the peer port", () => {
     expect(b.heard.notices.at(-1)?.detail).toContain("pong");
   });
 
-  it("silence closes an established link after three keepalive intervals", async () => {
+  it("an established link is closed and logged as silent if the peer sends nothing", async () => {
     const peer = await welcomed();
     await peer.end();
     expect(b.heard.notices.at(-1)?.event).toBe("linkSilent");
     await expectOthersUnaffected();
   });
 
-  it("anything but a pong on an outgoing link closes it, and the peer is dialled again", async () => {
+  it("a peer that replies with anything but a pong on a link that this node dialled is disconnected, and is dialled again", async () => {
     // n2 dials n3: here n3 listens, welcomes, and talks nonsense.
     const acceptor = await RawAcceptor.open(
       sealedAnswer(SECRET, { kind: "welcome", version: 2, from: "n3", incarnation: incarnationOf("n3") }),
@@ -286,7 +286,7 @@ describe("invalid input on the peer port", () => {
     await vi.waitFor(async () => (await welcomed()).socket.destroy(), { timeout: 60_000, interval: 2 });
   });
 
-  it("a hello that was altered after its MAC was computed is refused like a wrong secret", async () => {
+  it('a handshake message that was altered after its MAC was computed is refused with the reason "secret"', async () => {
     const peer = await RawPeer.dial(b.transport.port);
     peer.socket.write(UPGRADE);
     await peer.head();

@@ -41,7 +41,7 @@ async function firstNotice(
 }
 
 describe("the peer handshake, on the accepting node", () => {
-  it("accepts a valid hello, and ignores its unknown fields", async () => {
+  it("answers a valid hello message with an authenticated welcome, and ignores the hello's unknown fields", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2");
     const { answer, proved, challenge } = await introduce(
@@ -93,7 +93,7 @@ describe("the peer handshake, on the accepting node", () => {
     ["comes from an unknown node", "unknownNode", { from: "n7" }, "unknown node", "n7"],
     ["is addressed to another node", "wrongNode", { to: "n3" }, "wrong node", "n2"],
     [
-      "is addressed to an earlier incarnation of this node",
+      "is meant for an earlier incarnation (data directory ID) of the recipient",
       "wrongNode",
       { toIncarnation: incarnationOf("before") },
       "acceptor's incarnation",
@@ -101,7 +101,7 @@ describe("the peer handshake, on the accepting node", () => {
       incarnationOf("before"),
     ],
     [
-      "comes from a different incarnation of a known peer",
+      "comes from a different incarnation (data directory) of a known peer",
       "incarnation",
       { fromIncarnation: incarnationOf("other") },
       "dialler's incarnation",
@@ -128,7 +128,7 @@ describe("the peer handshake, on the accepting node", () => {
     expect(b.heard.notices.map((notice) => notice.event)).toContain("handshakeRefused");
   });
 
-  it("reveals nothing but the refusal to a client without the secret", async () => {
+  it("gives a client with a wrong secret the same bare refusal, whether or not its cluster ID, node ID and version are valid", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2");
     for (const fields of [
@@ -159,7 +159,7 @@ describe("the peer handshake, on the accepting node", () => {
     expect(answer.subarray(0, 32).equals(Buffer.alloc(32))).toBe(true);
   });
 
-  it("rejects a hello replayed from another connection, or signed as a response", async () => {
+  it('refuses a hello whose MAC was made for another connection or for a response, with the reason "secret"', async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2");
     const json = Buffer.from(JSON.stringify(hello()));
@@ -251,15 +251,18 @@ describe("the peer handshake, on the dialling node", () => {
     ],
     ["in another version", { ...welcome, version: 4 }, SECRET, 4],
     ["that is malformed", { kind: "welcome" }, SECRET],
-  ])("fails the dial with a notice if it receives a welcome %s", async (title, fields, secret, ...values) => {
-    acceptor = await RawAcceptor.open(sealedAnswer(secret, fields));
-    const a = await dialAt(acceptor, { pins: { n2: incarnationOf("n2") } });
-    expect(await firstNotice(a, "dialFailed")).toBeMessage(`welcome ${title}`, ...values);
-    expect(a.heard.links).toEqual(["-n2"]);
-    expect(a.heard.refusals).toEqual([]);
-  });
+  ])(
+    "logs a failed dial and establishes no link if the peer's reply is a welcome %s",
+    async (title, fields, secret, ...values) => {
+      acceptor = await RawAcceptor.open(sealedAnswer(secret, fields));
+      const a = await dialAt(acceptor, { pins: { n2: incarnationOf("n2") } });
+      expect(await firstNotice(a, "dialFailed")).toBeMessage(`welcome ${title}`, ...values);
+      expect(a.heard.links).toEqual(["-n2"]);
+      expect(a.heard.refusals).toEqual([]);
+    },
+  );
 
-  it("reports a refusal only if its MAC is valid, so that an outsider cannot stop a node", async () => {
+  it("emits a refusal event for a peer's refusal only if its MAC is valid, so that an outsider cannot stop a node", async () => {
     const refused = { kind: "refused", refusal: "incarnation", detail: "go away" };
     acceptor = await RawAcceptor.open(sealedAnswer("guess", refused));
     const a = await dialAt(acceptor);
@@ -273,7 +276,7 @@ describe("the peer handshake, on the dialling node", () => {
     expect(b.heard.refusals).toEqual([{ peer: "n2", refusal: "incarnation", detail: "go away" }]);
   });
 
-  it("offers its version range, and accepts the newest common version", async () => {
+  it("offers protocol versions 1 to 5 to a peer that speaks 2 to 3, and establishes the link when the peer chooses 3", async () => {
     const chosen = sealedAnswer(SECRET, { ...welcome, version: 3 });
     acceptor = await RawAcceptor.open(chosen, { min: 2, max: 3 });
     const a = await dialAt(acceptor, { versions: { min: 1, max: 5 } });
@@ -281,7 +284,7 @@ describe("the peer handshake, on the dialling node", () => {
     expect(acceptor.hellos[0]).toMatchObject({ min: 1, max: 5 });
   });
 
-  it("gives up on a peer that stays silent or sends a malformed challenge", async () => {
+  it("logs a failed dial if the peer stays silent until the timeout or opens the handshake with a malformed challenge", async () => {
     acceptor = await RawAcceptor.open(() => undefined);
     const a = await dialAt(acceptor, { settings: { handshakeMsMax: 60 } });
     await until(() => a.heard.notices.some((notice) => /longer than/.test(notice.detail)));
@@ -298,13 +301,13 @@ describe("the handshake, between two nodes", () => {
     ["belongs to another cluster", "cluster", { clusterId: "cluster-b" }, {}],
     ["shares no protocol version with its peer", "version", { versions: { min: 99, max: 99 } }, {}],
     [
-      "has a different incarnation than its peer has stored",
+      "has a different incarnation (data directory ID) than its peer has stored",
       "incarnation",
       {},
       { pins: { n1: incarnationOf("earlier") } },
     ],
     [
-      "expects an earlier incarnation of its peer",
+      "expects an earlier incarnation (data directory) of its peer",
       "wrongNode",
       { pins: { n2: incarnationOf("earlier") } },
       {},
@@ -320,7 +323,7 @@ describe("the handshake, between two nodes", () => {
     expect(isUp(a, "n2")).toBe(false);
   });
 
-  it("with different secrets establishes no link, and both log a notice but emit no refusal event, which needs a valid MAC", async () => {
+  it("with different secrets establishes no link, and both log the failure but emit no refusal event, which needs a valid MAC", async () => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2", { secret: "one" });
     const a = await world.open("n1", { secret: "two" });
@@ -330,7 +333,7 @@ describe("the handshake, between two nodes", () => {
     expect([...a.heard.contacts, ...b.heard.contacts]).toEqual([]);
   });
 
-  it("needs no secret on loopback", async () => {
+  it("establishes a link on loopback addresses if neither node has a secret", async () => {
     world = await World.of("n1", "n2");
     const a = await world.open("n1", { secret: "" });
     await world.open("n2", { secret: "" });
@@ -338,7 +341,7 @@ describe("the handshake, between two nodes", () => {
   });
 });
 
-describe("pinning a peer's incarnation at first contact", () => {
+describe("storing (pinning) a peer's incarnation, the ID of its data directory, at first contact", () => {
   it("happens once on each side, and the link waits until the pin is durable", async () => {
     world = await World.of("n1", "n2");
     const durable = gateway();
@@ -381,7 +384,7 @@ describe("pinning a peer's incarnation at first contact", () => {
     expect(b.heard.contacts).toHaveLength(1);
   });
 
-  it("refuses the link if the pin cannot be stored, and retries at the next attempt", async () => {
+  it("refuses the link while storing fails, and establishes it on a later dial once storing succeeds", async () => {
     world = await World.of("n1", "n2");
     let refuse = true;
     const b = await world.open("n2", {

@@ -136,7 +136,7 @@ describe("a member that receives a join request", () => {
     expect(node.heard.notices.map(({ event }) => event)).toEqual(Array(3).fill("strangerRefused"));
   });
 
-  it("closes the connection with a notice on garbage, an oversized frame or silence", async () => {
+  it("closes the connection and logs a failed join if the client sends garbage, an oversized frame or nothing", async () => {
     const { node, asked } = await memberThat(world, MEMBER, "n1", { settings: { handshakeMsMax: 60 } });
     for (const bytes of [
       Buffer.alloc(100),
@@ -202,7 +202,7 @@ describe("a member that receives a join request", () => {
     expect(node.heard.notices).toEqual([]);
   });
 
-  it('can list 1,000 members, and responds "retry later" if the list exceeds the frame limit', async () => {
+  it('returns a list of 1,000 members in full, but responds "retry later" if a list of 5,000 exceeds the frame limit', async () => {
     const many = (count: number): JoinReply => ({
       ...MEMBER,
       members: [...Array.from({ length: count }, (_, at) => member(`m${at}`)), member("n9")],
@@ -231,28 +231,28 @@ describe("a member that receives a join request", () => {
   });
 });
 
-describe("a response to a join request", () => {
+describe("a joining node that gets a response to its join request", () => {
   it.each<[string, Record<string, unknown>, message: string]>([
     ["of no known kind", { kind: "welcome" }, "malformed"],
     ["without its members", { kind: "member", clusterId: "cluster-a" }, "malformed"],
     ["with an invalid member", { ...MEMBER, members: [{ ...member("n9"), id: "?" }] }, "malformed"],
-    ["that does not name the node", { ...MEMBER, members: [member("n1")] }, "omits the node"],
+    ["whose member list omits the joining node", { ...MEMBER, members: [member("n1")] }, "omits the node"],
     [
-      "that lists another incarnation of the node",
+      "that lists the joining node with another incarnation (data directory ID)",
       { ...MEMBER, members: [{ ...member("n9"), incarnation: incarnationOf("x") }] },
       "omits the node",
     ],
     ["for another cluster", { ...MEMBER, clusterId: "cluster-b" }, "other cluster"],
     ["that redirects to an invalid address", { kind: "redirect", peer: "nowhere" }, "malformed"],
     ["with a non-numeric retry delay", { kind: "later", detail: "x", retryMs: "soon" }, "malformed"],
-  ])("%s is treated as an unreachable member", async (_title, fields, message) => {
+  ])("%s discards it, and reports the responding member as unreachable", async (_title, fields, message) => {
     const raw = await someoneThat(sealedAnswer(SECRET, fields, JOIN));
     const request = { ...REQUEST, clusterId: "cluster-a" };
     const outcome = await ask([`127.0.0.1:${raw.port}`], { request });
     expect(outcome).toEqual({ kind: "unreachable", detail: expect.toBeMessage(`join reply: ${message}`) });
   });
 
-  it("without a valid MAC is treated as an unreachable member, even if it is a refusal", async () => {
+  it("without a valid MAC reports the responding member as unreachable, even if the response is a refusal", async () => {
     for (const [secret, fields] of [
       ["guess", MEMBER],
       ["guess", { kind: "refused", code: "removed", detail: "go away" }],
@@ -266,7 +266,7 @@ describe("a response to a join request", () => {
     expect(await ask([`127.0.0.1:${link.port}`])).toMatchObject({ kind: "unreachable" });
   });
 
-  it("from a newer version is accepted: an unknown refusal code becomes malformed, and the retry delay is capped", async () => {
+  it('from a newer version reads an unknown refusal code as "malformed", and caps a huge retry delay at 60 s', async () => {
     const raw = await someoneThat(
       sealedAnswer(SECRET, { kind: "refused", code: "tuesday", detail: "Not on Tuesdays.", more: [1] }, JOIN),
     );
@@ -279,7 +279,7 @@ describe("a response to a join request", () => {
     expect(await ask([`127.0.0.1:${patient.port}`])).toEqual({ ...LATER, retryMs: 60_000 });
   });
 
-  it("that times out or exceeds the frame limit is abandoned", async () => {
+  it("too late or in an oversized frame gives up, and reports the timeout or the frame's size", async () => {
     const short = { settings: { ...SETTINGS, handshakeMsMax: 500, joinMsMax: 1 } };
     const silent = await someoneThat(() => undefined);
     expect(await ask([`127.0.0.1:${silent.port}`], short)).toMatchObject({
@@ -295,7 +295,7 @@ describe("a response to a join request", () => {
     });
   });
 
-  it("is rejected if its MAC covers the challenge of another connection", async () => {
+  it("whose MAC was made for another connection reports the responding member as unreachable", async () => {
     const stale = Buffer.from("x");
     const raw = await someoneThat((_challenge, hello) => {
       const json = Buffer.from(JSON.stringify(MEMBER));

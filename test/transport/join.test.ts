@@ -12,7 +12,7 @@ beforeEach(async () => {
 });
 afterEach(() => world.close());
 
-describe("asking to join", () => {
+describe("asking a cluster's members to let a new node join", () => {
   it("delivers the request to the member's handler, and returns its response", async () => {
     const { node, asked, address } = await memberThat(world, MEMBER);
     expect(await ask([address])).toEqual(MEMBER);
@@ -35,7 +35,7 @@ describe("asking to join", () => {
     expect(await ask([address])).toEqual(answer);
   });
 
-  it("follows a redirect to the leader, and takes its response as final", async () => {
+  it('follows a redirect to the leader, and returns the leader\'s "retry later" without trying the next address', async () => {
     const leader = await memberThat(world, LATER, "n2");
     const follower = await memberThat(world, { kind: "redirect", peer: leader.address });
     const third = await memberThat(world, MEMBER, "n3");
@@ -52,7 +52,7 @@ describe("asking to join", () => {
     expect(await ask([dead, nowhere.address, unsure.address])).toEqual(LATER);
   });
 
-  it("stops at a redirect loop", async () => {
+  it('returns "unreachable" if two members redirect to each other, after asking each of them once', async () => {
     const one = await memberThat(world, { kind: "redirect", peer: world.relay("n2").address });
     const two = await memberThat(world, { kind: "redirect", peer: one.address }, "n2");
     expect(await ask([one.address])).toEqual({
@@ -73,7 +73,7 @@ describe("asking to join", () => {
     expect(stranger.node.heard.notices.map(({ event }) => event)).toEqual(["strangerRefused"]);
   });
 
-  it("can be aborted before or during a request", async () => {
+  it('returns "unreachable" and sends no further request if its signal is aborted before or during a request', async () => {
     const gate = gateway();
     const { asked, address } = await memberThat(world, async () => {
       await gate.passed;
@@ -117,13 +117,16 @@ describe("asking to join", () => {
       /\d{4}/,
     ],
     ["a setting out of range", { settings: { joinMsMax: 0 } }, "invalidOptions", "joinMsMax"],
-  ])("rejects %s with an explanatory error", async (title, changes, code, ...values) => {
-    const refusal = await ask(["127.0.0.1:1"], changes).catch((error: unknown) => error);
-    expect(refusal).toBeInstanceOf(TransportError);
-    expect(refusal).toMatchObject({ code, message: expect.toBeMessage(`join with ${title}`, ...values) });
-  });
+  ])(
+    "throws an error that explains the problem if it is given %s",
+    async (title, changes, code, ...values) => {
+      const refusal = await ask(["127.0.0.1:1"], changes).catch((error: unknown) => error);
+      expect(refusal).toBeInstanceOf(TransportError);
+      expect(refusal).toMatchObject({ code, message: expect.toBeMessage(`join with ${title}`, ...values) });
+    },
+  );
 
-  it("works without a secret on loopback, but then refuses redirects and peer addresses outside loopback", async () => {
+  it("succeeds without a secret on loopback, but then refuses a redirect to a non-loopback address, or a joining node that has one", async () => {
     const open = { secret: "" };
     const { address, asked } = await memberThat(world, MEMBER, "n1", open);
     expect(await ask([address], open)).toEqual(MEMBER);

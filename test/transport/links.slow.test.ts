@@ -85,7 +85,7 @@ describe("a link between two nodes", () => {
     }
   });
 
-  it("carries a large packet and many small ones in between", async () => {
+  it("delivers a 3 MB packet intact and in its place between 199 small packets", async () => {
     const [a, b] = await pair();
     const large = largePacket(a, b);
     for (let at = 0; at < 100; at++) a.transport.send(b.id, digest(at));
@@ -139,7 +139,7 @@ describe("a link between two nodes", () => {
     expect(a.heard.notices.filter((notice) => notice.event === "dialFailed").length).toBeLessThanOrEqual(2);
   });
 
-  it("is dialled at once, in spite of a long backoff, when the peer itself dials", async () => {
+  it("is redialled at once, despite a 60 s backoff, when an incoming connection shows that the peer is back", async () => {
     world = await World.of("n1", "n2");
     const a = await world.open("n1", { settings: { reconnectMsMin: 60_000, reconnectMsMax: 60_000 } });
     await until(() => a.heard.links.includes("-n2"));
@@ -147,7 +147,7 @@ describe("a link between two nodes", () => {
     await until(() => isUp(a, "n2"));
   });
 
-  it("backs off if it keeps being replaced, as when two nodes share one identity", async () => {
+  it("reconnects with growing delays if two nodes with the same identity keep replacing each other's connection", async () => {
     world = await World.of("n1", "n2");
     const settings = { reconnectMsMin: 5, reconnectMsMax: 60_000, keepaliveMs: 10_000 };
     const b = await world.open("n2", { settings });
@@ -167,7 +167,7 @@ describe("a link between two nodes", () => {
     expect(b.heard.contacts).toHaveLength(1);
   });
 
-  it("counts the bytes sent to a peer across reconnects", async () => {
+  it("keeps adding to its count of bytes sent after a reconnect, instead of restarting from 0", async () => {
     const [a, b] = await pair();
     const sent = (): number => a.transport.sentToPeers().get(b.id) ?? -1;
     const before = sent();
@@ -183,7 +183,7 @@ describe("a link between two nodes", () => {
     expect(sent() - before).toBe(2 * one);
   });
 
-  it("measures the round-trip time, and drops the measurement when it goes down", async () => {
+  it("reports a round-trip time while it is up, and none after the peer has shut down", async () => {
     const [a, b] = await pair();
     const trip = a.transport.roundTrips().get(b.id) ?? -1;
     expect(trip).toBeGreaterThan(0);
@@ -262,7 +262,7 @@ describe("a link between two nodes", () => {
     await until(() => indexes(b).at(-1) === 9);
   });
 
-  it("drops a packet longer than any frame may be, with a notice, and keeps the link", async () => {
+  it("drops and logs a packet that exceeds the maximum frame size, and still delivers the next packet", async () => {
     const [a, b] = await pair({ settings: { frameBytesMax: 1000, queueBytesMax: 10_000 } });
     const offer = {
       meta: {
@@ -288,7 +288,7 @@ describe("a link between two nodes", () => {
     expect(a.transport.dropped().get(b.id)).toBe(1);
   });
 
-  it("drops packets for a node that is no peer", async () => {
+  it("ignores a packet addressed to a node that is not a peer, without throwing or reporting that node as unreachable", async () => {
     const [a] = await pair();
     a.transport.send(nodeId("n9"), digest(1));
     await eventually(() => expect(a.heard.links).not.toContain("-n9"));

@@ -38,7 +38,7 @@ async function refusalOf(changes: Partial<TransportOptions>): Promise<[string, s
   }
 }
 
-describe("opening a transport", () => {
+describe("opening the transport between nodes", () => {
   it("requires a secret if the listen address, its own address or a peer's address is not loopback", async () => {
     const exposed = { id: nodeId("n2"), address: "10.0.0.7:4100", incarnation: undefined };
     const [code, message] = await refusalOf({ secret: "", peers: [exposed] });
@@ -89,7 +89,7 @@ describe("opening a transport", () => {
     expect(message).toMatch(/^[A-Z"0-9].*\.$/);
   });
 
-  it("fails with a specific error if the port is in use or the address is not local", async () => {
+  it("fails with addressInUse if the port is taken, and with cannotListen if the address does not belong to this machine", async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     const address = server.address();
@@ -100,7 +100,7 @@ describe("opening a transport", () => {
     expect((await refusalOf({ listen: { host: "192.0.2.1", port: 0 } }))[0]).toBe("cannotListen");
   });
 
-  it("recognizes loopback hosts, and no look-alike names", () => {
+  it("treats 127.x.x.x, ::1 and localhost as loopback, but not 0.0.0.0 or names such as localhost.example.org", () => {
     for (const host of ["127.0.0.1", "127.8.9.10", "::1", "localhost"]) expect(isLoopback(host)).toBe(true);
     for (const host of [
       "0.0.0.0",
@@ -141,7 +141,7 @@ describe("opening a transport", () => {
 });
 
 describe("closing a transport", () => {
-  it("leaves nothing behind that would keep the process alive", async () => {
+  it("during a snapshot download and a join leaves no timer or socket that would keep the process alive", async () => {
     const script = fileURLToPath(new URL("./open-and-close.ts", import.meta.url));
     // The child fails if a timer is left, and never exits if a socket is left.
     const { stdout } = await promisify(execFile)(process.execPath, [script], { timeout: 60_000 });

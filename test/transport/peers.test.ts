@@ -40,8 +40,8 @@ function noticesOf(node: TestNode, event: string): string[] {
   return node.heard.notices.filter((notice) => notice.event === event).map(({ detail }) => detail);
 }
 
-describe("changing the peers", () => {
-  it("links a node that was added, both ways, and leaves the others alone", async () => {
+describe("changing a transport's peer list with setPeers()", () => {
+  it("connects an added node in both directions, and does not interrupt the existing links", async () => {
     world = await World.of("n1", "n2", "n3");
     const [a, b] = (await linked(["n1", "n2"])) as [TestNode, TestNode];
     const c = await world.open("n3", { peers: [], unknownPeers: true });
@@ -79,7 +79,7 @@ describe("changing the peers", () => {
     expect([...a.transport.dropped().keys()]).toEqual(["n2"]);
   });
 
-  it("changes nothing when the same peers are given again", async () => {
+  it("causes no reconnect and no link event if the list is the same as before", async () => {
     world = await World.of("n1", "n2");
     const [a, b] = (await linked(["n1", "n2"])) as [TestNode, TestNode];
     const before = [a.heard.links.length, b.heard.links.length, world.relay("n2").recorded.length];
@@ -137,7 +137,7 @@ describe("changing the peers", () => {
     await until(() => relay?.connections === 0);
   });
 
-  it("calls no event handler synchronously", async () => {
+  it("reports a removed peer as unreachable and logs a malformed address only after the call has returned", async () => {
     world = await World.of("n1", "n2");
     const [a] = (await linked(["n1", "n2"])) as [TestNode, TestNode];
     const said = JSON.stringify(a.heard);
@@ -147,7 +147,7 @@ describe("changing the peers", () => {
     expect(noticesOf(a, "badPeer")).toEqual([expect.toBeMessage("malformed peer address", "n7", "nowhere")]);
   });
 
-  it("skips the local node, duplicates, and non-loopback addresses if there is no secret", async () => {
+  it("ignores an entry for the local node and a duplicate entry, and logs and skips a non-loopback address if there is no secret", async () => {
     world = await World.of("n1", "n2");
     const a = await world.open("n1", { secret: "", peers: [] });
     const b = await world.open("n2", { secret: "", peers: ["n1"] });
@@ -159,7 +159,7 @@ describe("changing the peers", () => {
     expect(noticesOf(a, "badPeer")).toEqual([expect.toBeMessage("peer off loopback", "n3", "10.0.0.7:4100")]);
   });
 
-  it("raises and lowers the connection limit with the number of peers", async () => {
+  it("sets the limit on incoming connections to 64 plus 8 per peer, and connections beyond it are closed", async () => {
     world = await World.of("n1");
     const a = await world.open("n1", { peers: [], settings: { handshakeMsMax: 20_000 } });
     const nobody = (id: string): Peer => ({ id: nodeId(id), address: "nowhere", incarnation: undefined });
@@ -180,7 +180,7 @@ describe("changing the peers", () => {
     }
   });
 
-  it("does nothing once the transport is closed", async () => {
+  it("emits no event and opens no link after the transport has been closed", async () => {
     world = await World.of("n1", "n2");
     const [a] = (await linked(["n1", "n2"])) as [TestNode, TestNode];
     await a.close();
@@ -192,25 +192,29 @@ describe("changing the peers", () => {
   });
 });
 
-describe("the incarnation of a peer", () => {
+describe("the incarnation (data directory ID) of a peer", () => {
   it.each<[string, OpenOptions]>([
-    ["was pinned at first contact", { pins: {} }],
+    ["was stored at first contact", { pins: {} }],
     ["was known from the start", { pins: pinsOf("n2") }],
-  ])("that %s is not overridden by a configuration, which only causes a notice", async (_title, options) => {
-    world = await World.of("n1", "n2");
-    const [a, b] = (await linked(["n1", "n2"], options)) as [TestNode, TestNode];
-    const before = a.heard.links.length;
-    for (let time = 0; time < 2; time++) a.transport.setPeers([world.peer("n2", incarnationOf("other"))], []);
-    await until(() => noticesOf(a, "badPeer").length > 0);
-    expect(noticesOf(a, "badPeer")).toEqual([
-      expect.toBeMessage("peer has another incarnation", "n2", incarnationOf("n2"), /[0-9a-f]{32}/),
-    ]);
-    await expectPacketFrom(a, b, 1);
-    await expectPacketFrom(b, a, 2);
-    expect(a.heard.links).toHaveLength(before);
-  });
+  ])(
+    "that %s is kept if a configuration names another incarnation: the conflict is logged once, and the link stays up",
+    async (_title, options) => {
+      world = await World.of("n1", "n2");
+      const [a, b] = (await linked(["n1", "n2"], options)) as [TestNode, TestNode];
+      const before = a.heard.links.length;
+      for (let time = 0; time < 2; time++)
+        a.transport.setPeers([world.peer("n2", incarnationOf("other"))], []);
+      await until(() => noticesOf(a, "badPeer").length > 0);
+      expect(noticesOf(a, "badPeer")).toEqual([
+        expect.toBeMessage("peer has another incarnation", "n2", incarnationOf("n2"), /[0-9a-f]{32}/),
+      ]);
+      await expectPacketFrom(a, b, 1);
+      await expectPacketFrom(b, a, 2);
+      expect(a.heard.links).toHaveLength(before);
+    },
+  );
 
-  it("that was pinned at first contact stays pinned after a configuration confirms it and then drops the peer", async () => {
+  it("that was stored at first contact is remembered after the peer is dropped, so that re-adding it with another incarnation logs a conflict", async () => {
     world = await World.of("n1", "n2");
     const [a] = (await linked(["n1", "n2"], { pins: {} })) as [TestNode, TestNode];
     a.transport.setPeers([world.peer("n2", incarnationOf("n2"))], []);
@@ -236,7 +240,7 @@ describe("the incarnation of a peer", () => {
   });
 });
 
-describe("a node that was removed", () => {
+describe("a node that was removed from the cluster", () => {
   it('is refused with the reason "removed", which is logged once however often it dials', async () => {
     world = await World.of("n1", "n2");
     const [a, b] = (await linked(["n1", "n2"])) as [TestNode, TestNode];
@@ -257,7 +261,7 @@ describe("a node that was removed", () => {
     expect(a.heard.links.at(-1)).toBe("-n2");
   });
 
-  it("is also refused under its old ID with a new data directory", async () => {
+  it('is refused with the reason "unknownNode" if it returns under its old ID with a new data directory', async () => {
     world = await World.of("n1", "n2");
     const a = await world.open("n1", { peers: [] });
     a.transport.setPeers([], [{ id: nodeId("n2"), incarnation: incarnationOf("n2") }]);

@@ -20,7 +20,7 @@ function restarted(...peers: readonly Peer[]): Roster {
   return new Roster(peers, () => Promise.resolve(), true);
 }
 
-describe("a peer's incarnation that is known at startup", () => {
+describe("a peer's incarnation (data directory ID) that is known at startup", () => {
   it("can be replaced if it came only from an uncommitted configuration that was rolled back", async () => {
     const roster = restarted(n2, peer("n4", first, false));
     expect(roster.replace([n2], [])).toEqual([]);
@@ -30,7 +30,7 @@ describe("a peer's incarnation that is known at startup", () => {
     expect(roster.allows(n4, first)).toBe(false);
   });
 
-  it("excludes every other incarnation while its configuration is active", async () => {
+  it("is accepted, and another incarnation of that peer is refused, while the configuration that names it is in effect", async () => {
     for (const met of [true, false]) {
       const roster = restarted(n2, peer("n4", first, met));
       expect(await roster.verify(n4, second)).toMatch(/^n4 is known with incarnation/);
@@ -39,7 +39,7 @@ describe("a peer's incarnation that is known at startup", () => {
     }
   });
 
-  it("is permanent if it was pinned at first contact, whatever a later configuration says", async () => {
+  it("is kept if the peer was once contacted under it, so that another incarnation is refused even if a later configuration names it", async () => {
     const roster = restarted(n2, peer("n4", first, true));
     roster.replace([n2], []);
     expect(roster.replace([n2, peer("n4", second)], [])).toHaveLength(1);

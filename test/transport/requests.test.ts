@@ -72,7 +72,7 @@ describe("a connection for requests forwarded between nodes", () => {
     expect(sent.map(({ events }) => events)).toEqual(numbers.map((number) => [[`to ${number}`, true]]));
   });
 
-  it("preserves objects, undefined, large numbers and bytes", async () => {
+  it("delivers a request body with nested objects, undefined, large numbers and bytes unchanged", async () => {
     const [a] = await connect();
     const body = {
       kind: "x",
@@ -96,7 +96,7 @@ describe("a connection for requests forwarded between nodes", () => {
     expect(events).toHaveProperty("0.0.length", 8 << 20);
   });
 
-  it("streams responses until the last one", async () => {
+  it("delivers several responses to one request, and ignores any that are sent after the response marked as last", async () => {
     const [a] = await connect();
     const { events } = send(a, "stream");
     await roundTrip(a);
@@ -112,7 +112,7 @@ describe("a connection for requests forwarded between nodes", () => {
     expect(received[0]?.isCancelled).toBe(false);
   });
 
-  it("notifies the peer of a cancellation, and ignores responses that are under way", async () => {
+  it("notifies the peer when the caller cancels a request, and drops responses that were already in flight", async () => {
     const [a] = await connect();
     const { events, cancel } = send(a, "stream");
     await roundTrip(a);
@@ -150,7 +150,7 @@ describe("a connection for requests forwarded between nodes", () => {
     expect(Buffer.concat(world.relay("n2").recorded.flat()).includes("/raft/requests")).toBe(false);
   });
 
-  it("is cut off when the dialler is removed from the cluster", async () => {
+  it("is closed when the sending node is removed from the cluster: its pending request is reported as lost, and no later request arrives", async () => {
     const [a, b] = await connect();
     const { events } = send(a, "pending");
     await roundTrip(a);
@@ -162,7 +162,7 @@ describe("a connection for requests forwarded between nodes", () => {
   });
 });
 
-describe("the limits of a connection for forwarded requests", () => {
+describe("a connection for forwarded requests, at its size limits,", () => {
   const SMALL = { settings: { ...PATIENT, queueBytesMax: 65_536, frameBytesMax: 32_768 } };
   const BLOCK = new Uint8Array(16_000);
 
@@ -170,7 +170,7 @@ describe("the limits of a connection for forwarded requests", () => {
     return heard.notices.map(({ event }) => event);
   }
 
-  it("close it when too many bytes of requests are queued, so that no request is skipped", async () => {
+  it("closes when the queued requests exceed the byte limit, and reports them all as lost instead of skipping one", async () => {
     const [a] = await connect(SMALL);
     const sent = Array.from({ length: 6 }, () => send(a, BLOCK));
     expect(sent.map(({ cancel }) => cancel !== undefined)).toEqual([true, true, true, true, true, false]);
@@ -180,7 +180,7 @@ describe("the limits of a connection for forwarded requests", () => {
     expect(noticesOf(a)).toContain("requestQueueFull");
   });
 
-  it("close it when too many bytes of responses are queued", async () => {
+  it("closes when the queued responses exceed the byte limit, and the last request is reported as lost", async () => {
     const [a, b] = await connect({}, SMALL);
     const sent = Array.from({ length: 6 }, () => send(a, "request"));
     await roundTrip(a);
@@ -190,13 +190,13 @@ describe("the limits of a connection for forwarded requests", () => {
     expect(noticesOf(b)).toContain("requestQueueFull");
   });
 
-  it("refuse a request that does not fit in a frame", async () => {
+  it("refuses to send a request that exceeds the maximum frame size, and logs it as too long", async () => {
     const [a] = await connect(SMALL);
     expect(send(a, new Uint8Array(32_768)).cancel).toBeUndefined();
     expect(noticesOf(a)).toContain("packetTooLong");
   });
 
-  it("end a stream that fills the queue, and keep the other requests", async () => {
+  it("ends a stream of responses that fills the send queue as lost, and still answers another pending request", async () => {
     const [a] = await connect({}, SMALL);
     const [stream, other] = [send(a, "stream"), send(a, "other")];
     await roundTrip(a);
@@ -269,9 +269,9 @@ describe("a connection for forwarded requests from a faulty peer", () => {
     ["repeats an id", pack([2, 1, "again"])],
     ["is a response", pack([5, 1, "response"])],
     ["has an unknown kind", pack([99, 2])],
-    ["contains an extension", pack([2, 2, new Date(0)])],
+    ["contains a MessagePack extension type", pack([2, 2, new Date(0)])],
     ["is nested too deeply", Uint8Array.of(0x93, 2, 2, ...Array(20).fill([0x81, 0xa0]).flat(), 0)],
-  ])("is closed by a message that %s, and the link stays up", async (_, payload) => {
+  ])("is closed by a message that %s, while the Raft link to that peer stays up", async (_, payload) => {
     const b = await openAcceptor();
     const { link, requests } = await dial(b);
     const payloads = [pack([2, 1, "first"]), payload, pack([2, 3, "later"])];

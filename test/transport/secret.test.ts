@@ -33,7 +33,7 @@ function strangersAt(nodes: readonly TestNode[]): number {
 }
 
 describe("rotating the cluster secret", () => {
-  it("node by node (add, prefer, drop the old secret) never refuses a node", async () => {
+  it("node by node in three rounds (add the new secret, prefer it, drop the old) never gets a reconnecting node refused", async () => {
     const { nodes, secrets } = await cluster();
     const steps = [[OLD, NEW], [NEW, OLD], [NEW]];
     for (const step of steps) {

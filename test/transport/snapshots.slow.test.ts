@@ -85,7 +85,7 @@ function ask(
 }
 
 describe("a snapshot download", () => {
-  it("arrives whole, in chunks that are awaited one by one", async () => {
+  it("delivers the whole file in chunks, and waits for the receiver to write each chunk before it delivers the next", async () => {
     const sink = new Sink();
     const token = a.transport.offer(path, BYTES);
     expect(await b.transport.fetchSnapshot(nodeId("n1"), offerOf(token), sink, NEVER)).toBe(true);
@@ -149,7 +149,7 @@ describe("a snapshot download", () => {
     expect(attempts).toBeGreaterThanOrEqual(2);
   });
 
-  it("stops without a sender error when the offer is withdrawn midway", async () => {
+  it("fails for the receiver, and logs no error on the sender, if the sender withdraws the snapshot midway", async () => {
     const token = a.transport.offer(path, BYTES);
     const sink = new Sink();
     sink.onChunk = () => a.transport.withdraw(token);
@@ -169,7 +169,7 @@ describe("a snapshot download", () => {
     expect(sink.chunks).toHaveLength(1);
   });
 
-  it("fails with a notice when the receiver cannot write a chunk", async () => {
+  it("fails and logs the write error if the receiver cannot write a chunk", async () => {
     const token = a.transport.offer(path, BYTES);
     const sink = new Sink();
     sink.onChunk = () => Promise.reject(new Error("the disk is full"));
@@ -189,7 +189,7 @@ describe("a snapshot download", () => {
     expect(sink.offset).toBeLessThan(BYTES);
   });
 
-  it("is refused when the file is shorter than was offered", async () => {
+  it("fails before any byte is delivered if the sender's file is shorter than the length that it announced", async () => {
     const short = join(directory, "short");
     await writeFile(short, content.subarray(0, 5000));
     const token = a.transport.offer(short, 10_000);

@@ -40,8 +40,8 @@ function hello(changes: Record<string, unknown> = {}): Record<string, unknown> {
   };
 }
 
-describe("a peer that is not yet in the local configuration", () => {
-  it("is linked in both directions while it stays connected, and is forgotten afterwards", async () => {
+describe("a peer that connects before the local node's configuration names it (an unknown peer)", () => {
+  it("can exchange packets in both directions while it stays connected, and is no longer dialled after it disconnects", async () => {
     const [a, leader] = await lagging();
     await until(() => isUp(leader, "n1") && isUp(a, "n4"));
     leader.transport.send(a.id, { kind: "digest", index: 1, digest: 1 });
@@ -78,7 +78,7 @@ describe("a peer that is not yet in the local configuration", () => {
     await until(() => world.relay("n4").refused > refused + 2);
   });
 
-  it("is refused during bootstrap, when all members are known", async () => {
+  it('is refused with the reason "unknownNode" while the cluster is bootstrapping, and is accepted afterwards', async () => {
     const [a, leader] = await lagging({ unknownPeers: false });
     await until(() => leader.heard.refusals.length > 0);
     expect(leader.heard.refusals[0]).toMatchObject({ peer: "n1", refusal: "unknownNode" });
@@ -104,7 +104,7 @@ describe("a peer that is not yet in the local configuration", () => {
     }
   });
 
-  it("is refused if another incarnation with the same ID is connected", async () => {
+  it("is refused if a node with the same ID but another incarnation (data directory) is already connected", async () => {
     const [a, leader] = await lagging();
     await until(() => isUp(leader, "n1"));
     const twin = hello({ fromIncarnation: incarnationOf("twin") });
@@ -133,8 +133,8 @@ describe("a peer that is not yet in the local configuration", () => {
   });
 });
 
-describe("a peer that moved", () => {
-  it("is dialled at its announced address before the configuration has that address", async () => {
+describe("a peer that announces an address that the configuration does not have", () => {
+  it("is dialled at the announced address, and the link stays up when the configuration later adopts that address", async () => {
     world = await World.of("n1", "n2");
     const pins = { n1: incarnationOf("n1"), n2: incarnationOf("n2") };
     const a = await world.open("n1", { pins });
@@ -191,7 +191,7 @@ describe("a peer that moved", () => {
     await until(() => isUp(a, "n2"), 10_000);
   });
 
-  it("is not dialled at a non-loopback address without a secret", async () => {
+  it("is not dialled at an announced non-loopback address if no cluster secret is set", async () => {
     world = await World.of("n1", "n4");
     const a = await world.open("n1", { peers: [], unknownPeers: true, secret: "" });
     relay = await Relay.open();
@@ -217,7 +217,7 @@ describe("a node's announcement of its addresses", () => {
     api: "http://127.0.0.1:4004",
   };
 
-  it("is delivered if it describes the sender", async () => {
+  it("is delivered to the receiver's packet handler if it carries the sender's own node ID and data directory ID", async () => {
     const [a, leader] = await lagging();
     await until(() => isUp(leader, "n1"));
     const packet: Packet = { kind: "announce", member, wantsVote: true };
@@ -227,9 +227,9 @@ describe("a node's announcement of its addresses", () => {
   });
 
   it.each<[string, Partial<Member>]>([
-    ["another node", { id: nodeId("n2") }],
-    ["another data directory", { incarnation: incarnationOf("n2") }],
-  ])("about %s closes the link", async (_title, changes) => {
+    ["another node ID", { id: nodeId("n2") }],
+    ["another data directory ID", { incarnation: incarnationOf("n2") }],
+  ])("that describes %s than the sender's closes the link, and is not delivered", async (_title, changes) => {
     world = await World.of("n1");
     const a = await world.open("n1", { peers: [], unknownPeers: true });
     const { peer } = await introduce(a.transport.port, hello(), SECRET);

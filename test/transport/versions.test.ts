@@ -68,8 +68,8 @@ async function dialling(
   return { a, peer };
 }
 
-describe("a peer whose protocol version is one higher", () => {
-  it("gets the newest common version, and its unknown packets are skipped with one notice", async () => {
+describe("a peer whose newest protocol version is one above this node's", () => {
+  it("negotiates this node's newest version, and its packets of unknown kinds are skipped and logged once", async () => {
     const { b, peer, version } = await dialledBy(NEWER);
     expect(version).toBe(VERSIONS.max);
     peer.socket.write(Buffer.concat([NEWER_KIND, HEARTBEAT, NEWER_MESSAGE, NEWER_KIND].map(raw)));
@@ -87,7 +87,7 @@ describe("a peer whose protocol version is one higher", () => {
     expect(peer.closed).toBe(false);
   });
 
-  it("may send unknown packets and extra pong fields on the link that this node dialled", async () => {
+  it("keeps the link that this node dialled even if it replies with packets of unknown kinds and pongs with extra fields", async () => {
     const { a, peer } = await dialling(NEWER, VERSIONS.max);
     const [, sequence] = unpackr.unpack(await peer.payload()) as number[];
     peer.socket.write(Buffer.concat([NEWER_KIND, NEWER_KIND, [1, sequence, "more"]].map(raw)));
@@ -107,7 +107,7 @@ describe("a peer whose protocol version is one higher", () => {
     expect(b.heard.packets).toEqual([]);
   });
 
-  it("may send unknown packets, whereas the same packets from a peer of the same version close the link", async () => {
+  it("is the only peer that may send packets of unknown kinds: from a peer of this node's own version they close the link", async () => {
     for (const garbage of [NEWER_KIND, NEWER_MESSAGE]) {
       const { b, peer } = await dialledBy(VERSIONS);
       peer.socket.write(raw(garbage));

@@ -58,14 +58,14 @@ describe("GET /v1/permissions", () => {
     expect(await read(bench, "operate")).toMatchObject({ operator: true });
   });
 
-  it("reports everything but the management of tokens while no token is required", async () => {
+  it("reports full access, except token management, to a caller with an unknown token while authentication is off", async () => {
     const everything = { read: [""], count: [""], write: [""], policies: [""], operate: [""] };
     expect(await read(makeBench(), "unknown")).toEqual({ may: everything, operator: false });
     expect(await read(makeBench(), OPERATOR)).toEqual({ token: "operator", may: everything, operator: true });
   });
 });
 
-describe("the permission that a route declares", () => {
+describe("with authentication required, the route", () => {
   // The views exist only with a built dashboard. page.test.ts loads them without a token.
   // The route for gateways has no 401 or 403. forward-auth.test.ts checks its permissions.
   const served = OPERATIONS.filter(
@@ -73,7 +73,7 @@ describe("the permission that a route declares", () => {
       !["/counters", "/limits", "/subjects", "/operations"].includes(path) && !forwardAuth,
   );
   it.each(served.map((one) => [`${one.method} ${one.path}`, one] as const))(
-    "%s refuses only the callers without that permission, and a refused request changes nothing",
+    "%s refuses exactly the callers that lack its declared permission, and a refused request changes nothing",
     async (_name, operation) => {
       // The example of a batch has a decrement, which `increment` does not allow.
       const users = usersOf(operation.path === "/v1/batch" ? "count" : operation.permission);
@@ -92,7 +92,7 @@ describe("the permission that a route declares", () => {
   );
 
   it.each(OPERATIONS.filter(({ method }) => method !== "GET"))(
-    "$method $path checks the caller before it parses the body",
+    "$method $path answers an unauthorized caller's malformed JSON with 401 or 403, not with a parse error",
     async (operation) => {
       const bench = await closedBench();
       const sent = requestOf(operation);
@@ -150,7 +150,7 @@ describe("an API token that is limited to key prefixes", () => {
     expect(bench.service.counter("stock:apples")).toBeUndefined();
   });
 
-  it("is refused a sum that covers keys it may not read", async () => {
+  it("gets NOT_ALLOWED for a sum that includes keys outside its prefixes", async () => {
     const bench = await shopBench();
     const headers = bearer("shop");
     expect((await get(bench, "/v1/sum?prefix=stock:", headers)).status).toBe(200);
@@ -252,7 +252,7 @@ describe("when authentication is required", () => {
   });
 });
 
-it("reports each change of tokens or access with the operator's name, and counts refused requests", async () => {
+it("each change of tokens or access settings is reported with the operator's name, and a request without a token is counted as refused", async () => {
   const service = new MemoryService();
   const told: unknown[] = [];
   const refused = vi.fn();
@@ -284,13 +284,13 @@ it("reports each change of tokens or access with the operator's name, and counts
 describe("API tokens", () => {
   const SHOP = '{"name":"shop","may":{"count":["stock:"]},"expires":"1h"}';
 
-  it("can be created and listed only by an operator, even while authentication is off", async () => {
+  it("cannot be created or listed by an anonymous client, even while authentication is off", async () => {
     const bench = makeBench();
     await expectRefusal(await post(bench, "/v1/tokens", { body: SHOP }), "TOKEN_REQUIRED", /operator/);
     await expectRefusal(await get(bench, "/v1/tokens"), "TOKEN_REQUIRED");
   });
 
-  it("are returned only on creation, and never stored or listed in plain text", async () => {
+  it("show their secret in the creation response, but neither the stored settings nor the token list contain it", async () => {
     const bench = makeBench();
     const headers = bearer(OPERATOR);
     const made = await post(bench, "/v1/tokens", { headers, body: SHOP });
@@ -316,7 +316,7 @@ describe("API tokens", () => {
   });
 
   it.each([[["a:"]], [["", "a:"]]])(
-    "cannot have the operate permission limited to the key prefixes %j, and neither can anonymous clients",
+    "get INVALID_BODY if the cluster-wide operate permission is limited to the key prefixes %j, as do anonymous permissions",
     async (operate) => {
       const bench = makeBench();
       const headers = { ...bearer(OPERATOR), "Content-Type": "application/json" };
@@ -337,7 +337,7 @@ describe("API tokens", () => {
     },
   );
 
-  it("keep working if they were stored with a key prefix on the operate permission, which new tokens cannot have", async () => {
+  it("that were stored with a key prefix on the operate permission, which is now invalid, may still list tokens", async () => {
     const bench = await closedBench();
     await setting(bench, "token:old", { hash: hashOfToken("old"), may: { operate: ["a:"] } });
     expect((await get(bench, "/v1/tokens", bearer("old"))).status).toBe(200);

@@ -31,7 +31,7 @@ function ask(method: string, path: string, headers: Readonly<Record<string, stri
 
 describe("a request from the origin of a cluster member", () => {
   it.each([OTHER, "http://127.0.0.1:4000", "http://localhost:4000", "http://[::1]:4000"])(
-    "may read and write, and gets the CORS headers: %s",
+    "with Origin %s may read and write, and gets the CORS headers",
     async (origin) => {
       const written = await post(bench, INCREMENT, { headers: { Origin: origin } });
       const read = await get(bench, "/v1/counters/hits", { Origin: origin });
@@ -88,7 +88,7 @@ describe("a request from the origin of a cluster member", () => {
     await expectRefusal(nowhere, "ROUTE_NOT_FOUND");
   });
 
-  it("is allowed only while that origin is the URL of a member", async () => {
+  it("may write once that origin becomes a member's URL, and gets 403 before and afterwards", async () => {
     const headers = { Origin: "http://10.0.0.9:4000" };
     expect((await post(bench, INCREMENT, { headers })).status).toBe(403);
     bench.service.about = { apiUrl: "http://10.0.0.9:4000/base/" };
@@ -98,7 +98,7 @@ describe("a request from the origin of a cluster member", () => {
   });
 });
 
-describe("a same-origin write is allowed only for localhost or an IP address, against DNS rebinding", () => {
+describe("DNS rebinding protection, which trusts an Origin only if it equals Host and is localhost or an IP address", () => {
   it.each([
     ["http://localhost:14000", "localhost:14000", 200],
     ["http://[::1]:14000", "[::1]:14000", 200],
@@ -135,7 +135,7 @@ describe("a browser's write to a follower", () => {
     expect(leader.service.counter("hits")?.value).toBe(5n);
   });
 
-  it("is refused from a foreign origin, while a write without Origin is redirected", async () => {
+  it("gets FOREIGN_ORIGIN and does not reach the leader if its origin is foreign, while a write without Origin is redirected", async () => {
     const leader = await follow();
     for (const origin of [FOREIGN, "null"]) {
       const response = await post(bench, INCREMENT, { body, headers: { ...text, Origin: origin } });
@@ -146,7 +146,7 @@ describe("a browser's write to a follower", () => {
   });
 });
 
-it("accepts JSON sent as text/plain only with an Origin header, as sendBeacon sends it", async () => {
+it("accepts JSON sent as text/plain with an allowed Origin, as sendBeacon sends it, and refuses it without an Origin header", async () => {
   const type = { "Content-Type": "text/plain;charset=UTF-8" };
   const page = { ...type, Origin: OTHER };
   expect((await post(bench, INCREMENT, { body: '{"by":5}', headers: page })).status).toBe(200);
@@ -157,7 +157,7 @@ it("accepts JSON sent as text/plain only with an Origin header, as sendBeacon se
   expect(asked.headers.get("access-control-allow-credentials")).toBeNull();
 });
 
-it("refuses a write with Origin: null, and explains why a page has that origin", async () => {
+it("refuses a write with Origin: null as FOREIGN_ORIGIN, with a message that explains when browsers send null", async () => {
   const response = await post(bench, INCREMENT, { headers: { Origin: "null" } });
   await expectRefusal(response, "FOREIGN_ORIGIN", message("origin null"));
 });
@@ -179,38 +179,41 @@ it("allows writes from the configured origins, but not from another scheme or su
 
 describe("a request from a foreign origin", () => {
   it.each([
-    FOREIGN,
-    "null",
-    "http://10.0.0.2:4001",
-    "https://10.0.0.2:4000",
-    `${OTHER}.evil.example`,
-    "x".repeat(400),
-  ])("cannot write, and gets no Access-Control-Allow-Origin on reads: %s", async (origin) => {
-    const headers = { Origin: origin };
-    for (const response of [
-      await post(bench, INCREMENT, { headers }),
-      await post(bench, INCREMENT, { body: "a=b", headers: { ...headers, "Content-Type": "text/plain" } }),
-      await ask("PUT", "/v1/counters/hits", headers),
-      await ask("DELETE", "/v1/counters/hits", headers),
-      await ask("PATCH", "/v1/cluster/members/n1", headers),
-      await post(bench, "/v1/cluster/transfer", { headers }),
-    ]) {
-      expect(response.status).toBe(403);
-      expect(response.headers.get("access-control-allow-origin")).toBeNull();
-      await expectRefusal(
-        response,
-        "FOREIGN_ORIGIN",
-        origin === "null" ? message("origin null") : message("foreign origin", /".{4,100}?"/),
-      );
-    }
-    const read = await get(bench, "/v1/counters", headers);
-    expect(read.status).toBe(200);
-    expect(read.headers.get("access-control-allow-origin")).toBeNull();
-    expect(read.headers.get("vary")).toBe("Origin");
-    expect(bench.service.index).toBe(0);
-    expect(bench.service.changes).toEqual([]);
-    expect(bench.service.transfers).toEqual([]);
-  });
+    ["an unrelated site", FOREIGN],
+    ["the word null", "null"],
+    ["a member's host with another port", "http://10.0.0.2:4001"],
+    ["a member's address with https instead of http", "https://10.0.0.2:4000"],
+    ["a member's URL with a domain appended", `${OTHER}.evil.example`],
+    ["400 letters instead of a URL", "x".repeat(400)],
+  ])(
+    "gets 403 for writes, and no Access-Control-Allow-Origin on reads, if Origin is %s",
+    async (_, origin) => {
+      const headers = { Origin: origin };
+      for (const response of [
+        await post(bench, INCREMENT, { headers }),
+        await post(bench, INCREMENT, { body: "a=b", headers: { ...headers, "Content-Type": "text/plain" } }),
+        await ask("PUT", "/v1/counters/hits", headers),
+        await ask("DELETE", "/v1/counters/hits", headers),
+        await ask("PATCH", "/v1/cluster/members/n1", headers),
+        await post(bench, "/v1/cluster/transfer", { headers }),
+      ]) {
+        expect(response.status).toBe(403);
+        expect(response.headers.get("access-control-allow-origin")).toBeNull();
+        await expectRefusal(
+          response,
+          "FOREIGN_ORIGIN",
+          origin === "null" ? message("origin null") : message("foreign origin", /".{4,100}?"/),
+        );
+      }
+      const read = await get(bench, "/v1/counters", headers);
+      expect(read.status).toBe(200);
+      expect(read.headers.get("access-control-allow-origin")).toBeNull();
+      expect(read.headers.get("vary")).toBe("Origin");
+      expect(bench.service.index).toBe(0);
+      expect(bench.service.changes).toEqual([]);
+      expect(bench.service.transfers).toEqual([]);
+    },
+  );
 
   it("has its preflight refused with FOREIGN_ORIGIN", async () => {
     const response = await ask("OPTIONS", INCREMENT, {

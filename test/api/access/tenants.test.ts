@@ -59,20 +59,23 @@ it.each([
   [INCREMENT, "{}"],
   ["/v1/counters/hits/allocate", '{"count":2}'],
   ["/v1/batch", '{"operations":[{"key":"a"},{"key":"b"}]}'],
-])("shares an idempotency key at %s only among the tokens of one tenant", async (path, body) => {
-  const callers = [
-    await createToken("acme-1", "acme"),
-    await createToken("globex", "globex"),
-    await createToken("acme"),
-    await createToken("acme-2", "acme"),
-    {},
-  ];
-  const replayed: boolean[] = [];
-  for (const as of callers) replayed.push(await isReplayed(as, "order-17", path, body));
-  expect(replayed).toEqual([false, false, false, true, true]);
-});
+])(
+  "an idempotency key that is reused at %s is replayed for another token of the same tenant, but is new for other tenants",
+  async (path, body) => {
+    const callers = [
+      await createToken("acme-1", "acme"),
+      await createToken("globex", "globex"),
+      await createToken("acme"),
+      await createToken("acme-2", "acme"),
+      {},
+    ];
+    const replayed: boolean[] = [];
+    for (const as of callers) replayed.push(await isReplayed(as, "order-17", path, body));
+    expect(replayed).toEqual([false, false, false, true, true]);
+  },
+);
 
-it("lets another token of the same tenant continue a client session, and gives other callers SESSION_EXPIRED", async () => {
+it("another token of the same tenant can retry a write of a client session (numbered writes), and other callers get SESSION_EXPIRED", async () => {
   const first = await createToken("acme-1", "acme");
   const { session } = await bodyOf(await post(bench, "/v1/sessions", { headers: first }));
   const send = (as: Headers): Promise<Response> =>
@@ -85,7 +88,7 @@ it("lets another token of the same tenant continue a client session, and gives o
   expect(retried.headers.get("idempotency-replayed")).toBe("true");
 });
 
-it("lists the tenant of a token, and refuses an invalid tenant", async () => {
+it("the token list shows each token's tenant, and creating a token with a malformed tenant name gets INVALID_BODY", async () => {
   await createToken("shop", "acme");
   await expectRefusal(await postToken("till", "Acme Inc"), "INVALID_BODY", /tenant/);
   const listed = await (await get(bench, "/v1/tokens", AS_OPERATOR)).json();
@@ -119,7 +122,7 @@ it("/metrics counts the new idempotency keys of each token, but only for a calle
   expect(await recentKeys(shop)).toEqual([]);
 });
 
-it("replays a tenant's idempotency key even if its token is identified only when the write is forwarded", async () => {
+it("a tenant's retry is still replayed if the first lookup of its token fails with NO_LEADER and the second succeeds", async () => {
   const acme = await createToken("shop", "acme");
   await isReplayed(acme, "k");
   const starting = { kind: "failed", code: "NO_LEADER", detail: "starting", retryAfterMs: 1 } as const;
@@ -130,7 +133,7 @@ it("replays a tenant's idempotency key even if its token is identified only when
 });
 
 it.for(["/v1/sum", "/v1/top?per=day", "/v1/counters?match=*a", "/v1/query?expression=a*"])(
-  "queues the scan of %s under the caller's tenant, or else its token",
+  "the expensive read %s is attributed, for fair queueing, to the caller's tenant, or to its token if it has no tenant",
   async (path) => {
     const callers = [];
     for (const headers of [await createToken("a", "acme"), await createToken("b")]) {

@@ -61,7 +61,7 @@ describe.for(["prompt", "late"] as const)(
       return { ...customer, deliver: (time: string) => customer.webhook(paidAt, time) };
     }
 
-    it("after two usage resets, the new plan's quota absorbs all overage if the webhook is prompt, and only that since the previous reset if it is late", async (context) => {
+    it("if usage is reset twice after the payment, the new plan's quota covers it all with a prompt webhook, but 200 stay overage with a late one", async (context) => {
       const { api, use, deliver, overage } = await pay(context);
       for (const time of ["01-28T10:01", "01-28T10:02"]) {
         await use(300, time);
@@ -71,7 +71,7 @@ describe.for(["prompt", "late"] as const)(
       expect(await overage()).toBe({ prompt: 0, late: 200 }[delivery]);
     });
 
-    it("a credit top-up pays only for the period that is running when it is made", async (context) => {
+    it("credit bought on February 1 pays the overage of January 31 with a prompt webhook, but not with a late one, because January had ended", async (context) => {
       const { api, use, grant, deliver, overage } = await pay(context, "01-31T23:00");
       await use(1_200, "01-31T23:30");
       await api.passTo(at("02-01T00:30"));
@@ -80,7 +80,7 @@ describe.for(["prompt", "late"] as const)(
       expect(await overage()).toBe({ prompt: 0, late: 200 }[delivery]);
     });
 
-    it("a refund reduces only the overage of periods that are still open", async (context) => {
+    it("a refund a week later cancels the overage with a prompt webhook, but not with a late one, whose earlier period has closed", async (context) => {
       const { use, deliver, overage } = await pay(context);
       await use(1_200, "01-28T10:02");
       await deliver("01-28T10:05");
@@ -88,7 +88,7 @@ describe.for(["prompt", "late"] as const)(
       expect(await overage()).toBe({ prompt: 0, late: 200 }[delivery]);
     });
 
-    it("a refund goes to the credit grant that was spent last, even if that grant has expired", async (context) => {
+    it("a refund goes to the credit grant that was spent last: a live one with a prompt webhook, and mostly an expired one with a late webhook", async (context) => {
       const { api, use, grant, deliver, check } = await pay(context);
       await grant("promotion", 50, at("01-28T11:00"));
       await grant("order", 50);

@@ -6,24 +6,24 @@ import { cases } from "../../support/cases.ts";
 import { type Delivery, LATE_RAISE_STORIES, runStory } from "./late-raise-stories.ts";
 
 describe.for<Delivery>(["prompt", "late", "reversed"])(
-  "a customer with a monthly quota of 100 and %s webhooks for plan changes",
+  "a customer with a monthly quota of 100, whose plan changes arrive in %s webhooks",
   (delivery) => {
     it.each(LATE_RAISE_STORIES)(
-      "is billed as if each new quota had applied on time: the steps [%s] spend %j of the credit grants, with overage %i",
-      async (story, spent, overage, remaining) => {
+      "is billed as with timely webhooks when it %s",
+      async (_, story, spent, overage, remaining) => {
         expect(await runStory(story, delivery)).toEqual({ spent, overage, remaining });
       },
     );
   },
 );
 
-it("a late plan upgrade returns no credit for a limit check without an event ID, whose time is unknown", async () => {
+it("a late upgrade webhook does not return the credit that a limit check without an event ID spent, because its time is unknown", async () => {
   expect(await runStory("grant 50, use 100, plan 500, check 10, use 30", "late")).toMatchObject({
     spent: [10],
   });
 });
 
-it("a late plan upgrade returns no more credit than was used since the upgrade", async () => {
+it("a late upgrade webhook returns the credit that paid for usage after the upgrade, but not the credit that paid earlier overage", async () => {
   expect(await runStory("use 140, plan 500, grant 90, use 30", "late")).toMatchObject({ spent: [40] });
 });
 
@@ -43,7 +43,7 @@ it("a late plan upgrade returns no credit that was spent in a closed period", as
   expect(await runStory("grant 50, use 100, plan 500, use 30, close", "late")).toMatchObject({ spent: [30] });
 });
 
-it("a late plan upgrade returns credit to at most 50 grants, and the rest as one new grant", async () => {
+it("if 53 credit grants were spent before a late upgrade webhook arrives, 50 are restored and the rest is returned as one new grant", async () => {
   const { spent, remaining } = await runStory(`${"grant 1, ".repeat(53)}use 100, plan 500, use 53`, "late");
   expect([spent.length, spent.filter((used) => used === 1).length, remaining]).toEqual([54, 3, 400]);
 });
@@ -79,7 +79,7 @@ it.each([
   },
 );
 
-it("with reversed webhooks, an upgrade returns credit only for the usage before the following downgrade", async () => {
+it("if a downgrade's webhook arrives before that of the earlier upgrade, credit is returned only for the usage between the two changes", async () => {
   const story = "grant 50, use 100, plan 500, use 10, plan 100, use 15";
   expect(await runStory(story, "reversed")).toEqual({ spent: [15], overage: 0, remaining: 35 });
 });

@@ -101,42 +101,51 @@ for (const delivery of ["prompt", "late"]) {
     return customer;
   }
 
-  story("lets a refund undo the overage since the payment", async (bench) => {
+  story("refunding all usage since the payment cancels its overage and restores the quota", async (bench) => {
     const { use, check, billed } = await pay(bench, "small", 300);
     await use(-300, "01-28T10:01");
     expect(await check(0)).toMatchObject({ used: 0, remaining: 100 });
     expect(await billed()).toEqual({ granted: 0, overage: 0 });
   });
 
-  story("lets an upgrade cover the overage since the payment", async (bench) => {
-    const { pass, webhook, check, billed } = await pay(bench, "small", 300);
-    await pass("01-28T12:00");
-    await webhook("pro", "01-28T10:00", "01-28T12:00");
-    expect(await check(0)).toMatchObject({ used: 300, remaining: 700 });
-    expect(await billed()).toEqual({ granted: 0, overage: 0 });
-  });
+  story(
+    "an upgrade within the same billing period absorbs the overage since the payment into the larger quota",
+    async (bench) => {
+      const { pass, webhook, check, billed } = await pay(bench, "small", 300);
+      await pass("01-28T12:00");
+      await webhook("pro", "01-28T10:00", "01-28T12:00");
+      expect(await check(0)).toMatchObject({ used: 300, remaining: 700 });
+      expect(await billed()).toEqual({ granted: 0, overage: 0 });
+    },
+  );
 
-  story("lets no later subscription cover the overage since the payment", async (bench) => {
-    const { pass, webhook, billed } = await pay(bench, "small", 300);
-    await pass("01-28T12:00");
-    await webhook("pro", "01-28T12:00", "01-28T12:00");
-    expect(await billed()).toEqual({ granted: 0, overage: 200 });
-  });
+  story(
+    "a later subscription that starts a new billing period leaves the earlier overage on the bill",
+    async (bench) => {
+      const { pass, webhook, billed } = await pay(bench, "small", 300);
+      await pass("01-28T12:00");
+      await webhook("pro", "01-28T12:00", "01-28T12:00");
+      expect(await billed()).toEqual({ granted: 0, overage: 200 });
+    },
+  );
 
-  story("lets a top-up pay the overage since the payment", async (bench) => {
+  story("a credit grant that is added afterwards pays the overage since the payment", async (bench) => {
     const { grant, check, billed } = await pay(bench, "small", 300);
     await grant(500);
     expect(await check(0)).toMatchObject({ remaining: 300 });
     expect(await billed()).toEqual({ granted: 200, overage: 0 });
   });
 
-  story("checks a settlement against the paid period's usage", async (bench) => {
-    const { api, check, billed } = await pay(bench, "pro", 1, true);
-    await check(999);
-    expect(await check(900, { event: "call" })).toMatchObject({ allowed: false });
-    await api.record("call", 900);
-    expect(await billed()).toEqual({ granted: 0, overage: 899 });
-  });
+  story(
+    "a limit check that turns a reservation of 1 into 900 is refused once other usage has filled the plan's quota",
+    async (bench) => {
+      const { api, check, billed } = await pay(bench, "pro", 1, true);
+      await check(999);
+      expect(await check(900, { event: "call" })).toMatchObject({ allowed: false });
+      await api.record("call", 900);
+      expect(await billed()).toEqual({ granted: 0, overage: 899 });
+    },
+  );
 
   story(
     "still counts the usage since the payment after the customer has been idle beyond the counter's TTL",
@@ -149,60 +158,75 @@ for (const delivery of ["prompt", "late"]) {
     },
   );
 
-  story("lets all reservations since the payment settle without overage", async (bench) => {
-    const { api, check, billed } = await pay(bench, "pro", 5, true);
-    const rest = Number((await check(0))["remaining"]);
-    expect(await api.reserve("second", rest)).toMatchObject({ allowed: true });
-    await api.record("call", 5);
-    await api.record("second", rest);
-    expect(await billed()).toEqual({ granted: 0, overage: 0 });
-  });
+  story(
+    "two reservations that together fill the plan's quota cause no overage when their usage is recorded",
+    async (bench) => {
+      const { api, check, billed } = await pay(bench, "pro", 5, true);
+      const rest = Number((await check(0))["remaining"]);
+      expect(await api.reserve("second", rest)).toMatchObject({ allowed: true });
+      await api.record("call", 5);
+      await api.record("second", rest);
+      expect(await billed()).toEqual({ granted: 0, overage: 0 });
+    },
+  );
 
-  story("checks a settlement against the paid period's reservations", async (bench) => {
-    const { api, check } = await pay(bench, "pro", 1, true);
-    await api.reserve("second", 900);
-    expect(await check(101, { event: "call" })).toMatchObject({ allowed: false });
-    expect(await check(100, { event: "call" })).toMatchObject({ allowed: true });
-  });
+  story(
+    "with 900 of 1,000 reserved by another call, a reservation can be turned into a usage of 100, but not of 101",
+    async (bench) => {
+      const { api, check } = await pay(bench, "pro", 1, true);
+      await api.reserve("second", 900);
+      expect(await check(101, { event: "call" })).toMatchObject({ allowed: false });
+      expect(await check(100, { event: "call" })).toMatchObject({ allowed: true });
+    },
+  );
 
   for (const amount of [0, 300])
-    story(`reserves one allowance and a grant of ${amount} once`, async (bench) => {
-      const { api, grant, check, billed } = await migrate(bench, "pro");
-      if (amount > 0) await grant(amount);
-      const earlier = { at: at("04-30T00:00") };
-      expect(await api.reserve("first", 900 + amount / 2, earlier)).toMatchObject({ allowed: true });
-      const rest = 97 + amount / 2;
-      expect(await check(rest + 1)).toMatchObject({ allowed: false, remaining: rest });
-      expect(await api.reserve("second", rest)).toMatchObject({ allowed: true });
-      expect(await api.reserve("third", 1, earlier)).toMatchObject({ allowed: false });
-      await api.record("first", 900 + amount / 2, earlier);
-      await api.record("second", rest);
-      expect(await billed()).toEqual({ granted: amount, overage: 0 });
-    });
+    story(
+      `backdated and current reservations together get no more than one quota plus ${amount} credits`,
+      async (bench) => {
+        const { api, grant, check, billed } = await migrate(bench, "pro");
+        if (amount > 0) await grant(amount);
+        const earlier = { at: at("04-30T00:00") };
+        expect(await api.reserve("first", 900 + amount / 2, earlier)).toMatchObject({ allowed: true });
+        const rest = 97 + amount / 2;
+        expect(await check(rest + 1)).toMatchObject({ allowed: false, remaining: rest });
+        expect(await api.reserve("second", rest)).toMatchObject({ allowed: true });
+        expect(await api.reserve("third", 1, earlier)).toMatchObject({ allowed: false });
+        await api.record("first", 900 + amount / 2, earlier);
+        await api.record("second", rest);
+        expect(await billed()).toEqual({ granted: amount, overage: 0 });
+      },
+    );
 
-  story("charges usage that credit has paid to no allowance", async (bench) => {
-    const customer = await start(bench, { max: 300 });
-    const { use, grant, check } = customer;
-    await use(300, "01-10T12:00");
-    await grant(500);
-    await payAndCall(customer, "pro", () => use(300, "01-28T10:01"));
-    expect(await check(0)).toMatchObject({ remaining: 1_200 });
-  });
+  story(
+    "300 units used after the payment are deducted from the quota or the credit, but not from both",
+    async (bench) => {
+      const customer = await start(bench, { max: 300 });
+      const { use, grant, check } = customer;
+      await use(300, "01-10T12:00");
+      await grant(500);
+      await payAndCall(customer, "pro", () => use(300, "01-28T10:01"));
+      expect(await check(0)).toMatchObject({ remaining: 1_200 });
+    },
+  );
 
   for (const anchor of ["01-28T10:00", "01-10T12:00"])
-    story(`covers the overage between the payment and a reset, with the anchor ${anchor}`, async (bench) => {
-      const customer = await start(bench);
-      const { api, use, webhook, check, billed } = customer;
-      await webhook("small", "01-10T12:00", "01-10T12:00");
-      await use(100, "01-10T12:00");
-      const callAndReset = async () => {
-        await use(1_300, "01-28T10:01");
-        await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
-      };
-      await payAndCall(customer, "pro", callAndReset, anchor);
-      expect(await check(0)).toMatchObject({ remaining: 1_000 });
-      expect(await billed()).toEqual({ granted: 0, overage: anchor === "01-28T10:00" ? 300 : 400 });
-    });
+    story(
+      `if usage is reset just after the payment, only what exceeded the new quota stays overage, for periods that start on ${anchor}`,
+      async (bench) => {
+        const customer = await start(bench);
+        const { api, use, webhook, check, billed } = customer;
+        await webhook("small", "01-10T12:00", "01-10T12:00");
+        await use(100, "01-10T12:00");
+        const callAndReset = async () => {
+          await use(1_300, "01-28T10:01");
+          await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
+        };
+        await payAndCall(customer, "pro", callAndReset, anchor);
+        expect(await check(0)).toMatchObject({ remaining: 1_000 });
+        expect(await billed()).toEqual({ granted: 0, overage: anchor === "01-28T10:00" ? 300 : 400 });
+      },
+    );
 
   story(
     "GET /v1/subjects splits only the usage since the last reset into credit and overage",
@@ -227,16 +251,19 @@ for (const delivery of ["prompt", "late"]) {
     },
   );
 
-  story("returns refunded credit to its grant", async (bench) => {
-    const customer = await start(bench, { max: 0 });
-    const { pass, use, grant, check } = customer;
-    await grant(500);
-    await payAndCall(customer, "small", () => use(400, "01-28T10:01"));
-    await use(-400, "01-28T10:01");
-    expect(await check(0)).toMatchObject({ remaining: 600 });
-    await pass("03-01T00:00");
-    expect(await check(0)).toMatchObject({ remaining: 600 });
-  });
+  story(
+    "a negative usage event that refunds a call returns the credit that paid for it, which lasts into the next period",
+    async (bench) => {
+      const customer = await start(bench, { max: 0 });
+      const { pass, use, grant, check } = customer;
+      await grant(500);
+      await payAndCall(customer, "small", () => use(400, "01-28T10:01"));
+      await use(-400, "01-28T10:01");
+      expect(await check(0)).toMatchObject({ remaining: 600 });
+      await pass("03-01T00:00");
+      expect(await check(0)).toMatchObject({ remaining: 600 });
+    },
+  );
 
   story(
     "returns credit to its grant after a limit check with a negative cost refunds the usage",
@@ -250,37 +277,46 @@ for (const delivery of ["prompt", "late"]) {
     },
   );
 
-  story("leaves credit spent that has paid for usage before the payment", async (bench) => {
-    const customer = await start(bench, { max: 0 });
-    const { api, use, grant, billed } = customer;
-    await grant(500);
-    await use(400, "01-10T12:00");
-    await payAndCall(customer, "pro", () => api.reserve("call", 1, { hold: "2h" }));
-    await api.record("call", 400);
-    await use(-400, "01-28T10:01");
-    expect(await billed()).toEqual({ granted: 400, overage: 0 });
-  });
-
-  story("leaves the paid period's credit spent when trial usage is refunded", async (bench) => {
-    const customer = await start(bench);
-    const { use, webhook, grant, check } = customer;
-    await webhook("trial", "01-10T12:00", "01-10T12:00");
-    await use(500, "01-10T12:00");
-    await grant(300);
-    await payAndCall(customer, "small", () => use(300, "01-28T10:01"));
-    await use(-500, "01-10T12:00");
-    expect(await check(0)).toMatchObject({ remaining: 100 });
-  });
-
-  story("leaves exactly the plan's quota after a refund and a usage reset", async (bench) => {
-    const { api, check } = await pay(bench, "pro", 400);
-    await check(-400);
-    await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
-    expect(await check(0)).toMatchObject({ used: 0, remaining: 1_000 });
-  });
+  story(
+    "refunding usage from after the payment does not return the credit that paid for usage before the payment",
+    async (bench) => {
+      const customer = await start(bench, { max: 0 });
+      const { api, use, grant, billed } = customer;
+      await grant(500);
+      await use(400, "01-10T12:00");
+      await payAndCall(customer, "pro", () => api.reserve("call", 1, { hold: "2h" }));
+      await api.record("call", 400);
+      await use(-400, "01-28T10:01");
+      expect(await billed()).toEqual({ granted: 400, overage: 0 });
+    },
+  );
 
   story(
-    "lets a reservation settle for up to the quota and credit that the other holds leave free",
+    "refunding usage of the earlier trial does not return the credit that was spent in the paid period",
+    async (bench) => {
+      const customer = await start(bench);
+      const { use, webhook, grant, check } = customer;
+      await webhook("trial", "01-10T12:00", "01-10T12:00");
+      await use(500, "01-10T12:00");
+      await grant(300);
+      await payAndCall(customer, "small", () => use(300, "01-28T10:01"));
+      await use(-500, "01-10T12:00");
+      expect(await check(0)).toMatchObject({ remaining: 100 });
+    },
+  );
+
+  story(
+    "after a refund and a usage reset, the remaining amount is exactly the plan's quota",
+    async (bench) => {
+      const { api, check } = await pay(bench, "pro", 400);
+      await check(-400);
+      await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
+      expect(await check(0)).toMatchObject({ used: 0, remaining: 1_000 });
+    },
+  );
+
+  story(
+    "a reservation can be turned into as much usage as other reservations leave of the quota and credit, and no more",
     async (bench) => {
       const customer = await start(bench);
       const { api, pass, webhook, grant, check } = customer;
@@ -303,17 +339,20 @@ for (const delivery of ["prompt", "late"]) {
     },
   );
 
-  story("gives a settlement after the conversion nothing of the trial", async (bench) => {
-    const customer = await start(bench);
-    const { api, webhook, check, billed } = customer;
-    await webhook("trial", "01-10T12:00", "01-10T12:00");
-    await payAndCall(customer, "small", () => api.reserve("call", 10, { hold: "2h" }));
-    expect(await check(101, { event: "call" })).toMatchObject({ allowed: false, remaining: 90 });
-    await api.record("call", 450);
-    expect(await billed()).toEqual({ granted: 0, overage: 350 });
-  });
+  story(
+    "a reservation made after a trial has ended is checked and billed against the paid quota, not the trial's unused quota",
+    async (bench) => {
+      const customer = await start(bench);
+      const { api, webhook, check, billed } = customer;
+      await webhook("trial", "01-10T12:00", "01-10T12:00");
+      await payAndCall(customer, "small", () => api.reserve("call", 10, { hold: "2h" }));
+      expect(await check(101, { event: "call" })).toMatchObject({ allowed: false, remaining: 90 });
+      await api.record("call", 450);
+      expect(await billed()).toEqual({ granted: 0, overage: 350 });
+    },
+  );
 
-  story("keeps the paid period's overage when trial usage is refunded", async (bench) => {
+  story("refunding usage of the earlier trial does not reduce the paid period's overage", async (bench) => {
     const customer = await start(bench);
     const { use, webhook, billed } = customer;
     await webhook("trial", "01-10T12:00", "01-10T12:00");
@@ -323,11 +362,14 @@ for (const delivery of ["prompt", "late"]) {
     expect(await billed()).toEqual({ granted: 0, overage: 200 });
   });
 
-  story("allows maxOverage once to a settlement", async (bench) => {
-    const { check } = await pay(bench, "capped", 1, true);
-    await check(149);
-    expect(await check(2, { event: "call" })).toMatchObject({ allowed: false });
-  });
+  story(
+    "a limit check that turns a reservation into more usage is refused once other usage has taken the allowed overage (maxOverage)",
+    async (bench) => {
+      const { check } = await pay(bench, "capped", 1, true);
+      await check(149);
+      expect(await check(2, { event: "call" })).toMatchObject({ allowed: false });
+    },
+  );
 
   story(
     "a raised per-customer limit covers the overage since the payment only up to the new limit",
@@ -340,54 +382,69 @@ for (const delivery of ["prompt", "late"]) {
     },
   );
 
-  story("reports a threshold that the usage since the payment has crossed", async (bench) => {
-    const customer = await start(bench, { max: 0, notifyAt: [80] });
-    const { use, notices } = customer;
-    await payAndCall(customer, "pro", () => use(850, "01-28T10:01"));
-    await use(100, "01-28T10:03");
-    expect(await notices()).toEqual(["80 of 1000"]);
-  });
+  story(
+    "usage since the payment that passes 80% of the new quota triggers one threshold alert",
+    async (bench) => {
+      const customer = await start(bench, { max: 0, notifyAt: [80] });
+      const { use, notices } = customer;
+      await payAndCall(customer, "pro", () => use(850, "01-28T10:01"));
+      await use(100, "01-28T10:03");
+      expect(await notices()).toEqual(["80 of 1000"]);
+    },
+  );
 
-  story("reports a settlement by the paid plan, and its threshold once", async (bench) => {
-    const customer = await start(bench, { notifyAt: [80, 100], notifyBelow: 100 });
-    const { api, use, notices } = customer;
-    await payAndCall(customer, "pro", () => api.reserve("call", 1, { hold: "2h" }));
-    await api.record("call", 950);
-    expect(await notices()).toEqual(["80 of 1000", "low of 1000"]);
-    await use(1, "01-28T10:03");
-    expect((await notices()).filter((notice) => notice.startsWith("80"))).toHaveLength(1);
-  });
+  story(
+    "recording 950 for a reservation triggers the 80% and low-credit alerts against the new quota of 1,000, and the 80% alert only once",
+    async (bench) => {
+      const customer = await start(bench, { notifyAt: [80, 100], notifyBelow: 100 });
+      const { api, use, notices } = customer;
+      await payAndCall(customer, "pro", () => api.reserve("call", 1, { hold: "2h" }));
+      await api.record("call", 950);
+      expect(await notices()).toEqual(["80 of 1000", "low of 1000"]);
+      await use(1, "01-28T10:03");
+      expect((await notices()).filter((notice) => notice.startsWith("80"))).toHaveLength(1);
+    },
+  );
 
-  story("lets an upgrade cover the overage of a late event", async (bench) => {
-    const { pass, use, webhook, billed } = await migrate(bench, "small");
-    await use(400, "04-30T00:00");
-    await pass("05-03T00:00");
-    await webhook("pro", "01-10T12:00", "05-03T00:00");
-    expect(await billed()).toEqual({ granted: 0, overage: 0 });
-  });
+  story(
+    "an upgrade absorbs the overage of a backdated usage event in the same billing period",
+    async (bench) => {
+      const { pass, use, webhook, billed } = await migrate(bench, "small");
+      await use(400, "04-30T00:00");
+      await pass("05-03T00:00");
+      await webhook("pro", "01-10T12:00", "05-03T00:00");
+      expect(await billed()).toEqual({ granted: 0, overage: 0 });
+    },
+  );
 
-  story("leaves overage due after a reset", async (bench) => {
-    const { api, use, check, webhook, billed } = await migrate(bench, "pro");
-    await check(997);
-    await use(400, "04-20T00:00");
-    await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
-    await webhook("pro", "01-10T12:00", "05-02T00:00");
-    expect(await check(0)).toMatchObject({ remaining: 1_000 });
-    expect(await billed()).toEqual({ granted: 0, overage: 400 });
-  });
+  story(
+    "the overage of a backdated usage event stays on the bill after a usage reset and a repeated webhook",
+    async (bench) => {
+      const { api, use, check, webhook, billed } = await migrate(bench, "pro");
+      await check(997);
+      await use(400, "04-20T00:00");
+      await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
+      await webhook("pro", "01-10T12:00", "05-02T00:00");
+      expect(await check(0)).toMatchObject({ remaining: 1_000 });
+      expect(await billed()).toEqual({ granted: 0, overage: 400 });
+    },
+  );
 
-  story("allows maxOverage once in an extended trial", async (bench) => {
-    const { pass, check, webhook } = await start(bench);
-    const extend = () => webhook("trial", "01-10T12:00", "01-24T09:00", "01-31T10:00");
-    await webhook("trial", "01-10T12:00", "01-10T12:00", "01-24T10:00");
-    await check(540);
-    await pass("01-24T09:00");
-    if (delivery === "prompt") await extend();
-    await pass("01-24T10:30");
-    await check(0, { event: "first" });
-    await extend();
-    expect(await check(11)).toMatchObject({ allowed: false, remaining: 10 });
-  });
+  story(
+    "extending a trial does not renew its allowed overage (maxOverage), so only the unused 10 of 50 remain",
+    async (bench) => {
+      const { pass, check, webhook } = await start(bench);
+      const extend = () => webhook("trial", "01-10T12:00", "01-24T09:00", "01-31T10:00");
+      await webhook("trial", "01-10T12:00", "01-10T12:00", "01-24T10:00");
+      await check(540);
+      await pass("01-24T09:00");
+      if (delivery === "prompt") await extend();
+      await pass("01-24T10:30");
+      await check(0, { event: "first" });
+      await extend();
+      expect(await check(11)).toMatchObject({ allowed: false, remaining: 10 });
+    },
+  );
 
   /** The plan pays 100 of a call of 300. A direct decrement of 150 then leaves less usage than credit or overage has paid for. */
   async function callAndDecrement(bench: UsageBench, credit: number) {
@@ -403,19 +460,25 @@ for (const delivery of ["prompt", "late"]) {
     return customer;
   }
 
-  story("charges no decremented usage to a raise that covers overage", async (bench) => {
-    const { api, check } = await callAndDecrement(bench, 0);
-    await api.ok("PUT", "/v1/plans/small", { limits: { tokens: { max: 1_000 } } });
-    expect(await check(0)).toMatchObject({ used: 150, remaining: 850 });
-  });
+  story(
+    "if a counter with overage is decremented from 300 to 150 and the quota is then raised to 1,000, 850 remain",
+    async (bench) => {
+      const { api, check } = await callAndDecrement(bench, 0);
+      await api.ok("PUT", "/v1/plans/small", { limits: { tokens: { max: 1_000 } } });
+      expect(await check(0)).toMatchObject({ used: 150, remaining: 850 });
+    },
+  );
 
-  story("charges no decremented usage to a raise that returns credit", async (bench) => {
-    const { pass, webhook, check } = await callAndDecrement(bench, 500);
-    await webhook("pro", "01-28T10:00", "01-28T10:01");
-    // Once the earlier counter has expired, only its stored ledger has the spilled usage.
-    await pass("02-06T00:00");
-    expect(await check(0)).toMatchObject({ remaining: 1_350 });
-  });
+  story(
+    "if a counter that spent credit is decremented from 300 to 150, a backdated upgrade returns the credit and deducts only 150",
+    async (bench) => {
+      const { pass, webhook, check } = await callAndDecrement(bench, 500);
+      await webhook("pro", "01-28T10:00", "01-28T10:01");
+      // Once the earlier counter has expired, only its stored ledger has the spilled usage.
+      await pass("02-06T00:00");
+      expect(await check(0)).toMatchObject({ remaining: 1_350 });
+    },
+  );
 }
 
 addStory(
@@ -442,24 +505,27 @@ addStory(
   },
 );
 
-addStory("invoices a short period that a webhook has extended", async (bench) => {
-  const { api, pass, use, webhook } = await start(bench);
-  await pass("01-20T00:00");
-  await webhook("small", "01-20T00:00", "01-20T00:00");
-  await use(1, "01-20T00:00");
-  await pass("02-05T00:00");
-  await api.ok("PATCH", "/v1/subjects/acme", { anchor: at("01-28T00:00") });
-  await pass("02-21T00:00");
-  await use(400, "02-21T00:00");
-  await webhook("small", "01-20T00:00", "02-21T00:00");
-  await pass("03-15T00:00");
-  expect(await api.usage()).toMatchObject([{ overage: 300 }]);
-  await pass("03-24T00:00");
-  expect(await api.usage(`&closedFrom=${at("03-22T12:00")}`)).toMatchObject([{ overage: 300 }]);
-});
+addStory(
+  "a shortened billing period that a webhook extends again is invoiced with its overage when it closes at the later date",
+  async (bench) => {
+    const { api, pass, use, webhook } = await start(bench);
+    await pass("01-20T00:00");
+    await webhook("small", "01-20T00:00", "01-20T00:00");
+    await use(1, "01-20T00:00");
+    await pass("02-05T00:00");
+    await api.ok("PATCH", "/v1/subjects/acme", { anchor: at("01-28T00:00") });
+    await pass("02-21T00:00");
+    await use(400, "02-21T00:00");
+    await webhook("small", "01-20T00:00", "02-21T00:00");
+    await pass("03-15T00:00");
+    expect(await api.usage()).toMatchObject([{ overage: 300 }]);
+    await pass("03-24T00:00");
+    expect(await api.usage(`&closedFrom=${at("03-22T12:00")}`)).toMatchObject([{ overage: 300 }]);
+  },
+);
 
 addStory(
-  "an outgoing webhook still gets a period's overage if a backdated subscription ends that period before the webhook's start",
+  "an outgoing webhook gets a period's overage even if a backdated subscription ends that period before the webhook was registered",
   async (bench) => {
     const { api, pass, use, webhook, billed } = await start(bench);
     const { service } = api;
@@ -497,13 +563,16 @@ const subscribe = (plan: string, ms: number, asOf = true) => ({
 });
 
 for (const [name, requests] of [
-  ["with asOf", [subscribe("pro", 822)]],
-  ["without asOf", [subscribe("pro", 822, false)]],
-  ["after another plan in that second", [subscribe("small", 100), subscribe("pro", 822)]],
-  ["before an older request of that second", [subscribe("pro", 822), subscribe("small", 100)]],
+  ["if the request has that time as its effective time (asOf)", [subscribe("pro", 822)]],
+  ["if the request has no effective time (asOf)", [subscribe("pro", 822, false)]],
+  ["if another plan was assigned earlier in that second", [subscribe("small", 100), subscribe("pro", 822)]],
+  [
+    "if an older request of the same second arrives afterwards",
+    [subscribe("pro", 822), subscribe("small", 100)],
+  ],
 ] as const)
   addStory(
-    `starts the plan and its billing period together at an anchor time with milliseconds, ${name}`,
+    `a subscription at a time with milliseconds starts its plan and its billing period at the same instant, ${name}`,
     async (bench) => {
       const { api, pass, use } = await start(bench);
       await api.passTo(time(850));

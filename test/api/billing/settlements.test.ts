@@ -36,8 +36,8 @@ async function prepaid(amount: number, policy: object = {}): Promise<CreditBench
   return api;
 }
 
-describe.each(ROUTES)("settling a reservation through %s", (_, settle, used) => {
-  it("allows only 1 of 20 attempts to reserve 50 against a prepaid credit grant of 50", async () => {
+describe.each(ROUTES)("a quota reservation that is turned into usage through %s", (_, settle, used) => {
+  it("spends the prepaid credit, so that only 1 of 20 successive reservations of 50 fits into a credit of 50", async () => {
     const api = await prepaid(50);
     let allowed = 0;
     for (let call = 0; call < 20; call++) {
@@ -50,7 +50,7 @@ describe.each(ROUTES)("settling a reservation through %s", (_, settle, used) => 
     expect(await api.get(ACME)).toMatchObject({ remaining: 50 - used });
   });
 
-  it("stores the notices for a crossed threshold and for low credit", async () => {
+  it("stores a usage-threshold alert and a low-credit alert when that usage passes both thresholds", async () => {
     const api = await CreditBench.start({ max: 50, notifyAt: [60], notifyBelow: 25 });
     await api.reserve("e", 50);
     await settle(api, "e");
@@ -73,14 +73,14 @@ it("a batch of confirms spends no credit if it is refused, and no further credit
   expect((await api.get("/v1/notices"))["notices"]).toMatchObject([{ kind: "exhausted", used: 100 }]);
 });
 
-it("bills the part of a settled reservation that exceeds the credit as overage", async () => {
+it("a reservation of 50 that ends with a usage of 70 spends the 50 prepaid credits, and 20 are billed as overage", async () => {
   const api = await prepaid(50);
   await api.reserve("e", 50);
   await api.increment(KEY, { event: "e", by: 70 });
   expect(await api.usage()).toMatchObject([{ included: 0, granted: 50, overage: 20 }]);
 });
 
-it("settles a reservation with the limit and the credit grants that applied when it was made", async () => {
+it("a reservation that is confirmed after its credit grant expired and the quota fell to 0 is still paid by both, without overage", async () => {
   const api = await CreditBench.start();
   await api.grant("g", 50, "1m");
   await api.reserve("e", 150);

@@ -42,7 +42,7 @@ it("reports at most 100 labels in a usage row, and at most 50 rows in a page gro
   expect((await api.get("/v1/usage?policy=tokens&groupBy=day&limit=1000"))["usage"]).toHaveLength(50);
 });
 
-it("selects the periods of one subject, with a token for only that subject", async () => {
+it("a usage report with subject= lists only that subject's periods, and a token for that subject gets 403 for all others", async () => {
   const api = await CreditBench.start({ lateEvents: "1d" });
   for (const month of ["02", "03"]) {
     for (const subject of ["a", "acme", "acme2", "acme:x"]) await api.check(1, subject);
@@ -70,7 +70,7 @@ it("reports an IP address's usage by its network, and only to a token that may r
   expect(await api.statuses(tokens, "GET", "/v1/usage?policy=tokens&subject=::2")).toEqual([403, 200]);
 });
 
-it("warns of an empty history only if the policy counts in another period unit than the requested one", async () => {
+it("a daily history of a subject whose policy counts monthly has the warning OTHER_PERIOD, and other empty histories have none", async () => {
   const api = await CreditBench.start();
   await api.check(1);
   await api.increment("tokens:daily", { per: "day" });

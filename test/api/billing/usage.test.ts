@@ -28,7 +28,7 @@ describe("recording usage", () => {
     expect(periods(await bench.usage())).toEqual([["acme", "2030-01-15", "2030-02-15", 7]]);
   });
 
-  it("returns a status for each event, and counts usage even beyond the limit", async () => {
+  it("reports each event of a request as counted, duplicate, conflict or tooLate, and counts usage even beyond the limit", async () => {
     const bench = await start();
     await bench.put("tokens/subjects/b", { anchor: "2029-05-15", zone: "Europe/Berlin" });
     const event = (subject: string, id: string, by: number, at?: string) => ({
@@ -63,7 +63,7 @@ describe("recording usage", () => {
     });
   });
 
-  it("takes 1,000 events, and records none if the request is refused", async () => {
+  it("accepts 1,000 events in a request, and records none if there are 1,001 or one names an unknown or unsuitable policy", async () => {
     const bench = await start();
     await bench.put("api", { max: 5, window: "1m", algorithm: "sliding" });
     const events = Array.from({ length: 1_000 }, (_, at) => ({
@@ -83,7 +83,7 @@ describe("recording usage", () => {
     expect(await bench.counters()).toEqual({ "tokens:a:2030-01": 1_000 });
   });
 
-  it("adds negative usage to the remaining amount in the RateLimit header for gateways", async () => {
+  it("with a negative amount raises the remaining quota that the RateLimit header reports to a gateway", async () => {
     const bench = await start();
     await bench.record("credit", -500);
     const headers = { "Raftally-Token": "none", "X-Customer": "acme" };
@@ -123,7 +123,7 @@ describe("recording usage", () => {
 
 describe("a reservation of quota", () => {
   it.each([1_234, 4_100, 20_000])(
-    "of 4,000 is replaced by the actual usage of %i when it is settled",
+    "of 4,000 is replaced by the actual usage of %i when its usage event is recorded",
     async (by) => {
       const bench = await start();
       const held = await bench.reserve("e", 4_000);
@@ -150,7 +150,7 @@ describe("a reservation of quota", () => {
     },
   );
 
-  it("is billed in the month in which it was made when it is settled in the next, even if it has expired", async () => {
+  it("made in January is billed in January when its usage is recorded in February, even if it has expired by then", async () => {
     const bench = await start();
     bench.goTo("2030-01-31T23:59:00Z");
     await bench.reserve("running", 100);
@@ -162,7 +162,7 @@ describe("a reservation of quota", () => {
     expect(await bench.counters()).toEqual({ "tokens:acme:2030-01": 11 });
   });
 
-  it("that fills the quota makes a refused call's retryAfterMs the time until enough holds have expired", async () => {
+  it("that does not fit is refused with a retryAfterMs that lasts until enough other reservations have expired", async () => {
     const bench = await start();
     await bench.reserve("a", 3_000, { hold: "10s" });
     await bench.reserve("b", 7_000, { hold: "20s" });
@@ -171,7 +171,7 @@ describe("a reservation of quota", () => {
     expect(await bench.reserve("b", 7_000)).toMatchObject({ allowed: true, duplicate: true });
   });
 
-  it("is not settled if that would take its counter out of 64 bits", async () => {
+  it("gets COUNTER_OVERFLOW if replacing it with the actual usage would take the counter out of the 64-bit range", async () => {
     const bench = await start({ max: 2 ** 53 - 1, per: "month" });
     await bench.reserve("e", 10);
     const value = 8n - 2n ** 63n;
@@ -181,7 +181,7 @@ describe("a reservation of quota", () => {
       expect(await bench.refusal("POST", "/v1/limit", { ...settle, cost })).toBe("COUNTER_OVERFLOW");
   });
 
-  it("stays in force when its subject is reset", async () => {
+  it("stays reserved when the subject's usage is reset to 0", async () => {
     const bench = await start();
     await bench.record("a", 5_000);
     await bench.reserve("b", 1_000);
@@ -253,7 +253,7 @@ describe("a closed billing period", () => {
     ]);
   });
 
-  it("keeps its closing time if a zone change cut it short, and is listed with a warning once lateEvents is removed", async () => {
+  it("that a time zone change cut short keeps its original closing time, and is listed with a warning once the grace period (lateEvents) is removed", async () => {
     const bench = await start();
     bench.goTo("2030-01-15T00:00:00Z");
     await bench.put("tokens/subjects/acme", { zone: "Asia/Tokyo" });
@@ -274,7 +274,7 @@ describe("a closed billing period", () => {
     });
   });
 
-  it("passes a late event with ifClosed=current to the running period, where it counts once", async () => {
+  it("redirects a late event with ifClosed=current into the current period, where a repeat is a duplicate", async () => {
     const bench = await start();
     const late = { at: JANUARY, ifClosed: "current" };
     await bench.record("a", 5, late);
@@ -329,7 +329,7 @@ describe("GET /v1/usage", () => {
     });
   });
 
-  it("gives a polling invoice job every period exactly once, through changes of anchor, zone and lateEvents", async () => {
+  it("gives a daily polling invoice job each closed period exactly once, while the billing day, time zone and grace period change", async () => {
     const bench = await start();
     const changes: Record<number, () => Promise<unknown>> = {
       10: () => bench.put("tokens/subjects/acme", { anchor: "2029-01-05" }),
@@ -377,7 +377,7 @@ describe("GET /v1/usage", () => {
   });
 });
 
-it("reports the right amounts for each of 250 subjects in a page that takes several reads", async () => {
+it("a usage report of 250 subjects returns each subject's own usage and overage in a single page", async () => {
   const bench = new UsageBench();
   await bench.put("tokens", { max: 100, per: "month" });
   const amounts = Array.from({ length: 250 }, (_, at) => 1_000 + at);

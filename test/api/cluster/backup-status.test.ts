@@ -10,7 +10,7 @@ async function readStatus(bench: Bench): Promise<unknown> {
   return (await get(bench, "/v1/backup/status")).json();
 }
 
-it("recording the last backup keeps the next backup's due time, and setting that time keeps the last backup", async () => {
+it("recording a finished backup does not change the next backup's due time, and setting the due time does not erase that record", async () => {
   const bench = makeBench();
   expect(await readStatus(bench)).toEqual({});
   const first = await (await put(bench, "/v1/backup/last", { index: 7, counters: 2 })).json();
@@ -21,7 +21,7 @@ it("recording the last backup keeps the next backup's due time, and setting that
   expect(await readStatus(bench)).toEqual({ last: second, due });
 });
 
-it("records no backup status for an anonymous client or an invalid body", async () => {
+it("an attempt to record a finished backup without a token, or with a negative index, is refused and leaves the status empty", async () => {
   const bench = makeBench();
   await expectRefusal(await put(bench, "/v1/backup/last", { index: 7, counters: 2 }, ""), "TOKEN_REQUIRED");
   expect((await put(bench, "/v1/backup/last", { index: -1, counters: 2 })).status).toBe(400);

@@ -86,7 +86,7 @@ describe("a backup", () => {
     expect(asked).toEqual([["/data/42.db", "0.0.0"]]);
   });
 
-  it("is refused with the node's error if the state has diverged, and for an unknown query parameter", async () => {
+  it("gets STATE_DIVERGED from a node whose state has diverged, and INVALID_QUERY with an unknown query parameter", async () => {
     bench.service.backupResult = {
       kind: "failed",
       code: "STATE_DIVERGED",

@@ -106,7 +106,7 @@ describe("the HTTP API of a real cluster", () => {
     expect(await sum.json()).toMatchObject({ sum: inOrder.at(-1)?.to, counters: 1 });
   });
 
-  it("applies writes to the compatibility routes /items and /metrics atomically through a follower", {
+  it("applies writes sent to a follower at /items and /metrics, which mimic other counter APIs, and counts no item of an invalid request", {
     timeout: PATIENT_MS,
   }, async () => {
     cluster = await InProcessCluster.formed();
@@ -139,7 +139,7 @@ describe("the HTTP API of a real cluster", () => {
     }
   });
 
-  it("reports the fault tolerance in a dry run, and replaces a voter with a learner", {
+  it("reports unchanged fault tolerance for a dry run of removing a learner, and makes that learner a voter in place of a follower", {
     timeout: PATIENT_MS,
   }, async () => {
     cluster = await InProcessCluster.plan({ initial: 3, spare: 1 });

@@ -84,7 +84,7 @@ describe("the stream of cluster events", () => {
     }
   });
 
-  it("begins with resync if Last-Event-ID is from before a restart", async () => {
+  it("begins with a resync event, which warns of missed events, if Last-Event-ID is from before the node's restart", async () => {
     happen(2);
     const reader = await open("", { "Last-Event-ID": "another-run-1" });
     await reader.until((seen) => seqsOf(seen).length === 2);
@@ -92,7 +92,7 @@ describe("the stream of cluster events", () => {
     expect(reader.events[0]?.data).toBeMessage("resync after a restart");
   });
 
-  it("begins with resync if missed events are no longer buffered", async () => {
+  it("begins with a resync event, which warns of a gap, if the events after Last-Event-ID are no longer buffered", async () => {
     happen(300);
     const reader = await open("", { "Last-Event-ID": `${bench.service.telemetry.run}-50` });
     await reader.until((seen) => seqsOf(seen).length === 200);
@@ -162,7 +162,7 @@ const APPLIED = {
 
 describe("a request for the event stream", () => {
   it.each(["49", "5001", "", "fast", "1e3", "-250"])(
-    "is refused with the invalid snapshot interval pictures=%s",
+    "gets INVALID_QUERY if the status snapshot interval is out of range or not a plain integer: pictures=%s",
     async (value) => {
       await expectRefusal(await fetch(url(`?pictures=${value}`)), "INVALID_QUERY", /pictures must be/);
     },

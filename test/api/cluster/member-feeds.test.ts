@@ -3,7 +3,7 @@ import { followOtherMembers } from "../../../src/api/streams/member-feeds.ts";
 import { ClusterWatch, type MemberUpdate, nodeId } from "../../../src/node/service/index.ts";
 import { MemoryService } from "../kits/memory-service.ts";
 
-it("a node subscribes to other members' event streams once that is allowed, resumes a broken stream, and drops a removed member's", () => {
+it("a node follows other members' event streams once access is allowed, resumes a broken one from its last ID, and closes a removed member's", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const { view } = new MemoryService().cluster;

@@ -27,18 +27,26 @@ async function send(method: string, path: string, body?: string): Promise<Respon
 }
 
 /** Every route that changes the membership, with a request that is right, and what it asks of the node. */
-const CHANGES: readonly (readonly [string, string, string | undefined, unknown])[] = [
-  ["POST", MEMBERS, JSON.stringify(N4), { kind: "add", member: N4 }],
-  ["POST", `${MEMBERS}/n4/promote`, undefined, { kind: "promote", id: "n4" }],
-  ["DELETE", `${MEMBERS}/n4`, undefined, { kind: "remove", id: "n4" }],
-  ["POST", `${MEMBERS}/n1/replace`, '{"by":"n4"}', { kind: "replace", id: "n1", by: "n4" }],
+const CHANGES: readonly (readonly [string, string, string, string | undefined, unknown])[] = [
+  ["add a member", "POST", MEMBERS, JSON.stringify(N4), { kind: "add", member: N4 }],
+  ["promote a learner", "POST", `${MEMBERS}/n4/promote`, undefined, { kind: "promote", id: "n4" }],
+  ["remove a member", "DELETE", `${MEMBERS}/n4`, undefined, { kind: "remove", id: "n4" }],
   [
+    "replace a member",
+    "POST",
+    `${MEMBERS}/n1/replace`,
+    '{"by":"n4"}',
+    { kind: "replace", id: "n1", by: "n4" },
+  ],
+  [
+    "change a member's peer address",
     "PATCH",
     `${MEMBERS}/n1`,
     '{"peer":"[::1]:4109"}',
     { kind: "move", member: { id: "n1", incarnation: OWN.incarnation, peer: "[::1]:4109", api: OWN.api } },
   ],
   [
+    "change a member's API URL and peer address",
     "PATCH",
     `${MEMBERS}/n1`,
     '{"api":"https://count.example/n1/","peer":"n1.example:1"}',
@@ -54,8 +62,8 @@ const CHANGES: readonly (readonly [string, string, string | undefined, unknown])
   ],
 ];
 
-describe.each(CHANGES)("the membership change %s %s", (method, path, body, request) => {
-  it("is passed to the node, and the response has the new configuration", async () => {
+describe.each(CHANGES)("an HTTP request to %s", (_, method, path, body, request) => {
+  it("reaches the node as that change, and gets 200 with the new configuration", async () => {
     const response = await send(method, path, body);
     expect([response.status, await response.json()]).toEqual([
       200,
@@ -79,7 +87,7 @@ describe.each(CHANGES)("the membership change %s %s", (method, path, body, reque
     expect(bench.service.changes).toEqual([]);
   });
 
-  it("redirects to the leader with path and query, even in a dry run", async () => {
+  it("at a follower is redirected to the same path and query at the leader, even in a dry run", async () => {
     bench.service.changeResult = REDIRECT;
     bench.service.planResult = REDIRECT;
     for (const query of ["", "?dryRun=true"]) {
@@ -98,14 +106,17 @@ describe.each(CHANGES)("the membership change %s %s", (method, path, body, reque
     ["INVALID_CHANGE", undefined, undefined],
     ["NO_LEADER", 500, 500],
     ["OUTCOME_UNKNOWN", 500, 500],
-  ])("returns the node's error %s with its detail and retry time", async (code, retryAfterMs, shown) => {
-    const refusal = { kind: "failed", code, detail: "It is so; do this.", retryAfterMs };
-    bench.service.changeResult = refusal as MembershipRefusal | NodeRefusal;
-    const problem = await expectRefusal(await send(method, path, body), code, "It is so; do this.");
-    expect(problem["retryAfterMs"]).toBe(shown);
-  });
+  ])(
+    "that the node refuses with %s gets that error, with the node's explanation and retry time",
+    async (code, retryAfterMs, shown) => {
+      const refusal = { kind: "failed", code, detail: "It is so; do this.", retryAfterMs };
+      bench.service.changeResult = refusal as MembershipRefusal | NodeRefusal;
+      const problem = await expectRefusal(await send(method, path, body), code, "It is so; do this.");
+      expect(problem["retryAfterMs"]).toBe(shown);
+    },
+  );
 
-  it("refuses an Idempotency-Key header, and changes nothing", async () => {
+  it("gets INVALID_HEADER and changes nothing if it has an Idempotency-Key header", async () => {
     const headers = { "Content-Type": "application/json", "Idempotency-Key": "k" };
     const init = body === undefined ? { method, headers } : { method, headers, body };
     await expectRefusal(
@@ -481,7 +492,7 @@ describe("an invalid membership request", () => {
     expect([bench.service.changes, bench.service.plans, bench.service.transfers]).toEqual([[], [], []]);
   });
 
-  it("gets 200 in a dry run, with the reason why it would be refused", async () => {
+  it("that would lose the quorum gets 200 in a dry run, with WOULD_LOSE_QUORUM as the predicted refusal", async () => {
     const refusal = {
       kind: "failed",
       code: "WOULD_LOSE_QUORUM",
@@ -571,7 +582,7 @@ describe("a leadership transfer", () => {
     },
   );
 
-  it("returns the node's error if it fails, and is redirected by a follower", async () => {
+  it("gets TRANSFER_FAILED if the successor does not take over, and a redirect to the leader at a follower", async () => {
     const detail = "n2 did not take over in time; try again";
     bench.service.transferResult = {
       kind: "failed",

@@ -15,7 +15,7 @@ const list = (...operations: (Operation & { readonly kind: "list" })["operations
   operations,
 });
 
-describe("POST /v1/operations", () => {
+describe("POST /v1/operations, by which nodes forward Redis commands,", () => {
   it("applies a list of operations that another node forwards for a Redis client", async () => {
     const bench = makeBench();
     expect((await pass(bench, list({ kind: "add", key: "a", by: 5n }))).status).toBe(200);
@@ -23,12 +23,12 @@ describe("POST /v1/operations", () => {
   });
 
   it.each<[string, Operation]>([
-    ["an add outside a list", { kind: "add", key: "a", by: 1n }],
-    ["a session", { kind: "openSession" }],
-    ["a period", list({ kind: "add", key: "a", by: 1n, per: "day nowhere" })],
-    ["a set in a period", list({ kind: "set", key: "a", value: 1n, per: "day nowhere" })],
-    ["a delete in a period", list({ kind: "delete", key: "a", per: "day utc" })],
-    ["a once ID with a control character", list({ kind: "add", key: "a", by: 1n, once: "\n" })],
+    ["an increment that is not wrapped in a command list", { kind: "add", key: "a", by: 1n }],
+    ["opening a client session", { kind: "openSession" }],
+    ["an increment of a per-day counter", list({ kind: "add", key: "a", by: 1n, per: "day nowhere" })],
+    ["setting a per-day counter", list({ kind: "set", key: "a", value: 1n, per: "day nowhere" })],
+    ["deleting a per-day counter", list({ kind: "delete", key: "a", per: "day utc" })],
+    ["a deduplication ID with a control character", list({ kind: "add", key: "a", by: 1n, once: "\n" })],
   ])("refuses an operation that no Redis command produces: %s", async (_, operation) => {
     await expectRefusal(await pass(makeBench(), operation), "INVALID_BODY");
   });
@@ -40,7 +40,7 @@ describe("POST /v1/operations", () => {
     await expectRefusal(await passText(makeBench(), "AAAA"), "INVALID_BODY");
   });
 
-  it("counts each change of a batch towards the limit of 10,000 operations", async () => {
+  it("refuses a list whose nested batches total more than 10,000 changes, and applies one with exactly 10,000", async () => {
     const bench = makeBench();
     const thousand = saidOnce(Array.from({ length: 1_000 }, () => add("a")));
     const batches = (count: number): Operation => list(...Array.from({ length: count }, () => thousand));
@@ -58,7 +58,7 @@ describe("POST /v1/operations", () => {
     await expectRefusal(await passText(makeBench(), bytes.toString("base64")), "INVALID_BODY", /not plain/);
   });
 
-  it("refuses more than 700 KB of watched keys", async () => {
+  it("refuses a transaction whose WATCH keys exceed 700 KB", async () => {
     const watched = Array.from({ length: 50_000 }, () => ({ key: "a", revision: 0 }));
     const response = await pass(makeBench(), { kind: "list", operations: [add("a")], watched });
     await expectRefusal(response, "INVALID_BODY", /at most 700 KB of keys/);

@@ -34,7 +34,7 @@ describe("a request for another member's status (?node=n2)", () => {
     await responses[2]?.body?.cancel();
   });
 
-  it.each(TARGETS)("is refused while the node does not know the access settings: %s", async (target) => {
+  it.each(TARGETS)("gets 503 while the node cannot read the access settings yet: %s", async (target) => {
     const bench = makeBench();
     bench.service.refuseReads = { kind: "failed", code: "NO_LEADER", detail: "starting", retryAfterMs: 500 };
     expect((await ask(bench, target)).status).toBe(503);
@@ -50,7 +50,7 @@ describe("a request for another member's status (?node=n2)", () => {
     expect(await text("/metrics", "some")).toBe("# n2 without counters\n");
   });
 
-  it("has the member's clock in the Date header", async () => {
+  it("gets that member's time in the Date header of the response", async () => {
     const bench = makeBench();
     bench.service.time = Date.UTC(2030, 0, 1);
     expect((await ask(bench, "/v1/cluster")).headers.get("date")).toBe("Tue, 01 Jan 2030 00:00:00 GMT");

@@ -47,7 +47,9 @@ it("sums, lists and glob queries on every node include all acknowledged writes",
   }
 });
 
-it("serves many holds, a history and a ranking on every node", { timeout: PATIENT_MS }, async () => {
+it("every node of a cluster returns the same total of 1,200 holds, the same per-minute history total and the same top key", {
+  timeout: PATIENT_MS,
+}, async () => {
   const expiry = { afterMs: 3_600_000, holds: true } as const;
   for (const batch of ["a", "b"]) {
     const hold = (at: number): Change => ({ kind: "add", key: "seats", by: -1n, once: batch + at, expiry });

@@ -30,7 +30,7 @@ describe("an SVG hit-counter badge", () => {
     expect(stored()).toBe(2n);
   });
 
-  it("increments the same counter as the other routes, exactly beyond 2^53", async () => {
+  it("shows exactly 2^53 + 1 after it increments a counter that was set to 2^53", async () => {
     await bench.service.write({ operation: { kind: "set", key: "a/b.svg", value: 9_007_199_254_740_992n } });
     expect(await (await get(bench, "/hit/a%2Fb.svg.svg")).text()).toContain(">9007199254740993</text>");
   });
@@ -54,7 +54,7 @@ describe("an SVG hit-counter badge", () => {
     expect([stored(), stored("new")]).toEqual([1n, undefined]);
   });
 
-  it("counts once under an idempotency key", async () => {
+  it("counts once if it is requested twice with the same idempotency key", async () => {
     const headers = { "Idempotency-Key": "view-1" };
     const first = await get(bench, "/hit/home.svg", headers);
     expect(first.headers.get("idempotency-replayed")).toBeNull();

@@ -93,10 +93,18 @@ describe("the fast parser for simple batches", () => {
   });
 
   it.each([
-    ['{"operations":[{"key":"a","by":5},{"key":"b"}]}', ["a", 5n, "b", 1n]],
-    [' { "operations" : [ { "key" : "a b:c~!" , "by" : -12 } ] } \n', ["a b:c~!", -12n]],
-    ['{"operations":[{"key":"a","by":-0}]}', ["a", 0n]],
-  ] as const)("parses the keys and amounts of the simple body %s", (body, expected) => {
+    [
+      "two operations, one without an amount",
+      '{"operations":[{"key":"a","by":5},{"key":"b"}]}',
+      ["a", 5n, "b", 1n],
+    ],
+    [
+      "extra whitespace and punctuation in a key",
+      ' { "operations" : [ { "key" : "a b:c~!" , "by" : -12 } ] } \n',
+      ["a b:c~!", -12n],
+    ],
+    ["the amount -0", '{"operations":[{"key":"a","by":-0}]}', ["a", 0n]],
+  ] as const)("parses the keys and amounts of a body with %s", (_, body, expected) => {
     const batch = parseCommonBatch(body);
     const changes = batch === undefined ? [] : changesOf(batch);
     expect(changes.flatMap((change) => (change.kind === "add" ? [change.key, change.by] : []))).toEqual(
@@ -106,8 +114,8 @@ describe("the fast parser for simple batches", () => {
 
   it.each([
     ["no operation", '{"operations":[]}'],
-    ["a key that a URL cannot carry", '{"operations":[{"key":".."}]}'],
-    ["a key with an escape", '{"operations":[{"key":"\\u0061"}]}'],
+    ['the reserved key ".."', '{"operations":[{"key":".."}]}'],
+    ["a JSON escape in a key", '{"operations":[{"key":"\\u0061"}]}'],
     ["a key beyond ASCII", '{"operations":[{"key":"é"}]}'],
     ["a control character in a key", '{"operations":[{"key":"a\u007f"}]}'],
     ["a number of sixteen digits", '{"operations":[{"key":"a","by":1234567890123456}]}'],
@@ -121,7 +129,7 @@ describe("the fast parser for simple batches", () => {
       "more than 1,000 operations",
       `{"operations":[${Array.from({ length: 1_001 }, () => '{"key":"a"}').join(",")}]}`,
     ],
-  ])("leaves a body with %s to the general parser", (_name, body) => {
+  ])("declines a body with %s, so that the general parser takes it", (_name, body) => {
     expect(parseCommonBatch(body)).toBeUndefined();
   });
 

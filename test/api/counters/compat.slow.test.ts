@@ -151,8 +151,8 @@ it("a follower returns the leader's error for a forwarded write in the compatibi
   expect(await ask("/metrics", '{"labels":["a"],"increment":2}')).toEqual([200, { a: 2 }]);
 });
 
-describe("POST /increment", () => {
-  it("adds exactly beyond 2^53, and responds like the native increment route", async () => {
+describe("POST /increment, which mimics another counter API,", () => {
+  it("keeps a value beyond 2^53 exact, and responds with the key, value, revision and log index", async () => {
     await send("/increment", '{"key":"a b","value":9007199254740993}');
     expect(await send("/increment", '{"key":"a b","value":-3}')).toEqual([
       200,
@@ -194,14 +194,14 @@ describe("POST /increment", () => {
     });
   });
 
-  it("refuses to leave the 64-bit range", async () => {
+  it("responds with 409 COUNTER_OVERFLOW to an increment of a counter at the 64-bit maximum", async () => {
     await send("/increment", '{"key":"a","value":9223372036854775807}');
     const [status, text] = await send("/increment", '{"key":"a","value":1}');
     expect([status, JSON.parse(text)]).toEqual([409, expect.objectContaining({ code: "COUNTER_OVERFLOW" })]);
   });
 });
 
-describe("/api/v1/increment", () => {
+describe("/api/v1/increment, which mimics another counter API,", () => {
   it("adds to a counter and reads it back, and reads a missing counter as 0", async () => {
     expect(await send("/api/v1/increment", '{"key":"a/b","value":5}')).toEqual([200, '{"data":{"value":5}}']);
     expect(await read("/api/v1/increment/a%2Fb")).toEqual([200, '{"data":{"value":5}}']);
@@ -210,7 +210,7 @@ describe("/api/v1/increment", () => {
     expect(bench.service.reads.at(-1)).toMatchObject({ consistency: "stale", minIndex: 3 });
   });
 
-  it("names every field that is wrong, with 422", async () => {
+  it("responds with 422 and an error for each field if key and value are missing or have the wrong type", async () => {
     const refusal = async (body: string): Promise<unknown> => {
       const [status, text] = await send("/api/v1/increment", body);
       expect(status).toBe(422);
@@ -229,7 +229,7 @@ describe("/api/v1/increment", () => {
     expect(bench.service.index).toBe(0);
   });
 
-  it("reports invalid JSON in its own error format, and refuses an invalid or missing key in the path", async () => {
+  it("responds to malformed JSON with 400 and errors.detail, to an undecodable key in the path with 400, and to a missing one with 404", async () => {
     const [status, text] = await send("/api/v1/increment", "{");
     expect(status).toBe(400);
     expect(JSON.parse(text)).toMatchObject({ errors: { detail: expect.any(String) }, code: "INVALID_JSON" });
@@ -238,7 +238,7 @@ describe("/api/v1/increment", () => {
   });
 });
 
-describe("the compatibility route /items", () => {
+describe("/items, which mimics an API that counts distinct items per tenant,", () => {
   it("counts each item ID once per tenant, even if one request repeats it", async () => {
     const body =
       '[{"id":"x","tenant":"acme"},{"id":"y","tenant":"acme"},{"id":"x","tenant":"globex"},{"id":"x","tenant":"acme"}]';
@@ -258,7 +258,7 @@ describe("the compatibility route /items", () => {
     expect(await same.json()).toMatchObject({ changed: false, value: 3 });
   });
 
-  it("treats a numeric ID and the string of its digits as the same item", async () => {
+  it('counts the numeric ID 17 and the string ID "17" as one item', async () => {
     await send(
       "/items",
       '[{"id":17,"tenant":"a"},{"id":"17","tenant":"a"},{"id":9007199254740993,"tenant":"a"}]',
@@ -334,14 +334,14 @@ describe("the compatibility route /items", () => {
     expect(bench.service.index).toBe(0);
   });
 
-  it("refuses to read the count of an overlong or empty tenant, and refuses POST there", async () => {
+  it("answers /items/TENANT/count with 400 for an overlong tenant, 404 for an empty one, and 405 for POST", async () => {
     expect((await read(`/items/${"a".repeat(507)}/count`))[0]).toBe(400);
     expect((await get(bench, "/items//count")).status).toBe(404);
     expect((await post(bench, "/items/a/count")).status).toBe(405);
   });
 });
 
-describe("labels on the compatibility route /metrics", () => {
+describe("the counters (labels) that a request names at /metrics, which mimics another counter API,", () => {
   it("are incremented together, and returned with their new values", async () => {
     expect(await send("/metrics", '{"labels":["a","b"],"increment":5}')).toEqual([200, '{"a":5,"b":5}']);
     expect(await send("/metrics", '{"labels":["b","__proto__","b"],"increment":-2}')).toEqual([
@@ -370,7 +370,7 @@ describe("labels on the compatibility route /metrics", () => {
     expect(bench.service.index).toBe(0);
   });
 
-  it("are queried by name in the requested order, without those that do not exist", async () => {
+  it("are returned by /metrics/query in the requested order, without those that do not exist", async () => {
     await send("/metrics", '{"labels":["a","b","c*"],"increment":1}');
     expect(await read("/metrics/query?expression=c*,nope,a")).toEqual([200, '{"c*":1,"a":1}']);
     // As URLSearchParams and others send it.
@@ -425,7 +425,7 @@ describe("GET /metrics", () => {
     expect(await (await get(bench, next)).json()).toMatchObject({ counters: [{ key: "k1000", value: 1 }] });
   });
 
-  it("is not counted by a rate limit", async () => {
+  it("is still served after more requests than the node's rate limit allows", async () => {
     const limited = makeBench({ rateLimit: { requests: 1, seconds: 60 } });
     for (let n = 0; n < 3; n++) expect((await get(limited, "/metrics")).status).toBe(200);
   });

@@ -8,7 +8,7 @@ const NOON = "2030-01-10T12:00:00.000Z";
 const increment = (key: string): string => `/v1/counters/${key}/increment`;
 
 describe("an increment with an event ID", () => {
-  it("returns the original result for a repeat, and refuses another amount", async () => {
+  it("returns the original result when it is repeated, and gets EVENT_CONFLICT when it is repeated with another amount", async () => {
     const bench = new UsageBench();
     const first = await bench.increment("a", { by: 5, event: "e" });
     expect(first).toMatchObject({
@@ -62,7 +62,7 @@ describe("an increment with an event ID", () => {
     },
   );
 
-  it("checks min and max only for the amount beyond that event's hold", async () => {
+  it("is refused if it exceeds its own hold and passes min, but accepted for the held amount even if the counter is below min", async () => {
     const bench = new UsageBench();
     await bench.increment("stock", { by: 3 });
     await bench.increment("stock", { by: -2, event: "cart", hold: "1m", min: 0 });
@@ -75,7 +75,7 @@ describe("an increment with an event ID", () => {
     });
   });
 
-  it("can reuse the ID after a refusal, a release or the expiry of its hold", async () => {
+  it("counts as new if the ID's earlier hold was refused, was released or has expired", async () => {
     const bench = new UsageBench();
     const hold = { by: 4, event: "e", hold: "1m" };
     expect(await bench.refusal("POST", increment("a"), { ...hold, max: 3 })).toBe("LIMIT_REACHED");
@@ -86,7 +86,7 @@ describe("an increment with an event ID", () => {
     expect(await bench.increment("a", { by: 9, event: "e" })).toMatchObject({ value: 9, duplicate: false });
   });
 
-  it("counts once across midnight, in the period of its reservation", async () => {
+  it("on a daily counter counts once, on the day of its first request or hold, when it is repeated or completed after midnight", async () => {
     const bench = new UsageBench();
     const daily = (body: object) => bench.increment("a", { per: "day", ...body });
     bench.goTo("2030-01-10T23:59:00Z");
@@ -104,7 +104,7 @@ describe("an increment with an event ID", () => {
     expect(await bench.counters()).toEqual({ "a:2030-01-10": 111 });
   });
 
-  it("replays its response for an idempotency key", async () => {
+  it("gets the first response again, with duplicate: false, when it is retried with the same idempotency key", async () => {
     const bench = new UsageBench();
     const send = () =>
       bench.ok("POST", increment("a"), { event: "e", hold: "1m" }, { "Idempotency-Key": "k" });
@@ -189,7 +189,7 @@ describe("the list of a counter's events", () => {
     expect(await read("e")).toMatchObject({ state: "recorded", unexplained: 0, events: [event] });
   });
 
-  it("is deleted with its counter", async () => {
+  it("starts empty again when the counter is deleted and recreated", async () => {
     const bench = new UsageBench();
     await bench.increment("a", { by: 5, event: "e" });
     await bench.ok("DELETE", "/v1/counters/a");
@@ -202,7 +202,7 @@ describe("the list of a counter's events", () => {
   });
 });
 
-it("every route that returns a value with holds also reports the held amount", async () => {
+it("reads, lists, sums, histories, rankings and increments of a counter with an open hold all report the held amount beside the value", async () => {
   const bench = new UsageBench();
   await bench.increment("t:a", { by: 1_000, per: "month" });
   await bench.increment("t:a", { by: 50_000, per: "month", once: "job", hold: "1h" });
@@ -228,9 +228,12 @@ describe("an anchor (a custom start time for a counter's periods)", () => {
     ["week", "2030-01-03T09:30:00Z", "2030-01-10T09:30:00Z", "2030-W02@4T093000"],
     ["year", "2028-02-29", "2030-02-27T23:59:59Z", "2029@0229T000000"],
     ["year", "2028-02-29", "2030-02-28T00:00:00Z", "2030@0229T000000"],
-  ])("starts each %s from %s, so that %s is in the period %s", async (per, anchor, at, name) => {
-    expect(await new UsageBench().increment("a", { per, anchor, at })).toMatchObject({ key: `a:${name}` });
-  });
+  ])(
+    "makes each %s start at the offset of %s, so that an increment at %s gets the key suffix %s",
+    async (per, anchor, at, name) => {
+      expect(await new UsageBench().increment("a", { per, anchor, at })).toMatchObject({ key: `a:${name}` });
+    },
+  );
 
   it("makes /v1/top skip the counter, and report how many counters it has skipped", async () => {
     const bench = new UsageBench();
@@ -243,7 +246,7 @@ describe("an anchor (a custom start time for a counter's periods)", () => {
   });
 });
 
-it("logs sets and deletes with the caller's name, and at most 20 lines a second", async () => {
+it("sets and deletes of counters are logged with the caller's name, and a burst of 50 is cut to 20 log lines in a second", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout"] });
   onTestFinished(() => void vi.useRealTimers());
   const lines: Fields[] = [];
@@ -268,7 +271,7 @@ it("logs sets and deletes with the caller's name, and at most 20 lines a second"
   expect(lines.at(-1)).toMatchObject({ counters: [{ set: "b", value: "49" }], omitted: 30 });
 });
 
-it("refuses event IDs and weekly anchors below cluster version 5", async () => {
+it("below cluster version 5, requests with an event ID or a custom start of the week get UPGRADE_PENDING", async () => {
   const bench = new UsageBench();
   bench.service.about = { clusterVersion: 4, upgradeAwaits: [nodeId("n3")] };
   const requests: [string, object][] = [

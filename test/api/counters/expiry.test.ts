@@ -47,7 +47,7 @@ describe("a counter with an expiry", () => {
     }
   });
 
-  it("loses its TTL when it is set, unless the request has expires", async () => {
+  it("loses its TTL when PUT sets its value, unless the request keeps the TTL or names a new expiry", async () => {
     await increment({ expires: "1m" });
     expect(await (await put(HITS, { value: 5, expires: "keep" })).json()).toMatchObject({
       expiresAt: MINUTE_LATER,
@@ -78,7 +78,7 @@ describe("an increment beyond max on a counter with a TTL", () => {
     expect(problem).not.toHaveProperty("expiresAt");
   });
 
-  it("is refused with Retry-After as an allocation or in a batch too", async () => {
+  it("is also refused with Retry-After when it is a range allocation or part of a batch", async () => {
     await increment({ by: 8, expires: "1m" });
     for (const [path, body] of [
       ["/v1/counters/hits/allocate", { count: 3, max: 10 }],
@@ -91,7 +91,7 @@ describe("an increment beyond max on a counter with a TTL", () => {
     }
   });
 
-  it("keeps the exact value of a refusal beyond 2^53", async () => {
+  it("is refused with the exact current value in the response, even beyond 2^53", async () => {
     await post(bench, INCREMENT, { body: '{"by":9007199254740993}' });
     const text = await (await post(bench, INCREMENT, { body: '{"max":9007199254740993}' })).text();
     expect(text).toContain('"value":9007199254740993,"remaining":0');
@@ -118,7 +118,7 @@ describe("an increment beyond max on a counter with a TTL", () => {
 });
 
 describe("a sum", () => {
-  it("reports expiresAt only for a group that consists of one counter", async () => {
+  it("grouped by key segment reports expiresAt for a group of one expiring counter, but not for a group of two", async () => {
     for (const key of ["hits", "hits:a", "hits:b"])
       await post(bench, `/v1/counters/${key}/increment`, { body: '{"expires":"1m"}' });
     const { groups } = (await (await get(bench, "/v1/sum?depth=1")).json()) as { groups: object[] };
@@ -130,7 +130,7 @@ describe("a sum", () => {
 });
 
 describe("the expiry of a counter", () => {
-  it("can be set and removed, each with a new revision, and honors If-Match", async () => {
+  it("gets a new revision when it is set or removed, and a change with an outdated If-Match gets REVISION_MISMATCH", async () => {
     await increment({});
     const given = await put(`${HITS}/expiry`, { expires: "1m" });
     expect(given.headers.get("etag")).toBe('"2"');
@@ -218,7 +218,7 @@ describe("a hold (a temporary increment)", () => {
     expect(bench.service.counter("online")).toMatchObject({ value: 0n });
   });
 
-  it("is undone on expiry even after the counter was set, and saturates at the 64-bit maximum", async () => {
+  it("is still undone on expiry after its counter was set to another value, and stops at the 64-bit maximum instead of overflowing", async () => {
     await put(HITS, { value: 0 });
     await post(bench, HITS.replace("hits", "full/increment"), { body: '{"by":-5,"once":"m","hold":"1m"}' });
     await bench.api.request("/v1/counters/full", {
@@ -312,7 +312,7 @@ describe("a write with a TTL during a rolling upgrade", () => {
     expect((await response).status).toBe(200);
   });
 
-  it("is redirected to the leader instead of refused by a follower at an old cluster version", async () => {
+  it("is redirected to the leader, not refused, by a follower whose cluster version is too old for TTLs", async () => {
     const leader = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
     bench.service.about = { role: "follower", leader, clusterVersion: 2 };
     const response = await increment({ expires: "1m" });

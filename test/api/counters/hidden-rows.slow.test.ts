@@ -34,7 +34,7 @@ it("lists full pages of counters although thousands of Redis strings lie between
   expect(pages).toEqual([["a:a", "a:b"], ["a:c", "a:x"], ["a:y"]]);
 });
 
-it("serves 64 concurrent lists and scrapes that must skip thousands of Redis strings, during writes", async () => {
+it("64 concurrent counter lists or /metrics scrapes all find the counter that sorts after 2,000 Redis strings, during writes", async () => {
   const [port, redisPort] = [await reservePort(), await reservePort()];
   const addresses = ["--listen", `127.0.0.1:${port}`, "--listen-redis", `127.0.0.1:${redisPort}`];
   const served = start(["serve", "--dev", "--export-counters", ...addresses]);

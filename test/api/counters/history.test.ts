@@ -82,11 +82,11 @@ describe("a counter's history by period", () => {
       ["2026-10-25T02", "2026-10-25T02b"],
     ],
     ["no year before 1970", "per=year&last=5&to=1971", ["1970", "1971"]],
-  ])("lists the periods of a range: %s", async (_, query, expected) => {
+  ])("for a requested time range lists %s", async (_, query, expected) => {
     expect(await names(query)).toEqual(expected);
   });
 
-  it("follows monthly periods that start on a billing day, even through a short month", async () => {
+  it("with a billing day of the 31st has periods that start on January 31, February 28 and March 31", async () => {
     const { periods, to } = await history("per=month&anchor=2026-01-31T09:30:00Z&from=2026-02&to=2026-03");
     expect([...periods.map(({ start }) => start), to]).toEqual(
       ["01-31", "02-28", "03-31", "04-30"].map((day) => `2026-${day}T09:30:00.000Z`),
@@ -120,7 +120,7 @@ describe("a counter's history by period", () => {
   });
 });
 
-describe.each(["/v1/counters/k/history", "/v1/top"])("the period range of %s", (path) => {
+describe.each(["/v1/counters/k/history", "/v1/top"])("a request to %s", (path) => {
   it.each([
     ["a query without the period unit (per)", "last=1", /^per is required/],
     ["both a start date (from) and a period count (last)", "per=day&from=2026&last=1", /either from/],
@@ -138,8 +138,8 @@ describe.each(["/v1/counters/k/history", "/v1/top"])("the period range of %s", (
   });
 });
 
-describe("the top keys", () => {
-  it("are refused if the scan takes too long", async () => {
+describe("the top keys (GET /v1/top)", () => {
+  it("get QUERY_TOO_LARGE if reading the counters takes too long", async () => {
     bench.service.insteadOfAnswers = { kind: "tooMuch", detail: "too many" };
     await expectRefusal(await get(bench, "/v1/top?per=day"), "QUERY_TOO_LARGE");
   });
@@ -160,7 +160,7 @@ describe("the top keys", () => {
   });
 });
 
-it("lets a token read only histories, rankings and holds below its prefix", async () => {
+it("a token with a key prefix may read histories, top keys and holds under that prefix, and gets 403 outside it", async () => {
   const body = JSON.stringify({ name: "acme", may: { read: ["c:acme:"] } });
   const created = await post(bench, "/v1/tokens", { body, headers: { Authorization: `Bearer ${OPERATOR}` } });
   const { token } = (await created.json()) as { token: string };

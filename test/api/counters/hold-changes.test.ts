@@ -25,8 +25,8 @@ function batch(...operations: object[]) {
 const CART = { by: -1, min: 0, once: "cart", hold: "15m" };
 const HELD_UNTIL = "2030-02-01T00:14:00.000Z";
 
-describe("a repeated hold", () => {
-  it("changes nothing, and reports the amount and expiry that are in effect", async () => {
+describe("a hold that is sent again with the same ID and another amount", () => {
+  it("changes nothing, and gets the original amount and expiry in the response", async () => {
     await succeed("increment", { by: 2 });
     const hold = { by: -1, expiresAt: HELD_UNTIL };
     expect(await succeed("increment", CART)).toMatchObject({ value: 1, hold });
@@ -49,7 +49,7 @@ describe("resizing a hold", () => {
     await succeed("increment", CART);
   });
 
-  it("applies only the difference, refuses to pass min, and undoes the resized amount when the hold expires", async () => {
+  it("changes the counter by the difference, is refused if that passes min, and the new amount is undone when the hold expires", async () => {
     const refusal = await expectRefusal(
       await send("resize", { once: "cart", by: -3, min: 0 }),
       "LIMIT_REACHED",
@@ -97,24 +97,27 @@ describe("resizing a hold", () => {
 });
 
 describe("confirming part of a hold", () => {
-  it.each([1, -1])("keeps that part and releases the rest (sign %i)", async (sign) => {
-    await succeed("increment", { by: 10 * sign, once: "job", hold: "1m" });
-    for (const by of [11, -4])
-      await expectRefusal(await send("confirm", { once: "job", by: by * sign }), "HOLD_TOO_SMALL");
-    expect(await succeed("confirm", { once: "job", by: 4 * sign })).toMatchObject({ value: 4 * sign });
-    bench.service.time += 120_000;
-    expect(await succeed("confirm", { once: "job", by: 4 * sign })).toMatchObject({
-      value: 4 * sign,
-      changed: false,
-    });
-  });
+  it.each([1, -1])(
+    "keeps the confirmed 4 of 10 and releases the rest, for amounts with the sign of %i",
+    async (sign) => {
+      await succeed("increment", { by: 10 * sign, once: "job", hold: "1m" });
+      for (const by of [11, -4])
+        await expectRefusal(await send("confirm", { once: "job", by: by * sign }), "HOLD_TOO_SMALL");
+      expect(await succeed("confirm", { once: "job", by: 4 * sign })).toMatchObject({ value: 4 * sign });
+      bench.service.time += 120_000;
+      expect(await succeed("confirm", { once: "job", by: 4 * sign })).toMatchObject({
+        value: 4 * sign,
+        changed: false,
+      });
+    },
+  );
 });
 
 describe.each([
   [{ per: "day" }, "2030-01-31", 86_400_000],
   [{ per: "month" }, "2030-01", 28 * 86_400_000],
   [{ per: "minute", zone: "Asia/Kolkata" }, "2030-02-01T0529", 60_000],
-])("a hold on a periodic counter with %j", (period, name, nextPeriodMs) => {
+])("a hold on a counter that restarts each period (%j)", (period, name, nextPeriodMs) => {
   const hold = (once: string) => succeed("increment", { ...period, by: 5, once, hold: "90d" });
 
   it("can be released, resized and confirmed in its own period and in the next", async () => {
@@ -137,7 +140,7 @@ describe.each([
       });
   });
 
-  it("is found two periods later only if the request has its timestamp", async () => {
+  it("gets HOLD_NOT_FOUND for a confirm two periods later, unless the confirm has the hold's timestamp (at)", async () => {
     const at = new Date(bench.service.time).toISOString();
     await hold("a");
     bench.service.time += 60_000 + nextPeriodMs;
@@ -146,18 +149,18 @@ describe.each([
   });
 });
 
-describe("an increment whose expiry has passed", () => {
+describe("an increment with an expiry time in the past", () => {
   const PAST = "2030-01-31T23:54:00Z";
 
   it.each([
     ["the counter", { expires: PAST }],
     ["a hold", { once: "a", hold: PAST }],
-  ])("gets EXPIRY_PASSED and creates no counter if that is the expiry of %s", async (_, options) => {
+  ])("gets EXPIRY_PASSED and creates no counter, if the expiry is for %s", async (_, options) => {
     await expectRefusal(await send("increment", { max: 3, ...options }), "EXPIRY_PASSED");
     await expectRefusal(await get(bench, "/v1/counters/seats"), "COUNTER_NOT_FOUND");
   });
 
-  it("does not delete an existing counter", async () => {
+  it("gets EXPIRY_PASSED, and leaves an existing counter unchanged", async () => {
     await succeed("increment", { by: 2 });
     await expectRefusal(await send("increment", { expires: PAST }), "EXPIRY_PASSED");
     expect(await succeed("increment", {})).toMatchObject({ value: 3 });
@@ -179,15 +182,18 @@ describe("a batch in which several quotas are used up", () => {
   it.each([
     ["the hourly quota before the monthly one", [HOURLY, { key: "other" }, MONTHLY], 2],
     ["the monthly quota before the hourly one", [MONTHLY, { key: "other" }, HOURLY], 0],
-  ])("gets the longest Retry-After and changes nothing, with %s", async (_, operations, position) => {
-    bench.service.time = Date.parse("2030-02-27T23:44:00Z");
-    expect((await batch(...operations)).status).toBe(200);
-    const response = await batch(...operations);
-    expect(response.headers.get("retry-after")).toBe(String(86_400 + 16 * 60));
-    const refusal = await expectRefusal(response, "LIMIT_REACHED");
-    expect(refusal).toMatchObject({ position, expiresAt: "2030-03-01T00:00:00.000Z" });
-    expect(await (await get(bench, "/v1/counters/other")).json()).toMatchObject({ value: 1 });
-  });
+  ])(
+    "is refused with the Retry-After of the quota that resets last, and changes nothing, with %s",
+    async (_, operations, position) => {
+      bench.service.time = Date.parse("2030-02-27T23:44:00Z");
+      expect((await batch(...operations)).status).toBe(200);
+      const response = await batch(...operations);
+      expect(response.headers.get("retry-after")).toBe(String(86_400 + 16 * 60));
+      const refusal = await expectRefusal(response, "LIMIT_REACHED");
+      expect(refusal).toMatchObject({ position, expiresAt: "2030-03-01T00:00:00.000Z" });
+      expect(await (await get(bench, "/v1/counters/other")).json()).toMatchObject({ value: 1 });
+    },
+  );
 
   const LIFETIME = { key: "trial", max: 1 };
 

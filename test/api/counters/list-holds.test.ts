@@ -55,7 +55,7 @@ it.each([
   [4, "scanHolds"],
   [5, "holds"],
 ])(
-  "at cluster version %i, lists many holds through the internal query %s, and marks those that have expired",
+  "at cluster version %i, a list of over 1,000 holds uses the query type %s, and flags expired holds that await cleanup",
   async (version, kind) => {
     bench.service.logVersion = version;
     for (const batch of ["a", "b", "c"]) await hold(Array.from({ length: 700 }, (_, at) => batch + at));
@@ -71,14 +71,14 @@ it.each([
   },
 );
 
-it("responds with QUERY_TOO_LARGE if the scan of holds takes too long", async () => {
+it("listing a counter's holds gets QUERY_TOO_LARGE if reading them takes too long", async () => {
   bench.service.logVersion = 4;
   for (const batch of ["a", "b"]) await hold(Array.from({ length: 700 }, (_, at) => batch + at));
   bench.service.insteadOfAnswers = { kind: "tooMuch", detail: "too many" };
   await expectRefusal(await get(bench, "/v1/counters/seats/holds"), "QUERY_TOO_LARGE");
 });
 
-it("keeps paging through the holds of the first page's period after a new period begins", async () => {
+it("a cursor into the holds of a daily counter continues with that day's holds after midnight", async () => {
   await hold(["a", "b"], { per: "day utc" });
   const { key, next } = await read("per=day&limit=1");
   expect(key).toBe("seats:1970-01-01");
@@ -88,7 +88,7 @@ it("keeps paging through the holds of the first page's period after a new period
   expect(await read("per=day&at=1970-01-01T12:00:00Z")).toMatchObject({ key, count: 2 });
 });
 
-it("refuses a malformed cursor, and the cursor of another counter", async () => {
+it("listing holds gets INVALID_QUERY for a malformed cursor, and for the cursor of another counter", async () => {
   await hold(["a", "b"]);
   const { next } = await read("limit=1");
   for (const path of ["seats/holds?cursor=x", `seats/holds?cursor=${next}=`, `other/holds?cursor=${next}`])

@@ -36,7 +36,7 @@ const WRITES: readonly (readonly [method: string, path: string, body: object | u
 ];
 
 describe("set, expire and delete on a periodic counter (`per`)", () => {
-  it("change the period's counter, with a TTL from the end of the period", async () => {
+  it("change only the current day's counter, and measure its TTL from the end of that day", async () => {
     const berlin = { per: "day", zone: "Europe/Berlin" };
     const key = "a:2030-02-01";
     await increment({});
@@ -51,7 +51,7 @@ describe("set, expire and delete on a periodic counter (`per`)", () => {
     expect([bench.service.counter(key), bench.service.counter("a")?.value]).toEqual([undefined, 1n]);
   });
 
-  it("select a billing month by `anchor` and `at`, also in a batch", async () => {
+  it("act on the past billing month that the billing day (`anchor`) and a timestamp (`at`) select in a batch", async () => {
     const month = { key: "a", per: "month", anchor: "2026-01-15", at: "2029-12-20T00:00:00Z" };
     const key = "a:2029-12@15T000000";
     const operations = [
@@ -70,7 +70,7 @@ describe("set, expire and delete on a periodic counter (`per`)", () => {
   });
 
   it.each(WRITES)(
-    "%s %s replays its result for an idempotency key in the next period, and leaves that period alone",
+    "replay the first result if %s %s is retried with its idempotency key on the next day, and leave that day's counter alone",
     async (method, path, body) => {
       await increment({ per: "day" });
       const request = [method, path, body, { "Idempotency-Key": "k" }] as const;
@@ -82,7 +82,7 @@ describe("set, expire and delete on a periodic counter (`per`)", () => {
     },
   );
 
-  it("need the `write` permission", async () => {
+  it("are refused to a token with only the `count` permission, and allowed with `write`", async () => {
     await increment({ per: "day" });
     const tokenWith = async (name: string): Promise<object> => {
       const body = { name, may: { [name]: ["a"] } };
@@ -104,7 +104,7 @@ describe("set, expire and delete on a periodic counter (`per`)", () => {
     }
   });
 
-  it("refuse incomplete options, and a key without room for the period", async () => {
+  it("are refused with a zone or timestamp but no valid period unit, or if the period's suffix makes the key too long", async () => {
     await refuse("INVALID_BODY", "PUT", "counters/a", { value: 1, zone: "UTC" });
     await refuse("INVALID_BODY", "PUT", "counters/a/expiry", { expires: "1h", at: PAST });
     await refuse("INVALID_QUERY", "DELETE", "counters/a?zone=UTC");
@@ -118,8 +118,8 @@ describe("set, expire and delete on a periodic counter (`per`)", () => {
   });
 });
 
-describe("a set with an expiry in the past", () => {
-  it("is refused, and keeps the counter", async () => {
+describe("setting a counter with an expiry in the past", () => {
+  it("gets EXPIRY_PASSED, and leaves the counter unchanged", async () => {
     await increment({ by: 3 });
     await refuse("EXPIRY_PASSED", "PUT", "counters/a", { value: 1, expires: PAST });
     const operations = [{ key: "a" }, { op: "set", key: "a", value: 1, expires: PAST }];
@@ -127,17 +127,17 @@ describe("a set with an expiry in the past", () => {
     expect(bench.service.counter("a")).toMatchObject({ value: 3n, revision: 1 });
   });
 
-  it("is refused if the TTL of an earlier period has run out", async () => {
+  it("gets EXPIRY_PASSED if it targets yesterday's counter with a TTL that has run out since that day ended", async () => {
     const body = { value: 1, per: "day", at: "2030-01-30T12:00:00Z" };
     await refuse("EXPIRY_PASSED", "PUT", "counters/a", { ...body, expires: "23h30m" });
     await succeed("PUT", "counters/a", { ...body, expires: "23h31m" });
   });
 });
 
-describe("a hold with `expires`", () => {
+describe("a hold that also gives its counter a TTL (`expires`)", () => {
   const HOLD = { once: "job", hold: "10s", expires: "1m" };
 
-  it("makes a reserved per-minute counter expire after its period", async () => {
+  it("makes a per-minute counter expire that long after the minute ends, even if the hold is confirmed", async () => {
     expect(await increment({ ...HOLD, per: "minute" })).toMatchObject({
       expiresAt: "2030-01-31T23:32:00.000Z",
       hold: { expiresAt: "2030-01-31T23:30:10.000Z" },
@@ -148,7 +148,7 @@ describe("a hold with `expires`", () => {
     expect(bench.service.counter("a:2030-01-31T2330")).toBeUndefined();
   });
 
-  it("extends the TTLs of both the hold and the counter with `renew`, and neither without", async () => {
+  it("extends the TTLs of both the hold and the counter when it is repeated with `renew`, and neither without", async () => {
     const first = { expiresAt: "2030-01-31T23:31:00.000Z", hold: { expiresAt: "2030-01-31T23:30:10.000Z" } };
     await increment(HOLD);
     bench.service.time += 5_000;
@@ -162,7 +162,7 @@ describe("a hold with `expires`", () => {
     });
   });
 
-  it("is deleted with its counter", async () => {
+  it("is deleted when the counter expires first, and does not change a new counter of that key", async () => {
     await increment({ ...HOLD, hold: "2m" });
     bench.service.time += 60_000;
     await refuse("HOLD_NOT_FOUND", "POST", "counters/a/confirm", { once: "job" });
@@ -171,7 +171,7 @@ describe("a hold with `expires`", () => {
     expect(await increment({})).toMatchObject({ value: 6 });
   });
 
-  it("is refused if the counter would expire at once", async () => {
+  it("is refused if that expiry of the counter is already in the past", async () => {
     await refuse("EXPIRY_PASSED", "POST", "counters/a/increment", { ...HOLD, expires: PAST });
     await refuse("EVENT_TOO_LATE", "POST", "counters/a/increment", {
       ...HOLD,

@@ -16,7 +16,7 @@ function increment(body: object, headers = {}) {
   return post(bench, INCREMENT, { body: JSON.stringify(body), headers });
 }
 
-describe("a periodic counter", () => {
+describe("a counter that restarts each calendar period (per)", () => {
   it("gets the date of the requested time zone in its key, and restarts at local midnight", async () => {
     expect(await (await increment(DAILY)).json()).toMatchObject({ key: "hits:2030-01-31", value: 1 });
     expect(await (await get(bench, TODAY)).json()).toMatchObject({ key: "hits:2030-01-31", value: 1 });
@@ -33,7 +33,7 @@ describe("a periodic counter", () => {
     expect(page.counters).toHaveLength(3);
   });
 
-  it("resolves the period's key for each counter separately when requests have the same body", async () => {
+  it("gets its own dated key even if an identical request body was just sent for another counter", async () => {
     const send = (key: string) =>
       post(bench, `/v1/counters/${key}/increment`, { body: JSON.stringify(DAILY) });
     expect(await (await send("a")).json()).toMatchObject({ key: "a:2030-01-31", value: 1 });
@@ -41,7 +41,7 @@ describe("a periodic counter", () => {
     expect(await (await send("b")).json()).toMatchObject({ key: "b:2030-01-31", value: 1 });
   });
 
-  it("expires the given duration after the end of its period", async () => {
+  it("with a TTL of 24 hours expires 24 hours after its period ends", async () => {
     const said = { ...DAILY, expires: "24h" };
     expect(await (await increment(said)).json()).toMatchObject({ expiresAt: "2030-02-01T23:00:00.000Z" });
     const held = await (await increment({ ...DAILY, once: "a", hold: "1m" })).json();
@@ -62,7 +62,7 @@ describe("a periodic counter", () => {
     expect(await (await increment(MONTHLY, headers)).json()).toMatchObject({ key: "hits:2030-02", value: 1 });
   });
 
-  it("replays the first attempt's result for a retry on the next day", async () => {
+  it("replays the previous day's result when an increment is retried with its idempotency key after midnight", async () => {
     const headers = { "Idempotency-Key": "visit-1" };
     await increment(DAILY, headers);
     bench.service.time += 60_000;
@@ -72,7 +72,7 @@ describe("a periodic counter", () => {
     await expectRefusal(await increment({ per: "day" }, headers), "IDEMPOTENCY_KEY_REUSED");
   });
 
-  it("can be mixed with other periods and plain keys in one batch", async () => {
+  it("is incremented under its own dated key in a batch that also has another period unit and plain keys", async () => {
     const operations = [
       { key: "hits", ...DAILY },
       { key: "hits", per: "month" },
@@ -122,7 +122,7 @@ describe("a counter whose months start on a billing day (anchor)", () => {
     expect(await send(INCREMENT, BILLED)).toMatchObject({ key: "hits:2030-01@31T230000", value: 1 });
   });
 
-  it("replays a retry in a later month, and refuses a retry with another anchor", async () => {
+  it("replays a retry in the next billing month, and gets IDEMPOTENCY_KEY_REUSED for a retry with another billing day", async () => {
     const headers = { "Idempotency-Key": "event-1" };
     vi.mocked(Date.now).mockReturnValue(bench.service.time - 10 * 86_400_000);
     await send(INCREMENT, BILLED, headers);
@@ -142,15 +142,18 @@ describe("a counter whose months start on a billing day (anchor)", () => {
     // The anchor is in summer, and keeps its local time in winter.
     [{ anchor: "2029-07-14T22:30:00Z", zone: "Europe/Berlin" }, "2030-01@15T003000"],
     [{ anchor: "2029-10-01" }, "2030-01@01T000000"],
-  ])("with %j gets the key suffix %s", async (options, name) => {
-    expect(await send(INCREMENT, { per: "month", ...options })).toMatchObject({ key: `hits:${name}` });
-  });
+  ])(
+    "gets, for an increment on 2030-01-31 with %j, the key suffix %s (month@start day and time)",
+    async (options, name) => {
+      expect(await send(INCREMENT, { per: "month", ...options })).toMatchObject({ key: `hits:${name}` });
+    },
+  );
 });
 
 describe("an event's timestamp", () => {
   const EVENT = { ...DAILY, at: "2030-01-30T23:59:59.999+01:00", once: "event-1", expires: "24h" };
 
-  it("selects the period of writes, batches and reads", async () => {
+  it("makes increments, batches and reads use the daily counter of that time instead of today's", async () => {
     expect(await send(INCREMENT, EVENT)).toMatchObject({ key: "hits:2030-01-30", value: 1, changed: true });
     const operations = [EVENT, { ...DAILY, at: "2030-01-30T23:00:00Z" }].map((event) => ({
       key: "hits",
@@ -190,21 +193,21 @@ describe("numbers that are allocated per year", () => {
   });
 });
 
-describe("an ambiguous option", () => {
-  it("such as the zone BST is refused with the zones that it may stand for", async () => {
+describe("the check for ambiguous options", () => {
+  it("refuses the time zone BST, and names the zones that it may stand for", async () => {
     const detail = /^zone must be a name such as "Europe\/London" or "Asia\/Dhaka", because .* ambiguous/;
     await expectRefusal(await increment({ per: "day", zone: "BST" }), "INVALID_BODY", detail);
     await expectRefusal(await get(bench, "/v1/counters/hits?per=day&zone=bst"), "INVALID_QUERY", detail);
   });
 
   it.each(["UTC", "GMT", "CET", "JST", "EST5EDT", "NZ"])(
-    "is not reported for the time zone %s, which has only one meaning",
+    "accepts the time zone %s, which has only one meaning",
     async (zone) => {
       expect(await send(INCREMENT, { per: "year", zone })).toMatchObject({ key: "hits:2030" });
     },
   );
 
-  it("such as the duration 1M is refused with the valid spellings", async () => {
+  it("refuses the duration 1M, and names the spellings for a minute and a month", async () => {
     const detail = /ambiguous: use "1m" or "1min" for minutes, and "30d" or "4w"/;
     await expectRefusal(await increment({ max: 1000, expires: "1M" }), "INVALID_BODY", detail);
     await expectRefusal(await increment({ once: "a", hold: "15M" }), "INVALID_BODY", detail);
@@ -215,7 +218,7 @@ describe("an ambiguous option", () => {
   });
 });
 
-describe("the options of a periodic counter", () => {
+describe("a request for a counter per calendar period", () => {
   it.each([
     [
       "the unknown period unit fortnight",
@@ -245,7 +248,7 @@ describe("the options of a periodic counter", () => {
       { per: "month", anchor: "2030-02-29" },
       message("invalid anchor", GOT),
     ],
-  ])("get INVALID_BODY in an increment with %s", async (_, body, detail) => {
+  ])("gets INVALID_BODY if it is an increment with %s", async (_, body, detail) => {
     await expectRefusal(await increment(body), "INVALID_BODY", detail);
   });
 
@@ -255,7 +258,7 @@ describe("the options of a periodic counter", () => {
     ["a time zone but no period unit", "zone=UTC", message("option without per", "zone")],
     ["a billing day (anchor) but no period unit", "anchor=2030-01-01", message("anchor without month")],
     ["the word yesterday as the timestamp", "per=day&at=yesterday", message("invalid at", GOT)],
-  ])("get INVALID_QUERY in a read with %s", async (_, query, detail) => {
+  ])("gets INVALID_QUERY if it is a read with %s", async (_, query, detail) => {
     const refused = await get(bench, `/v1/counters/hits?${query}`);
     await expectRefusal(refused, "INVALID_QUERY", detail);
   });
@@ -264,13 +267,16 @@ describe("the options of a periodic counter", () => {
     [{ per: "minute" }, 495],
     [{ per: "month" }, 497],
     [{ per: "month", anchor: "2030-01-31", at: "2030-01-31T00:00:00Z" }, 494],
-  ])("such as %j add a key suffix, so a key longer than %i bytes gets INVALID_KEY", async (body, bytes) => {
-    const withKey = (length: number) => send(`/v1/counters/${"k".repeat(length)}/increment`, body);
-    expect(await withKey(bytes)).toMatchObject({ value: 1 });
-    expect(await withKey(bytes + 1)).toMatchObject({ code: "INVALID_KEY" });
-  });
+  ])(
+    "with %j accepts a key of %i bytes, and gets INVALID_KEY for a longer one, which leaves no room for the suffix",
+    async (body, bytes) => {
+      const withKey = (length: number) => send(`/v1/counters/${"k".repeat(length)}/increment`, body);
+      expect(await withKey(bytes)).toMatchObject({ value: 1 });
+      expect(await withKey(bytes + 1)).toMatchObject({ code: "INVALID_KEY" });
+    },
+  );
 
-  it("get INVALID_KEY if the period's suffix makes the key too long", async () => {
+  it("gets INVALID_KEY in a batch or a read if the period's suffix makes the key too long", async () => {
     const [long, longest] = ["k".repeat(498), "k".repeat(497)];
     for (const [key, position] of [
       [long, 1],

@@ -39,9 +39,9 @@ const READS = [
   "/v1/query?expression=a",
 ] as const;
 
-describe("every read", () => {
+describe("a read", () => {
   it.each(READS)(
-    "honors consistency and minIndex, and reports the age of a stale result: %s",
+    "at %s passes consistency and minIndex to the node, and reports the data's age only for a stale read",
     async (path) => {
       await set({ a: 1 });
       const and = path.includes("?") ? "&" : "?";
@@ -57,7 +57,7 @@ describe("every read", () => {
   );
 
   it.each(READS)(
-    "refuses an invalid minIndex, and returns the node's READ_TIMEOUT with Retry-After: %s",
+    "at %s gets INVALID_QUERY for a malformed minIndex, and READ_TIMEOUT with Retry-After if the node times out",
     async (path) => {
       const and = path.includes("?") ? "&" : "?";
       for (const index of ["-1", "1.5", "", "9007199254740992", "x"]) {
@@ -117,7 +117,7 @@ describe("a plus sign in a query", () => {
 describe("listing by pattern and order", () => {
   beforeEach(() => set({ "a:1": 5, "a:2": -3, "a:x:1": 5, b: 9_007_199_254_740_993n, "c*": 0 }));
 
-  it("takes the keys that match a glob, below a prefix if one is given", async () => {
+  it("returns only the keys that match the glob, and also the prefix if one is given", async () => {
     expect(await keysOf("/v1/counters?match=a:*")).toEqual(["a:1", "a:2", "a:x:1"]);
     expect(await keysOf("/v1/counters?match=*:[^1]")).toEqual(["a:2"]);
     expect(await keysOf("/v1/counters?prefix=a:x&match=*1")).toEqual(["a:x:1"]);
@@ -145,7 +145,7 @@ describe("listing by pattern and order", () => {
     expect(bench.service.reads.at(-1)?.query.kind).toBe("list");
   });
 
-  it("refuses a cursor of another order or prefix", async () => {
+  it("gets INVALID_QUERY for a cursor that came from a list with another order or prefix", async () => {
     const { next = "" } = await bodyOf(await get(bench, "/v1/counters?order=value&limit=1"));
     const wanted = message("invalid cursor");
     for (const query of ["order=-value", "order=key", "match=*", "order=value&prefix=b"]) {
@@ -186,7 +186,7 @@ describe("listing by pattern and order", () => {
 });
 
 describe("a sum", () => {
-  it("is exact beyond 64 bits, with the number of counters", async () => {
+  it("of two counters at the 64-bit maximum is exact, and reports how many counters it includes", async () => {
     const max = 9_223_372_036_854_775_807n;
     await set({ "a:1": max, "a:2": max, "b:1": -1 });
     expect(await (await get(bench, "/v1/sum?prefix=a:")).text()).toBe(
@@ -220,7 +220,7 @@ describe("a sum", () => {
   });
 
   it.each(["9", "-1", "1.0", "", "x"])(
-    "refuses the out-of-range or non-integer grouping depth=%s",
+    "gets INVALID_QUERY if its grouping depth is not an integer from 0 to 8: depth=%s",
     async (depth) => {
       const detail = message("not a whole number", "depth", 0, 8, `"${depth}"`);
       await expectRefusal(await get(bench, `/v1/sum?depth=${depth}`), "INVALID_QUERY", detail);
@@ -231,7 +231,7 @@ describe("a sum", () => {
 describe("GET /v1/query with a list of keys and globs", () => {
   beforeEach(() => set({ a: 1, b: 2, "items:x": 3, "items:y": 4, "q,r": 5, "w*": 6, "s t": 7 }));
 
-  it("names keys and globs, and gives each counter that exists once", async () => {
+  it("returns each matching counter once, in key order, and omits keys that do not exist", async () => {
     expect(await (await get(bench, "/v1/query?expression=b,nope,items:*,items:y,a")).text()).toBe(
       '{"counters":[{"key":"a","value":1,"revision":1},{"key":"b","value":2,"revision":2},' +
         '{"key":"items:x","value":3,"revision":3},{"key":"items:y","value":4,"revision":4}],"index":7,"term":3}',
@@ -239,7 +239,7 @@ describe("GET /v1/query with a list of keys and globs", () => {
     expect(await keysOf("/v1/query?expression=nope")).toEqual([]);
   });
 
-  it("takes encoded commas and escaped wildcards as parts of a key", async () => {
+  it("reads a percent-encoded comma or a backslash-escaped wildcard as a literal character of the key", async () => {
     expect(await keysOf("/v1/query?expression=q%2Cr,a")).toEqual(["a", "q,r"]);
     expect(await keysOf("/v1/query?expression=w%5C*")).toEqual(["w*"]);
     expect(bench.service.reads.at(-1)?.query).toMatchObject({ keys: ["w*"], globs: [] });
@@ -247,7 +247,7 @@ describe("GET /v1/query with a list of keys and globs", () => {
     expect(await keysOf("/v1/query?expression=%5Bab%5D")).toEqual(["a", "b"]);
   });
 
-  it("takes repeated key parameters literally, as a library encodes them", async () => {
+  it("reads each repeated key= parameter as one literal key, even if it contains commas, brackets or *", async () => {
     await set({ "post[draft]": 8 });
     const keys = ["a", "post[draft]", "q,r", "s t", "w*"];
     const encoded = new URLSearchParams(
@@ -277,7 +277,7 @@ describe("GET /v1/query with a list of keys and globs", () => {
     expect(bench.service.reads.at(-1)?.query).toMatchObject({ limit: 1_000 });
   });
 
-  it("takes 100 names and no more", async () => {
+  it("accepts 100 keys in the expression, and gets INVALID_QUERY for 101", async () => {
     const names = (count: number): string => Array.from({ length: count }, (_, n) => `k${n}`).join(",");
     expect((await get(bench, `/v1/query?expression=${names(100)}`)).status).toBe(200);
     const detail = message("too many names", "100");

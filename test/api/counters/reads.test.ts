@@ -35,7 +35,7 @@ describe("reading a counter", () => {
     );
   });
 
-  it("reports the age of a stale read", async () => {
+  it('with consistency=stale reports the data\'s age in a header and the body, or "unknown" if the node does not know it', async () => {
     await write("hits");
     const response = await get(bench, "/v1/counters/hits?consistency=stale");
     expect(response.headers.get("raftally-age-ms")).toBe("42");
@@ -56,7 +56,7 @@ describe("reading a counter", () => {
     }
   });
 
-  it("takes any key that is one encoded segment", async () => {
+  it("finds a percent-encoded key that contains slashes, Unicode, spaces or other special characters", async () => {
     for (const key of ["a/b", "items:acme", "ünï😀", "a b+c", "%", "...", "x?y#z", "a\\b", "__proto__"]) {
       await write(key);
       const response = await get(bench, `/v1/counters/${encodeURIComponent(key)}`);
@@ -126,7 +126,7 @@ describe("reading a counter", () => {
 });
 
 describe("listing counters", () => {
-  it("goes through all pages in order of the keys' bytes, each counter once", async () => {
+  it("returns each counter once across the pages, sorted by the bytes of its key", async () => {
     const keys = ["a", "a:1", "a/2", "b", "é", "\uffff", "😀", "Z"];
     for (const key of keys) await write(key);
     const seen: string[] = [];
@@ -142,7 +142,7 @@ describe("listing counters", () => {
     expect(seen).toEqual(["Z", "a", "a/2", "a:1", "b", "é", "\uffff", "😀"]);
   });
 
-  it("gives only keys that begin with the prefix, and keeps to it on the next page", async () => {
+  it("with a prefix returns only keys with that prefix, on the first page and the next", async () => {
     for (const key of ["items:a", "items:b", "items:b c", "other"]) await write(key);
     const first = await bodyOf(await get(bench, "/v1/counters?prefix=items%3A&limit=2"));
     expect(first.counters).toEqual([

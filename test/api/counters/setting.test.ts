@@ -53,7 +53,7 @@ describe("a change that adds nothing to a counter that does not exist", () => {
 });
 
 describe("setting a counter", () => {
-  it("stores the exact value, and responds like an increment", async () => {
+  it("stores a value beyond 2^53 exactly, and responds with the value, revision and ETag", async () => {
     const response = await put(9_007_199_254_740_993n);
     expect(response.status).toBe(200);
     expect(response.headers.get("etag")).toBe('"1"');
@@ -93,7 +93,7 @@ describe("setting a counter", () => {
     expect(bench.service.index).toBe(0);
   });
 
-  it("is applied once under an idempotency key", async () => {
+  it("is not applied again when it is retried with the same idempotency key after an increment", async () => {
     const headers = { "Idempotency-Key": "reset-1" };
     await put(5, headers);
     await post(bench, INCREMENT);
@@ -218,7 +218,7 @@ describe("allocating a range of numbers", () => {
     expect(await second.json()).toMatchObject({ from: 101, to: 101, value: 101 });
   });
 
-  it("gives the same range to the same idempotency key, and no number twice", async () => {
+  it("returns the original range for a retry with the same idempotency key, even after another allocation", async () => {
     const headers = { "Idempotency-Key": "k" };
     const first = await (await post(bench, ALLOCATE, { body: '{"count":3}', headers })).json();
     await post(bench, ALLOCATE, { body: '{"count":3}' });
@@ -228,7 +228,7 @@ describe("allocating a range of numbers", () => {
     expect(await again.json()).toMatchObject({ from: 1, to: 3, value: 3 });
   });
 
-  it("works from a negative value, and up to the 64-bit maximum", async () => {
+  it("counts on from a negative value, can end at the 64-bit maximum, and gets COUNTER_OVERFLOW beyond it", async () => {
     await put(-5);
     expect(await (await post(bench, ALLOCATE, { body: '{"count":10}' })).json()).toMatchObject({
       from: -4,
@@ -267,8 +267,8 @@ describe("allocating a range of numbers", () => {
   });
 });
 
-describe("the onLimit option of an increment", () => {
-  it("saturate adds only what fits below max, and reports the applied amount", async () => {
+describe("onLimit, which selects whether an increment beyond min or max is refused or clamped,", () => {
+  it("adds only what fits below max if it is saturate, and the response has the applied amount", async () => {
     await put(8);
     const some = await post(bench, INCREMENT, { body: '{"by":5,"max":10,"onLimit":"saturate"}' });
     expect(await some.text()).toBe(
@@ -278,7 +278,7 @@ describe("the onLimit option of an increment", () => {
     expect(await none.json()).toMatchObject({ value: 10, changed: false, applied: 0 });
   });
 
-  it("reject is the default, so omitting it is the same request under an idempotency key", async () => {
+  it("defaults to reject, so a retry that omits it is replayed under the same idempotency key", async () => {
     const headers = { "Idempotency-Key": "k" };
     const given = await post(bench, INCREMENT, { body: '{"by":5,"max":1,"onLimit":"reject"}', headers });
     await expectRefusal(given, "LIMIT_REACHED");
@@ -287,7 +287,7 @@ describe("the onLimit option of an increment", () => {
     expect((await post(bench, INCREMENT, { body: '{"onLimit":"reject"}' })).status).toBe(200);
   });
 
-  it("applies to each operation of a batch separately", async () => {
+  it("clamps only its own operation of a batch if it is saturate", async () => {
     const operations = '[{"key":"a","by":7,"max":5,"onLimit":"saturate"},{"key":"b"}]';
     const response = await post(bench, "/v1/batch", { body: `{"operations":${operations}}` });
     expect(await response.text()).toContain(

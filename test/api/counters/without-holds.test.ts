@@ -24,7 +24,7 @@ async function sellOut(): Promise<number> {
 const ENDINGS = ["confirm", "release", "expire"];
 
 it.each(ENDINGS.flatMap((one) => ENDINGS.map((three) => ({ 1: one, 3: three }))))(
-  "stock that is set to 10 including two open holds (withoutHolds) sells exactly 10, when the holds of 1 and 3 items end by %j",
+  "stock set to a shelf count of 10 (withoutHolds) sells exactly 10, however its open holds of 1 and 3 items end: %j",
   async (endings) => {
     expect(await api.ok("PUT", PATH, SHELF)).toMatchObject({ value: 6, held: -4 });
     let sold = await sellOut();
@@ -37,14 +37,14 @@ it.each(ENDINGS.flatMap((one) => ENDINGS.map((three) => ({ 1: one, 3: three })))
   },
 );
 
-it("a set with withoutHolds subtracts only the holds that are still open after the earlier operations of its batch", async () => {
+it("setting stock to a shelf count (withoutHolds) in a batch subtracts the open holds, but not one that the batch has just confirmed", async () => {
   const operations = [{ op: "confirm", key: "plums", event: "cart-1" }, SET, SET, { ...SET, key: "new" }];
   expect(await api.ok("POST", "/v1/batch", { operations })).toMatchObject({
     results: [{}, { value: 7, changed: true }, { value: 7, changed: false }, { value: 10 }],
   });
 });
 
-it("a refused batch with withoutHolds gets Retry-After only if expiring holds will free enough", async () => {
+it("a batch that sets a shelf count (withoutHolds) and then oversells gets Retry-After only if expiring holds will free enough", async () => {
   const waits = [];
   for (const by of [-10, -11]) {
     const response = await api.send("POST", "/v1/batch", { operations: [SET, { key: "plums", by, min: 0 }] });
@@ -56,7 +56,7 @@ it("a refused batch with withoutHolds gets Retry-After only if expiring holds wi
   ]);
 });
 
-it("refuses a set with withoutHolds whose value overflows once the holds are applied", async () => {
+it("setting a shelf count (withoutHolds) gets COUNTER_OVERFLOW if subtracting the open holds leaves the 64-bit range", async () => {
   const body = `{"operations":[{"op":"set","key":"plums","value":${INT64_MIN + 3n},"withoutHolds":true}]}`;
   const headers = { "Idempotency-Key": "k" };
   for (let attempt = 0; attempt < 2; attempt++)
@@ -64,7 +64,7 @@ it("refuses a set with withoutHolds whose value overflows once the holds are app
   expect(await api.counters()).toEqual({ plums: 3 });
 });
 
-it("an idempotency key treats withoutHolds: true as another request than a plain set, and false as the same", async () => {
+it("retrying a plain set under its idempotency key is replayed with withoutHolds: false, and refused with withoutHolds: true", async () => {
   const send = (withoutHolds?: boolean) =>
     api.send("PUT", PATH, { value: 10, expires: "keep", withoutHolds }, { "Idempotency-Key": "k" });
   expect(await (await send()).json()).toMatchObject({ value: 10, held: -4 });
@@ -72,7 +72,7 @@ it("an idempotency key treats withoutHolds: true as another request than a plain
   await expectRefusal(await send(true), "IDEMPOTENCY_KEY_REUSED");
 });
 
-it("a set with withoutHolds needs cluster version 6, even with a period or in a batch", async () => {
+it("below cluster version 6, setting a value that excludes open holds (withoutHolds) gets UPGRADE_PENDING, even in a batch", async () => {
   api = new UsageBench();
   api.service.about = { clusterVersion: 5 };
   expect(await api.refusal("PUT", PATH, SHELF)).toBe("UPGRADE_PENDING");

@@ -33,8 +33,8 @@ describe("an increment", () => {
     ["0 for by: -0", '{"by":-0}', "0"],
     ["a requested amount of 15 digits", '{"by":999999999999999}', "999999999999999"],
     ["a requested amount of 2^53 + 1", '{"by":9007199254740993}', "9007199254740993"],
-    ["2^63 - 1 on request", `{"by":${MAX}}`, MAX],
-    ["-2^63 on request", `{"by":${MIN}}`, MIN],
+    ["2^63 - 1 if that is the requested amount", `{"by":${MAX}}`, MAX],
+    ["-2^63 if that is the requested amount", `{"by":${MIN}}`, MIN],
     ["2^63 - 1 if min and max span the 64-bit range", `{"by":${MAX},"max":${MAX},"min":${MIN}}`, MAX],
     ["7 for by: 7 with a deduplication ID that looks like a float", '{"by":7,"once":"1.5e3"}', "7"],
   ])("adds exactly %s", async (_, body, value) => {
@@ -43,7 +43,7 @@ describe("an increment", () => {
     expect(response.status).toBe(200);
   });
 
-  it("treats an empty body of any Content-Type as no body", async () => {
+  it("with an empty body succeeds even if its Content-Type is text/csv", async () => {
     const response = await post(bench, INCREMENT, { body: "", headers: { "Content-Type": "text/csv" } });
     expect(response.status).toBe(200);
   });
@@ -74,7 +74,7 @@ describe("an increment", () => {
     expect(bench.service.counter("hits")?.value).toBe(90n);
   });
 
-  it("refuses to leave the 64-bit range", async () => {
+  it("gets COUNTER_OVERFLOW and changes nothing if the counter is at the 64-bit maximum", async () => {
     await post(bench, INCREMENT, { body: `{"by":${MAX}}` });
     await expectRefusal(await post(bench, INCREMENT), "COUNTER_OVERFLOW", new RegExp(MAX));
     expect(bench.service.counter("hits")?.value).toBe(BigInt(MAX));
@@ -104,7 +104,7 @@ describe("an idempotency key", () => {
     expect(bench.service.counter("hits")?.value).toBe(2n);
   });
 
-  it("replays a refusal even if the write would succeed now", async () => {
+  it("of a refused write gets the same refusal on a retry, even if the write would succeed now", async () => {
     const headers = { "Idempotency-Key": "k" };
     await expectRefusal(await post(bench, INCREMENT, { body: '{"max":0}', headers }), "LIMIT_REACHED");
     await post(bench, INCREMENT, { body: '{"by":-10}' });
@@ -113,7 +113,7 @@ describe("an idempotency key", () => {
     await expectRefusal(again, "LIMIT_REACHED");
   });
 
-  it("is refused for another payload", async () => {
+  it("that is reused with another body gets IDEMPOTENCY_KEY_REUSED, and nothing is counted", async () => {
     const headers = { "Idempotency-Key": "k" };
     await post(bench, INCREMENT, { headers });
     const other = await post(bench, INCREMENT, { body: '{"by":2}', headers });
@@ -121,7 +121,7 @@ describe("an idempotency key", () => {
     expect(bench.service.counter("hits")?.value).toBe(1n);
   });
 
-  it("that is reused, or an expired session, fails a batch without naming an operation's position", async () => {
+  it("that is reused for another batch fails the batch without blaming one operation (position), as does an unknown session", async () => {
     const headers = { "Idempotency-Key": "k" };
     await post(bench, "/v1/batch", { body: '{"operations":[{"key":"a"}]}', headers });
     const other = await post(bench, "/v1/batch", { body: '{"operations":[{"key":"b"}]}', headers });
@@ -131,7 +131,7 @@ describe("an idempotency key", () => {
     expect(await expectRefusal(gone, "SESSION_EXPIRED")).not.toHaveProperty("position");
   });
 
-  it("works on batches and on POST /v1/sessions", async () => {
+  it("makes a repeated batch return the first results, and a repeated POST /v1/sessions the same session ID", async () => {
     const headers = { "Idempotency-Key": "b" };
     const body = '{"operations":[{"key":"a"},{"key":"b"}]}';
     const first = await bodyOf(await post(bench, "/v1/batch", { body, headers }));
@@ -224,7 +224,7 @@ describe("a batch", () => {
     }
   });
 
-  it("does nothing if one operation is refused, and says which", async () => {
+  it("changes nothing if one operation is refused, and reports that operation's position", async () => {
     await post(bench, "/v1/counters/a/increment");
     const body = '{"operations":[{"key":"b"},{"key":"a","by":5,"max":3}]}';
     const problem = await expectRefusal(await post(bench, "/v1/batch", { body }), "LIMIT_REACHED");
@@ -241,7 +241,7 @@ describe("a batch", () => {
     expect(text).toContain('"value":9007199254740993,');
   });
 
-  it("takes 1,000 operations", async () => {
+  it("of 1,000 operations, the maximum, is applied in full", async () => {
     const operations = Array.from({ length: 1_000 }, () => ({ key: "a" }));
     const response = await post(bench, "/v1/batch", { body: JSON.stringify({ operations }) });
     expect((await bodyOf(response)).results).toHaveLength(1_000);
@@ -249,8 +249,8 @@ describe("a batch", () => {
   });
 });
 
-describe("a write that the node does not apply", () => {
-  it("is redirected to the leader with the path encoded as it was sent", async () => {
+describe("a write that the node cannot complete", () => {
+  it("at a follower is redirected to the leader, with the path's percent-encoding unchanged", async () => {
     bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url: "http://127.0.0.1:4001" };
     const response = await post(bench, "/v1/counters/a%2Fb%20c/increment");
     const problem = await expectRefusal(response, "NOT_LEADER");
@@ -267,7 +267,7 @@ describe("a write that the node does not apply", () => {
     ["STATE_DIVERGED", 503, "not-applied"],
     ["OUTCOME_UNKNOWN", 504, "unknown"],
   ] as const)(
-    "returns the node's error %s with its outcome and Retry-After",
+    "because of %s gets that error code, Retry-After, and an outcome that says whether it may have been applied",
     async (code, status, outcome) => {
       bench.service.instead = { kind: "failed", code, detail: "It is so.", retryAfterMs: 1_200 };
       const response = await post(bench, INCREMENT);
@@ -281,7 +281,7 @@ describe("a write that the node does not apply", () => {
     },
   );
 
-  it("reports an unknown outcome and calls the fatal handler if an invariant is violated", async () => {
+  it("because an invariant is violated gets INTERNAL with an unknown outcome, and the fatal-error handler is called", async () => {
     bench.service.instead = async () => {
       throw new InvariantViolation("one and one are two");
     };
@@ -291,7 +291,7 @@ describe("a write that the node does not apply", () => {
     expect(bench.errors).toEqual([]);
   });
 
-  it("gets INTERNAL for any other exception, whose text is logged but not sent to the client", async () => {
+  it("because of an unexpected exception gets INTERNAL, and the exception's text is logged but not sent to the client", async () => {
     bench.service.instead = async () => {
       throw new TypeError("secret");
     };
@@ -302,7 +302,7 @@ describe("a write that the node does not apply", () => {
   });
 });
 
-describe("a request id", () => {
+describe("a client's X-Request-Id", () => {
   it("is echoed if it is valid, and otherwise replaced by a unique generated ID", async () => {
     const id = "0af7651916cd43dd-8448eb211c80319c";
     const echoed = await post(bench, INCREMENT, { headers: { "X-Request-Id": id } });

@@ -30,78 +30,84 @@ const expireA: Step = (api) => api.passTo("2030-01-21T00:00:00Z");
 const february: Step = (api) => api.passTo("2030-02-01T00:00:00Z");
 const voidB: Step = (api) => api.ok("DELETE", `${ACME}/grants/B`);
 
-describe("with a quota of 100 a month, a credit grant A of 50 until January 20, and a grant B of 200", () => {
+describe("a subject with a monthly quota of 100, a credit grant A of 50 that expires on January 20, and a grant B of 200", () => {
   it.each<[string, Step[], remaining: number, paid: number[], january: number[]]>([
-    ["are spent in the order quota, A, B", [use(180)], 170, [50, 30], [100, 80, 0]],
-    ["left in B carry over to February", [use(180), february], 270, [50, 30], [100, 80, 0]],
-    ["left in A are lost when A expires", [use(120), expireA], 200, [20, 0], [100, 20, 0]],
-    ["are refunded to B before A", [use(180), record(-40)], 210, [40, 0], [100, 40, 0]],
+    ["a usage of 180 spends the quota, then all of A, then 30 of B", [use(180)], 170, [50, 30], [100, 80, 0]],
+    ["the unspent part of B carries over to February", [use(180), february], 270, [50, 30], [100, 80, 0]],
+    ["the 30 credits left in A are lost when A expires", [use(120), expireA], 200, [20, 0], [100, 20, 0]],
     [
-      "that are refunded to the expired A are lost",
+      "a refund restores B, which was spent last, before A",
+      [use(180), record(-40)],
+      210,
+      [40, 0],
+      [100, 40, 0],
+    ],
+    [
+      "the part of a refund that goes to the expired A is lost",
       [use(180), expireA, record(-40)],
       200,
       [40, 0],
       [100, 40, 0],
     ],
-    ["of A and B are not spent by a released hold", [hold(100), use(60), settle(0)], 290, [0, 0], [60, 0, 0]],
     [
-      "that a hold reserved from A still pay for it after A expires",
+      "a hold that ends with a usage of 0 spends no credit",
+      [hold(100), use(60), settle(0)],
+      290,
+      [0, 0],
+      [60, 0, 0],
+    ],
+    [
+      "a hold that reserved credit of A is paid by A even after A has expired",
       [hold(150), expireA, settle(140)],
       200,
       [40, 0],
       [100, 40, 0],
     ],
     [
-      "settle from a later grant if February has spent the reserved one",
+      "a January hold is paid by a new grant if February's usage has spent the reserved B",
       [expireA, hold(300), february, (api) => api.grant("C", 200), use(300), settle(300)],
       0,
       [0, 200, 200],
       [100, 200, 0],
     ],
-    ["used beyond the quota and both grants are overage", [record(380)], 0, [50, 200], [100, 250, 30]],
+    ["usage beyond the quota and both grants is overage", [record(380)], 0, [50, 200], [100, 250, 30]],
     [
-      "of overage are paid by a new grant",
+      "a new grant pays the existing overage",
       [record(380), (api) => api.grant("C", 100)],
       70,
       [50, 200, 30],
       [100, 280, 0],
     ],
     [
-      "already spent from B do not become overage when B is voided",
+      "voiding B removes its unspent credit, and what it has paid does not become overage",
       [use(180), voidB],
       0,
       [50, 30],
       [100, 80, 0],
     ],
     [
-      "spent from A and B stay spent after the quota is raised",
+      "raising the quota does not return credit that is already spent",
       [use(180), allow(500)],
       570,
       [50, 30],
       [100, 80, 0],
     ],
+    ["lowering the quota below the usage spends no credit", [use(80), allow(50)], 250, [0, 0], [80, 0, 0]],
     [
-      "of A and B stay unspent when the quota is lowered below the usage",
-      [use(80), allow(50)],
-      250,
-      [0, 0],
-      [80, 0, 0],
-    ],
-    [
-      "of a late January event come from A after February's usage has spent B",
+      "a late January event gets only A, and the rest is overage, if February's usage has spent B",
       [use(100), february, record(300), record(70, JANUARY)],
       0,
       [50, 200],
       [100, 50, 20],
     ],
     [
-      "of A and B pay a late January event first if it arrives before February's usage",
+      "a late January event is paid by A and B if it arrives before February's usage",
       [use(100), february, record(70, JANUARY), record(300)],
       0,
       [50, 200],
       [100, 70, 0],
     ],
-  ])("the amounts %s", async (_, steps, remaining, paid, [included, granted, overage]) => {
+  ])("is billed as follows: %s", async (_, steps, remaining, paid, [included, granted, overage]) => {
     const api = await CreditBench.start();
     await api.grant("B", 200);
     await api.grant("A", 50, "2030-01-20T00:00:00Z");
@@ -114,7 +120,7 @@ describe("with a quota of 100 a month, a credit grant A of 50 until January 20, 
   });
 });
 
-it("a credit grant unblocks the next call of a prepaid subject, unless its override is 0", async () => {
+it("a subject with a quota of 0 is admitted again after each new credit grant, unless it is blocked by a per-subject limit of 0", async () => {
   const api = await CreditBench.start({ max: 0 });
   const admitted = () => api.admitted({ policy: "tokens", subject: "acme" }, 5);
   expect(await admitted()).toBe(0);
@@ -128,7 +134,7 @@ it("a credit grant unblocks the next call of a prepaid subject, unless its overr
   expect(await admitted()).toBe(0);
 });
 
-it("ignores a repeated grant ID whether the grant is live, spent, expired or voided, and logs only changes", async () => {
+it("creating a credit grant again with the same ID changes and logs nothing, whether it is live, spent, expired or voided", async () => {
   const lines: unknown[] = [];
   const api = await CreditBench.start(
     { max: 0 },
@@ -154,7 +160,7 @@ it("ignores a repeated grant ID whether the grant is live, spent, expired or voi
   ]);
 });
 
-it("pages through one subject's grants", async () => {
+it("listing a subject's credit grants returns them in pages by ID, without those of another subject", async () => {
   const api = await CreditBench.start();
   for (const id of ["c", "a/1", "b:ü"]) await api.grant(id, 1);
   await api.put("tokens/subjects/acmf/grants/a", { amount: 1 });
@@ -211,7 +217,7 @@ it.each([
   expect(await api.refusal(method, path, body)).toBe(code);
 });
 
-it("applies a grant for an IP address to its network, and refuses a grant for a wider network", async () => {
+it("a credit grant for an IPv6 address is shared by its network, and a grant for 10.0.0.0/8 gets GRANT_CONFLICT", async () => {
   const api = await CreditBench.start({ max: 0, subjects: "ip" });
   const path = (subject: string): string =>
     `/v1/policies/tokens/subjects/${encodeURIComponent(subject)}/grants`;
@@ -222,7 +228,7 @@ it("applies a grant for an IP address to its network, and refuses a grant for a 
 });
 
 it.each(["customers", "policies"])(
-  "creating or voiding a grant needs the permission %s for the subject",
+  "a caller holding the %s permission for one subject may create and void credit grants only for that subject",
   async (permission) => {
     const api = await CreditBench.start();
     const tokens = await api.tokens(
@@ -236,7 +242,7 @@ it.each(["customers", "policies"])(
   },
 );
 
-it("refuses grants, notices and grouped usage with UPGRADE_PENDING until every member is upgraded", async () => {
+it("credit grants, the list of usage alerts and grouped usage reports get UPGRADE_PENDING until every member is upgraded", async () => {
   const api = new CreditBench();
   api.service.logVersion = 5;
   api.service.about = { clusterVersion: 5, upgradeAwaits: [nodeId("n3")] };

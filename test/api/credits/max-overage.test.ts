@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { nodeId } from "../../../src/raft/index.ts";
 import { ACME, CreditBench } from "../kits/credit-kit.ts";
 
-it("allows checks up to maxOverage beyond the limit and the credit grants, counting holds as used", async () => {
+it("limit checks are allowed until usage plus holds exceed the quota and the credit grants by maxOverage", async () => {
   const api = await CreditBench.start({ maxOverage: 30 });
   await api.grant("g", 50);
   expect(await api.check(160)).toMatchObject({ allowed: true, limit: 100, remaining: 20 });
@@ -22,7 +22,7 @@ it("a refused check gets a retry time if its cost fits the next period's limit p
   expect(await api.check(131)).toMatchObject({ allowed: false, retryAfterMs: null });
 });
 
-it("takes maxOverage from the override before the plan, and drops it when the subject leaves the plan", async () => {
+it("a subject's own maxOverage takes precedence over its plan's, and the plan's stops applying when the subject leaves the plan", async () => {
   const api = await CreditBench.start({ max: 0 });
   const remaining = async () => (await api.get(ACME))["remaining"];
   await api.ok("PUT", "/v1/plans/pro", { limits: { tokens: { max: 100, maxOverage: 30 } } });
@@ -48,7 +48,7 @@ it("leaves the full maxOverage available after the limit is lowered below the us
   expect(await api.get(ACME)).toMatchObject({ remaining: 20 });
 });
 
-it("stays within maxOverage when the next period competes for the credit that a hold has reserved", async () => {
+it("if a January hold has reserved the credit, February's checks are admitted only while January's overage stays within maxOverage", async () => {
   const api = await CreditBench.start({ max: 0, maxOverage: 40 });
   await api.grant("g", 25);
   const { at } = await api.reserve("e", 45, { hold: "30d" });
@@ -58,7 +58,7 @@ it("stays within maxOverage when the next period competes for the credit that a 
   expect(await api.usage("&period=previous")).toMatchObject([{ granted: 5, overage: 40 }]);
 });
 
-it("refuses maxOverage and notifyBelow on a policy without a calendar period", async () => {
+it("refuses maxOverage and a low-credit threshold (notifyBelow) on a rate limit with a window instead of a calendar period", async () => {
   const api = await CreditBench.start();
   const rate = { max: 1, window: "1m" };
   await api.put("api", rate);

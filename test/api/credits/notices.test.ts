@@ -24,7 +24,7 @@ async function read(api: CreditBench, after?: Fields, limit = 100, headers: Head
   return { ...page, notices, subjects: notices.map(({ subject }) => subject).join("") };
 }
 
-it("stores a notice for each usage threshold once per period and limit, and does not count holds as usage", async () => {
+it("usage that passes 80% or 100% of the quota stores one alert each, again after a new limit or period, and holds trigger none", async () => {
   const api = await start();
   await api.reserve("e0", 100);
   for (const [at, by] of [70, 35, -40, 40].entries()) await api.record(`e${at}`, by);
@@ -40,7 +40,7 @@ it("stores a notice for each usage threshold once per period and limit, and does
   ]);
 });
 
-it("reports that the last grant is used up, and again after a new grant", async () => {
+it("spending the last credit grant stores one credit-exhausted alert, and another once a new grant is spent too", async () => {
   const api = await CreditBench.start({ max: 0 });
   for (const id of "ab") await api.grant(id, 5);
   for (const [at, by] of [5, 5, -1, 1].entries()) await api.record(`e${at}`, by);
@@ -54,7 +54,7 @@ async function readLow(api: CreditBench): Promise<unknown> {
   return notices.filter(({ kind }) => kind === "low").map(({ remaining }) => remaining);
 }
 
-it("reports low credit once, and again after each new grant or period", async () => {
+it("credit that falls below notifyBelow stores one low-credit alert, and another only after a new grant or period", async () => {
   const api = await CreditBench.start({ max: 0, notifyBelow: 100, maxOverage: 500 });
   await api.grant("a", 1_000);
   await api.reserve("hold", 950);
@@ -67,7 +67,7 @@ it("reports low credit once, and again after each new grant or period", async ()
   expect(await readLow(api)).toEqual([90, 70, 65]);
 });
 
-it("the low-credit notice counts the unused plan quota as credit, and skips a subject that never had any", async () => {
+it("a low-credit alert fires when unused quota plus credit fall below the threshold, but not for a subject that never had either", async () => {
   const api = await CreditBench.start({ notifyBelow: 60 });
   await api.grant("a", 50);
   await api.put("tokens/subjects/other", { max: 0 });
@@ -79,8 +79,8 @@ it("the low-credit notice counts the unused plan quota as credit, and skips a su
 });
 
 it.each([
-  ["triggers a notice if there is no monthly quota", 0, [50]],
-  ["triggers no notice if this month's quota of 100 is unused", 100, []],
+  ["stores an alert if there is no monthly quota", 0, [50]],
+  ["stores no alert if this month's quota of 100 is unused", 100, []],
 ])(
   "a late usage event that leaves 50 credits, with a low-credit threshold of 100, %s",
   async (_, max, expected) => {
@@ -92,7 +92,7 @@ it.each([
   },
 );
 
-it("lists low-credit notices only with include=low, and accepts the same cursors with and without it", async () => {
+it("GET /v1/notices lists low-credit alerts only with include=low, and a cursor from either form of the list works in the other", async () => {
   const api = await CreditBench.start({ notifyAt: [50], notifyBelow: 30 });
   await notify(api, "ab");
   const { notices } = (await api.get("/v1/notices?include=low")) as { notices: Fields[] };
@@ -104,7 +104,7 @@ it("lists low-credit notices only with include=low, and accepts the same cursors
   expect(await api.get(`/v1/notices?include=low&cursor=${cursor}`)).toMatchObject({ notices: [notices[3]] });
 });
 
-it("the list of notices resumes on another replica from the cursor of a page or of a notice", async () => {
+it("a cursor into the list of usage alerts, from a page or a single alert, continues at the same position on another replica", async () => {
   const [api, replica] = [await start("a:c"), await start("a:c")];
   const first = await read(api, undefined, 2);
   expect(first).toMatchObject({ subjects: "a:", more: true, gap: false });
@@ -115,7 +115,7 @@ it("the list of notices resumes on another replica from the cursor of a page or 
   expect(await api.refusal("GET", "/v1/notices?cursor=x")).toBe("INVALID_QUERY");
 });
 
-it("the list of notices reports a gap once, and only if unread notices have expired", async () => {
+it("the list of usage alerts returns gap: true once if alerts after the cursor have expired unread, and otherwise gap: false", async () => {
   const api = await start();
   const empty = await read(api);
   await notify(api, "ab");
@@ -131,12 +131,12 @@ it("the list of notices reports a gap once, and only if unread notices have expi
 });
 
 it.each([
-  ["nothing if no notice is new", ""],
-  ["only the one new notice", "x"],
-  ["only the two new notices", "xy"],
-  ["only the three new notices", "xyz"],
+  ["nothing if no alert is new", ""],
+  ["the one alert stored since", "x"],
+  ["the two alerts stored since", "xy"],
+  ["the three alerts stored since", "xyz"],
 ])(
-  "a notice cursor from before a restore that lost two notices reports a gap, and lists %s",
+  "after a restore from a backup has lost two usage alerts, a cursor from before it returns gap: true and lists %s",
   async (_, subjects) => {
     const [lost, restored] = [await start("abcde"), await start("abc")];
     const before = await read(lost);
@@ -150,7 +150,7 @@ it.each([
   },
 );
 
-it("lists only the notices of subjects that the token may read, and moves the cursor past the others", async () => {
+it("a token lists only the usage alerts of subjects that it may read, and its cursor moves past the others", async () => {
   const api = await start("abcd");
   const [token] = await api.tokens({ read: ["tokens:c:"], policies: ["tokens:d:"], limit: [""] });
   const first = await read(api, undefined, 2, token);

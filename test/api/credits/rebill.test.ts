@@ -74,41 +74,57 @@ async function readBooks(api: CreditBench) {
   };
 }
 
-describe("voiding a mistaken credit grant with rebill=true, which bills usage as if the grant had never existed,", () => {
+describe("voiding a mistaken credit grant with rebill=true (bill its usage again)", () => {
   const spill = [use(1_000), typo, use(300), subscribe(2)];
 
   it.each<[string, Step[], overage: number]>([
-    ["that has just paid for overage", [use(1_150), typo, rebill], 150],
-    ["that was already voided without rebill", [use(1_150), typo, plainVoid, use(20), rebill], 170],
-    ["that has paid nothing", [use(10), typo, rebill], 0],
-    ["that is fully spent", [use(1_150), typo, use(6_000), rebill], 6_150],
-    ["after some of its usage was refunded", [use(1_150), typo, use(-40), rebill], 110],
-    ["that was spent after an earlier grant", [grant(30), use(1_150), typo, rebill, use(-130)], 0],
-    ["with other live grants", [use(1_150), typo, grant(30), grant(50), rebill], 70],
-    ["when other grants exceed the usage to rebill", [use(1_150), typo, grant(30), grant(500), rebill], 0],
-    ["without spending another grant that has expired", [grant(30, "1h"), typo, use(1_150), rebill], 150],
-    ["after the limit was raised", [use(1_150), typo, allow(1_100), grant(500), rebill], 0],
+    ["the grant has just paid for overage", [use(1_150), typo, rebill], 150],
+    ["the grant was already voided without rebill", [use(1_150), typo, plainVoid, use(20), rebill], 170],
+    ["the grant has paid nothing", [use(10), typo, rebill], 0],
+    ["the grant is fully spent", [use(1_150), typo, use(6_000), rebill], 6_150],
+    ["some usage that the grant paid for was refunded", [use(1_150), typo, use(-40), rebill], 110],
     [
-      "after the limit was raised and lowered again",
+      "an earlier grant was spent first, and a refund follows",
+      [grant(30), use(1_150), typo, rebill, use(-130)],
+      0,
+    ],
+    ["other grants can pay part of the usage", [use(1_150), typo, grant(30), grant(50), rebill], 70],
+    ["other grants can pay all of the usage", [use(1_150), typo, grant(30), grant(500), rebill], 0],
+    ["another grant has expired unspent", [grant(30, "1h"), typo, use(1_150), rebill], 150],
+    ["the quota was raised after the grant", [use(1_150), typo, allow(1_100), grant(500), rebill], 0],
+    [
+      "the quota was raised and lowered again after the grant",
       [use(1_150), typo, allow(1_100), allow(1_000), rebill],
       50,
     ],
-    ["that followed a downgrade", [use(10), allow(100), use(240), typo, rebill], 150],
-    ["that followed a usage reset", [use(900), reset, use(1_150), typo, rebill], 150],
-    ["that paid for overage from before a usage reset", [use(1_150), reset, use(1_020), typo, rebill], 170],
+    ["the quota was lowered before the grant", [use(10), allow(100), use(240), typo, rebill], 150],
+    ["the usage was reset before the grant", [use(900), reset, use(1_150), typo, rebill], 150],
     [
-      "before a late subscription webhook arrives",
+      "the grant paid for overage from before a usage reset",
+      [use(1_150), reset, use(1_020), typo, rebill],
+      170,
+    ],
+    [
+      "a late subscription webhook arrives afterwards",
       [use(1_150), wait, typo, use(30), rebill, subscribe(2)],
       150,
     ],
-    ["that paid for usage which a late subscription moved to a new period", [...spill, rebill], 200],
-    ["in two fragments", [use(1_000), use(300), subscribe(2), typo, use(40), allow(320), rebill], 20],
     [
-      "in two fragments, with another grant",
+      "the grant paid for usage that a late subscription webhook moved to a new period",
+      [...spill, rebill],
+      200,
+    ],
+    [
+      "the grant paid for usage before and after a late subscription webhook, and the quota was raised",
+      [use(1_000), use(300), subscribe(2), typo, use(40), allow(320), rebill],
+      20,
+    ],
+    [
+      "the grant paid for usage before and after a late subscription webhook, and another grant exists",
       [use(1_000), use(300), subscribe(2), typo, use(40), grant(210), rebill],
       30,
     ],
-  ])("undoes a grant %s", async (_, steps, overage) => {
+  ])("leaves the same bill as without the grant if %s", async (_, steps, overage) => {
     const books = await readBooks(await travel(steps));
     const unharmed = await travel(
       steps.map((step) => ([typo, plainVoid, rebill].includes(step) ? wait : step)),
@@ -127,9 +143,9 @@ describe("voiding a mistaken credit grant with rebill=true, which bills usage as
     ["a usage reset and more usage", [use(1_150), typo, reset, use(1_500)]],
     ["a reset of usage that included overage", [typo, use(6_100), reset]],
     ["a second usage reset that follows the grant", [use(1_150), reset, typo, use(10), reset]],
-    ["a reset of a later fragment", [...spill, use(10), reset]],
+    ["a late subscription webhook and a usage reset", [...spill, use(10), reset]],
     ["the billing period has ended", [use(1_150), typo, april]],
-  ])("is refused after %s", async (_, steps) => {
+  ])("gets GRANT_CONFLICT and changes nothing after %s", async (_, steps) => {
     const api = await travel(steps);
     const before = await readBooks(api);
     for (const path of [`${REBILL}&dryRun=true`, REBILL])
@@ -146,7 +162,7 @@ describe("voiding a mistaken credit grant with rebill=true, which bills usage as
     });
   });
 
-  it("stores a credit-exhausted notice if the rebilled usage uses up the other grants", async () => {
+  it("stores a credit-exhausted alert if the rebilled usage uses up the other grants", async () => {
     const api = await travel([use(1_150), typo, grant(30), rebill]);
     expect(await api.get("/v1/notices")).toMatchObject({ notices: [{ kind: "exhausted" }] });
   });

@@ -18,7 +18,7 @@ async function live(api: CreditBench): Promise<Record<string, unknown>> {
   return Object.fromEntries(limit?.grants.map(({ id, remaining }) => [id, remaining]) ?? []);
 }
 
-it("a refund restores the latest 50 spent grants, and returns the rest as one pooled grant", async () => {
+it("refunding usage that 115 credit grants paid for restores the latest 50 grants, and returns the rest as one pooled grant", async () => {
   const api = await CreditBench.start({ max: 10 });
   await api.check(10);
   await spend(api, 120);
@@ -32,7 +32,7 @@ it("a refund restores the latest 50 spent grants, and returns the rest as one po
   expect(await api.check(246)).toMatchObject({ allowed: true, remaining: 0 });
 });
 
-it("keeps a subject's list of grants short through many refunds", async () => {
+it("ten refunds that return 400 spent credit grants leave only 301 live grants, with the full amount", async () => {
   const api = await CreditBench.start({ max: 0 });
   await spend(api, 400);
   for (let at = 0; at < 10; at++) await api.record(`refund${at}`, -80);
@@ -40,7 +40,7 @@ it("keeps a subject's list of grants short through many refunds", async () => {
   expect(await api.get(ACME)).toMatchObject({ used: 0, remaining: 800 });
 });
 
-it("a large refund does not restore the voided pooled grant of an earlier refund", async () => {
+it("if the pooled grant that holds an earlier refund's credit was voided, the next large refund returns only its own amount", async () => {
   const api = await CreditBench.start({ max: 0 });
   await spend(api, 60);
   await api.record("first", -120);
@@ -60,7 +60,7 @@ it("a late usage event can spend the credit that a refund of 60 grants has retur
   expect(await api.usage(`&at=${at}`)).toMatchObject([{ granted: 120, overage: 0 }]);
 });
 
-it("a refund restores every spent grant, without pooling, until all members are upgraded", async () => {
+it("until all members are upgraded, a refund restores all 60 spent credit grants separately instead of merging some into one", async () => {
   const api = await CreditBench.start({ max: 0 });
   api.service.logVersion = 6;
   await spend(api, 60);

@@ -116,7 +116,7 @@ const ORIGINS: [string, (api: CreditBench, used: number) => Promise<unknown>][] 
 ];
 
 it.each(ORIGINS)(
-  "limit checks, GET of the subject and usage reports agree after random requests, if the usage came from %s",
+  "after random requests, limit checks, the subject's status and usage reports agree on the remaining amount, if the first usage came from %s",
   async (origin, begin) => {
     for (let seed = 1; seed <= 1 + cases(7); seed++) {
       const [api, prng] = [await CreditBench.start(), new Prng(1_000 * origin.length + seed)];
@@ -181,9 +181,9 @@ it("bills no overage for usage that was reset under release 0.4.0, even while th
 });
 
 it.each<[string, (api: CreditBench) => Promise<unknown>, remaining: number]>([
-  ["keeps 50 of a later credit grant reserved", (api) => api.grant("g", 80), 130],
+  ["reserves 50 of a credit grant that is added later", (api) => api.grant("g", 80), 130],
   [
-    "keeps more credit reserved after a resize",
+    "reserves 70 of a credit grant once it is resized to 170",
     async (api) => {
       await api.grant("g", 80);
       await api.ok("POST", `${JANUARY}/resize`, { once: "e", by: 170 });
@@ -191,7 +191,7 @@ it.each<[string, (api: CreditBench) => Promise<unknown>, remaining: number]>([
     110,
   ],
   [
-    "keeps no credit after an upgrade",
+    "reserves no credit once the quota is raised to 200",
     async (api) => {
       await api.grant("g", 80);
       await api.patch("tokens", { max: 200 });
@@ -199,17 +199,20 @@ it.each<[string, (api: CreditBench) => Promise<unknown>, remaining: number]>([
     280,
   ],
   [
-    "keeps no credit reserved once its period is closed",
+    "reserves no credit once January is closed",
     async (api) => {
       await api.grant("g", 80);
       await api.patch("tokens", { lateEvents: "1h" });
     },
     180,
   ],
-])("January's hold of 150 %s in February", async (_, change, remaining) => {
-  const api = await CreditBench.start({ enforce: false });
-  await api.reserve("e", 150, { hold: "30d" });
-  await change(api);
-  await api.passTo("2030-02-02T00:00:00Z");
-  expect(await api.get(ACME)).toMatchObject({ remaining });
-});
+])(
+  "an open January hold of 150 on a quota of 100 %s, as February's remaining amount shows",
+  async (_, change, remaining) => {
+    const api = await CreditBench.start({ enforce: false });
+    await api.reserve("e", 150, { hold: "30d" });
+    await change(api);
+    await api.passTo("2030-02-02T00:00:00Z");
+    expect(await api.get(ACME)).toMatchObject({ remaining });
+  },
+);

@@ -83,13 +83,13 @@ describe.each([false, true])("a node at its connection limit (TLS: %s)", (hasTls
     expect(JSON.parse((await ask(`POST ${INCREMENT}`)).body)).toMatchObject({ value: 1 });
   });
 
-  it("gives back the descriptor of a connection that the server closes", async () => {
+  it("frees a connection's file descriptor for new clients when the server closes that connection", async () => {
     const { budget, ask } = await serve(hasTls);
     expect((await ask("GET /livez", "Connection: close\r\n")).status).toBe(200);
     await until(() => budget.available("http") === 3, "a free descriptor");
   });
 
-  it("keeps only a few excess connections open, and serves a status request while idle ones arrive", async () => {
+  it("keeps only two of ten idle connections beyond the limit open, and still serves a status request", async () => {
     const { counts, open, fill, ask } = await serve(hasTls);
     await fill("http");
     const silent = Array.from({ length: 10 }, () => open("http", false).resume());
@@ -103,7 +103,7 @@ describe.each([false, true])("a node at its connection limit (TLS: %s)", (hasTls
     expect(head).toMatch(/^connection: close/im);
   });
 
-  it("evicts idle excess connections before an operator's event stream", async () => {
+  it("closes idle connections beyond the limit to make room, but keeps an event stream beyond the limit open", async () => {
     const { counts, open, fill } = await serve(hasTls);
     await fill("http");
     const stream = open("http");
@@ -119,7 +119,7 @@ describe.each([false, true])("a node at its connection limit (TLS: %s)", (hasTls
   });
 });
 
-it("sends 503 to an idle excess HTTP connection when it evicts it", async () => {
+it("an idle HTTP connection beyond the connection limit gets 503 when newer connections displace it", async () => {
   const { counts, open, fill } = await serve();
   await fill("http");
   const admit = vi.spyOn(counts.http, "admit");
@@ -139,7 +139,7 @@ it("at the connection limit, refuses a limit check with 429, so that middleware 
   expect(head).toMatch(/^retry-after: 1\r$/im);
 });
 
-it("at the connection limit, refuses each call inside /v1/calls with 429 instead of the whole request", async () => {
+it("at the connection limit, a multi-call request (/v1/calls) gets a 429 result for each call instead of failing as a whole", async () => {
   const { fill, open } = await serve();
   await fill("http");
   const calls = JSON.stringify({ calls: [{ path: INCREMENT }] });
@@ -149,7 +149,7 @@ it("at the connection limit, refuses each call inside /v1/calls with 429 instead
   expect(answer.head).toMatch(/^connection: close/im);
 });
 
-it("serves a Redis client during a leak of HTTP connections", async () => {
+it("a Redis client is still served when idle HTTP connections have filled the HTTP port's connection limit", async () => {
   const { servers, fill } = await serve();
   await fill("http");
   const client = new RedisConnection(servers.redis.port);
@@ -164,7 +164,7 @@ it("refuses a backup with 503 if no file descriptor is left for its file", async
   expect([status, JSON.parse(body).code]).toEqual([503, "OVERLOADED"]);
 });
 
-it("lets raftally doctor name the address with the most connections, if its token may read every counter", async () => {
+it("at the connection limit, raftally doctor reports a fault, and names the client address only if its token may read every counter", async () => {
   const { metrics, fill } = await serve();
   const diagnose = async (mayReadAll: boolean) =>
     connectionFindings("n1", parsePortLoads(await metrics.text(mayReadAll)));

@@ -105,19 +105,25 @@ const AT_ONCE = (_: unknown, answer: ServerResponse) => {
   answer.end("é");
 };
 
-describe("the HTTP fast path", () => {
+describe("the HTTP fast path (a minimal parser in front of Node's HTTP server)", () => {
   it.each([
-    ["a JSON body", `${HEAD}Content-Type: application/json\r\nContent-Length: 8\r\n\r\n{"by":5}`],
-    ["a token", `${HEAD}Authorization: Bearer abc\r\n\r\n`],
-    ["a counter read", "GET /v1/counters/a%2Fb?consistency=stale HTTP/1.1\r\nhost: [::1]:4000\r\n\r\n"],
+    [
+      "a request with a JSON body",
+      `${HEAD}Content-Type: application/json\r\nContent-Length: 8\r\n\r\n{"by":5}`,
+    ],
+    ["a request with a token", `${HEAD}Authorization: Bearer abc\r\n\r\n`],
+    [
+      "a stale read of a counter",
+      "GET /v1/counters/a%2Fb?consistency=stale HTTP/1.1\r\nhost: [::1]:4000\r\n\r\n",
+    ],
     [
       "a gateway's limit check",
       "GET /v1/policies/api/gate?header=X-Real-IP&cost=2 HTTP/1.1\r\nHost: x\r\n\r\n",
     ],
-    ["the path /v1/calls", "POST /v1/calls HTTP/1.1\r\nHost: x\r\n\r\n"],
-    ["the path /v1/cluster", "GET /v1/cluster HTTP/1.1\r\nHost: x\r\n\r\n"],
-    ["Connection: keep-alive", `${HEAD}connection: Keep-Alive\r\n\r\n`],
-  ])("serves a request with %s itself, without Node's HTTP server", (_, request) => {
+    ["a request to /v1/calls", "POST /v1/calls HTTP/1.1\r\nHost: x\r\n\r\n"],
+    ["a request to /v1/cluster", "GET /v1/cluster HTTP/1.1\r\nHost: x\r\n\r\n"],
+    ["a request with Connection: keep-alive", `${HEAD}connection: Keep-Alive\r\n\r\n`],
+  ])("serves %s itself, without a handover to Node's server", (_, request) => {
     const { socket, say } = laneWith(AT_ONCE);
     say(request);
     say(request);
@@ -134,8 +140,8 @@ describe("the HTTP fast path", () => {
     ["half of a request", HEAD],
     ["half of a body", `${HEAD}Content-Length: 8\r\n\r\n{"by"`],
     ["bytes beyond Content-Length", `${HEAD}Content-Length: 2\r\n\r\n{}{}`],
-    ["two requests", WHOLE + WHOLE],
-    ["chunks", `${HEAD}Transfer-Encoding: chunked\r\n\r\n`],
+    ["two requests in one packet", WHOLE + WHOLE],
+    ["a request with chunked encoding", `${HEAD}Transfer-Encoding: chunked\r\n\r\n`],
     ["Expect: 100-continue", `${HEAD}Expect: 100-continue\r\n\r\n`],
     ["an Upgrade header", `${HEAD}Connection: upgrade\r\nUpgrade: x\r\n\r\n`],
     ["Connection: close", `${HEAD}Connection: close\r\n\r\n`],
@@ -182,7 +188,7 @@ describe("the HTTP fast path", () => {
     expect(socket.calls).toEqual(["pause", ["unshift", BEFORE_BODY + rest], "to Node", "resume"]);
   });
 
-  it("hands a request to Node's server only if its body is late", () => {
+  it("hands a request to Node's server if its body does not follow the headers in time, and keeps it if the body does", () => {
     vi.useFakeTimers();
     const [prompt, late] = [laneWith(AT_ONCE), laneWith(AT_ONCE)];
     for (const { say } of [prompt, late]) say(BEFORE_BODY);
@@ -193,7 +199,7 @@ describe("the HTTP fast path", () => {
     expect(late.socket.calls).toEqual(["to Node", "resume", BEFORE_BODY]);
   });
 
-  it("parses a request the same way, whichever request came before it on the connection", () => {
+  it("parses the same headers from a request whether it is first on its connection or follows a similar request", () => {
     const lines = ["X-A: 1", "X-A: 12", "x-a: 1 ", "X-AB: 1", "X-B:", "X-A: 1\nx", "Expect: 1", "Host: x"];
     const prng = new Prng(1);
     const draw = () =>
@@ -215,7 +221,7 @@ describe("the HTTP fast path", () => {
     }
   });
 
-  it("responds to its pending request before it hands the connection to Node's server", () => {
+  it("responds to the request in progress before it hands the connection to Node's server because of a partial next request", () => {
     const answers: ServerResponse[] = [];
     const { socket, say } = laneWith((_, answer) => answers.push(answer));
     say(WHOLE);
@@ -245,7 +251,7 @@ describe("the HTTP fast path", () => {
     expect(socket.calls.slice(1)).toEqual(["pause", "resume"]);
   });
 
-  it("closes idle connections, and reports a timeout for a client that has sent no request", () => {
+  it("closes a connection that is idle after a response, but not a busy one, and reports a timeout if no request has arrived yet", () => {
     const answers: ServerResponse[] = [];
     const { socket, lane, say } = laneWith((_, answer) => answers.push(answer));
     // Its first request may be on its way.
@@ -273,7 +279,7 @@ describe("the HTTP fast path", () => {
     expect([gone, socket.calls]).toEqual([["gone"], []]);
   });
 
-  it("does not hang on long headers of spaces", () => {
+  it("hands an invalid header of 8,000 spaces to Node's server without hanging in regex backtracking", () => {
     // An expression that backtracks over the spaces needs ten minutes for these requests.
     const request = `${HEAD}X-A:${" ".repeat(8_000)}\x01\r\n\r\n`;
     for (let round = 0; round < 10_000; round++) {
@@ -304,7 +310,7 @@ describe("a connection on the HTTP fast path", () => {
     return held;
   }
 
-  it("streams the results of /v1/calls without waiting for a slow call, and then serves the next request", async () => {
+  it("gets the fast result of a multi-call request (/v1/calls) before the slow one, and is then usable for the next request", async () => {
     const held = holdWrites();
     const body = JSON.stringify({ calls: [{ path: INCREMENT }, { path: "/v1/é" }] });
     const socket = connect(server.port, "127.0.0.1");
@@ -329,7 +335,7 @@ describe("a connection on the HTTP fast path", () => {
     socket.destroy();
   });
 
-  it("counts a request however late its body is", async () => {
+  it("has each increment applied, whether its body arrives 5 ms or 250 ms after the headers", async () => {
     const client = new RawConnection(server.port);
     for (const delayMs of [5, 5, 250, 5]) {
       client.send(BEFORE_BODY);
@@ -343,7 +349,7 @@ describe("a connection on the HTTP fast path", () => {
     ["json", 400],
     ["xml", 415],
   ])(
-    "gets the same error as from Node's server if the client closes before its %s body",
+    "that the client closes before its announced %s body gets the same error status as from Node's server",
     async (type, status) => {
       for (const prefix of [BY_NODE, ""]) {
         const client = new RawConnection(server.port);

@@ -74,7 +74,7 @@ describe("a server with a certificate", () => {
     expect((await ask(port, "/")).text).toContain(`https://localhost:${port}/v1/counters`);
   });
 
-  it("reads bodies of any size and requests in pieces, with and without TLS", async () => {
+  it("accepts a large batch over https and http, and a plain request that arrives byte by byte", async () => {
     const { port } = await serve();
     const operations = Array.from({ length: 900 }, (_, at) => ({ key: `${at}`.padStart(500, "k") }));
     const body = JSON.stringify({ operations });
@@ -165,7 +165,7 @@ describe("a server with a certificate", () => {
     await Promise.all(closed);
   });
 
-  it("streams events over https", async () => {
+  it("delivers a counter's change to a /v1/watch event stream over https", async () => {
     const { port, service } = await serve();
     const socket = await secured(port);
     let text = "";
@@ -210,7 +210,7 @@ describe("a follower with a certificate", () => {
     return follower;
   }
 
-  it("redirects from https to https, and from http to http", async () => {
+  it("redirects a write to the leader's https URL if it came over https, and to the leader's http URL if it came over http", async () => {
     const secure = await following("https://localhost:1");
     expect(await ask(secure.port, INCREMENT, "{}")).toMatchObject({
       status: 307,

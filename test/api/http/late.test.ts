@@ -77,7 +77,7 @@ describe("a request that has timed out with 408", () => {
     expect(late.bench.service.index).toBe(0);
   });
 
-  it("is not applied on a keep-alive connection that has served an earlier request either", async () => {
+  it("is not applied when the rest arrives, even on a keep-alive connection that has served an earlier request", async () => {
     const late = await answeredClient();
     late.socket.write(HEAD.slice(0, 40));
     await expect.poll(late.received, { interval: 5 }).toMatch(/HTTP\/1\.1 408 /);

@@ -173,7 +173,7 @@ describe.each(["http", "https"])("over %s", (scheme) => {
       await client.untilClosed();
     });
 
-    it("do not run once the client has reset the connection", async () => {
+    it("that wait behind a running write are dropped if the client resets the connection", async () => {
       const bench = makeBench();
       const held = holdWrites(bench);
       const { port } = await listen(bench.api);
@@ -197,7 +197,7 @@ describe.each(["http", "https"])("over %s", (scheme) => {
         ["small requests", () => get("/").repeat(100_000)],
         ["large bodies", () => put(1, 500_000).repeat(20)],
         ["small requests and a huge body", () => get("/").repeat(20) + put(1, 10_000_000)],
-      ])("do not run, and the server reads only a few of them: %s", async (_, flood) => {
+      ])("are not started, and the server reads less than 300 KB of a flood of %s", async (_, flood) => {
         const sockets: (Socket | undefined)[] = [];
         const api = new Hono<ApiEnv>().all("*", (context) => {
           sockets.push(context.env.incoming?.socket);
@@ -229,7 +229,7 @@ describe.each(["http", "https"])("over %s", (scheme) => {
       expect(await values(client, 3_001)).toEqual(upTo(3_001));
     });
 
-    it("all run when several writes arrive in one read while the output is backed up", async () => {
+    it("all run if five of them arrive in one TCP read while a large response is still waiting to be sent", async () => {
       const sockets: (Socket | undefined)[] = [];
       const api = new Hono<ApiEnv>().get("*", (context) => {
         if (sockets.push(context.env.incoming?.socket) === 1) tcp.pause();
@@ -272,19 +272,22 @@ describe.each(["http", "https"])("over %s", (scheme) => {
     it.each([
       ["headers", 20],
       ["body", -3],
-    ])("do not time out in their %s while they wait for earlier ones", async (_, split) => {
-      const bench = makeBench();
-      const held = holdWrites(bench);
-      const target = await listen(bench.api, { limits: LIMITS });
-      const client = (await dial(target)).send(WRITE.repeat(50) + put(7).slice(0, split));
-      await until(() => held.count() > 0, "the first write is held");
-      client.send(put(7).slice(split) + READ);
-      await outlastTimeout(target);
-      held.release();
-      expect(await values(client, 52)).toEqual([...upTo(50), 7, 7]);
-    });
+    ])(
+      "get no 408 if one is split in its %s and waits behind slow earlier requests for longer than the request timeout",
+      async (_, split) => {
+        const bench = makeBench();
+        const held = holdWrites(bench);
+        const target = await listen(bench.api, { limits: LIMITS });
+        const client = (await dial(target)).send(WRITE.repeat(50) + put(7).slice(0, split));
+        await until(() => held.count() > 0, "the first write is held");
+        client.send(put(7).slice(split) + READ);
+        await outlastTimeout(target);
+        held.release();
+        expect(await values(client, 52)).toEqual([...upTo(50), 7, 7]);
+      },
+    );
 
-    it("time out after the earlier ones if the rest never arrives", async () => {
+    it("that are complete get their responses before an unfinished last request times out and closes the connection", async () => {
       const bench = makeBench();
       const held = holdWrites(bench);
       const target = await listen(bench.api, { limits: LIMITS });
@@ -331,7 +334,7 @@ describe.each(["http", "https"])("over %s", (scheme) => {
     );
   });
 
-  describe("a stream", () => {
+  describe("a server-sent event stream", () => {
     /** Its heartbeat is too rare to reveal that the client has gone. */
     async function openStream(behind: string) {
       let stream: SseStream | undefined;
@@ -347,8 +350,8 @@ describe.each(["http", "https"])("over %s", (scheme) => {
     }
 
     it.each([
-      ["alone", ""],
-      ["with a request behind it", get("/other")],
+      ["no other request was sent", ""],
+      ["another request is pipelined behind it", get("/other")],
     ])("ends when its client closes the connection: %s", async (_, behind) => {
       const { client, isOver } = await openStream(behind);
       expect(isOver()).toBe(false);

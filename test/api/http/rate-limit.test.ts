@@ -18,7 +18,7 @@ function told(response: Response): readonly (string | null)[] {
   return [response.headers.get("ratelimit-policy"), response.headers.get("ratelimit")];
 }
 
-describe("a rate limit", () => {
+describe("the node's own rate limit on HTTP requests", () => {
   it("counts requests per address, sends RateLimit headers, and responds with 429 beyond the limit", async () => {
     const bench = makeBench({ rateLimit: LIMIT });
     const url = await serve(bench);
@@ -71,7 +71,7 @@ describe("a rate limit", () => {
     expect((await get(bench, "/v1/counters")).status).toBe(200);
   });
 
-  it("is off by default", async () => {
+  it("is off by default, so responses have no RateLimit headers", async () => {
     const response = await get(makeBench(), "/v1/counters");
     expect(told(response)).toEqual([null, null]);
   });
@@ -101,19 +101,19 @@ async function statusesOf(bench: Bench, tokens: readonly (string | undefined)[])
 describe.each([
   ["off", undefined, 200],
   ["required", {}, 401],
-])("while authentication is %s", (_, anyone, anonymous) => {
-  it("each valid token has its own limit, and uses none of its address", async () => {
+])("the node's request rate limit while authentication is %s", (_, anyone, anonymous) => {
+  it("gives each valid token its own allowance, and does not count its requests against the client's address", async () => {
     const bench = await withTokens(2, anyone);
     expect(await statusesOf(bench, ["a", "a", "a", "b", "b", "b"])).toEqual([200, 200, 429, 200, 200, 429]);
     expect(await statusesOf(bench, [undefined, undefined])).toEqual([anonymous, anonymous]);
   });
 
-  it("requests without a token do not lock out valid tokens from their address", async () => {
+  it("still admits a valid token after anonymous requests have used up the allowance of its address", async () => {
     const bench = await withTokens(1, anyone);
     expect(await statusesOf(bench, [undefined, undefined, "a"])).toEqual([anonymous, 429, 200]);
   });
 
-  it("invented tokens share the limit of their address", async () => {
+  it("counts requests with unknown tokens against the allowance of their address", async () => {
     const bench = await withTokens(2, anyone);
     const statuses = await statusesOf(bench, ["x", "x", "y", "x", undefined]);
     expect(statuses).toEqual([anonymous, anonymous, 429, 429, 429]);
@@ -152,20 +152,20 @@ describe("a request that is marked as forwarded by a member", () => {
     },
   );
 
-  it("is counted from cluster version 4 on, when no member forwards over HTTP", async () => {
+  it("is counted by the rate limit from cluster version 4 on, because members then no longer forward over HTTP", async () => {
     const url = await withMemberAt("127.0.0.1:4100", 4);
     await fetch(url + INCREMENT, { method: "POST", headers: passedOn });
     expect((await fetch(url + INCREMENT, { method: "POST", headers: passedOn })).status).toBe(429);
   });
 
-  it("is counted if it does not come from a member's address", async () => {
+  it("is counted by the rate limit if it does not come from a member's address", async () => {
     const url = await withMemberAt("10.0.0.2:4100");
     await fetch(url + INCREMENT, { method: "POST", headers: passedOn });
     expect((await fetch(url + INCREMENT, { method: "POST", headers: passedOn })).status).toBe(429);
   });
 });
 
-describe("the network by which a client is rate-limited", () => {
+describe("the key under which a client's requests are rate-limited", () => {
   it.each([
     [undefined, "unknown"],
     ["10.1.2.3", "10.1.2.3"],
@@ -180,7 +180,7 @@ describe("the network by which a client is rate-limited", () => {
   });
 });
 
-it("does not count a CORS preflight, which cannot carry a token", async () => {
+it("a CORS preflight, which cannot carry a token, is served even after its address has reached the rate limit", async () => {
   const bench = await withTokens(1);
   const Authorization = "Bearer a";
   const headers = { Origin: "http://127.0.0.1:4000" };

@@ -16,7 +16,7 @@ import { expectRefusal, makeBench, message, OPERATOR } from "../kits/kit.ts";
 
 const JSON_TYPE = { "Content-Type": "application/json" };
 
-describe("a route declaration", () => {
+describe("a route that is declared with schemas", () => {
   const echo = route({
     method: "POST",
     path: "/v1/counters/:key/echo",
@@ -38,7 +38,7 @@ describe("a route declaration", () => {
     handle: ({ param, query: { times }, body }) => Response.json([param, body.text.repeat(times)]),
   });
 
-  it("parses and validates the request", async () => {
+  it("passes the decoded key, query and body to its handler, and refuses an out-of-range parameter, an unknown field or no body", async () => {
     const app = new Hono<ApiEnv>().post(
       echo.path,
       mount(echo, { turns: new CallerTurns(() => undefined) } as RouteServices).handler,
@@ -58,7 +58,7 @@ describe("a route declaration", () => {
     expect(await send("2", "")).toBe("a body is needed");
   });
 
-  it("is described by the OpenAPI document and the help", () => {
+  it("appears in the OpenAPI document with its parameters, body and statuses, and in the help text", () => {
     const { paths, components } = openApiDocument("0", [echo]);
     const operation = paths["/v1/counters/{key}/echo"]?.["post"];
     expect(operation?.parameters).toMatchObject([

@@ -5,7 +5,7 @@ import { ROUTES } from "../../../src/api/routes/all.ts";
 import { Prng } from "../../../src/base/index.ts";
 import { cases } from "../../support/cases.ts";
 
-it("the router finds the same route as Hono's default router", () => {
+it("for random methods and mutated paths, the custom router selects the same route as Hono's default router", () => {
   const [ours, theirs] = [new PathRouter<unknown>(), new Hono().router];
   for (const { method, path, id } of ROUTES) {
     ours.add(method, path, id);

@@ -43,18 +43,21 @@ describe.each(["http", "https"])("an overloaded node, over %s,", (scheme) => {
     ["GET /v1/policies/api/gate?header=X-Real-IP", "", 503, "OVERLOADED"],
     ["POST /v1/limit", CHECK, 429, "TOO_MANY_REQUESTS"],
     ["POST /v1/sessions", "", 429, "TOO_MANY_REQUESTS"],
-  ])("refuses %s without a change, and keeps the connection", async (line, body, status, code) => {
-    const { open, service } = await serve(shedCallers([LOOPBACK]));
-    const { index } = service;
-    const connection = new RawConnection(await open(scheme));
-    for (let attempt = 0; attempt < 2; attempt++) {
-      const answer = await connection.send(request(line, body)).answer();
-      expect(answer.status).toBe(status);
-      expect(answer.head).toMatch(/^Retry-After: 1\r$/m);
-      expect(JSON.parse(answer.body)).toMatchObject({ code, outcome: "not-applied", retryAfterMs: 1_000 });
-    }
-    expect(service.index).toBe(index);
-  });
+  ])(
+    "refuses %s with Retry-After, applies nothing, and keeps the connection open",
+    async (line, body, status, code) => {
+      const { open, service } = await serve(shedCallers([LOOPBACK]));
+      const { index } = service;
+      const connection = new RawConnection(await open(scheme));
+      for (let attempt = 0; attempt < 2; attempt++) {
+        const answer = await connection.send(request(line, body)).answer();
+        expect(answer.status).toBe(status);
+        expect(answer.head).toMatch(/^Retry-After: 1\r$/m);
+        expect(JSON.parse(answer.body)).toMatchObject({ code, outcome: "not-applied", retryAfterMs: 1_000 });
+      }
+      expect(service.index).toBe(index);
+    },
+  );
 
   it.each(["/v1/cluster", "/metrics", "/livez", "/readyz"])("still serves %s", async (path) => {
     const { open } = await serve(shedCallers([LOOPBACK]));
@@ -63,7 +66,7 @@ describe.each(["http", "https"])("an overloaded node, over %s,", (scheme) => {
   });
 });
 
-it("under overload, refuses each call inside /v1/calls with 429, and still serves an empty list of calls", async () => {
+it("under overload, a multi-call request (/v1/calls) gets a 429 result for each call, and an empty one is still served", async () => {
   const { open, service } = await serve(shedCallers([LOOPBACK]));
   const connection = new RawConnection(await open());
   const send = async (calls: object[]) =>
@@ -76,7 +79,7 @@ it("under overload, refuses each call inside /v1/calls with 429, and still serve
   expect(service.counter("hits")).toBeUndefined();
 });
 
-it("under overload, serves a preflight and sends CORS headers with the 503", async () => {
+it("under overload, a CORS preflight is still served, and the 503 for the write that follows has CORS headers", async () => {
   const { open, service } = await serve(shedCallers([LOOPBACK]));
   const connection = new RawConnection(await open());
   const send = (line: string, headers = "") => {
@@ -89,7 +92,7 @@ it("under overload, serves a preflight and sends CORS headers with the 503", asy
   expect(head).toMatch(/^access-control-allow-origin: http:\/\/localhost/im);
 });
 
-it("sheds a /v1/calls request without a limit check before one that has a limit check", async () => {
+it("under overload, a multi-call request (/v1/calls) of only increments is refused, while one that includes a limit check is served", async () => {
   const shedding = shedCallers([]);
   const usual = { caller: LOOPBACK, kind: "usual", weight: 1 } as const;
   while (shedding.overload.hasRoom(usual)) shedding.overload.admit(usual);
@@ -129,7 +132,7 @@ it("sheds all tokens of a flooding tenant and invalid tokens of a flooding addre
   expect(statuses).toEqual([503, 503, 503, 200]);
 });
 
-it("closes a connection that keeps being shed, but only after more than 100 refusals", async () => {
+it("under overload, a connection whose requests keep being refused is closed, but only after more than 100 refusals", async () => {
   const { open } = await serve(shedCallers([LOOPBACK]));
   const connection = new RawConnection(await open());
   let refusals = 0;
@@ -160,7 +163,7 @@ describe.each([
     return { abandon, connection: connection.send(request(line, body)) };
   }
 
-  it("counts as abandoned if its client closes the connection", async () => {
+  it("is reported to the load shedder as abandoned if its client closes the connection", async () => {
     const { abandon } = await sendAndLeave((socket) => socket.destroy());
     await expect.poll(() => abandon.mock.calls.length).toBe(1);
   });

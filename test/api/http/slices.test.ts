@@ -20,7 +20,7 @@ function busy(count: number): {
   return { ran, slices, nextTurn: () => new Promise((resolve) => setImmediate(() => resolve(++turn))) };
 }
 
-it("runs the handlers that fit into a time slice at once, and the rest in order in later event loop turns", async () => {
+it("of ten request handlers, those that fit into one time slice run at once, and the rest run in order in later event loop turns", async () => {
   const { ran, nextTurn } = busy(10);
   expect(ran.map(([at]) => at)).toEqual([0, 1, 2]);
   for (let turn = 0; turn < 4; turn++) await nextTurn();
@@ -30,7 +30,7 @@ it("runs the handlers that fit into a time slice at once, and the rest in order 
   expect(Math.max(...counts)).toBe(3);
 });
 
-it("queues a new handler after the waiting ones, and runs handlers at once again when the queue is empty", async () => {
+it("a request handler that arrives after the time slice is used up runs after the waiting ones, and at once if none are waiting", async () => {
   const { ran, slices, nextTurn } = busy(4);
   slices.run(() => ran.push(["late", 0]));
   expect(ran.map(([at]) => at)).toEqual([0, 1, 2]);

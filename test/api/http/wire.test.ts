@@ -85,7 +85,7 @@ describe("a counter key in the raw HTTP request target", () => {
 });
 
 describe("a request body over a raw socket", () => {
-  it("may be absent, with or without a type, a length or chunks", async () => {
+  it("may be empty: an increment counts with no length, with Content-Length: 0 and with an empty chunked body", async () => {
     const connection = open();
     const requests = [
       post(INCREMENT),
@@ -96,7 +96,7 @@ describe("a request body over a raw socket", () => {
     expect(bench.service.counter("hits")?.value).toBe(3n);
   });
 
-  it("may come in pieces, split inside a character", async () => {
+  it("is parsed when it arrives in chunks, or byte by byte with a split inside a UTF-8 character", async () => {
     const body = Buffer.from('{"once":"é","by":3}');
     const connection = open();
     connection.send(post(INCREMENT, "Content-Type: application/json", `Content-Length: ${body.length}`));
@@ -178,8 +178,8 @@ describe("a request body over a raw socket", () => {
   });
 });
 
-describe("a connection", () => {
-  it("answers pipelined requests in order", async () => {
+describe("a raw HTTP connection", () => {
+  it("gets the responses to three pipelined requests in order, including a 400 for the second", async () => {
     const connection = open().send(post(INCREMENT) + post("/v1/counters/%zz/increment") + post(INCREMENT));
     const statuses = [];
     for (let i = 0; i < 3; i++) statuses.push((await connection.answer()).status);
@@ -220,14 +220,14 @@ describe("a connection", () => {
     expect(bench.service.index).toBe(0);
   });
 
-  it("carries exact integers both ways", async () => {
+  it("that increments by -2^63 gets exactly that value in the response", async () => {
     const body = '{"by":-9223372036854775808}';
     const type = "Content-Type: application/json";
     const request = post(INCREMENT, type, "Accept: text/plain", `Content-Length: ${body.length}`) + body;
     expect((await open().send(request).answer()).body).toBe("-9223372036854775808\n");
   });
 
-  it("replays a repeated Idempotency-Key, and refuses a request with two such headers", async () => {
+  it("gets a replay for a repeated Idempotency-Key, and INVALID_HEADER for a request with two such headers", async () => {
     const connection = open();
     for (const replayed of [false, true]) {
       const answer = await connection.send(post(INCREMENT, 'Idempotency-Key: "k 1"')).answer();
@@ -312,7 +312,7 @@ describe("a connection", () => {
     expectProblem(JSON.parse(answer.body), "INVALID_HEADER", message("invalid Host"));
   });
 
-  it("without a Host is served in HTTP/1.0", async () => {
+  it("that sends an HTTP/1.0 request without a Host header gets 200", async () => {
     const old = open().send(lines("GET /livez HTTP/1.0"));
     expect((await old.answer()).status).toBe(200);
     await old.untilClosed();
@@ -346,7 +346,7 @@ describe("a server", () => {
     });
   });
 
-  it("finishes what is in flight when it closes, and cuts idle connections at once", async () => {
+  it("that shuts down finishes the request in flight, closes idle connections at once, and refuses new ones", async () => {
     const idle = open();
     expect((await idle.send(post(INCREMENT)).answer()).status).toBe(200);
     let release: () => void = () => {};

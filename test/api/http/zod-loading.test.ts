@@ -15,6 +15,6 @@ function loadsZod(folder: string): boolean {
   );
 }
 
-it("zod is loaded by the schemas, but not by the node or the client", () => {
+it("importing the schemas loads the zod library, but importing the node or the client does not", () => {
   expect(["node/schemas", "node", "client"].filter(loadsZod)).toEqual(["node/schemas"]);
 }, 60_000);

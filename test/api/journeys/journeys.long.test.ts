@@ -7,13 +7,13 @@ import { loadRelease } from "./node.ts";
 
 const seeds = (count: number): number[] => Array.from({ length: count }, (_, at) => ownSeed(at + 1));
 
-it("the invoices of random subscription histories pass an independent audit", {
+it("random histories of plan changes and usage produce invoices that match the customer's contract, according to an independent checker", {
   timeout: 900_000,
 }, async () => {
   expect(await runJourneys(seeds(120))).toEqual([]);
 });
 
-it("the invoices of random subscription histories that begin on release 0.5.0 pass an independent audit", {
+it("random subscription histories that begin on release 0.5.0 and continue on this version produce invoices that match the customer's contract", {
   timeout: 900_000,
 }, async (context) => {
   requires(context, "history");
@@ -21,7 +21,7 @@ it("the invoices of random subscription histories that begin on release 0.5.0 pa
 });
 
 it.for(["prompt", "late"] as const)(
-  "random histories with %s webhooks spend credit grants as an independent model predicts",
+  "random subscription histories with %s payment webhooks draw the same amounts from prepaid credit as an independent model",
   { timeout: 900_000 },
   async (delivery) => {
     // The seeds are fixed, because another history may combine late webhooks into a rare case that the journey does not avoid.

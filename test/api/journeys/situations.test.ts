@@ -27,7 +27,7 @@ async function start() {
 }
 
 it.for(["event", "settlement"])(
-  "bills a late %s under the plan of its time, although that plan has been cancelled since",
+  "bills a late usage %s under the plan that applied when the usage occurred, without overage, although that plan has been cancelled since",
   async (kind) => {
     const { bench, subscribe, overage } = await start();
     await subscribe("01-10T12:00", "pro", "01-10T12:00");
@@ -51,7 +51,7 @@ it("bills usage between a payment and its webhook under the paid plan, without o
   expect(await overage()).toEqual([0, 0]);
 });
 
-it("allows the first paid call after a trial that was larger than the plan", async () => {
+it("gives a customer the paid plan's full quota when a trial ends, although the trial's usage exceeded that quota", async () => {
   const { bench, subscribe, passing } = await start();
   const end = at("01-24T12:00");
   await subscribe("01-10T12:00", "trial", "01-10T12:00", {
@@ -68,7 +68,7 @@ it("allows the first paid call after a trial that was larger than the plan", asy
   expect(await passing()).toBe(0);
 });
 
-it("keeps the period's usage when an upgrade repeats the subscription's billing anchor", async () => {
+it("keeps the period's usage and raises the limit when an upgrade is sent with the subscription's unchanged billing anchor (start date)", async () => {
   const { bench, subscribe } = await start();
   await subscribe("01-10T12:00", "small", "01-10T12:00");
   await bench.record("small", 60);
@@ -97,7 +97,7 @@ it.for([
   },
 );
 
-it("resets a quota that is added to a plan on the subscriber's billing day, not on the 1st", async () => {
+it("a monthly quota that is added to an existing subscriber's plan resets on the subscriber's billing day, not on the 1st", async () => {
   const { bench, putPlan, subscribe, passing } = await start();
   await bench.put("images", { max: 0, per: "month" });
   await subscribe("01-09T00:00", "pro", "01-09T00:00");
@@ -119,7 +119,7 @@ it("bills the past usage of an imported subscriber under its backdated plan", as
 });
 
 it.for(["event", "settlement"])(
-  "keeps the earlier period's allowance if one %s arrives before the webhook that starts a new period",
+  "bills late trial usage against the whole trial allowance, even if a paid usage %s preceded the webhook that ended the trial",
   async (kind) => {
     const { bench, subscribe, overage } = await start();
     await subscribe("01-10T12:00", "trial", "01-10T12:00");
@@ -133,7 +133,7 @@ it.for(["event", "settlement"])(
   },
 );
 
-it("remembers an earlier plan after many webhooks that keep the plan", async () => {
+it("a late event still gets the allowance of a brief upgrade in its period, even after 40 later webhooks have all assigned the smaller plan", async () => {
   const { bench, subscribe } = await start();
   const plans = ["small", "pro", ...Array<string>(40).fill("small")];
   for (const [minute, plan] of plans.entries()) {
@@ -147,7 +147,7 @@ it("remembers an earlier plan after many webhooks that keep the plan", async () 
   ]);
 });
 
-it("still bills overage from before a payment if a credit grant has paid for the usage between the payment and its webhook", async () => {
+it("still bills overage from before a subscription's payment, if prepaid credit was added for the usage between the payment and its late webhook", async () => {
   const { bench, subscribe, overage } = await start();
   await bench.record("free", 180);
   await bench.passTo(at("01-12T10:01"));

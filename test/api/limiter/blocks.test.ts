@@ -10,7 +10,7 @@ async function withLogins(): Promise<LimitBench> {
   return api;
 }
 
-it("shows a lockout (blockFor) in limit checks, in gateway headers and in GET of the subject, until a reset", async () => {
+it("a subject that exceeds a policy with blockFor is reported as locked out by limit checks, gateway headers and GET, until it is reset", async () => {
   const api = await withLogins();
   expect(await api.admitted(ADA, 3)).toBe(2);
   api.service.time = START + 300_000;
@@ -30,7 +30,7 @@ it("shows a lockout (blockFor) in limit checks, in gateway headers and in GET of
   expect(await api.admitted(ADA, 2)).toBe(2);
 });
 
-it("sets the retry time to the end of a lockout that outlasts a hold, and still lets the hold settle", async () => {
+it("a subject that is locked out (blockFor) must retry when the lockout ends, not when its hold expires, but may still confirm that hold", async () => {
   const api = await withLogins();
   await api.limit({ ...ADA, cost: 2, event: "a", hold: "5s" });
   expect(await api.limit(ADA)).toMatchObject({ retryAfterMs: 900_000 });

@@ -32,7 +32,7 @@ async function start() {
 }
 
 describe("checkLimits", () => {
-  it("gives each of many concurrent checks its own result", async () => {
+  it("gives each of five concurrent checks its own result: allowed, over the limit, forbidden or unknown policy", async () => {
     const { bench, node, totals } = await start();
     const checks = [check(6n), check(1n, "bob"), check(6n), check(1n, "acme", "gone"), check(4n)];
     expect(await Promise.allSettled(checks.map((one) => checkLimits(CALLER, one, node)))).toMatchObject([
@@ -46,7 +46,7 @@ describe("checkLimits", () => {
     expect(totals()).toEqual([{ allowed: 2, refused: 1, exceeded: 0 }]);
   });
 
-  it("counts an idempotency key once for each tenant", async () => {
+  it("replays a check whose idempotency key the same tenant has used, but counts the same key from another tenant", async () => {
     const { node, totals } = await start();
     const keyed = { ...check(1n), idempotency: { kind: "key", key: "k" } } as const;
     const replays = [];
@@ -55,7 +55,7 @@ describe("checkLimits", () => {
     expect(totals()).toMatchObject([{ allowed: 2 }]);
   });
 
-  it("leaves dry runs and usage out of the metrics", async () => {
+  it("counts neither a dry run nor a recorded usage event in the metrics of limit checks", async () => {
     const { node, totals } = await start();
     expect(await checkLimits(CALLER, { ...check(3n), isDryRun: true }, node)).toMatchObject(ALLOWED);
     const limits = [{ policy: "tokens", subject: "acme", cost: 20n, event: "e" }];
@@ -64,7 +64,7 @@ describe("checkLimits", () => {
     expect(totals()).toEqual([]);
   });
 
-  it("forwards a write together with the version of the access settings that authorized the caller", async () => {
+  it("attaches the version of the token settings that authorized the caller when it forwards a check to the leader", async () => {
     const { node } = await start();
     const forward = vi.spyOn(node.service, "forward");
     await checkLimits({ ...CALLER, accessVersion: 7 }, check(1n), node, true);
@@ -82,7 +82,7 @@ describe("checkLimits", () => {
     [7n, 120_000],
     [11n, undefined],
   ])(
-    "tells a refused check of cost %s to retry when enough holds expire, even after a usage reset",
+    "gives a refused check of cost %s, after a usage reset, the time until enough holds expire, or no retry time if it exceeds the limit of 10",
     async (cost, retryAfterMs) => {
       const { bench, node } = await start();
       await bench.record("before the reset", 9);

@@ -53,7 +53,7 @@ describe.for(TOKENS)("for a request that is deduplicated by %o", (token) => {
       expect(Object.values(await api.counters())).toEqual([1]);
     });
 
-    it("becomes permanent once a retry with Raftally-Retry: true is refused too", async () => {
+    it("is replayed even after the limit frees up, once a retry with Raftally-Retry: true has been refused too", async () => {
       expect([await attempt(), await attempt(RETRY)]).toEqual(["refused", "refused"]);
       api.service.time += 61_000;
       expect(await attempt(RETRY)).toBe("refused");
@@ -67,7 +67,7 @@ describe.for(TOKENS)("for a request that is deduplicated by %o", (token) => {
     });
   });
 
-  it("allows a check with Raftally-Retry: true after its policy has changed its time zone", async () => {
+  it("a check with Raftally-Retry: true is allowed, not refused, if its policy's time zone has changed since the previous check", async () => {
     const daily = { ...ACME, policy: "daily" };
     await api.put("daily", { max: 5, per: "day" });
     await api.limit(daily);

@@ -45,7 +45,7 @@ async function check(
   return await api.request(target, { method, headers: { ...GATEWAY, ...headers } });
 }
 
-it("refuses a gateway's check of a concurrency policy as misconfigured, and takes no slot", async () => {
+it("the forward-auth route refuses a check of a concurrency policy with GATEWAY_MISCONFIGURED, and takes no slot", async () => {
   const bench = await start();
   for (const max of [0, 1]) {
     await put(bench, "jobs", { max, algorithm: "concurrent" });
@@ -91,7 +91,7 @@ describe("the forward-auth route", () => {
     },
   );
 
-  it("counts the cost parameter, and refuses with 403 instead of 429 if the gateway asks for that", async () => {
+  it("charges the amount in ?cost=, and refuses a request over the limit with 403 instead of 429 if the URL has refusal=403", async () => {
     const bench = await start();
     const target = `${GATE}&cost=2&refusal=403`;
     expect(summarize(await check(bench, {}, target))).toEqual(THREE_CHECKS[1]);
@@ -99,19 +99,19 @@ describe("the forward-auth route", () => {
     expect(summarize(await check(bench, {}, target))).toEqual([403, POLICY, '"api";r=0;t=15', "15"]);
   });
 
-  it("sends no Retry-After if the cost can never fit", async () => {
+  it("responds 429 without Retry-After if the cost is larger than the whole limit", async () => {
     const response = await check(await start(), {}, `${GATE}&cost=3`);
     expect(summarize(response)).toEqual([429, POLICY, '"api";r=2', null]);
   });
 
-  it("allows every request of a policy that is not enforced", async () => {
+  it("allows and counts a request over the limit if the policy has enforce: false", async () => {
     const bench = await start();
     await put(bench, "api", { max: 2, window: "1m", enforce: false });
     expect((await checkThrice(bench)).at(-1)).toEqual(THREE_CHECKS[1]);
     expect(used(bench, ADDRESS)).toBe(3n);
   });
 
-  it("writes nothing for a blocked subject", async () => {
+  it("responds 429 without a Raft log write to a subject that has used up its limit", async () => {
     const bench = await start();
     await checkThrice(bench);
     const { index } = bench.service;
@@ -127,17 +127,20 @@ describe("the forward-auth route", () => {
     { "Raftally-Session": "id=1, seq=1, first=1" },
     { "If-Match": '"7"', "If-None-Match": "*" },
     { "Content-Type": "text/csv", "Content-Length": "9999999", Accept: "text/plain" },
-  ])("ignores the end user's %o, and forwards the check to the leader", async (headers) => {
-    const bench = await start();
-    await requireTokens(bench);
-    bench.service.about = { role: "follower", leader: { id: nodeId("n2"), url: "http://127.0.0.1:1" } };
-    const forward = vi.spyOn(bench.service, "forward");
-    const all = { ...headers, "Raftally-Token": "gateway" };
-    expect(await checkThrice(bench, all, GATE, "POST")).toEqual(THREE_CHECKS);
-    expect(forward).toHaveBeenCalledTimes(3);
-  });
+  ])(
+    "on a follower ignores the end user's headers %o, forwards the check to the leader, and enforces the limit as usual",
+    async (headers) => {
+      const bench = await start();
+      await requireTokens(bench);
+      bench.service.about = { role: "follower", leader: { id: nodeId("n2"), url: "http://127.0.0.1:1" } };
+      const forward = vi.spyOn(bench.service, "forward");
+      const all = { ...headers, "Raftally-Token": "gateway" };
+      expect(await checkThrice(bench, all, GATE, "POST")).toEqual(THREE_CHECKS);
+      expect(forward).toHaveBeenCalledTimes(3);
+    },
+  );
 
-  it("closes a connection on which a body is announced, and counts the request", async () => {
+  it("counts a request that has a Content-Length but sends no body, responds 200, and closes the connection", async () => {
     const bench = await start();
     const connection = await connect(bench);
     const plain = await connection.send(rawRequest(GATE, "X-Real-IP: a")).answer();
@@ -150,14 +153,14 @@ describe("the forward-auth route", () => {
   });
 });
 
-describe("a web page", () => {
+describe("a script on a web page", () => {
   const PREFLIGHT = {
     Origin: "http://127.0.0.1:4000",
     "Access-Control-Request-Method": "GET",
     "Access-Control-Request-Headers": "raftally-token",
   };
 
-  it("cannot use the forward-auth route, even if its origin is allowed and authentication is off", async () => {
+  it("gets GATEWAY_MISCONFIGURED and no CORS headers if it calls the forward-auth route directly, even with an allowed origin and authentication off", async () => {
     const bench = await start();
     const { index } = bench.service;
     for (const method of ["GET", "POST", "OPTIONS"]) {
@@ -168,28 +171,38 @@ describe("a web page", () => {
     expect(bench.service.index).toBe(index);
   });
 
-  it("is not allowed to send Raftally-Token by the preflight of another route", async () => {
+  it("is not granted the gateway's header Raftally-Token in the response to a CORS preflight of /v1/limit", async () => {
     const { api } = await start();
     const { status, headers } = await api.request("/v1/limit", { method: "OPTIONS", headers: PREFLIGHT });
     expect(status).toBe(204);
     expect(headers.get("access-control-allow-headers")).not.toMatch(/raftally-token|\*/i);
   });
 
-  it("has its preflight counted when a gateway passes it on", async () => {
+  it("has its CORS preflight rate-limited like any request when a gateway passes it on to the forward-auth route", async () => {
     expect(await checkThrice(await start(), PREFLIGHT, GATE, "OPTIONS")).toEqual(THREE_CHECKS);
   });
 });
 
-describe("the subject that a gateway's check takes from a request header", () => {
+describe("the rate-limited subject, which the forward-auth route reads from a request header,", () => {
   const HASH = createHash("sha256").update("s3cret").digest("hex");
 
   it.each([
-    ["the value with its colon escaped", "X-User", "X-User: a:b", "a%3Ab"],
-    ["the unchanged value if it is not ASCII", "X-User", "X-User: Zoë", "Zoë"],
+    ["the escaped value a%3Ab if the header is a:b", "X-User", "X-User: a:b", "a%3Ab"],
+    ["the header's unchanged value if that is not ASCII", "X-User", "X-User: Zoë", "Zoë"],
     ["a placeholder if the header is missing", "X-User", "X-Other: a", "-"],
     ["a placeholder if the header is empty", "X-User", "X-User:", "-"],
-    ["a placeholder if the missing header is named constructor", "constructor", "X-User: a", "-"],
-    ["the value's SHA-256 hash with hash=true", "X-User&hash=true", "X-User: s3cret", HASH],
+    [
+      "a placeholder if the header is missing and is named like the JavaScript property constructor",
+      "constructor",
+      "X-User: a",
+      "-",
+    ],
+    [
+      "the SHA-256 hash of the header's value if the URL has hash=true",
+      "X-User&hash=true",
+      "X-User: s3cret",
+      HASH,
+    ],
     [
       "the IPv4 address in X-Forwarded-For without its port",
       "X-Forwarded-For",
@@ -209,7 +222,7 @@ describe("the subject that a gateway's check takes from a request header", () =>
       "2001%3Adb8%3A%3A1%3A80",
     ],
     [
-      "the last address in X-Forwarded-For",
+      "the last address if X-Forwarded-For lists several",
       "X-Forwarded-For",
       `X-Forwarded-For: forged, ${ADDRESS}`,
       ADDRESS,
@@ -233,14 +246,14 @@ describe("the subject that a gateway's check takes from a request header", () =>
     ["the hash of X-Api-Key, ignoring the name's case", "X-API-KEY", "X-Api-Key: s3cret", HASH],
     ["the hash of X-Auth-Token", "X-Auth-Token", "X-Auth-Token: s3cret", HASH],
     ["a placeholder if X-Api-Key is sent twice", "X-Api-Key", "X-Api-Key: s3cret\r\nX-Api-Key: noise", "-"],
-  ])("is counted as %s", async (_, name, lines, subject) => {
+  ])("is %s", async (_, name, lines, subject) => {
     const bench = await start();
     const connection = await connect(bench);
     const { status } = await connection.send(rawRequest(`${PATH}?header=${name}`, lines)).answer();
     expect([status, used(bench, subject)]).toEqual([200, 1n]);
   });
 
-  it("can have an override, even if it is a hashed credential or the placeholder for a missing header", async () => {
+  it("gets the limit of its per-subject override, even if it is a hashed credential or the placeholder for a missing header", async () => {
     const bench = await start();
     await put(bench, `api/subjects/${HASH}`, { max: 500 });
     await put(bench, "api/subjects/-", { max: 0 });
@@ -251,20 +264,20 @@ describe("the subject that a gateway's check takes from a request header", () =>
   });
 });
 
-describe("an error that the gateway causes, not the end user,", () => {
+describe("a gateway's request to the forward-auth route", () => {
   it.each([
     ["an empty token", "TOKEN_REQUIRED", "", GATE],
     ["an unknown token", "TOKEN_REQUIRED", "unknown", GATE],
     ["a token for another policy", "NOT_ALLOWED", "other", GATE],
     ["an unknown policy", "POLICY_NOT_FOUND", "other", "/v1/policies/other/gate?header=X-Real-IP"],
     ["an invalid policy name", "INVALID_KEY", "gateway", "/v1/policies/-/gate?header=X-Real-IP"],
-    ["a missing header parameter", "INVALID_QUERY", "gateway", PATH],
-    ["a header name with a space", "INVALID_QUERY", "gateway", `${PATH}?header=a+b`],
-    ["a repeated header parameter", "INVALID_QUERY", "gateway", `${GATE}&header=X-Other`],
+    ["no ?header= parameter", "INVALID_QUERY", "gateway", PATH],
+    ["a space in the ?header= parameter", "INVALID_QUERY", "gateway", `${PATH}?header=a+b`],
+    ["two ?header= parameters", "INVALID_QUERY", "gateway", `${GATE}&header=X-Other`],
     ["a cost of 0", "INVALID_QUERY", "gateway", `${GATE}&cost=0`],
     ["a negative cost", "INVALID_QUERY", "gateway", `${GATE}&cost=-1`],
     ["a refusal status of 200", "INVALID_QUERY", "gateway", `${GATE}&refusal=200`],
-  ])("has the status 500 for %s, and names the cause %s", async (_, cause, token, target) => {
+  ])("with %s gets 500 GATEWAY_MISCONFIGURED, which names the cause %s", async (_, cause, token, target) => {
     const bench = await start();
     await requireTokens(bench);
     const { index } = bench.service;
@@ -278,7 +291,7 @@ describe("an error that the gateway causes, not the end user,", () => {
   });
 
   it.each(PERMISSIONS)(
-    "is reported as 500 for a token with only the %s permission, unless that is limit, count or write",
+    "with a token that has only the %s permission gets 200 if that is limit, count or write, and 500 otherwise",
     async (permission) => {
       const bench = await start();
       await requireTokens(bench, { may: { [permission]: [""] } });
@@ -288,7 +301,7 @@ describe("an error that the gateway causes, not the end user,", () => {
   );
 
   it.each(["node", "token"])(
-    "has the status 503 when the gateway exceeds the API request rate limit of the %s",
+    "gets 503, not 429, when the gateway itself exceeds the API request rate limit of the %s",
     async (owner) => {
       const rateLimit = { requests: 1, seconds: 3_600 };
       const bench = await start(owner === "node" ? { rateLimit } : {});

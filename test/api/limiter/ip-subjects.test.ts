@@ -23,7 +23,7 @@ async function recreate(policy: object): Promise<void> {
   await api.ok("PUT", "/v1/policies/p", policy, AS_OPERATOR);
 }
 
-it("checks, reads, reports and resets a network through any of its addresses", async () => {
+it("IPv6 addresses of one /64 network share one rate limit, which is read and reset through any of them and reported under the network", async () => {
   await api.limit(call(FIRST));
   expect(await api.admitted(call(SECOND), 2)).toBe(1);
   for (const other of ["2001:db8:0:1::1", `${FIRST}\n`, "acme:1"])
@@ -40,7 +40,7 @@ it("applies the override of an IPv4 address to its IPv4-mapped IPv6 form, and de
   expect(await api.ok("DELETE", url("::ffff:7f00:1"))).toEqual({ changed: true });
 });
 
-it("records the usage of two addresses of one network in that network's billing period", async () => {
+it("counts a usage event once, in the billing period of the /64 network, if it is sent for two IPv6 addresses of that network", async () => {
   await recreate({ max: 9, per: "month", subjects: "ip" });
   expect(await api.ok("PATCH", url(FIRST), { anchor: "2030-01-05" })).toMatchObject({ subject: NETWORK });
   const events = [SECOND, FIRST].map((subject) => ({ ...call(subject), event: "a" }));
@@ -50,7 +50,7 @@ it("records the usage of two addresses of one network in that network's billing 
   expect(await api.get(url(NETWORK))).toMatchObject({ used: 1, resetAt: "2030-02-05T00:00:00.000Z" });
 });
 
-it("refuses an override for a wider network, and a change of a policy's subjects field", async () => {
+it("POLICY_CONFLICT refuses an IP policy's override for a range such as 10.0.0.0/8, and switching a policy between IP and text subjects", async () => {
   for (const network of ["10.0.0.0/8", "2001:db8::/48"])
     expect(await api.refusal("PUT", url(network), { max: 0 })).toBe("POLICY_CONFLICT");
   expect(await api.refusal("PUT", "/v1/policies/p", TEXT)).toBe("POLICY_CONFLICT");
@@ -59,7 +59,7 @@ it("refuses an override for a wider network, and a change of a policy's subjects
   await api.ok("PUT", url("10.0.0.0/8"), { max: 0 });
 });
 
-it("switches between addresses and networks when the policy is re-created, and still replays retries", async () => {
+it("a policy that is re-created with or without subjects: ip counts per network or per address accordingly, and still replays earlier retries", async () => {
   const keyed = async () => [
     // `network` follows the current policy, and is not part of the remembered outcome.
     { ...(await api.limit(call(FIRST), { "Idempotency-Key": "check" })), network: undefined },
@@ -74,7 +74,7 @@ it("switches between addresses and networks when the policy is re-created, and s
   expect(await api.counters()).toEqual({ [`${FIRST_KEY}window`]: 1, [`${NETWORK_KEY}window`]: 2 });
 });
 
-it("refuses a token that is limited to one address if the policy counts the whole network", async () => {
+it("a token for one IPv6 address gets 403 if the policy counts that address's whole /64 network", async () => {
   const may = { limit: [FIRST_KEY], policies: [FIRST_KEY] };
   const created = await api.send("POST", "/v1/tokens", { name: "t", may }, AS_OPERATOR);
   const headers = { Authorization: `Bearer ${((await created.json()) as { token: string }).token}` };

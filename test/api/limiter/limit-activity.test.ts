@@ -84,7 +84,7 @@ function refuse(counts: LimitCounts, policy: string, subject: string): void {
 const ACME = { policy: "api", subject: "acme" };
 
 describe("the metric of limit checks", () => {
-  it("counts allowed, refused and exceeded calls, including refusals that need no write", async () => {
+  it("counts each policy's checks as allowed, refused, or exceeded (over an unenforced limit), including refusals that need no log write", async () => {
     await putPolicy("trial", { max: 1, enforce: false });
     await check(ACME, 3);
     const { index } = bench.service;
@@ -105,7 +105,7 @@ describe("the metric of limit checks", () => {
     expect(text).not.toMatch(/acme|logins/);
   });
 
-  it("leaves out dry runs, resets, replays and unknown policies", async () => {
+  it("does not count dry runs, usage resets, replayed retries or checks of unknown policies", async () => {
     await check(ACME, 3, { "Idempotency-Key": "one" });
     await check({ ...ACME, dryRun: true });
     await check({ ...ACME, dryRun: true, cost: 9 });
@@ -117,7 +117,7 @@ describe("the metric of limit checks", () => {
     expect(text).not.toContain('policy="unknown"');
   });
 
-  it("counts a refused call only for the limits that refused it", async () => {
+  it("counts a refused check of several policies as refused only for the policy that was over its limit", async () => {
     await putPolicy("wide", { max: 100 });
     await check({ subject: "acme", limits: [{ policy: "wide" }, { policy: "api" }] }, 3);
     expect(parseChecks(await scrape())).toEqual({ "wide allowed": 2, "api allowed": 2, "api refused": 1 });
@@ -143,7 +143,7 @@ describe("the metric of limit checks", () => {
 });
 
 describe("GET /v1/limit/activity", () => {
-  it("ranks subjects by refusals under their original names, and marks a truncated name", async () => {
+  it("lists the most often refused subjects first, with their names unescaped, and marks a name that it has truncated", async () => {
     await putPolicy("trial", { max: 0, enforce: false });
     await check({ policy: "api", subject: "2001:db8::1%\n", cost: 3 }, 2);
     await check({ policy: "api", subject: `a:${"x".repeat(1_000)}`, cost: 3 }, 4);
@@ -167,7 +167,7 @@ describe("GET /v1/limit/activity", () => {
     expect((await activity("?policy=trial")).subjects).toEqual([trial]);
   });
 
-  it("forgets calls after a minute and subjects after five, while the metric keeps them", async () => {
+  it("drops a policy's call counts after one minute and a refused subject after five, while /metrics keeps its totals", async () => {
     await check(ACME, 3);
     vi.advanceTimersByTime(59_000);
     expect((await activity()).policies).toHaveLength(1);
@@ -178,7 +178,7 @@ describe("GET /v1/limit/activity", () => {
     expect(parseChecks(await scrape())).toEqual({ "api allowed": 2, "api refused": 1 });
   });
 
-  it("includes the other nodes' activity, and names a member that cannot report", async () => {
+  it("adds the other nodes' check counts to its own, and lists a node that cannot be queried as missing", async () => {
     await check(ACME, 3);
     const other = new LimitCounts();
     refuse(other, "api", "acme");
@@ -194,17 +194,37 @@ describe("GET /v1/limit/activity", () => {
   });
 
   it.each([
-    ["the policy and subjects that it may read", { read: ["api:"] }, ["api"], ["acme", "acme:2"]],
-    ["the policy and subjects that it may manage", { policies: ["api:"] }, ["api"], ["acme", "acme:2"]],
-    ["the one subject that it may read, without the policy", { read: ["api:acme:"] }, [], ["acme"]],
-    ["the key of an inline limit that it may read", { read: ["logins:"] }, [], ["logins:ada"]],
     [
-      "empty lists if it may write all keys but read only unrelated keys",
+      "only one policy and its subjects if the token may read only that policy",
+      { read: ["api:"] },
+      ["api"],
+      ["acme", "acme:2"],
+    ],
+    [
+      "only one policy and its subjects if the token may manage only that policy",
+      { policies: ["api:"] },
+      ["api"],
+      ["acme", "acme:2"],
+    ],
+    [
+      "only one subject, and no policy totals, if the token may read only that subject",
+      { read: ["api:acme:"] },
+      [],
+      ["acme"],
+    ],
+    [
+      "only the key of a limit without a policy if the token may read only that key",
+      { read: ["logins:"] },
+      [],
+      ["logins:ada"],
+    ],
+    [
+      "no policy and no subject if the token may write all keys but read only unrelated keys",
       { read: ["views:"], write: [""] },
       [],
       [],
     ],
-  ])("shows a restricted token only %s", async (_, may, policies, subjects) => {
+  ])("shows %s", async (_, may, policies, subjects) => {
     await putPolicy("api2", { max: 0 });
     await check({ ...ACME, cost: 3 }, 2);
     await check({ policy: "api", subject: "acme:2", cost: 3 });
@@ -218,7 +238,7 @@ describe("GET /v1/limit/activity", () => {
 });
 
 describe("the limit statistics of one thread", () => {
-  it("find a frequent subject that first appears in a flood of other subjects", () => {
+  it("rank an often refused subject first, even if it first appears amid 20,000 subjects that are each refused once", () => {
     const counts = new LimitCounts();
     for (let call = 0; call < 20_000; call++) {
       refuse(counts, "api", `visitor-${call}`);
@@ -231,7 +251,7 @@ describe("the limit statistics of one thread", () => {
     expect(second?.refused ?? 1).toBe(1);
   });
 
-  it("drop the least recently used policy when policies come and go", () => {
+  it("keep a steadily used policy, and stay at their maximum size, when more policies are checked than they can hold", () => {
     const counts = new LimitCounts();
     for (let at = 0; at < 2 * POLICIES_MAX + 10; at++) {
       refuse(counts, "steady", "acme");

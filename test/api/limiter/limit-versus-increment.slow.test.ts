@@ -22,7 +22,7 @@ it.each([
   [2, { per: "minute" }, { per: "minute" }],
   [3, { per: "minute", expires: "2m" }, { per: "minute", expires: "2m" }],
 ])(
-  "a limit check counts and refuses random calls like an increment with max, with seed %i and %j",
+  "random calls get the same results from /v1/limit as from a counter increment with the same max (seed %i, limit %j)",
   async (seed, rule, options) => {
     const random = new Prng(seed);
     const [checks, increments] = [new UsageBench(), new UsageBench()];

@@ -31,13 +31,13 @@ describe.for(RULES)("a rate limit policy with %o", (rule) => {
     expect(await api.limit(ACME)).toMatchObject({ allowed: true });
   });
 
-  it("has its whole limit again at resetAt", async () => {
+  it("allows a subject that has used up its limit the whole limit again at the resetAt time of the response", async () => {
     const { resetAt } = await api.limit({ ...ACME, cost: 3 });
     api.goTo(String(resetAt));
     expect(await api.limit({ ...ACME, cost: 3 })).toMatchObject({ allowed: true });
   });
 
-  it("gives a dry run the response of the next call, and writes nothing", async () => {
+  it("gives a dry run the same response as the real check that follows it, and writes nothing for the dry run", async () => {
     for (let call = 0; call < 5; call++) {
       const { index } = api.service;
       const dry = await api.limit({ ...ACME, dryRun: true });
@@ -46,7 +46,7 @@ describe.for(RULES)("a rate limit policy with %o", (rule) => {
     }
   });
 
-  it("writes nothing for a blocked subject", async () => {
+  it("refuses further checks of a subject that has used up its limit without a Raft log write", async () => {
     await api.admitted(ACME, 4);
     const { index } = api.service;
     for (let call = 0; call < 20; call++)
@@ -73,14 +73,14 @@ describe.for(RULES)("a rate limit policy with %o", (rule) => {
     expect(await api.limit(ACME, numbered(1))).toEqual(first);
   });
 
-  it("evaluates the retry of a refused call again instead of replaying the refusal", async () => {
+  it("allows a refused check that is retried with the same idempotency key after the wait, instead of replaying the refusal", async () => {
     await api.admitted(ACME, 3);
     const { retryAfterMs } = await api.limit(ACME, { "Idempotency-Key": "late" });
     api.service.time += Number(retryAfterMs);
     expect(await api.limit(ACME, { "Idempotency-Key": "late" })).toMatchObject({ allowed: true });
   });
 
-  it("reports retryAfterMs: null for a cost that can never fit", async () => {
+  it("refuses a check whose cost is larger than max with retryAfterMs: null", async () => {
     expect(await api.limit({ ...ACME, cost: 4 })).toMatchObject({
       allowed: false,
       remaining: 3,
@@ -88,7 +88,7 @@ describe.for(RULES)("a rate limit policy with %o", (rule) => {
     });
   });
 
-  it("keeps what was used when max is raised", async () => {
+  it("allows a subject that has used up its limit only the difference when max is raised", async () => {
     await api.admitted(ACME, 4);
     await api.put("api", { ...rule, max: 5 });
     expect(await api.admitted(ACME, 5)).toBe(2);
@@ -98,13 +98,13 @@ describe.for(RULES)("a rate limit policy with %o", (rule) => {
     expect(await api.limit(ACME)).toMatchObject({ allowed: false, limit: 5, used: 6, remaining: 0 });
   });
 
-  it("refunds no more than was used", async () => {
+  it("lowers the usage to 0, not below, when a refund (negative cost) is larger than the usage", async () => {
     await api.admitted(ACME, 4);
     expect(await api.limit({ ...ACME, cost: -10 })).toMatchObject({ allowed: true, used: 0, remaining: 3 });
     expect(await api.admitted(ACME, 5)).toBe(3);
   });
 
-  it("allows everything while it is not enforced", async () => {
+  it("allows a check over the limit, and marks it as exceeded, while the policy has enforce: false", async () => {
     await api.put("api", { ...rule, enforce: false });
     expect(await api.limit({ ...ACME, cost: 3 })).not.toHaveProperty("exceeded");
     expect(await api.limit(ACME)).toMatchObject({
@@ -117,7 +117,7 @@ describe.for(RULES)("a rate limit policy with %o", (rule) => {
     expect(await api.limit(ACME)).toMatchObject({ allowed: false });
   });
 
-  it("resets a subject's usage without changing a counter", async () => {
+  it("gives a subject its whole limit again after a usage reset, which leaves the stored counter values unchanged", async () => {
     await api.admitted(ACME, 4);
     const before = await api.counters();
     expect(await api.ok("POST", "/v1/policies/api/subjects/acme/reset")).toMatchObject({
@@ -129,13 +129,13 @@ describe.for(RULES)("a rate limit policy with %o", (rule) => {
     expect(await api.ok("GET", "/v1/policies/api/subjects/acme")).toMatchObject({ used: 3, limit: 3 });
   });
 
-  it("enforces the same limit when it is sent inline with a key", async () => {
+  it("allows only max calls too when a check sends these settings itself with a key, instead of naming the policy", async () => {
     expect(await api.admitted({ key: "logins:ada", ...rule }, 5)).toBe(3);
   });
 });
 
 describe("the rate limit algorithms", () => {
-  it("allow no second burst just after the boundary of a sliding window", async () => {
+  it("refuse further calls just after a window boundary if a sliding window's limit was used up just before it", async () => {
     const call = { key: "k", max: 10, window: "6s", algorithm: "sliding" };
     api.service.time = START + 5_999;
     expect(await api.admitted(call, 20)).toBe(10);
@@ -162,7 +162,7 @@ describe("the rate limit algorithms", () => {
     expect(await api.admitted(call, 120)).toBe(100);
   });
 
-  it("store their state as visible counters only for calendar periods and fixed windows", async () => {
+  it("create a listed counter for a check of a calendar period or a fixed window, but not of a sliding window or a token bucket", async () => {
     for (const [at, rule] of RULES.entries()) {
       await api.put(`p${at}`, rule);
       await api.limit({ policy: `p${at}`, subject: "acme" });
@@ -178,7 +178,7 @@ describe("several limits in one check", () => {
     await api.put("month", { max: 13, per: "month" });
   });
 
-  it("count together or not at all, and report the longest wait", async () => {
+  it("are all left uncharged if one of them refuses, and the response has the longest of their waits", async () => {
     expect(await api.limit(BOTH)).toMatchObject({ allowed: true, position: 0, remaining: 1 });
     await api.limit(BOTH);
     expect(await api.limit(BOTH)).toMatchObject({
@@ -197,7 +197,7 @@ describe("several limits in one check", () => {
     expect(await api.counters()).toEqual({ "month:acme:2030-01": 12 });
   });
 
-  it("are refused with the position of a missing policy, without a write", async () => {
+  it("get POLICY_NOT_FOUND with the position in the list, and write nothing, if one names a missing policy", async () => {
     const { index } = api.service;
     const body = { ...BOTH, limits: [...BOTH.limits, { policy: "gone" }] };
     expect(await expectRefusal(await api.send("POST", "/v1/limit", body), "POLICY_NOT_FOUND")).toMatchObject({
@@ -206,7 +206,7 @@ describe("several limits in one check", () => {
     expect(api.service.index).toBe(index);
   });
 
-  it("cannot share a counter", async () => {
+  it("get INVALID_BODY if two of them would count in the same counter", async () => {
     const limits = [{ policy: "month" }, { key: "month:acme", max: 99, per: "month" }];
     await expectRefusal(await api.send("POST", "/v1/limit", { subject: "acme", limits }), "INVALID_BODY");
     expect(await api.counters()).toEqual({});
@@ -215,7 +215,7 @@ describe("several limits in one check", () => {
 
 describe("a limit check", () => {
   it.for<[string, object]>([
-    ["an empty object", {}],
+    ["the body {}", {}],
     ["a policy without a subject", { policy: "api" }],
     ["a policy together with an inline max", { ...ACME, max: 5 }],
     ["a colon in the policy's name", { ...ACME, policy: "a:b" }],
@@ -243,7 +243,7 @@ describe("a limit check", () => {
     await expectRefusal(await api.send("PUT", "/v1/policies/api", RULES[0]), "UPGRADE_PENDING");
   });
 
-  it("counts a late event in its own period, until that has expired", async () => {
+  it("with a past timestamp counts in that timestamp's day, and gets EVENT_TOO_LATE once that day's counter has expired", async () => {
     await api.put("api", { max: 1, per: "day", expires: "2d" });
     const late = { ...ACME, at: "2030-01-08T12:00:00Z" };
     expect(await api.limit(late)).toMatchObject({ allowed: true, key: "api:acme:2030-01-08" });
@@ -307,16 +307,20 @@ describe("a token's permissions", () => {
 
   it.for([
     [
-      "allow only checks and sessions, given the limit permission for the policy",
+      "allow only limit checks and opening a deduplication session, given the limit permission for the policy",
       { limit: ["api:"] },
       "check dryRun session otherSubject",
     ],
     [
-      "allow only one subject's checks and sessions, given the limit permission for that subject",
+      "allow only one subject's limit checks and opening a deduplication session, given the limit permission for that subject",
       { limit: ["api:acme:"] },
       "check dryRun session",
     ],
-    ["allow only sessions, given the limit permission for another policy", { limit: ["web:"] }, "session"],
+    [
+      "allow only opening a deduplication session, and no check, given the limit permission for another policy",
+      { limit: ["web:"] },
+      "session",
+    ],
     [
       "allow checks, refunds and increments but no policy access, given the count permission for the policy",
       { count: ["api:"] },
@@ -343,7 +347,7 @@ describe("a token's permissions", () => {
       "readPolicy overrides override usage reset",
     ],
     [
-      "allow no change of a policy, given customers for it and policies for another",
+      "allow no change of a policy, given the customers permission for it and the policies permission for another",
       { customers: ["api:"], policies: ["web:"] },
       "readPolicy overrides override usage reset",
     ],
@@ -367,7 +371,7 @@ describe("a token's permissions", () => {
       { increment: ["api:"] },
       "increment",
     ],
-  ] as const)("in the limiter %s", async ([, may, expected]) => {
+  ] as const)("on the rate limit routes %s", async ([, may, expected]) => {
     const token = await tokenWith(may);
     const allowed: string[] = [];
     for (const [name, [method, path, body]] of Object.entries(REQUESTS)) {
@@ -378,14 +382,14 @@ describe("a token's permissions", () => {
     expect(allowed.join(" ")).toBe(expected);
   });
 
-  it("filter the list of policies", async () => {
+  it("limit GET /v1/policies to the policies that the token may read", async () => {
     const token = await tokenWith({ read: ["web:"], limit: [""] });
     expect(await api.ok("GET", "/v1/policies", undefined, token)).toMatchObject({
       policies: [{ name: "web" }],
     });
   });
 
-  it("keep a token that only checks limits from using another client's deduplication session", async () => {
+  it("keep a token that only checks limits from using another client's deduplication session, which gets SESSION_EXPIRED", async () => {
     const token = await tokenWith({ limit: [""] });
     const { session } = (await (await api.send("POST", "/v1/sessions", undefined, AS_OPERATOR)).json()) as {
       session: number;
@@ -395,7 +399,7 @@ describe("a token's permissions", () => {
   });
 });
 
-it("the fast parser for limit checks gives the same responses as the general parser", async () => {
+it("a limit check gets the same response whether its field order selects the fast body parser or the general one", async () => {
   const other = new LimitBench();
   const reply = async (bench: LimitBench, body: object): Promise<unknown> => {
     const { instance: _, ...fields } = (await (await bench.send("POST", "/v1/limit", body)).json()) as Record<

@@ -22,7 +22,7 @@ describe("a policy", () => {
     expect(await api.ok("GET", "/v1/policies")).toEqual({ policies: [policy] });
   });
 
-  it("keeps all 64 bits of max", async () => {
+  it("with max 2^63 - 1 is read back with that exact value", async () => {
     const init = { method: "PUT", headers: { "Content-Type": "application/json" } };
     await api.bench.api.request(PATH, { ...init, body: '{"max":9223372036854775807,"window":"90m"}' });
     expect(await (await api.send("GET", PATH)).text()).toContain(
@@ -44,13 +44,16 @@ describe("a policy", () => {
     { ...MINUTE, window: "2m" },
     { ...MINUTE, algorithm: "sliding" },
     { max: 100, per: "minute" },
-  ])("with a fixed 1m window cannot change its window or algorithm to %j", async (body) => {
-    await api.put("api", MINUTE);
-    for (const path of [PATH, `${PATH}?dryRun=true`])
-      await expectRefusal(await api.send("PUT", path, body), "POLICY_CONFLICT");
-  });
+  ])(
+    "with a fixed 1m window gets POLICY_CONFLICT if a PUT changes its window or algorithm to %j",
+    async (body) => {
+      await api.put("api", MINUTE);
+      for (const path of [PATH, `${PATH}?dryRun=true`])
+        await expectRefusal(await api.send("PUT", path, body), "POLICY_CONFLICT");
+    },
+  );
 
-  it("changes nothing in a dry run", async () => {
+  it("is not created by a PUT with dryRun=true, which still reports changed: true", async () => {
     expect(await api.put("api?dryRun=true", MINUTE)).toMatchObject({ changed: true });
     await expectRefusal(await api.send("GET", PATH), "POLICY_NOT_FOUND");
   });
@@ -86,7 +89,7 @@ describe("per-subject overrides of a policy", () => {
     for (const subject of subjects) expect(await api.limit({ ...ACME, subject })).toMatchObject({ limit: 1 });
   });
 
-  it("can block or exempt a subject", async () => {
+  it("refuse every check of a subject with max: 0, and allow its checks over the limit with enforce: false", async () => {
     await api.put("api/subjects/acme", { max: 0 });
     expect(await api.limit(ACME)).toMatchObject({ allowed: false, retryAfterMs: null });
     await api.put("api/subjects/acme", { max: 0, enforce: false });
@@ -109,7 +112,7 @@ describe.for(["api", "api/subjects/acme"])(
     const change = (rule: object, calendar: object) =>
       api.put(path, path === "api" ? { ...rule, ...calendar } : calendar);
 
-    it("applies at once to a subject without usage", async () => {
+    it("moves the reset time at once for a subject that has no usage in the running period", async () => {
       await api.put("api", MONTHLY);
       await api.limit({ ...ACME, subject: "other" });
       await change(MONTHLY, { anchor: "2029-06-15" });
@@ -119,7 +122,7 @@ describe.for(["api", "api/subjects/acme"])(
       });
     });
 
-    it("starts when the running period ends, with one short period", async () => {
+    it("takes effect for a subject with usage only when its running period ends, and a short period then leads up to the new billing day", async () => {
       await api.put("api", MONTHLY);
       await api.limit({ ...ACME, cost: 10 });
       await change(MONTHLY, { anchor: "2029-06-15" });
@@ -134,7 +137,7 @@ describe.for(["api", "api/subjects/acme"])(
       expect(await keyAt("2030-02-01T00:00:00Z")).toBe("api:acme:2030-01@15T000000");
     });
 
-    it("counts a backdated call in the new period if it is dated after the anchor", async () => {
+    it("counts a call that is backdated to before the change in the new billing period, if its timestamp lies in that period", async () => {
       await api.put("api", MONTHLY);
       await change(MONTHLY, { anchor: "2029-06-15" });
       await api.limit({ ...ACME, cost: 10 });
@@ -145,7 +148,7 @@ describe.for(["api", "api/subjects/acme"])(
       expect(await api.limit(ACME)).toMatchObject({ allowed: false, resetAt: "2030-01-15T00:00:00.000Z" });
     });
 
-    it("gives no fresh quota however often it changes", async () => {
+    it("leaves a subject that has used up its quota refused until the original reset time, even after four changes", async () => {
       await api.put("api", MONTHLY);
       await api.limit({ ...ACME, cost: 10 });
       for (const calendar of [
@@ -164,7 +167,7 @@ describe.for(["api", "api/subjects/acme"])(
       }
     });
 
-    it("keeps the plain date in a daily counter's key after a zone change, and resets at the new zone's midnight", async () => {
+    it("makes a daily limit reset at the new zone's midnight, and its counter key still ends in just the date", async () => {
       await api.put("api", DAILY);
       await change(DAILY, { zone: "Europe/Berlin" });
       const expected = { key: "api:acme:2030-01-10", resetAt: "2030-01-10T23:00:00.000Z" };
@@ -174,7 +177,7 @@ describe.for(["api", "api/subjects/acme"])(
       expect(await api.limit(ACME)).toMatchObject({ key: "api:acme:2030-01-11", used: 1 });
     });
 
-    it("adds ~2 to the key of a short transition period if the date's key is already used", async () => {
+    it("counts the hours between the old and the new zone's midnight under the key DATE~2, if the subject already has a counter for DATE", async () => {
       await api.put("api", DAILY);
       await api.limit({ ...ACME, cost: 10 });
       await change(DAILY, { zone: "America/New_York" });
@@ -192,7 +195,7 @@ describe.for(["api", "api/subjects/acme"])(
   },
 );
 
-it("keeps the running period's end when the override that set its anchor is deleted", async () => {
+it("a subject's used-up quota still resets at the same time after the override that set its billing anchor is deleted", async () => {
   await api.put("api", { max: 10, per: "month" });
   await api.put("api/subjects/acme", { anchor: "2029-06-05T09:30:00+02:00", zone: "Europe/Berlin" });
   await api.limit({ ...ACME, cost: 10 });

@@ -15,16 +15,19 @@ it("the sample policies of this test cover every policy field", () => {
   expect(new Set(POLICIES.flatMap(Object.keys))).toEqual(new Set(fieldNames("policy")));
 });
 
-it.each(POLICIES)("stores each field of %j in a policy and in an override", async (policy) => {
-  const api = new LimitBench();
-  const override = mapFields("override", (name) => policy[name]);
-  await api.put("p", policy);
-  await api.put("p/subjects/acme", override);
-  expect(await api.ok("GET", "/v1/policies/p")).toMatchObject(policy);
-  expect((await api.ok("GET", "/v1/policies/p/subjects/acme"))["override"]).toEqual(override);
-});
+it.each(POLICIES)(
+  "reads back the fields %j unchanged from a policy, and those that an override supports from a per-subject override",
+  async (policy) => {
+    const api = new LimitBench();
+    const override = mapFields("override", (name) => policy[name]);
+    await api.put("p", policy);
+    await api.put("p/subjects/acme", override);
+    expect(await api.ok("GET", "/v1/policies/p")).toMatchObject(policy);
+    expect((await api.ok("GET", "/v1/policies/p/subjects/acme"))["override"]).toEqual(override);
+  },
+);
 
-it("takes the percentages of notifyAt in any order", async () => {
+it("sorts and deduplicates a policy's alert percentages (notifyAt), and refuses an invalid list with 400", async () => {
   const api = new LimitBench();
   await api.put("p", { max: 5, per: "day", notifyAt: [100, 9, 80, 9] });
   expect(await api.patch("p", { notifyAt: [80, 100, 9] })).toMatchObject({

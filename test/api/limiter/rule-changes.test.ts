@@ -27,7 +27,7 @@ beforeEach(async () => {
 });
 
 describe("PATCH of a policy or a per-subject override", () => {
-  it("keeps the other fields of a policy, and removes those that are null", async () => {
+  it("changes only the policy fields that it names, and removes those that it sets to null", async () => {
     const before = await api.get(url("tokens"));
     const fields = { max: 0, zone: "Asia/Tokyo", anchor: "2030-01-05", expires: "400d", enforce: false };
     expect(await api.patch("tokens", fields)).toEqual({ ...before, ...fields, changed: true });
@@ -68,7 +68,7 @@ describe("PATCH of a policy or a per-subject override", () => {
     expect(lines).toEqual([]);
   });
 
-  it("needs the policies permission for its prefix", async () => {
+  it("gets NOT_ALLOWED for the policy or another subject if the token's policies permission covers only one subject", async () => {
     const may = { policies: ["tokens:acme:"], write: [""], read: [""] };
     const created = await api.send("POST", "/v1/tokens", { name: "support", may }, AS_OPERATOR);
     const { token } = (await created.json()) as Fields;
@@ -132,7 +132,7 @@ it("refuses a subject's 33rd change of billing anchor, even in a dry run", async
   expect(lines).toHaveLength(32);
 });
 
-it("warns if a PUT drops a field that affects invoices, or if expires is too short", async () => {
+it("a policy change gets a warning if a PUT omits a stored billing field such as zone, or if expires would delete counters too soon for invoicing", async () => {
   const calendar = { zone: "Asia/Tokyo", anchor: "2030-01-05" };
   expect(codes(await api.patch("tokens", { ...calendar, expires: "34d" }))).toEqual([]);
   expect(codes(await api.patch("tokens", { expires: "33d" }))).toEqual(["EXPIRES_TOO_SOON"]);
@@ -141,7 +141,7 @@ it("warns if a PUT drops a field that affects invoices, or if expires is too sho
   expect(codes(await api.put(ACME, { zone: "Europe/Berlin" }))).toEqual(["FIELD_DROPPED"]);
 });
 
-it("warns if a PUT drops a field that the client of 0.5.0 does not know", async () => {
+it("a PUT of a policy gets FIELD_DROPPED warnings if it omits a stored maxOverage, notifyBelow or blockFor, as a 0.5.0 client would", async () => {
   const [quota, window] = [
     { max: 1, per: "month" },
     { max: 1, window: "1m" },
@@ -154,7 +154,7 @@ it("warns if a PUT drops a field that the client of 0.5.0 does not know", async 
 
 describe("a per-subject override that starts a new billing period (newPeriod)", () => {
   it.for(["PUT", "PATCH"])(
-    "in a %s ends the running period under its old limit, and is ignored when repeated",
+    "sent by %s ends the running period, which keeps its old limit, and a repeat of the request changes nothing and gets a warning",
     async (method) => {
       await api.record("a", 100);
       await api.ok(method, url(ACME), SUBSCRIBED);
@@ -176,7 +176,7 @@ describe("a per-subject override that starts a new billing period (newPeriod)", 
     },
   );
 
-  it("unblocks a subject whose usage was imported, and is not counted as a check in the metrics", async () => {
+  it("allows checks again for a subject whose counter was incremented past its limit, and does not itself count as a check in the metrics", async () => {
     await api.limit({ ...CALL, cost: 101 });
     await api.increment("tokens:acme:2030-01", { by: 700 });
     const readMetrics = async () =>
@@ -188,7 +188,7 @@ describe("a per-subject override that starts a new billing period (newPeriod)", 
     expect(await api.limit(CALL)).toMatchObject({ allowed: true, used: 1 });
   });
 
-  it("creates no counter, and succeeds if the period's key has a Redis string", async () => {
+  it("creates no counter, and succeeds even if a Redis string occupies the key of the running period's counter", async () => {
     await api.ok("POST", "/v1/small-values", { values: [{ key: "tokens:acme:2030-01", value: "text" }] });
     for (const path of [ACME, "tokens/subjects/globex"])
       expect(await api.patch(path, SUBSCRIBED)).toMatchObject({ changed: true });
@@ -216,7 +216,7 @@ it("below cluster version 6, allows PUT of a policy, but refuses PATCH, plans an
     expect(await old.refusal(method, path, body)).toBe("UPGRADE_PENDING");
 });
 
-it("logs changed rules, resets and replaced counters with the caller's name", async () => {
+it("the audit log records a policy change, a usage reset and a counter that a string overwrites, each with the caller's name", async () => {
   await api.put("tokens", MONTHLY);
   await api.patch("tokens", { max: 5 }, AS_OPERATOR);
   await api.limit(CALL);

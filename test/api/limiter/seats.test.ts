@@ -14,7 +14,7 @@ beforeEach(async () => {
   await api.put("seats", { max: 2, algorithm: "concurrent" });
 });
 
-it("gives a user one seat, for as long as it is not released", async () => {
+it("a seat (a concurrency slot with hold: forever) stays taken until it is released, and the same user cannot take a second one", async () => {
   const slot = { id: "ada", expiresAt: NEVER_TIMESTAMP };
   expect(await add("ada")).toMatchObject({ allowed: true, used: 1, resetAt: null, slot });
   await add("bob");
@@ -27,7 +27,7 @@ it("gives a user one seat, for as long as it is not released", async () => {
   expect(await api.counters()).toEqual({});
 });
 
-it("keeps the existing seats when the limit is lowered below their number, but refuses new ones", async () => {
+it("lowering a concurrency limit below the number of taken seats (slots) keeps those seats, but refuses new ones", async () => {
   await add("ada");
   await add("bob", "7d");
   await api.patch("seats/subjects/acme", { max: 1 });
@@ -36,21 +36,21 @@ it("keeps the existing seats when the limit is lowered below their number, but r
   expect(await add("bob")).toMatchObject({ allowed: false, used: 1 });
 });
 
-it("makes a temporary seat permanent when it is taken again with hold: forever", async () => {
+it("a seat (concurrency slot) that is held for 7 days no longer expires once the same user takes it again with hold: forever", async () => {
   await add("ada", "7d");
   await add("ada");
   api.goTo("2031-01-01T00:00:00Z");
   expect(await add("bob")).toMatchObject({ used: 2 });
 });
 
-it("keeps the permanent seats when a temporary seat expires", async () => {
+it("a seat (concurrency slot) with hold: forever stays taken when another user's 7-day seat expires", async () => {
   await add("ada");
   await add("bob", "7d");
   api.goTo("2031-01-01T00:00:00Z");
   expect(await add("eve")).toMatchObject({ allowed: true, used: 2 });
 });
 
-it("lists seats as holds of a counter without a TTL, and on the subject's page", async () => {
+it("a concurrency slot with hold: forever is listed as a hold of a counter without a TTL, and as used in GET /v1/subjects/SUBJECT", async () => {
   await add("ada");
   expect(await api.ok("GET", COUNTER)).not.toHaveProperty("expiresAt");
   const holds = [{ once: "ada", by: 1, expiresAt: NEVER_TIMESTAMP }];

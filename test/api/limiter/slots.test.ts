@@ -11,7 +11,7 @@ beforeEach(async () => {
   await api.put("jobs", { max: 2, algorithm: "concurrent" });
 });
 
-it("gives each call its own concurrency slot, and leaves no counter after the last release", async () => {
+it("each allowed check of a concurrency policy takes its own slot, and the slot counter is deleted when the last slot is released", async () => {
   expect(await api.limit({ ...JOBS, dryRun: true })).not.toHaveProperty("slot");
   const results = [await api.limit(JOBS), await api.limit({ ...JOBS, hold: "5m" })];
   const slots = results.map(({ slot }) => slot as { id: string; expiresAt: string });
@@ -28,7 +28,7 @@ it("gives each call its own concurrency slot, and leaves no counter after the la
   expect(await api.counters()).toEqual({});
 });
 
-it("returns the concurrency slot of a check with several limits, even if another limit is tighter", async () => {
+it("a check of a rate limit and a concurrency limit returns the slot that it took, even if the rate limit has less room left", async () => {
   await api.put("api", { max: 1, window: "1h" });
   const result = await api.limit({
     subject: "acme",
@@ -38,7 +38,7 @@ it("returns the concurrency slot of a check with several limits, even if another
   expect(result).toMatchObject({ position: 0, used: 1, slot: { expiresAt: "2030-01-10T12:05:00.000Z" } });
 });
 
-it("extends a slot on renewal, and refuses to renew an expired slot", async () => {
+it("renewing a concurrency slot postpones its expiry, and renewing an expired slot gets HOLD_NOT_FOUND", async () => {
   const renewal = { ...JOB, hold: "2m", renew: true };
   await api.limit({ ...JOB, hold: "1m" });
   await api.limit(renewal);
@@ -51,7 +51,7 @@ it("extends a slot on renewal, and refuses to renew an expired slot", async () =
   expect(await api.refusal("POST", "/v1/limit", renewal)).toBe("HOLD_NOT_FOUND");
 });
 
-it("makes a retried job whose slot has expired wait for a new one, although its other holds remain", async () => {
+it("a retried check whose concurrency slot has expired is refused until a slot is free, although its hold on a rate limit remains", async () => {
   await api.put("api", { max: 9, window: "1h" });
   const job = { subject: "acme", event: "a", hold: "1m", limits: [{ policy: "api" }, { policy: "jobs" }] };
   await api.limit(job);
@@ -65,7 +65,7 @@ it("makes a retried job whose slot has expired wait for a new one, although its 
   });
 });
 
-it("refuses to renew a reservation whose quota is no longer held", async () => {
+it("renewing a reservation on two limits gets HOLD_NOT_FOUND after its hold on the monthly quota has expired", async () => {
   await api.put("api", { max: 9, window: "1h" });
   await api.put("tokens", { max: 9, per: "month" });
   const job = { subject: "acme", event: "a", hold: "1m", limits: [{ policy: "api" }, { policy: "tokens" }] };
@@ -74,11 +74,11 @@ it("refuses to renew a reservation whose quota is no longer held", async () => {
   expect(await api.refusal("POST", "/v1/limit", { ...job, renew: true })).toBe("HOLD_NOT_FOUND");
 });
 
-it("refuses a concurrency check that has an event ID but no hold", async () => {
+it("a check of a concurrency policy gets HOLD_NOT_FOUND if it has an unknown event ID and no hold duration", async () => {
   expect(await api.refusal("POST", "/v1/limit", JOB)).toBe("HOLD_NOT_FOUND");
 });
 
-it("lets a token with only the limit permission renew a reservation by its timestamp", async () => {
+it("a token with only the limit permission for a policy may renew a reservation of that policy, even though the request has a timestamp (at)", async () => {
   const bench = await CreditBench.start();
   const { at } = await bench.reserve("a", 1, { hold: "1m" });
   const renewal = { policy: "tokens", subject: "acme", event: "a", at, hold: "2m", renew: true };
@@ -86,7 +86,7 @@ it("lets a token with only the limit permission renew a reservation by its times
   expect(await bench.statuses(tokens, "POST", "/v1/limit", renewal)).toEqual([200, 403]);
 });
 
-it("frees a slot with a usage event, and gives a repeat the same result", async () => {
+it("POST /v1/usage with the event ID of a concurrency slot releases the slot, and a repeat gets the same response", async () => {
   await api.limit({ ...JOB, hold: "1m" });
   for (let call = 0; call < 2; call++)
     expect(await api.ok("POST", "/v1/usage", JOB)).toEqual({

@@ -43,7 +43,7 @@ function setUp() {
   };
 }
 
-it("reports the age and the row count of each kind of cleanup backlog until it is gone", async () => {
+it("while expired events or counters await deletion, /metrics reports each backlog's age and table size, and the age returns to 0 afterwards", async () => {
   const { apply, pass, scrape } = setUp();
   expect(await scrape("backlog")).toEqual({ age_seconds: 0 });
   apply(1, { events: 5_000 }, { eventRows: 90 });
@@ -64,7 +64,7 @@ it("reports the age and the row count of each kind of cleanup backlog until it i
   expect(await scrape("backlog")).toEqual({ age_seconds: 0 });
 });
 
-it("measures the wait of each commit until its last entry is applied", async () => {
+it("the metric apply_wait_seconds records the time from each advance of the commit index until all of those entries are applied", async () => {
   const { apply, commit, pass, scrape } = setUp();
   commit(2);
   pass(1_000);
@@ -77,7 +77,7 @@ it("measures the wait of each commit until its last entry is applied", async () 
   expect(await scrape("apply_wait_seconds")).toMatchObject({ count: 2, sum: 5 });
 });
 
-it("logs a stalled state machine with its innermost task, at most every 10 s", () => {
+it("a state machine that is stuck in a task is logged as stalled with the innermost running task, at most every 10 s", () => {
   const { apply, commit, pass, load, log } = setUp();
   apply(4, { holds: 1, limiter: 1 });
   commit(9);
@@ -94,7 +94,7 @@ it("logs a stalled state machine with its innermost task, at most every 10 s", (
   ]);
 });
 
-it("logs one long query, but not a series of short queries", () => {
+it("a 400 ms query on the state machine is logged as a stall, but ten consecutive 200 ms queries are not", () => {
   const { pass, load, log } = setUp();
   for (let query = 0; query < 10; query++) runTask(load, "statement", () => pass(200));
   expect(log).toEqual([]);

@@ -66,7 +66,7 @@ it("exports leadership, term, and committed and applied proposals under etcd's m
   expect(numberOf(later, "raftally_is_learner")).toBe(1);
 });
 
-it("counts a leader change once for each leader and term", async () => {
+it("the leader change counter rises once for each new pair of leader and term, not for a repeated report or a term without a leader", async () => {
   const { telemetry: live } = bench.service;
   const leads = (id: string, inTerm: number): void =>
     live.report({ kind: "leader", leader: nodeId(id), term: term(inTerm) });
@@ -78,7 +78,7 @@ it("counts a leader change once for each leader and term", async () => {
   expect(numberOf(await scrape(), "raftally_leader_changes_seen_total")).toBe(3);
 });
 
-it("shows each peer's lag and round trip, and forgets a peer that is gone", async () => {
+it("/metrics has each peer's replication lag, round-trip time and reachability, and drops a peer that the node no longer has", async () => {
   const peer = {
     id: nodeId("n2"),
     api: "http://127.0.0.1:4001",
@@ -167,7 +167,7 @@ it("counts writes by outcome: done, refused or unknown", async () => {
   expect(numberOf(families, "raftally_proposals_failed_total")).toBe(4);
 });
 
-it("measures the time without a leader as an election, except before the first leader", async () => {
+it("records the time from losing a leader to learning of the next as an election duration, but not the wait for the first leader", async () => {
   const { telemetry: live } = bench.service;
   const know = (leader: string | undefined): void =>
     live.report({ kind: "leader", leader: leader === undefined ? undefined : nodeId(leader), term: term(3) });
@@ -225,7 +225,7 @@ it("exports the bytes written to the WAL and sent to each peer, and the state's 
   expect(numberOf(families, "raftally_state_free_bytes")).toBe(8_192);
 });
 
-it("counts busy time in the event loop's active and CPU seconds", async () => {
+it("60 ms of busy work raises the event loop's active-seconds and CPU-seconds metrics by at least 60 ms", async () => {
   const active = async (): Promise<number> =>
     numberOf(await scrape(), "raftally_event_loop_active_seconds_total") ?? -1;
   // The loop's own measure begins with its first turn.
@@ -253,8 +253,8 @@ it("omits the thread CPU metrics instead of reporting 0 if Node.js cannot measur
   expect(samplesOf(families, "raftally_http_thread_cpu_seconds_total")).toEqual([]);
 });
 
-describe("the duration histogram", () => {
-  it("of event loop delay is sampled every 2 ms from the first scrape on", async () => {
+describe("a latency histogram in /metrics", () => {
+  it("for event loop delay gets one sample every 2 ms, starting with the first scrape", async () => {
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "performance"] });
     onTestFinished(() => {
       vi.useRealTimers();
@@ -269,7 +269,7 @@ describe("the duration histogram", () => {
     expect(await count()).toBe(60);
   });
 
-  it("of requests is labelled by route and status class, never by key", async () => {
+  it("for HTTP requests is labelled by route and status class, never by counter key", async () => {
     await post(bench, INCREMENT);
     await post(bench, "/v1/counters/another/increment");
     await post(bench, INCREMENT, { body: "{" });
@@ -286,7 +286,7 @@ describe("the duration histogram", () => {
     expect(JSON.stringify(counts)).not.toMatch(/another|nobody|nothing/);
   });
 
-  it("of applying entries counts each duration in its buckets and in the sum", async () => {
+  it("for applying log entries counts each duration in the matching buckets and in the sum", async () => {
     const { telemetry: live } = bench.service;
     const applied = { index: 1, outcomes: [], digests: [], totals: { revision: 1 }, background: {} } as never;
     for (const ms of [0.05, 0.3, 3, 9_000]) live.applied(applied, ms);
@@ -302,13 +302,13 @@ describe("the duration histogram", () => {
   });
 });
 
-describe("the values of counters", () => {
+describe("the values of users' counters in /metrics", () => {
   it("are not exported by default", async () => {
     await post(bench, INCREMENT);
     expect((await scrape()).has("raftally_counter")).toBe(false);
   });
 
-  it("are exported with a left-out count of 0 if all of them fit", async () => {
+  it("are exported if exportCounters is on, and the metric of omitted counters is 0 below the limit of 1,000", async () => {
     const leftOut: number[] = [];
     benchWith({ exportCounters: true, onLeftOut: (counters) => leftOut.push(counters) });
     await post(bench, INCREMENT);
@@ -316,7 +316,7 @@ describe("the values of counters", () => {
     expect(leftOut).toEqual([]);
   });
 
-  it("are exported exactly for the first 1,000 keys, with escaped names and a count of the rest", async () => {
+  it("are exported for only the first 1,000 of 1,101 keys, with exact values, escaped names and a count of the omitted keys", async () => {
     const leftOut: number[] = [];
     benchWith({ exportCounters: true, onLeftOut: (counters) => leftOut.push(counters) });
     const name = 'a"b\\c d{}=, \u{1F600}';

@@ -21,7 +21,7 @@ function check(policy: string, subject: string, cost = 3, verdict: Partial<Verdi
 
 const find = (...wanted: string[]) => counts.refusals.find({ prefixes: [""], wanted });
 
-it("logs only enforced refusals, keeps them beyond five minutes, and merges equal ones within a minute", () => {
+it("the log of refused limit checks omits allowed and unenforced checks, merges equal refusals within a minute, and still has them six minutes later", () => {
   for (const verdict of [{}, {}, { isExceeded: false }, { isEnforced: false }])
     check("api", "acme", 3, verdict);
   vi.advanceTimersByTime(360_000);
@@ -32,12 +32,12 @@ it("logs only enforced refusals, keeps them beyond five minutes, and merges equa
   ]);
 });
 
-it("keeps refusals with different causes apart", () => {
+it("two otherwise equal refused checks get separate log entries if a rate limit caused one and holds caused the other", () => {
   for (const verdict of [{}, { held: 2n }]) check("api", "acme", 3, { windowMs: 1, ...verdict });
   expect(find("acme").logs[0]?.refusals).toMatchObject([{ cause: "rate" }, { cause: "holds" }]);
 });
 
-it("looks up the causes of many refusals in one batched read, and continues after a failed read", async () => {
+it("if reading a policy to find the cause of a logged refusal fails, the causes of the next four refusals are still found, in one batched read", async () => {
   const rules = Array.from({ length: 4 }, () => ({ policy: { settings: {} } }));
   const read = vi.fn().mockRejectedValueOnce(new Error("stopped"));
   read.mockResolvedValue({ kind: "answer", answer: { kind: "rules", rules } });
@@ -51,7 +51,7 @@ it("looks up the causes of many refusals in one batched read, and continues afte
 });
 
 it.each([{}, { cause: "future" }])(
-  "formats a refusal from another release whose cause is missing or unknown: %j",
+  "a refusal from another release whose cause is missing or unknown (%j) is described by just its cost and the remaining amount",
   (fields) => {
     const text = formatRefusal({ cost: 20n, limit: 0n, remaining: 10n, ...fields });
     expect(text).toBeMessage("refusal without a cause", "20", "10");
@@ -70,7 +70,7 @@ it("a flood of refusals for one subject evicts only that subject's entries in th
   expect(find().since).toBe(0);
 });
 
-it("when full, evicts the oldest subjects of the largest policy, and reports since when it is complete", () => {
+it("a full log of refusals evicts the oldest subjects of the policy with the most subjects, and reports the time since which nothing is missing", () => {
   check("tokens", "acme");
   const flood = Array.from({ length: 2 * LOGGED_SUBJECTS_MAX }, (_, at) => `s${at}`);
   for (const subject of flood) check("api", subject);

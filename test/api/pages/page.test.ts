@@ -69,7 +69,7 @@ describe.each(["/counters", "/counters?key=a%2Fb", "/limits", "/subjects", "/ope
       expect((await ask(bench, path, { "if-none-match": view.headers.get("etag") ?? "" })).status).toBe(304);
     });
 
-    it("needs no token", async () => {
+    it("is served without a token, even when the API requires one", async () => {
       const bench = pageBench();
       await bench.service.write({ operation: { kind: "setting", name: "access", value: '{"may":{}}' } });
       expect((await ask(bench, "/v1/counters")).status).toBe(401);
@@ -79,9 +79,12 @@ describe.each(["/counters", "/counters?key=a%2Fb", "/limits", "/subjects", "/ope
 );
 
 describe("GET /", () => {
-  it.each([BROWSER, "*/*"])("ignores tracking parameters in the query, with Accept: %s", async (accept) => {
-    expect((await ask(pageBench(), "/?utm_source=chat", { accept })).status).toBe(200);
-  });
+  it.each([BROWSER, "*/*"])(
+    "responds 200 despite an unknown query parameter such as utm_source, with Accept: %s",
+    async (accept) => {
+      expect((await ask(pageBench(), "/?utm_source=chat", { accept })).status).toBe(200);
+    },
+  );
 
   it("serves the dashboard's HTML to a browser", async () => {
     const response = await ask(pageBench(), "/", { accept: BROWSER });
@@ -179,7 +182,7 @@ describe("the dashboard's Content-Security-Policy", () => {
   });
 });
 
-describe("the control URL and token of a local cluster", () => {
+describe("the URL and token of the server that lets the dashboard kill and restart a local cluster's nodes", () => {
   it("are served to a loopback client, and the dashboard's CSP allows that URL", async () => {
     const { control, html, policy } = await fetchPage(pageBench({ control: CONTROL }), "127.0.0.1:4000");
     expect(control).toEqual({ beyondLoopback: false, local: CONTROL });
@@ -198,7 +201,7 @@ describe("the control URL and token of a local cluster", () => {
     expect(await response.json()).toEqual({ beyondLoopback: false });
   });
 
-  it("are absent on an ordinary node, which reports only whether it listens beyond loopback", async () => {
+  it("are absent from /v1/control on a node outside such a cluster, which reports only whether it listens beyond loopback", async () => {
     const response = await ask(pageBench({ beyondLoopback: true }), "/v1/control");
     expect(await response.json()).toEqual({ beyondLoopback: true });
     expect(response.headers.get("cache-control")).toBe("no-store");
@@ -243,7 +246,7 @@ describe("the dashboard's static assets", () => {
     "/assets/..%2Findex.html",
     "/assets/%2e%2e%2fpackage.json",
     "/assets/gone.js",
-  ])("are the only files served under /assets, so %s gets 404", async (path) => {
+  ])("do not include other, missing or outside files, so %s gets 404", async (path) => {
     const response = await ask(pageBench(), path);
     expect(response.status).toBe(404);
     expect(await response.json()).toMatchObject({ code: "ROUTE_NOT_FOUND" });

@@ -30,7 +30,7 @@ it.each([
   ["at the upgrade", { asOf: MISTAKE }],
   ["after the upgrade", { asOf: LATER }],
 ])(
-  "warns of included usage above the limit, until it is rebilled, if a downgrade dated %s undoes a backdated upgrade",
+  "undoing a backdated upgrade with a downgrade dated %s warns that more usage is billed as included than the plan allows, until it is rebilled",
   async (_, fields) => {
     const { api, assign, readRow } = await start();
     expect(await assign("large", { asOf: MISTAKE })).toEqual([]);
@@ -45,7 +45,7 @@ it.each([
   },
 );
 
-it("warns of included usage above the limit in an ended period, where a refund and a new event rebill it", async () => {
+it("undoing a backdated upgrade warns that the old plan includes too much usage; refunding the excess and recording it again charges it to credit", async () => {
   const { api, assign, readRow } = await start();
   await api.passTo("2030-02-02T00:00:00Z");
   await assign("large", { asOf: MISTAKE });
@@ -54,13 +54,13 @@ it("warns of included usage above the limit in an ended period, where a refund a
   expect(await readRow()).toMatchObject({ used: 900, included: 100, granted: 800 });
 });
 
-it("warns of included usage above the limit if a later change has already ended the backdated plan", async () => {
+it("a backdated upgrade that a later downgrade has already ended warns that more usage is billed as included than the current plan allows", async () => {
   const { assign } = await start();
   await assign("small", { asOf: "2030-01-18T00:00:00Z" });
   expect(await assign("large", { asOf: MISTAKE })).toEqual(["OUTDATED_CHANGE", ...WARNED]);
 });
 
-it("stops warning of included usage above the limit when the period closes", async () => {
+it("after a backdated upgrade is undone, the warning that included usage exceeds the plan's limit stops once the billing period closes", async () => {
   const { api, assign, readRow } = await start();
   for (const plan of ["large", "small"]) await assign(plan, { asOf: MISTAKE });
   await api.passTo("2030-02-05T00:00:00Z");
@@ -68,7 +68,7 @@ it("stops warning of included usage above the limit when the period closes", asy
   expect(await readRow()).not.toHaveProperty("aboveLimit");
 });
 
-it("does not warn of included usage above the limit after a downgrade if no change was backdated", async () => {
+it("a downgrade to a limit below the period's usage gives no INCLUDED_ABOVE_LIMIT warning if no plan change was backdated", async () => {
   const { api, assign, readRow } = await start();
   await assign("large");
   await api.record("more", 2_000);
@@ -76,7 +76,7 @@ it("does not warn of included usage above the limit after a downgrade if no chan
   expect(await readRow()).toMatchObject({ limit: 100, included: 2_100 });
 });
 
-it("does not warn of included usage above the limit if that usage precedes a reset", async () => {
+it("a backdated plan change gives no INCLUDED_ABOVE_LIMIT warning if the included usage exceeds the limit only because of a usage reset", async () => {
   const { api, assign, readRow } = await start();
   await api.ok("POST", `${ACME}/reset`);
   await api.record("more", 100);
@@ -84,7 +84,7 @@ it("does not warn of included usage above the limit if that usage precedes a res
   expect(await readRow()).toMatchObject({ limit: 100, included: 200 });
 });
 
-it("does not warn of included usage above the limit if a late subscription's allowance covers it", async () => {
+it("a backdated subscription that starts a new period gives no INCLUDED_ABOVE_LIMIT warning if its allowance covers the usage since its start", async () => {
   const { assign, readRow } = await start();
   await assign("small", { asOf: "2030-01-14T00:00:00Z" });
   expect(await assign("large", { asOf: MISTAKE, anchor: MISTAKE, newPeriod: true })).toEqual([]);

@@ -33,7 +33,7 @@ async function tokenWith(may: object, name = "app"): Promise<Record<string, stri
 }
 
 it.each([false, true])(
-  "submits backdated plan changes one at a time for a subject with many events (has credit: %s)",
+  "concurrent backdated plan changes for a subject with thousands of events are proposed one at a time, without delaying other subjects (has credit: %s)",
   async (hasCredit) => {
     // With credit, a change reads the events twice.
     if (hasCredit) await api.put("tokens/subjects/acme/grants/order", { amount: 5 });
@@ -67,7 +67,7 @@ it.each([false, true])(
   },
 );
 
-it("reports and logs a plan update only if it changes something, and replays it for an idempotency key", async () => {
+it("PUT of a plan reports changed: true and writes an audit line only if the limits differ, and a retry with its idempotency key gets the same result", async () => {
   const raised = { limits: { tokens: { max: 70 } } };
   expect(await api.ok("PUT", PRO, { limits: LIMITS })).toEqual({
     name: "pro",
@@ -137,7 +137,7 @@ it.for<[string, string, string, object | undefined, string]>([
   for (const query of ["?dryRun=true", ""]) expect(await api.refusal(method, path + query, body)).toBe(code);
 });
 
-it("shows each of a subject's limits with its source, usage, holds and grants", async () => {
+it("GET of a subject lists each limit with its usage, holds and credit grants, and whether it comes from the policy, the plan or an override", async () => {
   await api.put("jobs", { max: 2, algorithm: "concurrent" });
   await assign({ plan: "pro", next: DOWNGRADE });
   await api.put("api/subjects/acme", { max: 7 });
@@ -168,7 +168,7 @@ it("shows each of a subject's limits with its source, usage, holds and grants", 
   });
 });
 
-it("shows an IP address the plan that is assigned to its network", async () => {
+it("GET of an IPv6 address as a subject shows the limit of the plan that is assigned to its /64 network", async () => {
   await api.put("a", { max: 1, window: "1m", subjects: "ip" });
   await api.ok("PUT", FREE, { limits: { a: { max: 9 } } });
   await api.ok("PATCH", "/v1/subjects/2001:db8:0:0::%2F64", { plan: "free" });
@@ -183,7 +183,7 @@ it.for([
   ["::ffff:10.0.0.1", "10.0.0.1"],
   ["10.0.0.0/8", "/64"],
 ] as const)(
-  "refuses a plan for %s, which a policy for IP addresses never counts",
+  "assigning a plan with an IP policy to %s gets PLAN_CONFLICT, because that policy counts only canonical IPv4 addresses and /64 networks",
   async ([address, hint]) => {
     const path = `/v1/subjects/${encodeURIComponent(address)}`;
     await api.put("a", { max: 1, window: "1m", subjects: "ip" });
@@ -198,7 +198,7 @@ it.for([
   },
 );
 
-it("warns if setting the plan cancels a scheduled change", async () => {
+it("assigning a plan to a subject that has a scheduled plan change warns that the scheduled change is cancelled", async () => {
   await assign({ plan: "pro", next: DOWNGRADE });
   expect(await assign({ next: null })).toEqual({ subject: "acme", plan: "pro", changed: true });
   await assign({ next: DOWNGRADE });
@@ -209,7 +209,7 @@ it("warns if setting the plan cancels a scheduled change", async () => {
   });
 });
 
-it("starts a new billing period only once for a repeated assignment, and shows its anchor in the policy", async () => {
+it("a repeated plan assignment with newPeriod is ignored with a warning, so the subject keeps its usage and its billing period", async () => {
   await api.limit({ ...CALL, cost: 10 });
   api.goTo("2030-01-10T13:00:00Z");
   await assign(SUBSCRIBED);
@@ -230,21 +230,42 @@ it("starts a new billing period only once for a repeated assignment, and shows i
   expect(usage).not.toHaveProperty("override");
 });
 
-it("returns a policy to calendar months when the subject moves to a plan without it and drops its anchor", async () => {
+it("a subject's monthly quota resets on the 1st again after it moves to a plan without that quota and its billing anchor is removed", async () => {
   await api.ok("PUT", FREE, { limits: { api: { max: 1 } } });
   await assign({ plan: "pro", anchor: "2030-01-05" });
   await assign({ plan: "free", anchor: null });
   expect(await api.limit(CALL)).toMatchObject({ resetAt: "2030-02-01T00:00:00.000Z" });
 });
 
-describe("a token's prefixes", () => {
+describe("a token whose permissions are limited to key prefixes", () => {
   it.for<[string, object, string, string, string, object | undefined]>([
-    ["removing another policy's limit from a plan", {}, "tokens:", "PUT", PRO, { limits: { tokens: {} } }],
-    ["adding another policy's limit to a plan", {}, "tokens:", "PUT", FREE, { limits: LIMITS }],
-    ["deleting a plan if they match only one subject", {}, "tokens:acme:", "DELETE", FREE, undefined],
-    ["assigning a plan that also limits another policy", {}, "tokens:", "PATCH", ACME, { plan: "pro" }],
     [
-      "starting a subscription to a plan that also limits another policy",
+      "removing from a plan the limit of a policy outside its prefixes",
+      {},
+      "tokens:",
+      "PUT",
+      PRO,
+      { limits: { tokens: {} } },
+    ],
+    [
+      "adding to a plan a limit of a policy outside its prefixes",
+      {},
+      "tokens:",
+      "PUT",
+      FREE,
+      { limits: LIMITS },
+    ],
+    ["deleting a plan if its prefix covers only one subject", {}, "tokens:acme:", "DELETE", FREE, undefined],
+    [
+      "assigning a plan that also limits a policy outside its prefixes",
+      {},
+      "tokens:",
+      "PATCH",
+      ACME,
+      { plan: "pro" },
+    ],
+    [
+      "starting a subscription to a plan that also limits a policy outside its prefixes",
       {},
       "tokens:",
       "PATCH",
@@ -252,16 +273,16 @@ describe("a token's prefixes", () => {
       { ...SUBSCRIBED, anchor: "2030-01-01" },
     ],
     [
-      "scheduling a plan that also limits another policy",
+      "scheduling a plan that also limits a policy outside its prefixes",
       {},
       "tokens:",
       "PATCH",
       ACME,
       { next: { ...DOWNGRADE, plan: "pro" } },
     ],
-    ["changing another subject", {}, "tokens:globex:", "PATCH", ACME, {}],
+    ["changing a subject outside its prefixes", {}, "tokens:globex:", "PATCH", ACME, {}],
     [
-      "moving a subject off a plan that also limits another policy",
+      "moving a subject off a plan that also limits a policy outside its prefixes",
       { plan: "pro" },
       "tokens:",
       "PATCH",
@@ -269,14 +290,14 @@ describe("a token's prefixes", () => {
       { plan: "free" },
     ],
     [
-      "cancelling a scheduled move to a plan for another policy",
+      "cancelling a scheduled move to a plan that limits a policy outside its prefixes",
       { next: DOWNGRADE },
       "api:",
       "PATCH",
       ACME,
       { next: null },
     ],
-  ])("do not allow %s", async ([, before, prefix, method, path, body]) => {
+  ])("gets NOT_ALLOWED for %s", async ([, before, prefix, method, path, body]) => {
     await assign(before);
     const headers = await tokenWith({ policies: [prefix], read: [""] });
     const { index } = api.service;
@@ -285,7 +306,7 @@ describe("a token's prefixes", () => {
     expect(api.service.index).toBe(index);
   });
 
-  it("for the customers permission allow changes of matching subjects, but not of policies or plans", async () => {
+  it("may, with the customers permission, change the plan of a matching subject, but may not edit or delete plans or policies", async () => {
     const headers = await tokenWith({ customers: ["api:", "tokens:acme:"] });
     const all = await tokenWith({ customers: [""], policies: ["mail:"] }, "all");
     for (const body of [
@@ -304,7 +325,7 @@ describe("a token's prefixes", () => {
     expect(await api.ok("GET", "/v1/plans", undefined, all)).toMatchObject({ plans: [{}, {}] });
   });
 
-  it("for the customers permission are refused below cluster version 7", async () => {
+  it("cannot be created with the customers permission below cluster version 7 (UPGRADE_PENDING)", async () => {
     api.service.about = { clusterVersion: 6 };
     const [may, operator] = [{ customers: [""] }, { Authorization: `Bearer ${OPERATOR}` }];
     await expectRefusal(
@@ -319,7 +340,7 @@ describe("a token's prefixes", () => {
     [["tokens:acme:"], 403],
     [["tokens:acme:", "api:acme:"], 200],
   ])(
-    "are rechecked if a plan gains the policy api while it is being assigned: %j gets %i",
+    "is authorized again if the plan that it is assigning concurrently gains a limit on the policy api: the prefixes %j get %i",
     async ([policies, status]) => {
       const headers = await tokenWith({ policies });
       const write = api.service.write.bind(api.service);
@@ -345,7 +366,7 @@ describe("a token's prefixes", () => {
     [["api:acme:"], 403],
     [["tokens:acme:"], 200],
   ])(
-    "are checked again if the subject gains an anchor and leaves its plan during the request: %j gets %i",
+    "is authorized again if the billing anchor that it is removing was concurrently set by a plan for the policy tokens: the prefixes %j get %i",
     async ([customers, status]) => {
       const headers = await tokenWith({ customers });
       const write = api.service.write.bind(api.service);
@@ -374,9 +395,9 @@ describe("a token's prefixes", () => {
     });
 
     it.for<[string, () => Promise<unknown>, string[]]>([
-      ["it left at once", leave, ["api:acme:", "tokens:acme:"]],
+      ["the subject left at once", leave, ["api:acme:", "tokens:acme:"]],
       [
-        "it left by a scheduled change",
+        "the subject left by a scheduled change",
         async () => {
           await assign({ next: { ...DOWNGRADE, plan: null } });
           await api.passTo(DOWNGRADE.from);
@@ -393,24 +414,27 @@ describe("a token's prefixes", () => {
         },
         ["api:acme:", "mail:acme:"],
       ],
-    ])("hide its anchor and zone from unrelated policies: %s", async ([, leavePlan, owned]) => {
-      await leavePlan();
-      const owner = await tokenWith({ policies: owned }, "owner");
-      const unrelated = await tokenWith({ policies: ["mail:"] });
-      const next = { plan: "mail", from: "2040-01-01T00:00:00Z" };
-      for (const body of [{}, { anchor: null, zone: null }, { plan: "mail" }, { next }])
-        for (const query of ["?dryRun=true", ""])
-          await expectRefusal(await api.send("PATCH", ACME + query, body, unrelated), "NOT_ALLOWED");
-      expect(Object.keys(await api.ok("GET", ACME, undefined, unrelated))).toEqual(["subject", "limits"]);
-      expect(await api.ok("PATCH", ACME, {}, owner)).toMatchObject(CALENDAR);
+    ])(
+      "can neither read nor change the subject's billing anchor and time zone if it covers only unrelated policies (%s)",
+      async ([, leavePlan, owned]) => {
+        await leavePlan();
+        const owner = await tokenWith({ policies: owned }, "owner");
+        const unrelated = await tokenWith({ policies: ["mail:"] });
+        const next = { plan: "mail", from: "2040-01-01T00:00:00Z" };
+        for (const body of [{}, { anchor: null, zone: null }, { plan: "mail" }, { next }])
+          for (const query of ["?dryRun=true", ""])
+            await expectRefusal(await api.send("PATCH", ACME + query, body, unrelated), "NOT_ALLOWED");
+        expect(Object.keys(await api.ok("GET", ACME, undefined, unrelated))).toEqual(["subject", "limits"]);
+        expect(await api.ok("PATCH", ACME, {}, owner)).toMatchObject(CALENDAR);
 
-      await api.ok("PATCH", ACME, { anchor: null, zone: null }, owner);
-      const assigned = await api.ok("PATCH", ACME, { plan: "mail" }, unrelated);
-      expect(assigned).toEqual({ subject: "acme", plan: "mail", changed: true });
-    });
+        await api.ok("PATCH", ACME, { anchor: null, zone: null }, owner);
+        const assigned = await api.ok("PATCH", ACME, { plan: "mail" }, unrelated);
+        expect(assigned).toEqual({ subject: "acme", plan: "mail", changed: true });
+      },
+    );
   });
 
-  it("limit which plans and which limits of a subject it can read", async () => {
+  it("sees only the plans, and only the limits of a subject, whose policies it may read", async () => {
     await assign({ plan: "pro", next: DOWNGRADE });
     await api.ok("PATCH", "/v1/subjects/globex", { plan: "free", zone: "UTC" });
     const headers = await tokenWith({ read: ["api:", "tokens:initech:"] });

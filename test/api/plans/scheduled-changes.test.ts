@@ -20,11 +20,11 @@ beforeEach(async () => {
   return () => api.service.telemetry.close();
 });
 
-describe("a scheduled plan change that repeats the subscription's billing anchor", () => {
+describe("a scheduled plan change with newPeriod and an unchanged billing anchor", () => {
   const next = { plan: "pro", from: at("01-20T00:00"), anchor: SUBSCRIBED.anchor, newPeriod: true };
 
   it.for(["01-11T00:00", "01-21T00:00"])(
-    "gives the subject no second quota for the period if it arrives at %s",
+    "raises the limit on 01-20 but keeps the period's usage, if the request that schedules it arrives at %s",
     async (time) => {
       await api.passTo(at(time));
       await assign({ ...SUBSCRIBED, next });
@@ -41,7 +41,7 @@ describe("a scheduled plan change that repeats the subscription's billing anchor
     expect(await assign({ plan: "pro", anchor: "2030-01-15" })).toMatchObject({ anchor: "2030-01-15" });
   });
 
-  it("starts a period if the anchor is the time of the change", async () => {
+  it("starts a new period with zero usage if that anchor equals the time for which the change is scheduled", async () => {
     const anchor = next.from;
     await assign({ plan: "small", anchor, next: { ...next, anchor } });
     await api.passTo(at("01-22T00:00"));
@@ -50,7 +50,7 @@ describe("a scheduled plan change that repeats the subscription's billing anchor
 });
 
 describe("a scheduled plan change whose time has already passed", () => {
-  it("applies retroactively from its own time if the request has asOf, even without a plan field", async () => {
+  it("applies retroactively from its scheduled time if the request is backdated (asOf), even if it names no current plan", async () => {
     await api.record("large", 500);
     await api.passTo(at("02-11T00:00"));
     await assign({ next: { plan: "pro", from: at("01-14T00:00") }, asOf: at("01-12T00:00") });
@@ -58,7 +58,7 @@ describe("a scheduled plan change whose time has already passed", () => {
     expect(await api.usage("&period=previous")).toMatchObject([{ used: 600, overage: 0, plans }]);
   });
 
-  it("is reported as a change only once", async () => {
+  it("gets changed: true when it is first sent, and changed: false when it is repeated", async () => {
     const from = at("01-20T00:00");
     const trial = { ...SUBSCRIBED, next: { plan: "pro", from, anchor: from, newPeriod: true } };
     await api.passTo(at("01-21T00:00"));

@@ -41,15 +41,18 @@ it.each([
   [{ policies: ["ap"] }, ["x-override", "x-refused"]],
   [{ read: ["tokens:x-p", "api:x-override:"] }, ["x-override", "x-plan"]],
   [{ read: ["tokens:x-:", "tokens:x-grant:2030"], write: [""] }, []],
-])("finds the subjects that a token with %j may see", async (may, found) => {
-  expect(await search("-", may)).toEqual(found);
-});
+])(
+  "a subject search by a token with the permissions %j returns only the subjects whose keys those prefixes cover",
+  async (may, found) => {
+    expect(await search("-", may)).toEqual(found);
+  },
+);
 
 it("searches subject names case-insensitively, without matching a key's escapes or period suffix", async () => {
   expect([await search("ü:"), await search("3A"), await search("2030")]).toEqual([["x-Ü:%"], [], []]);
 });
 
-it("ranks an exact match first among 200 subjects, and finds names that sort last", async () => {
+it("a subject search that matches 201 names ranks the exact match first, and a narrower search finds names at the end of the sort order", async () => {
   const names = ["b", ...Array.from({ length: 100 }, (_, at) => [`ab${at}`, `b${at}`]).flat()];
   await client.usage.record(names.map((subject) => ({ policy: "tokens", subject, event: "e" })));
   const { subjects, more } = await client.subjects.search("b");
@@ -57,7 +60,7 @@ it("ranks an exact match first among 200 subjects, and finds names that sort las
   expect(await search("99")).toEqual(["ab99", "b99"]);
 });
 
-it("pages through the subjects of a plan that a token may see", async () => {
+it("listing a plan's 1,001 subjects returns all of them across pages, and a restricted token gets only those that it may see", async () => {
   await client.plans.put("many", { limits: { jobs: { max: 1 } } });
   const names = Array.from({ length: 1_001 }, (_, at) => `m:${at}`).sort();
   for (let at = 0; at < names.length; at += 100)
@@ -95,7 +98,7 @@ it("pages through the subjects of a plan that a token may see", async () => {
     expect(await get(query)).toMatchObject({ code: "INVALID_QUERY" });
 });
 
-it("lists an IP address's latest 10 refusals by its network, and reports since when the list is complete", async () => {
+it("after 11 refused checks of an IPv6 address, another address of its network lists the latest 10, and the time of the dropped one as since", async () => {
   const check = { policy: "ip", subject: "fd00::1" };
   await client.limit({ ...check, cost: 2 });
   const [dropped] = (await client.subjects.refusals("fd00::2")).refusals;
@@ -134,7 +137,7 @@ it("raftally subject prints a subject's limits, grants, periods and refusals", a
   });
 });
 
-it("shows an override's effective limit and window for a token bucket with a burst, and 0 if it blocks", async () => {
+it("GET of a subject shows a token bucket's burst as the limit, with the refill time at the override's rate, or 0 if the override has max: 0", async () => {
   await client.policies.put("bursts", { max: 60, window: "1h", algorithm: "bucket", burst: 10 });
   const read = async (max: number) => {
     await client.policies.override("bursts", "globex", { max });
@@ -161,45 +164,93 @@ const SPEND = "limit P S --cost 90";
 const GRANT = "grant add P S order 100";
 
 it.each([
-  ["a full fixed window as rate", "fixed", "rate", "--max 100 --window 1h", [SPEND]],
-  ["an empty token bucket as rate", "bucket", "rate", "--max 100 --window 30d --algorithm bucket", [SPEND]],
-  ["a used-up monthly quota as allowance", "quota", "allowance", "--max 100 --per month", [SPEND]],
-  ["spent prepaid credit as credit", "prepaid", "credit", "--max 0 --per month", [GRANT, SPEND]],
-  ["a prepaid policy without grants as credit", "unpaid", "credit", "--max 0 --per month", []],
-  ["a used-up quota and top-up as credit", "topped-up", "credit", "--max 5 --per month", [GRANT, SPEND]],
-  ["an overage cap as overage", "capped", "overage", "--max 50 --per month --max-overage 40", [SPEND]],
+  ["a full fixed window is logged with the cause 'rate'", "fixed", "rate", "--max 100 --window 1h", [SPEND]],
   [
-    "fully reserved credit as holds",
+    "an empty token bucket is logged with the cause 'rate'",
+    "bucket",
+    "rate",
+    "--max 100 --window 30d --algorithm bucket",
+    [SPEND],
+  ],
+  [
+    "a used-up monthly quota is logged with the cause 'allowance'",
+    "quota",
+    "allowance",
+    "--max 100 --per month",
+    [SPEND],
+  ],
+  [
+    "spent prepaid credit is logged with the cause 'credit'",
+    "prepaid",
+    "credit",
+    "--max 0 --per month",
+    [GRANT, SPEND],
+  ],
+  [
+    "a prepaid policy without grants is logged with the cause 'credit'",
+    "unpaid",
+    "credit",
+    "--max 0 --per month",
+    [],
+  ],
+  [
+    "a used-up quota and top-up is logged with the cause 'credit'",
+    "topped-up",
+    "credit",
+    "--max 5 --per month",
+    [GRANT, SPEND],
+  ],
+  [
+    "an overage cap is logged with the cause 'overage'",
+    "capped",
+    "overage",
+    "--max 50 --per month --max-overage 40",
+    [SPEND],
+  ],
+  [
+    "fully reserved credit is logged with the cause 'holds'",
     "reserved",
     "holds",
     "--max 0 --per month",
     [GRANT, `${SPEND} --event e --hold 1h`],
   ],
   [
-    "a used-up quota with a small hold as allowance",
+    "a used-up quota with a small hold is logged with the cause 'allowance'",
     "small-hold",
     "allowance",
     "--max 100 --per month",
     [SPEND, "limit P S --event e --hold 1h"],
   ],
   [
-    "occupied slots as concurrency",
+    "occupied slots is logged with the cause 'concurrency'",
     "slots",
     "concurrency",
     "--max 100 --algorithm concurrent",
     [`${SPEND} --event e --hold 1h`],
   ],
-  ["a lockout as blocked", "login", "blocked", "--max 100 --window 1h --block-for 1h", [SPEND]],
-  ["a limit below the cost as tooLarge", "tiny", "tooLarge", "--max 19 --per month", []],
-  ["a window with max 0 as disabled", "off", "disabled", "--max 0 --window 1h", []],
   [
-    "an override of max 0, despite credit, as disabled",
+    "a lockout is logged with the cause 'blocked'",
+    "login",
+    "blocked",
+    "--max 100 --window 1h --block-for 1h",
+    [SPEND],
+  ],
+  [
+    "a limit below the cost is logged with the cause 'tooLarge'",
+    "tiny",
+    "tooLarge",
+    "--max 19 --per month",
+    [],
+  ],
+  ["a window with max 0 is logged with the cause 'disabled'", "off", "disabled", "--max 0 --window 1h", []],
+  [
+    "an override of max 0, despite credit, is logged with the cause 'disabled'",
     "suspended",
     "disabled",
     "--max 5 --per month",
     [GRANT, "policy override P S --max 0"],
   ],
-])("reports the cause of a refusal by %s", async (_, name, cause, rule, steps) => {
+])("a limit check that is refused by %s", async (_, name, cause, rule, steps) => {
   const runNamed = (line: string) => run(line.replace(/\b[PS]\b/g, name));
   for (const line of [`policy set P ${rule}`, ...steps])
     expect(await runNamed(line)).toMatchObject({ exitCode: 0 });

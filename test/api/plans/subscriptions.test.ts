@@ -52,7 +52,7 @@ describe("usage that is reported after a plan's cancellation", () => {
     expect(await rows()).toMatchObject([{ granted: 3, overage: 4 }]);
   });
 
-  it("can settle an earlier reservation up to the cancelled plan's allowance", async () => {
+  it("may confirm a reservation from before the cancellation with any amount up to the cancelled plan's allowance", async () => {
     expect(await check(1_001, { event: "call" })).toMatchObject({ allowed: false });
     expect(await check(1_000, { event: "call" })).toMatchObject({ allowed: true });
     expect(await check(1)).toMatchObject({ allowed: false });
@@ -60,7 +60,7 @@ describe("usage that is reported after a plan's cancellation", () => {
   });
 });
 
-describe("a late subscription webhook", () => {
+describe("a subscription webhook that arrives after the subscription began", () => {
   it("bills no overage for usage since the payment, whether it is recorded before or after the webhook", async () => {
     await api.passTo(at("01-11T10:03"));
     await use(8, "01-11T09:00");
@@ -74,7 +74,7 @@ describe("a late subscription webhook", () => {
     ]);
   });
 
-  it("bills as overage only a busy customer's usage from before the subscription began", async () => {
+  it("leaves as overage only the usage from before the subscription's start, for a customer with an event every minute", async () => {
     const first = Date.parse(at("01-11T09:00"));
     for (let minute = 0; minute < 65; minute++) {
       api.service.time = first + minute * 60_000;
@@ -84,14 +84,14 @@ describe("a late subscription webhook", () => {
     expect(await overages()).toEqual([2 * 37 - 5]);
   });
 
-  it("still recognizes a duplicate of an event that the earlier period has counted", async () => {
+  it("starts a new period, and an event that was counted before the webhook is still a duplicate when it is resent", async () => {
     await api.passTo(at("01-11T10:03"));
     await api.record("early", 4, { at: at("01-11T10:01") });
     await webhook("pro", "01-11T10:00", "01-11T10:00");
     expect(await api.record("early", 4, { at: at("01-11T10:01") })).toMatchObject({ status: "duplicate" });
   });
 
-  it("changes no closed period, and no closing time that has passed", async () => {
+  it("leaves the invoice of a closed month unchanged, and leaves the current month open although the subscription ends it early", async () => {
     await use(50, "01-10T12:00");
     await api.passTo(at("02-10T00:00"));
     await use(50, "02-02T00:00");
@@ -103,7 +103,7 @@ describe("a late subscription webhook", () => {
     expect(january).toMatchObject({ closed: true, overage: 45 });
   });
 
-  it("can backdate a subscription to before its plan existed, as an import does", async () => {
+  it("can be backdated to before its plan was created, so that imported old usage is billed under that plan", async () => {
     await api.put("words", { max: 100, per: "month" });
     await api.ok("PUT", "/v1/plans/writer", { limits: { words: { max: 1_000 } } });
     await assign({ plan: "writer", asOf: "2029-10-01T00:00:00Z" });
@@ -142,7 +142,7 @@ describe("subscription webhooks in any order", () => {
   });
 
   it.for(["0 1 2", "0 2 1", "1 0 2", "1 2 0", "2 0 1", "2 1 0"])(
-    "keep the billing day on the 31st if each names the start of its period, in the arrival order %s",
+    "keep the billing day on the 31st although two of them name February 28 as the period's start, in the arrival order %s",
     async (order) => {
       await api.passTo(at("01-31T10:00"));
       await webhook("small", "01-31T10:00", "01-31T10:00");
@@ -157,7 +157,7 @@ describe("subscription webhooks in any order", () => {
     },
   );
 
-  it("are not outdated by a change of the time zone", async () => {
+  it("still apply a backdated upgrade that arrives after a later change of the subject's time zone", async () => {
     await api.passTo(at("01-11T00:01"));
     await steps.subscribe();
     await api.passTo(at("01-14T00:00"));
@@ -165,7 +165,7 @@ describe("subscription webhooks in any order", () => {
     expect(await steps.upgrade()).toMatchObject({ plan: "pro", zone: "Europe/Berlin" });
   });
 
-  it("warn of an outdated webhook, and let the later arrival win if two have the same timestamp", async () => {
+  it("keep the newer plan and warn if an older webhook arrives last, and let the later arrival win if two have the same timestamp", async () => {
     await api.passTo(at("01-14T00:00"));
     await steps.upgrade();
     expect(await steps.subscribe()).toMatchObject({
@@ -182,7 +182,7 @@ describe("subscription webhooks in any order", () => {
   });
 });
 
-describe("a paid billing period gets its plan's quota exactly once", () => {
+describe("a subscriber's quota for a billing period", () => {
   const renewals = {
     "with asOf": (anchor: string) => webhook("small", anchor, anchor),
     "without asOf": (anchor: string) => assign({ plan: "small", anchor: at(anchor), newPeriod: true }),
@@ -191,7 +191,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
   };
 
   it.for(Object.entries(renewals))(
-    "if a renewal resends the period's start as the billing anchor, sent %s (asOf backdates a change)",
+    "stays used up if a renewal resends the running period's start as the billing anchor, and is sent %s (asOf backdates a change)",
     async ([, renew]) => {
       await api.passTo(at("01-31T09:00"));
       await renew("01-31T09:00");
@@ -207,7 +207,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
   );
 
   it.for(Object.entries(renewals))(
-    "if summer time puts a renewal an hour after the local period's start, sent %s (asOf backdates a change)",
+    "stays used up if daylight saving time puts a renewal an hour after the local period's start, and the renewal is sent %s (asOf backdates a change)",
     async ([, renew]) => {
       await api.put("tokens", { max: 5, per: "month", lateEvents: "3d", zone: "Europe/Berlin" });
       await renew("01-10T12:00");
@@ -221,7 +221,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
   );
 
   it.for(["with asOf", "without asOf"] as const)(
-    "if the quota is yearly and the plan renews monthly, sent %s (asOf backdates a change)",
+    "is not refilled by a monthly renewal if the quota is yearly, and the renewal is sent %s (asOf backdates a change)",
     async (form) => {
       await api.put("audits", { max: 0, per: "year" });
       await api.ok("PUT", "/v1/plans/small", { limits: { tokens: { max: 100 }, audits: { max: 2 } } });
@@ -241,7 +241,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
   );
 
   it.for(["11-10T12:05", "11-10T13:05"])(
-    "if winter time puts an upgrade an hour before the local period's start, and it arrives at %s",
+    "is granted once, not twice, if the end of daylight saving time puts an upgrade an hour before the local period's start (it arrives at %s)",
     async (time) => {
       await api.put("tokens", { max: 5, per: "month", zone: "Europe/Berlin" });
       await api.passTo(at("09-10T12:00"));
@@ -256,7 +256,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
     },
   );
 
-  it("in a yearly quota, whose year restarts with a plan change on the subscriber's billing day", async () => {
+  it("starts a new year, if it is yearly, when the plan changes on the subscriber's monthly billing day", async () => {
     await api.put("audits", { max: 0, per: "year" });
     for (const name of ["small", "pro"])
       await api.ok("PUT", `/v1/plans/${name}`, { limits: { tokens: { max: 100 }, audits: { max: 2 } } });
@@ -266,7 +266,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
     expect(await check(1, { policy: "audits" })).toMatchObject({ resetAt: "2031-12-10T12:00:00.000Z" });
   });
 
-  it("if the first webhook has an anchor that is months old", async () => {
+  it("is reduced by the usage since the latest billing day if the first webhook has a billing anchor that is months old", async () => {
     await api.passTo(at("04-14T00:00"));
     await use(8, "04-02T00:00");
     await use(30, "04-12T00:00");
@@ -277,7 +277,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
     expect(await overages()).toEqual([3, 0]);
   });
 
-  it("if late events precede the period that was stored before the first webhook", async () => {
+  it("is shared by two calendar months' usage if a late first webhook moves the period's start back into the earlier month", async () => {
     await api.passTo(at("05-05T00:00"));
     await use(300, "05-02T00:00");
     await webhook("pro", "01-10T12:00", "04-01T00:00");
@@ -291,7 +291,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
     ]);
   });
 
-  it("and an upgrade raises that quota even for late events dated in an earlier part of the period", async () => {
+  it("is raised by an upgrade even for late events that are dated before the upgrade in the same period, so they add no overage", async () => {
     await api.passTo(at("05-05T00:00"));
     await use(3, "05-02T00:00");
     await webhook("small", "01-10T12:00", "04-01T00:00");
@@ -301,7 +301,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
     expect(await overages()).toEqual([3, 0]);
   });
 
-  describe("if usage arrives between a payment and its webhook", () => {
+  describe("with usage between a payment and its late webhook", () => {
     beforeEach(async () => {
       await api.patch("tokens", { expires: "4d", notifyAt: [100] });
       await api.passTo(at("01-11T10:03"));
@@ -309,7 +309,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
       await webhook("pro", "01-11T10:00", "01-11T10:00");
     });
 
-    it("even after the counter of that usage has expired", async () => {
+    it("stays reduced by that usage even after the counter that recorded it has expired", async () => {
       await api.put("tokens/subjects/acme/grants/order", { amount: 1 });
       expect(await check(900)).toMatchObject({ used: 960, remaining: 41 });
       await api.passTo(at("02-06T00:00"));
@@ -317,19 +317,19 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
       expect(await check(42)).toMatchObject({ allowed: false, remaining: 41 });
     });
 
-    it("and a notice is stored when the usage before and after the webhook exhausts the quota", async () => {
+    it("triggers the 100% usage alert when the usage before and after the webhook together exhausts it", async () => {
       await check(940);
       const { notices } = await api.get("/v1/notices");
       expect(notices).toMatchObject([{ limit: 5 }, { percent: 100, used: 1_000, limit: 1_000 }]);
     });
 
-    it("and a usage reset restores the whole quota", async () => {
+    it("is fully available again after a usage reset", async () => {
       await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
       expect(await check(1_000)).toMatchObject({ allowed: true, remaining: 0 });
     });
   });
 
-  describe("if calls have passed a trial's old end before its extension arrives", () => {
+  describe("when a trial's extension arrives after calls were made past the trial's old end", () => {
     const extend = () => webhook("trial", "01-10T12:00", "01-24T09:00", trialUntil("01-31T10:00"));
     beforeEach(async () => {
       await webhook("trial", "01-10T12:00", "01-10T12:00", trialUntil("01-24T10:00"));
@@ -337,7 +337,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
       await api.passTo(at("01-24T10:30"));
     });
 
-    it("and that quota lasts until the trial's new end", async () => {
+    it("is the rest of the trial's quota until the new end, and then the paid plan's full quota", async () => {
       await check(1);
       await extend();
       expect(await check(0)).toMatchObject({ used: 401, remaining: 99, resetAt: at("01-31T10:00") });
@@ -345,7 +345,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
       expect(await check(0)).toMatchObject({ used: 0, remaining: 100 });
     });
 
-    it("and the closed invoices include only that allowance", async () => {
+    it("is included once across the two closed invoices, and the excess is billed as overage", async () => {
       await use(300, "01-24T10:10");
       await extend();
       await api.passTo(at("02-20T00:00"));
@@ -355,7 +355,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
       ]);
     });
 
-    it("and a refund of earlier usage reduces the overage", async () => {
+    it("is freed by a refund of usage from before the old end, which reduces the later overage", async () => {
       await use(300, "01-24T10:10");
       await extend();
       await use(-150, "01-20T00:00");
@@ -363,7 +363,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
       expect(await overages()).toEqual([0, 50]);
     });
 
-    it("unless a later webhook restores the old end, which starts a new period", async () => {
+    it("is the paid plan's fresh quota, starting at the old end, if a later webhook restores that end", async () => {
       await check(1);
       await extend();
       await webhook("small", "01-24T10:00", "01-24T10:20");
@@ -371,7 +371,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
     });
   });
 
-  it("if the extension of a trial arrives after its old end", async () => {
+  it("is not refilled if a trial's extension arrives after the old end, and the period continues until the new end", async () => {
     await webhook("trial", "01-10T12:00", "01-10T12:00", trialUntil("01-24T10:00"));
     await check(400);
     await api.passTo(at("01-24T10:30"));
@@ -382,7 +382,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
     expect(await rows()).toMatchObject([{ end: at("01-31T10:00"), used: 400, closed: true }]);
   });
 
-  it("if a trial's scheduled conversion is followed by a webhook for the same conversion", async () => {
+  it("stays used up if a trial's scheduled conversion to a paid plan is followed by a webhook for the same conversion", async () => {
     await webhook("trial", "01-10T12:00", "01-10T12:00", trialUntil("01-24T12:00"));
     expect(await check(400)).toMatchObject({ allowed: true, resetAt: at("01-24T12:00") });
     api.goTo(at("01-24T12:00"));
@@ -394,17 +394,20 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
     expect(await rows()).toMatchObject([{ limit: 500, overage: 0, closed: true }, { used: 100 }]);
   });
 
-  it.for([0, 1])("if a trial's scheduled end is cancelled after %i calls", async (calls) => {
-    await webhook("trial", "01-10T12:00", "01-10T12:00", trialUntil("01-24T12:00"));
-    await check(1, { dryRun: calls === 0 });
-    await api.passTo(at("01-20T00:00"));
-    await webhook("trial", "01-10T12:00", "01-20T00:00");
-    expect(await check(500 - calls)).toMatchObject({ allowed: true, resetAt: at("02-10T12:00") });
-    await api.passTo(at("01-25T00:00"));
-    expect(await check(1)).toMatchObject({ allowed: false });
-  });
+  it.for([0, 1])(
+    "lasts the whole month, and is not refilled at the trial's end, if that scheduled end is cancelled after %i calls",
+    async (calls) => {
+      await webhook("trial", "01-10T12:00", "01-10T12:00", trialUntil("01-24T12:00"));
+      await check(1, { dryRun: calls === 0 });
+      await api.passTo(at("01-20T00:00"));
+      await webhook("trial", "01-10T12:00", "01-20T00:00");
+      expect(await check(500 - calls)).toMatchObject({ allowed: true, resetAt: at("02-10T12:00") });
+      await api.passTo(at("01-25T00:00"));
+      expect(await check(1)).toMatchObject({ allowed: false });
+    },
+  );
 
-  it("in a quota that is added to the plan, even after the subject has left that plan", async () => {
+  it("resets on the subscriber's billing day if it was added to the plan later, even after the subscriber has left that plan", async () => {
     await api.put("images", { max: 50, per: "month" });
     await assign({ plan: "pro", anchor: at("01-09T00:00") });
     await api.ok("PUT", "/v1/plans/pro", { limits: { tokens: { max: 1_000 }, images: { max: 50 } } });
@@ -419,7 +422,7 @@ describe("a paid billing period gets its plan's quota exactly once", () => {
     expect(await check(1, { policy: "images" })).toMatchObject({ resetAt: at("03-09T00:00") });
   });
 
-  it("in a quota that only the subject's next plan has, which follows the same billing anchor", async () => {
+  it("resets on the existing billing day if the subscriber moves to a plan that adds this quota", async () => {
     await api.put("images", { max: 0, per: "month" });
     await api.ok("PUT", "/v1/plans/large", { limits: { images: { max: 50 } } });
     await assign({ plan: "pro", anchor: at("01-09T00:00") });

@@ -368,29 +368,32 @@ const EVERY_PAIR = OPERATIONS.filter(({ path }) => !DASHBOARD.includes(path)).fl
 const PAIRS = IS_QUICK ? [...new Map(EVERY_PAIR.map((pair) => [pair[1], pair])).values()] : EVERY_PAIR;
 
 describe("an error that the OpenAPI document lists for a route", () => {
-  it.each(PAIRS)("%s can respond with %s and its documented status", async (_, code, operation) => {
-    const isLimit = code === "TOO_MANY_REQUESTS";
-    const options: Partial<ApiOptions> = isLimit ? { rateLimit: { requests: 1, seconds: 60 } } : {};
-    const bench = makeBench({ badges: true, ...options });
-    if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
-    if (operation.id === "reportOneOffBackup") await setting(bench, "backup", { due: 0 });
-    if (operation.tag === "Limiting" || operation.tag === "Metering") await createPolicies(bench);
-    await createWebhook(bench, operation);
-    // A forwarding node that has never read the tokens reports NO_LEADER instead.
-    if (operation.forwardAuth && code === "READ_TIMEOUT") await send(bench, requestOf(operation));
-    const cause = CAUSES[code] ?? (isLimit ? (_bench: Bench, sent: Sent) => sent : undefined);
-    const sent = cause?.(bench, requestOf(operation), operation);
-    // These have tests of their own, which the causes here cannot bring about.
-    if (sent === undefined) return;
-    // The same client, which is a token or an address, uses up its limit first.
-    if (isLimit) await bench.api.request("/v1/cluster", { headers: sent.headers });
-    const response = await send(bench, sent);
-    const status = ERRORS[code].status;
-    expect([response.status, await codeOf(response, code)]).toEqual([
-      operation.errorFormat?.rewrite({ status, code, outcome: "", detail: "" }).status ?? status,
-      code,
-    ]);
-  });
+  it.for(PAIRS)(
+    "is returned when its cause is provoked: %s responds with %s and the documented status",
+    async ([, code, operation], context) => {
+      const isLimit = code === "TOO_MANY_REQUESTS";
+      const options: Partial<ApiOptions> = isLimit ? { rateLimit: { requests: 1, seconds: 60 } } : {};
+      const bench = makeBench({ badges: true, ...options });
+      if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
+      if (operation.id === "reportOneOffBackup") await setting(bench, "backup", { due: 0 });
+      if (operation.tag === "Limiting" || operation.tag === "Metering") await createPolicies(bench);
+      await createWebhook(bench, operation);
+      // A forwarding node that has never read the tokens reports NO_LEADER instead.
+      if (operation.forwardAuth && code === "READ_TIMEOUT") await send(bench, requestOf(operation));
+      const cause = CAUSES[code] ?? (isLimit ? (_bench: Bench, sent: Sent) => sent : undefined);
+      const sent = cause?.(bench, requestOf(operation), operation);
+      if (sent === undefined)
+        return context.skip("the walk through the API leaves this error to its own test");
+      // The same client, which is a token or an address, uses up its limit first.
+      if (isLimit) await bench.api.request("/v1/cluster", { headers: sent.headers });
+      const response = await send(bench, sent);
+      const status = ERRORS[code].status;
+      expect([response.status, await codeOf(response, code)]).toEqual([
+        operation.errorFormat?.rewrite({ status, code, outcome: "", detail: "" }).status ?? status,
+        code,
+      ]);
+    },
+  );
 });
 
 /** The code in an answer; where its form has none, or there is no body, what was expected. */
@@ -459,7 +462,7 @@ const UNFORESEEN = / 500(?: application\/problem\+json)?$/;
 const REFUSAL = / (?:307|[45]\d\d)\b/;
 
 describe("the responses in the OpenAPI document", () => {
-  it("have all been produced by this file, or are listed with the test that covers them", () => {
+  it("were each received at least once by this file's tests, or are on its list of responses that other tests cover", () => {
     const missing = [...neverSeen(SEEN)].flatMap(([route, parts]) => parts.map((part) => `${route} ${part}`));
     const tried = missing.filter((one) => !(IS_QUICK ? REFUSAL : UNFORESEEN).test(one));
     expect(tried.filter((one) => !isElsewhere(one))).toEqual([]);

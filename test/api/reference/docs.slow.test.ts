@@ -81,7 +81,7 @@ describe.each(PAGES)("the manual page %s", (path) => {
     expect(html).toMatch(/^<!doctype html>\n<html lang="en">/);
   });
 
-  it("uses no id twice", async () => {
+  it("has no two HTML elements with the same id", async () => {
     const html = await pageAt(path);
     const ids = idsOf(html);
     expect(ids.filter((id, index) => ids.indexOf(id) !== index)).toEqual([]);
@@ -114,13 +114,13 @@ describe.each(PAGES)("the manual page %s", (path) => {
     expect(html.match(/<main\b/g)).toHaveLength(1);
   });
 
-  it("ignores tracking parameters in the query", async () => {
+  it("is served unchanged if the URL has unknown query parameters such as utm_source", async () => {
     expect(await pageAt(`${path}?utm_source=chat&next=/a/b`)).toBe(await pageAt(path));
   });
 });
 
 describe("the manual", () => {
-  it("has every page, every released anchor, and no broken link or image", async () => {
+  it("serves every page and every anchor that a past release links to, and has no broken link or image", async () => {
     expect(await findManualProblems(request)).toEqual([]);
   });
 
@@ -141,7 +141,7 @@ describe("the manual", () => {
     expect(problems.join("\n")).toMatch(/\.png: status 404/);
   });
 
-  it("lists the pages of the index in the menu of every page, and marks the current page", async () => {
+  it("shows every page of its table of contents in a page's navigation menu, and marks the current page", async () => {
     const html = await pageAt("/docs/how-to/stock");
     const menu = html.slice(html.indexOf('<nav id="manual-menu"'));
     const index =
@@ -164,10 +164,10 @@ describe("the manual", () => {
   });
 });
 
-describe("the search index", () => {
+describe("the manual's search index", () => {
   const entries = async (): Promise<SearchEntry[]> => JSON.parse(await pageAt("/docs/search.json"));
 
-  it("covers every page, and each entry leads to its own heading", async () => {
+  it("has exactly one entry for each page and for each heading on it", async () => {
     const ids = (await entries()).map(({ id }) => `/${id}`);
     expect(new Set(ids).size).toBe(ids.length);
     for (const path of [...manualPages(), ERRORS_PATH]) {
@@ -196,13 +196,13 @@ describe("the search index", () => {
   });
 });
 
-describe("the diagrams", () => {
+describe("the manual's Mermaid diagrams", () => {
   it("have all been rendered by `npm run docs`", () => {
     const { diagrams } = loadManual();
     expect(diagramSources().filter((source) => !diagrams.has(source))).toEqual([]);
   });
 
-  it("replace their source on the page", async () => {
+  it("are served as SVG, without their source text", async () => {
     const html = await pageAt("/docs/internals/architecture");
     expect(html).toMatch(/<svg [^>]*aria-label="Diagram: [^"]*client/);
     expect(withoutTags(html)).not.toContain("sequenceDiagram");
@@ -231,7 +231,7 @@ describe("the API reference", () => {
     expect(curlUrls(html)).toEqual(OPERATIONS.map(() => "https://count.example:4001"));
   });
 
-  it("has the compatibility and page routes only on the second page", async () => {
+  it("puts the routes for web pages and for compatibility with other services on a separate page, and all others on the main page", async () => {
     const html = await pageAt(DOCS_API);
     const elsewhere = OPERATIONS.filter(({ id }) => !html.includes(`<h3 id="${id}">`));
     expect(elsewhere).toEqual(
@@ -239,7 +239,7 @@ describe("the API reference", () => {
     );
   });
 
-  it("names exactly the errors of each route, directly or by their group", () => {
+  it("lists for each route exactly the error codes that the route declares, by name or through a named group of errors", () => {
     const { main, other } = apiMarkdown(DOCUMENT, "");
     const lineOf = (text: string, start: string): string | undefined =>
       text.split("\n").find((line) => line.startsWith(start));
@@ -252,7 +252,7 @@ describe("the API reference", () => {
     }
   });
 
-  it("names every field and value of each schema, and has each description on the schema or on one that it links to", () => {
+  it("includes every field, constant and description of each OpenAPI schema, in the schema's section or in one that it links to", () => {
     const sections = schemaSections(Object.entries(DOCUMENT.components.schemas));
     for (const [name, schema] of Object.entries(DOCUMENT.components.schemas)) {
       const own = sections.get(name) ?? "";
@@ -299,7 +299,7 @@ describe("the API reference", () => {
   });
 });
 
-describe("Markdown", () => {
+describe("the manual's Markdown renderer", () => {
   const paths = new Map([
     ["docs/b.md", "/docs/b"],
     ["docs/images/c.png", "/docs/images/c.png"],
@@ -310,7 +310,7 @@ describe("Markdown", () => {
   it.each([
     ["a link to a .md file as a /docs URL", "[b](../b.md#x)", '<a href="/docs/b#x">b</a>'],
     [
-      "an image's /docs URL and escaped alt text",
+      "an image with its /docs URL and escaped alt text",
       "![a <b>](../images/c.png)",
       '<img src="/docs/images/c.png" alt="a &lt;b&gt;">',
     ],
@@ -320,16 +320,16 @@ describe("Markdown", () => {
       "the log (<code>src/log.ts</code>)",
     ],
     [
-      "only the path for a source link that is named after its file",
+      "a link to a source file as only its path if the link's text is the file name",
       "[`log.ts`](../../src/log.ts)",
       "<code>src/log.ts</code>",
     ],
     [
-      "anchors kept and HTML comments removed, except in code",
+      "text with its HTML anchors, but without its HTML comments, except those in code",
       '<!-- hidden -->\n<a id="old"></a>a<!-- hidden --> `<!-- b -->`',
       '<a id="old"></a>a <code>&lt;!-- b --&gt;</code>',
     ],
-  ])("is rendered with %s", (_, markdown, html) => {
+  ])("renders %s", (_, markdown, html) => {
     expect(render(markdown)).toBe(`<p>${html}</p>`);
   });
 
@@ -344,17 +344,20 @@ describe("Markdown", () => {
     ],
     ["text", "const <b>", "<code>const &lt;b&gt;</code>"],
     ["mermaid", "a --> b", "<code>a --&gt; b</code>"],
-  ])("highlights a block of %j, and keeps its text", (language, code, html) => {
-    const block = render(`\`\`\`${language}\n${code}\n\`\`\``);
-    expect(block).toContain(html);
-    expect(withoutTags(block)).toBe(escapeHtml(code));
-  });
+  ])(
+    "renders a code block with the language tag %j, highlighted if the language is supported, without changing its text",
+    (language, code, html) => {
+      const block = render(`\`\`\`${language}\n${code}\n\`\`\``);
+      expect(block).toContain(html);
+      expect(withoutTags(block)).toBe(escapeHtml(code));
+    },
+  );
 
-  it("numbers repeated headings as GitHub does", () => {
+  it("gives repeated headings the anchors logs, logs-1 and so on, as GitHub does", () => {
     expect(idsOf(render("## Logs\n\n## Logs\n\n## Title"))).toEqual(["logs", "logs-1", "title-1"]);
   });
 
-  it("shows HTML, unknown images and links to other sites as text", () => {
+  it("renders raw HTML, unknown images and links to other sites as plain text, not as elements", () => {
     const markdown =
       "<div>\n\n<code><b>a</b></code> &lt; ![b](b.png) [c](javascript:c) <https://example.org> https://example.org <a id='a' href='b'></a>";
     const main = render(markdown);

@@ -27,7 +27,7 @@ const results = [
 console.log(JSON.stringify(results.map(({ data, error }) => data ?? error)));
 `;
 
-it("a client generated from the OpenAPI document authenticates with its token", {
+it("a client generated from the OpenAPI document can increment and read a counter with a token, and gets TOKEN_REQUIRED without one", {
   timeout: 120_000,
 }, async (context) => {
   requires(context, "openapi-generator");

@@ -91,7 +91,7 @@ function at(pointer: string): unknown {
 }
 
 describe("the route table and the OpenAPI document", () => {
-  it("name no route and no operation twice", () => {
+  it("have no duplicate pair of method and path, and no duplicate operation ID", () => {
     expect(new Set(described).size).toBe(described.length);
     const ids = OPERATIONS.map(({ id }) => id);
     expect(new Set(ids).size).toBe(ids.length);
@@ -103,7 +103,7 @@ describe("the route table and the OpenAPI document", () => {
       !/^\/(?:assets|docs|openapi|metrics|counters|limits|subjects|operations)\b/.test(path) && path !== "/",
   );
   it.each(asking.map((operation) => [`${operation.method} ${operation.path}`, operation] as const))(
-    "agree on the query parameters of %s",
+    "agree on the query parameters of %s: the error for an unknown parameter lists exactly the documented ones",
     async (_, operation) => {
       const bench = benchOfAll();
       const response = await bench.api.request(`${pathWithExamples(operation)}?no-such=1`, {
@@ -122,7 +122,7 @@ describe("the route table and the OpenAPI document", () => {
     },
   );
 
-  it("name the parameters of each path", () => {
+  it("declare exactly the path parameters, such as {key}, that appear in each route's path", () => {
     for (const { path, parameters } of OPERATIONS) {
       const inPath = [...pathTemplate(path).matchAll(/\{([a-z]+)\}/g)].map(([, name]) => name);
       const said = parameters.filter((parameter) => parameter.in === "path").map(({ name }) => name);
@@ -140,7 +140,7 @@ function pathWithExamples({ path, parameters }: RouteOperation): string {
 }
 
 describe("the OpenAPI document", () => {
-  it("gives each error response an example that has its status", () => {
+  it("shows each example error under the HTTP status that belongs to its error code", () => {
     const examples = PLACES.flatMap(({ name, operation }) =>
       listResponses(DOCUMENT, operation).flatMap(([status, { content }]) =>
         Object.values(content?.["application/json"]?.examples ?? {}).map((example) => ({
@@ -203,7 +203,7 @@ describe("the OpenAPI document", () => {
     },
   );
 
-  it("describes every parameter and every response", () => {
+  it("has a non-empty description for every parameter and every response", () => {
     for (const { name, operation } of PLACES) {
       for (const parameter of operation.parameters) expect(parameter.description).toMatch(/\.$/);
       for (const { description } of listResponses(DOCUMENT, operation).map(([, answer]) => answer))
@@ -291,7 +291,7 @@ describe("the checker of responses against the OpenAPI document", () => {
     expect(violationsOf({ ...good, ...change }).join("\n")).toMatch(complaint);
   });
 
-  it("checks the names and data of server-sent events", () => {
+  it("accepts a valid server-sent event, and reports one with a missing field or an unknown event name", () => {
     const data = '{"key":"a","value":5,"revision":9,"from":3,"to":9,"deleted":false}';
     expect(eventViolations("/v1/watch?key=a", { event: "change", data })).toEqual([]);
     expect(eventViolations("/v1/watch", { event: "change", data: data.replace('"from":3,', "") })[0]).toMatch(
@@ -300,13 +300,13 @@ describe("the checker of responses against the OpenAPI document", () => {
     expect(eventViolations("/v1/watch", { event: "changed", data })[0]).toMatch(/no event changed/);
   });
 
-  it("finds the operation for a method and path", () => {
+  it("maps a request's method and URL to its OpenAPI operation, and to none if no route matches", () => {
     expect(operationFor("POST", "/v1/counters/increment/increment?x")?.id).toBe("incrementCounter");
     expect(operationFor("GET", "/v1/cluster/members/n1")).toBeUndefined();
     expect(operationFor("HEAD", "/docs")?.id).toBe("readDocs");
   });
 
-  it("parses integers beyond 2^53 as integers", () => {
+  it("parses JSON integers beyond 2^53 as whole numbers, and leaves fractions and strings unchanged", () => {
     expect(exactly('[9007199254740993,123456789012345678901234567890,1.5,"a"]')).toEqual([
       9007199254740992,
       1.2345678901234568e29,

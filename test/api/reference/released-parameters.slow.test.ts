@@ -49,7 +49,7 @@ function listParameters({ paths }: OpenApiDocument): Map<string, string[]> {
 }
 
 it.for(RELEASES)(
-  "the OpenAPI parameters of the release $commit keep their order",
+  "each route's OpenAPI parameters are still in the order of release $version, except on the routes that are listed as reordered",
   async ({ commit }, context) => {
     requires(context, "history");
     const [released, current] = [listParameters(await loadDocument(commit)), listParameters(DOCUMENT)];

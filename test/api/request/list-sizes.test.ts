@@ -5,7 +5,7 @@ import { ROUTES } from "../../../src/api/routes/all.ts";
 import { expectRefusal, message, OPERATOR } from "../kits/kit.ts";
 import { LimitBench } from "../kits/limit-kit.ts";
 
-it("checks the sizes of nested lists and records before it validates any item", () => {
+it("body validation rejects an oversized nested list or record before it validates any of the items", () => {
   const validate = vi.fn(() => true);
   const list = z.array(z.unknown().refine(validate)).max(2);
   const record = z
@@ -41,7 +41,7 @@ it.for([
 );
 
 it.for([[invalid(2)], [["a"]], [["a", "b", "c"]], null, undefined])(
-  "refuses a Redis hash value that is not a list of string pairs, with one error: %j",
+  "importing a value that is neither a string nor a list of string pairs (a Redis hash) gets INVALID_BODY, which names the field: %j",
   async (value) => {
     const response = await new LimitBench().send("POST", "/v1/small-values", {
       values: [{ key: "a", value }],
@@ -50,7 +50,7 @@ it.for([[invalid(2)], [["a"]], [["a", "b", "c"]], null, undefined])(
   },
 );
 
-it("declares a maximum for every list in every body", () => {
+it("every list and map in the schema of every request body has a maximum size", () => {
   const unlimited: string[] = [];
   for (const { id, body } of ROUTES) {
     if (body?.description === undefined) continue;

@@ -66,7 +66,7 @@ function refusesNull(body: string, field: string): boolean {
   return field === "ifRevision" || (body === "PolicyPatch" && field === "max");
 }
 
-it("treats null in an optional body field as absent, except where null removes a value or is refused", () => {
+it("null in an optional body field is parsed as if the field were absent, except where it removes a value in a PATCH, or is refused, as in ifRevision", () => {
   expect(CASES.length).toBeGreaterThan(150);
   for (const { name, schema, field, absent, nulled, removes } of CASES) {
     const [parsed, label] = [parse(schema, nulled), `${name} ${JSON.stringify(nulled)}`];

@@ -20,7 +20,7 @@ it.each([
   ["/v1/counters/a/release", '{"event":ID}'],
   ["/v1/batch", '{"operations":[{"key":"a","event":ID,"hold":"1m"},{"op":"confirm","key":"a","event":ID}]}'],
 ])(
-  "treats a numeric ID and its string as the same request under an idempotency key: %s %s",
+  "a retry with the same idempotency key is replayed if it sends an ID as a string that was first a JSON number: %s %s",
   async (path, template) => {
     for (const id of INTEGERS) {
       const headers = { "Idempotency-Key": id };
@@ -31,16 +31,19 @@ it.each([
   },
 );
 
-it.each(INTEGERS)("keeps the numeric subject and event ID %s exact inside /v1/calls", async (id) => {
-  for (const [subject, headers] of [
-    [id, "{}"],
-    [`1${id.replace("-", "")}`, "null"],
-  ]) {
-    const body = `{"calls":[{"path":"/v1/usage","headers":${headers},"body":{"policy":"tokens","subject":${subject},"event":${id}}}]}`;
-    await (await post(api.bench, "/v1/calls", { body })).text();
-    expect(await api.record(id, 1, { subject })).toMatchObject({ status: "duplicate" });
-  }
-});
+it.each(INTEGERS)(
+  "a usage event in /v1/calls with the JSON number %s as its subject and event ID is stored with those exact digits",
+  async (id) => {
+    for (const [subject, headers] of [
+      [id, "{}"],
+      [`1${id.replace("-", "")}`, "null"],
+    ]) {
+      const body = `{"calls":[{"path":"/v1/usage","headers":${headers},"body":{"policy":"tokens","subject":${subject},"event":${id}}}]}`;
+      await (await post(api.bench, "/v1/calls", { body })).text();
+      expect(await api.record(id, 1, { subject })).toMatchObject({ status: "duplicate" });
+    }
+  },
+);
 
 it.each(["42.0", "4e1", "042", "true", "[42]", "null"])(
   "refuses the JSON value %s as a subject, because it is neither a string nor a plain integer",
@@ -50,7 +53,7 @@ it.each(["42.0", "4e1", "042", "true", "[42]", "null"])(
   },
 );
 
-it("treats null as an absent field, even inside /v1/calls, but refuses it under a misspelt name", async () => {
+it("a call inside /v1/calls is counted as if its null fields were absent, but a null field with a misspelt name gets INVALID_BODY", async () => {
   const body = {
     subject: "acme",
     cost: 3,

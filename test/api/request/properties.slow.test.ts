@@ -138,7 +138,7 @@ describe("a random request", () => {
     expect(bench.service.index).toBeGreaterThanOrEqual(least(11));
   });
 
-  it("with an almost valid body is applied or refused as a whole", async () => {
+  it("with a malformed increment or batch body never gets a 5xx, and changes nothing if it is refused", async () => {
     const bench = makeBench();
     await fc.assert(
       fc.asyncProperty(bodyText, fc.boolean(), async (body, batch) => {
@@ -191,7 +191,7 @@ describe("a random request", () => {
 });
 
 describe("a random 64-bit integer", () => {
-  it("is set and added exactly, or refused if the sum overflows", async () => {
+  it("is stored and incremented by another one without rounding, or the increment gets 409 if the sum overflows", async () => {
     const bench = makeBench();
     await fc.assert(
       fc.asyncProperty(int64, int64, async (start, by) => {
@@ -211,7 +211,7 @@ describe("a random 64-bit integer", () => {
 });
 
 describe("a random valid key", () => {
-  it("is returned unchanged, and never collides with another key", async () => {
+  it("is returned unchanged by an increment, and never shares a counter with another key", async () => {
     const bench = makeBench();
     const key = anyText({ minLength: 1, maxLength: 40 }).filter((text) => keyProblem(text) === undefined);
     const seen = new Map<string, number>();

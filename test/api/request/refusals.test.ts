@@ -38,7 +38,7 @@ async function refuses(
 /** What the JSON parser has found wrong. */
 const CAUSE = /(?<=: ).+/;
 
-describe("an increment with an invalid body is refused", () => {
+describe("an increment", () => {
   const cases: readonly (readonly [string, string, ErrorCode, Detail])[] = [
     ["text that is not JSON", "by=5", "INVALID_JSON", message("invalid JSON", CAUSE)],
     ["only white space", " \n", "INVALID_JSON", message("invalid JSON", CAUSE)],
@@ -46,7 +46,7 @@ describe("an increment with an invalid body is refused", () => {
     ["a number with a leading zero", '{"by":01}', "INVALID_JSON", message("invalid JSON", CAUSE)],
     ["NaN", '{"by":NaN}', "INVALID_JSON", message("invalid JSON", CAUSE)],
     [
-      "a field twice, with white space",
+      "a field twice, once with a newline before its colon",
       '{"by":1,"by"\n:2}',
       "INVALID_JSON",
       message("repeated field", '"by"'),
@@ -89,8 +89,8 @@ describe("an increment with an invalid body is refused", () => {
     ["a fractional amount", '{"by":1.5}', "INVALID_BODY", message("not an integer", "by", "1.5")],
     ["an integer written as 1.0", '{"by":1.0}', "INVALID_BODY", message("not an integer", "by", "1.0")],
     ["an amount with an exponent", '{"by":1e3}', "INVALID_BODY", message("not an integer", "by", "1e3")],
-    ["a tiny exponent", '{"by":1E-400}', "INVALID_BODY", message("not an integer", "by", "1E-400")],
-    ["a huge exponent", '{"max":1e400}', "INVALID_BODY", message("not an integer", "max", "1e400")],
+    ["the amount 1E-400", '{"by":1E-400}', "INVALID_BODY", message("not an integer", "by", "1E-400")],
+    ["the max 1e400", '{"max":1e400}', "INVALID_BODY", message("not an integer", "max", "1e400")],
     ["a string for a number", '{"by":"5"}', "INVALID_BODY", message("string as integer", "by", '"5"')],
     ["false for a number", '{"by":false}', "INVALID_BODY", message("not an integer", "by", "false")],
     ["a list for a number", '{"min":[1]}', "INVALID_BODY", message("array as integer", "min")],
@@ -148,13 +148,18 @@ describe("an increment with an invalid body is refused", () => {
       "INVALID_BODY",
       /^once must take at most 512 bytes/,
     ],
-    ["a lone surrogate", '{"once":"\\ud800"}', "INVALID_BODY", /^once must be valid Unicode/],
+    [
+      "a lone surrogate in the deduplication ID",
+      '{"once":"\\ud800"}',
+      "INVALID_BODY",
+      /^once must be valid Unicode/,
+    ],
   ];
-  it.each(cases)("if the body has %s", async (_name, body, code, detail) => {
+  it.each(cases)("is refused with 400 if its body has %s", async (_name, body, code, detail) => {
     await refuses(() => post(bench, INCREMENT, { body }), code, detail);
   });
 
-  it("with arrays nested as deeply as the size limit allows", async () => {
+  it("is refused with 400 if its body has arrays nested as deeply as the size limit allows", async () => {
     const depth = IS_QUICK ? 50_000 : 500_000;
     for (const number of ["1", "1.5"]) {
       const body = `{"by":${"[".repeat(depth)}${number}${"]".repeat(depth)}}`;
@@ -166,7 +171,7 @@ describe("an increment with an invalid body is refused", () => {
     }
   });
 
-  it("in invalid UTF-8", async () => {
+  it("is refused with INVALID_JSON if its body is invalid UTF-8", async () => {
     const body = Buffer.from('{"once":"\xff"}', "latin1");
     await refuses(
       () => post(bench, INCREMENT, { body }),
@@ -175,7 +180,7 @@ describe("an increment with an invalid body is refused", () => {
     );
   });
 
-  it("longer than 1 MiB, but accepted at exactly 1 MiB", async () => {
+  it("is refused with BODY_TOO_LARGE if its body is longer than 1 MiB, but accepted at exactly 1 MiB", async () => {
     const fits = `{"by":1}${" ".repeat(1_048_576 - 8)}`;
     await refuses(() => post(bench, INCREMENT, { body: `${fits} ` }), "BODY_TOO_LARGE", /1048576/);
     expect((await post(bench, INCREMENT, { body: fits })).status).toBe(200);
@@ -192,7 +197,7 @@ describe("an increment with an invalid body is refused", () => {
     ["an empty charset", "application/json; a=b; charset=", {}],
     ["two conflicting charsets", "application/json; charset=utf-8; charset=utf-16", {}],
     ["a repeated media type", "application/json, application/json", {}],
-  ])("with 415 for %s", async (_, type, more) => {
+  ])("is refused with 415 if it has %s", async (_, type, more) => {
     const headers: Headers = { "Content-Type": type, ...more };
     await refuses(() => post(bench, INCREMENT, { body: '{"by":1}', headers }), "UNSUPPORTED_MEDIA_TYPE");
   });
@@ -201,19 +206,19 @@ describe("an increment with an invalid body is refused", () => {
     "application/json; charset=utf-8",
     'Application/JSON ;CHARSET="UTF-8"',
     "application/json; a=charset",
-  ])("but accepted with the Content-Type %s", async (type) => {
+  ])("is accepted with the Content-Type %s", async (type) => {
     const answer = await post(bench, INCREMENT, { body: '{"by":1}', headers: { "Content-Type": type } });
     expect(answer.status).toBe(200);
   });
 
   it.each(['{"once":"by\\":","by":1}', '{"once":"{\\"by\\":1,\\"by\\":2}"}', '{"once":"by","by":1,"min":0}'])(
-    "but accepted if a field name is repeated only inside a string: %s",
+    "is accepted if a field name is repeated only inside a string: %s",
     async (body) => {
       expect((await post(bench, INCREMENT, { body })).status).toBe(200);
     },
   );
 
-  it("without a Content-Type", async () => {
+  it("is refused with 415 if it has a body but no Content-Type", async () => {
     const init = { method: "POST", body: Buffer.from('{"by":1}') };
     const detail = message("no Content-Type");
     await refuses(() => bench.api.request(INCREMENT, init), "UNSUPPORTED_MEDIA_TYPE", detail);
@@ -244,12 +249,12 @@ describe("a batch is refused", () => {
       message("repeated field", '"by"'),
     ],
     [
-      "with the field operations twice",
+      'if the body has the field "operations" twice',
       '{"operations":[{"key":"a"}],"operations":[]}',
       "INVALID_JSON",
       message("repeated field", '"operations"'),
     ],
-    ["without the field operations", "{}", "INVALID_BODY", message("missing field", "operations")],
+    ['without the field "operations"', "{}", "INVALID_BODY", message("missing field", "operations")],
     ["if the body is an array", "[]", "INVALID_BODY", message("array as body")],
     [
       "if operations is not an array",
@@ -258,7 +263,7 @@ describe("a batch is refused", () => {
       message("object as array", "operations"),
     ],
     [
-      "if operations has another field name",
+      'if the list of operations is sent as "commands"',
       '{"commands":[]}',
       "INVALID_BODY",
       message("unknown field", '"commands"', "operations"),
@@ -394,49 +399,49 @@ describe("a write is refused with INVALID_HEADER", () => {
     ],
     ["a non-ASCII idempotency key", { "Idempotency-Key": "clé" }, message("invalid bare idempotency key")],
     [
-      "both an idempotency key and a session",
+      "both an Idempotency-Key and a Raftally-Session header",
       { "Idempotency-Key": "k", "Raftally-Session": "id=1,seq=1,first=1" },
       message("key and session"),
     ],
-    ["an empty session header", { "Raftally-Session": "" }, message("malformed session")],
+    ["an empty Raftally-Session header", { "Raftally-Session": "" }, message("malformed session")],
     [
-      "a session header without the field first",
+      "a Raftally-Session header that lacks its first= field",
       { "Raftally-Session": "id=1, seq=1" },
       message("malformed session"),
     ],
     [
-      "a session number twice",
+      "a Raftally-Session header with id= twice",
       { "Raftally-Session": "id=1, seq=1, first=1, id=2" },
       message("invalid session field", /id(?= is)/),
     ],
     [
-      "an unknown session field",
+      "an unknown field in Raftally-Session",
       { "Raftally-Session": "id=1, seq=1, first=1, x=2" },
       message("invalid session field", /x(?= is)/),
     ],
     [
-      "a session header whose field first exceeds its sequence number",
+      "a Raftally-Session header whose first= is larger than its seq=",
       { "Raftally-Session": "id=1, seq=1, first=2" },
       /1 <= first <= seq/,
     ],
-    ["the session ID 0", { "Raftally-Session": "id=0, seq=1, first=1" }, /id of at least 1/],
+    ["id=0 in Raftally-Session", { "Raftally-Session": "id=0, seq=1, first=1" }, /id of at least 1/],
     [
-      "a session sequence number of 16 digits",
+      "a sequence number of 16 digits in Raftally-Session",
       { "Raftally-Session": "id=1, seq=1000000000000000, first=1" },
       message("malformed session"),
     ],
     [
-      "a negative session sequence number",
+      "a negative sequence number in Raftally-Session",
       { "Raftally-Session": "id=1, seq=-1, first=1" },
       message("malformed session"),
     ],
     [
-      "If-Match on a route without conditions",
+      "If-Match on a route that supports no conditional requests",
       { "If-Match": '"1"' },
       message("condition on another route", "if-match"),
     ],
     [
-      "If-None-Match on a route without conditions",
+      "If-None-Match on a route that supports no conditional requests",
       { "If-None-Match": "*" },
       message("condition on another route", "if-none-match"),
     ],
@@ -447,7 +452,7 @@ describe("a write is refused with INVALID_HEADER", () => {
     await refuses(() => post(bench, "/v1/batch", { body, headers }), "INVALID_HEADER", detail);
   });
 
-  it("if it has a session header on POST /v1/sessions, which also refuses a body", async () => {
+  it("if it is POST /v1/sessions with a Raftally-Session header, and with INVALID_BODY if that request has a body", async () => {
     const headers = { "Raftally-Session": "id=1, seq=1, first=1" };
     await refuses(() => post(bench, "/v1/sessions", { headers }), "INVALID_HEADER");
     await refuses(() => post(bench, "/v1/sessions", { body: "{}" }), "INVALID_BODY");
@@ -556,7 +561,7 @@ describe("a request with an invalid URL", () => {
       `${INCREMENT}?by=5`,
       message("no query parameters", '"by"'),
     ],
-    ["a parameter on a batch", "POST", "/v1/batch?x", message("no query parameters", '"x"')],
+    ["a query parameter on POST /v1/batch", "POST", "/v1/batch?x", message("no query parameters", '"x"')],
     ["a parameter on POST /v1/sessions", "POST", "/v1/sessions?x=1", message("no query parameters", '"x"')],
     [
       "an unknown parameter on a counter read",

@@ -54,7 +54,7 @@ describe("parseTimestamp", () => {
     ["2024-02-29T00:00:00Z", 1_709_164_800_000],
     ["1970-01-01 00:00:00-00:44:30", 2_670_000],
     ["2024-02-29 00:00:00z", 1_709_164_800_000],
-  ])("parses %s", (text, ms) => {
+  ])("parses %s to the matching Unix time in ms", (text, ms) => {
     expect(parseTimestamp(text)).toBe(ms);
   });
 
@@ -90,7 +90,7 @@ describe("formatTimestamp", () => {
     },
   );
 
-  it("agrees with Date, whichever timestamp was formatted before", () => {
+  it("returns the same text as Date.toISOString for random sequences of times around midnight, whichever time it formatted before", () => {
     const start = fc.integer({ min: -99_999_990, max: 2_932_890 }).map((day) => day * 86_400_000);
     const offset = fc.oneof(fc.integer({ min: -1e8, max: 1e8 }), fc.constantFrom(-1, -0.5, 0, 0.5));
     fc.assert(

@@ -21,7 +21,7 @@ beforeEach(() => {
 
 const MARK = "\ufeff";
 
-describe("a byte-order mark before a body", () => {
+describe("a UTF-8 byte-order mark before a request body", () => {
   it.each([
     ["POST", INCREMENT, '{"by":5}', "hits", 5n],
     ["PUT", "/v1/counters/hits", '{"value":7}', "hits", 7n],
@@ -32,7 +32,7 @@ describe("a byte-order mark before a body", () => {
     ["POST", "/items", '[{"id":"a","tenant":"acme"}]', "items:acme", 1n],
     ["POST", "/metrics", '{"labels":["hits"],"increment":6}', "hits", 6n],
     ["POST", INCREMENT, "", "hits", 1n],
-  ])("is ignored: %s %s %s", async (method, path, body, key, value) => {
+  ])("is ignored, and the write is applied: %s %s %s", async (method, path, body, key, value) => {
     const headers = { "Content-Type": "application/json" };
     const response = await bench.api.request(path, { method, headers, body: MARK + body });
     expect(response.status).toBe(200);
@@ -40,7 +40,7 @@ describe("a byte-order mark before a body", () => {
   });
 });
 
-describe("an unparsable body is refused with an error that names the cause", () => {
+describe("an unparsable request body", () => {
   const utf16 = Buffer.from('{"by":5}', "utf16le");
   it.each<[string, string | Uint8Array, Detail]>([
     ["UTF-16 with a byte-order mark", Buffer.concat([Buffer.from([0xff, 0xfe]), utf16]), message("UTF-16")],
@@ -53,7 +53,11 @@ describe("an unparsable body is refused with an error that names the cause", () 
       message("Western code page", "13", "E9", '{"once":"café"}'),
     ],
     ["gzip without Content-Encoding", gzipSync('{"by":5}'), message("gzip")],
-    ["quotes that PowerShell took out", "{by:5}", message("no quotes", "{by:5}")],
+    [
+      "no quotes around a field name, because PowerShell removed them",
+      "{by:5}",
+      message("no quotes", "{by:5}"),
+    ],
     ["stripped quotes in a body that was cut at a space", "{by:", message("no quotes", "{by:")],
     [
       "stripped quotes in a list",
@@ -64,23 +68,30 @@ describe("an unparsable body is refused with an error that names the cause", () 
     ["single-quoted field names", "{'by': 5}", message("single quotes inside", "{'by': 5}")],
     ["single quotes around valid JSON", `'{"by":5}'`, message("single quotes around", "'{\"by\":5}'")],
     ["backslashes that a shell left", '{\\"by\\":5}', message("backslashes")],
-    ["quotes of a word processor", "{“by”:5}", message("typographic quotes")],
+    ["curly quotes from a word processor", "{“by”:5}", message("typographic quotes")],
     ["a no-break space", '{"by":\u00a05}', /'<U\+00A0>'.*; got \{"by":<U\+00A0>5\}$/],
     ["a second byte-order mark", `${MARK}${MARK}{}`, /; got <U\+FEFF>\{\}$/],
     ["nothing but a space", " ", message("blank body")],
     ["form encoding", "by=5", /; got by=5$/],
-    ["long invalid JSON, whose excerpt is truncated", `{"by":5,${"x".repeat(200)}`, /; got \{"by":5,x{72}…$/],
-  ])("if it has %s", async (_name, body, detail) => {
-    await expectRefusal(await post(bench, INCREMENT, { body }), "INVALID_JSON", detail);
-    const elsewhere = await post(bench, "/increment", { body, headers: { "Content-Type": "text/plain" } });
-    expect(await elsewhere.json()).toMatchObject({
-      code: "INVALID_JSON",
-      error: matching(detail),
-    });
-    expect(bench.service.index).toBe(0);
-  });
+    [
+      "over 200 bytes of invalid JSON, of which the message quotes only the start",
+      `{"by":5,${"x".repeat(200)}`,
+      /; got \{"by":5,x{72}…$/,
+    ],
+  ])(
+    "gets INVALID_JSON with a message that explains the problem if it has %s",
+    async (_name, body, detail) => {
+      await expectRefusal(await post(bench, INCREMENT, { body }), "INVALID_JSON", detail);
+      const elsewhere = await post(bench, "/increment", { body, headers: { "Content-Type": "text/plain" } });
+      expect(await elsewhere.json()).toMatchObject({
+        code: "INVALID_JSON",
+        error: matching(detail),
+      });
+      expect(bench.service.index).toBe(0);
+    },
+  );
 
-  it("without hanging on a body of 1 MB", async () => {
+  it("of 1 MB gets INVALID_JSON without hanging the server", async () => {
     // A scan that restarts at each character needs minutes for each of these bodies.
     const spaces = " ".repeat(500_000);
     for (const body of [`${spaces}x${spaces}x`, `{${"a".repeat(1_000_000)}"`, `'${spaces}${spaces}`]) {
@@ -88,7 +99,7 @@ describe("an unparsable body is refused with an error that names the cause", () 
     }
   });
 
-  it("with 415 for Content-Encoding: gzip, even on a route that accepts any Content-Type", async () => {
+  it("with Content-Encoding: gzip gets 415, even on a route that accepts any Content-Type", async () => {
     const headers = { "Content-Type": "text/plain", "Content-Encoding": "gzip" };
     const response = await post(bench, "/increment", { body: gzipSync("{}"), headers });
     expect(response.status).toBe(415);

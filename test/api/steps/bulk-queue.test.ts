@@ -37,7 +37,7 @@ it.each([
   { hasChecks: true, count: 4, bytes: 9_000, running: 2 },
   { hasChecks: true, count: 32, bytes: 90_000, running: 1 },
 ])(
-  "starts $running of $count bulk requests at once, and the rest later (limit checks are running: $hasChecks)",
+  "the queue of large requests starts $running of $count requests of $bytes bytes at once, and the rest later (recent limit checks: $hasChecks)",
   async ({ hasChecks, count, bytes, running }) => {
     const { send, started } = setUp(hasChecks);
     await send(count, bytes);
@@ -47,7 +47,7 @@ it.each([
   },
 );
 
-it("lets callers take turns in the queue of bulk requests as their requests finish or fail", async () => {
+it("the queue of large requests alternates between callers as requests finish or fail, so a second caller does not wait for all of the first's", async () => {
   const { send, started } = setUp(true);
   await send(5, 90_000);
   await send(1, 90_000, "b");
@@ -58,7 +58,7 @@ it("lets callers take turns in the queue of bulk requests as their requests fini
   expect(started.map(({ caller }) => caller)).toEqual(["a", "a", "b"]);
 });
 
-it("starts bulk requests at the minimum rate while the disk flush is behind, and speeds up gradually", async () => {
+it("large requests start at a minimum rate while the state's disk flush lags, and the rate rises gradually once it has caught up", async () => {
   const { send, started, load } = setUp(false);
   load.isFlushBehind[0] = 1;
   await send(20, 3_200);
@@ -69,7 +69,7 @@ it("starts bulk requests at the minimum rate while the disk flush is behind, and
   expect(started).toHaveLength(6);
 });
 
-it("refuses the busiest caller when the queue is full, and requests that have waited too long", async () => {
+it("a full queue of large requests refuses those of the caller with the most queued (OVERLOADED), and is empty after the 5 s wait limit", async () => {
   const { send, refused, queue } = setUp(true);
   await send(34, 2 ** 20);
   await send(1, 2 ** 20, "b");
@@ -84,7 +84,7 @@ it.each([
   ["dropped if its socket is destroyed", "destroyed", 0, 1],
   ["dropped if its caller closes the connection 500 ms later", "readableEnded", 500, 1],
   ["still run if its caller half-closes right after sending", "readableEnded", 0, 2],
-] as const)("a queued bulk request is %s", async (_, how, ms, runs) => {
+] as const)("a large request that waits in the queue is %s", async (_, how, ms, runs) => {
   const { send, started } = setUp(true);
   const socket = { destroyed: false, readableEnded: false };
   await send(2, 90_000, "a", socket);
@@ -106,7 +106,7 @@ function makeBusyNode() {
 }
 
 it.each(["/v1/batch", "/v1/usage", "/v1/small-values"])(
-  "while the disk flush is behind, delays only large bodies, before it parses them: %s",
+  "while the state's disk flush lags, %s queues a 5 KB body before parsing it, but responds to a 100-byte body at once",
   async (path) => {
     const { bench, metrics } = makeBusyNode();
     const send = (bytes: number) => post(bench, path, { body: "{}".padEnd(bytes) });
@@ -120,7 +120,7 @@ it.each(["/v1/batch", "/v1/usage", "/v1/small-values"])(
   },
 );
 
-it("while the disk flush is behind, delays lists of usage events inside /v1/calls, but not a single event", async () => {
+it("while the state's disk flush lags, /v1/calls queues calls with 30 usage events, but not a call with one event", async () => {
   const { bench, metrics } = makeBusyNode();
   const calls = [30, 30, 30, 1].map((length) => ({
     path: "/v1/usage",

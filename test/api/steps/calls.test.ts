@@ -39,7 +39,7 @@ it("gives each call inside /v1/calls the same response as a separate request to 
   expect(await shared.counters()).toEqual(await single.counters());
 });
 
-it("counts each check once after its policy's time zone has changed since the last request", async () => {
+it("two limit checks inside /v1/calls are each counted once if their policy's time zone has changed since the previous request", async () => {
   const bench = new LimitBench();
   await bench.put("api", { max: 5, per: "month" });
   await run(bench, [CHECK]);
@@ -48,7 +48,7 @@ it("counts each check once after its policy's time zone has changed since the la
   expect(results.map(({ body }) => body["used"]).sort()).toEqual([2, 3]);
 });
 
-it("refuses a subject over its limit without writing", async () => {
+it("a limit check inside /v1/calls is refused without a Raft log write if its subject has already used up the limit", async () => {
   const bench = new LimitBench();
   await bench.put("api", { max: 1, window: "1m" });
   for (const allowed of [true, false])
@@ -58,7 +58,7 @@ it("refuses a subject over its limit without writing", async () => {
   expect(bench.service.index).toBe(index);
 });
 
-it("refuses only the malformed calls and unsupported routes of a request, and runs the others", async () => {
+it("/v1/calls refuses only its malformed calls and those to unsupported routes, and runs the others", async () => {
   const calls = [
     null,
     { path: INCREMENT, headers: { authorization: "x" } },
@@ -69,14 +69,14 @@ it("refuses only the malformed calls and unsupported routes of a request, and ru
   expect((await run(new LimitBench(), calls)).map(({ status }) => status)).toEqual([400, 400, 404, 400, 200]);
 });
 
-it("keeps 64-bit amounts exact inside /v1/calls", async () => {
+it("an increment by 2^53 + 1 inside /v1/calls returns that exact value", async () => {
   const { bench } = new LimitBench();
   const body = `{"calls":[{"path":"${INCREMENT}","body":{"by":9007199254740993}}]}`;
   expect(await (await post(bench, "/v1/calls", { body })).text()).toContain('"value":9007199254740993');
 });
 
 it.each([CHECK, { path: INCREMENT, body: { by: 2 } }])(
-  "replays a call to $path whose idempotency key was first used in a separate request",
+  "a call to $path inside /v1/calls gets the replayed response if a separate request has already used its idempotency key",
   async (call) => {
     const bench = new LimitBench();
     await bench.put("api", { max: 5, window: "1m" });
@@ -86,7 +86,7 @@ it.each([CHECK, { path: INCREMENT, body: { by: 2 } }])(
   },
 );
 
-it("checks the permissions of each call inside /v1/calls", async () => {
+it("inside one /v1/calls request, the calls that the token may not make get 403, and the others succeed", async () => {
   const bench = new LimitBench();
   await bench.put("api", { max: 5, per: "day" });
   const settings = {
@@ -119,7 +119,7 @@ it("counts each call inside /v1/calls against the node's request rate limit", as
   expect(results.map(({ status }) => status)).toEqual([200, 200, 200, 429, 429]);
 });
 
-it("accepts 256 calls in a request, counts each in the metrics, and refuses 257", async () => {
+it("/v1/calls accepts 256 calls in a request and counts each in the metrics, but refuses 257 with 400", async () => {
   const bench = new LimitBench();
   const calls = Array(CALLS_MAX + 1).fill({ path: INCREMENT });
   expect((await bench.send("POST", "/v1/calls", { calls })).status).toBe(400);
@@ -130,7 +130,7 @@ it("accepts 256 calls in a request, counts each in the metrics, and refuses 257"
   );
 });
 
-it("the fast splitter for /v1/calls agrees with JSON.parse on every body that it accepts", () => {
+it("the fast parser for /v1/calls bodies returns the same calls as JSON.parse for every randomly edited body that it accepts", () => {
   const text = JSON.stringify({
     calls: [
       { path: INCREMENT, headers: {}, body: { by: -12 } },
@@ -154,7 +154,7 @@ it("the fast splitter for /v1/calls agrees with JSON.parse on every body that it
   fc.assert(property, { seed: 1, numRuns: 5_000 });
 });
 
-it("the fast parser for usage events gives the same results as the general parser", async () => {
+it("a usage event gets the same result whether its field order selects the fast body parser or the general one", async () => {
   const [usual, other] = [new LimitBench(), new LimitBench()];
   for (const bench of [usual, other]) await bench.put("tokens", { max: 5, per: "month" });
   const text = (...more: string[]) =>

@@ -46,7 +46,11 @@ it.each<[string, Headers, number]>([
     { Prefer: 'wait=5, FORWARD ; a="b"' },
     200,
   ],
-  ["redirects a write with the unknown preference forwarding", { Prefer: "forwarding" }, 307],
+  [
+    "redirects a write with Prefer: forwarding, which is not the keyword forward",
+    { Prefer: "forwarding" },
+    307,
+  ],
   [
     "redirects a write if forward is only another preference's value or parameter",
     { Prefer: "a=forward; forward" },
@@ -57,7 +61,7 @@ it.each<[string, Headers, number]>([
     { Prefer: 'a="x\\", forward, y"' },
     307,
   ],
-  ["forwards a write with a token", SHOP, 200],
+  ["forwards a write that has an API token, without a redirect", SHOP, 200],
   ["redirects a write with a token and Prefer: redirect", { ...SHOP, Prefer: "redirect" }, 307],
   [
     "redirects a write with a token and Redirect among other preferences",
@@ -80,7 +84,7 @@ it.each<[string, Headers, number]>([
   ]);
 });
 
-describe("a follower whose tokens may be stale", () => {
+describe("a follower whose copy of the API tokens may be stale", () => {
   /** The follower has read the tokens, and has then lost contact with the leader. */
   async function makeStale(url?: string): ReturnType<typeof makeFollower> {
     const bench = await makeFollower({ writes: "forward" }, url);
@@ -90,7 +94,7 @@ describe("a follower whose tokens may be stale", () => {
     return bench;
   }
 
-  it("forwards nothing while it cannot refresh its tokens", async () => {
+  it("responds NO_LEADER, and forwards no write to the leader, while its read to refresh the tokens times out", async () => {
     const bench = await makeStale();
     bench.service.refuseReads = TIMEOUT;
     const operator = { Authorization: `Bearer ${OPERATOR}` };
@@ -107,22 +111,25 @@ describe("a follower whose tokens may be stale", () => {
   });
 
   it.each([
-    ["is revoked", undefined, "TOKEN_REQUIRED"],
+    ["was revoked", undefined, "TOKEN_REQUIRED"],
     ["has lost its permission", { hash: hashOfToken("shop"), may: { count: ["other"] } }, "NOT_ALLOWED"],
-  ] as const)("refuses a token that %s according to the cluster", async (_, value, code) => {
-    const bench = await makeStale();
-    const { service } = bench;
-    const read = service.read.bind(service);
-    // The follower applies the change only when a linearizable read makes it catch up.
-    vi.spyOn(service, "read").mockImplementation(async (query, consistency) => {
-      if (consistency === "linearizable") await set(bench, "token:shop", value);
-      return await read(query, consistency);
-    });
-    await expectRefusal(await post(bench, INCREMENT, { headers: SHOP }), code);
-    expect(bench.forward).not.toHaveBeenCalled();
-  });
+  ] as const)(
+    "catches up first, and then refuses a write whose token %s in the meantime",
+    async (_, value, code) => {
+      const bench = await makeStale();
+      const { service } = bench;
+      const read = service.read.bind(service);
+      // The follower applies the change only when a linearizable read makes it catch up.
+      vi.spyOn(service, "read").mockImplementation(async (query, consistency) => {
+        if (consistency === "linearizable") await set(bench, "token:shop", value);
+        return await read(query, consistency);
+      });
+      await expectRefusal(await post(bench, INCREMENT, { headers: SHOP }), code);
+      expect(bench.forward).not.toHaveBeenCalled();
+    },
+  );
 
-  it("leaves authentication to the leader below cluster version 4, and forwards the token", async () => {
+  it("forwards a write with its Authorization header over HTTP, for the leader to authenticate, below cluster version 4", async () => {
     const leader = await fake(counted);
     const bench = await makeStale(leader.url);
     bench.service.about = { ...bench.service.about, clusterVersion: 3 };
@@ -133,7 +140,7 @@ describe("a follower whose tokens may be stale", () => {
   });
 });
 
-it("leaves the audit log to the leader if the request was forwarded over HTTP", async () => {
+it("a follower writes no audit log line for a leadership transfer request that it forwards to the leader over HTTP", async () => {
   const onOperated = vi.fn();
   const { url } = await fake(counted);
   const bench = await makeFollower({ writes: "forward", onOperated }, url);

@@ -30,7 +30,7 @@ it.each([
 );
 
 it.each([{ key: "pears" }, { event: "order-8" }, { per: "day" }, { hold: "1m" }])(
-  "EVENT_CONFLICT names the earlier request's amount, even if the batch first has a similar operation with %j",
+  "EVENT_CONFLICT for an event ID reused from an earlier request names that request's amount, even after a batch operation that differs only in %j",
   async (other) => {
     await api.ok("POST", "/v1/batch", { operations: [{ ...LINE, by: -5 }] });
     const response = await api.send("POST", "/v1/batch", { operations: [{ ...LINE, ...other }, LINE] });
@@ -38,7 +38,7 @@ it.each([{ key: "pears" }, { event: "order-8" }, { per: "day" }, { hold: "1m" }]
   },
 );
 
-it("explains why a confirmed hold cannot be released", async () => {
+it("releasing an event that is already counted gets HOLD_NOT_FOUND, with a message that explains why it cannot be released", async () => {
   await api.increment("a", { event: "e" });
   const response = await api.send("POST", "/v1/counters/a/release", { event: "e" });
   await expectRefusal(response, "HOLD_NOT_FOUND", message("not releasable"));
@@ -65,17 +65,20 @@ it.each<[string, string, object?]>([
 it.each([
   [INCREMENT, {}],
   ["/v1/limit", LIMITS[0]],
-])("lists a write token's allowed prefixes when it is refused at %s", async (path, body) => {
-  const settings = {
-    access: { may: {} },
-    "token:shop": { hash: hashOfToken("t"), may: { write: ["stock:"] } },
-  };
-  for (const [name, value] of Object.entries(settings))
-    await api.service.write({ operation: { kind: "setting", name, value: JSON.stringify(value) } });
-  const response = await api.send("POST", path, body, { Authorization: "Bearer t" });
-  const problem = await expectRefusal(response, "NOT_ALLOWED", message("write prefixes", "shop", "stock:"));
-  expect(problem["prefixes"]).toEqual(["stock:"]);
-});
+])(
+  "a token that writes outside its key prefixes at %s gets NOT_ALLOWED, which lists the prefixes that it may write",
+  async (path, body) => {
+    const settings = {
+      access: { may: {} },
+      "token:shop": { hash: hashOfToken("t"), may: { write: ["stock:"] } },
+    };
+    for (const [name, value] of Object.entries(settings))
+      await api.service.write({ operation: { kind: "setting", name, value: JSON.stringify(value) } });
+    const response = await api.send("POST", path, body, { Authorization: "Bearer t" });
+    const problem = await expectRefusal(response, "NOT_ALLOWED", message("write prefixes", "shop", "stock:"));
+    expect(problem["prefixes"]).toEqual(["stock:"]);
+  },
+);
 
 const CART_LINE = { key: "plums", by: -2, min: 0, once: "order-7" };
 
@@ -98,7 +101,7 @@ it.each([
   { by: -2, version: NEWEST_VERSION },
   { by: -3, version: FIFTH_RELEASE.clusterVersion },
 ])(
-  "skips a batch's second operation (by $by) for one deduplication ID at cluster version $version, with a warning",
+  "a batch that adds -2 and then $by under one deduplication ID applies only the first, with a warning, at cluster version $version",
   async ({ by, version }) => {
     api.service.logVersion = version;
     await api.ok("PUT", "/v1/counters/plums", { value: 3 });
@@ -117,9 +120,12 @@ it.each([
 it.each([
   [{ op: "release", key: "plums", once: "order-7" }],
   [{ op: "resize", key: "plums", once: "order-7", by: -3 }],
-])("accepts another amount for a hold's deduplication ID in the same batch after %j", async (change) => {
-  await api.ok("PUT", "/v1/counters/plums", { value: 3 });
-  const operations = [{ ...CART_LINE, hold: "1m" }, change, { ...CART_LINE, by: -3 }];
-  expect(await api.ok("POST", "/v1/batch", { operations })).not.toHaveProperty("warnings");
-  expect(await api.counters()).toEqual({ plums: 0 });
-});
+])(
+  "a batch may reuse a hold's deduplication ID with another amount, without a warning, after it has changed the hold with %j",
+  async (change) => {
+    await api.ok("PUT", "/v1/counters/plums", { value: 3 });
+    const operations = [{ ...CART_LINE, hold: "1m" }, change, { ...CART_LINE, by: -3 }];
+    expect(await api.ok("POST", "/v1/batch", { operations })).not.toHaveProperty("warnings");
+    expect(await api.counters()).toEqual({ plums: 0 });
+  },
+);

@@ -9,8 +9,8 @@ import { cases } from "../../support/cases.ts";
 
 const AT = { index: 12, term: 3 };
 
-describe("the answer to a batch", () => {
-  it("has each result, with exact values beyond 2^53", () => {
+describe("the JSON response to a batch of increments", () => {
+  it("has each operation's key, revision and value, with exact digits beyond 2^53", () => {
     const start = fc.constantFrom(0n, -3n, 2n ** 53n - 2n, INT64_MAX - 40n);
     const one = fc.record({ key: fc.constantFrom("a", 'quoted "é"'), by: fc.constantFrom(1n, -2n, 5n) });
     fc.assert(

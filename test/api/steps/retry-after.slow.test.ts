@@ -55,7 +55,7 @@ function hangReads(): void {
   });
 }
 
-describe("a full daily limit of 100, with holds of 30 for 5 s and 40 for 9 s,", () => {
+describe("a daily limit of 100 that is full, partly with a hold of 30 that expires in 5 s and one of 40 in 9 s,", () => {
   const DAILY = { per: "day", max: 100 };
   beforeEach(() =>
     prepare(
@@ -77,27 +77,27 @@ describe("a full daily limit of 100, with holds of 30 for 5 s and 40 for 9 s,", 
     expect(await waitOf(send("allocate", { ...DAILY, count: by }))).toBe(waitMs);
   });
 
-  it("still reports the reset as `expiresAt`", async () => {
+  it("refuses an increment with a retry time of 5 s, but with the end of the day as `expiresAt`", async () => {
     expect(await (await send("increment", DAILY)).json()).toMatchObject({
       retryAfterMs: 5_000,
       expiresAt: "2030-02-01T00:00:00.000Z",
     });
   });
 
-  it("tells a backdated event to wait for expiring holds, but not for the next period", async () => {
+  it("gives a refused backdated increment a retry time if expiring holds make room for it, but none if only the next day would", async () => {
     const event = { ...DAILY, at: "2030-01-31T09:00:00Z" };
     expect(await waitOf(send("increment", event))).toBe(5_000);
     expect(await waitOf(send("increment", { ...event, by: 71 }))).toBeUndefined();
   });
 
-  it("lets a resize wait only for holds that expire before its own", async () => {
+  it("gives a refused enlargement of a hold a retry time only if enough other holds expire before that hold does", async () => {
     expect(await waitOf(send("resize", { ...DAILY, once: "late", by: 70 }))).toBe(5_000);
     expect(await waitOf(send("resize", { ...DAILY, once: "late", by: 71 }))).toBeUndefined();
     expect(await waitOf(send("resize", { ...DAILY, once: "early", by: 31 }))).toBeUndefined();
   });
 
   it.each(["Idempotency-Key", "Raftally-Session"])(
-    "applies a retry with the same %s after the wait, once",
+    "applies a refused increment exactly once when it is retried with the same %s after the retry time",
     async (name) => {
       await post(bench, "/v1/sessions");
       const headers = { [name]: name === "Idempotency-Key" ? "k" : "id=1, seq=1, first=1" };
@@ -113,17 +113,17 @@ describe("a full daily limit of 100, with holds of 30 for 5 s and 40 for 9 s,", 
     },
   );
 
-  it("sets Retry-After to the period's end if the holds cannot be read", async () => {
+  it("refuses an increment with the end of the day as Retry-After if reading the holds fails", async () => {
     bench.service.refuseReads = { kind: "failed", code: "OVERLOADED", detail: "busy", retryAfterMs: 1 };
     expect(await waitOf(send("increment", DAILY))).toBe(DAY_END_MS);
   });
 
-  it("sets Retry-After to the period's end if the read of the holds hangs", async () => {
+  it("refuses an increment with the end of the day as Retry-After if reading the holds hangs", async () => {
     hangReads();
     expect(await waitOf(send("increment", DAILY))).toBe(DAY_END_MS);
   });
 
-  it("reads the holds locally on the leader, and linearizably on a follower", async () => {
+  it("computes a refusal's Retry-After from a local read of the holds on the leader, and from a linearizable read on a follower", async () => {
     await send("increment", DAILY);
     expect(bench.service.reads.at(-1)).toMatchObject({ consistency: "stale", minIndex: bench.service.index });
     bench.service.about = { role: "follower", leader: { id: nodeId("n2"), url: "http://127.0.0.1:4001" } };
@@ -133,7 +133,7 @@ describe("a full daily limit of 100, with holds of 30 for 5 s and 40 for 9 s,", 
 });
 
 describe("a counter without holds", () => {
-  it("sends no Retry-After for an amount that cannot fit even after the counter expires", async () => {
+  it("refuses an increment without Retry-After if the amount would not fit even after the counter expires", async () => {
     await prepare({ by: 2, expires: "1m" });
     expect(await waitOf(send("increment", { by: 3, max: 3 }))).toBe(60_000);
     expect(await waitOf(send("increment", { by: 4, max: 3 }))).toBeUndefined();
@@ -142,7 +142,7 @@ describe("a counter without holds", () => {
     expect(holdReads()).toEqual([]);
   });
 
-  it("replays a refusal for its idempotency key, even if the stock has been refilled and other holds have expired", async () => {
+  it("replays a refused decrement's 409 for its idempotency key, even after the counter is refilled and another counter's hold has expired", async () => {
     await prepare({ key: "other", once: "m", hold: "1s" }, { once: "paid", hold: "1h" });
     await send("confirm", { once: "paid" });
     const order = () => send("increment", { by: -2, min: 0 }, { "Idempotency-Key": "k" });
@@ -154,13 +154,13 @@ describe("a counter without holds", () => {
   });
 });
 
-it("sets Retry-After to the expiry of the holds that reserve the stock, if that frees enough", async () => {
+it("a decrement that is refused because stock is on hold gets the hold's expiry as Retry-After, or none if that would not free enough", async () => {
   await prepare({ by: 3 }, { by: -2, once: "cart", hold: "15m" });
   expect(await waitOf(send("increment", { by: -3, min: 0 }))).toBe(900_000);
   expect(await waitOf(send("increment", { by: -4, min: 0 }))).toBeUndefined();
 });
 
-it("does not count a hold that the batch itself releases twice when it computes Retry-After", async () => {
+it("a refused batch that releases a hold and then increments gets a Retry-After that does not count the released hold's expiry as further room", async () => {
   await prepare({ by: 2, once: "own", hold: "1s" }, { by: 8, once: "other", hold: "2s" });
   const swap = [
     { op: "release", key: "a", once: "own" },
@@ -169,7 +169,7 @@ it("does not count a hold that the batch itself releases twice when it computes 
   expect(await waitOf(batch(swap))).toBe(2_000);
 });
 
-it("sets Retry-After to the first time at which all counters of a batch have room", async () => {
+it("a refused batch on two counters with expiring holds gets, as Retry-After, the first time at which both have room", async () => {
   // The counter `a` has room from 1 s to 2 s, and from 4 s on.
   await prepare({ once: "x", hold: "1s" }, { by: -1, once: "y", hold: "2s" }, { once: "z", hold: "4s" });
   await prepare({ key: "b", once: "x", hold: "3s" });
@@ -177,7 +177,7 @@ it("sets Retry-After to the first time at which all counters of a batch have roo
   expect(await waitOf(batch(["a", "b"].map((key) => ({ key, max: 1 }))))).toBe(4_000);
 });
 
-describe("a flood of refusals", () => {
+describe("many increments that are refused because holds fill the counter", () => {
   async function fill(count: number): Promise<void> {
     for (let first = 0; first < count; first += 1_000) {
       const changes = Array.from({ length: Math.min(count, 1_000) }, (_, at): Change => {
@@ -188,7 +188,7 @@ describe("a flood of refusals", () => {
     }
   }
 
-  it("shares one scan of 2,000 holds to compute Retry-After, and scans again a second later", async () => {
+  it("compute their Retry-After from one shared read of its 2,000 holds, which is repeated a second later", async () => {
     await fill(2_000);
     for (let by = 1; by <= 20; by++)
       expect(await waitOf(send("increment", { by, max: 2_000 }))).toBe(60_000 + by - 1);
@@ -201,7 +201,7 @@ describe("a flood of refusals", () => {
     expect(await waitOf(send("increment", { max: 2_000 })), "from the last scan").toBe(58_001);
   });
 
-  it("on a counter with few holds shares reads of the holds for Retry-After, but uses no read from before the refusal", async () => {
+  it("share reads of its two holds to compute Retry-After, but never use a read that began before their own refusal", async () => {
     await fill(2);
     const read = bench.service.read.bind(bench.service);
     let open = (): void => undefined;

@@ -38,20 +38,56 @@ async function setUp() {
 const LOADS = [
   {
     path: "/v1/calls",
+    each: "16 limits each",
     body: shared("/v1/limit", { limits: list(16, RULE) }),
     requests: 1,
     all: 256,
     turn: 16,
   },
-  { path: "/v1/calls", body: shared("/v1/usage", events(4)), requests: 1, all: 256, turn: 64 },
-  { path: "/v1/calls", body: shared("/v1/counters/k/increment"), requests: 2, all: 512, turn: 256 },
-  { path: "/v1/limit", body: { limits: list(16, RULE) }, requests: 20, all: 20, turn: 16 },
-  { path: "/v1/batch", body: { operations: list(128, { key: "k" }) }, requests: 4, all: 4, turn: 2 },
-  { path: "/items", body: list(256, { id: "i", tenant: "t" }), requests: 4, all: 4, turn: 1 },
+  {
+    path: "/v1/calls",
+    each: "4 events each",
+    body: shared("/v1/usage", events(4)),
+    requests: 1,
+    all: 256,
+    turn: 64,
+  },
+  {
+    path: "/v1/calls",
+    each: "1 increment each",
+    body: shared("/v1/counters/k/increment"),
+    requests: 2,
+    all: 512,
+    turn: 256,
+  },
+  {
+    path: "/v1/limit",
+    each: "16 limits each",
+    body: { limits: list(16, RULE) },
+    requests: 20,
+    all: 20,
+    turn: 16,
+  },
+  {
+    path: "/v1/batch",
+    each: "128 increments each",
+    body: { operations: list(128, { key: "k" }) },
+    requests: 4,
+    all: 4,
+    turn: 2,
+  },
+  {
+    path: "/items",
+    each: "256 items each",
+    body: list(256, { id: "i", tenant: "t" }),
+    requests: 4,
+    all: 4,
+    turn: 1,
+  },
 ];
 
 it.for(LOADS)(
-  "starts all $all writes to $path at once if no other caller is active",
+  "starts all of a caller's $all writes to $path ($each) at once if no other caller is active",
   async ({ path, body, requests, all }) => {
     const { flood } = await setUp();
     expect(await flood("a", path, body, requests)).toBe(all);
@@ -59,7 +95,7 @@ it.for(LOADS)(
 );
 
 it.for(LOADS)(
-  "starts only $turn of one caller's $all writes to $path, so that another caller's check need not wait",
+  "while a second caller is active, only $turn of a caller's $all writes to $path ($each) start, and the second caller's check starts at once",
   async ({ path, body, requests, turn }) => {
     const { flood } = await setUp();
     await flood("b", "/v1/limit", RULE, 1);
@@ -68,7 +104,7 @@ it.for(LOADS)(
   },
 );
 
-it("refuses a request that has waited 5 s for its turn", async () => {
+it("a request gets OVERLOADED after it has waited 5 s behind its caller's unfinished writes while another caller is active", async () => {
   const { flood, send } = await setUp();
   await flood("b", "/v1/limit", RULE, 1);
   await flood("a", "/v1/calls", shared("/v1/limit", { limits: list(16, RULE) }), 4);

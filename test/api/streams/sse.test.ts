@@ -34,7 +34,7 @@ async function open(options: SseOptions = {}): Promise<Opened> {
   return { stream, reader };
 }
 
-it("formats an event with its name, ID and one data field for each line", () => {
+it("formats a server-sent event with its name, its ID and one data field for each line of text", () => {
   expect(eventText({ event: "change", id: "7", data: "one\ntwo" })).toBe(
     "event: change\nid: 7\ndata: one\ndata: two\n\n",
   );
@@ -42,7 +42,7 @@ it("formats an event with its name, ID and one data field for each line", () => 
   expect(eventText({ retryMs: 250, data: "" })).toBe("retry: 250\ndata: \n\n");
 });
 
-it("delivers what is sent before and after the headers have left, in order", async () => {
+it("delivers server-sent events in order, whether they are sent before or after the response headers", async () => {
   const api = new Hono<ApiEnv>();
   let late: SseStream | undefined;
   api.get("/", (context) => {
@@ -109,7 +109,7 @@ it("ends the stream when the client disconnects", async () => {
   expect(stream.isOver).toBe(true);
 });
 
-it("delivers the pending events and closes cleanly when the stream is ended", async () => {
+it("delivers the pending events and closes the response cleanly when the server ends an event stream", async () => {
   const { stream, reader } = await open();
   stream.send(eventText({ data: "last words" }));
   stream.end();
@@ -118,7 +118,7 @@ it("delivers the pending events and closes cleanly when the stream is ended", as
   expect(reader.isWhole).toBe(true);
 });
 
-it("ends cleanly when the server stops, without delaying the shutdown", async () => {
+it("an open event stream ends cleanly when the server stops, without delaying the shutdown", async () => {
   const { reader } = await open();
   await server?.close(3_600_000);
   await reader.untilOver();

@@ -25,7 +25,7 @@ async function add(key: string, times: number = 1): Promise<void> {
   for (let time = 0; time < times; time++) await cluster.write({ kind: "add", key, by: 1n });
 }
 
-describe("watchers of a real cluster", { timeout: PATIENT_MS }, () => {
+describe("clients that watch counter changes on a real cluster", { timeout: PATIENT_MS }, () => {
   it("receive the same changes from the leader and from each follower", async () => {
     const all = await Promise.all(["n1", "n2", "n3"].map((id) => watch(id)));
     await add("hot", 50);
@@ -74,7 +74,7 @@ describe("watchers of a real cluster", { timeout: PATIENT_MS }, () => {
     expect([...watcher.resyncs, ...again.resyncs]).toEqual([]);
   });
 
-  it("get a resync from a restarted node, unless they are already at its latest revision", async () => {
+  it("are told to reread the counters (resync) when they resume on a restarted node, unless they already have its latest revision", async () => {
     await add("a", 3);
     const [follower] = await cluster.followers();
     await until(() => follower.service.status().revision === 3, "the follower has applied everything");
@@ -92,7 +92,7 @@ describe("watchers of a real cluster", { timeout: PATIENT_MS }, () => {
     expect(current.resyncs).toEqual([]);
   });
 
-  it("can list the counters on any node with their opening index as minIndex, and miss no write", async () => {
+  it("see all earlier writes in a stale read on any node if they pass the log index from their stream's first event as minIndex", async () => {
     await add("a", 3);
     const watcher = await watch("n1");
     const index = Number(watcher.opened?.["index"]);

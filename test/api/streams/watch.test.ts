@@ -51,7 +51,7 @@ async function hasAsked({ service, url }: Served, before: number): Promise<boole
 }
 
 describe("a watch (the stream of counter changes)", () => {
-  it("says whether a deleted counter has expired", async () => {
+  it("marks the deletion of a counter with expired: true if its TTL ran out, but not if a client deleted it", async () => {
     const bench = await serve();
     bench.service.time = 1_000;
     await change(bench, { kind: "add", key: "ends", by: 1n, expiry: { afterMs: 60_000 } });
@@ -86,7 +86,7 @@ describe("a watch (the stream of counter changes)", () => {
     ]);
   });
 
-  it("of one key opens with the counter's current value, exact beyond 2^53", async () => {
+  it("for a single key starts with an event that has the counter's current value, exact even beyond 2^53", async () => {
     const bench = await serve();
     await change(bench, add("a", 2n ** 62n + 1n));
     const [opened] = (await watch(bench, "?key=a")).stream.events;
@@ -107,7 +107,7 @@ describe("a watch (the stream of counter changes)", () => {
     expect(prefix.changes.map((told) => told.key)).toEqual(["a:2", "a:1"]);
   });
 
-  it("combines a burst on one counter into its latest value, with the range that it covers", async () => {
+  it("merges 100 quick increments of one counter into one event, with the latest value and the revision range 1 to 100", async () => {
     const bench = await serve({ watch: { pollMs: 200 } });
     const watcher = await watch(bench);
     for (let time = 0; time < 100; time++) await change(bench, add("hot"));
@@ -159,7 +159,7 @@ describe("a watch (the stream of counter changes)", () => {
     );
   });
 
-  it("sends resync if the missed changes are no longer available, and continues from the current revision", {
+  it("tells a resuming client to reread the counters (resync) if the node no longer has the missed changes, and continues from the current revision", {
     timeout: 30_000,
   }, async () => {
     const bench = await serve();
@@ -181,7 +181,7 @@ describe("a watch (the stream of counter changes)", () => {
     expect(other.resyncs).toEqual([]);
   });
 
-  it("waits on a lagging node, but gets resync for a revision that the cluster has never reached", async () => {
+  it("that resumes ahead of a lagging node waits for it, but tells the client to reread the counters if the cluster never reached that revision", async () => {
     const bench = await serve();
     await change(bench, add("a"));
     const watcher = await watch(bench, "", 1_000);
@@ -200,7 +200,7 @@ describe("a watch (the stream of counter changes)", () => {
     expect(patient.resyncs).toEqual([]);
   });
 
-  it("gets resync for a revision that the cluster has never reached, even if the first check times out", async () => {
+  it("tells the client to reread the counters if it resumes from a revision that the cluster never reached, even if the first read to verify that times out", async () => {
     const bench = await serve();
     await change(bench, add("a"));
     await watch(bench);
@@ -215,7 +215,7 @@ describe("a watch (the stream of counter changes)", () => {
     expect(watcher.changes[0]).toMatchObject({ from: 2, to: 2, value: 2 });
   });
 
-  it("catches up in batches when it is far behind, while other watchers stay up to date", async () => {
+  it("that starts 200 changes behind receives all of them in order, while another watch still receives new changes", async () => {
     const bench = await serve({ watch: { pollMs: 20, changesMax: 10 } });
     const live = await watch(bench);
     for (let at = 0; at < 200; at++) await change(bench, add(`k${at}`));
@@ -235,7 +235,7 @@ describe("a watch (the stream of counter changes)", () => {
     await watcher.stream.until(({ comments }) => comments.length >= 2);
   });
 
-  it("shares one read of the state among 20 watchers for each change", async () => {
+  it("costs one shared read of the state machine for a change, not 20, when 20 clients are watching", async () => {
     const bench = await serve();
     const all = await Promise.all(
       Array.from({ length: 20 }, (_, at) => watch(bench, at % 2 ? "" : "?key=a")),
@@ -251,7 +251,7 @@ describe("a watch (the stream of counter changes)", () => {
     await again.until(({ at }) => at === 3);
   });
 
-  it("disconnects a client that does not read", async () => {
+  it("disconnects a client that has stopped reading once its send buffer is full", async () => {
     const bench = await serve({ watch: { pollMs: 1, bufferBytesMax: 20_000 } });
     const watcher = await watch(bench);
     watcher.stream.pause();
@@ -312,7 +312,7 @@ describe("a watch (the stream of counter changes)", () => {
     await expectRefusal(await get(refused, "/v1/watch"), "READ_TIMEOUT");
   });
 
-  it("frees the watcher slot of a client that disconnects", async () => {
+  it("no longer counts against the limit of concurrent watches after its client disconnects", async () => {
     const bench = await serve({ watch: { pollMs: 5, watchersMax: 2 } });
     for (let time = 0; time < 10; time++) {
       const reader = await EventReader.open(`${bench.url}/v1/watch`);

@@ -79,7 +79,7 @@ async function start(policy: object = {}, tickMs = 2) {
   };
 }
 
-it("posts a notice and a closed billing period with the same data as the polling routes return", async () => {
+it("a webhook receives a usage alert and a closed billing period with the same data as GET /v1/notices and GET /v1/usage return", async () => {
   const { client, add, use, pass } = await start();
   const receiver = await add();
   await use("a/é", 130, { label: "large" });
@@ -98,7 +98,7 @@ it("posts a notice and a closed billing period with the same data as the polling
   });
 });
 
-it("sends only billing periods that end after the webhook's start, and warns of those it leaves out", async () => {
+it("a webhook receives only billing periods that end after its start time, and adding it warns of the periods that it will miss", async () => {
   const { client, add, use, pass } = await start();
   await client.policies.put("images", { max: 5, per: "day" });
   await use("march", 90);
@@ -118,7 +118,7 @@ it("sends only billing periods that end after the webhook's start, and warns of 
   expect(earlier.fields("period.closed", "subject").sort()).toEqual(["april", "march"]);
 });
 
-it("sends each period of several policies once, across pages and restarts", async () => {
+it("a webhook receives all 120 closed billing periods of two policies, even if the sender restarts midway", async () => {
   const { client, add, use, pass, restart, status } = await start();
   await client.policies.put("tokens-2", { max: 100, per: "month", lateEvents: "3d" });
   const receiver = await add();
@@ -135,7 +135,7 @@ it("sends each period of several policies once, across pages and restarts", asyn
   await until(async () => receiver.fields("notice", "subject").length === 1 && (await status())?.lagMs === 0);
 });
 
-it("sets a message aside if the receiver refuses it, sends the later ones, and retries it with the same ID", async () => {
+it("a message that a webhook's receiver refuses with 500 does not block later ones, and is retried with the same ID", async () => {
   const { add, use, pass, status, restart } = await start();
   const receiver = await add();
   receiver.respond = ({ data }) => (data["subject"] === "a" ? 500 : 200);
@@ -153,7 +153,7 @@ it("sets a message aside if the receiver refuses it, sends the later ones, and r
   expect(new Set(receiver.attempts.map(({ id }) => id)).size).toBe(4);
 });
 
-it("sends an invoice that was failing when the leader changed", async () => {
+it("a closed billing period that a webhook's receiver was refusing is still delivered after the sender restarts, as on a leader change", async () => {
   const { add, use, pass, status, restart } = await start({}, 50);
   const receiver = await add();
   receiver.respond = ({ type }) => (type === "notice" ? 200 : 503);
@@ -167,7 +167,7 @@ it("sends an invoice that was failing when the leader changed", async () => {
   expect(receiver.fields("period.closed", "subject")).toEqual(["a"]);
 });
 
-it("pauses delivery at the limit of failed messages awaiting a retry, and loses none", async () => {
+it("a webhook gets no new messages while 32 failed ones await a retry, and gets all of them once its receiver recovers", async () => {
   const { add, use, pass, status } = await start();
   const [failing, other] = [await add(), await add({ name: "other" })];
   failing.respond = () => 400;
@@ -181,7 +181,7 @@ it("pauses delivery at the limit of failed messages awaiting a retry, and loses 
   await until(() => failing.fields("period.closed", "key").length === PARKED_MAX + 5);
 });
 
-it("is not delayed by another webhook's receiver that never responds", async () => {
+it("a webhook's messages are delivered while another webhook's receiver never responds", async () => {
   const { add, use } = await start();
   const [silent, other] = [await add(), await add({ name: "other" })];
   silent.respond = () => undefined;
@@ -190,7 +190,7 @@ it("is not delayed by another webhook's receiver that never responds", async () 
   expect(silent.attempts).toHaveLength(1);
 });
 
-it("notifies the receiver of a gap if notices and billing periods expired before delivery", async () => {
+it('a webhook receives "gap" messages, which report lost data, if usage alerts and billing periods expired while the sender was down', async () => {
   const { add, use, pass, restart, cluster } = await start({ expires: "5d" });
   const receiver = await add();
   await use("first", 90);
@@ -208,7 +208,7 @@ it("notifies the receiver of a gap if notices and billing periods expired before
   expect(receiver.fields("gap", "lost")).toEqual(["notices", "periods"]);
 });
 
-it("sends a gap message instead of retrying a failed message whose content has expired", async () => {
+it('a webhook receives a "gap" message, which reports lost data, instead of the retry of a failed billing period that has since expired', async () => {
   const { add, use, pass, status, restart } = await start({ expires: "5d", notifyAt: undefined });
   const receiver = await add();
   receiver.respond = ({ type }) => (type === "gap" ? 200 : 500);
@@ -222,7 +222,7 @@ it("sends a gap message instead of retrying a failed message whose content has e
   );
 });
 
-it("sends a period again, under a new ID, if a clock reset has reopened it", async () => {
+it("a webhook receives a billing period again, with its new usage and a new ID, if setting the cluster's clock back reopened the period", async () => {
   const { add, use, pass, resetClock, status } = await start({ notifyAt: undefined });
   const receiver = await add();
   receiver.respond = ({ data }) => (data["subject"] === "parked" && data["used"] === 1 ? 500 : 200);
@@ -237,7 +237,7 @@ it("sends a period again, under a new ID, if a clock reset has reopened it", asy
   expect(receiver.fields("period.closed", "used")).toEqual([1, 51, 51]);
 });
 
-it("moves a webhook's start back when the clock is reset, if it was added while the clock was ahead", async () => {
+it("a webhook that was added while the cluster's clock was ahead has its start time moved back by a clock reset, and receives later messages", async () => {
   const { add, use, pass, resetClock, status } = await start();
   await pass("09-01");
   const receiver = await add();
@@ -248,7 +248,7 @@ it("moves a webhook's start back when the clock is reset, if it was added while 
   await until(() => receiver.accepted.length === 2);
 });
 
-it("sends the periods of a deleted policy, and not again after the policy is re-created", async () => {
+it("a webhook receives the closed billing periods of a deleted policy, and not again after the policy is re-created", async () => {
   const { client, add, use, pass, restart } = await start();
   const receiver = await add();
   await use("march", 1);
@@ -264,7 +264,7 @@ it("sends the periods of a deleted policy, and not again after the policy is re-
   expect(receiver.accepted.map(({ data }) => data["subject"])).toEqual(["march", "april"]);
 });
 
-it("sends a gap message if notices since the webhook's start have already expired", async () => {
+it('a webhook that is added with a past start time receives a "gap" message if usage alerts since that time have already expired', async () => {
   const { add, use, pass } = await start({ lateEvents: undefined });
   await use("lost", 90);
   await pass("05-20");
@@ -272,7 +272,7 @@ it("sends a gap message if notices since the webhook's start have already expire
   await until(() => receiver.fields("gap", "lost").includes("notices"));
 });
 
-it("follows no redirect of the receiver, and stops reading an endless response", async () => {
+it("webhook delivery counts a receiver's redirect as a failure without following it, and closes a response that never ends", async () => {
   const { add, use, status } = await start();
   const [receiver, elsewhere] = [await add(), await Receiver.start()];
   elsewhere.secret = receiver.secret;
@@ -290,7 +290,7 @@ it("follows no redirect of the receiver, and stops reading an endless response",
   expect(elsewhere.attempts).toEqual([]);
 });
 
-it("signs with both secrets after a rotation, and shows neither again", async () => {
+it("after a webhook's secret is rotated, messages verify with the old and the new secret, and neither appears in /v1/webhooks or /metrics", async () => {
   const { client, add, use, cluster } = await start();
   const receiver = await add();
   const old = receiver.secret;
@@ -322,7 +322,7 @@ it("removing a webhook also deletes its stored progress and failed messages", as
   });
 });
 
-it("lets only the operator register a valid URL under a new name, from cluster version 7", async () => {
+it("adding a webhook is refused for a non-operator, an invalid URL, a used name, a ninth webhook, or a cluster version below 7", async () => {
   const { client, connect, service } = memoryCluster();
   const url = "http://127.0.0.1:1/";
   const code = (call: Promise<unknown>) =>
@@ -354,7 +354,7 @@ it("lets only the operator register a valid URL under a new name, from cluster v
   expect(await code(client.webhooks.add(url, { timeoutMs: 300 }))).toBe("UPGRADE_PENDING");
 });
 
-it("adds, lists, rotates and removes a webhook on the command line", async () => {
+it("the commands webhook add, list, rotate and remove print the secret, the delivery state and a new secret, and a second remove exits with 1", async () => {
   const { cluster, use, status } = await start({ lateEvents: undefined });
   vi.stubGlobal("fetch", cluster.fetch);
   onTestFinished(() => void vi.unstubAllGlobals());
@@ -375,7 +375,7 @@ it("adds, lists, rotates and removes a webhook on the command line", async () =>
 });
 
 it.for(["update", "retry"])(
-  "sends failed and waiting messages at once after the command webhook %s",
+  "a webhook's failed and queued messages are sent at once after a webhook %s, although the receiver asked to wait an hour",
   async (command) => {
     const { client, add, use, pass, status } = await start({}, 100);
     const [first, second] = [await add(), await Receiver.start()];
@@ -402,7 +402,7 @@ it.for(["update", "retry"])(
   },
 );
 
-it("reports what a removed webhook had not delivered, and the start time from which a new one resends it", async () => {
+it("removing a webhook reports its undelivered messages, and a start time with which a new webhook receives them", async () => {
   const { client, cluster, add, use, pass, status, restart } = await start();
   (await add()).respond = ({ data }) => (data["subject"] === "parked" ? 500 : 200);
   for (const subject of ["parked", "sent"]) await use(subject, 1);
@@ -435,7 +435,7 @@ it("reports what a removed webhook had not delivered, and the start time from wh
 });
 
 it.for([7, 8])(
-  "rotates a webhook's secret only once if the response is lost, at cluster version %i",
+  "a webhook's secret is rotated only once if the client retries after a lost response, at cluster version %i",
   async (clusterVersion) => {
     const cluster = memoryCluster();
     const { client, service } = cluster;
@@ -471,7 +471,7 @@ it("a secret rotation neither undoes a concurrent update nor restores a concurre
   expect(await client.webhooks.list()).toEqual([]);
 });
 
-it("sends the password of a URL only to the receiver", async () => {
+it("a password in a webhook's URL is masked in API responses, and is sent to the receiver as Basic authentication", async () => {
   const { client, use, status } = await start();
   const [{ webhooks }, receiver] = [client, await Receiver.start()];
   const [url, hidden] = [
@@ -494,7 +494,7 @@ it("sends the password of a URL only to the receiver", async () => {
   expect(receiver.accepted[0]?.headers.authorization).toBe(`Basic ${btoa("shop:sesame")}`);
 });
 
-it("warns of an exposed secret only while anonymous clients may download a backup", async () => {
+it("adding a webhook or rotating its secret warns SECRET_EXPOSED only if anonymous clients may download a backup", async () => {
   const { client } = memoryCluster();
   await client.setAccess({ read: [""] });
   expect((await client.webhooks.add((await Receiver.start()).url)).warnings).toBeUndefined();
@@ -503,7 +503,7 @@ it("warns of an exposed secret only while anonymous clients may download a backu
 });
 
 it.for([0, 5_000])(
-  "webhook delivery pauses at most 30 s after a scan of %i ms, and reports the time since as lag",
+  "an idle webhook's delivery lag stays bounded if each search for closed billing periods takes %i ms, and grows once delivery stops",
   async (scanMs) => {
     const cluster = memoryCluster();
     const { client, service } = cluster;
@@ -532,7 +532,7 @@ it.for([0, 5_000])(
   },
 );
 
-it("reports the time since the last delivery pass as lag only from cluster version 8", async () => {
+it("a webhook whose sender has not run since its start time reports a lag above 0, but a lag of 0 at cluster version 7", async () => {
   const { client, service } = memoryCluster();
   await client.webhooks.add((await Receiver.start()).url, { from: new Date(Date.now() - 500_000) });
   expect((await client.webhooks.list())[0]?.lagMs).toBeGreaterThan(0);
@@ -541,7 +541,7 @@ it("reports the time since the last delivery pass as lag only from cluster versi
   expect(await client.webhooks.list()).toMatchObject([{ lagMs: 0 }]);
 });
 
-it("verifyWebhook accepts the reference library's signatures, and rejects forged or stale ones", async () => {
+it("verifyWebhook accepts a message that the Standard Webhooks library has signed, and rejects forged or stale signatures", async () => {
   const secret = `whsec_${Buffer.alloc(24, 7).toString("base64")}`;
   const body = '{"type":"later.kind","data":"é"}';
   const sign = (ageMs = 0, signer = secret) => {

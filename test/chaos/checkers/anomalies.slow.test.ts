@@ -78,7 +78,7 @@ describe("the history checkers", () => {
     },
   );
 
-  it("reject a history with unknown outcomes and an anomaly if and only if brute force does", () => {
+  it("agree with a brute-force search on whether a history with unknown outcomes and an injected anomaly is linearizable", () => {
     const tally = { wrong: 0, excused: 0 };
     for (let seed = 0; seed < cases(2_500); seed++) {
       const prng = new Prng(seed);

@@ -29,13 +29,13 @@ export const ANOMALIES: Readonly<Record<string, Anomaly>> = {
   // The counter never decreases, and a higher value had been returned before the read began.
   "a stale read": { inject: stale, claimedBy: ["witness", ...EXACT] },
   // The counter never exceeds the sum of all adds.
-  "a phantom that was read": { inject: phantom, claimedBy: ["witness", ...EXACT] },
+  "a read of more than the sum of all adds": { inject: phantom, claimedBy: ["witness", ...EXACT] },
   // The add that ended before the other began now has the higher value.
-  "two swapped answers": { inject: swap, claimedBy: ["witness", ...EXACT] },
+  "two sequential adds with swapped results": { inject: swap, claimedBy: ["witness", ...EXACT] },
   // Two positive adds cannot lead to the same value.
-  "an answer given to two adds": { inject: copy, claimedBy: ["witness", ...EXACT] },
+  "two adds that return the same value": { inject: copy, claimedBy: ["witness", ...EXACT] },
   // The final read includes an add that is reported as failed.
-  "an add that failed and counts": {
+  "an add that is reported as failed but is counted": {
     inject: (prng, calls) => deny(prng, calls),
     claimedBy: ["arithmetic", "witness", ...EXACT],
   },

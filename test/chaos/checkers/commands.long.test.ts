@@ -68,7 +68,7 @@ describe("node chaos/check.ts", () => {
     });
   });
 
-  it("exits with 2 for too few faults or leaders, a file that is not a history, or an unknown flag", () => {
+  it("exits with 2 if the history has fewer faults or leaders than required, the file is not a history, or a flag is unknown", () => {
     record("5");
     const { status, out } = run("check", file, "--faults", "2", "--leaders", "3");
     expect(out).toContain("INCONCLUSIVE  there were 1 faults, fewer than 2");
@@ -108,7 +108,7 @@ describe("node chaos/to-edn.ts", () => {
     ]);
   });
 
-  it("exports only the selected counter's operations, without the key in their values", () => {
+  it("exports only the operations of one counter if its key is given, and omits the key from their :value", () => {
     const step = { i: 3, t: 7, p: 0 };
     const set: HistoryLine = { ...step, type: "invoke", op: { f: "set", key: "a", value: "-5" } };
     const refused: HistoryLine = {
@@ -135,7 +135,7 @@ describe("node chaos/to-edn.ts", () => {
 });
 
 describe("a history without successful operations, faults or leaders", () => {
-  it("is reported as inconclusive, with each minimum that it misses", () => {
+  it("is reported as inconclusive, with a reason for each missed minimum: throughput, success rate, faults and leaders", () => {
     const failing: HistoryLine[] = [
       { i: 0, t: 0, p: 0, type: "invoke", op: READ },
       { i: 1, t: 1e9, p: 0, type: "fail", op: READ, error: "NO_LEADER" },

@@ -11,16 +11,19 @@ function compareMany(kind: string, histories: number, firstSeed: number): Tally 
   return tally;
 }
 
-describe.each(Object.keys(KINDS))('a random history of the kind "%s"', (kind) => {
-  it("gets the same linearizability verdict from the checkers as from brute force", () => {
-    const tally = compareMany(kind, 1_500, 1);
-    expect(tally.linearizable).toBeGreaterThan(300);
-    expect(tally.histories - tally.linearizable).toBeGreaterThan(300);
-  });
+describe.each(Object.keys(KINDS))(
+  'a random history of counter operations, from the generator "%s",',
+  (kind) => {
+    it("is judged linearizable by the checkers exactly if a brute-force search agrees, for 1,500 seeds", () => {
+      const tally = compareMany(kind, 1_500, 1);
+      expect(tally.linearizable).toBeGreaterThan(300);
+      expect(tally.histories - tally.linearizable).toBeGreaterThan(300);
+    });
 
-  it("gets the same verdict from the checkers as from brute force for 100,000 more seeds", {
-    timeout: 300_000,
-  }, () => {
-    expect(compareMany(kind, 100_000, 1_000_000).histories).toBe(100_000);
-  });
-});
+    it("is judged linearizable by the checkers exactly if a brute-force search agrees, for 100,000 more seeds", {
+      timeout: 300_000,
+    }, () => {
+      expect(compareMany(kind, 100_000, 1_000_000).histories).toBe(100_000);
+    });
+  },
+);

@@ -85,7 +85,7 @@ describe("the history recorder", () => {
     expect(readHistory(file).calls.map(({ op }) => op)).toEqual(operations);
   });
 
-  it("gives a client a new process number after an unknown outcome", () => {
+  it("gives a client a new Jepsen process number after an unknown outcome, but not after a definite failure", () => {
     const recorder = HistoryRecorder.open(file);
     const [one, two] = [recorder.process(), recorder.process()];
     one.invoke(ADD).info("OUTCOME_UNKNOWN");
@@ -96,7 +96,7 @@ describe("the history recorder", () => {
     expect(readHistory(file).calls.map(({ process }) => process)).toEqual([0, 2]);
   });
 
-  it("records a client error as info if a write may have been applied, and as fail otherwise", () => {
+  it('records a client error as "info" (unknown outcome) if a write may have been applied, and as "fail" otherwise', () => {
     const recorder = HistoryRecorder.open(file);
     const client = recorder.process();
     const unknown = new OutcomeUnknown("k", "no answer", []);
@@ -141,7 +141,7 @@ describe("the history recorder", () => {
     expect(readHistory(file).lines).toBe(2);
   });
 
-  it("keeps the order of 20,000 operations, and keys with Unicode and line breaks", () => {
+  it("writes a file from which 20,000 operations read back in order, with their key of Unicode and line breaks intact", () => {
     const recorder = HistoryRecorder.open(file);
     const key = "né:🙂:\n\u2028";
     const client = recorder.process();
@@ -168,7 +168,7 @@ describe("the history file reader", () => {
       lines: [{ ...INVOKE, extra: 1 }],
       error: 'line 1: Unrecognized key: "extra"',
     },
-    "a non-string value": {
+    "a counter value that is not a string": {
       lines: [INVOKE, { ...OK, value: 5 }],
       error: "line 2: value: Invalid input",
     },
@@ -181,7 +181,10 @@ describe("the history file reader", () => {
       lines: [{ ...INVOKE, op: { f: "pop", key: "a" } }],
       error: "line 1: op.f: Invalid",
     },
-    "a line that is missing": { lines: [INVOKE, { ...OK, i: 2 }], error: "line 2: i: is 2, and should be 1" },
+    "a gap in the sequence numbers of the lines": {
+      lines: [INVOKE, { ...OK, i: 2 }],
+      error: "line 2: i: is 2, and should be 1",
+    },
     "a timestamp that goes backwards": {
       lines: [INVOKE, { ...OK, t: 4 }],
       error: "line 2: t: goes back from 5 to 4",

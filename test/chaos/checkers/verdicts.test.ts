@@ -13,7 +13,7 @@ import { type Cases, expectVerdict } from "./case.ts";
 
 const NEAR_THE_END: Operation = { f: "set", key: "k", value: String(2n ** 63n - 2n) };
 
-describe("the checker of final sums", () => {
+describe("the history checker that compares a counter's final value with the sum of its adds", () => {
   const cases: Cases = {
     "accepts a final value that equals the sum of the acknowledged adds": {
       calls: [ok(add(1), [0, 1], 1), ok(add(5), [2, 3], 6), ok(READ, [4, 5], 6)],
@@ -34,7 +34,7 @@ describe("the checker of final sums", () => {
       detail: /some of 1 unknown adds, 2 in all, do not make up for it/,
       offenders: [4],
     },
-    "rejects a read that includes an unknown add which began after the read": {
+    "rejects a read that includes an add with an unknown outcome which began after the read": {
       calls: [ok(add(1), [0, 1], 1), ok(READ, [2, 3], 3), unknown(add(2), 4)],
       detail: /some of 0 unknown adds/,
       offenders: [2],
@@ -47,7 +47,7 @@ describe("the checker of final sums", () => {
   };
   it.each(Object.entries(cases))("%s", (_, one) => expectVerdict(checkArithmetic, one));
 
-  it("returns unknown if no linearizable read follows the last write", () => {
+  it('returns "unknown", neither valid nor invalid, if no linearizable read follows the last write', () => {
     const { valid, detail } = checkArithmetic([
       ok(add(1), [0, 2], 1),
       ok(READ, [1, 3], 1),
@@ -71,7 +71,7 @@ describe("the checker of final sums", () => {
     }
   });
 
-  it("checks only the range and the common divisor if there are too many subset sums", () => {
+  it("accepts a total within the range of the amounts and divisible by their common divisor, and no other, if the subset sums are too many to list", () => {
     const parts = Array.from({ length: 40 }, (_, at) => 6n * (1n << BigInt(at)));
     expect(isSumOfSome(6n * 123_456_789n, parts)).toBe(true);
     expect(isSumOfSome(6n * 123_456_789n + 3n, parts)).toBe(false);
@@ -81,17 +81,18 @@ describe("the checker of final sums", () => {
 
 describe("the linearizability checker for increment-only counters", () => {
   const cases: Cases = {
-    "skips a counter that has sets or adds with a limit": {
+    "ignores a counter whose history has a set or an add with a maximum, and so accepts its wrong values": {
       calls: [ok(set(5), [0, 1], 7), ok(add(1, { max: "9" }), [2, 3], 1)],
     },
-    "merges the retries of a write even if a failed write used their idempotency key first": {
-      calls: [
-        keyed(failed(set(9), [0, 1], "NO_LEADER"), "id"),
-        keyed(unknown(add(1), 2), "id"),
-        ok(READ, [3, 4], 1),
-        keyed(ok(add(1), [5, 6], 1, { replayed: true }), "id"),
-      ],
-    },
+    "accepts an add and its replayed retry as one write, even if a failed set used their idempotency key first":
+      {
+        calls: [
+          keyed(failed(set(9), [0, 1], "NO_LEADER"), "id"),
+          keyed(unknown(add(1), 2), "id"),
+          ok(READ, [3, 4], 1),
+          keyed(ok(add(1), [5, 6], 1, { replayed: true }), "id"),
+        ],
+      },
     "accepts a stale read of any earlier value": {
       calls: [ok(add(1), [0, 1], 1), ok(add(1), [2, 3], 2), ok(STALE, [4, 5], 0), ok(READ, [6, 7], 2)],
     },
@@ -115,30 +116,31 @@ describe("the linearizability checker for increment-only counters", () => {
       detail: /an add of 5 is said to have made k 3, and it only counts up from 0/,
       offenders: [0],
     },
-    "rejects a gap between values that no add with an unknown outcome can explain": {
+    "rejects an unexplained rise of the counter by 1 if the only add with an unknown outcome adds 2": {
       calls: [unknown(add(2), 0), ok(add(1), [1, 2], 2), ok(READ, [3, 4], 2)],
       detail:
         /k went from 0 to 1, but nobody was told of adding that 1; .* 1 adds of unknown outcome had begun/,
       offenders: [1],
     },
-    "rejects a gap between values that only a later unknown add could explain": {
+    "rejects an unexplained rise of the counter if the only add with an unknown outcome began after it": {
       calls: [ok(add(1), [0, 1], 2), unknown(add(1), 2), ok(READ, [3, 4], 2)],
       detail: /k went from 0 to 1.* 0 adds of unknown outcome had begun/,
       offenders: [0],
     },
-    "rejects two gaps between values that need the same unknown add": {
-      calls: [unknown(add(1), 0), ok(add(1), [1, 2], 2), ok(add(1), [3, 4], 4)],
-      detail: /k went from 2 to 3/,
-      offenders: [3],
-    },
-    "accepts two gaps between values that different sets of unknown adds explain": {
+    "rejects two unexplained rises of the counter if there is only one add with an unknown outcome to cause them":
+      {
+        calls: [unknown(add(1), 0), ok(add(1), [1, 2], 2), ok(add(1), [3, 4], 4)],
+        detail: /k went from 2 to 3/,
+        offenders: [3],
+      },
+    "accepts unexplained rises of the counter by 5 and 4, given adds of 3, 2 and 4 with unknown outcomes": {
       calls: [
         ...[3, 2, 4].map((by, at) => unknown(add(by), at)),
         ok(add(10), [5, 6], 15),
         ok(add(10), [7, 8], 29),
       ],
     },
-    "accepts gaps of 5 and 3 between values, given unknown adds of 3, 2 and 5": {
+    "accepts unexplained rises of the counter by 5 and 3, given adds of 3, 2 and 5 with unknown outcomes": {
       calls: [
         ...[3, 2, 5].map((by, at) => unknown(add(by), at)),
         ok(add(10), [5, 6], 15),
@@ -168,7 +170,7 @@ describe("the general linearizability checker", () => {
       detail: /"add 1 to k within ..6" was refused, which cannot have taken effect .* the counter was 5/,
       offenders: [0, 2],
     },
-    "accepts a stale read of the value of a set with an unknown outcome": {
+    "accepts a stale read that returns the value of an earlier set whose outcome is unknown": {
       calls: [unknown(set(7), 0), ok(set(5), [1, 2], 5), ok(add(1), [3, 4], 6), ok(STALE, [5, 6], 7)],
     },
     "rejects a stale read of a value that the counter never had": {
@@ -176,30 +178,32 @@ describe("the general linearizability checker", () => {
       detail: /"stale read of k" answered 7, which is of no time before it/,
       offenders: [1, 5],
     },
-    "rejects two reads that need the same unknown add at different positions": {
-      // The add of 3 either made 8 of 5, and then nothing makes 9 of 6, or it made 9, and then the counter never was 8.
-      calls: [
-        unknown(add(3), 0),
-        ok(set(5), [1, 2], 5),
-        ok(set(6), [3, 4], 6),
-        ok(READ, [5, 6], 9),
-        ok(STALE, [7, 8], 8),
-      ],
-      detail: /"stale read of k" answered 8, which is of no time before it/,
-      offenders: [5, 7],
-    },
-    "rejects a stale read of a set that later reads show had not taken effect yet": {
-      calls: [
-        ok(set(6), [0, 2], 6),
-        ok(set(8), [1, 20], 8),
-        ok(STALE, [3, 4], 8),
-        ok(READ, [5, 6], 6),
-        ok(READ, [7, 8], 8),
-      ],
-      detail: /"read of k" answered 8, which cannot have taken effect/,
-      offenders: [5, 1, 7],
-    },
-    "rejects a value that needs an unknown add to have overflowed 64 bits": {
+    "rejects two reads that need one add with an unknown outcome to have taken effect at two different times":
+      {
+        // The add of 3 either made 8 of 5, and then nothing makes 9 of 6, or it made 9, and then the counter never was 8.
+        calls: [
+          unknown(add(3), 0),
+          ok(set(5), [1, 2], 5),
+          ok(set(6), [3, 4], 6),
+          ok(READ, [5, 6], 9),
+          ok(STALE, [7, 8], 8),
+        ],
+        detail: /"stale read of k" answered 8, which is of no time before it/,
+        offenders: [5, 7],
+      },
+    "rejects a stale read that returns the value of a set which, as later reads show, had not taken effect yet":
+      {
+        calls: [
+          ok(set(6), [0, 2], 6),
+          ok(set(8), [1, 20], 8),
+          ok(STALE, [3, 4], 8),
+          ok(READ, [5, 6], 6),
+          ok(READ, [7, 8], 8),
+        ],
+        detail: /"read of k" answered 8, which cannot have taken effect/,
+        offenders: [5, 1, 7],
+      },
+    "rejects a value that is possible only if an add with an unknown outcome overflowed 64 bits": {
       calls: [
         ok(NEAR_THE_END, [0, 1], String(2n ** 63n - 2n)),
         unknown(add(2), 2),
@@ -216,7 +220,7 @@ describe("the general linearizability checker", () => {
   };
   it.each(Object.entries(cases))("%s", (_, one) => expectVerdict(checkLinearizable, one));
 
-  it("returns the verdict unknown when its search exceeds the maximum number of states to explore", () => {
+  it('returns "unknown", neither valid nor invalid, when its search exceeds the maximum number of states to explore', () => {
     // Any of 40 sets of unknown outcome and as many adds, in any order, and a value that none of them leads to.
     const unknowns = Array.from({ length: 40 }, (_, at) => [
       unknown(set(3 * 2 ** at), 2 * at),

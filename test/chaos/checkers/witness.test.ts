@@ -5,7 +5,7 @@ import { type Cases, expectVerdict } from "./case.ts";
 
 const SCRIPT = { ...add(1), script: "declared" } as const;
 
-describe("the checker of the log indexes and revisions in responses", () => {
+describe("the history checker for the log indexes and revisions (write sequence numbers) in responses", () => {
   const at = (
     revision: number,
     index: number,
@@ -33,19 +33,20 @@ describe("the checker of the log indexes and revisions in responses", () => {
         ok(READ, [4, 5], 10, at(3, 6)),
       ],
     },
-    "rejects two skipped revisions that need the same write without a log index": {
+    "rejects two gaps in the revisions if only one write, whose response has no log index, could fill them": {
       calls: [ok(add(1), [0, 1], 1), ok(add(1), [2, 3], 2, at(2, 5)), ok(add(1), [4, 5], 4, at(4, 6))],
       detail: /k came to 4 .* 1 is missing/,
       offenders: [4],
     },
-    "accepts scripts that share a revision": {
+    "accepts two increments by Lua scripts that together raise the revision by only one": {
       calls: [ok(SCRIPT, [0, 2], 1), ok(SCRIPT, [1, 3], 2), ok(READ, [4, 5], 2, at(1, 4))],
     },
-    "rejects a script that shares its revision with another write": {
-      calls: [ok(SCRIPT, [0, 2], 1), ok(add(1), [1, 3], 2), ok(READ, [4, 5], 2, at(1, 4))],
-      detail: /k came to 2 .* 2 is missing/,
-      offenders: [4],
-    },
+    "rejects an increment by a Lua script and an ordinary increment that together raise the revision by only one":
+      {
+        calls: [ok(SCRIPT, [0, 2], 1), ok(add(1), [1, 3], 2), ok(READ, [4, 5], 2, at(1, 4))],
+        detail: /k came to 2 .* 2 is missing/,
+        offenders: [4],
+      },
     "rejects two different values at the same revision": {
       calls: [ok(READ, [0, 1], 1, at(1, 4)), ok(READ, [2, 3], 2, at(1, 4))],
       detail: /revision 1 is k at 1, and k at 2/,
@@ -96,12 +97,12 @@ describe("the checker of the log indexes and revisions in responses", () => {
       detail: /k was at revision 0, and had been seen at 1 before that was asked/,
       offenders: [0, 2],
     },
-    "rejects a read that misses a write below its log index": {
+    "rejects a read at log index 5 that misses a write committed at index 4": {
       calls: [ok(add(1), [0, 3], 1, at(1, 4)), ok(READ, [1, 2], 0, at(0, 5))],
       detail: /a read of index 5 shows revision 0, and not 1, made at 4/,
       offenders: [0, 1],
     },
-    "rejects a read that shows a write above its log index": {
+    "rejects a read at log index 5 that shows a write committed at index 6": {
       calls: [ok(add(1), [0, 3], 1, at(1, 6)), ok(STALE, [1, 2], 1, at(1, 5))],
       detail: /a read of index 5 shows revision 1, but 1 was made at 6/,
       offenders: [0, 1],
@@ -117,7 +118,7 @@ describe("the checker of the log indexes and revisions in responses", () => {
       detail: /k came to 2 at revision 2 by nobody who was told/,
       offenders: [2],
     },
-    "rejects two skipped revisions that need the same add with an unknown outcome": {
+    "rejects two gaps in the revisions if only one add with an unknown outcome could fill them": {
       calls: [unknown(add(1), 0), ok(add(1), [1, 2], 2, at(2, 5)), ok(add(1), [3, 4], 4, at(4, 6))],
       detail: /k came to 4 at revision 4/,
       offenders: [3],
@@ -125,7 +126,7 @@ describe("the checker of the log indexes and revisions in responses", () => {
   };
   it.each(Object.entries(cases))("%s", (_, one) => expectVerdict(checkWitness, one));
 
-  it("skips responses without a log index", () => {
+  it("ignores responses without a log index, and so accepts a history of them even if a read misses a write", () => {
     expect(checkWitness([ok(add(1), [0, 1], 1), ok(READ, [2, 3], 0)])).toMatchObject({
       valid: true,
       operations: 0,

@@ -23,7 +23,7 @@ describe("the disk fault shim", () => {
     });
   });
 
-  it("keeps data that was rewritten and synced after a failed fsync through a power loss", async (context) => {
+  it("keeps data through a power loss if it was written and synced again after a failed fsync", async (context) => {
     requires(context, "compiler");
     await withShimFixture(({ disk, run, read }) => {
       run([write("a"), sync, folder]);

@@ -26,7 +26,7 @@ function contents({ read, disk }: ShimFixture): readonly string[] {
 }
 
 describe("a simulated power loss", () => {
-  it("keeps all synced writes, renames and deletes in every loss mode", async (context) => {
+  it("keeps all synced writes, renames and deletes, however much unsynced data it is set to drop", async (context) => {
     requires(context, "compiler");
     for (const mode of ["all", "order", "some", "little"] as const) {
       await withShimFixture((fixture) => {
@@ -64,7 +64,7 @@ describe("a simulated power loss", () => {
     });
   });
 
-  it("keeps only a prefix of the unsynced writes in the ordered mode", async (context) => {
+  it("that is set to preserve the write order keeps the unsynced writes up to some point, and drops the later ones", async (context) => {
     requires(context, "compiler");
     await withShimFixture((fixture) => {
       fixture.run(onDurable((file) => [{ do: "write", file, at: 0, text: "b".repeat(512) }]));
@@ -144,7 +144,7 @@ describe("a simulated power loss", () => {
     });
   });
 
-  it("undoes unsynced writes of earlier processes too, and a second power loss keeps the surviving data", async (context) => {
+  it("can undo the unsynced writes of several earlier processes, and a second power loss keeps the data that survived the first", async (context) => {
     requires(context, "compiler");
     await withShimFixture((fixture) => {
       fixture.run(onDurable(() => []));

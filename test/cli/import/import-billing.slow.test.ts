@@ -67,7 +67,7 @@ describe("raftally import --usage", () => {
     ["a Unix time in the month's last ms", `${HEAD}a,ada,1896134399.9997,12`, ""],
     ["a repeated event", `${HEAD}a,ada,2030-01-05,12\na,ada,2030-01-05,12`, ""],
     [
-      "a title, empty rows and German numbers",
+      "a title line, empty rows and German numbers",
       "Usage;;\n\nCustomer ID;Day;Qty\nada;05.01.2030;1.012,00\n;;\nada;06.01.2030;-1.000",
       "",
     ],
@@ -84,7 +84,11 @@ describe("raftally import --usage", () => {
     ["a no-break space after a subject", `${PLAIN}ada,2030-01-05,5\nada\u00a0,2030-01-06,7`, ""],
     ["no header", "ada,2030-01-05,12", "--subject-column 1 --time-column 2 --value-column 3"],
     ["local times and --zone", `${PLAIN}ada,2030-02-01 08:00,12`, "--zone Asia/Tokyo"],
-    ["one CloudEvent ID in two sources", lines(CLOUD_EVENT, { ...CLOUD_EVENT, source: "/b" }), ""],
+    [
+      "two CloudEvents that share an ID but not their source",
+      lines(CLOUD_EVENT, { ...CLOUD_EVENT, source: "/b" }),
+      "",
+    ],
     ["one CloudEvent", JSON.stringify({ ...CLOUD_EVENT, data: { tokens: 12 } }, null, 2), ""],
     [
       "a list of events inside a JSON object",
@@ -123,8 +127,8 @@ describe("raftally import --usage", () => {
     ],
     ["one ID for two different events", `${HEAD}a,ada,2030-01-05,1\na,ada,2030-01-06,1`, "--id-column none"],
     ["no subject column", "date,units\n2030-01-05,2", "--subject ada"],
-    ["a fraction", `${PLAIN}ada,2030-01-05,0.02`, "--scale 100"],
-    ["an unknown date order", `${PLAIN}ada,02/01/2030,2`, "--date-order dmy"],
+    ["a fractional amount", `${PLAIN}ada,2030-01-05,0.02`, "--scale 100"],
+    ["dates that could be day-first or month-first", `${PLAIN}ada,02/01/2030,2`, "--date-order dmy"],
     ["a two-digit year", `${PLAIN}ada,01/25/30,2`, "--date-order mdy"],
     ["data above the header", `ada,2030-01-05,9\n${PLAIN}ada,2030-01-05,2`, "--header-line 2"],
     ...[
@@ -138,7 +142,7 @@ describe("raftally import --usage", () => {
       ["a row with an extra cell", "b,ada,2030-01-05,1,200"],
     ].map(([defect = "", row]) => [defect, `${HEAD}a,ada,2030-01-05,2\n${row}`, "--skip-bad-rows"]),
   ])(
-    "imports nothing from a file with %s, and names the option that resolves it",
+    "imports nothing from a file with %s, and suggests the option with which the import then succeeds",
     async (_, content, flags) => {
       expect(await usage(content)).toMatchObject({
         exitCode: 1,
@@ -150,14 +154,14 @@ describe("raftally import --usage", () => {
     },
   );
 
-  it("previews how event IDs are derived and the policy's time zone, and writes nothing with --dry-run", async () => {
+  it("with --dry-run writes nothing, and shows how it would derive event IDs and that it reads dates in the policy's time zone", async () => {
     await client.policies.update("llm", { zone: "Asia/Tokyo" });
     const { error } = await usage("tenant,date,units,note\nada,2030-01-05,2,x", "--dry-run");
     expect(error).toBeMessage("usage: preview", "Asia/Tokyo", "2030-01-04T15:00:00.000Z");
     expect(await counters()).toEqual({});
   });
 
-  it("counts only the new rows of a longer export without IDs, in any order", async () => {
+  it("counts only the new rows if a file without event IDs is imported again with more rows, in another order", async () => {
     const [a, b] = ["ada,2030-01-05,1\n", "ada,2030-01-06,10\n"];
     await usage(PLAIN + a + a + b);
     const { out } = await usage(PLAIN + b + a + b + a + a, "--json");
@@ -194,21 +198,21 @@ describe("raftally import --usage", () => {
     expect(await counters()).toEqual({});
   });
 
-  it("asks for --decimal-mark if 1.250 is ambiguous with --scale", async () => {
+  it("with --scale asks for --decimal-mark if the amount 1.250 could mean 1.25 or 1250", async () => {
     const content = `${PLAIN}ada,2030-01-05,1.250\nada,2030-01-06,1`;
     expect((await usage(content, "--scale 100")).error).toContain("--decimal-mark");
     await usage(content, "--scale 100 --decimal-mark point");
     expect(await counters()).toEqual({ [JANUARY]: 225 });
   });
 
-  it("fails a rerun with another scale, instead of counting it again", async () => {
+  it("fails instead of counting twice if a file is imported again with another --scale", async () => {
     const content = `${PLAIN}ada,2030-01-05,0.5\nada,2030-01-06,1`;
     await usage(content, "--scale 10");
     expect((await usage(content, "--scale 100")).exitCode).toBe(1);
     expect(await counters()).toEqual({ [JANUARY]: 15 });
   });
 
-  it("derives the same event ID for 6.6000000000000005 as release 0.7.0 did for 6.6", async () => {
+  it("does not count a row with the amount 6.6000000000000005 again if release 0.7.0 has imported it as 6.6", async () => {
     const at = new Date("2030-01-05");
     const event = `import-${hash("sha256", `ada\n${at.getTime()} 6.6 `).slice(0, 24)}-1`;
     await client.usage.record([{ policy: "llm", subject: "ada", event, by: 660, at }]);
@@ -225,14 +229,14 @@ describe("raftally import --usage", () => {
     },
   );
 
-  it("refuses rows of different types that share an ID, and counts both with --id-column id+type", async () => {
+  it("fails if two rows of different event types share an ID, and counts both with --id-column id+type", async () => {
     const content = `type,${HEAD}in,a,ada,2030-01-05,1\nout,a,ada,2030-01-05,1`;
     expect((await usage(content, "--where type=*")).exitCode).toBe(1);
     await usage(content, "--id-column id+type");
     expect(await counters()).toEqual({ [JANUARY]: 2 });
   });
 
-  it("distinguishes rows without IDs by their labels, even in separate runs", async () => {
+  it("counts two rows without IDs that differ only in their label (the model column) once each, even if imported in separate runs", async () => {
     const content = "tenant,date,units,model\nada,2030-01-05,2,mini\nada,2030-01-05,2,large";
     await usage(content, "--where model=large");
     for (const flags of ["--where model=mini", "", "--label-column none"]) {
@@ -241,7 +245,7 @@ describe("raftally import --usage", () => {
     }
   });
 
-  it("stores a row's label, and derives an event ID that is stable across releases", async () => {
+  it("stores a row's model column as the event's label, and gives a row without an ID a fixed hash as its event ID", async () => {
     await usage("tenant,date,units,model\nada,2030-01-05,2,mini");
     expect((await client.events(JANUARY)).events).toMatchObject([
       { event: "import-3fb26b081dd8ac4418b41b90-1", label: "mini" },
@@ -262,7 +266,7 @@ describe("raftally import --usage", () => {
       ["receiptNumber", "17"],
       ["txn", "0b9c7a52-6f1e-4c1d-9a55-3f1f0d6e2b7a"],
     ])(
-      "warns that %s may be an ID, and fails only if ignoring it would drop a row as a duplicate",
+      "warns that the ignored column %s may be the event ID, and fails if a later file has rows that only this column tells from imported ones",
       async (column, id) => {
         const first = await usage(part(column, id, id));
         expect(first).toMatchObject({ exitCode: 0, error: expect.stringContaining(`--id-column ${column}`) });
@@ -281,7 +285,7 @@ describe("raftally import --usage", () => {
       ["2030-01-06", "9223372036854775807"],
       ["2099-01-06", "1"],
     ])(
-      "imports a row dated %s with the amount %s the same way with and without --id-column none",
+      "accepts or skips a row dated %s with the amount %s alike, whether its invoice_id column is ignored by default or by --id-column none",
       async (date, by) => {
         const rows = (name: string): string =>
           `${part("invoice_id")}a,${name},2030-01-05T00:00:00Z,6\nb,${name},${date}T00:00:00Z,${by}`;
@@ -310,7 +314,7 @@ describe("raftally import --usage", () => {
     });
 
     it.each(["usage_id", "line_id"])(
-      "does not recount an event that release 0.5.0 imported while ignoring its %s column",
+      "fails instead of counting twice if release 0.5.0 has imported a row of the file while ignoring its %s column",
       async (column) => {
         // 0.5.0 made its IDs as `none` does. The old row comes after the first batch.
         await usage(part(column, "a"), "--id-column none");
@@ -327,14 +331,14 @@ describe("raftally import --usage", () => {
       },
     );
 
-    it("counts an event that release 0.5.0 dropped as a duplicate, once --id-column is given", async () => {
+    it("counts an event with a new usage_id once if --id-column names that column, although an otherwise equal row was imported without its ID", async () => {
       await usage(part("usage_id", "a"), "--id-column none");
       for (const flags of ["--id-column usage_id", ""])
         expect((await usage(part("usage_id", "b"), flags)).exitCode).toBe(0);
       expect(await counters()).toEqual({ [JANUARY]: 12 });
     });
 
-    it("prefers nested ID and subject fields to top-level fields, as release 0.5.0 did", async () => {
+    it("takes the event ID and the customer from a JSON row's nested data object if the top level also has candidates for both", async () => {
       const data = { id: "x", customer: "ada", units: 1 };
       await usage(lines({ usage_id: "u", username: "bob", date: "2030-01-05", data }));
       expect((await client.events(JANUARY)).events).toMatchObject([{ event: "x" }]);
@@ -371,7 +375,7 @@ describe("raftally import --usage", () => {
     },
   );
 
-  it("accepts rows that a closed billing period already has, but refuses new rows for it", async () => {
+  it("succeeds if the rows for a closed billing period were imported before it closed, but exits with 1 if one of them is new", async () => {
     const content = `${PLAIN}ada,2030-01-05,1\n`;
     await usage(content);
     await client.policies.update("llm", { lateEvents: "3d" });
@@ -395,11 +399,11 @@ describe("raftally import --usage", () => {
   );
 });
 
-describe("raftally import --subjects", () => {
+describe("raftally import --subjects, which assigns plans to customers,", () => {
   const CUSTOMERS =
     "account,tier,started_at,tz\nada,Team,31.01.2030,\n17,solo,2030-01-05 09:00,Asia/Tokyo\nbob,,,";
 
-  it("assigns each subject its plan, billing anchor and time zone", async () => {
+  it("gives each customer the plan, the start of the billing cycle and the time zone of its row", async () => {
     expect(await subjects(CUSTOMERS)).toEqual({
       exitCode: 0,
       out: expect.toBeMessage("subjects: result", 2, 3),
@@ -414,11 +418,27 @@ describe("raftally import --subjects", () => {
   });
 
   it.each([
-    ["warns if a new time zone does", ",Asia/Tokyo", true],
-    ["warns if a new billing day does", "2030-04-05,", true],
-    ["does not warn for a past anchor with a time zone", "2030-01-01,Asia/Tokyo", false],
-    ["does not warn without an anchor or time zone", ",", false],
-  ])("checks whether an import splits the current billing month, and %s", async (_, calendar, splits) => {
+    [
+      "warns if a customer's new time zone starts a new billing period in the middle of the current month",
+      ",Asia/Tokyo",
+      true,
+    ],
+    [
+      "warns if a customer's new billing day starts a new billing period in the middle of the current month",
+      "2030-04-05,",
+      true,
+    ],
+    [
+      "keeps the current month in one billing period, without a warning, for a row with a past billing start and a time zone",
+      "2030-01-01,Asia/Tokyo",
+      false,
+    ],
+    [
+      "keeps the current month in one billing period, without a warning, for a row without a billing start or time zone",
+      ",",
+      false,
+    ],
+  ])("%s", async (_, calendar, splits) => {
     const { error } = await subjects(`subject,plan,anchor,zone\nada,team,${calendar}`);
     await usage(`${PLAIN}ada,2030-03-05,50`);
     expect((await client.limit({ policy: "llm", subject: "ada" })).used).toBe(splits ? 1n : 51n);
@@ -428,17 +448,22 @@ describe("raftally import --subjects", () => {
   it.each([
     ["customer and email columns", "customer,email\nada,a@example.com"],
     ["only a customer column", "customer\nada"],
-  ])("assigns the plan of --plan to every subject in a file with %s", async (_, content) => {
+  ])("assigns the plan of --plan to the customers of a file with %s", async (_, content) => {
     expect((await subjects(content, "--plan team")).exitCode).toBe(0);
     expect((await client.subjects.get("ada")).plan).toBe("team");
   });
 
   it.each([
-    ["--duplicates latest", "team", "2030-01-20"],
-    ["--duplicates latest --where plan=solo", "solo", "2029-12-01"],
-    ["--duplicates first", "solo", "2029-10-01"],
-    ["--duplicates last", "solo", "2029-12-01"],
-  ])("picks one of several rows for the same subject with %s", async (flags, plan, anchor) => {
+    ["--duplicates latest", "with the latest start date", "team", "2030-01-20"],
+    [
+      "--duplicates latest --where plan=solo",
+      "with the latest start date among the matching rows",
+      "solo",
+      "2029-12-01",
+    ],
+    ["--duplicates first", "that comes first", "solo", "2029-10-01"],
+    ["--duplicates last", "that comes last", "solo", "2029-12-01"],
+  ])("given several rows for one customer and %s, imports the row %s", async (flags, _, plan, anchor) => {
     const content = "account,plan,start\nada,solo,01/10/2029\nada,team,20/01/2030\nada,solo,01/12/2029";
     expect((await subjects(content)).error).toContain("--duplicates latest");
     await subjects(content, flags);
@@ -449,12 +474,15 @@ describe("raftally import --subjects", () => {
     ["another plan with the same start date", "ada,solo,2030-01-05"],
     ["another plan without a start date", "ada,solo,"],
     ["a later start date but no plan", "ada,,2030-02-01"],
-  ])("assigns no plan with --duplicates latest if a second row for the subject has %s", async (_, row) => {
-    await subjects(`account,plan,start\nada,team,2030-01-05\n${row}`, "--duplicates latest");
-    expect((await client.subjects.get("ada")).plan).toBeUndefined();
-  });
+  ])(
+    "with --duplicates latest leaves a customer without a plan if a second row for that customer has %s",
+    async (_, row) => {
+      await subjects(`account,plan,start\nada,team,2030-01-05\n${row}`, "--duplicates latest");
+      expect((await client.subjects.get("ada")).plan).toBeUndefined();
+    },
+  );
 
-  it("changes nothing in a rerun, not even a scheduled change", async () => {
+  it("changes no customer if the same file is imported again, and keeps a plan change that was scheduled in between", async () => {
     await subjects(`${CUSTOMERS}\neve,solo,,`);
     await client.subjects.update("ada", { next: { plan: "solo", from: "2031-01-01T00:00:00Z" } });
     const { out } = await subjects(`${CUSTOMERS}\neve,solo,,`, "--json");
@@ -462,7 +490,7 @@ describe("raftally import --subjects", () => {
     expect(await client.subjects.get("ada")).toMatchObject({ next: { plan: "solo" } });
   });
 
-  describe("for a subject whose plan started in the past", () => {
+  describe("for a customer whose plan started in the past", () => {
     const OCTOBER = "subject,plan,start\nada,team,2029-10-09";
     const backfill = () => usage(`${PLAIN}ada,2029-09-20,60\nada,2029-11-20,60`);
     const overage = async (): Promise<number[]> => {
@@ -471,74 +499,74 @@ describe("raftally import --subjects", () => {
     };
 
     it.each([
-      ["under the imported plan from the date in the start column", OCTOBER, "", [50, 0]],
+      ["against the imported plan's limit from the date in the start column", OCTOBER, "", [50, 0]],
       [
-        "under the imported plan from the billing anchor if there is no start column",
+        "against the imported plan's limit from the start of the billing cycle (anchor column) if there is no start column",
         "subject,plan,anchor\nada,team,2029-10-09T08:00:00Z",
         "",
         [50, 0],
       ],
       [
-        "under the imported plan from a day-first start date that precedes the billing anchor",
+        "against the imported plan's limit from a day-first start date, even if the anchor column has a later date",
         "subject,plan,anchor,start\nada,team,2030-01-09,09/10/2029\nbob,team,,25/10/2029",
         "",
         [50, 0],
       ],
       [
-        "under the imported plan from the billing anchor if the start cell is empty",
+        "against the imported plan's limit from the start of the billing cycle (anchor column) if the start cell is empty",
         "subject,plan,anchor,start\nada,team,2029-10-09,",
         "",
         [50, 0],
       ],
       [
-        "under the imported plan from a Unix time in the column that --start-column names",
+        "against the imported plan's limit from the Unix time in the column that --start-column names",
         "subject,plan,since\nada,team,1886230800",
         "--start-column since",
         [50, 0],
       ],
       [
-        "under the imported plan from a start date in the row's time zone",
+        "against the imported plan's limit from the start date if the row also has a time zone",
         `subject,plan,start,zone\nada,team,2029-10-09,America/Los_Angeles`,
         "",
         [50, 0],
       ],
       [
-        "under the imported plan from a start time without a time zone",
+        "against the imported plan's limit from a start time that has no time zone",
         "subject,plan,anchor,start\nada,team,2029-10-09,2029-10-09 09:00:00",
         "",
         [50, 0],
       ],
       [
-        "under the imported plan from its start date, even with --anchor-column none",
+        "against the imported plan's limit from its start date, even with --anchor-column none",
         OCTOBER,
         "--anchor-column none",
         [50, 0],
       ],
       [
-        "without backdating the imported plan if --start-column is none",
+        "against the policy's default limit, not the imported plan's, with --start-column none",
         OCTOBER,
         "--start-column none",
         [50, 50],
       ],
-    ])("computes past overage %s", async (_, content, flags, expected) => {
+    ])("computes the overage of past months %s", async (_, content, flags, expected) => {
       expect((await subjects(content, flags)).exitCode).toBe(0);
       await backfill();
       expect(await overage()).toEqual(expected);
     });
 
-    it("warns about an invalid start date, and fails if --start-column names that column", async () => {
+    it("ignores an invalid start date with a warning, but exits with 1 if --start-column names that column", async () => {
       const content = "subject,plan,anchor,start\nada,team,2029-10-09,soon";
       expect((await subjects(content, "--start-column start")).exitCode).toBe(1);
       const { exitCode, out, error } = await subjects(content);
       expect([exitCode, out + error]).toEqual([0, expect.stringMatching(/line 2 are ignored/)]);
     });
 
-    it("names the JSON array item whose invalid start date it ignores", async () => {
+    it("names the item's position in the warning if an item of a JSON array has an invalid start date", async () => {
       const item = { subject: "ada", plan: "team", anchor: "2029-10-09", start: "soon" };
       expect((await subjects(JSON.stringify([item]))).error).toContain("item 1 are ignored");
     });
 
-    it("backdates the plan that the subject already has, and keeps its scheduled change", async () => {
+    it("moves the start of a plan that the customer already has back to the file's date, and keeps a scheduled plan change", async () => {
       const next = { plan: "solo", from: "2031-01-01T00:00:00.000Z" };
       await client.subjects.update("ada", { plan: "team", anchor: "2029-10-09", next });
       await backfill();
@@ -546,7 +574,7 @@ describe("raftally import --subjects", () => {
       expect([await overage(), (await client.subjects.get("ada")).next]).toEqual([[50, 0], next]);
     });
 
-    it("keeps a scheduled cancellation that was recorded as of the plan's start date", async () => {
+    it("keeps a scheduled cancellation of the plan if the customer already has that plan since the file's start date", async () => {
       const next = { from: "2031-01-01T00:00:00.000Z" };
       const asOf = "2029-10-09T00:00:00Z";
       await client.subjects.update("ada", { plan: "team", next: { ...next, plan: null }, asOf });
@@ -558,7 +586,7 @@ describe("raftally import --subjects", () => {
       ["assigns the imported plan by default", "", "team"],
       ["keeps the newer plan with --start-column", "--start-column start", "solo"],
     ])(
-      "warns if the subject has changed plan after the imported start date, and %s",
+      "warns if the customer has changed plan after the imported start date, and %s",
       async (_, flags, plan) => {
         await client.subjects.update("ada", { plan: "solo" });
         await backfill();
@@ -567,7 +595,7 @@ describe("raftally import --subjects", () => {
       },
     );
 
-    it("does not undo a later cancellation in a rerun, and warns about the subject", async () => {
+    it("does not restore a plan that was canceled after the first import if the file is imported again, and warns about the customer", async () => {
       await subjects(OCTOBER);
       await backfill();
       await client.subjects.update("ada", { plan: null, asOf: "2030-01-09T00:00:00Z" });
@@ -602,7 +630,7 @@ describe("raftally import --subjects", () => {
   });
 });
 
-it("import --subjects needs only the customers permission, and --usage only count and read", async () => {
+it("import --subjects succeeds with a token that has only the customers permission, --usage with only count and read, and neither with the other's token", async () => {
   const staff = await client.createToken("staff", { customers: [""] });
   const meter = await client.createToken("meter", { count: ["llm:"], read: ["llm:"] });
   await client.setAccess({});
@@ -633,19 +661,19 @@ describe("an import of counters", () => {
       "--scale 100",
       660,
     ],
-  ])("stops at %s", async (_, content, flags, cup) => {
+  ])("refuses a file that has %s", async (_, content, flags, cup) => {
     const { exitCode, error } = await run(content);
     expect([exitCode, /--scale \D*([0-9]+)/.exec(error)?.[1]]).toEqual([1, flags.split(" ")[1]]);
     await run(content, flags);
     expect(await counters()).toEqual({ cup });
   });
 
-  it("does not suggest --scale 100 again if that scale leaves a fraction", async () => {
+  it("fails without suggesting --scale 100 again if the value 0.125 is still a fraction with --scale 100", async () => {
     const { exitCode, error } = await run("sku,stock\ncup,0.125", "--scale 100");
     expect([exitCode, /--scale \D*100/.test(error)]).toEqual([1, false]);
   });
 
-  it("skips a total row without a key with --totals skip and --scale", async () => {
+  it("with --totals skip and --scale skips a last row that has no key and holds the sum, and imports the other rows scaled", async () => {
     await run("sku;stock\ncup;1,5\njug;2\n;3,5", "--scale 10 --totals skip");
     expect(await counters()).toEqual({ cup: 15, jug: 20 });
   });
@@ -670,14 +698,17 @@ describe("an import of counters", () => {
     ["25/11/2031", "dmy", "2031-11-25T00:00:00Z"],
     ["02/03/2031", "dmy", "2031-03-02T00:00:00Z"],
     ["2/3/31 3:00 PM", "mdy", "2031-02-03T15:00:00Z"],
-  ])("asks for --date-order for the expiry %s, and then reads it as %s", async (cell, order, at) => {
-    const content = `sku,stock,expires\ncup,1,${cell}`;
-    expect((await run(content, "--zone UTC")).error).toContain(`--date-order ${order}`);
-    await run(content, `--zone UTC --date-order ${order}`);
-    expect((await client.get("cup"))?.expiresAt).toBe(new Date(at).toISOString());
-  });
+  ])(
+    "asks for --date-order for the expiry %s, and reads the date in that order once given %s",
+    async (cell, order, at) => {
+      const content = `sku,stock,expires\ncup,1,${cell}`;
+      expect((await run(content, "--zone UTC")).error).toContain(`--date-order ${order}`);
+      await run(content, `--zone UTC --date-order ${order}`);
+      expect((await client.get("cup"))?.expiresAt).toBe(new Date(at).toISOString());
+    },
+  );
 
-  it("resumes an import begun by release 0.7.0, and skips the same rows as that release did", async () => {
+  it("resumes an interrupted --add of release 0.7.0 without adding twice, and still skips the rows that this release skipped as bad", async () => {
     const content = "key,value,expires\ncup,1,\njug,3.0000000000000004,\nmug,1,25/11/2031";
     const badRows = ["badRows", hash("sha256", "3,4,")];
     const identity = JSON.stringify([hash("sha256", content), "add", null, "key", "value", badRows]);
@@ -692,7 +723,7 @@ describe("an import of counters", () => {
     ["--scale 100 --date-order dmy", 165],
     ["--scale 10 --date-order mdy", 30],
   ])(
-    "resumes an interrupted --add only with the same scale and date order: %s gives %i",
+    "repeats an interrupted --add of 1.5 (--scale 10 --date-order dmy) only if these options change: a rerun with %s ends at %i",
     async (flags, cup) => {
       const content = "key,value,expires\ncup,1.5,02/03/2031";
       // Failing to delete the markers leaves the state of an import that was interrupted after its last batch.
@@ -708,7 +739,7 @@ describe("an import of counters", () => {
   );
 
   it.each(["red\u00a0cup", "red cup\u200b"])(
-    "warns that the key %j differs from another only in invisible characters",
+    'warns that the key %j differs from "red cup" only in invisible characters, and imports both keys',
     async (key) => {
       const { error } = await run(`sku,qty\nred cup,1\njug,5\nJug,9\n${key},2`, "--key-prefix S:");
       const warnings = error.split("\n").filter((line) => /"S:(?:red cup|jug)"/.test(line));
@@ -717,35 +748,47 @@ describe("an import of counters", () => {
     },
   );
 
-  it.each([lines(CLOUD_EVENT), "specversion,id,source\n1.0,a,/b"])(
-    "refuses a file of CloudEvents, which are usage events and not counters",
-    async (content) => {
-      expect((await run(content)).error).toBeMessage("CloudEvents", file);
-      expect(await counters()).toEqual({});
-    },
-  );
+  it.each([
+    ["JSON", lines(CLOUD_EVENT)],
+    ["CSV", "specversion,id,source\n1.0,a,/b"],
+  ])("refuses a %s file of CloudEvents, which are usage events and not counters", async (_, content) => {
+    expect((await run(content)).error).toBeMessage("CloudEvents", file);
+    expect(await counters()).toEqual({});
+  });
 
   it.each([
-    ["suggests --usage if a key is a known subject", "key,value\nada,1", true],
-    ["suggests --usage if a key starts with the policy's name", "key,value\nllm:bob,1", true],
-    ["suggests --usage if the key column is named customer", "customer,value\nbob,1", true],
-    ["does not suggest --usage for an unrelated key", "key,value\nbob,1", false],
     [
-      "does not suggest --usage for a key that already names its month",
+      "suggests --usage if a key in the file is the name of a customer with recorded usage",
+      "key,value\nada,1",
+      true,
+    ],
+    [
+      "suggests --usage if a key in the file starts with the name of a quota policy",
+      "key,value\nllm:bob,1",
+      true,
+    ],
+    ["suggests --usage if the key column is named customer", "customer,value\nbob,1", true],
+    [
+      "does not suggest --usage for a key that names neither a customer nor a quota policy",
+      "key,value\nbob,1",
+      false,
+    ],
+    [
+      "does not suggest --usage for a key that is already a policy's monthly counter, such as llm:bob:2030-01",
       "key,value\nllm:bob:2030-01,1",
       false,
     ],
-  ])("checks whether the file holds usage of a policy, and %s", async (_, content, warns) => {
+  ])("%s", async (_, content, warns) => {
     await client.limit({ policy: "llm", subject: "ada" });
     expect((await run(content)).error.includes("--usage llm")).toBe(warns);
   });
 
   it.each([
-    "site,sku,qty\neast,cup,8\nwest,cup,3",
-    lines({ site: "east", sku: "cup", qty: 8 }, { site: "west", sku: "cup", qty: 3 }),
+    ["CSV", "site,sku,qty\neast,cup,8\nwest,cup,3"],
+    ["JSON", lines({ site: "east", sku: "cup", qty: 8 }, { site: "west", sku: "cup", qty: 3 })],
   ])(
-    "suggests --key-column sku+site if only both columns together are unique, and joins them",
-    async (content) => {
+    "suggests --key-column sku+site if only both columns of a %s file together are unique, and then imports keys such as cup:east",
+    async (_, content) => {
       expect((await run(content)).error).toContain("sku+site");
       await run(content, "--key-column sku+site");
       expect(await counters()).toEqual({ "cup:east": 8, "cup:west": 3 });
@@ -761,7 +804,7 @@ describe("an import of counters", () => {
     expect(await counters()).toEqual(expected);
   });
 
-  it("warns about open holds, and subtracts them from the imported value with --without-holds", async () => {
+  it("warns if an imported counter has an open hold, and with --without-holds imports 8 as 5 if 3 are held", async () => {
     await client.set("cup", 20);
     await client.increment("cup", { by: -3, event: "order", hold: "5m" });
     const content = "sku,qty\ncup,8\njug,2";

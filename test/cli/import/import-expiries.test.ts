@@ -52,7 +52,7 @@ describe("an imported expiry timestamp", () => {
     );
   });
 
-  it("is valid exactly if the API accepts it", () => {
+  it("with random date and time fields is accepted by the importer exactly if the HTTP API accepts it, and as the same instant", () => {
     const pad = (max: number): fc.Arbitrary<string> =>
       fc.nat(max).map((part) => String(part).padStart(2, "0"));
     fc.assert(
@@ -68,10 +68,13 @@ describe("an imported expiry timestamp", () => {
   it.each([
     ["2031-03-30 02:30", "2031-03-30T01:00:00Z"],
     ["2031-10-26 02:30", "2031-10-26T00:30:00Z"],
-  ])("%s is flagged as falling into a daylight saving change in Berlin", (text, wanted) => {
-    const parsed = parseExpiry(text, "expires", { zone: "Europe/Berlin" });
-    expect(parsed).toEqual({ kind: "timestamp", at: Date.parse(wanted), isClockChange: true });
-  });
+  ])(
+    "%s, which a daylight saving change skips or repeats in the zone Europe/Berlin, is accepted but flagged",
+    (text, wanted) => {
+      const parsed = parseExpiry(text, "expires", { zone: "Europe/Berlin" });
+      expect(parsed).toEqual({ kind: "timestamp", at: Date.parse(wanted), isClockChange: true });
+    },
+  );
 
   it.each([
     ["a trailing +0000 UTC means UTC", "2031-05-06 07:08:09 +0000 UTC", Date.UTC(2031, 4, 6, 7, 8, 9)],

@@ -7,7 +7,7 @@ const RUNS = { seed: ownSeed(39_117), numRuns: cases(2_000) };
 
 const read = (text: string, mark?: "." | ","): unknown => valueIn(readNumber(text), { mark });
 
-describe("a number imported with --scale", () => {
+describe("a number imported with --scale, which multiplies it into an integer,", () => {
   const scaled = (text: string, scale?: number): unknown =>
     valueIn(readNumber(text, scale), { mark: undefined });
 
@@ -33,7 +33,7 @@ describe("a number imported with --scale", () => {
     expect(scaled(text, scale)).toBe(wanted);
   });
 
-  it("is the exact sum if a program has added two amounts as floating-point numbers", () => {
+  it("loses its rounding error, and gives the exact scaled sum, if it is the floating-point sum of two amounts", () => {
     const units = fc.integer({ min: 0, max: 10 ** 12 });
     fc.assert(
       fc.property(units, units, fc.constantFrom(8, 100, 1_000, 10 ** 9), (a, b, scale) => {
@@ -89,10 +89,13 @@ describe("an imported integer", () => {
     ["1.234", FRACTION, 1_234n],
     ["1,234", 1_234n, FRACTION],
     ["1.000", 1n, 1_000n],
-  ])("%j is ambiguous until the decimal mark is known", (text, withPoint, withComma) => {
-    expect(read(text)).toBeUndefined();
-    expect([read(text, "."), read(text, ",")]).toEqual([withPoint, withComma]);
-  });
+  ])(
+    "%j has no value while the decimal mark is unknown, and is read differently for a decimal point and a decimal comma",
+    (text, withPoint, withComma) => {
+      expect(read(text)).toBeUndefined();
+      expect([read(text, "."), read(text, ",")]).toEqual([withPoint, withComma]);
+    },
+  );
 
   it.each([
     ["12.5", FRACTION],
@@ -144,7 +147,7 @@ describe("an imported integer", () => {
     );
   });
 
-  it("has exactly the digits and the sign of the text, for any text that parses", () => {
+  it("from random text of digits, signs and separators is either refused or has exactly the digits and the sign of that text", () => {
     const text = fc.string({ unit: fc.constantFrom(..."0019.,' -+()"), maxLength: 10 });
     fc.assert(
       fc.property(text, fc.constantFrom(".", ","), (given, mark) => {

@@ -29,7 +29,7 @@ async function node(aheadMs = 0): Promise<{ readonly service: MemoryService; rea
   return { service, url };
 }
 
-it("copies the integer keys of a Redis server with their TTLs, and only the changed keys in a rerun", async (context) => {
+it("a Redis import copies the integer keys with their TTLs, and a second run writes only the keys that have changed", async (context) => {
   requires(context, "redis-server");
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
@@ -65,7 +65,7 @@ it("copies the integer keys of a Redis server with their TTLs, and only the chan
   expect(service.counter("k:7")?.value).toBe(-992n);
 });
 
-it("exits with 1 if Redis cannot be read, without printing its password", async () => {
+it("a Redis import exits with 1 if Redis closes every connection, and does not print the password of the URL", async () => {
   const { url } = await node();
   const host = `127.0.0.1:${await closingPort()}`;
   const ran = await raftally(["import", `redis://ada:secret-word@${host}`, "--yes", "--url", url]);
@@ -91,7 +91,7 @@ async function scanStub(keys: readonly string[], stub: object): Promise<readonly
   return [(await toArray(scan.counters())).flat(), scan.skipped];
 }
 
-it("deletes the counter of a Redis key whose expiry is already past by the cluster's clock, and copies the other keys", async () => {
+it("a Redis import deletes the existing counter of a key whose expiry is already past by the cluster's clock, and copies the other keys", async () => {
   const { service, url } = await node(3_600_000);
   const client = new RaftallyClient({ urls: [url], discoverMs: 0 });
   await client.set("soon", 1);
@@ -105,7 +105,7 @@ it("deletes the counter of a Redis key whose expiry is already past by the clust
   expect([service.counter("later")?.value, service.counter("soon")]).toEqual([2n, undefined]);
 });
 
-it("leaves out a key that expires between reading its value and its TTL", async () => {
+it("a Redis import leaves out a key that expires between the reads of its value and of its TTL", async () => {
   const [counters, skipped] = await scanStub(["calls:ann", "calls:bob", "total"], {
     mgetBuffer: async () => ["100", "7", "107"].map((text) => Buffer.from(text)),
     pttl: async (key: string) => ({ "calls:ann": -2, "calls:bob": 60_000 })[key] ?? -1,
@@ -117,7 +117,7 @@ it("leaves out a key that expires between reading its value and its TTL", async 
   expect(skipped).toEqual([]);
 });
 
-it("gives a hash field the earlier of its own expiry (Redis 7.4) and that of its hash", async () => {
+it("a Redis import gives a hash field's counter the earlier of the field's expiry (Redis 7.4) and the hash's expiry", async () => {
   const hour = 3_600_000;
   const pairs = ["early", "1", "late", "2", "none", "3", "gone", "4"].map((text) => Buffer.from(text));
   const [counters] = await scanStub(["h"], {
@@ -169,7 +169,7 @@ const REDIS = "redis://HOST";
 const READER = "redis://reader:word@HOST";
 
 describe("an import from a Redis database", () => {
-  it("imports nothing if the database cannot be selected", async (context) => {
+  it("exits with 1 and imports nothing if the URL's database number is invalid or forbidden, or its password is wrong", async (context) => {
     const { redis, run, counters } = await migration(context);
     await redis.set("zero", 1);
     await redis.acl("SETUSER", "reader", "on", ">word", "~*", "+@read");
@@ -189,7 +189,7 @@ describe("an import from a Redis database", () => {
     expect(await counters()).toEqual({});
   });
 
-  it("names the other databases that have keys, and the prefix that Redis clients need", async (context) => {
+  it("lists the other databases that have keys, and advises --key-prefix __db:3: when it imports database 3", async (context) => {
     const { redis, run, counters } = await migration(context);
     await redis.multi().set("zero", 1).select(3).mset("a", 2, "b", 3).exec();
     expect((await run(REDIS)).error).toContain("Database 3 has 2 keys.");
@@ -200,7 +200,7 @@ describe("an import from a Redis database", () => {
     expect(await counters()).toEqual({ zero: 1, "__db:3:a": 2, "__db:3:b": 3 });
   });
 
-  it("works for a read-only user that is limited to some keys", async (context) => {
+  it("as a read-only Redis user that is limited to some keys asks for --match, and then copies the matching keys", async (context) => {
     const { redis, client, run, counters } = await migration(context);
     await redis.multi().set("v:a", 1).hset("v:h", "f", 2).set("secret", 3).exec();
     await redis.acl("SETUSER", "reader", "on", ">word", "~v:*", "+@read");
@@ -214,7 +214,7 @@ describe("an import from a Redis database", () => {
   });
 });
 
-it("reports every Redis key that it skips, with the reason", async (context) => {
+it("a Redis import skips lists, oversized values, and keys that are too long, not UTF-8 or have control characters, and gives the reason for each", async (context) => {
   const { redis, run, counters } = await migration(context);
   await redis.set(Buffer.from([0x61, 0xff]), 1);
   await redis.mset("tab\t", 2, "k".repeat(511), 3, "huge", "9".repeat(4_097), "\ufffd", 4);
@@ -230,7 +230,7 @@ it("reports every Redis key that it skips, with the reason", async (context) => 
   expect(await counters()).toEqual({ "p:\ufffd": 4 });
 });
 
-it("imports a key that expires after the year 9999, and finds no difference afterwards", async (context) => {
+it("a Redis import caps an expiry after the year 9999 at the end of 9999, and a second run does not write the key again", async (context) => {
   const { redis, client, run } = await migration(context);
   await redis.set("far", 5, "PXAT", 9e15);
   expect(JSON.parse((await run(REDIS, "--yes --json")).out)).toMatchObject({ written: 1, skipped: [] });
@@ -238,7 +238,7 @@ it("imports a key that expires after the year 9999, and finds no difference afte
   expect(JSON.parse((await run(REDIS, "--yes --json")).out)).toMatchObject({ found: 1, written: 0 });
 });
 
-it("reports that some counters were already written if the cluster refuses a later batch", async (context) => {
+it("a Redis import exits with 1 and reports that some counters were already written if the cluster refuses its second batch", async (context) => {
   const { redis, run, counters } = await migration(context);
   await redis.mset(Object.fromEntries(Array.from({ length: 1_001 }, (_, at) => [`k:${at}`, at])));
   const { batch } = RaftallyClient.prototype;
@@ -250,7 +250,7 @@ it("reports that some counters were already written if the cluster refuses a lat
   expect(error).toBeMessage("redis: stopped", "the token was revoked");
 });
 
-it("copies Redis strings and hashes, follows changes of their type, and with --delete-missing deletes those gone from Redis", async (context) => {
+it("a Redis import copies strings and hashes, follows keys that change between text and integer, and with --delete-missing deletes those gone from Redis", async (context) => {
   const { redis, client, run, counters } = await migration(context);
   const json = async (flags = "") =>
     JSON.parse((await run(REDIS, `--yes --json --match * ${flags}`.trim())).out);
@@ -307,7 +307,7 @@ describe("an import of Redis hashes", () => {
     expect(Math.abs(expiresAt - Number(await redis.pexpiretime("user:1")))).toBeLessThan(20_000);
   });
 
-  it("skips a field whose counter name collides with a string key or another field", async (context) => {
+  it("skips and reports a field whose counter name, HASH:FIELD, collides with a string key or with another hash's field", async (context) => {
     const { redis, run, counters } = await migration(context);
     await redis.multi().hset("a", "s", 1, "b:c", 2, "b", 3).set("a:s", 4).hset("a:b", "c", 5).exec();
     const { skipped } = JSON.parse((await run(REDIS, "--yes --hash-fields --json")).out);
@@ -322,7 +322,7 @@ describe("an import of Redis hashes", () => {
     expect(await counters()).toEqual({ "a:s": 4, "a:b": 3 });
   });
 
-  it("reads all pages of a big hash, and many small hashes", async (context) => {
+  it("imports every field of a hash with 2,500 fields, and of 120 small hashes", async (context) => {
     const { redis, run, counters } = await migration(context);
     const numbers = Array.from({ length: 2_500 }, (_, at) => at);
     await redis.hset("big", Object.fromEntries(numbers.map((at) => [`f${at}`, at])));
@@ -337,8 +337,8 @@ describe("an import of Redis hashes", () => {
   });
 });
 
-describe("counters whose keys were deleted in Redis", () => {
-  it("are reported, and deleted only with --delete-missing and within --match", async (context) => {
+describe("counters whose keys are missing from Redis in a Redis import", () => {
+  it("are reported, and are deleted only with --delete-missing and only if they match --match", async (context) => {
     const { redis, run, counters } = await migration(context);
     await redis.mset("v:kept", 1, "v:gone", 2, "v:text", 3, "w:gone", 4);
     await run(REDIS);
@@ -354,7 +354,7 @@ describe("counters whose keys were deleted in Redis", () => {
     expect(await counters()).toEqual({ "v:kept": 1, "v:text": 3, "w:gone": 4 });
   });
 
-  it("are not deleted if they are outside --key-prefix, in another Redis database, or the progress markers of a file import", async (context) => {
+  it("are kept by --delete-missing if they are outside --key-prefix, belong to another Redis database, or track the progress of a file import", async (context) => {
     const { redis, client, run, counters } = await migration(context);
     await redis.set("a", 1);
     for (const key of ["p*:gone", "px:own", "__db:1:own", "raftally-import:1:0"]) await client.set(key, 2);
@@ -364,7 +364,7 @@ describe("counters whose keys were deleted in Redis", () => {
     expect(await counters()).toEqual({ a: 1, "__db:1:own": 2, "raftally-import:1:0": 2 });
   });
 
-  it("include the counters of deleted hash fields, but only if --match covers those counters", async (context) => {
+  it("are deleted by --delete-missing if they came from a deleted hash field, but only if --match matches the counter's own key", async (context) => {
     const { redis, run, counters } = await migration(context);
     await redis.hset("h", "kept", 1, "gone", 2);
     await run(REDIS, "--yes --hash-fields");
@@ -376,14 +376,14 @@ describe("counters whose keys were deleted in Redis", () => {
     expect(await counters()).toEqual({ "h:kept": 1 });
   });
 
-  it("are not reported if they are about to expire anyway", async (context) => {
+  it("are not reported as missing if they expire within 2 s anyway", async (context) => {
     const { client, run } = await migration(context);
     await client.set("soon", 1, { expires: "1900ms" });
     await client.set("later", 1, { expires: "1h" });
     expect(JSON.parse((await run(REDIS, "--dry-run --json")).out).missing).toEqual(["later"]);
   });
 
-  it("are not deleted if Redis has no matching key at all", async (context) => {
+  it("are kept by --delete-missing, and the import fails, if Redis has no matching key at all", async (context) => {
     const { redis, run, counters } = await migration(context);
     await redis.set("v:a", 1);
     await run(REDIS);
@@ -394,7 +394,7 @@ describe("counters whose keys were deleted in Redis", () => {
     expect(await counters()).toEqual({ "v:a": 1 });
   });
 
-  it("are not deleted if their counters have changed since they were listed", async () => {
+  it("are kept by --delete-missing if they were incremented after the import listed them", async () => {
     const client = new RaftallyClient({ urls: [(await node()).url], discoverMs: 0 });
     for (const key of ["a", "b", "c"]) await client.set(key, 1);
     const { counters } = await client.list();
@@ -430,7 +430,7 @@ describe("a Redis import with --dry-run", () => {
     expect(await counters()).toEqual(before);
   });
 
-  it("works without a cluster, and says that it compared nothing", async (context) => {
+  it("succeeds if the cluster is unreachable, counts the Redis keys, and says that it compared nothing", async (context) => {
     const { redis, run } = await migration(context);
     await redis.mset("v:a", 1, "other", 2);
     const noCluster = `--url http://127.0.0.1:${await closingPort()} --timeout 1s`;

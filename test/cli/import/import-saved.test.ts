@@ -57,7 +57,7 @@ async function read(name: string): Promise<unknown> {
 }
 
 it.each(readdirSync(FOLDER))(
-  "reads the expected keys and values from the file %s, as saved by that program",
+  "the importer reads the right keys and values, without options, from %s, a real output of the program in its name",
   async (name) => {
     expect(await read(name)).toEqual(WANTED[name]);
   },

@@ -28,7 +28,7 @@ async function rowsOf(text: string): Promise<readonly Row[]> {
   return rows;
 }
 
-it("the fast path for CSV without quotes gives the same rows as the parser for quoted CSV", async () => {
+it("the importer parses random unquoted CSV lines into the same rows whether or not a later line has quotes, which disables its fast path", async () => {
   const cell = fc.constantFrom("", " ", "a", "ä'b", "1.5", "-3", "=x");
   const line = fc.oneof(
     fc.constant(""),
@@ -64,7 +64,7 @@ it("keys survive a CSV or TSV export and import, even with quotes and surroundin
   );
 });
 
-it("reads a CSV line of 600,000 characters", async () => {
+it("the importer parses a CSV line of 600,000 characters, and the line after it, without losing any text", async () => {
   const long = "x".repeat(600_000);
   const rows = await rowsOf(`key,value\n${long},1\nb,2`);
   expect(rows).toMatchObject([

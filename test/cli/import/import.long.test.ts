@@ -36,75 +36,123 @@ function values(...keys: readonly string[]): unknown[] {
 
 const UTF16 = Buffer.from("\ufeffkey\tvalue\r\ncafé\t7\r\n", "utf16le");
 
-describe("raftally import reads a file", () => {
+describe("raftally import, without format options,", () => {
   it.each<readonly [string, string | Uint8Array, Readonly<Record<string, bigint>>]>([
-    ["as psql --csv writes it", "key,value\na,1\nb,-2\n", { a: 1n, b: -2n }],
     [
-      "with semicolons and German numbers",
+      "imports the right counters from the CSV that psql --csv writes",
+      "key,value\na,1\nb,-2\n",
+      { a: 1n, b: -2n },
+    ],
+    [
+      "imports the right counters from CSV with semicolons and German numbers",
       "key;value\r\na;1.234.567\r\nb;1.234\r\n",
       { a: 1_234_567n, b: 1_234n },
     ],
-    ["with only a title and a header, and exits with 1", "Visits 2026,,\n,,\npage,Value,\n", {}],
     [
-      "with a title above and more columns",
+      "exits with 1 for a file that has only a title line and a header",
+      "Visits 2026,,\n,,\npage,Value,\n",
+      {},
+    ],
+    [
+      "imports the right counters from CSV with a title line above the header and an extra column",
       "Stock,,\n\n,Name,Count\n1,apples,5\n2,pears,6\n,,\n",
       { apples: 5n, pears: 6n },
     ],
-    ["without a header", "a,1\nb,2\n", { a: 1n, b: 2n }],
-    ["with a header other than key,value", "page,views\na,1\n", { a: 1n }],
-    ["with quotes", 'key,value\n"a, ""b""",1\n', { 'a, "b"': 1n }],
-    ["in UTF-16 with tabs, as Excel saves Unicode text", UTF16, { café: 7n }],
-    ["in Windows-1252", Buffer.from("key;value\ncaf\u00e9;7\n", "latin1"), { café: 7n }],
-    ["with a byte order mark", "\ufeffkey,value\na,1\n", { a: 1n }],
+    ["imports the right counters from CSV without a header", "a,1\nb,2\n", { a: 1n, b: 2n }],
     [
-      "in JSON Lines",
+      "imports the right counters from CSV with a header other than key,value",
+      "page,views\na,1\n",
+      { a: 1n },
+    ],
+    [
+      "imports the right counters from CSV with a quoted key that contains a comma and quotes",
+      'key,value\n"a, ""b""",1\n',
+      { 'a, "b"': 1n },
+    ],
+    [
+      "imports the right counters from a UTF-16 file with tabs, as Excel saves Unicode text",
+      UTF16,
+      { café: 7n },
+    ],
+    [
+      "imports the right counters from a file in Windows-1252",
+      Buffer.from("key;value\ncaf\u00e9;7\n", "latin1"),
+      { café: 7n },
+    ],
+    ["imports the right counters from a file with a byte order mark", "\ufeffkey,value\na,1\n", { a: 1n }],
+    [
+      "imports the right counters from a file in JSON Lines",
       '{"key":"a","value":9223372036854775807}\n{"key":"b","value":"2"}\n',
       { a: 2n ** 63n - 1n, b: 2n },
     ],
-    ["in JSON", '[\n{"key":"a","value":1},\n{"key":"b","value":2}\n]', { a: 1n, b: 2n }],
     [
-      "with several kinds of line breaks",
+      "imports the right counters from a JSON array of objects",
+      '[\n{"key":"a","value":1},\n{"key":"b","value":2}\n]',
+      { a: 1n, b: 2n },
+    ],
+    [
+      "imports the right counters from CSV that mixes CR, LF and CRLF line breaks",
       "key,value\r\na,1\nb,2\rc,3\r\nd,4",
       { a: 1n, b: 2n, c: 3n, d: 4n },
     ],
     [
-      "with a last key total:visits, which is a counter and not a total row",
+      "imports the right counters from CSV whose last key is total:visits, which is not a total row",
       "a,1\nb,2\ntotal:visits,3\n",
       { "total:visits": 3n },
     ],
-    ["as one JSON object", '{\n  "a": 1,\n  "b": 2\n}', { a: 1n, b: 2n }],
-    ["as one JSON object in one line", '{"a":1,"b":2}\n', { a: 1n, b: 2n }],
-    ["as a single line of JSON Lines", '{"key":"a","value":1}', { a: 1n }],
     [
-      "in JSON Lines whose first line has 70,000 characters",
+      "imports the right counters from a JSON object that maps keys to values",
+      '{\n  "a": 1,\n  "b": 2\n}',
+      { a: 1n, b: 2n },
+    ],
+    [
+      "imports the right counters from a one-line JSON object that maps keys to values",
+      '{"a":1,"b":2}\n',
+      { a: 1n, b: 2n },
+    ],
+    ["imports the right counters from JSON Lines with a single line", '{"key":"a","value":1}', { a: 1n }],
+    [
+      "imports the right counters from JSON Lines whose first line has 70,000 characters",
       `{"note":"${"x".repeat(70_000)}","key":"a","value":1}\n{"key":"b","value":2}\n`,
       { a: 1n, b: 2n },
     ],
     [
-      "with id and number columns, and prefers the columns named key and value",
+      "imports the right counters from the key and value columns of a CSV that also has id and number columns",
       "id,number,key,value\n7,8,a,1\n",
       { a: 1n },
     ],
     [
-      "in JSON with id and count fields, and prefers the fields named key and value",
+      "imports the right counters from the key and value fields of JSON that also has id and count fields",
       '[{"id":7,"count":8,"key":"a","value":1}]',
       { a: 1n },
     ],
     [
-      "with a title that ends in a comma, and a header other than key,value",
+      "imports the right counters from CSV with a title line that ends in a comma, and a header other than key,value",
       "Visits,\npage,views\na,1\n",
       { a: 1n },
     ],
-    ["with the separator in the first line, as Excel reads it", "sep=;\npage;views\na;1\n", { a: 1n }],
-    ["without a header, and with decimal commas", "a;1,000\nb;1.000,00\n", { a: 1n, b: 1_000n }],
-    ["without a header, and with semicolons in keys", "a;b,1\na;c,2\n", { "a;b": 1n, "a;c": 2n }],
     [
-      "as CSV, not JSON, if its first key begins with a brace",
+      "imports the right counters from CSV that declares its separator in a first line sep=;",
+      "sep=;\npage;views\na;1\n",
+      { a: 1n },
+    ],
+    [
+      "imports the right counters from CSV without a header, and with decimal commas",
+      "a;1,000\nb;1.000,00\n",
+      { a: 1n, b: 1_000n },
+    ],
+    [
+      "imports the right counters from CSV without a header, and with semicolons in keys",
+      "a;b,1\na;c,2\n",
+      { "a;b": 1n, "a;c": 2n },
+    ],
+    [
+      "imports the right counters from CSV whose first key begins with a brace, like JSON",
       "{a}:b,1\n{c}:d,2\n",
       { "{a}:b": 1n, "{c}:d": 2n },
     ],
     [
-      "with spaces before the quotes",
+      "imports the right counters from CSV with spaces before the quotes",
       'key, value\n"a", "1,234"\n" b ", "1,234,567"\n',
       { a: 1_234n, " b ": 1_234_567n },
     ],
@@ -115,7 +163,7 @@ describe("raftally import reads a file", () => {
     expect(values(...Object.keys(wanted))).toEqual(Object.values(wanted));
   });
 
-  it("with an expires column, and sets each counter's expiry", async () => {
+  it("sets each counter's expiry from a file's expires column, and none for an empty cell", async () => {
     await imported("key,value,expires\na,1,2030-01-31T00:00:00.000Z\nb,2,\n");
     const { answer } = (await service.read({ kind: "getMany", keys: ["a", "b"] }, "stale")) as {
       answer: object;
@@ -124,7 +172,7 @@ describe("raftally import reads a file", () => {
   });
 });
 
-describe("raftally import refuses a whole file, and gives the reason,", () => {
+describe("raftally import exits with 1, gives the reason and writes nothing", () => {
   it.each([
     ["a fractional value", "key,value\na,1\nb,1.5\n"],
     ["the value 1.234, whose dot may separate thousands", "key,value\na,1.234\n"],
@@ -150,7 +198,7 @@ describe("raftally import refuses a whole file, and gives the reason,", () => {
     ["only a line of prose", "just text\n"],
     ["no content", ""],
     ["a truncated JSON line", '{"key":"a","value":1}\n{"key":"b",\n'],
-  ])("if it has %s", async (_, content) => {
+  ])("if the file has %s", async (_, content) => {
     const before = service.index;
     const ran = await imported(content);
     expect(ran.exitCode).toBe(1);
@@ -173,7 +221,7 @@ describe("an import", () => {
     expect(values("a")).toEqual([1n]);
   });
 
-  it("with --if-absent splits its lookup of 300 long keys into requests that the node accepts", async () => {
+  it("with --if-absent skips 300 existing counters whose keys are too long for one lookup request, and imports the new one", async () => {
     const rows = Array.from({ length: 300 }, (_, at) => `${"ключ".repeat(25)}${at},${at}`).join("\n");
     await imported(`${rows}\n`);
     const { out } = await imported(`${rows}\nnew,1\n`, "--if-absent");
@@ -186,7 +234,7 @@ describe("an import", () => {
     expect(values("k0", "k1", "k2")).toEqual([4_497n, 4_498n, 4_499n]);
   });
 
-  it("resumes after a lost response, and counts nothing twice", async () => {
+  it("with --add that fails after a lost response is completed by a second run, which counts nothing twice", async () => {
     const write = service.write.bind(service);
     let batches = 0;
     service.write = async (command) => {

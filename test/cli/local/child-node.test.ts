@@ -9,10 +9,12 @@ describe("the delay before a local cluster restarts a node", () => {
     expect(restartPause({}, 3)).toBe(1_000);
   });
 
-  it.each([{ signal: "SIGKILL" }, { signal: "SIGTERM" }, { signal: "SIGHUP" }, { code: 0 }])(
-    "stays at 250 ms after an exit with %o, however often that happens",
-    (death) => {
-      expect(restartPause(death, 50)).toBe(250);
-    },
-  );
+  it.each([
+    ["SIGKILL", { signal: "SIGKILL" }],
+    ["SIGTERM", { signal: "SIGTERM" }],
+    ["SIGHUP", { signal: "SIGHUP" }],
+    ["exit code 0", { code: 0 }],
+  ])("stays at 250 ms even if the node has ended 50 times with %s", (_, death) => {
+    expect(restartPause(death, 50)).toBe(250);
+  });
 });

@@ -29,7 +29,7 @@ function refusal(action: () => unknown): string {
   return "it was accepted";
 }
 
-describe("cluster.json", () => {
+describe("cluster.json, the configuration file of a local cluster,", () => {
   it("gives each node an HTTP port from --port, and a peer port 100 above it", () => {
     expect(plan("--nodes", "2", "--port", "7000").members).toEqual([
       { id: "n1", peer: "127.0.0.1:7100", api: "http://127.0.0.1:7000" },
@@ -42,14 +42,14 @@ describe("cluster.json", () => {
     expect(plan().secret).toMatch(/^[0-9a-f]{48}$/);
   });
 
-  it("is loaded as it was saved, even if the flags that created it are omitted", () => {
+  it("keeps its saved node count and ports at a later start, whether --nodes and --port are repeated or omitted", () => {
     const made = plan("--nodes", "5", "--port", "7000");
     savePlan(data, made);
     expect(plan()).toEqual({ ...made, existed: true });
     expect(plan("--nodes", "5", "--port", "7000")).toEqual({ ...made, existed: true });
   });
 
-  it("marks a new cluster as bootstrapping until the mark is cleared", () => {
+  it("keeps a new cluster's bootstrap flag when it is saved and loaded, and omits the flag once it is cleared", () => {
     savePlan(data, plan());
     const stored = plan();
     expect(stored).toMatchObject({ existed: true, founding: true });
@@ -122,12 +122,12 @@ describe("cluster.json", () => {
     expect(refusal(plan)).toBeMessage("cluster.json: not JSON", "line 5, column 3");
   });
 
-  it("is reported as missing if the directory already has node data", () => {
+  it("is reported as missing, and the start is refused, if the directory has node data but no such file", () => {
     mkdirSync(join(data, "n1"));
     expect(refusal(() => plan())).toBeMessage("cluster.json: missing", "n1");
   });
 
-  it("is not saved below a regular file, and the error names the path", () => {
+  it("cannot be saved if a parent of its directory is a regular file, and the error names the path", () => {
     const file = join(data, "file");
     writeFileSync(file, "");
     expect(refusal(() => savePlan(join(file, "below"), plan()))).toBeMessage(
@@ -137,13 +137,13 @@ describe("cluster.json", () => {
     expect(readFileSync(file, "utf8")).toBe("");
   });
 
-  it("is saved with all its missing parent directories", () => {
+  it("is saved into a directory that does not exist yet, which is created with its parents", () => {
     const deep = join(data, "a", "b");
     savePlan(deep, plan());
     expect(existsSync(join(deep, "cluster.json"))).toBe(true);
   });
 
-  it("fails to save under /proc, where the parent exists but mkdir fails", (context) => {
+  it("cannot be saved under /proc, where mkdir fails although the parent exists, and the error names the path", (context) => {
     context.skip(!existsSync("/proc/self"), "needs /proc, a directory in which nobody can make one");
     expect(refusal(() => savePlan("/proc/raftally", plan()))).toBeMessage(
       "data directory in /proc",

@@ -97,7 +97,7 @@ describe("a local cluster", () => {
     expect(cluster.pids().every(isAlive)).toBe(true);
   });
 
-  it("leaves no node behind when the launcher itself is killed", async () => {
+  it("stops its nodes if their parent process, raftally cluster, is killed with SIGKILL", async () => {
     const { running } = await launch("--nodes", "1");
     running.child.kill("SIGKILL");
     await running.ended;
@@ -107,7 +107,7 @@ describe("a local cluster", () => {
     );
   });
 
-  it("exits with 2 if its only node refuses to restart", async () => {
+  it("exits with 2 if its only node is killed and then refuses to restart because its data has a newer format", async () => {
     const { running, rows } = await launch("--nodes", "1");
     const path = join(cluster.data, "n1", "identity.json");
     writeFileSync(path, readFileSync(path, "utf8").replace(/"format": *[0-9]+/, '"format":99'));
@@ -137,7 +137,7 @@ describe("a local cluster", () => {
     expect((await second.running.ended).exitCode).toBe(0);
   }, 180_000);
 
-  it("waits for slow healthy nodes, and prints a command that replaces a node with a corrupt log", async () => {
+  it("that starts with a corrupt log on one node waits for the two slow healthy nodes, and then prints a command that replaces the corrupt node", async () => {
     const first = await launch("--chaos");
     expect(await increment(first.rows[0]?.url ?? "", "visits")).toBe(1);
     first.running.child.kill("SIGTERM");
@@ -199,7 +199,7 @@ describe("a local cluster", () => {
     expect(cluster.pids().filter(isAlive)).toEqual([]);
   });
 
-  describe("refuses to start from a data directory", () => {
+  describe("exits with 2 and a one-line error when it is started on a data directory", () => {
     /** One sentence about the node, exit code 2, no stack trace, and no process left. */
     async function refused(): Promise<string> {
       const ended = await run(["cluster", "--data", cluster.data]);
@@ -252,7 +252,7 @@ describe("a local cluster", () => {
       );
     });
 
-    it("in which one of two nodes has lost its data, and prints a recover command that works", async () => {
+    it("in which one of two nodes has lost its data, and the recover command in that error succeeds", async () => {
       await made(2);
       rmSync(join(cluster.data, "n1"), { recursive: true });
       const sentence = await refused();

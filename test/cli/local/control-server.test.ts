@@ -17,7 +17,7 @@ import {
 } from "../../../src/cli/shared/control-file.ts";
 import { until } from "../../support/until.ts";
 
-describe("the control server of a local cluster", () => {
+describe("the HTTP admin API that kills and restarts a local cluster's nodes", () => {
   const open: ControlServer[] = [];
   afterEach(async () => {
     for (const server of open.splice(0)) await server.close();
@@ -130,8 +130,8 @@ describe("the control server of a local cluster", () => {
   });
 });
 
-describe("a request to the control server", () => {
-  it("is parsed into a node or the leader and an action, unless its path is invalid", () => {
+describe("a request to a local cluster's HTTP admin API", () => {
+  it("yields a target and an action for a path such as /v1/local/nodes/n1/kill or /v1/local/leader/kill, and nothing for an invalid path", () => {
     expect(readTarget("/v1/local/nodes/n1/kill")).toEqual({ node: "n1", action: "kill" });
     expect(readTarget("/v1/local/leader/kill")).toEqual({ node: "leader", action: "kill" });
     for (const path of [
@@ -144,7 +144,7 @@ describe("a request to the control server", () => {
     }
   });
 
-  it("to cut links is parsed into groups of nodes, unless its body is invalid", () => {
+  it("to partition the network yields the groups of nodes in its JSON body, or an error if the body is malformed", () => {
     expect(readLinks('{"groups":[["n1"],["n2"]]}')).toEqual({ groups: [["n1"], ["n2"]], oneWay: false });
     expect(readLinks('{"groups":[],"oneWay":true}')).toEqual({ groups: [], oneWay: true });
     for (const body of [
@@ -162,7 +162,7 @@ describe("a request to the control server", () => {
   });
 });
 
-describe("a rolling restart through the control server", () => {
+describe("a rolling restart that is requested through a local cluster's HTTP admin API", () => {
   let data = "";
   let server: ControlServer;
   beforeEach(async () => {
@@ -179,7 +179,7 @@ describe("a rolling restart through the control server", () => {
     writeControlFile(data, server, false);
   }
 
-  it("streams each progress line to the caller, and then the final error", async () => {
+  it("streams each progress line to the caller, and then returns the error if the restart fails", async () => {
     publish((print) => {
       print("one");
       print("two");
@@ -228,7 +228,7 @@ describe("a rolling restart through the control server", () => {
     await until(() => heard[0]?.aborted === true, "the launcher notices");
   });
 
-  it("fails if control.json is damaged or has the token of an earlier launcher", async () => {
+  it("fails if control.json, which holds the API's address and token, is damaged or has the token of an earlier run", async () => {
     publish(() => Promise.resolve(undefined));
     writeControlFile(data, { url: server.url, token: "of an earlier launcher" }, false);
     await expect(requestRestart(data, () => {})).rejects.toThrow(

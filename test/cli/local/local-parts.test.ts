@@ -13,28 +13,28 @@ import { LinkProxies } from "../../../src/cli/local/link-proxies.ts";
 import { freshId } from "../../../src/cli/local/replace.ts";
 import { until } from "../../support/until.ts";
 
-describe("the links that a partition cuts", () => {
+describe("a partition of a local cluster into groups of nodes", () => {
   const ids = ["n1", "n2", "n3"];
   const shown = (groups: readonly (readonly string[])[], oneWay = false): string => {
     const ways = waysBetween(groups, { ids, oneWay });
     return typeof ways === "string" ? ways : ways.map(({ from, to }) => `${ids[from]}>${ids[to]}`).join(" ");
   };
 
-  it("are those between nodes of different groups, in both directions or one", () => {
+  it("cuts every link between different groups in both directions, or only in one direction if it is one-way", () => {
     expect(shown([["n1"], ["n2", "n3"]])).toBe("n1>n2 n1>n3 n2>n1 n3>n1");
     expect(shown([["n1"], ["n2", "n3"]], true)).toBe("n1>n2 n1>n3");
     expect(shown([["n2", "n3"], ["n1"]], true)).toBe("n2>n1 n3>n1");
     expect(shown([["n1"], ["n2"], ["n3"]])).toBe("n1>n2 n1>n3 n2>n1 n2>n3 n3>n1 n3>n2");
   });
 
-  it("exclude those of a node in no group, except that a single group is cut off from all other nodes", () => {
+  it("leaves a node in no group connected if there are two groups, but cuts a single group off from all other nodes", () => {
     expect(shown([["n1"], ["n2"]])).toBe("n1>n2 n2>n1");
     expect(shown([["n2"]])).toBe("n2>n1 n2>n3 n1>n2 n3>n2");
     expect(shown([["n2"]], true)).toBe("n2>n1 n2>n3");
     expect(shown([])).toBe("");
   });
 
-  it("are refused for an unknown node, a node in two groups, or an empty group", () => {
+  it("is refused if it has an unknown node, a node in two groups, or an empty group", () => {
     expect(shown([["n1"], ["n9"]])).toBeMessage("cut: unknown node", "n9", "n1, n2, n3");
     expect(shown([["n1"], ["n2", "n1"]])).toBeMessage("cut: node twice", "n1");
     expect(shown([["n1"], []])).toBeMessage("cut: empty group");
@@ -42,7 +42,7 @@ describe("the links that a partition cuts", () => {
 });
 
 describe("the ID of a replacement node", () => {
-  it("is higher than that of any current or removed member, and of any leftover file", async () => {
+  it("has a higher number than any current or removed member, and than any leftover node file such as n12.log", async () => {
     const member = (id: string) => ({ id, peer: "127.0.0.1:1", api: "http://127.0.0.1:1" });
     const members = ["n1", "n7"].map((id) => ({ ...member(id), incarnation: "a" }));
     const removed = [{ id: "n9", incarnation: "a" }];

@@ -107,7 +107,7 @@ describe("a local cluster with --chaos", () => {
   );
 
   it(
-    "cuts links in one direction or both, and heals them",
+    "stops the traffic on a link in one or both directions after raftally local cut, and restores it after local heal",
     async () => {
       const launcher = await launch("--chaos");
       const lead = await cluster.leader();
@@ -195,7 +195,7 @@ describe("a local cluster with --chaos", () => {
   );
 
   it(
-    "serves its HTTP control API with a token from control.json or /v1/control, and streams node states",
+    "serves an HTTP admin API that takes the token in control.json or /v1/control, and streams a node's pause and resume as events",
     async () => {
       const launcher = await launch("--chaos", "--nodes", "2");
       const { url, token } = cluster.controlEndpoint();
@@ -274,7 +274,7 @@ describe("a local cluster with --chaos", () => {
   );
 
   it(
-    "pauses, resumes and restarts nodes, and refuses actions that do not fit a node's state",
+    "pauses, resumes and restarts nodes on command, and refuses to pause a paused or stopped node, or to resume or start a running one",
     async () => {
       const launcher = await launch("--chaos");
       const lead = await cluster.leader();
@@ -326,7 +326,7 @@ describe("a local cluster with --chaos", () => {
   );
 
   it(
-    "stops cleanly with paused, killed or half-replaced nodes, and completes the replacement at the next start",
+    "exits with 0 on Ctrl-C while nodes are paused, killed or being replaced, and completes the replacement at the next start",
     async () => {
       const first = await launch("--chaos");
       await clientAt(0).increment("k");
@@ -356,7 +356,7 @@ describe("a local cluster with --chaos", () => {
   );
 
   it(
-    "leaves no paused node behind when the launcher itself is killed",
+    "stops even a paused node if the parent process, raftally cluster, is killed with SIGKILL",
     async () => {
       const launcher = await launch("--chaos");
       await local("pause", "n2");
@@ -378,7 +378,7 @@ describe("a local cluster with --chaos", () => {
 
 describe("a local cluster without --chaos", () => {
   it(
-    "refuses raftally local, and gives its nodes no link proxies or control URL",
+    "refuses the fault commands of raftally local, and starts its nodes without fault-injecting proxies or the URL of the admin API",
     async () => {
       const launcher = await launch("--nodes", "2");
       expect(JSON.parse(readFileSync(join(cluster.data, "control.json"), "utf8"))).not.toHaveProperty(
@@ -404,7 +404,7 @@ describe("a local cluster without --chaos", () => {
     PROCESS_MS,
   );
 
-  it("makes raftally local exit with 2 if it has never been started", async () => {
+  it("makes raftally local exit with 2 if no cluster has ever been started in the --data directory", async () => {
     expect(await local("heal")).toMatchObject({
       exitCode: 2,
       error: expect.toBeMessage("local: no cluster", cluster.data),

@@ -90,7 +90,7 @@ describe("a rolling restart", () => {
     // The launcher waits ten times as long as the slowest node took to start.
   }, 400_000);
 
-  it("waits for a node that responds late, and reports the wait", async () => {
+  it("prints that it is waiting while a node is paused, and restarts all nodes once that node responds", async () => {
     const launcher = await cluster.launch();
     const [, n2 = 0] = cluster.pids();
     process.kill(n2, "SIGSTOP");
@@ -140,7 +140,7 @@ describe("a rolling restart", () => {
     expect((await second.ended).exitCode).toBe(1);
   }, 120_000);
 
-  it("skips a removed member and a node that another process runs, and the cluster still starts afterwards", async () => {
+  it("skips a removed member and a node that was started outside the local cluster, and restarts the other nodes", async () => {
     const launcher = await cluster.launch();
     const [, follower = ""] = await launcher.until(/(n\d) +follower/);
     const removed = await run(["member", "remove", follower, "--url", cluster.urls.join(",")]);
@@ -248,7 +248,7 @@ describe("a rolling restart with an unresponsive node", () => {
     return made;
   }
 
-  it("retries while the node's process runs, and gives up at once if the process is gone", async () => {
+  it("asks the node again and succeeds if its process still runs, but gives up at once if the process is gone", async () => {
     const said: string[] = [];
     const signal = new AbortController().signal;
     const restarted = await restartAll({

@@ -39,14 +39,14 @@ async function refusal(pair: Pair): Promise<string> {
 }
 
 describe("a TLS certificate", () => {
-  it("is loaded with its expiry time", async () => {
+  it("that is valid is read from its files together with its key and its expiry time", async () => {
     const ends = new Date(Math.ceil(Date.now() / 1_000) * 1_000 + 90_000);
     const pair = AUTHORITY.issue({ ends });
     write(pair);
     expect(await readCertificate(files(), Date.now())).toEqual({ ...pair, expiresMs: ends.getTime() });
   });
 
-  it("is refused with a specific error if it is unreadable, expired, not yet valid or has an unusable key", async () => {
+  it("is refused with an error that names the cause if it is unreadable, expired, not yet valid or has an unusable key", async () => {
     const [good, other] = [AUTHORITY.issue(), AUTHORITY.issue()];
     const locked = generateKeyPairSync("ec", {
       namedCurve: "P-256",
@@ -101,7 +101,7 @@ it("reloads changed certificate files, and keeps the old certificate while the k
   expect(new Set(problems).size).toBe(problems.length);
 });
 
-describe("the host names n1.example, *.nodes.example and 10.0.0.1 in a certificate", () => {
+describe("a certificate for the host names n1.example, *.nodes.example and 10.0.0.1", () => {
   const certificate = AUTHORITY.issue({ names: ["n1.example", "*.nodes.example", "10.0.0.1"] });
 
   it.each([
@@ -109,7 +109,7 @@ describe("the host names n1.example, *.nodes.example and 10.0.0.1 in a certifica
     "https://N1.example./a",
     "https://n2.nodes.example",
     "http://10.0.0.1:4000",
-  ])("cover %s", (url) => {
+  ])("matches the node's URL %s, and causes no warning", (url) => {
     expect(checkCertificateName(certificate, url)).toBeUndefined();
   });
 
@@ -118,7 +118,7 @@ describe("the host names n1.example, *.nodes.example and 10.0.0.1 in a certifica
     ["https://a.b.nodes.example", "a.b.nodes.example"],
     ["https://10.0.0.2", "10.0.0.2"],
     ["https://[::1]:4000", "::1"],
-  ])("do not cover %s", (url, host) => {
+  ])("does not match the node's URL %s, and causes a warning that names the host", (url, host) => {
     const warning = checkCertificateName(certificate, url);
     expect(warning).toBeMessage(
       "certificate: other host",

@@ -19,7 +19,7 @@ it("gives the HTTP port all client connections if there is no Redis port", () =>
   expect(planFiles({ ...USUAL, hasRedis: false }, 1_024).pools).toMatchObject({ common: 879, own: 0 });
 });
 
-it("reserves file descriptors for each HTTP thread and for the probe port", () => {
+it("four HTTP threads and a probe port reserve file descriptors, which leaves 724 of 1,024 for client connections", () => {
   const { pools, probeConnections } = planFiles({ threads: 4, hasRedis: true, hasProbes: true }, 1_024);
   expect([pools.common + 2 * pools.own, probeConnections]).toEqual([724, 16]);
 });

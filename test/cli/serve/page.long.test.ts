@@ -94,20 +94,20 @@ describe("the dashboard build at startup", () => {
   });
 });
 
-describe("the dashboard options of a node", () => {
-  it("point to the build directory dist/dashboard", () => {
+describe("the settings with which a node serves the dashboard", () => {
+  it("name dist/dashboard as the directory of the dashboard's files", () => {
     expect(pageOptions({}, "127.0.0.1")).toEqual({
       directory: join(REPOSITORY, "dist/dashboard"),
       beyondLoopback: false,
     });
   });
 
-  it("record whether the node listens beyond loopback", () => {
+  it("mark the node as reachable beyond loopback if it listens on 0.0.0.0, but not on localhost", () => {
     expect(pageOptions({}, "0.0.0.0").beyondLoopback).toBe(true);
     expect(pageOptions({}, "localhost").beyondLoopback).toBe(false);
   });
 
-  it("include the control server's URL and token from the environment", () => {
+  it("include the URL and token of the local cluster's fault injection server if both environment variables are set", () => {
     const environment = { RAFTALLY_CONTROL_URL: "http://127.0.0.1:4200", RAFTALLY_CONTROL_TOKEN: "secret" };
     expect(pageOptions(environment, "127.0.0.1").control).toEqual({
       url: "http://127.0.0.1:4200",
@@ -116,10 +116,13 @@ describe("the dashboard options of a node", () => {
   });
 
   it.each([
-    [{ RAFTALLY_CONTROL_URL: "http://127.0.0.1:4200" }],
-    [{ RAFTALLY_CONTROL_TOKEN: "secret" }],
-    [{ RAFTALLY_CONTROL_URL: "nonsense", RAFTALLY_CONTROL_TOKEN: "secret" }],
-  ])("omit the control server if its variables are incomplete or invalid: %j", (environment) => {
-    expect(pageOptions(environment, "127.0.0.1").control).toBeUndefined();
-  });
+    ["a URL but no token", { RAFTALLY_CONTROL_URL: "http://127.0.0.1:4200" }],
+    ["a token but no URL", { RAFTALLY_CONTROL_TOKEN: "secret" }],
+    ["an invalid URL", { RAFTALLY_CONTROL_URL: "nonsense", RAFTALLY_CONTROL_TOKEN: "secret" }],
+  ])(
+    "omit the local cluster's fault injection server if its environment variables have %s",
+    (_, environment) => {
+      expect(pageOptions(environment, "127.0.0.1").control).toBeUndefined();
+    },
+  );
 });

@@ -117,7 +117,7 @@ it("backup --every keeps only --keep backups even if the --then command always f
   expect(kept).toHaveLength(2);
 });
 
-it("backup --every picks up a rotated secret, and keeps using it while its file is unreadable", async () => {
+it("backup --every authenticates with the new secret after --secret-file changes, and keeps that secret if the file is then deleted", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
   const { file } = await oldBackup(directory.path, 1);
@@ -141,7 +141,7 @@ it("backup --every picks up a rotated secret, and keeps using it while its file 
   expect(await laterCredentials()).toBe(`Bearer ${operatorToken(second)}`);
 });
 
-it("backup --every reads a secret from a named pipe only once", async () => {
+it("backup --every reads a --secret-file that is a named pipe once, and reuses the secret for the next backup", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
   const { file } = await oldBackup(directory.path, 1);
@@ -158,7 +158,7 @@ it("backup --every reads a secret from a named pipe only once", async () => {
   expect(credentials.slice(0, 2)).toEqual(Array(2).fill(`Bearer ${operatorToken(secret)}`));
 });
 
-it("backup --every ignores future-dated backups, removes stale partial files, and stops while --then hangs", async () => {
+it("backup --every backs up at once despite a future-dated backup, removes stale partial files, and exits on SIGTERM while --then hangs", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
   const { file } = await oldBackup(directory.path, 40);
@@ -185,7 +185,7 @@ it("backup --every ignores future-dated backups, removes stale partial files, an
   expect(await ended).toBe(0);
 });
 
-it("backup warns that a node that is not ready may lack writes, and leaves no temporary files", async () => {
+it("backup from a node that is not ready succeeds with a warning that writes may be missing, and leaves no temporary files", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
   const { file } = await oldBackup(directory.path, 40);

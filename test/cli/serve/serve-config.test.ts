@@ -63,7 +63,7 @@ describe("the configuration of a node that joins", () => {
     ]);
   });
 
-  it("bootstraps if --members lists the node, and joins otherwise", () => {
+  it("ignores --join and bootstraps the cluster if --members lists the node, and joins if --members does not", () => {
     expect(config(`${LOCAL} --join 127.0.0.1:4100`).join).toBeUndefined();
     expect(config(`${LOCAL.replace("--id n1", "--id n9")} ${JOIN}`).join).toBeDefined();
   });
@@ -96,7 +96,7 @@ describe("the configuration of a node", () => {
     );
   });
 
-  it("needs no secret on loopback", () => {
+  it("is accepted without a cluster secret if all members have loopback addresses", () => {
     expect(config(LOCAL).secret).toBe("");
   });
 
@@ -107,7 +107,7 @@ describe("the configuration of a node", () => {
     expect(config(REMOTE, { RAFTALLY_SECRET_FILE: file }).secret).toBe("a-long-enough-secret");
   });
 
-  it("reads the next secret from a file, which may be missing or empty", () => {
+  it("reads the upcoming secret of a rotation from --next-secret-file, and has none if that file is missing or empty", () => {
     const file = join(directory, "next");
     const next = (): string | undefined =>
       config(`${REMOTE} --secret 0123456789abcdef --next-secret-file ${file}`).nextSecret;
@@ -170,8 +170,8 @@ describe("the configuration of a node", () => {
   });
 });
 
-describe("the peer address overrides of --dial", () => {
-  it("are parsed as pairs of addresses from the flag or RAFTALLY_DIAL", () => {
+describe("the --dial option, which maps a peer's address to another address to connect to,", () => {
+  it("is parsed into pairs of addresses, from the flag or RAFTALLY_DIAL", () => {
     const ways = "10.0.0.2:4100=192.0.2.1:9100,[::1]:4100=localhost:1";
     const expected = [
       ["10.0.0.2:4100", "192.0.2.1:9100"],
@@ -189,11 +189,11 @@ describe("the peer address overrides of --dial", () => {
     "n2=127.0.0.1:1",
     "127.0.0.1:1=127.0.0.1:2=127.0.0.1:3",
     "127.0.0.1:1=127.0.0.1:2=",
-  ])("are refused if malformed: %s", (ways) => {
+  ])("is refused if an entry does not have the form HOST:PORT=HOST:PORT: %s", (ways) => {
     expect(refusal(`${LOCAL} --dial ${ways}`)).toBeMessage("invalid --dial", `"${ways}"`);
   });
 
-  it("are refused with two targets for one address, or with a non-loopback target and no secret", () => {
+  it("is refused with two targets for one address, or with a non-loopback target and no secret", () => {
     expect(refusal(`${LOCAL} --dial 127.0.0.1:1=127.0.0.1:2,127.0.0.1:1=127.0.0.1:3`)).toBeMessage(
       "--dial with two targets",
       "127.0.0.1:1",
@@ -205,10 +205,10 @@ describe("the peer address overrides of --dial", () => {
   });
 });
 
-describe("the certificate of a node", () => {
+describe("the TLS options of a node", () => {
   const FILES = "--tls-cert c.pem --tls-key k.pem";
 
-  it("needs its key, and --tls-only needs both and an https URL", () => {
+  it("are refused if --tls-cert lacks --tls-key, or if --tls-only lacks a certificate or the node advertises an http URL", () => {
     expect(config(`${LOCAL} ${FILES}`).tls).toEqual({ cert: "c.pem", key: "k.pem", only: false });
     expect(refusal(`${LOCAL} --tls-cert c.pem`)).toBeMessage(
       "certificate without a key",

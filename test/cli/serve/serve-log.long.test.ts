@@ -79,7 +79,7 @@ describe("a node's log", () => {
     expect((await node.ended).exitCode).toBe(0);
   });
 
-  it("omits requests at the default level", async () => {
+  it("has no line for an HTTP request at the default log level", async () => {
     const node = serve();
     await node.until(/"msg":"ready"/);
     await fetch(`${url()}/livez`);

@@ -66,13 +66,13 @@ describe("the V8 heap of a node", () => {
   });
 });
 
-describe("a memory limit", () => {
+describe("a node's memory limit", () => {
   it.each([
     [384, 33, 17],
     [512, 52, 26],
     [1_024, 128, 64],
     [8_192, 128, 64],
-  ])("of %i MiB gives the documented sizes of the counter cache and the log cache", (limit, cache, log) => {
+  ])("of %i MiB gives a counter cache of %i MiB and a log cache of %i MiB", (limit, cache, log) => {
     const { cacheBytes, raft, warning } = planMemory(DEFAULTS, limit * MIB);
     expect([cacheBytes, raft.cachedBytesMax].map((bytes) => Math.round(bytes / MIB))).toEqual([cache, log]);
     expect(warning).toBeUndefined();
@@ -82,14 +82,14 @@ describe("a memory limit", () => {
     [512, 3.3],
     [1_024, 20],
   ])(
-    "of %i MiB allows %d MiB of entries in transit to a follower and to the state machine",
+    "of %i MiB caps the log entries in transit to a follower and to the state machine at %d MiB in total",
     (limit, transit) => {
       const { raft, settings } = planMemory(DEFAULTS, limit * MIB);
       expect((raft.inflightBytesMax + settings.applyBytesMax) / MIB).toBeCloseTo(transit, 1);
     },
   );
 
-  it("is overridden by --memory-mb and --cache-mb", () => {
+  it("is replaced by --memory-mb if that is given, and --cache-mb replaces the cache size derived from the limit", () => {
     expect(planMemory({ ...DEFAULTS, memoryMb: 512 }, 256 * MIB)).toEqual(planMemory(DEFAULTS, 512 * MIB));
     expect(planMemory({ ...DEFAULTS, cacheMb: 24 }, 384 * MIB)).toMatchObject({
       cacheBytes: 24 * MIB,
@@ -97,7 +97,7 @@ describe("a memory limit", () => {
     });
   });
 
-  it("is divided among the HTTP threads", () => {
+  it("of 1024 MiB gives each of two HTTP threads a V8 semi-space of 16 MiB", () => {
     expect(planMemory({ ...DEFAULTS, httpThreads: 2 }, 1_024 * MIB).frontEndFlags).toEqual([
       "--max-semi-space-size=16",
     ]);
@@ -115,7 +115,7 @@ describe("a memory limit", () => {
     );
   });
 
-  it("is divided among the nodes of a local cluster", () => {
+  it("is 309 MiB for each of the three nodes of a local cluster that has 1024 MiB in total", () => {
     expect(memoryArgs(3, 1_024 * MIB)).toEqual(["--memory-mb", "309"]);
   });
 });

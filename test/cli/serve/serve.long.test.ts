@@ -90,7 +90,7 @@ describe("raftally serve", () => {
     await stop(node);
   });
 
-  it("refuses a port in use in one sentence, before it touches the data directory", async () => {
+  it("exits with 2 and a one-sentence error if its HTTP port is in use, and creates no data directory", async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
     try {
@@ -106,7 +106,7 @@ describe("raftally serve", () => {
     }
   });
 
-  it("refuses a peer port in use in one sentence", async () => {
+  it("exits with 2 and a one-sentence error if its peer port is in use", async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(port + 100, "127.0.0.1", resolve));
     try {
@@ -118,7 +118,7 @@ describe("raftally serve", () => {
     }
   });
 
-  it("refuses a port for probes that is in use, in one sentence", async () => {
+  it("exits with 2 and a one-sentence error if its port for health probes is in use", async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(port + 1, "127.0.0.1", resolve));
     try {
@@ -139,7 +139,7 @@ describe("raftally serve", () => {
     probe.destroy();
   });
 
-  it("refuses a data directory that cannot be made, in one sentence", async () => {
+  it("exits with 2 and a one-sentence error if its data directory cannot be created", async () => {
     const file = join(directory, "file");
     writeFileSync(file, "");
     const { exitCode, error } = await run([
@@ -240,7 +240,7 @@ describe("raftally serve with a thread that is stuck in a system call", () => {
     expect(await ending(node)).toMatchObject({ signal: "SIGKILL", last: { stopTimeout: 500 } });
   });
 
-  it("exits with 137 after the stop timeout if it is PID 1", async (context) => {
+  it("exits with 137 when the stop timeout expires after SIGTERM, if it runs as PID 1", async (context) => {
     requires(context, "namespaces");
     const node = await stuck("worker", "500ms", ["unshare", "--pid", "--fork", "--kill-child"]);
     const { pid } = node.child;
@@ -249,7 +249,7 @@ describe("raftally serve with a thread that is stuck in a system call", () => {
   });
 
   it.each(["worker", "pool"] as const)(
-    "exits with 1 after a crash while a %s thread is stuck",
+    "exits with 1 after an uncaught exception, without waiting for the stuck %s thread",
     async (thread) => {
       const node = await stuck(thread, "300s");
       node.child.kill("SIGUSR2");
@@ -257,7 +257,7 @@ describe("raftally serve with a thread that is stuck in a system call", () => {
     },
   );
 
-  it("exits with 1 at a second signal once it has noticed the stuck thread", async () => {
+  it("exits with 1, without waiting for the stop timeout, if it gets both SIGTERM and SIGINT after it has detected the stuck thread", async () => {
     const fifo = JSON.stringify(join(directory, "fifo"));
     const code = `
       import fs from "node:fs";

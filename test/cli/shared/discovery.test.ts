@@ -36,7 +36,7 @@ describe("the seed addresses of a joining node", () => {
     expect(await finder({ discover: PEERS, lookup, own: [B] })()).toEqual(["10.0.0.1:4100", "10.0.0.3:4100"]);
   });
 
-  it("include another node of the same machine, at another port or another address", async () => {
+  it("keep a --join address of the same machine if its port or IP address differs from the node's own", async () => {
     const own = [{ host: "127.0.0.1", port: 4103 }];
     const interfaces = () => ["127.0.0.1"];
     const join = [
@@ -46,7 +46,7 @@ describe("the seed addresses of a joining node", () => {
     expect(await finder({ join, own, interfaces })()).toEqual(["127.0.0.1:4100", "127.0.0.2:4103"]);
   });
 
-  it("are resolved by the system resolver by default", async () => {
+  it("include 127.0.0.1 for --discover with the name localhost, which the system resolver looks up by default", async () => {
     const find = finder({ discover: { name: "localhost", port: 4100 } });
     expect(await find()).toContain("127.0.0.1:4100");
   });

@@ -66,7 +66,7 @@ async function write(
 }
 
 describe("the output of a long-running command", () => {
-  it("reaches a reader up to the last line, except for lines that are counted as dropped", async () => {
+  it("delivers the last line of a burst of 10,000 through a pipe, and counts any lines that it drops because the pipe is full", async () => {
     const { dropped, out } = await write('"$@" | cat', "beginning");
     const lines = out.trimEnd().split("\n");
     expect(lines.filter((line) => !line.startsWith("missing")).length + dropped).toBe(10_000);

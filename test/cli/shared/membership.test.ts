@@ -23,7 +23,7 @@ describe("the fault tolerance of a cluster", () => {
     expect(formatTolerance(faultTolerance([...members, member("n9", { role: "learner" })]))).toBe(text);
   });
 
-  it("is computed from the new voters during a membership change", () => {
+  it("counts the joining voters during a membership change, so three voters and two joining nodes tolerate two failures", () => {
     const changing = [...THREE, member("n4", { role: "joining" }), member("n5", { role: "joining" })];
     expect(faultTolerance(changing)).toEqual({ voters: 5, mayFail: 2, reachable: 5 });
   });

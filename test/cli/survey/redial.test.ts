@@ -37,8 +37,8 @@ function recordSockets() {
   return sockets;
 }
 
-describe("a read at a node whose accept queue is full", () => {
-  it("opens further connections until one gets a response", async (context) => {
+describe("a CLI's HTTP request to a node whose TCP accept queue is full", () => {
+  it("opens further connections while it waits, and gets its response once the node accepts again", async (context) => {
     const { url, unblock } = await startFullServer(context);
     const sockets = recordSockets();
     const reading = fetchRedialing(url);

@@ -22,7 +22,7 @@ function faults(duplicateAt: readonly string[] | undefined): readonly string[] {
   return judgeCluster(polls, []).flatMap(({ code, severity }) => (severity === "fault" ? code : []));
 }
 
-describe("the doctor's diagnosis of a broken peer link", () => {
+describe("the fault that raftally doctor reports for a broken link between two nodes", () => {
   it("is duplicate-node if a peer sees one node at two addresses, and otherwise broken-link", () => {
     expect(faults(["n2:4100", "copy:4100"])).toEqual(["duplicate-node"]);
     expect(faults(undefined)).toEqual(["broken-link"]);

@@ -53,21 +53,21 @@ it("reports a member as missing if its URL leads to a node with the same ID in a
   ]);
 });
 
-it("flags a URL that all members advertise, and reaches the member that it hides by relaying through another node", async () => {
+it("if all members advertise the same URL, the doctor flags it, and queries the other member through the node that responds there", async () => {
   expect(await locate(["lb"], ({ node = "n2" }) => node, ["lb", "lb"])).toEqual([
     expect.toBeMessage("shared URL", "n2 at lb"),
     expect.toBeMessage("shared URL", "n1 via lb"),
   ]);
 });
 
-it("retries a relayed query if the load balancer picks a node that cannot reach the target member", async () => {
+it("the doctor retries a status query that one node should forward to another if the load balancer picks a node that cannot reach the target", async () => {
   const relays = ["refused", "n2"];
   const network: Network = ({ url, node }) =>
     url !== "lb" ? "refused" : node ? (relays.shift() ?? "") : "n1";
   expect(await locate(["lb"], network)).toEqual(["n1 at lb: refused", "n2 via lb: refused"]);
 });
 
-it("finds older nodes, which cannot relay, at the configured URLs when the advertised URLs fail", async () => {
+it("if the advertised URLs fail and the nodes are too old to forward status queries, the doctor finds them at the configured URLs", async () => {
   const network: Network = ({ url, node }) =>
     node || url.startsWith("a") ? "refused" : url.replace("p", "n");
   expect(await locate(["p1", "p2"], network)).toEqual(["n1 at p1: refused", "n2 at p2: refused"]);

@@ -44,7 +44,7 @@ describe("while authentication is not required", () => {
   });
 });
 
-it("finds a newly created token at once, even while authentication is not required", async () => {
+it("a lookup by token recognises a token that was just created, even while authentication is not required", async () => {
   const service = new MemoryService();
   const authenticator = authenticatorFor(service);
   await authenticator.identify(undefined);
@@ -53,7 +53,7 @@ it("finds a newly created token at once, even while authentication is not requir
   expect(await authenticator.find("proxy-token")).toMatchObject({ token: undefined });
 });
 
-it("gives the token of cluster members access to all counters, but no operator permission", async () => {
+it("the token that nodes use among themselves may read and write all counters, but has no operator permission", async () => {
   const service = new MemoryService();
   await setting(service, "access", { may: {} });
   const member = await authenticatorFor(service).identify(memberToken(OPERATOR));

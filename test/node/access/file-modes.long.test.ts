@@ -45,8 +45,8 @@ async function serve(
   return { url, kill };
 }
 
-describe("other users have no access", { timeout: 180_000 }, () => {
-  it("to a new data directory, a backup, an export, or a restored or recovered directory", async () => {
+describe("the file permissions that a node and the CLI set", { timeout: 180_000 }, () => {
+  it("deny other users access to a new, restored or recovered data directory, a backup and an export, even with umask 000", async () => {
     const folder = makeFolder();
     const options = underUmask("000");
     const node = await serve(folder, { flags: ["--new-cluster"], backup: "backup", options });
@@ -64,7 +64,7 @@ describe("other users have no access", { timeout: 180_000 }, () => {
     await succeeds("recover", "--data", join(folder, "n1"), "--cluster-id", "e", "--yes-lose-data");
   });
 
-  it("to an existing data directory once its node has started, and links in it are not followed", async () => {
+  it("deny other users access to a world-readable data directory once its node starts, and leave a symbolic link's target unchanged", async () => {
     const [folder, outside] = [makeFolder(), join(makeFolder(), "public")];
     const options = underUmask("022");
     await (await serve(folder, { flags: ["--new-cluster"], backup: "first", options })).kill();
@@ -80,7 +80,7 @@ describe("other users have no access", { timeout: 180_000 }, () => {
     expect(lstatSync(outside).mode & 0o777).toBe(0o644);
   });
 
-  it("and a stricter umask stays in force", async () => {
+  it("deny the group access too if the process runs with umask 077", async () => {
     const folder = makeFolder();
     await (
       await serve(folder, { flags: ["--new-cluster"], backup: "backup", options: underUmask("077") })

@@ -4,7 +4,7 @@ import { add, command, keyed } from "../../state-machine/generators/commands.ts"
 
 afterEach(() => vi.useRealTimers());
 
-it("counts the idempotency keys of each API token for ten minutes, and then drops the count", () => {
+it("a token's count of recently used idempotency keys includes a write for ten minutes, and drops it a minute later", () => {
   vi.useFakeTimers({ toFake: ["performance"] });
   const counts = new IdempotencyKeyCounts();
   const count = (token: string): void =>

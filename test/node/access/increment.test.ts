@@ -109,7 +109,7 @@ describe("the increment-only permission on the prefix views:, over HTTP", () => 
 it.each<[string, object, boolean]>([
   ["allows an add without extra fields", {}, true],
   ["refuses an add with a timestamp (at)", { at: 1 }, false],
-  ["refuses an add with the extra field resolved", { resolved: [] }, false],
+  ["refuses an add with precomputed billing periods (resolved)", { resolved: [] }, false],
   ["refuses an add with an unknown field", { futureOption: true }, false],
   ["refuses an operation that resizes a hold", { kind: "resizeHold" }, false],
 ])("the increment-only permission %s", (_, fields, isAllowed) => {
@@ -117,7 +117,7 @@ it.each<[string, object, boolean]>([
   expect(unmet(VIEWS, needsOfOperation(operation)) === undefined).toBe(isAllowed);
 });
 
-it("the increment permission's limit on a batch's total ignores adds that another permission allows", () => {
+it("a batch may add 100 under the increment-only permission and 100 more under the count permission, which the cap of 100 ignores", () => {
   const changes = ["stock:a", "views:a"].map((key) => ({ kind: "add", key, by: 100n }) as const);
   expect(
     unmet({ ...VIEWS, count: ["stock:"] }, needsOfOperation({ kind: "batch", changes })),

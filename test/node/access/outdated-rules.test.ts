@@ -142,7 +142,7 @@ describe("over HTTP, at a node that has missed a change of the access rules", ()
     expect(await response.text()).not.toContain("data:");
   });
 
-  it("concurrent writes with a token that is still valid count once each, in order", async () => {
+  it("three concurrent increments with a valid token count once each and in order, although another token was revoked", async () => {
     const node = await startNode({});
     const send = serveHttp(node);
     await node.changeUnnoticed("token:revoked", undefined);
@@ -157,15 +157,18 @@ describe("over HTTP, at a node that has missed a change of the access rules", ()
     ["the operator token", OPERATOR, [OPERATOR], "OVERLOADED"],
     ["an ordinary token if no cluster secret is configured", "kept", [], "OVERLOADED"],
     ["no ordinary token if a cluster secret is configured", "kept", [OPERATOR], "NO_LEADER"],
-  ])("a node that is cut off from the quorum serves a backup to %s", async (_, token, operators, code) => {
-    const node = await startNode({});
-    const send = serveHttp(node, operators);
-    await send(token, "GET /v1/counters/a");
-    node.isCutOff = true;
-    // This refusal shows that the request has reached the backup.
-    node.backupResult = { kind: "failed", code: "OVERLOADED", detail: "", retryAfterMs: 0 };
-    expect(await (await send(token, "GET /v1/backup")).json()).toMatchObject({ code });
-  });
+  ])(
+    "a node that is cut off from the quorum authorizes a backup request from %s",
+    async (_, token, operators, code) => {
+      const node = await startNode({});
+      const send = serveHttp(node, operators);
+      await send(token, "GET /v1/counters/a");
+      node.isCutOff = true;
+      // This refusal shows that the request has reached the backup.
+      node.backupResult = { kind: "failed", code: "OVERLOADED", detail: "", retryAfterMs: 0 };
+      expect(await (await send(token, "GET /v1/backup")).json()).toMatchObject({ code });
+    },
+  );
 });
 
 describe("a restarted node with an unapplied token revocation in its log", () => {
@@ -264,7 +267,7 @@ describe("on the Redis port, at a node that has missed a change of the access ru
     expect(await (await connect(node))("AUTH revoked")).toEqual(["-CLUSTERDOWN"]);
   });
 
-  it("a pipeline keeps its order, and loses only the commands that the new rules refuse", async () => {
+  it("a pipeline's commands run in order, and only the command that the new rules forbid gets NOAUTH", async () => {
     const node = await startNode({ write: [""] });
     const send = await connect(node);
     await node.changeUnnoticed("access", { may: { write: ["a"] } });

@@ -17,8 +17,8 @@ function may(permissions: Permissions, operation: Operation): boolean {
   return unmet(permissions, needsOfOperation(operation)) === undefined;
 }
 
-describe("a permission", () => {
-  it("covers only the keys that begin with one of its prefixes", () => {
+describe("the permission check", () => {
+  it("allows an add only if the key begins with one of the permitted prefixes, case-sensitively", () => {
     const permissions = { count: ["stock:", "views:"] };
     expect(may(permissions, add("stock:apples"))).toBe(true);
     expect(may(permissions, add("views:"))).toBe(true);
@@ -26,13 +26,13 @@ describe("a permission", () => {
     expect(may(permissions, add("Stock:apples"))).toBe(false);
   });
 
-  it("to write includes the permission to count, but not the reverse", () => {
+  it("lets the write permission add to a counter, but does not let the count permission set it or change its TTL", () => {
     expect(may({ write: ["a"] }, add("a"))).toBe(true);
     expect(may({ count: ["a"] }, set("a"))).toBe(false);
     expect(may({ count: ["a"] }, { kind: "expire", key: "a", expiry: undefined })).toBe(false);
   });
 
-  it("is needed for every key of a batch or a transaction, including watched keys", () => {
+  it("refuses a batch or a transaction unless every key in it is permitted, including watched keys", () => {
     const changes = [add("a:1"), add("b:1")] as never;
     expect(may({ count: ["a:"] }, { kind: "batch", changes })).toBe(false);
     expect(may({ count: ["a:", "b:"] }, { kind: "batch", changes })).toBe(true);
@@ -43,7 +43,7 @@ describe("a permission", () => {
     expect(may({ count: ["a:"], read: ["b:"] }, watching as never)).toBe(false);
   });
 
-  it("to count on at least one prefix is needed to open a client session for deduplicating retries", () => {
+  it("allows opening a session for deduplicating retries only with the count permission on at least one prefix", () => {
     expect(may({ count: ["a"] }, { kind: "openSession" })).toBe(true);
     expect(may({ count: [] }, { kind: "openSession" })).toBe(false);
     expect(may({ read: [""] }, { kind: "openSession" })).toBe(false);
@@ -57,13 +57,16 @@ describe("a permission", () => {
       "a transaction that only watches",
       { kind: "list", operations: [], watched: [{ key: "a", revision: 0 }] },
     ],
-  ])("to write at least one key is needed even for an operation that changes nothing: %s", (_, operation) => {
-    expect(may({}, operation)).toBe(false);
-    expect(may({ read: [""], operate: [""] }, operation)).toBe(false);
-    expect(may({ read: [""], count: ["b"] }, operation)).toBe(true);
-  });
+  ])(
+    "refuses a client that may change no key, even for an operation that changes nothing: %s",
+    (_, operation) => {
+      expect(may({}, operation)).toBe(false);
+      expect(may({ read: [""], operate: [""] }, operation)).toBe(false);
+      expect(may({ read: [""], count: ["b"] }, operation)).toBe(true);
+    },
+  );
 
-  it("error lists the prefixes that the token may use, or names the missing permission", () => {
+  it("explains a refusal by listing the prefixes that the token may use, or by naming the permission that an anonymous client lacks", () => {
     const shop = { permissions: { count: ["stock:", "views:"] }, token: "shop" };
     expect(refusalText(shop, { permission: "count", start: "x" })).toBeMessage(
       "token with other prefixes",

@@ -86,7 +86,7 @@ describe("the request rate limit on the Redis port", () => {
     expect(await connect()("AUTH x", "AUTH y", "AUTH z")).toEqual(["-WRONGPASS", "-WRONGPASS", REFUSED]);
   });
 
-  it("stays that of the connection's token after a failed AUTH, and becomes that of its IP address again after RESET", async () => {
+  it("still applies the token's limit to a connection after a failed AUTH, and applies the IP address's limit after RESET", async () => {
     const { connect } = await start({ count: [""] }, 2);
     const client = connect();
     await client("AUTH a", "INCR k");

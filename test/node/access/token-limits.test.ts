@@ -32,7 +32,7 @@ function create(bench: Bench, rateLimit: unknown): Promise<Response> {
 }
 
 describe("a token with a rate limit", () => {
-  it("needs cluster version 4, and is listed with its limit", async () => {
+  it("is refused with UPGRADE_PENDING at cluster version 3, and is created and listed with its limit at version 4", async () => {
     const bench = makeBench();
     bench.service.about = { clusterVersion: 3 };
     const { detail } = await expectRefusal(await create(bench, TWO), "UPGRADE_PENDING");
@@ -109,7 +109,7 @@ describe("a token with a rate limit", () => {
     ]);
   });
 
-  it("keeps its limit after an AUTH that did not take effect", async () => {
+  it("still limits a Redis connection after a failed HELLO that tried to switch to another token", async () => {
     const { server, service } = await serveRestricted();
     await addTokens(service, { a: { rateLimit: TWO } });
     await exchange(server.port, `AUTH a\r\nHELLO 4 AUTH default writer\r\n${"INCR k\r\n".repeat(5)}`);
@@ -118,7 +118,7 @@ describe("a token with a rate limit", () => {
 });
 
 describe("the limit on a node's watch streams", () => {
-  it("refuses a tenant that already holds as many streams as remain free, across all its tokens", async () => {
+  it("refuses a tenant's next stream with 429 once its tokens together hold as many streams as the node has left", async () => {
     const bench = makeBench({ watch: { watchersMax: 4 } });
     await addTokens(bench.service, {
       a1: { tenant: "a" },

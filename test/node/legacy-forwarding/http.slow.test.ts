@@ -316,7 +316,7 @@ describe("when the leader's response to a forwarded write is lost", () => {
     expect(detail).toBeMessage("retry refused");
   });
 
-  it("the client gets LIMIT_REACHED from the retry, because that result covers all attempts", async () => {
+  it("the client gets LIMIT_REACHED, not OUTCOME_UNKNOWN, if the retry with the same idempotency key returns LIMIT_REACHED", async () => {
     const leader = await fake(hangUp, problem("LIMIT_REACHED"));
     leaders(leader.url);
     const response = await post(follower, INCREMENT, KEYED);
@@ -385,7 +385,7 @@ describe("a write to the compatibility route /increment, at a follower that norm
     expect(next.service.counter("a")?.value).toBe(1n);
   });
 
-  it("is redirected if the leader's URL points back at this node, even after the node briefly led", async () => {
+  it("is redirected with 307 if the leader's URL leads back to this same node, even if an earlier such write succeeded locally", async () => {
     follower = makeBench({ forwardHoldMs: 10_000, forwardAnswerMs: 60_000 });
     const server = await serveApi(follower.api, { host: "127.0.0.1", port: 0 });
     cleanups.push(() => server.close(0));

@@ -5,7 +5,7 @@ import { MemoryService } from "../../api/kits/memory-service.ts";
 import { COMMON_CASES, expectSameReplies, LARGE_TRANSACTION } from "../../redis/same-replies.ts";
 import { serveMemory } from "../../redis/service.ts";
 
-it("a follower that forwards over HTTP gives Redis clients the leader's replies, but refuses huge transactions", async () => {
+it("a follower that forwards Redis writes over HTTP gives the same replies as the leader, but BODYTOOLARGE for a huge transaction", async () => {
   const bench = makeBench();
   const api = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
   onTestFinished(() => api.close(0));

@@ -12,7 +12,7 @@ function bundleOf(writes: number): BatchingDelay {
   return gathering;
 }
 
-describe("the delay that batches writes", () => {
+describe("the delay in which new writes collect into the next batch", () => {
   it.each([0, 1, 15])(
     "is skipped after a small batch of %i writes, even if that batch is still in flight",
     (writes) => {
@@ -22,13 +22,13 @@ describe("the delay that batches writes", () => {
     },
   );
 
-  it("lasts while a large batch is in flight, even if as many new writes are waiting", () => {
+  it("continues while a batch of 64 writes is in flight, even if 64 new writes are waiting, and ends when that batch completes", () => {
     const gathering = bundleOf(64);
     expect(gathering.isOver({ waiting: 64, inFlight: true }, 109.9)).toBe(false);
     expect(gathering.isOver({ waiting: 64, inFlight: false }, 109.9)).toBe(true);
   });
 
-  it("stops waiting for a batch that has been in flight for 10 ms", () => {
+  it("ends if enough writes are waiting and the previous batch has been in flight for 10 ms", () => {
     expect(bundleOf(64).isOver({ waiting: 60, inFlight: true }, 110)).toBe(true);
   });
 
@@ -71,7 +71,7 @@ describe("the delay that batches writes", () => {
     expect(bundleOf(64).isOver({ waiting: 1, inFlight: false }, 60_000)).toBe(true);
   });
 
-  it("requires fewer writes for each successive batch, so that it turns off as the load falls", () => {
+  it("ends with fewer waiting writes than the previous batch had, so that batches shrink until the delay turns off", () => {
     const gathering = new BatchingDelay();
     let writes = 1_000;
     let bundles = 0;

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { ACCESS_CHANGED } from "../../../src/node/decide/refusals.ts";
 import { Bundler } from "../../../src/node/service/bundler.ts";
 
-it("starts a new batch for a write that was authorized under other access rules, and keeps the order", async () => {
+it("puts consecutive writes into separate batches, in order, if they were authorized under different versions of the access rules", async () => {
   const bundles: unknown[] = [];
   const bundler = new Bundler(({ accessVersion, commands }, onResult) => {
     bundles.push([accessVersion, commands]);

@@ -37,7 +37,7 @@ async function valuesOf(results: readonly ReturnType<Bundler["write"]>[]): Promi
   });
 }
 
-describe("the writes of one event loop turn", () => {
+describe("the writes that arrive in one event loop turn", () => {
   it("are applied even if one of them is invalid, and only that write fails", async () => {
     const bundler = new Bundler(new Machine().take);
     const writes = [add("a"), add("a", 2n ** 63n), add("a")].map((one) => bundler.write(one));
@@ -90,7 +90,7 @@ describe("the writes of one event loop turn", () => {
   });
 });
 
-it("accepts or refuses the commands of one call together, and returns their own results from a shared batch", async () => {
+it("when several multi-command calls share a batch, an invalid command fails only its own call, and the other calls get their own results", async () => {
   const bundler = new Bundler(new Machine().take);
   const [, invalid, second] = await Promise.all([
     bundler.writeAll([add("a"), add("a"), add("a")]),
@@ -103,13 +103,13 @@ it("accepts or refuses the commands of one call together, and returns their own 
   ).toMatchObject([{ results: [{ key: "b", value: 1n }] }, { results: [{ key: "a", value: 4n }] }]);
 });
 
-it("returns the error of a refused batch to every write in it", async () => {
+it("when a batch is refused with NO_LEADER, every write in it gets that error", async () => {
   const refusal = { kind: "failed", code: "NO_LEADER", detail: "nobody leads", retryAfterMs: 500 } as const;
   const bundler = new Bundler((_, answer) => answer(refusal));
   expect(await valuesOf([bundler.write(add("a")), bundler.write(add("b"))])).toEqual([refusal, refusal]);
 });
 
-it("collects new writes into one batch until the previous full batch has been accepted", async () => {
+it("while a full batch waits to be accepted, the writes of later event loop turns are collected, and then sent as one batch", async () => {
   const machine = new Machine();
   let taken: () => void = () => undefined;
   const bundler = new Bundler((bundle, answer, isFull) => {
@@ -130,7 +130,7 @@ it("collects new writes into one batch until the previous full batch has been ac
   expect(await valuesOf(writes)).toEqual([2_049n, 2_050n, 2_051n, 2_052n, 2_053n].map((value) => [value, 2]));
 });
 
-it("holds new writes until a large batch in flight has its responses, and sends a few writes after a short delay", async () => {
+it("while a batch of 32 writes is in flight, new writes wait for its responses, and a group of only 3 is then sent after a short delay", async () => {
   const sent: number[] = [];
   const answers: (() => void)[] = [];
   const bundler = new Bundler(({ commands }, answer) => {

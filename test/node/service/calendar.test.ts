@@ -143,7 +143,7 @@ describe("a billing month that starts on a custom day and time (its anchor)", ()
     expect(describePeriod(`month ${anchor}`, timestamp)).toBe(expected);
   });
 
-  it("is chosen among the months that lie within a day of the given time, plus the month before them", () => {
+  it("is looked up with its neighbours: the result lists the months within a day of the timestamp, plus the month before them", () => {
     const names = (timestamp: string) =>
       periodsAround("month utc 15T120000", Date.parse(timestamp)).map(({ name }) => name.slice(0, 7));
     expect(names("2026-03-14T11:59:59Z")).toEqual(["2026-01", "2026-02"]);

@@ -29,7 +29,7 @@ it("starts all requests of a client at once if no other client is active", () =>
   expect(started).toHaveLength(100);
 });
 
-it("limits the total cost of one client's running requests and keeps their order, without delaying other clients", async () => {
+it("while other clients are active, queues one client's requests beyond a cost limit, in order, and starts the other clients' requests at once", async () => {
   const { send, started, names } = setUp();
   send("b", 1, 1);
   send("a", 5, 128);
@@ -41,7 +41,7 @@ it("limits the total cost of one client's running requests and keeps their order
   expect(names()).toBe("b0 a0 a1 c0 a2 a3");
 });
 
-it("treats a client as having competition for 3 s after activity of a client on another thread or a tenant on another node", async () => {
+it("a client counts as the only active one again 3 s after the last activity of a client on another thread or a tenant on another node", async () => {
   for (const where of ["thread", "node"]) {
     const { turns, load } = setUp();
     if (where === "thread") setUp(load).send("b", 1, 1);
@@ -54,7 +54,7 @@ it("treats a client as having competition for 3 s after activity of a client on 
   }
 });
 
-it("starts one more of a throttled client's requests whenever its running ones stall, and all once no other client is active", async () => {
+it("if a throttled client's running requests hang, starts its queued requests one by one on a timer, and all of them once no other client is active", async () => {
   const { send, started } = setUp();
   send("b", 1, 1);
   send("a", 100, 256);

@@ -20,7 +20,7 @@ it.each<[string, Partial<ClusterView>]>([
   ["the node's state", { state: "joining" }],
   ["the API URL", { apiUrl: N2.url }],
   ["the node's role", { isLeader: false }],
-  ["the leader to none", { leader: undefined }],
+  ["the leader (from known to unknown)", { leader: undefined }],
   ["the leader's ID", { leader: { id: nodeId("n1"), url: N2.url } }],
   ["the voters", { configuration: { ...VIEW.configuration, voters: [N2.id] } }],
   ["the cluster version", { clusterVersion: 1 }],
@@ -36,7 +36,7 @@ it.each<[string, Partial<ClusterView>]>([
   expect(listener.mock.calls).toEqual([[{ ...VIEW, ...changes }]]);
 });
 
-it("does not notify subscribers of an equal view, or after they have unsubscribed", () => {
+it("does not notify a subscriber if the new cluster view equals the previous one, or after it has unsubscribed", () => {
   const { cluster, change } = watched();
   change({ leader: N2, upgradeAwaits: [N2.id] });
   const listener = vi.fn();
@@ -47,7 +47,7 @@ it("does not notify subscribers of an equal view, or after they have unsubscribe
   expect(listener).not.toHaveBeenCalled();
 });
 
-it("waits for a view that satisfies a condition, at most until the timeout", async () => {
+it("waiting for a condition on the cluster view returns the first view that satisfies it, or the latest view at the timeout", async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const { cluster, change } = watched();

@@ -9,7 +9,7 @@ function takeAll(budget: DescriptorBudget, port: ClientPort): number {
   return taken;
 }
 
-it("keeps a port's reserved file descriptors available when the other port uses up the shared pool", () => {
+it("when the Redis port uses up the shared pool of file descriptors, the HTTP port can still take the descriptors reserved for it", () => {
   const budget = new DescriptorBudget(createPools({ common: 10, own: 3, excess: 1 }));
   for (let count = 0; count < 8; count++) budget.take("http");
   expect(takeAll(budget, "redis")).toBe(5);
@@ -17,14 +17,14 @@ it("keeps a port's reserved file descriptors available when the other port uses 
   expect(takeAll(budget, "http")).toBe(3);
 });
 
-it("returns a released file descriptor to the port's reserve before the shared pool", () => {
+it("file descriptors that a port releases refill its own reserve first, and only the rest become available to the other port", () => {
   const budget = new DescriptorBudget(createPools({ common: 10, own: 3, excess: 1 }));
   expect([takeAll(budget, "http"), takeAll(budget, "redis")]).toEqual([13, 3]);
   for (let count = 0; count < 4; count++) budget.release("http");
   expect([takeAll(budget, "redis"), takeAll(budget, "http")]).toEqual([1, 3]);
 });
 
-it("counts the descriptors of all threads together", async () => {
+it("file descriptors that a worker thread takes from the shared pool are no longer available to the main thread", async () => {
   const pools = createPools({ common: 10, own: 3, excess: 1 });
   const module = new URL("../../../src/node/service/descriptors.ts", import.meta.url).href;
   const source = `import(${JSON.stringify(module)}).then(({ DescriptorBudget }) => {

@@ -33,22 +33,25 @@ async function pollUntil(condition: () => boolean): Promise<void> {
 it.each([
   ["HTTP", serveHttp, "GET /v1/sum HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"],
   ["Redis", serveRedis, "SCAN 0 MATCH *a\r\n"],
-] as const)("cancels a scan when its client closes the connection: %s", async (_, serve, request) => {
-  const { service, server } = await serve();
-  const read = service.read.bind(service);
-  let scan: ScanQuery | undefined;
-  service.read = (query, ...rest) => {
-    if (query.kind !== "sum" && query.kind !== "scan") return read(query, ...rest);
-    scan = query;
-    return new Promise(() => undefined);
-  };
-  const socket = send(server.port, request);
-  await pollUntil(() => scan !== undefined);
-  vi.advanceTimersByTime(500);
-  expect(scan?.cancelled?.[0]).toBe(0);
-  socket.destroy();
-  await pollUntil(() => scan?.cancelled?.[0] === 1);
-});
+] as const)(
+  "cancels a running query over many keys when its client closes the %s connection",
+  async (_, serve, request) => {
+    const { service, server } = await serve();
+    const read = service.read.bind(service);
+    let scan: ScanQuery | undefined;
+    service.read = (query, ...rest) => {
+      if (query.kind !== "sum" && query.kind !== "scan") return read(query, ...rest);
+      scan = query;
+      return new Promise(() => undefined);
+    };
+    const socket = send(server.port, request);
+    await pollUntil(() => scan !== undefined);
+    vi.advanceTimersByTime(500);
+    expect(scan?.cancelled?.[0]).toBe(0);
+    socket.destroy();
+    await pollUntil(() => scan?.cancelled?.[0] === 1);
+  },
+);
 
 it("stops reading pages for KEYS when its client closes the connection", async () => {
   const { service, server } = await serveRedis();

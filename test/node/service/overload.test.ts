@@ -97,14 +97,14 @@ describe("an overloaded node whose clients time out", () => {
     { load: 2, timeoutMs: 250 },
     { load: 2, timeoutMs: 5_000 },
   ])(
-    "serves 85% of its capacity in time at $load times that load, with timeouts of $timeoutMs ms",
+    "still answers 85% of its capacity before the timeouts when the load is $load times its capacity and clients wait $timeoutMs ms",
     (callers) => {
       const [shares] = new Node().run(120, callers);
       expect((shares?.inTime ?? 0) * callers.load).toBeGreaterThan(0.85);
     },
   );
 
-  it("stops refusing within a second of the overload's end, and stops shedding soon after", () => {
+  it("refuses no request from one second after the load drops, and has left load-shedding mode five seconds later", () => {
     const node = new Node();
     node.run(20, { load: 4 });
     node.run(1, { load: 0.25 });
@@ -112,14 +112,14 @@ describe("an overloaded node whose clients time out", () => {
     expect(node.overload.isShedding).toBe(false);
   });
 
-  it("sheds other requests, and keeps serving rate-limit checks", () => {
+  it("refuses no rate-limit check while other requests cause the overload", () => {
     const node = new Node();
     node.run(10, { load: 2 });
     const [, checks] = node.run(20, { load: 2 }, { load: 0.3, kind: "check" });
     expect(checks?.refused).toBe(0);
   });
 
-  it("refuses the tenant that floods it, and not a quiet one", () => {
+  it("serves under 25% of a flooding tenant's requests in time, and refuses no request of a quiet tenant", () => {
     const node = new Node();
     node.run(10, { load: 4, kind: "check" });
     const [flood, quiet] = node.run(20, { load: 4, kind: "check" }, { load: 0.1, caller: "quiet" });
@@ -128,12 +128,12 @@ describe("an overloaded node whose clients time out", () => {
     expect(quiet?.refused).toBe(0);
   });
 
-  it("never sheds pipelined requests", () => {
+  it("refuses no pipelined request, even at four times its capacity", () => {
     const [, pipelines] = new Node().run(20, { load: 4 }, { load: 0.1, kind: "required", timeoutMs: 1e9 });
     expect(pipelines?.refused).toBe(0);
   });
 
-  it("stops shedding although one request never finishes", () => {
+  it("leaves load-shedding mode after the load ends, even if one admitted request never finishes", () => {
     const node = new Node();
     node.run(5, { load: 2 });
     node.overload.admit({ caller: "upload", kind: "required", weight: 1 });
@@ -141,7 +141,7 @@ describe("an overloaded node whose clients time out", () => {
     expect(node.overload.isShedding).toBe(false);
   });
 
-  it("stops shedding once only clients without a timeout are left", () => {
+  it("leaves load-shedding mode once only clients without a timeout are left, even at 102% of its capacity", () => {
     const node = new Node();
     node.run(10, { load: 2 });
     node.run(180, { load: 1.02, timeoutMs: 1e9 });
@@ -170,7 +170,7 @@ describe("load shedding refuses no request", () => {
     expect(node.overload.refused).toBe(0);
   });
 
-  it("while many callers wait patiently, even if a few give up", () => {
+  it("at twice the node's capacity, if most clients have no timeout and only a few time out", () => {
     const node = new Node();
     node.run(30, { load: 2, timeoutMs: 1e9 }, { load: 0.04 });
     expect(node.overload.refused).toBe(0);
@@ -183,7 +183,7 @@ describe("load shedding refuses no request", () => {
     expect(node.overload.refused).toBe(0);
   });
 
-  it("after a pause in which its callers have given up", () => {
+  it("when the node resumes after a 3 s pause in which its clients have timed out", () => {
     const node = new Node();
     node.run(2, { load: 0.1 });
     node.isPaused = true;
@@ -210,8 +210,8 @@ describe("load shedding refuses no request", () => {
   });
 });
 
-describe("the new connections of a node that sheds load", () => {
-  it("get a short accept queue, which grows again before shedding ends", () => {
+describe("a node that sheds load", () => {
+  it("shrinks its TCP accept queue to 1 under overload, and enlarges it when the load drops, even before shedding ends", () => {
     const node = new Node();
     node.run(10, { load: 4 });
     expect([node.overload.acceptQueue, node.overload.wantsConnections]).toEqual([1, false]);
@@ -220,7 +220,7 @@ describe("the new connections of a node that sheds load", () => {
     expect([node.overload.isShedding, node.overload.wantsConnections]).toEqual([true, true]);
   });
 
-  it("are limited to a few TLS handshakes while requests are refused, and to more after each interval without a refusal", () => {
+  it("admits at most 5 TLS handshakes per interval while it refuses requests, and all handshakes again after the load drops", () => {
     const node = new Node();
     const countHandshakes = (load: number): number => {
       const { length } = Array.from({ length: 100 }).filter(() => node.overload.admitHandshake());
@@ -234,7 +234,7 @@ describe("the new connections of a node that sheds load", () => {
   });
 });
 
-it("closes connections under overload only if refusals outnumber responses", () => {
+it("an overloaded node closes some connections if it refuses two requests for each one served, and none if it refuses one for each", () => {
   const overload = new Overload(() => 0);
   const countCloses = (refusalsPerResponse: number): number => {
     let closes = 0;

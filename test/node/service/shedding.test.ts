@@ -23,7 +23,7 @@ describe("a node that sheds requests", () => {
     expect(countResets([WINDOW_MS, 2 * WINDOW_MS])).toBe(1);
   });
 
-  it("keeps the connections that have waited only because the thread paused", () => {
+  it("resets no waiting connection if the TCP accept queue is old for only one measurement interval at a time, as after a thread pause", () => {
     expect(countResets([undefined, 2_000, undefined, 2_000])).toBe(0);
   });
 });

@@ -21,7 +21,7 @@ const PARTS = [
 const subjects = fc.array(fc.constantFrom(...PARTS), { maxLength: 8 }).map((parts) => parts.join(""));
 const RUNS = { seed: ownSeed(1), numRuns: 2_000 };
 
-it("escapes any string as one valid key segment, which unescapes to the original unless it was shortened", () => {
+it("escapes any rate-limit subject into a valid key segment without colons, which unescapes to the original unless it was cut for length", () => {
   fc.assert(
     fc.property(subjects, (subject) => {
       const segment = escapeSubject(subject);

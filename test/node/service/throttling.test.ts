@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { Clients } from "../../../src/node/service/throttling.ts";
 
-it("gives clients their own rate-limit bucket up to a maximum, and hashes further clients into shared buckets", () => {
+it("once the maximum number of clients have their own rate-limit bucket, further clients are hashed into shared buckets", () => {
   let now = 0;
   const clients = new Clients(1_000, 10, () => now);
   const names = Array.from({ length: 10_000 }, (_, n) => `c${n}`);

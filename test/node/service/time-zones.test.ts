@@ -31,7 +31,7 @@ describe("a calendar period", () => {
     },
   );
 
-  it("follows daylight saving time, with days of 23 and 25 hours", () => {
+  it("of one day lasts 23 hours when daylight saving time begins, and 25 hours when it ends", () => {
     // 23 hours on the last Sunday in March, and 25 on that in October.
     expect(at("day", "Europe/Berlin", "2026-03-28T23:00:00Z")[1]).toBe("2026-03-29T22:00:00.000Z");
     expect(at("day", "Europe/Berlin", "2026-10-24T22:00:00Z")[1]).toBe("2026-10-25T23:00:00.000Z");
@@ -55,7 +55,7 @@ describe("a calendar period", () => {
     ]);
   });
 
-  it("begins where the one before ends, whatever was looked up before", () => {
+  it("at a random time is followed by a period with a later name, and a repeated lookup inside it returns the same period", () => {
     const zones = fc.constantFrom("UTC", "Europe/Berlin", "America/New_York", "Asia/Kolkata", "Pacific/Apia");
     const from = Date.parse("2026-01-01T00:00Z");
     const moment = fc.integer({ min: from, max: from + 5 * 365 * 86_400_000 });
@@ -76,7 +76,7 @@ describe("a calendar period", () => {
     );
   });
 
-  it("has suggested time zones for an ambiguous abbreviation such as CST, and none for a clear one", () => {
+  it("in a time zone with an ambiguous abbreviation such as CST gets suggested IANA zones; one such as UTC or CET gets no suggestions", () => {
     // ICU accepts the three-letter IDs of Java and of the time zone database.
     const ambiguous = "ACT ART AST BET BST CST ECT EST IST MIT MST NST PNT PRT PST SST VST".split(" ");
     const clear = "AET AGT CAT CET CNT CTT EAT EET GMT HST IET JST MET NET PLT PRC ROC ROK UCT UTC WET".split(

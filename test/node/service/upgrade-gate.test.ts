@@ -33,7 +33,11 @@ it.each([
 const UNMARKED = command(add("a"), keyed("k"));
 
 it.each([
-  ["keeps its Raftally-Retry flag at cluster version 6", { clusterVersion: 6 }, [asRetry(UNMARKED)]],
+  [
+    "keeps its Raftally-Retry flag at cluster version 6, the first that supports it",
+    { clusterVersion: 6 },
+    [asRetry(UNMARKED)],
+  ],
   ["is submitted without its Raftally-Retry flag by a follower before cluster version 6", {}, [UNMARKED]],
   [
     "is submitted without its Raftally-Retry flag by the leader before cluster version 6",

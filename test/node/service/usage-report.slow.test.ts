@@ -91,7 +91,7 @@ function expectExactInvoices(seed: number, onInvoice: () => void): void {
   checker.ended(new NaiveModel(node.limits).limiter);
 }
 
-it("lists every closed billing period once, with an amount that equals the sum of its events", () => {
+it("under random usage events and policy changes, repeated invoice runs list each closed billing period once, with the sum of its events", () => {
   let invoices = 0;
   const seeds = 10 + cases(30);
   for (let seed = 1; seed <= seeds; seed++)
@@ -99,7 +99,7 @@ it("lists every closed billing period once, with an amount that equals the sum o
   expect(invoices).toBeGreaterThan(3 * seeds);
 });
 
-it("returns an empty page with a cursor if the scan limit is reached before any counter matches", () => {
+it("a usage report returns an empty page with a cursor if it reaches its limit of examined counters before one matches the period", () => {
   const node = new LimiterNode();
   node.apply(putPolicy(BILLED, { algorithm: "fixed", unit: "month", max: 1n, enforce: true }));
   const read = runQuery(node.table, { kind: "rules", subjects: [{ policy: BILLED }] });

@@ -47,7 +47,7 @@ it("resubmits a delete on its own, with its original authorization, if its batch
   expect(new Set(bundles.map(({ accessVersion }) => accessVersion))).toEqual(new Set([ACCESS_VERSION]));
 });
 
-it("resubmits a delete only once after DISK_FULL", async () => {
+it("if a delete gets DISK_FULL in a batch and again when it is resubmitted on its own, it fails without a third attempt", async () => {
   const { bundles, kinds } = await writeBoth(() => true);
   expect(new Set(kinds)).toEqual(new Set(["failed"]));
   expect(bundles).toHaveLength(6);

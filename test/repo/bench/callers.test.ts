@@ -40,7 +40,7 @@ describe("the benchmark's latency histogram", () => {
     expect(new Histogram().percentile(0.5)).toBeNaN();
   });
 
-  it("accepts latencies from 0 to a billion ms", () => {
+  it("records extreme latencies of 0 and a billion ms, and reports them as about 0 and as the maximum", () => {
     const histogram = new Histogram();
     for (const ms of [0, 1e-9, 1e9]) histogram.record(ms);
     expect(histogram.percentile(0.5)).toBeLessThan(0.0011);
@@ -56,7 +56,7 @@ describe("the benchmark's HTTP caller", () => {
     expect(textOf(first.request())).toMatch(/\r\nContent-Length: 0\r\n\r\n$/);
   });
 
-  it("sends a body with its length in bytes", () => {
+  it("sets Content-Length to the bytes, not the characters, of a non-ASCII body", () => {
     expect(textOf(new HttpCaller({ ...WORK, body: '"é"' }, 0).request())).toMatch(
       /Content-Type: application\/json\r\nContent-Length: 4\r\n\r\n"é"$/,
     );
@@ -72,7 +72,7 @@ describe("the benchmark's HTTP caller", () => {
     expect(keys).not.toContain(undefined);
   });
 
-  it("numbers its requests consecutively within its own session", () => {
+  it("sends its own session ID and consecutive sequence numbers in the Raftally-Session header", () => {
     const caller = new HttpCaller(
       { ...WORK, paths: ["/a"], numbered: { kind: "session", sessions: [7, 8] } },
       1,
@@ -172,7 +172,7 @@ describe("the benchmark's etcd requests", () => {
     expect(key()).toBe("a");
   });
 
-  it("put and read the given keys, and throw if a read finds no key", () => {
+  it("cycle through the given keys for puts, use the given key for reads, and throw if a read finds no key", () => {
     const [put, read] = [new Puts(["a", "b"], 1), new Reads("r")];
     const keyOf = (bytes: Uint8Array): string | undefined =>
       new Decoded(Buffer.from(bytes)).bytes(1)?.toString();

@@ -31,7 +31,7 @@ describe("the command line of the benchmark", () => {
     });
   });
 
-  it("accepts a repeated --only and comma-separated names", () => {
+  it("collects all names from repeated and comma-separated --only options", () => {
     expect(commandOf("--only", "etcd,raftally/batch", "--only", "redis").only).toEqual([
       "etcd",
       "raftally/batch",
@@ -39,7 +39,7 @@ describe("the command line of the benchmark", () => {
     ]);
   });
 
-  it("reads the fsync delay and the round-trip time in milliseconds", () => {
+  it("parses --fsync-ms and --rtt-ms as the injected disk and network delays, including fractions", () => {
     expect(commandOf("--fsync-ms", "5", "--rtt-ms", "0.5").world).toEqual({ fsyncMs: 5, rttMs: 0.5 });
   });
 

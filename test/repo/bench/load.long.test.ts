@@ -164,7 +164,7 @@ describe("the parsers of external load generators", () => {
 });
 
 describe("the Lua script for wrk", () => {
-  it("escapes the body, and builds each request only if the path or the idempotency key varies", () => {
+  it("escapes the body, and defines a per-request function only if the path or the idempotency key varies", () => {
     const plain = scriptOf({ ...WORK, body: '{"a\\b":1}' }, "m");
     expect(plain).toContain('\\"a\\\\b\\"');
     expect(plain).toContain('wrk.path = "/a"');
@@ -177,7 +177,7 @@ describe("the Lua script for wrk", () => {
     expect(() => scriptOf(inSessions, "m")).toThrow("cannot keep a session for each caller");
   });
 
-  it("lists the port of every node for wrk's threads", () => {
+  it("contains the port of every node if the workload has several URLs", () => {
     const urls = ["http://127.0.0.1:6001", "http://127.0.0.1:6002"];
     expect(scriptOf({ ...WORK, urls }, "m")).toContain("local addresses = { 6001, 6002 }");
   });

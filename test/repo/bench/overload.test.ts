@@ -10,7 +10,7 @@ function repeat(...runs: readonly (readonly [number, Outcome])[]): Outcome[] {
 }
 
 describe("the recovery time of the overload benchmark", () => {
-  it("is the time of the first served call, if 99% are served from then on", () => {
+  it("is the time of the first served call after a run of timeouts, if 99% of the later calls are served", () => {
     const outcomes = repeat([150, "timedOut"], [100, "served"], [3, "refused"], [197, "served"]);
     expect(findRecovery(outcomes, RATE)).toBe(1.5);
   });
@@ -19,12 +19,12 @@ describe("the recovery time of the overload benchmark", () => {
     expect(findRecovery(repeat([200, "served"], [50, "refused"], [300, "served"]), RATE)).toBe(2.5);
   });
 
-  it("is unknown until the system has served for three seconds", () => {
+  it("is undefined if calls have been served for less than three seconds since the last failure", () => {
     expect(findRecovery(repeat([100, "failed"], [299, "served"]), RATE)).toBeUndefined();
   });
 });
 
-describe("the protocols of the overload benchmark", () => {
+describe("the reply parsers of the overload benchmark", () => {
   const http = httpProtocol(() => "GET /");
   const redis = redisProtocol(() => "PING");
   const chunked = 'Connection: close\r\n\r\n15\r\n{"code":"OVERLOADED"}\r\n0\r\n\r\n';

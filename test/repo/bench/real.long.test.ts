@@ -145,7 +145,7 @@ describe("the wrk load generator", () => {
     expect(new Set(paths)).toEqual(new Set(["POST /a", "POST /b%20c"]));
   });
 
-  it("picks random keys from the whole range, and no others", async (context) => {
+  it("requests both keys and no others when it picks random keys from a range of two", async (context) => {
     requires(context, "wrk");
     const { paths } = await heard({ ...WORK, paths: [`/k${KEY_MARK}`], keys: 2 }, "x");
     expect(new Set(paths)).toEqual(new Set(["POST /k000000000000", "POST /k000000000001"]));

@@ -5,7 +5,7 @@ import { reportOf } from "../../../bench/report/table.ts";
 import { resultOf, seriesOf } from "./results.ts";
 
 describe("the benchmark's JSON result file", () => {
-  it("survives a round trip, including counts above 2^53", () => {
+  it("parses back to the result that was written, including counts above 2^53", () => {
     const huge = 2n ** 62n + 1n;
     const check = { about: "the sum", acknowledged: huge, found: huge, underway: 0 };
     const series = {
@@ -24,14 +24,14 @@ describe("the benchmark's JSON result file", () => {
 });
 
 describe("the benchmark's report", () => {
-  it("divides each figure by that of the baseline, if the run has one", () => {
+  it("shows each figure as a multiple of the baseline commit's figure, and mentions no baseline if none was measured", () => {
     const ours = seriesOf("raftally-main/plain", [300, 400]);
     const report = reportOf(resultOf(ours, seriesOf("baseline-main/plain", [100, 100])));
     expect(report).toContain("| raftally-main/plain | 3.5 × (3 to 4) |");
     expect(reportOf(resultOf(ours))).not.toContain("baseline");
   });
 
-  it("compares the limiter's rows with the baseline, and the applications with Redis and PostgreSQL", () => {
+  it("shows rate ratios of the limiter workloads to the baseline commit, and of the application workloads to Redis and PostgreSQL", () => {
     const rates = {
       "limiter/fixed": 70,
       "baseline-limiter/fixed": 10,
@@ -55,13 +55,13 @@ describe("the benchmark's report", () => {
     ]);
   });
 
-  it("gives the number of rounds of each series, and how many failed", () => {
+  it("shows how many rounds each workload ran, and how many of them failed", () => {
     const report = reportOf(resultOf(seriesOf("a/x", [100]), seriesOf("b/y", [100, undefined, 90])));
     expect(report).toMatch(/\| a\/x +\| 1 +\|/);
     expect(report).toMatch(/\| b\/y +\| 3, FAILED in 1 \|/);
   });
 
-  it("wraps long commands and descriptions without changing them", () => {
+  it("wraps a long command and a long description to at most 124 columns without losing text", () => {
     const command = `npm run bench -- --only ${"raftally/hot-key,".repeat(30)}etcd`;
     const about = `${"very ".repeat(60)}long`;
     const report = reportOf({ ...resultOf({ ...seriesOf("a/x", [100]), about }), command });
@@ -74,7 +74,7 @@ describe("the benchmark's report", () => {
 describe("comparing with an earlier run", () => {
   const before = resultOf(seriesOf("a/x", [100, 110, 90]), seriesOf("b/y", [100, 110, 90]));
 
-  it("reports a regression only if the change exceeds the noise and the rounds do not overlap", () => {
+  it("reports a lower rate as worse if all its rounds are clearly below the earlier rounds, and as unchanged if the rounds overlap", () => {
     const after = resultOf(seriesOf("a/x", [50, 60, 70]), seriesOf("b/y", [80, 120, 60]));
     const rates = changesOf(before, after).filter(({ figure }) => figure === "rate");
     expect(rates.map(({ series, verdict }) => [series, verdict])).toEqual([

@@ -23,7 +23,7 @@ describe("the benchmark's parser of /metrics", () => {
     "",
   ].join("\n");
 
-  it("finds a sample by name and labels, and sums all samples of a name without labels", () => {
+  it("returns one sample when asked by name and labels, and the sum of all samples when asked by name alone", () => {
     const metrics = parseMetrics(text);
     expect(sampleOf(metrics, "raftally_raft_term")).toBe(4);
     expect(sampleOf(metrics, 'raftally_reads_total{outcome="done"}')).toBe(7);
@@ -66,7 +66,7 @@ describe("a histogram percentile between two scrapes", () => {
     expect(boundBetween(before, after, LOOP, 1)).toBe(0.1);
   });
 
-  it("does not depend on the order of the buckets", () => {
+  it("is the correct bucket limit even if the buckets are listed in reverse order", () => {
     const after = new Map([...histogram({ "0.001": 100, "0.01": 100, "0.1": 200 }, 200)].reverse());
     expect(boundBetween(before, after, LOOP, 0.999)).toBe(0.1);
   });
@@ -103,7 +103,7 @@ function node(used: {
   ]);
 }
 
-it("derives the cost per increment from the leader's metrics, and follower figures from the worst follower", () => {
+it("given two scrapes of three nodes, the benchmark computes per-increment costs from the leader, and follower figures from the worst follower", () => {
   const idle = { cpu: 1, changes: 0, writes: 10, log: 1_000, peers: [500, 500], late: 0.002 };
   const fresh = new Map([...histogram({}, 0), ...[...node(idle)].filter(([name]) => !name.startsWith(LOOP))]);
   const before = new Map([

@@ -13,7 +13,7 @@ import { FAST_WORLD, slowDisk, slowed, slowWorldLacks } from "../../../bench/slo
 import { ProcessCluster } from "../../../chaos/index.ts";
 import { requires } from "../../support/capability.ts";
 
-it("needs no cluster options or tools if neither a disk delay nor a network delay is set", async () => {
+it("without an injected disk or network delay, the benchmark adds no cluster options and reports no missing tool", async () => {
   expect(await slowed(FAST_WORLD)).toEqual({});
   expect(await slowWorldLacks(FAST_WORLD)).toBeUndefined();
 });
@@ -139,7 +139,7 @@ describe("the benchmark's proxy that delays network traffic", () => {
     await gone(await dial(peer));
   });
 
-  it("reports a port that is in use, and can still open other ports", async () => {
+  it("throws when asked to listen on a port that is in use, and can still open other ports afterwards", async () => {
     const socket = await open(0, (one) => void one.pipe(one));
     const taken = socket.remotePort ?? 0;
     await expect(network.serve(taken, 1)).rejects.toThrow(/cannot listen .*Address already in use/);

@@ -159,7 +159,7 @@ describe("the benchmark's batch loader", () => {
     expect(told).toEqual([20_000, 40_000]);
   });
 
-  it("repeats keys if there are fewer keys than operations in a batch", async () => {
+  it("uses exactly the 3 configured keys, repeatedly, to fill batches of 1,000 increments", async () => {
     const keys = new Set<string>();
     const url = await listening((some) => {
       for (const key of some) keys.add(key);
@@ -170,7 +170,7 @@ describe("the benchmark's batch loader", () => {
     expect([...keys].sort()).toEqual(["k0", "k1", "k2"]);
   });
 
-  it("fails on a response other than 200, and on a total that is no multiple of 1,000", async () => {
+  it("fails on a response other than 200, and if the requested number of increments is no multiple of 1,000", async () => {
     let batches = 0;
     const url = await listening(() => (++batches < 3 ? 200 : 307));
     const all = inBatches({ url, keys: 1_000, increments: 100_000, nameOf: keyOf, signal });
@@ -218,7 +218,7 @@ describe("HTTP callers with random keys", () => {
     expect(new Set(way(3)).size).toBeGreaterThan(15);
   });
 
-  it("never send the same ID twice", () => {
+  it("put a different ID into each request body, even across connections", () => {
     const callers = Array.from(
       { length: WORK.connections },
       (_, at) => new HttpCaller({ ...WORK, keys: 10, body: ID_MARK }, at),

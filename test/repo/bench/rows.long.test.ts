@@ -33,7 +33,7 @@ describe("the benchmark's workloads", () => {
     expect(new Set(series).size).toBe(series.length);
   });
 
-  it("run on the baseline commit right after the current commit, and for a shorter time", () => {
+  it("are scheduled for the baseline commit right after the current commit, with a shorter duration", () => {
     const ids = all.map(({ contender: { id } }) => id);
     expect(ids.slice(1, 6)).toEqual([
       "redis-durable",
@@ -46,7 +46,7 @@ describe("the benchmark's workloads", () => {
     expect([ours?.seconds, baseline?.seconds]).toEqual([10, 3]);
   });
 
-  it("each run either only with or only without injected disk and network delays", async (context) => {
+  it("are unavailable under injected disk and network delays, except raftally-slow, which is available only with them", async (context) => {
     requires(context, "compiler");
     for (const { id, probe } of ROW_CONTENDERS) {
       const [fast, slow] = [await probe(FAST_WORLD), await probe(SLOW_WORLD)];
@@ -98,7 +98,7 @@ function expectCounted(samples: ReadonlyMap<string, Sample>): void {
 }
 
 describe("the application benchmark", { timeout: 120_000 }, () => {
-  it("counts every call, and reports its own and the servers' CPU time", async (context) => {
+  it("ends a short run with counters that match its acknowledged calls, and reports the CPU time of the application and the servers", async (context) => {
     requires(context, "compiler");
     const samples = await perform(raftallyApplication(1_000));
     expectCounted(samples);
@@ -110,7 +110,7 @@ describe("the application benchmark", { timeout: 120_000 }, () => {
 });
 
 describe("the state machine benchmark", { timeout: 60_000 }, () => {
-  it("stores every increment of each kind, and reports the CPU time of applies and flushes", async () => {
+  it("ends a short run of each kind of increment with counters that match the writes, and reports the CPU time of applying and saving them", async () => {
     const samples = await perform(applyCost(1_000));
     expectCounted(samples);
     expect([...samples.keys()]).toEqual(["plain", "limit-ttl", "keyed", "event", "hold", "usage"]);
@@ -122,7 +122,7 @@ describe("the state machine benchmark", { timeout: 60_000 }, () => {
 });
 
 // Where leadership changes under a load, on a busy machine, nothing is measured, and it has to be done again.
-describe("benchmarks on real nodes", { timeout: 180_000, retry: 2 }, () => {
+describe("short benchmark runs on real nodes", { timeout: 180_000, retry: 2 }, () => {
   it("measure the write stall after a leader kill and after a leadership transfer, and lose no count", async () => {
     const samples = await perform(rowOf("raftally-failover"));
     expectCounted(samples);
@@ -141,7 +141,7 @@ describe("benchmarks on real nodes", { timeout: 180_000, retry: 2 }, () => {
     }
   });
 
-  it("count every kind of increment of random keys, and have them all after SIGKILL", async (context) => {
+  it("find every acknowledged increment of random keys in the counters, for each kind of increment and after a SIGKILL", async (context) => {
     requires(context, "redis-tools", "compiler");
     const samples = await perform(mainRows(1_000));
     expectCounted(samples);
@@ -149,19 +149,19 @@ describe("benchmarks on real nodes", { timeout: 180_000, retry: 2 }, () => {
     expect(samples.get("restart")?.figures.ready).toBeGreaterThan(0);
   });
 
-  it("do not count the unfinished increments of the warm-up toward the first workload", async (context) => {
+  it("still get a correct count for the first workload if a slow disk leaves warm-up increments unfinished", async (context) => {
     requires(context, "redis-tools", "compiler");
     expectCounted(await perform(mainRows(1_000), { fsyncMs: 200, rttMs: 0 }, ["incr-pipelined"]));
   });
 
-  it("count every run of the limiter script", async (context) => {
+  it("find every acknowledged run of the Lua rate limiter script in the counters, for random keys and for one hot key", async (context) => {
     requires(context, "redis-tools", "compiler");
     const samples = await perform(scriptRows(1_000), FAST_WORLD, ["random-keys", "hot-key"]);
     expectCounted(samples);
     for (const [id, { check }] of samples) expect(check.acknowledged, id).toBeGreaterThan(0n);
   });
 
-  it("count every limit check and event, and scan every counter", async (context) => {
+  it("find every acknowledged limit check and usage event in the counters, and every counter in sum and top-N queries", async (context) => {
     requires(context, "compiler");
     const samples = new Map([
       ...(await perform(limiterRows(1_000), FAST_WORLD, [
@@ -177,7 +177,7 @@ describe("benchmarks on real nodes", { timeout: 180_000, retry: 2 }, () => {
     for (const [id, { check }] of samples) expect(check.acknowledged, id).toBeGreaterThan(0n);
   });
 
-  it("count every increment over 10,000 keys, and still have every count after a restart", async () => {
+  it("find every acknowledged increment of 10,000 keys in the counters, even after a kill and a restart", async () => {
     for (const contender of [manyKeys, manyKeysAlone]) {
       const samples = await perform(contender({ many: 10_000, restarts: 1 }));
       expectCounted(samples);
@@ -185,7 +185,7 @@ describe("benchmarks on real nodes", { timeout: 180_000, retry: 2 }, () => {
     }
   });
 
-  it("report memory use, disk use, and the log and network bytes per increment", async () => {
+  it("report plausible memory use, disk use, and log and network bytes per increment for the endurance workload", async () => {
     const samples = await perform(rowOf("raftally-endurance"));
     expectCounted(samples);
     expect(samples.get("idle")?.figures.memoryIdle).toBeGreaterThan(30);
@@ -203,7 +203,7 @@ describe("benchmarks on real nodes", { timeout: 180_000, retry: 2 }, () => {
     expect(samples.get("ten-million")?.figures.diskMost).toBeGreaterThan(0.1);
   });
 
-  it("count every increment with a slow disk and a slow network, and show the delay in the latency", async (context) => {
+  it("lose no increment with 5 ms fsyncs and 1 ms round trips, and report a median latency of at least 6 ms", async (context) => {
     requires(context, "compiler");
     const samples = await perform(rowOf("raftally-slow"), SLOW_WORLD, [
       "hot-key-1",

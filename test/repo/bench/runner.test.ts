@@ -79,7 +79,7 @@ describe("the benchmark runner", () => {
     ]);
   });
 
-  it("runs a system only in as many rounds as that system allows", async () => {
+  it("runs a system that is limited to one round only once, while the other system runs in both rounds", async () => {
     const diary: string[] = [];
     await run([scribe("a", diary, { rounds: 1 }), scribe("b", diary)]);
     expect(diary.filter((line) => line.endsWith("starts"))).toEqual(["a starts", "b starts", "b starts"]);
@@ -101,7 +101,7 @@ describe("the benchmark runner", () => {
     expect(measured.series.map(({ series }) => series)).toEqual(["b/x", "b/y"]);
   });
 
-  it("records a failed workload, runs the next workload, and still stops the system", async () => {
+  it("when a workload throws, records it as failed, runs the next workload, and still stops the system", async () => {
     const diary: string[] = [];
     const [x, y] = scribe("a", diary).workloads;
     const broken = async (): Promise<Sample> => Promise.reject(new Error("the disk is full"));

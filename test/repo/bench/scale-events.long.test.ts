@@ -4,7 +4,7 @@ import { output } from "../../../bench/child.ts";
 
 const PROGRAM = fileURLToPath(new URL("../../../bench/scale/events.ts", import.meta.url));
 
-it("the events benchmark reports each step, and finds every event after its injected faults", {
+it("the usage events benchmark reports progress every 1,000 events, and still has every event and total after node failures", {
   timeout: 300_000,
 }, async () => {
   const args = "--events 2500 --step 1000 --subjects 50 --connections 1 --batch 10 --faults".split(" ");

@@ -26,7 +26,7 @@ function interruptedRun() {
   return new Journal(journal.path, "second");
 }
 
-it("an interrupted CI run resumes its unfinished and failed jobs, or repeats only the failed jobs", () => {
+it("after an interrupted CI run, --resume selects the unfinished and the failed jobs, and --failed only the failed jobs", () => {
   const journal = interruptedRun();
   expect(journal.readSelection()).toEqual({ part: 3, seed: "7", jobs: JOBS });
   expect(journal.selectPending(JOBS, "resume")).toEqual(["fails", "interrupted"]);
@@ -35,7 +35,7 @@ it("an interrupted CI run resumes its unfinished and failed jobs, or repeats onl
   expect(journal.selectPending(JOBS, "resume")).toEqual(JOBS);
 });
 
-it("a resumed CI run passes only once every job has passed, and keeps the commit of each result", () => {
+it("a resumed CI run counts jobs as failed until each has passed, and records at which commit each job ran", () => {
   const journal = interruptedRun();
   expect(summarize(JOBS, journal.readResults()).failed).toBe(2);
   journal.record({ ...PASSED, job: "fails" });

@@ -23,12 +23,12 @@ describe("the CI plan", () => {
     expect(new Set([...parts.flat(), ...tools, ...LONGEST_JOBS])).toEqual(new Set(planAll()));
   });
 
-  it("gives each job to one shard", () => {
+  it("puts every job into exactly one shard when the jobs are split into three shards", () => {
     const all = planAll();
     expect([1, 2, 3].flatMap((shard) => selectShare(all, shard, 3)).sort()).toEqual(all.toSorted());
   });
 
-  it("balances the parts by duration, whatever the order of the jobs", () => {
+  it("splits jobs into parts of equal total duration, with the same result for any input order", () => {
     const expected = [
       ["9", "1"],
       ["5", "3", "2"],
@@ -49,13 +49,13 @@ describe("the CI plan", () => {
 });
 
 describe("the CI jobs for changed files", () => {
-  it("are listed for every source folder", () => {
+  it("are configured for every source folder in the table that maps paths to jobs", () => {
     const folders = globSync("src/*/**/{index.ts,main.tsx}").map((file) => dirname(file));
     expect(folders).toContain("src/raft");
     expect(folders.filter((path) => !(path in AFFECTED))).toEqual([]);
   });
 
-  it("have no path, pattern or command that a rename has left behind", () => {
+  it("come from a table in which every path exists, every test pattern matches a file, and every command is a CI job", () => {
     const rows = Object.values(AFFECTED);
     expect(Object.keys(AFFECTED).filter((path) => !existsSync(path))).toEqual([]);
     const patterns = new Set(rows.flatMap(({ tests = [] }) => tests));
@@ -63,7 +63,7 @@ describe("the CI jobs for changed files", () => {
     expect(planAll()).toEqual(expect.arrayContaining(rows.flatMap(({ commands = [] }) => commands)));
   });
 
-  it("include the long tests and mutants of a changed source folder, and the tests listed for it", () => {
+  it("include the long tests and mutants of a changed source folder, and the extra tests configured for it, but no documentation tests", () => {
     const jobs = findAffectedJobs(["src/cli/serve/front-end/thread.ts"]);
     expect(jobs).toEqual(
       expect.arrayContaining([
@@ -74,7 +74,7 @@ describe("the CI jobs for changed files", () => {
     expect(jobs.filter((job) => /^test\/repo\/(?:docs|examples)\//.test(job))).toEqual([]);
   });
 
-  it("include the mutants of a changed killing test, or of a changed part of the catalogue", () => {
+  it("include a mutant if the test that catches it, or the catalogue file that defines it, has changed", () => {
     for (const path of [
       "test/state-machine/limiter/limiter-model.slow.test.ts",
       "test/mutants/catalogue/limits.md",
@@ -86,7 +86,7 @@ describe("the CI jobs for changed files", () => {
     }
   });
 
-  it("include a changed long test, and all long tests beside a changed helper", () => {
+  it("include a changed long test, and all long tests in the folder of a changed test helper", () => {
     expect(findAffectedJobs([SEED_COVERAGE, "test/sim/any.test.ts", "LICENSE"])).toEqual([SEED_COVERAGE]);
     expect(findAffectedJobs(["test/repo/docs/scene.ts"])).toContain("test/repo/docs/runbook.long.test.ts");
   });

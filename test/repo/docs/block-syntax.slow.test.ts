@@ -69,12 +69,12 @@ describe("the manual's code blocks", () => {
     expect(left.map((block) => `${where(block)} ${block.text.split("\n", 1)[0]}`)).toEqual([]);
   });
 
-  it("name no 10.x.x.x address if the tests run them", () => {
+  it("contain no 10.x.x.x address, unless they are excluded from the local test run", () => {
     const remote = BLOCKS.filter(isRunnable).filter(({ text }) => /\b10(?:\.\d+){3}\b/.test(text));
     expect(remote.map(where)).toEqual([]);
   });
 
-  it("still exist for every entry in the lists of exceptions", () => {
+  it("include a match for every entry in the tests' lists of blocks that never exit or need several machines", () => {
     const gone = ENDLESS.filter(({ begins }) => !BLOCKS.some(({ text }) => text.startsWith(begins)));
     expect(gone.map(({ begins }) => begins)).toEqual([]);
     // Each played block is named by a text that no other block has.

@@ -71,7 +71,7 @@ describe("counting a line of an access log", () => {
     expect(idempotencyKeyOf(7)).toBe("access.log:7");
   });
 
-  it("produces valid keys and IDs for the lines of the sample log", () => {
+  it("produces only counter keys and once IDs that the API accepts, for lines of the sample log", () => {
     const operations = some(readLog()).flatMap(operationsOf);
     const problems = operations.flatMap((operation) => [
       keyProblem(operation.key),
@@ -81,7 +81,7 @@ describe("counting a line of an access log", () => {
   });
 });
 
-describe("the expected totals of the log replay", () => {
+describe("the log replay example's reference totals, computed directly from the access log", () => {
   const lines = readLog();
   const expected = countDirectly(lines);
 
@@ -100,13 +100,13 @@ describe("the expected totals of the log replay", () => {
     expect(differences(countDirectly(tried), countByBatches(tried))).toEqual([]);
   });
 
-  it("count unparsable lines as the batches do", () => {
+  it("count two unparsable lines as unreadable, and match the state machine's counters", () => {
     const odd = [LINE, "", LINE, "what?"];
     expect(countDirectly(odd).get("unreadable")).toBe(2n);
     expect(differences(countDirectly(odd), countByBatches(odd))).toEqual([]);
   });
 
-  it("throw if two different paths would share a counter", () => {
+  it("cannot be computed, and throw, if two different paths would map to the same counter key", () => {
     const plain = LINE.replace("/a?b=1", "/%E9");
     const raw = LINE.replace("/a?b=1", "/\xe9");
     expect(() => countDirectly([plain, raw])).toThrow("two names share the counter path:/%E9");
@@ -122,7 +122,7 @@ describe("the expected totals of the log replay", () => {
     expect(differences(right, halves)).toEqual([{ key: "bytes", expected: right.get("bytes"), found: 0n }]);
   });
 
-  it("reveal a missing counter and an unexpected counter", () => {
+  it("are reported as different from counters in which one key is missing and another is unexpected", () => {
     const found = new Map(expected).set("path:/never", 1n);
     found.delete("status:416");
     expect(differences(expected, found)).toEqual([

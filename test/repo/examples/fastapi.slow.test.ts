@@ -20,7 +20,7 @@ beforeEach(async (context) => {
 });
 afterAll(() => python.remove());
 
-it("gives the wheel the version of the npm package", async () => {
+it("the installed Python package reports the same version as the npm package", async () => {
   const { version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as { version: string };
   const code = "from importlib.metadata import version; print(version('raftally'))";
   expect((await python.run(python.tests, ["-c", code])).trim()).toBe(version.replace("-rc.", "rc"));
@@ -51,7 +51,7 @@ it("the FastAPI example passes its tests, and the manual's Python code runs", as
   expect(await python.run(python.example, PYTEST)).toMatch(/^\d+ passed/m);
 });
 
-it("serves the manual's examples for FastAPI, Django and Flask", async () => {
+it("the manual's middleware examples for FastAPI, Django and Flask run and pass their pytest checks", async () => {
   const blocks = blocksOf("docs/how-to/python-middleware.md").filter(({ language }) => language === "python");
   expect(blocks).toHaveLength(4);
   for (const [index, { text }] of blocks.entries()) {

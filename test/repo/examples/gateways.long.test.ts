@@ -197,7 +197,7 @@ describe.each<Gateway>(["nginx", "caddy", "traefik"])(
       });
     });
 
-    it("does not repeat a check that has timed out", async () => {
+    it("responds with 503 or 504, and does not retry on another node, if the rate limit check times out", async () => {
       let checks = 0;
       const site = await Site.start(gateway, {
         nodes: await startSilentNodes(() => checks++),
@@ -208,14 +208,14 @@ describe.each<Gateway>(["nginx", "caddy", "traefik"])(
       await expect.poll(() => checks).toBe(2);
     });
 
-    it("tries another node if a node is down", async () => {
+    it("still responds with 200 to every request if two of its three nodes are down", async () => {
       const { port, createPolicy } = await startNode();
       const site = await Site.start(gateway, { nodes: [...(await freePorts(2)), port], token: TOKEN });
       await createPolicy(100);
       for (let sent = 0; sent < 20; sent++) expect((await site.send("/page")).status).toBe(200);
     });
 
-    it("enforces the limit through a follower", async () => {
+    it("responds with 429 once the limit is used up, even if it is connected only to a follower", async () => {
       const cluster = await ProcessCluster.start();
       onTestFinished(() => cluster.stop());
       const leader = await cluster.leader();

@@ -209,7 +209,7 @@ function patchSecret(data: Map<string, string>, script: string): void {
 }
 
 it(
-  "rotates the secret without restarting a pod",
+  "the manual's kubectl steps make all pods switch to a new cluster secret without a restart",
   async () => {
     const nodes = [0, 1, 2].map((ordinal) => startPod(ordinal));
     await ready(0, 1, 2);

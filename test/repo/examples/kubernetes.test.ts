@@ -131,7 +131,7 @@ describe("the nodes of examples/kubernetes", () => {
     ]);
   });
 
-  it("give Sentinel clients an address that resolves in other namespaces", () => {
+  it("advertise a Redis address that includes their namespace, so that Sentinel clients in other namespaces can resolve it", () => {
     const { values } = parsedOf(podName(1));
     expect(values.advertiseRedis).toEqual({ host: `raftally-1.${peers.metadata.name}.billing`, port: 4300 });
   });
@@ -157,7 +157,7 @@ describe("the nodes of examples/kubernetes", () => {
     expect(pod.enableServiceLinks).toBe(false);
   });
 
-  it("read their secret from the Secret, and refuse to start with the manifest's placeholder", () => {
+  it("read the cluster secret from the mounted Secret, and refuse to start if it still has the manifest's placeholder value", () => {
     const volume = pod.volumes.find((each) => each.secret !== undefined);
     expect(volume?.secret).toEqual({ secretName: secret?.metadata.name, defaultMode: 0o440 });
     // Kubernetes would not update a mount with subPath.
@@ -195,7 +195,7 @@ describe("the objects of examples/kubernetes", () => {
     expect(clients.spec.ports.map(({ targetPort }) => targetPort)).toEqual(["api", "redis"]);
   });
 
-  it("make followers forward writes", () => {
+  it("configure followers to forward writes to the leader instead of redirecting them", () => {
     expect(parsedOf(podName(0)).values.writes).toBe("forward");
   });
 
@@ -268,7 +268,7 @@ describe("the lifecycle of a pod", () => {
     expect(neededMs + 5_000).toBeLessThan(pod.terminationGracePeriodSeconds * 1_000);
   });
 
-  it("detects the leader in preStop by the status of /readyz?leader on the local node", async () => {
+  it("has a preStop leader check that exits with 0 if the local /readyz?leader returns 200, and with 1 on 503 or no connection", async () => {
     const { calls } = runShell(preStop, { answers: { node: [1] } });
     const [, flag = "", script = ""] = calls[0] ?? [];
     const port = container.ports.find(({ name }) => name === "api")?.containerPort;

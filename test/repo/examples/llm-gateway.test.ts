@@ -51,7 +51,7 @@ async function start() {
   return { client, service, directory, post, idle, complete, invoiceMarch };
 }
 
-it("limits a customer's concurrent streams by its plan, and frees a stream after a disconnect", async () => {
+it("refuses a free customer's third concurrent stream with 429, allows it after an upgrade, and frees the streams on disconnect", async () => {
   const { client, post, idle } = await start();
   const wait = (): Promise<Response> => post({ prompt: "wait" });
   const responses = [await wait(), await wait(), await wait()];
@@ -70,7 +70,7 @@ it("appends exactly two log entries for each completion request", async () => {
   expect(service.index - index).toBe(2);
 });
 
-it("spends a customer's plan quota before its prepaid credits, sends each usage notice once, and invoices by model", async () => {
+it("a customer who uses up the quota and then prepaid credits gets each warning (80%, 100%, credits) once, and an invoice by model", async () => {
   const { client, directory, complete, invoiceMarch } = await start();
   const sent: string[] = [];
   const notify = (total: number): Promise<void> => {
@@ -95,7 +95,7 @@ it("spends a customer's plan quota before its prepaid credits, sends each usage 
   });
 });
 
-it("charges a Pro customer for its overage, up to the plan's cap", async () => {
+it("bills a Pro customer for usage above the quota, and responds with 429 to a request that would exceed the plan's overage cap", async () => {
   const { client, complete, invoiceMarch } = await start();
   await client.subjects.update("acme", { plan: "pro" });
   expect([await complete("small", 1_200), await complete("small", 2_801)]).toEqual([200, 429]);

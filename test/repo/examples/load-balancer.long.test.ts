@@ -85,7 +85,7 @@ const WRITES = [
 ] as const;
 
 describe.each(EXAMPLES)("the example load balancer $file", (example) => {
-  it("retries a request whose response was lost only if it is a read or has an idempotency key or session", async (context) => {
+  it("retries a request whose response was lost only if it is a read or has an idempotency key or a Raftally-Session header", async (context) => {
     requires(context, example.program);
     const nodes = await fakes();
     const balancer = await balance(
@@ -200,9 +200,9 @@ describe.each(EXAMPLES)("the example load balancer $file", (example) => {
 });
 
 describe.each(EXAMPLES.filter(({ program }) => program === "haproxy"))(
-  "health checks of $file",
+  "the health checks of the example load balancer $file",
   (example) => {
-    it("tolerate one slow check, and move writes away from a leader that is dead or hangs", async (context) => {
+    it("keep a node in use after one unanswered check, and send writes to the new leader once the old leader dies or hangs", async (context) => {
       requires(context, "haproxy");
       const [first, second, third] = await fakes();
       if (first === undefined || second === undefined || third === undefined)
@@ -242,7 +242,7 @@ describe.each(EXAMPLES.filter(({ program }) => program === "haproxy"))(
   },
 );
 
-describe("nginx with redirects to a leader's host name", () => {
+describe("the example nginx load balancer, when followers redirect writes to the leader's host name", () => {
   const example = EXAMPLES.find(({ file }) => file === "nginx-redirect.conf");
 
   /** Both others send every write to the first node, by this name of its host. */
@@ -301,16 +301,16 @@ const USUAL_SILENCE_MS = {
   "AWS Application Load Balancer (idle_timeout.timeout_seconds)": 60_000,
 };
 
-describe("an idle watch", () => {
+describe("an idle change stream (watch) behind a proxy", () => {
   it.each(Object.entries(USUAL_SILENCE_MS))(
-    "stays open within the idle timeout of %s, even if two heartbeats are late",
+    "sends heartbeats often enough that three intervals fit into the default idle timeout of %s",
     (_, silenceMs) => {
       expect(3 * HEARTBEAT_MS).toBeLessThan(silenceMs);
     },
   );
 
   it.each(EXAMPLES)(
-    "stays open within the idle timeout of $file, even if two heartbeats are late",
+    "sends heartbeats often enough that three intervals fit into the idle timeout of the example configuration $file",
     ({ file, program }) => {
       const text = configuration(file, "127.0.0.1:1", ["127.0.0.1:2"]);
       const times =

@@ -37,13 +37,13 @@ it("the Python package keeps its own version when built below another project's 
   await expectBuild(PYTHON_VERSION);
 });
 
-it("builds without a package.json, and accepts npm's spelling of a prerelease", async () => {
+it("the Python package builds without a package.json, and turns the version 1.2.3-rc.4 into 1.2.3rc4", async () => {
   const file = join(copy, "pyproject.toml");
   writeFileSync(file, readFileSync(file, "utf8").replace(/^version = .*/m, 'version = "1.2.3-rc.4"'));
   await expectBuild("1.2.3rc4");
 });
 
-it("installs from a git URL with the manual's command", async () => {
+it("the manual's pip command installs an importable Python package of the current version from a git URL", async () => {
   const { directory } = python;
   const author = ["-c", "user.name=Test", "-c", "user.email=test@example.com"];
   for (const command of ["init", "add .", "commit -m Release", "tag TAG"])

@@ -5,7 +5,7 @@ import { checkOutRelease, releasesSince, SIXTH_RELEASE } from "../../support/rel
 import { Installation } from "./python.ts";
 
 it.for(releasesSince(SIXTH_RELEASE))(
-  "passes the tests of the Python package of $version against current nodes",
+  "the Python package of release $version still passes its own tests against nodes of the current code",
   {
     timeout: 600_000,
   },

@@ -119,7 +119,7 @@ async function prune(at: 0 | 1, ...flags: string[]): Promise<string> {
 
 describe("the sharding proxies HAProxy and twemproxy", PATIENT, () => {
   it.each(KEYS)(
-    "send the key %s to one and the same shard for every HTTP route and for Redis INCR",
+    "send the key '%s' to one and the same shard for every HTTP route and for Redis INCR",
     async (key) => {
       const { url, redisPort, owner } = await shards();
       const [slot, encoded] = [httpSlot(key), encodeURIComponent(key)];
@@ -153,7 +153,7 @@ describe("the sharding proxies HAProxy and twemproxy", PATIENT, () => {
     },
   );
 
-  it("map each of the 64 hash slots to the same cluster", async () => {
+  it("agree on the shard of all 64 hash slots, so that a value set through twemproxy can be read through HAProxy", async () => {
     const { url, redisPort } = await shards();
     const keys = new Map(Array.from({ length: 1_000 }, (_, at) => [httpSlot(`slot:${at}`), `slot:${at}`]));
     expect(keys.size).toBe(64);
@@ -162,7 +162,7 @@ describe("the sharding proxies HAProxy and twemproxy", PATIENT, () => {
     for (const [slot, key] of keys) expect((await client.get(key))?.value, key).toBe(BigInt(slot));
   });
 
-  it("hash a per-period counter's key like the key without its period suffix: HAProxy always, and twemproxy with a hash tag", async () => {
+  it("route a per-period key (such as visits:2026-12) to the shard of its base key: HAProxy always, twemproxy if it has a hash tag", async () => {
     const { url, redisPort } = await shards();
     const [redis, client] = [connectRedis(redisPort), new RaftallyClient({ urls: [url] })];
     const withoutYears = ["visits", "größe:day", "signups:2025-01", "signups:2025-W01", "shop:2026"];
@@ -219,7 +219,7 @@ describe("HAProxy as a sharding proxy", PATIENT, () => {
     for (const slot of [0, 63]) expect((await owner(slot).list({ match: "*refused*" })).counters).toEqual([]);
   });
 
-  it("refuses a per-year write to an unlisted key without a hash tag, because it cannot route the key with the year suffix", async () => {
+  it("refuses a write to a yearly counter whose key has no hash tag and is not configured as yearly, and suggests a hash tag", async () => {
     const { url, owner } = await shards();
     const client = new RaftallyClient({ urls: [url] });
     const calls = [
@@ -289,7 +289,7 @@ describe("twemproxy", PATIENT, () => {
     expect(await redis.del(keys)).toBe(keys.length);
   });
 
-  it("works with node-redis and redis-py, given the documented options", async (context) => {
+  it("serves INCR to node-redis and redis-py clients that use the documented connection options", async (context) => {
     requires(context, "redis-py");
     const { redisPort: port } = await shards();
     const client = createClient({ socket: { host: "127.0.0.1", port }, RESP: 2, disableClientInfo: true });
@@ -303,7 +303,7 @@ print(redis.Redis(host="127.0.0.1", port=${port}).pipeline(transaction=False).in
 });
 
 describe("splitting a cluster into two shards through backup and restore", PATIENT, () => {
-  it("keeps holds, once IDs and idempotency keys, and leaves each counter in one cluster", async () => {
+  it("leaves each counter on its own shard after pruning, where its holds, deduplication IDs and idempotency keys still apply", async () => {
     const { url, owner } = await shards();
     expect(new Set(OLD_KEYS.map((key) => httpSlot(key) < 32)).size).toBe(2);
     expect(await prune(0)).toMatch(/^[1-9]\d* counters would be deleted/);
@@ -321,7 +321,7 @@ describe("splitting a cluster into two shards through backup and restore", PATIE
     for (const slot of [0, 63]) expect((await owner(slot).get(AMBIGUOUS))?.value).toBe(1n);
   });
 
-  it("keeps each per-period counter in the cluster that owns its key without the period suffix", async () => {
+  it("does not prune a per-period counter from the shard that owns its key without the period suffix", async () => {
     const { owner } = await shards();
     const live: (readonly [RaftallyClient, string])[] = [];
     for (const base of OLD_KEYS.flatMap((key) => [`live:${key}`, `live:${key}:2025`])) {
@@ -333,7 +333,7 @@ describe("splitting a cluster into two shards through backup and restore", PATIE
     for (const [client, key] of live) expect((await client.get(key))?.value, key).toBe(1n);
   });
 
-  it("keeps a key with a date-like suffix in every cluster that a proxy may route it to, and deletes its other copies", async () => {
+  it("prunes a key with a date-like suffix only from the shards that neither proxy could route it to", async () => {
     const { owner } = await shards();
     const inA = (key: string): boolean => redisSlot(key) < 32;
     const copies = OLD_KEYS.flatMap((old) => {
@@ -357,8 +357,8 @@ describe("splitting a cluster into two shards through backup and restore", PATIE
   });
 });
 
-describe("resharding after the proxy learns a new period suffix", PATIENT, () => {
-  it("moves a weekly counter that was routed by its whole key to the cluster of its key without the suffix", async () => {
+describe("resharding after the proxy has begun to ignore week suffixes when it hashes keys", PATIENT, () => {
+  it("export, import and delete move a weekly counter off the wrong shard, so that the proxy finds it again", async () => {
     const { url, urls, owner, cluster } = await shards();
     const [, slot] = await send(url, "GET /v1/counters/signups");
     const [to, from] = slot < 32 ? urls : ([urls[1], urls[0]] as const);

@@ -49,7 +49,7 @@ it("rejects a webhook that is signed with the wrong secret", async () => {
   expect(await read()).toMatchObject({ plan: undefined });
 });
 
-it("fails the webhook of a credit top-up that names no customer", async () => {
+it("the webhook handler throws for a purchase of prepaid credits that names no customer", async () => {
   const { deliver, stripe } = await start();
   stripe.topUp(100, "paid", null);
   await expect(deliver()).rejects.toThrow("has no customer");
@@ -125,7 +125,7 @@ it.for([
   { days: 30, source: "plan", remaining: 500 },
   { days: 30, source: "grant", remaining: 100 },
 ])(
-  "a trial of $days days from 5 February that used 400 of 500 from a $source ends with $remaining left, because only a plan renews after a month",
+  "a trial of $days days from 5 February that used 400 of 500 tokens from a $source ends with $remaining left (plans renew monthly, credit grants never)",
   async ({ days, source, remaining }) => {
     const { client, service, stripe, deliver, read, use } = await start();
     service.time = Date.parse("2031-02-05T09:00Z");
@@ -144,7 +144,7 @@ it.for([
   },
 );
 
-it("a one-minute upgrade to a larger plan clears the month's earlier overage, even after the downgrade", async () => {
+it("usage above the free quota is no longer billed as overage after an upgrade to Pro, even if the customer downgrades a minute later", async () => {
   const { client, stripe, deliver, buy, goTo, use } = await start();
   const readUsage = async () => (await client.usage.page({ policy: POLICY })).usage;
   const subscription = buy("price_free");
@@ -176,7 +176,7 @@ it("keeps the plan and billing month of a customer's new subscription when the o
   expect(usage.map(({ plans }) => plans?.map(({ plan }) => plan))).toEqual([["pro"]]);
 });
 
-it("grants a paid top-up once, and an unpaid top-up not at all", async () => {
+it("adds the credits of a paid purchase once although its webhook arrives twice, and adds none for an unpaid purchase", async () => {
   const { stripe, outbox, deliver, read } = await start();
   stripe.topUp(70);
   stripe.topUp(500, "unpaid");

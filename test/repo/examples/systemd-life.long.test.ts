@@ -104,7 +104,9 @@ function installCluster(changes = ""): Promise<readonly Running[]> {
   );
 }
 
-it("rotates the secret without restarting a node", { timeout: PATIENT_MS }, async () => {
+it("the manual's steps make all systemd nodes switch to a new cluster secret without a restart", {
+  timeout: PATIENT_MS,
+}, async () => {
   const nodes = await installCluster();
   for (const machine of INITIAL)
     writeFileSync(join(home(machine), "new-secret"), "the second secret of the cluster\n");
@@ -119,7 +121,9 @@ it("rotates the secret without restarting a node", { timeout: PATIENT_MS }, asyn
   });
 });
 
-it("replaces a failed machine with the settings that members.md shows", { timeout: PATIENT_MS }, async () => {
+it("after a node is killed, a new machine with the manual's settings takes its place through `member replace`", {
+  timeout: PATIENT_MS,
+}, async () => {
   const page = "docs/operations/members.md";
   const [, failed] = await installCluster();
   expect((await run(["incr", "visits", "--url", url(1)])).out).toBe("1\n");

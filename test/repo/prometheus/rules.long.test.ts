@@ -84,7 +84,7 @@ describe("the Prometheus alert rules", () => {
   });
 });
 
-describe("the metrics reference", () => {
+describe("the manual's metrics reference", () => {
   it("lists exactly the metrics that a node exports, with their types, labels and help texts", async () => {
     const families = [...(await realFamilies()).values()].filter(({ name }) => name.startsWith("raftally_"));
     const listed = [...METRICS.matchAll(/^\| `(raftally_\w+)` \| (\w+) \| (.*?) \| (.*) \|$/gm)];

@@ -63,7 +63,10 @@ beforeAll(() => {
   ({ diagnostics } = JSON.parse(stdout) as { diagnostics: Diagnostic[] });
 });
 
-it.each(OFFENDERS)("Biome reports a lint error if %s contains `%s`", (path, _, rule) => {
-  const found = diagnostics.filter(({ location }) => location.path === path);
-  expect(found.map(({ category, message }) => `${category}: ${message}`).join("\n")).toContain(rule);
-});
+it.each(OFFENDERS)(
+  "the project's custom lint rules make Biome report an error for a file %s that contains `%s`",
+  (path, _, rule) => {
+    const found = diagnostics.filter(({ location }) => location.path === path);
+    expect(found.map(({ category, message }) => `${category}: ${message}`).join("\n")).toContain(rule);
+  },
+);

@@ -23,9 +23,9 @@ export const overviews: Rule = {
   holds: "every folder of src has an index.ts that begins with an overview",
   check: checkOverviews,
   offenders: {
-    "no index": { "src/raft/raft.ts": "export class Raft {}" },
-    "no overview": { "src/raft/index.ts": 'export { Raft } from "./raft.ts";' },
-    "an empty overview": { "src/raft/index.ts": '/** */\nexport { Raft } from "./raft.ts";' },
+    "a folder without an index.ts": { "src/raft/raft.ts": "export class Raft {}" },
+    "an index.ts without an overview comment": { "src/raft/index.ts": 'export { Raft } from "./raft.ts";' },
+    "an empty overview comment": { "src/raft/index.ts": '/** */\nexport { Raft } from "./raft.ts";' },
   },
   clean: {
     "src/raft/index.ts": '/**\n * The algorithm.\n */\nexport { Raft } from "./raft.ts";',
@@ -43,9 +43,9 @@ export const silencers: Rule = ban({
     /\b(?:biome|eslint|oxlint|prettier)-(?:ignore|disable)\b/g,
   ],
   offenders: {
-    "a line kept from the compiler": { "src/raft/raft.ts": "// @ts-ignore\nlet a = b;" },
-    "an expected error": { "test/a.test.ts": "// @ts-expect-error it does not compile\nlet a = b;" },
-    "a line kept from the linter": { "src/raft/raft.ts": "// biome-ignore lint: because\nlet a;" },
+    "a ts-ignore comment": { "src/raft/raft.ts": "// @ts-ignore\nlet a = b;" },
+    "a ts-expect-error comment": { "test/a.test.ts": "// @ts-expect-error it does not compile\nlet a = b;" },
+    "a comment that disables a lint rule": { "src/raft/raft.ts": "// biome-ignore lint: because\nlet a;" },
   },
   clean: {
     "test/a.test.ts": 'const offender = "// biome-ignore lint: because";\n// The compiler checks this.',
@@ -58,8 +58,8 @@ export const leftovers: Rule = ban({
   within: "comments",
   patterns: [/\b(?:TODO|FIXME|XXX|HACK)\b/g],
   offenders: {
-    "a note to oneself": { "src/raft/raft.ts": "// TODO: the other half" },
-    "in a block": { "test/a.test.ts": "/*\n * FIXME\n */" },
+    "a to-do marker in a line comment": { "src/raft/raft.ts": "// TODO: the other half" },
+    "a fix-me marker in a block comment": { "test/a.test.ts": "/*\n * FIXME\n */" },
   },
   clean: {
     "src/raft/raft.ts": 'const a = "TODO"; // todos is a counter that people keep',

@@ -32,7 +32,7 @@ export const titles: Rule = {
   check: (tree) => tree.files.filter(({ path }) => isDocument(path)).flatMap(checkTitle),
   offenders: {
     "no title": { "docs/a.md": "Some words.\n" },
-    "a title further down": { "docs/a.md": "\n# A\n" },
+    "a title below the first line": { "docs/a.md": "\n# A\n" },
     "two titles": { "docs/a.md": "# A\n\n# B\n" },
     "a title that is a sentence": { "docs/a.md": "# This is A.\n" },
   },
@@ -87,11 +87,11 @@ export const links: Rule = {
   holds: "a document's links point to files and headings that exist",
   check: checkLinks,
   offenders: {
-    "a missing file": { "docs/a.md": "See [b](b.md)." },
-    "a file that is elsewhere": { "docs/a.md": "See [b](b.md).", "b.md": "# B" },
-    "a missing heading": { "docs/a.md": "See [b](b.md#two).", "docs/b.md": "# One" },
-    "a missing image": { "README.md": "![a picture](docs/a.png)" },
-    "a missing reference": { "docs/a.md": "See [b].\n\n[b]: b.md\n" },
+    "a link to a missing file": { "docs/a.md": "See [b](b.md)." },
+    "a link to a file that is in another folder": { "docs/a.md": "See [b](b.md).", "b.md": "# B" },
+    "a link to a missing heading": { "docs/a.md": "See [b](b.md#two).", "docs/b.md": "# One" },
+    "a link to a missing image": { "README.md": "![a picture](docs/a.png)" },
+    "a reference-style link to a missing file": { "docs/a.md": "See [b].\n\n[b]: b.md\n" },
   },
   clean: {
     "docs/a.md":
@@ -113,7 +113,7 @@ export const index: Rule = {
       )
       .filter(({ path }) => !textAt(tree, INDEX)?.includes(`](${path.slice("docs/".length)})`))
       .map((file) => violation(file, 0, `is not listed in ${INDEX}`)),
-  offenders: { "a page that is left out": { "docs/how-to/a.md": "# A", [INDEX]: "[A](reference/a.md)" } },
+  offenders: { "a page that the index omits": { "docs/how-to/a.md": "# A", [INDEX]: "[A](reference/a.md)" } },
   clean: { "docs/how-to/a.md": "# A", [INDEX]: "[A](how-to/a.md)", "examples/README.md": "# B" },
 };
 
@@ -133,8 +133,11 @@ export const pages: Rule = {
         }),
       ),
   offenders: {
-    "a page that has moved": { "src/a.ts": 'print("See docs/a.md.");', "docs/how-to/a.md": "# A" },
-    "a missing heading": { "examples/a.yaml": "# See docs/a.md#two", "docs/a.md": "# One" },
+    "a reference to a page that has moved": {
+      "src/a.ts": 'print("See docs/a.md.");',
+      "docs/how-to/a.md": "# A",
+    },
+    "a reference to a missing heading": { "examples/a.yaml": "# See docs/a.md#two", "docs/a.md": "# One" },
   },
   clean: { "examples/a.yaml": "# See docs/a.md#one.", "docs/a.md": "# One" },
 };
@@ -152,8 +155,8 @@ export const paths: Rule = {
           .map((match) => violation(file, match.index, `speaks of ${match[1]}, which is not there`)),
       ),
   offenders: {
-    "a file that was renamed": { "docs/a.md": "# A\nIn `src/raft/old.ts`.", "src/raft/new.ts": "" },
-    "a folder that is gone": { "docs/a.md": "# A\nIn `src/gone/`." },
+    "the old path of a renamed file": { "docs/a.md": "# A\nIn `src/raft/old.ts`.", "src/raft/new.ts": "" },
+    "the path of a deleted folder": { "docs/a.md": "# A\nIn `src/gone/`." },
   },
   clean: {
     "docs/a.md": "# A\nIn `src/raft/` and `src/raft/log.ts`; `src/*/index.ts`.",
@@ -181,8 +184,8 @@ export const files: Rule = {
     );
   },
   offenders: {
-    "in a comment": { "src/a.ts": "/** See gone.ts. */" },
-    "in a document": { "docs/a.md": "# A\n\n`log/gone.ts` does it.\n" },
+    "a comment that names a missing source file": { "src/a.ts": "/** See gone.ts. */" },
+    "a document that names a missing source file": { "docs/a.md": "# A\n\n`log/gone.ts` does it.\n" },
   },
   clean: {
     "src/a.ts": '// See b.ts.\nread("gone.ts");',
@@ -210,7 +213,7 @@ export const names: Rule = {
       );
   },
   offenders: {
-    "a function of another name": {
+    "the name of a nonexistent method": {
       [ARCHITECTURE]: "# A\n\n`Log.cut` does it.\n",
       "src/a.ts": "class Log {}",
     },

@@ -38,10 +38,18 @@ export const boundaries: Rule = {
   holds: "a folder with an index.ts is imported only through that file",
   check: checkBoundaries,
   offenders: {
-    "a file of a neighbour": { "src/store/log/a.ts": 'import { a } from "../../raft/log.ts";' },
-    "a file of a nested folder": { "src/node/a.ts": 'import { a } from "./inner/b.ts";', ...NESTED },
-    "a file of the parent": { "src/node/inner/a.ts": 'await import("../driver.ts");', ...NESTED },
-    "a file outside src": { "src/node/a.ts": 'import "../../support/setup.ts";', ...NESTED },
+    "an import of an inner file of a sibling folder": {
+      "src/store/log/a.ts": 'import { a } from "../../raft/log.ts";',
+    },
+    "an import of an inner file of a subfolder": {
+      "src/node/a.ts": 'import { a } from "./inner/b.ts";',
+      ...NESTED,
+    },
+    "an import of an inner file of the parent folder": {
+      "src/node/inner/a.ts": 'await import("../driver.ts");',
+      ...NESTED,
+    },
+    "an import from outside src": { "src/node/a.ts": 'import "../../support/setup.ts";', ...NESTED },
   },
   clean: {
     "src/node/a.ts": 'import { a } from "./inner/index.ts";\nimport { b } from "./decide/b.ts";',
@@ -100,7 +108,7 @@ export const projects: Rule = {
   holds: "a tsconfig.json references exactly the projects that its folders may import",
   check: checkReferences,
   offenders: {
-    "an extra reference": project("../base", "../raft", "../api"),
+    "a reference to a project that may not be imported": project("../base", "../raft", "../api"),
     "a missing reference": project("../base"),
   },
   clean: project("../../src/raft", "../base"),

@@ -68,8 +68,14 @@ export const messages: Rule = {
   holds: "tests assert codes and values, and leave the wording of messages to snapshots",
   check: checkMessages,
   offenders: {
-    "a sentence": { "test/api/read.test.ts": 'expect(text).toBe("it is larger than the limit");', ...SOURCE },
-    "a pattern": { "test/api/read.test.ts": "expect(text).toMatch(/is larger than the limit$/);", ...SOURCE },
+    "an assertion that quotes a message in a string": {
+      "test/api/read.test.ts": 'expect(text).toBe("it is larger than the limit");',
+      ...SOURCE,
+    },
+    "an assertion that quotes a message in a regular expression": {
+      "test/api/read.test.ts": "expect(text).toMatch(/is larger than the limit$/);",
+      ...SOURCE,
+    },
   },
   clean: {
     ...SOURCE,

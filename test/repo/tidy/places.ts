@@ -30,10 +30,10 @@ export const machinePaths: Rule = ban({
   within: "text",
   patterns: [PRIVATE_PATH],
   offenders: {
-    "in a string": { "test/a.test.ts": `const dir = "${at("tmp", "raftally")}";` },
-    "in a comment": { "src/raft/log.ts": `// see ${at("home", "ann", "notes.md")}` },
-    "in a document": { "README.md": `# A\n    cd ${at("work", "raftally")}` },
-    "in a script": { ".ci/run": `cd ${at("root", "checkout")}` },
+    "such a path in a string": { "test/a.test.ts": `const dir = "${at("tmp", "raftally")}";` },
+    "such a path in a comment": { "src/raft/log.ts": `// see ${at("home", "ann", "notes.md")}` },
+    "such a path in a document": { "README.md": `# A\n    cd ${at("work", "raftally")}` },
+    "such a path in a script": { ".ci/run": `cd ${at("root", "checkout")}` },
   },
   clean: {
     "test/a.test.ts": "const dir = mkdtempSync(join(tmpdir(), 'raftally-'));",
@@ -60,9 +60,11 @@ export const registries: Rule = {
   holds: "no lock file or .npmrc names a registry, so that npm uses the user's own",
   check: checkRegistry,
   offenders: {
-    "a lockfile bound to a mirror": { [LOCKFILE]: '{ "resolved": "https://mirror.example/hono.tgz" }' },
-    "a lockfile bound to a disk": { [LOCKFILE]: '{ "resolved": "file:../hono.tgz" }' },
-    "a nested lockfile bound to a mirror": {
+    "a lock file that points to a mirror": {
+      [LOCKFILE]: '{ "resolved": "https://mirror.example/hono.tgz" }',
+    },
+    "a lock file that points to a local file": { [LOCKFILE]: '{ "resolved": "file:../hono.tgz" }' },
+    "a nested lock file that points to a mirror": {
       [`test/${LOCKFILE}`]: '{ "resolved": "https://mirror.example/hono.tgz" }',
     },
     "a registry in .npmrc": { ".npmrc": "registry=https://mirror.example/" },

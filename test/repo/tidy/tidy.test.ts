@@ -36,22 +36,22 @@ const RULES: readonly Rule[] = [
 
 const tree = readTree(join(import.meta.dirname, "../../.."));
 
-describe.each(RULES.map((rule) => [rule.holds, rule] as const))("the rule that %s", (_, rule) => {
-  it.each(Object.entries(rule.offenders))("is reported as broken by a planted example: %s", (_, files) => {
+describe.each(RULES.map((rule) => [rule.holds, rule] as const))("the repository check that %s", (_, rule) => {
+  it.each(Object.entries(rule.offenders))("reports a violation for sample files with %s", (_, files) => {
     const [blamed] = Object.keys(files);
     expect(rule.check(treeOf(files)).map(({ path }) => path)).toContain(blamed);
   });
 
-  it("accepts a valid example that resembles a violation", () => {
+  it("reports nothing for valid sample files that resemble a violation", () => {
     expect(rule.check(treeOf(rule.clean)).map(format)).toEqual([]);
   });
 
-  it("holds in the repository", () => {
+  it("finds no violation in this repository", () => {
     expect(rule.check(tree).map(format)).toEqual([]);
   });
 });
 
-describe("the file tree that the rules check", () => {
+describe("the list of files that the repository checks examine", () => {
   it("includes sources, tests and dotfiles, but not node_modules or .git", () => {
     for (const path of [
       "package.json",

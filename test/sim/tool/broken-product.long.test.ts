@@ -51,7 +51,9 @@ async function sim(
   }
 }
 
-describe("npm run sim, on a product whose quorums are too small", { timeout: TIMEOUT }, () => {
+describe("npm run sim, on a copy of the source with a planted bug that makes quorums too small", {
+  timeout: TIMEOUT,
+}, () => {
   it("finds the violation, prints how to reproduce it, shrinks the case, and draws a sequence diagram", async () => {
     const file = join(broken, "case.json");
     const { code, stdout } = await sim(broken, "--seeds", "20", "--shrink-seconds", "20", "--save", file);
@@ -85,7 +87,7 @@ describe("npm run sim", { timeout: TIMEOUT }, () => {
     expect(code).toBe(0);
   });
 
-  it("prints the count of every event before the verdict with --coverage", async () => {
+  it("with --coverage, prints how often each tracked event occurred, before the final PASSED line", async () => {
     const { code, stdout } = await sim(ROOT, "--seed", "1", "--coverage");
     expect(stdout).toMatch(/^ +[1-9][0-9,]* {2}elections$/m);
     expect(stdout).toMatch(/^ +0 {2}\w/m);

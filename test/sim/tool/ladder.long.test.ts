@@ -53,7 +53,7 @@ describe("the simulator's sequence diagram", () => {
     expect(twice).toContain("#1 timeoutNow t2 again");
   });
 
-  it("keeps the last events of each node, also of one that has been silent for long", () => {
+  it("keeps only the last two events of each node when limited to two, so that a busy node does not displace a quiet node's events", () => {
     const { recorder, see } = recording(2);
     see.crashing(fake(2));
     for (let times = 0; times < 9; times++) see.synced(fake(1));

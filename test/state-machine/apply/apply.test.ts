@@ -49,7 +49,7 @@ function calls(table: CountingTable, items: Item[]): string[] {
 }
 
 describe("applying a log entry", () => {
-  it("writes each counter once, however many commands change it", () => {
+  it("writes each counter's row once, however many of the entry's commands change it", () => {
     const items = [item(add("a")), item(set("b", 5n)), item(add("a", 2n)), item(batch(add("b"), add("a")))];
     expect(calls(new CountingTable(), items)).toEqual(["put a=4", "put b=6"]);
   });
@@ -69,7 +69,7 @@ describe("applying a log entry", () => {
     expect(table.hasId("a", "m")).toBe(false);
   });
 
-  it("writes a client session once, however many commands use it", () => {
+  it("writes the row of a client's retry-deduplication session once, however many of the entry's commands use it", () => {
     const table = new CountingTable();
     apply(table, OPEN);
     const items = [1, 2, 3].map((seq) => item(add("a"), place(1, seq, 1)));
@@ -89,7 +89,7 @@ describe("applying a log entry", () => {
     expect(table.totals()).toMatchObject({ counters: 1, digest: table.digestOfRows() });
   });
 
-  it("advances the log time even if the entry has no commands", () => {
+  it("adds the entry's elapsed time to the state machine's clock, even if the entry has no commands", () => {
     const table = new MemoryTable();
     expect(applyPayload(table, { elapsed: 7, items: [] }, SMALL)).toEqual([]);
     applyPayload(table, { elapsed: 5, items: [] }, SMALL);
@@ -117,7 +117,7 @@ describe("when more rows expire than one log entry removes", () => {
     return table;
   }
 
-  it("no increment is lost after a refused batch has touched an expired counter", () => {
+  it("an expired counter restarts from 0 and keeps every later increment, even if a refused batch touched it before its removal", () => {
     const calls = (): Operation => add("calls", 1n, { max: 5n });
     const table = crowded(add("calls", 1n, { expiry: { at: 2_001 } }));
     const refused = batch(add("calls", 1n, { max: 5n }), add("full", 1n, { max: 0n }));

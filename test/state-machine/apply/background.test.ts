@@ -67,24 +67,24 @@ function withBacklog(...kinds: (keyof typeof KINDS)[]) {
 }
 
 describe.each([
-  ["holds", 50],
-  ["counters", 20],
-  ["IDs", 11],
-  ["events", 11],
-  ["outcomes", 5],
-  ["sessions", 20],
-] as const)("100 stored %s that expire at the same time", (kind, entries) => {
-  it(`take ${entries} log entries to remove with a cleanup budget of 100`, () => {
+  ["holds", "holds", 50],
+  ["counters", "counters", 20],
+  ["deduplication IDs", "IDs", 11],
+  ["usage events", "events", 11],
+  ["idempotency keys", "outcomes", 5],
+  ["client sessions", "sessions", 20],
+] as const)("100 stored %s that expire at the same time", (_, kind, entries) => {
+  it(`take ${entries} log entries to remove if each entry may spend about 100 µs on cleanup`, () => {
     expect(withBacklog(kind).drain(100)).toBe(entries);
   });
 
-  it("are removed twice as fast as commands add new rows, even with a cleanup budget of 0", () => {
+  it("are removed at two rows for each new row that commands add, even if entries have no time budget for cleanup", () => {
     const more = (entry: number) => times(10, (at) => KINDS[kind](`new${entry}:${at}`, 2 * MIDNIGHT));
     expect(withBacklog(kind).drain(0, more)).toBeOneOf([5, 6]);
   });
 });
 
-it("shares each log entry's budget for removing expired rows among holds, counters, idempotency keys and sessions", () => {
+it("removing 100 expired holds, counters, idempotency keys and sessions each takes 95 log entries, because they share one cleanup budget", () => {
   expect(withBacklog("holds", "counters", "outcomes", "sessions").drain(100)).toBe(95);
 });
 
@@ -103,8 +103,8 @@ it("releases expired holds before it runs an entry's commands, and before it rem
 });
 
 it.each([
-  ["needs more than one log entry with a cleanup budget of 900", 900, ["counters"]],
-  ["finishes in one log entry with a cleanup budget of 1,010", 1_010, []],
+  ["needs more than one log entry if an entry may spend about 900 µs on it", 900, ["counters"]],
+  ["finishes in one log entry if an entry may spend about 1,010 µs on it", 1_010, []],
 ])("the cleanup of a deleted counter's 100 deduplication IDs %s", (_, budget, backlog) => {
   const state = new State();
   state.apply(
@@ -116,7 +116,7 @@ it.each([
   expect(state.backlog).toEqual(backlog);
 });
 
-it("reports the next expiry time, and no backlog, while nothing has expired", () => {
+it("the state machine reports the next expiry time, and no pending cleanup, while its only hold has not expired yet", () => {
   const state = new State();
   state.apply(1, 0, [KINDS.holds("order", MIDNIGHT)]);
   expect(findBackground(state.table, LIMITS)).toEqual({ nextDue: MIDNIGHT, backlog: undefined });
@@ -127,14 +127,17 @@ it.each([
   ["has begun", 1],
   ["is written but has not ended", 2],
   ["has ended", 3],
-])("removes expired counters in key order after an upgrade, if their flush to disk %s", (_, steps) => {
-  const disk = new MemoryDisk();
-  const table = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });
-  const items = times(50, (at) => KINDS.counters(`k${99 - at}`, MIDNIGHT));
-  applyPayload(table, { format: 6, elapsed: 0, time: 1, items }, LIMITS);
-  const flush = steps > 0 ? table.beginFlush() : undefined;
-  if (flush && steps > 1) disk.write(flush);
-  if (steps > 2) table.endFlush();
-  applyPayload(table, { format: 7, elapsed: 0, time: MIDNIGHT, budget: 100, items: [] }, LIMITS);
-  expect(table.changes(50, 100).changes.map(({ key }) => key)).toEqual(["k50", "k51", "k52", "k53", "k54"]);
-});
+])(
+  "after an upgrade, counters that expire together are removed in key order, if the write of their rows to disk %s",
+  (_, steps) => {
+    const disk = new MemoryDisk();
+    const table = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });
+    const items = times(50, (at) => KINDS.counters(`k${99 - at}`, MIDNIGHT));
+    applyPayload(table, { format: 6, elapsed: 0, time: 1, items }, LIMITS);
+    const flush = steps > 0 ? table.beginFlush() : undefined;
+    if (flush && steps > 1) disk.write(flush);
+    if (steps > 2) table.endFlush();
+    applyPayload(table, { format: 7, elapsed: 0, time: MIDNIGHT, budget: 100, items: [] }, LIMITS);
+    expect(table.changes(50, 100).changes.map(({ key }) => key)).toEqual(["k50", "k51", "k52", "k53", "k54"]);
+  },
+);

@@ -114,7 +114,7 @@ it("resetting a subject's usage allows no extra call in the next window, even if
   expect(firstVerdict(pair.send(CALL)).isExceeded).toBe(true);
 });
 
-describe("a scheduled plan change whose timer is delayed by a backlog", () => {
+describe("a subject's scheduled plan change that is due, but not yet processed because background work lags", () => {
   const from = START_MS + DAY_MS;
   const setup = [
     putPolicy("p", { max: 1n, unit: "month" }),
@@ -126,7 +126,7 @@ describe("a scheduled plan change whose timer is delayed by a backlog", () => {
     ["billing anchor", { anchor: "2026-01-05" }, "2026-01-05T00:00Z", "2026-02-05T00:00Z"],
     ["time zone", { zone: "Asia/Tokyo" }, "2026-01-11T10:00Z", "2026-01-31T15:00Z"],
   ] as const)(
-    "applies the subject's %s to a quota that only the new plan has",
+    "already applies the subject's %s to the period of a quota that only the new plan has",
     ([, calendar, start, end]) => {
       const pair = pairAfter(
         ...setup,
@@ -139,7 +139,7 @@ describe("a scheduled plan change whose timer is delayed by a backlog", () => {
     },
   );
 
-  it("starts the new plan's period at the scheduled time, not when the timer runs", () => {
+  it("starts the new plan's period at the scheduled time, not at the later time when it is processed", () => {
     const pair = pairAfter(
       ...setup,
       assign("x", { plan: "free", zone: "Asia/Tokyo", next: { plan: "pro", from } }),
@@ -149,7 +149,7 @@ describe("a scheduled plan change whose timer is delayed by a backlog", () => {
     expect(firstVerdict(pair.send(CALL)).windowMs).toBe(Date.parse("2026-01-31T15:00Z") - from);
   });
 
-  it("does not overwrite the billing anchor that a later override has set", () => {
+  it("does not overwrite a billing anchor (period start date) that was set for the subject after the scheduled time", () => {
     const pair = pairAfter(...setup, assign("x", { next: { plan: "pro", from, anchor: "2026-01-11" } }));
     pair.advanceTo(from);
     pair.send(putOverride("p", "x", { anchor: "2026-01-07" }));
@@ -157,7 +157,7 @@ describe("a scheduled plan change whose timer is delayed by a backlog", () => {
     expect(firstVerdict(pair.send(CALL)).resetAt).toBe(Date.parse("2026-02-07"));
   });
 
-  it("keeps the billing day on the 31st when a renewal arrives with the anchor 30 November", () => {
+  it("keeps its billing day, the 31st, if a renewal dated 30 November (that month's last day) arrives in the meantime", () => {
     const pair = pairAfter(...setup, assign("x", { next: { plan: "pro", from, anchor: "2025-10-31" } }));
     pair.advanceTo(from);
     pair.send({ ...assign("x", { anchor: "2025-11-30" }), anchors: [] });
@@ -165,7 +165,7 @@ describe("a scheduled plan change whose timer is delayed by a backlog", () => {
   });
 
   it.for([CALL, putGrant("p", "x", "g", 1n)])(
-    "ends the previous period at the scheduled time before a $kind operation is applied",
+    "ends the previous billing period at the scheduled time, as without the lag, when a $kind operation arrives",
     (operation) => {
       const next = { plan: "pro", from, anchor: "2026-01-01", newPeriod: true } as const;
       const usage = {
@@ -188,7 +188,7 @@ it.each([
   [1, 10],
   [17, 2],
 ])(
-  "when 20 subjects are due to move to a plan with %i limit(s), one log entry moves only %i of them",
+  "when 20 subjects are due to move to a plan with %i limit(s), the work budget of one log entry moves only %i of them",
   (count, stored) => {
     const [replica, from] = [new Replica(), START_MS + DAY_MS];
     const names = Array.from({ length: count }, (_, at) => `p${at}`);

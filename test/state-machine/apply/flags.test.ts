@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { applyPayload, LIMITS } from "../../../src/state-machine/index.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 
-it("sets replayed: false on a new batch's outcome, and changed: true on the results of its adds and of merged adds", () => {
+it("a newly applied batch reports replayed: false, and each of its increments, like merged increments, reports changed: true", () => {
   const table = new MemoryTable();
   const add = { kind: "add", key: "a", by: 1n } as const;
   const [batch, run] = applyPayload(

@@ -28,8 +28,8 @@ const step = fc
   )
   .filter((by) => by !== 0n);
 
-describe("a run (identical adds merged into one log item)", () => {
-  it("gives the same results as its adds applied one by one, even near the 64-bit limits", () => {
+describe("identical adds that are merged into one log item", () => {
+  it("give the same results as the adds applied one by one, even near the 64-bit limits", () => {
     fc.assert(
       fc.property(start, step, fc.integer({ min: 1, max: 30 }), (value, by, count) => {
         const whole = new MemoryTable();
@@ -51,7 +51,7 @@ describe("a run (identical adds merged into one log item)", () => {
     );
   });
 
-  it("applies the adds before the first overflow, and refuses the rest", () => {
+  it("are applied up to the first add that overflows, and the rest are refused", () => {
     const table = new MemoryTable();
     apply(table, set("a", INT64_MAX - 5n));
     const payload = { elapsed: 0, items: [{ kind: "run" as const, key: "a", by: 2n, count: 4 }] };
@@ -62,7 +62,7 @@ describe("a run (identical adds merged into one log item)", () => {
     expect(table.counter("a")).toEqual({ key: "a", value: INT64_MAX - 1n, revision: 3 });
   });
 
-  it("changes nothing if its first add overflows", () => {
+  it("change nothing if the first add overflows", () => {
     const table = new MemoryTable();
     apply(table, set("a", INT64_MIN));
     const before = seen(table);
@@ -71,7 +71,7 @@ describe("a run (identical adds merged into one log item)", () => {
     expect(seen(table)).toEqual(before);
   });
 
-  it("applies a billion adds in one step, with the right value and revision", () => {
+  it("are applied in one step even if there are a billion, and give the summed value and one revision per add", () => {
     const table = new MemoryTable();
     const run: Item = { kind: "run", key: "a", by: 3n, count: 1e9 };
     const payload = decodePayload(encodePayload({ elapsed: 0, items: [run] }));
@@ -82,7 +82,7 @@ describe("a run (identical adds merged into one log item)", () => {
     });
   });
 
-  it("is rejected as invalid if its amount or its count is 0", () => {
+  it("are rejected as invalid if their amount or their count is 0", () => {
     for (const run of [
       { by: 0n, count: 1 },
       { by: 1n, count: 0 },

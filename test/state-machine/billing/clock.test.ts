@@ -12,7 +12,7 @@ function openAccount(): Account {
   return account;
 }
 
-it("after a clock jump has expired all periods and is reset, refuses a resent invoiced event, but counts an uninvoiced event again", () => {
+it("after the clock jumps ahead, expires all periods and is set back, a resent event is refused if it was invoiced, and counted if not", () => {
   const account = openAccount();
   account.on("12-01").resetClock(parseTime("02-11"));
   expect(account.record("a", "01-25", OR_CURRENT)).toBe("expired");
@@ -20,7 +20,7 @@ it("after a clock jump has expired all periods and is reset, refuses a resent in
   expect(account.on("02-24").invoice()).toEqual(["2030-01@20T000000 02-01..02-20 1/100", "warning"]);
 });
 
-it("starts a new billing period at the clock reset if two forward jumps have removed the stored periods", () => {
+it("if two clock jumps into the future have erased the billing periods, the next period starts at the time that the clock is set back to", () => {
   const account = openAccount();
   account.on("09-01").on("12-01").resetClock(parseTime("02-11"));
   expect(account.record("a", "01-25", OR_CURRENT)).toBe("expired");
@@ -31,7 +31,7 @@ it("starts a new billing period at the clock reset if two forward jumps have rem
   ]);
 });
 
-it("applies an override that was made under a future clock from the time of the clock reset", () => {
+it("a customer's limit and time zone that were set while the clock was months ahead also apply to earlier months once the clock is set back", () => {
   const account = new Account();
   account.on("12-01").patchOverride({ max: 500n, zone: "Europe/Berlin" });
   account.record("a");
@@ -41,7 +41,7 @@ it("applies an override that was made under a future clock from the time of the 
   expect(account.record("a", "12-01")).toBe("duplicate 2030-12");
 });
 
-it("refuses a redelivered late event if a clock jump has expired its ID, even though its period's counter remains", () => {
+it("refuses a resent late event if a clock jump has expired its deduplication ID, even though its own period's counter remains", () => {
   const account = new Account();
   account.record("a");
   account.on("02-10").patchPolicy({ expires: 90 * DAY_MS });
@@ -50,7 +50,7 @@ it("refuses a redelivered late event if a clock jump has expired its ID, even th
   expect(account.record("b", "01-10", OR_CURRENT)).toBe("expired");
 });
 
-it("refuses a repeated settlement of an invoiced reservation after a clock jump has expired the current period", () => {
+it("refuses the resent final usage of an invoiced reservation after the clock has jumped ahead, expired its period and been set back", () => {
   const account = new Account({ keepMs: 40 * DAY_MS });
   account.on("01-31T23:59").record("a", undefined, {}, DAY_MS);
   expect(account.on("02-01T00:01").record("a", "02-01T00:01")).toBe("counted 2030-01");

@@ -37,7 +37,7 @@ describe("a usage event that is resent with a corrected timestamp", () => {
     ["refused", {}],
     ["billed in the current period", OR_CURRENT],
   ])(
-    "is a duplicate even if the original or the corrected billing period is closed, and late events are %s",
+    "is a duplicate even if the original or the corrected billing period is closed, with late events configured to be %s",
     (_, options) => {
       const account = new Account().on("02-02");
       account.record("january", "01-31");
@@ -60,7 +60,7 @@ describe("a usage event that is resent with a corrected timestamp", () => {
     },
   );
 
-  it("settles its reservation even if the timestamp moves to the period before the reservation", () => {
+  it("is billed in the period of its open reservation, even if the new timestamp is in the period before", () => {
     const account = new Account();
     account.on("02-01T00:01").record("a", undefined, {}, HOUR_MS);
     expect(account.record("a", "01-31T23:59")).toBe("counted 2030-02");
@@ -79,23 +79,23 @@ function withShortPeriod(): Account {
   return account;
 }
 
-describe("deduplication around a one-day billing period", () => {
-  it("finds an event of the preceding period that is resent with a timestamp in the following period", () => {
+describe("a one-day billing period between two longer periods", () => {
+  it("an event of the preceding period is a duplicate if it is resent with a timestamp in the following period", () => {
     expect(withShortPeriod().record("before", "01-22")).toBe("duplicate 2030-01");
   });
 
-  it("finds an event of the following period that is resent with a timestamp in the preceding period", () => {
+  it("an event of the following period is a duplicate if it is resent with a timestamp in the preceding period", () => {
     expect(withShortPeriod().record("after", "01-19")).toBe("duplicate 2030-01@21T000000");
   });
 
-  it("finds an event of the short period that is resent with a timestamp in either adjacent period", () => {
+  it("an event of the one-day period is a duplicate if it is resent with a timestamp in either adjacent period", () => {
     for (const at of ["01-01", "02-20"])
       expect(withShortPeriod().record("within", at)).toBe("duplicate 2030-01@20T000000");
   });
 });
 
-describe("the first millisecond of a billing period", () => {
-  it("counts events in that period, whether or not the period is stored yet", () => {
+describe("usage dated exactly at the first millisecond of a billing period", () => {
+  it("counts in that period and not the previous one, whether or not it is the period's first usage", () => {
     const account = new Account().on("02-02");
     account.record("a", "01-31");
     expect(account.record("b", "02-01")).toBe("counted 2030-02");
@@ -107,7 +107,7 @@ describe("the first millisecond of a billing period", () => {
     ]);
   });
 
-  it("counts a limit check in the new period, even if the previous period has the same name", () => {
+  it("counts in the new period if it comes from a limit check, even if the previous period has the same start date in its name", () => {
     const account = new Account();
     account.on("01-20").subscribe("01-20");
     account.on("02-20T00:01").record("a");
@@ -116,7 +116,7 @@ describe("the first millisecond of a billing period", () => {
     expect(reply).toMatchObject({ from: parseTime("02-20T00:01:00.001"), used: 1n });
   });
 
-  it("accepts events after the previous period has expired or been removed", () => {
+  it("is counted even after the previous period has expired or been removed", () => {
     const account = new Account({ keepMs: DAY_MS, lateMs: undefined });
     account.on("01-31").record("a");
     account.patchPolicy({ expires: null });
@@ -129,7 +129,7 @@ describe("the first millisecond of a billing period", () => {
   });
 });
 
-describe("a billing period whose event IDs have expired", () => {
+describe("a billing period that has expired, together with its events' deduplication IDs", () => {
   it("refuses a redelivered event dated at its start, even though an overlapping period covers that time", () => {
     const account = new Account({ lateMs: undefined });
     account.on("01-02").record("other");
@@ -142,7 +142,7 @@ describe("a billing period whose event IDs have expired", () => {
     expect(account.on("02-10").record("a", "01-05")).toBe("expired");
   });
 
-  it("refuses a redelivered event that arrives exactly when the period ends", () => {
+  it("refuses a resent event that arrives exactly at the period's end, if a TTL removed the period's counter early", () => {
     const account = new Account();
     account.on("01-10").record("a", "01-10");
     account.apply(expire("p:acme:2030-01", { afterMs: DAY_MS }));
@@ -150,7 +150,7 @@ describe("a billing period whose event IDs have expired", () => {
     expect(account.on("02-01").record("a", "01-10")).toBe("expired");
   });
 
-  it("refuses a dry run with EVENT_TOO_LATE exactly when the period expires", () => {
+  it("refuses a dry run of a resent event with EVENT_TOO_LATE from the first ms of the expiry", () => {
     const node = nodeWith({ max: 5n, unit: "day", keepMs: HOUR_MS });
     const event = check({ policy: "p", subject: "x", cost: 1n, event: "a", at: node.time });
     const { resetAt = 0 } = firstVerdict(node.run(event));
@@ -160,7 +160,7 @@ describe("a billing period whose event IDs have expired", () => {
   });
 });
 
-describe("a shortened billing period that has events dated after its end", () => {
+describe("a billing period that a new subscription cut short, leaving one of its events dated after its new end", () => {
   /** An adopted counter has events up to 1 February, although its period ends on 5 January. */
   function withOverlap(): Account {
     const account = new Account({ lateMs: undefined });
@@ -171,11 +171,11 @@ describe("a shortened billing period that has events dated after its end", () =>
     return account;
   }
 
-  it("deduplicates such an event when it is resent with a timestamp in a later period", () => {
+  it("treats that event as a duplicate when it is resent with a timestamp in a later period", () => {
     expect(withOverlap().on("02-06").record("a", "02-06")).toBe("duplicate 2030-01");
   });
 
-  it("deduplicates an event of the overlapping period that is resent with a timestamp in the shortened period", () => {
+  it("an event of the next period is a duplicate when it is resent with a timestamp in the shortened period", () => {
     const account = withOverlap().on("01-20");
     expect(account.record("b")).toBe("counted 2030-01@05T000000");
     expect(account.record("b", "01-02")).toBe("duplicate 2030-01@05T000000");

@@ -5,21 +5,24 @@ import { Account, formatRows } from "./account.ts";
 it.each([
   { kind: "set", key: "p:acme:2030-01", value: 40n },
   { kind: "add", key: "p:acme:2030-01", by: 40n },
-] as const)("lists a counter that $kind has created, and finishes its period", (operation) => {
-  const account = new Account();
-  account.on("01-10").apply(operation);
-  account.on("01-20").patchOverride({ anchor: "2030-01-15" });
-  expect(formatRows(account.list({ kind: "containing", time: account.time }))).toEqual([
-    "2030-01 01-01..02-01 40/100",
-  ]);
-  expect(account.countRows(PERIODS)).toBe(0);
-  expect(account.record("a")).toBe("counted 2030-01");
-  account.on("02-02").record("b");
-  expect(account.on("02-20").invoice()).toEqual([
-    "2030-01 01-01..02-01 41/100",
-    "2030-01@15T000000 02-01..02-15 1/100",
-  ]);
-});
+] as const)(
+  "a quota counter created by a direct $kind is listed as usage, and its month is invoiced in full although the billing day changes",
+  (operation) => {
+    const account = new Account();
+    account.on("01-10").apply(operation);
+    account.on("01-20").patchOverride({ anchor: "2030-01-15" });
+    expect(formatRows(account.list({ kind: "containing", time: account.time }))).toEqual([
+      "2030-01 01-01..02-01 40/100",
+    ]);
+    expect(account.countRows(PERIODS)).toBe(0);
+    expect(account.record("a")).toBe("counted 2030-01");
+    account.on("02-02").record("b");
+    expect(account.on("02-20").invoice()).toEqual([
+      "2030-01 01-01..02-01 41/100",
+      "2030-01@15T000000 02-01..02-15 1/100",
+    ]);
+  },
+);
 
 it("enforces the quota on usage that was set directly in the period's counter, and invoices later plain increments too", () => {
   const account = new Account();

@@ -11,7 +11,7 @@ it("violates no billing invariant in 250 random histories", () => {
   expect(HISTORY_CASES.filter((name) => !seen.has(name))).toEqual([]);
 });
 
-it("bills every event once in random histories that begin on 0.4.0", async (context) => {
+it("bills every event once in random histories that begin on release 0.4.0 and are then upgraded", async (context) => {
   requires(context, "history");
   const [release, seen] = [await loadRelease(), new Set<string>()];
   for (let seed = 1; seed <= 250; seed++)

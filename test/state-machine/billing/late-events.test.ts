@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { DAY_MS, HOUR_MS } from "../../../src/node/service/time-zones.ts";
 import { Account, MONTHLY, OR_CURRENT } from "./account.ts";
 
-it("bills a late event once in the current period, and leaves its closed period unchanged", () => {
+it("bills an event that arrives after its period has closed once, in the current period, and leaves the closed period unchanged", () => {
   const account = new Account();
   expect(account.on("02-03").record("a", "01-10", OR_CURRENT)).toBe("counted 2030-01");
   expect(account.on("02-04").record("b", "01-11")).toBe("closed");
@@ -16,7 +16,7 @@ it("bills a late event once in the current period, and leaves its closed period 
   expect(account.invoice()).toEqual(["2030-01 01-01..02-01 1/100", "2030-02 02-01..03-01 1/100"]);
 });
 
-it("deduplicates a late event whose own period had no usage, and issues no invoice for that period", () => {
+it("a late event that was billed in a later month is a duplicate when resent, and its own month, which had no usage, gets no invoice", () => {
   const account = new Account();
   account.on("05-10").record("a", "01-11", OR_CURRENT);
   account.patchOverride({ anchor: "2030-01-05" });
@@ -24,7 +24,7 @@ it("deduplicates a late event whose own period had no usage, and issues no invoi
   expect(account.invoice()).toEqual(["2030-05 05-01..06-01 1/100"]);
 });
 
-it("refuses a late event once its own period has expired", () => {
+it("refuses a resent late event once the period of its timestamp has expired, even after the policy's retention is made unlimited", () => {
   const account = new Account({ keepMs: 90 * DAY_MS });
   account.on("03-10").record("a", "01-11", OR_CURRENT);
   account.patchPolicy({ expires: null });
@@ -40,14 +40,14 @@ it("refuses a redelivered late event if the later period that billed it has expi
   expect(account.on("03-20").record("b", "01-11", OR_CURRENT)).toBe("expired");
 });
 
-it("bills a settlement once in the period of its reservation", () => {
+it("bills the final usage of a January reservation in January although it arrives in February, and refuses a resend after January expires", () => {
   const account = new Account({ keepMs: 10 * DAY_MS });
   account.on("01-31T23:59").record("a", undefined, {}, HOUR_MS);
   expect(account.on("02-01T00:01").record("a", "02-01T00:01")).toBe("counted 2030-01");
   expect(account.on("02-20").record("a", "02-01T00:01")).toBe("expired");
 });
 
-it("refuses to settle a reservation with a timestamp in an expired period", () => {
+it("refuses the final usage of a reservation if its timestamp is in an expired period, and counts it if dated in the reservation's period", () => {
   const account = new Account({ keepMs: 90 * DAY_MS, lateMs: undefined });
   account.on("01-31").record("a", undefined, {}, 60 * DAY_MS);
   account.patchPolicy({ expires: DAY_MS });
@@ -55,7 +55,7 @@ it("refuses to settle a reservation with a timestamp in an expired period", () =
   expect(account.record("a", "01-31")).toBe("counted 2030-01");
 });
 
-it("keeps treating a resend with an old timestamp as a duplicate of an event that had no timestamp", () => {
+it("an event first sent without a timestamp is a duplicate when resent with a timestamp in a closed period, even months later", () => {
   const account = new Account();
   account.on("02-10").record("a");
   expect(account.record("a", "01-20", OR_CURRENT)).toBe("duplicate 2030-02");
@@ -70,7 +70,7 @@ it("refuses a redelivered event of an expired period after its policy is deleted
   expect(account.record("a", "01-10", OR_CURRENT)).toBe("expired");
 });
 
-it("refuses to settle a reservation past a newly set retention, but keeps the events of the period's older counter", () => {
+it("after a policy gets a short retention, refuses the final usage of an older reservation, but still lists its period's earlier events", () => {
   const account = new Account({ lateMs: undefined });
   account.on("01-31").record("a");
   account.record("b", undefined, {}, 60 * DAY_MS);

@@ -27,7 +27,7 @@ it.each([
   expect(account.on("02-24").invoice()).toEqual(["2030-01@20T000000 01-20..02-20 2/600"]);
 });
 
-it("ends the old period after its latest future-dated event when a new period starts", () => {
+it("a new subscription ends the old billing period only after its latest future-dated event, so that the old invoice includes that event", () => {
   const account = new Account();
   account.on("01-20").record("a", "01-20T00:03");
   account.record("b", "01-20T00:02");
@@ -36,7 +36,7 @@ it("ends the old period after its latest future-dated event when a new period st
   expect(account.on("01-24").invoice()).toEqual(["2030-01 01-01..01-20T00:03:00.001 2/100"]);
 });
 
-it("gives a new period a counter key with a suffix if its name equals that of the old period", () => {
+it("a second subscription with the same start date gets a separate counter (key suffix ~3) and a separate invoice", () => {
   const account = new Account();
   account.on("01-20").subscribe("01-20");
   account.on("02-20T00:01").record("a");
@@ -48,7 +48,7 @@ it("gives a new period a counter key with a suffix if its name equals that of th
   ]);
 });
 
-it("ends the period of a counter that predates the policy, and still deduplicates its future-dated events", () => {
+it("a new subscription ends a period that was counted without the policy, and a resend of its future-dated event is still a duplicate", () => {
   const account = new Account();
   const rule = { algorithm: "fixed", max: 5n, keepMs: 14 * DAY_MS } as const;
   const limit = { key: "p:acme", per: "month utc", rule, cost: 1n, event: "a", at: parseTime("01-31") };

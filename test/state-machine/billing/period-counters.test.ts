@@ -12,7 +12,7 @@ const KEYS = ["o", "p", "q"].flatMap((policy) =>
   ["a", "a-b", "b", "c", "d", "e"].flatMap((subject) => NAMES.map((name) => `${policy}:${subject}${name}`)),
 );
 
-it("lists each billing-period counter that matches a query once, with its latest value, before, during and after a flush", () => {
+it("a paged listing of billing-period counters has each match once, with its latest value, whether or not it is written to disk yet", () => {
   for (let seed = 1; seed <= 300; seed++) {
     const [prng, disk] = [new Prng(seed), new MemoryDisk()];
     const state = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: prng.pick([100, 1e6]), seed });

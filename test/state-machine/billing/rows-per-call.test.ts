@@ -99,7 +99,7 @@ function restartedNode(): Node {
 }
 
 describe("a quota check", () => {
-  it("reads the period and the counter once, and writes the counter", () => {
+  it("for an uncached subject reads only its counter and its billing period from disk, once, and writes only counter rows", () => {
     const node = restartedNode();
     node.flush();
     node.apply(call("b"));
@@ -123,7 +123,7 @@ describe("a quota check", () => {
     expect(node.lookups(call("customer-0")).includes("periods")).toBe(readsPeriod);
   });
 
-  it("counts from a subject's reset before a flush, after a flush and after a restart", () => {
+  it("counts only the calls since the subject's usage was reset, before and after the state is written to disk, and after a restart", () => {
     const node = restartedNode();
     node.apply(resetSubject("p", "a"));
     const used = [() => undefined, () => node.flush(), () => node.restart()].map((step) => {
@@ -134,8 +134,8 @@ describe("a quota check", () => {
   });
 });
 
-describe("a usage event with a label", () => {
-  it("needs no separate row for its label's subtotal, and the next event reads nothing from disk", () => {
+describe("a usage event with a label, by which a period's usage is subtotaled", () => {
+  it("writes no extra row for the subtotal, and the next labeled event reads nothing from disk", () => {
     const node = restartedNode();
     node.apply(usage("1", "small"));
     node.restart();
@@ -156,7 +156,7 @@ describe("a usage event with a label", () => {
   });
 
   it.each([0, 1, 3, 40, 600])(
-    "is included in the label subtotals if the cluster is upgraded after %i events",
+    "is included in the subtotals whether it precedes or follows an upgrade of the log format, made after %i of 600 events",
     (upgradeAt) => {
       const [prng, node, expected] = [new Prng(upgradeAt), new Node(), new Map<string, bigint>()];
       for (let at = 0; at < 600; at++) {

@@ -3,7 +3,7 @@ import { DAY_MS, HOUR_MS } from "../../../src/node/service/time-zones.ts";
 import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
 import { Account, formatRows, MONTHLY, parseTime } from "./account.ts";
 
-it("keeps the limit of a billing period that ended before the customer's limit was lowered", () => {
+it("a late event and the invoice use January's higher limit if the customer's limit is lowered in February", () => {
   const account = new Account();
   account.patchOverride({ max: 1_000n });
   account.on("01-20").record("a", undefined, { cost: 900n });
@@ -19,7 +19,7 @@ it("keeps the limit of a billing period that ended before the customer's limit w
   ]);
 });
 
-it("invoices a period from before the policy existed with the first limit, and ignores a limit set exactly at a period's end", () => {
+it("each period is invoiced with the limit in force just before its end, and a period that predates the policy with the policy's first limit", () => {
   const account = new Account();
   account.send({ subject: "acme", cost: 1n, at: account.time - 1 });
   account.on("01-31T23:59:59.999").patchPolicy({ max: 200n });
@@ -31,7 +31,7 @@ it("invoices a period from before the policy existed with the first limit, and i
   ]);
 });
 
-it("bills an event dated between a new billing anchor and the time it was set in the first anchored period", () => {
+it("if a billing start time (anchor) is set 3 s after it has passed, an event dated in those 3 s is billed in the period that starts there", () => {
   const account = new Account();
   account.on("01-05T10:00:03").patchOverride({ anchor: "2030-01-05T10:00:00Z" });
   account.record("a", "01-05T10:00:01");
@@ -39,7 +39,7 @@ it("bills an event dated between a new billing anchor and the time it was set in
   expect(account.on("02-09").invoice()).toEqual(["2030-01@05T100000 01-05T10:00..02-05T10:00 2/100"]);
 });
 
-it("counts a backfilled event dated after a new billing anchor in the period that starts at the anchor", () => {
+it("after the billing day is set to a past date, a backfilled event dated after that date counts in the period that starts on it", () => {
   const account = new Account();
   account.on("01-20").patchOverride({ anchor: "2030-01-05" });
   account.record("a");
@@ -47,7 +47,7 @@ it("counts a backfilled event dated after a new billing anchor in the period tha
   expect(account.on("02-09").invoice()).toEqual(["2030-01@05T000000 01-05..02-05 2/100"]);
 });
 
-it("shortens the period before a new billing anchor, but keeps its original closing and expiry times", () => {
+it("setting a past billing day shortens the period before it, but that period still closes and expires at its original times", () => {
   const account = new Account({ keepMs: 10 * DAY_MS });
   account.on("01-20").patchOverride({ anchor: "2030-01-05" });
   expect(account.record("a", "01-03")).toBe("counted 2030-01");
@@ -56,7 +56,7 @@ it("shortens the period before a new billing anchor, but keeps its original clos
   expect(account.on("02-05").invoice()).toEqual(["2030-01 01-01..01-05 1/100"]);
 });
 
-it("finishes a period with usage after the billing anchor changes, then adds a short period up to the anchor", () => {
+it("if the billing day changes in a month with usage, that month runs to its end, and a short period then lasts until the new billing day", () => {
   const account = new Account();
   account.on("01-10").record("a");
   account.on("01-20").patchOverride({ anchor: "2030-01-20" });
@@ -71,7 +71,7 @@ it("finishes a period with usage after the billing anchor changes, then adds a s
   ]);
 });
 
-it("deduplicates a future-dated event after a billing anchor is set", () => {
+it("a future-dated event is still a duplicate when it is resent after the customer's billing day has changed", () => {
   const account = new Account();
   account.on("01-31T23:58").record("a", "02-01T00:01");
   account.patchOverride({ anchor: "2030-01-15" });
@@ -83,7 +83,7 @@ it("deduplicates a future-dated event after a billing anchor is set", () => {
   ]);
 });
 
-it("a policy recreated with adopt keeps the deleted policy's periods, their closed state and their limits", () => {
+it("a policy that is deleted and recreated with the option adopt keeps its old billing periods, their closed state and their limits", () => {
   const account = new Account();
   account.patchOverride({ anchor: "2030-01-05", max: 500n });
   account.on("01-10").record("a");
@@ -103,7 +103,7 @@ it("a policy recreated with adopt keeps the deleted policy's periods, their clos
   expect(formatRows(account.list({ kind: "containing", time: parseTime("01-10") }))).toEqual(january);
 });
 
-it("ignores a replayed newPeriod request after the policy is recreated with adopt", () => {
+it("a resent request to start a billing period is ignored after the policy is recreated with its old periods (option adopt)", () => {
   const account = new Account();
   account.on("01-20").subscribe("01-20");
   const counted = account.on("01-21").record("a");
@@ -125,13 +125,13 @@ it("invoices no period twice after a monthly policy is recreated as daily and th
   expect(account.record("a", "01-10")).toBe("duplicate 2030-01");
 });
 
-it("refuses to recreate a policy with adopt if its subjects change to IP addresses", () => {
+it("refuses to recreate a policy with its old billing periods (option adopt) if its subjects change to IP addresses", () => {
   const account = new Account();
   account.changePolicy({});
   expect(account.changePolicy({ settings: { ...MONTHLY, subjects: "ip" }, adopts: true })).toBe(false);
 });
 
-it("drops the periods of a deleted policy that is recreated without adopt", () => {
+it("a policy that is deleted and recreated without the option adopt loses its old billing periods, so a resent event counts anew", () => {
   const account = new Account({ anchor: "2030-01-05" });
   account.on("01-10").record("a");
   account.changePolicy({});

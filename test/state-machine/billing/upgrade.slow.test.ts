@@ -55,7 +55,7 @@ it.for([
   ["before", "02-01T08:00..03-01T08:00"],
   ["after", "02-01..03-01"],
 ])(
-  "deduplicates a future-dated event, and reports its period, if the time zone changes %s the upgrade",
+  "a future-dated event of release 0.4.0 is deduplicated and invoiced once if the policy's time zone changes %s the upgrade",
   async ([when, bounds], context) => {
     requires(context, "history");
     const account = new Account({}, await loadRelease());
@@ -68,7 +68,7 @@ it.for([
   },
 );
 
-it("keeps the billing anchors and limits set under 0.4.0 when the policy is recreated with adopt", async (context) => {
+it("periods from release 0.4.0 keep their dates and limits after an upgrade, when the policy is recreated with its old periods (option adopt)", async (context) => {
   requires(context, "history");
   const account = new Account({}, await loadRelease());
   account.changeOverride("acme", { settings: { anchor: "2030-01-05", max: 500n } });
@@ -84,7 +84,7 @@ it("keeps the billing anchors and limits set under 0.4.0 when the policy is recr
   expect(account.on("02-14").invoice()).toEqual([...listed, "2030-01@10T000000 02-05..02-10 1/100"]);
 });
 
-it("bills every event once in random histories that begin on 0.4.0", async (context) => {
+it("bills every event once in random histories that begin on release 0.4.0 and are then upgraded", async (context) => {
   requires(context, "history");
   const [release, seen] = [await loadRelease(), new Set<string>()];
   for (let seed = 1; seed <= 24; seed++) new UpgradedHistory(seed, release, (name) => seen.add(name)).run();

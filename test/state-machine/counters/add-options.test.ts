@@ -29,16 +29,16 @@ const DEPENDENT: Record<string, string[]> = {
   expiry: ["counterExpiry"],
 };
 
-describe.each(OPTIONS)("the option %s of an add", (option) => {
+describe.each(OPTIONS)("an increment with the option %s", (option) => {
   const omitted = [option, ...(DEPENDENT[option] ?? [])];
   const others = Object.fromEntries(Object.entries(EVERY).filter(([name]) => !omitted.includes(name)));
 
-  it("prevents the add from being merged with identical adds into one log item", () => {
+  it("is not merged with identical increments into one log item, unlike a plain increment", () => {
     expect(isPlain(add("a"))).toBe(true);
     expect(isPlain(add("a", 1n, { [option]: EVERY[option] }))).toBe(false);
   });
 
-  it("survives encoding and decoding of the log entry", () => {
+  it("is unchanged after its log entry is encoded and decoded", () => {
     const payload = {
       format: 2 as const,
       elapsed: 0,
@@ -49,7 +49,7 @@ describe.each(OPTIONS)("the option %s of an add", (option) => {
     expect(decodePayload(encodePayload(payload))).toEqual(payload);
   });
 
-  it("makes the request differ, so that reusing an idempotency key without the option is refused", () => {
+  it("is refused with IDEMPOTENCY_KEY_REUSED if its idempotency key was first used without that option", () => {
     const table = new MemoryTable();
     apply(table, add("a", 1n, others), { once: keyed("k") });
     expect(apply(table, add("a", 1n, EVERY), { once: keyed("k") })).toMatchObject({

@@ -63,7 +63,7 @@ function withoutObsolete(changes: readonly CounterChange[]): CounterChange[] {
   return changes.filter((change) => latest.get(change.key) === change);
 }
 
-describe("the change history for watches", () => {
+describe("the bounded history of counter changes that feeds change streams (watches)", () => {
   const anyStep = fc.record({
     key: fc.constantFrom("a", "b", "c", "d", "e", "f"),
     deleted: fc.boolean(),
@@ -72,7 +72,7 @@ describe("the change history for watches", () => {
   const anySteps = fc.array(anyStep, { maxLength: 60, size: "max" });
   const [anyKept, anyLimit] = [fc.integer({ min: 1, max: 4 }), fc.integer({ min: 1, max: 3 })];
 
-  it("returns the latest change of every counter, or reports that it does not reach back far enough", () => {
+  it("returns each counter's latest change after a given revision, or no changes if that revision is older than the history", () => {
     fc.assert(
       fc.property(anySteps, anyKept, anyLimit, fc.boolean(), (steps, kept, limit, mayEvict) => {
         const recorder = new Recorder(kept);
@@ -102,7 +102,7 @@ describe("the change history for watches", () => {
     ["stay in memory", Number.POSITIVE_INFINITY],
     ["are evicted", 1_000],
   ])(
-    "keeps the last 65,536 changed counters despite a constantly changing counter, if their rows %s",
+    "keeps the last 65,536 changed counters although one hot counter changes constantly, if the counters' cached rows %s",
     (_name, evictEvery) => {
       const recorder = new Recorder();
       for (let at = 1; at <= 70_000; at++) {

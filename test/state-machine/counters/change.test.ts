@@ -21,13 +21,13 @@ function refusal(code: string, detail: string, position: number = 0): unknown {
 }
 
 describe("add", () => {
-  it("counts from 0 and gives each change a revision of its own", () => {
+  it("starts a new counter from 0, and gives each change the next revision, even across counters", () => {
     expect(apply(table, add("a"))).toEqual(done("a", 1n, 1));
     expect(apply(table, add("b", -5n))).toEqual(done("b", -5n, 2));
     expect(apply(table, add("a", 4n))).toEqual(done("a", 5n, 3));
   });
 
-  it("of 0 changes nothing and creates nothing", () => {
+  it("of 0 changes no existing counter, and does not create a missing counter", () => {
     expect(apply(table, add("a", 0n))).toEqual(done("a", 0n, 0, false));
     expect(table.counter("a")).toBeUndefined();
     apply(table, add("a", 3n));
@@ -35,7 +35,7 @@ describe("add", () => {
     expect(table.totals()).toMatchObject({ revision: 1, counters: 1 });
   });
 
-  it("reaches both ends of the 64-bit range and is refused beyond, never wrapped", () => {
+  it("may reach either end of the 64-bit range, and is refused with COUNTER_OVERFLOW beyond it instead of wrapping", () => {
     expect(apply(table, add("a", INT64_MAX))).toEqual(done("a", INT64_MAX, 1));
     const before = seen(table);
     expect(apply(table, add("a"))).toEqual(
@@ -116,7 +116,7 @@ describe("a saturating add (clamped to its min or max instead of refused)", () =
     expect(table.counter("a")).toBeUndefined();
   });
 
-  it("never moves a counter against the add's direction if the counter is already outside its min or max", () => {
+  it("applies 0, and does not pull the counter back, if the counter is already past the min or max that the add moves toward", () => {
     apply(table, set("a", 20n));
     expect(apply(table, add("a", 5n, { max: 10n, saturate: true }))).toEqual(saturated(20n, 1, 0n));
     expect(apply(table, add("a", -5n, { min: 30n, saturate: true }))).toEqual(saturated(20n, 1, 0n));
@@ -233,7 +233,7 @@ describe("set", () => {
   });
 });
 
-describe("a change of a counter that must exist", () => {
+describe("a set or delete with the condition that the counter exists", () => {
   const absent = refusal("REVISION_MISMATCH", "The counter does not exist, but was expected to.");
 
   it("is refused if the counter is missing, and succeeds at any revision otherwise", () => {
@@ -247,7 +247,7 @@ describe("a change of a counter that must exist", () => {
     expect(apply(table, remove("a", "any"))).toEqual(absent);
   });
 
-  it("is not treated as a retry of the unconditional change with the same idempotency key", () => {
+  it("is not replayed for an unconditional set with the same idempotency key, which is refused with IDEMPOTENCY_KEY_REUSED", () => {
     apply(table, add("a"));
     apply(table, set("a", 5n, "any"), { once: keyed("k") });
     expect(apply(table, set("a", 5n), { once: keyed("k") })).toMatchObject({
@@ -335,7 +335,7 @@ describe("batch", () => {
     expect(counted).toMatchObject({ outcome: { results: [{ value: 2n, changed: true }] } });
   });
 
-  it("checks an expected revision against the state after the batch's earlier changes", () => {
+  it("fails a set's revision check if an earlier change of the batch modified the counter, and passes 'must not exist' after a delete", () => {
     apply(table, add("a"));
     expect(apply(table, batch(add("a"), set("a", 9n, 1)))).toMatchObject({
       code: "REVISION_MISMATCH",

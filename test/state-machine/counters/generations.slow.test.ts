@@ -44,7 +44,7 @@ function withMembers(count: number): Counters {
 }
 
 describe("a deleted counter with more deduplication IDs than one log entry removes", () => {
-  it("counts an old ID again as soon as it is recreated, and still deduplicates that ID after the old IDs are removed", () => {
+  it("counts a previously used ID as new once it is recreated, and still deduplicates that ID after the old IDs are cleaned up", () => {
     const counters = withMembers(55);
     counters.apply(remove("a"));
     expect(counters.count("m040")).toBe(true);
@@ -81,7 +81,7 @@ describe("a deleted counter with more deduplication IDs than one log entry remov
     expect(counters.table.totals()).toMatchObject({ counters: 0, ends: 0, digest: 0 });
   });
 
-  it("counts an ID once if one entry adds it, deletes the counter and adds it again", () => {
+  it("counts an ID as new if one entry adds it, deletes the counter and adds it again, and deduplicates it from then on", () => {
     const counters = withMembers(600);
     const [, , again] = counters.apply(add("a", 1n, { once: "x" }), remove("a"), add("a", 1n, { once: "x" }));
     expect(again).toMatchObject({ results: [{ value: 1n, changed: true }] });
@@ -108,7 +108,7 @@ describe("a deleted counter with more deduplication IDs than one log entry remov
     expect([1, 2]).toContain(setsRead);
   });
 
-  it("drops its old holds without affecting the holds of the recreated counter", () => {
+  it("is recreated with new holds, whose amounts and IDs are unaffected when the old holds expire and are cleaned up", () => {
     const counters = new Counters();
     const hold = (once: string, afterMs: number) => add("a", 1n, { once, expiry: { afterMs, holds: true } });
     counters.apply(...Array.from({ length: 40 }, (_, at) => hold(`m${at}`, 3)));
@@ -120,7 +120,7 @@ describe("a deleted counter with more deduplication IDs than one log entry remov
     expect(counters.count("m39")).toBe(false);
   });
 
-  it("is still removed in one step by an entry of payload format 1, to match nodes of older releases", () => {
+  it("is removed with all its IDs at once by a log entry in the oldest format, as nodes of older releases do", () => {
     const counters = withMembers(55);
     applyPayload(counters.table, { elapsed: 1, items: [item(remove("a"))] }, LIMITS);
     expect(counters.table.totals()).toMatchObject({ counters: 0, ends: 0, digest: 0 });
@@ -139,12 +139,12 @@ describe("a counter that is recreated after a deletion with many expired holds",
     return counters;
   }
 
-  it("counts a retried new hold once", () => {
+  it("counts a new hold only once when the request is retried", () => {
     const [again] = deleted().apply(hold("ann", 1_100));
     expect(again).toMatchObject({ results: [{ value: 1n, changed: false }] });
   });
 
-  it("undoes a new hold when that hold expires", () => {
+  it("returns to 0 when a new hold expires, unaffected by the old holds", () => {
     const counters = deleted();
     counters.time = 1_200;
     counters.apply();

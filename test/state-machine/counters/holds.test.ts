@@ -3,7 +3,7 @@ import { applyPayload, LIMITS, type Operation } from "../../../src/state-machine
 import { add, item } from "../generators/commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 
-describe("an expired hold that has not been undone yet", () => {
+describe("a hold (reservation) that has expired, but whose amount has not been returned to the counter yet", () => {
   /** Applies the operation when more holds are due than one entry may undo. The hold "late" expires last. */
   function applyLate(operation: Operation) {
     const table = new MemoryTable();
@@ -15,12 +15,12 @@ describe("an expired hold that has not been undone yet", () => {
     return applyPayload(table, { format: 3, elapsed: 0, time: 12, items: [item(operation)] }, limits)[0];
   }
 
-  it("cannot be confirmed", () => {
+  it("cannot be confirmed: the request fails with HOLD_NOT_FOUND", () => {
     const result = applyLate({ kind: "resolveHold", key: "seats", id: "late", confirms: true });
     expect(result).toMatchObject({ outcome: { code: "HOLD_NOT_FOUND" } });
   });
 
-  it("cannot be resized", () => {
+  it("cannot be resized: the request fails with HOLD_NOT_FOUND", () => {
     const result = applyLate({
       kind: "resizeHold",
       key: "seats",
@@ -31,7 +31,7 @@ describe("an expired hold that has not been undone yet", () => {
     expect(result).toMatchObject({ outcome: { code: "HOLD_NOT_FOUND" } });
   });
 
-  it("can be released", () => {
+  it("can still be released explicitly, which returns its amount", () => {
     const result = applyLate({ kind: "resolveHold", key: "seats", id: "late", confirms: false });
     expect(result).toMatchObject({ outcome: { results: [{ value: 0n, changed: true }] } });
   });

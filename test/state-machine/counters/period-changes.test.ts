@@ -20,7 +20,7 @@ const SET = { kind: "set", key: "a", value: 1n, expiry: { at: 5 } } as const;
 const HOLD = add("a", 1n, { once: "m", expiry: { afterMs: 5, holds: true } });
 const EVENT = { per: "day utc", at: 2, resolved: [{ name: "1970-01-01", until: 86_400_000 }] };
 
-it("round-trips random changes of per-period counters in payload format 4, and never underestimates their encoded size", () => {
+it("random log entries that change per-period counters survive encoding and decoding, and are smaller than their size estimates", () => {
   fc.assert(
     fc.property(anyPeriodHistory, (history) => {
       for (const payload of history) {
@@ -40,20 +40,20 @@ describe.each<Extract<Change, { kind: "set" | "expire" | "delete" }>>([
   SET,
   { kind: "expire", key: "a", expiry: undefined },
   { kind: "delete", key: "a" },
-])("$kind on a per-period counter", (change) => {
-  it("needs cluster version 5", () => {
+])("the operation $kind on a per-period (such as daily) counter", (change) => {
+  it("requires cluster version 5, which the same operation on a plain counter does not", () => {
     expect(commandVersion({ operation: change })).toBeLessThan(5);
     expect(commandVersion({ operation: { ...change, per: "day utc" } })).toBe(5);
   });
 
-  it("has a request fingerprint that depends on the period options, but not on the resolved period", () => {
+  it("gets a different idempotency fingerprint for another period unit or timestamp, but not for another period name derived from them", () => {
     const periods = [{}, { per: "day utc" }, { per: "hour utc" }, EVENT, { ...EVENT, at: 3 }];
     expect(new Set(periods.map((period) => fingerprintOf({ ...change, ...period }))).size).toBe(5);
     const later = { ...EVENT, resolved: [{ name: "other", until: 1 }] };
     expect(fingerprintOf({ ...change, ...later })).toBe(fingerprintOf({ ...change, ...EVENT }));
   });
 
-  it("is rejected before the log if its period fields are incomplete", () => {
+  it("fails validation if it has a timestamp or a computed period without the other period fields", () => {
     const { per, at, resolved } = EVENT;
     expect(commandProblem({ operation: { ...change, ...EVENT } })).toBeUndefined();
     for (const period of [{ at }, { per, at }, { at, resolved }, { per, resolved }])
@@ -64,16 +64,16 @@ describe.each<Extract<Change, { kind: "set" | "expire" | "delete" }>>([
 describe("a set with the option refusesPast (which forbids past expiries)", () => {
   const operation = { ...SET, refusesPast: true } as const;
 
-  it("has the same request fingerprint and required cluster version as a plain set", () => {
+  it("counts as the same request as a plain set for idempotent retries, and requires no newer cluster version", () => {
     expect(fingerprintOf(operation)).toBe(fingerprintOf(SET));
     expect(commandVersion({ operation })).toBe(commandVersion({ operation: SET }));
   });
 
   it.each([
-    ["deletes the counter in payload format 3, which ignores the option", 3, operation, "done"],
-    ["deletes the counter once the option is left out", 4, SET, "done"],
-    ["is refused in payload format 4", 4, operation, "refused"],
-  ] as const)("and an expiry that has passed %s", (_, format, set, kind) => {
+    ["deletes the counter in log format 3, which predates the option", 3, operation, "done"],
+    ["deletes the counter if the option is omitted", 4, SET, "done"],
+    ["is refused, and leaves the counter unchanged, in log format 4", 4, operation, "refused"],
+  ] as const)("given an expiry time that has passed, %s", (_, format, set, kind) => {
     const table = new MemoryTable();
     const outcomes = applyPayload(
       table,
@@ -85,7 +85,7 @@ describe("a set with the option refusesPast (which forbids past expiries)", () =
   });
 });
 
-it("accepts `counterExpiry` only on a hold, and requires cluster version 5 for it", () => {
+it("an add with `counterExpiry` (a TTL for the counter) is valid only if it is also a hold, and then requires cluster version 5", () => {
   const counterExpiry = { afterMs: 9 };
   expect(commandProblem({ operation: { ...HOLD, counterExpiry } })).toBeUndefined();
   expect(commandVersion({ operation: { ...HOLD, counterExpiry } })).toBe(5);

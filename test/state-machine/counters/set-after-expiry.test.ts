@@ -86,16 +86,19 @@ describe.each([
       50n,
     ],
     ["a set that subtracts open holds (withoutHolds)", setWithoutHolds("stock", 50n), 49n],
-  ])("only the unexpired hold changes the value after %s", (_, operation, value) => {
-    const shop = new Shop(holds);
-    shop.send(operation);
-    expect(shop.settle()).toBe(value);
-    shop.time = EVENING;
-    expect(shop.settle()).toBe(value + 1n);
-    expect(shop.table.totals().overriddenCounters ?? 0).toBe(0);
-  });
+  ])(
+    "gets back only the open hold's amount, at its expiry, and nothing from the expired holds, after %s",
+    (_, operation, value) => {
+      const shop = new Shop(holds);
+      shop.send(operation);
+      expect(shop.settle()).toBe(value);
+      shop.time = EVENING;
+      expect(shop.settle()).toBe(value + 1n);
+      expect(shop.table.totals().overriddenCounters ?? 0).toBe(0);
+    },
+  );
 
-  it("subtracts only the open hold from the value of a set with withoutHolds that follows a plain set", () => {
+  it("ends at 19 after a set to 50 and then a set to 20 minus its holds (withoutHolds), because only the open hold is subtracted", () => {
     const shop = new Shop(holds);
     shop.send(set("stock", 50n));
     shop.send(setWithoutHolds("stock", 20n));
@@ -119,17 +122,20 @@ describe.each([
         watched: [{ key: "stock", revision }],
       }),
     ],
-  ])("a read-then-set decrement guarded by %s loses no amount that the holds return", (_, write) => {
-    const shop = new Shop(holds);
-    const attempt = () => shop.send(write((shop.table.counter("stock")?.value ?? 0n) - 1n, shop.revision));
-    expect(attempt()).toMatchObject([{ code: "REVISION_MISMATCH" }]);
-    while (attempt()[0]?.kind === "refused");
-    expect(shop.settle()).toBe(998n);
-  });
+  ])(
+    "a read-then-set decrement guarded by %s is refused at first, and after retries loses none of the expired holds' refunds",
+    (_, write) => {
+      const shop = new Shop(holds);
+      const attempt = () => shop.send(write((shop.table.counter("stock")?.value ?? 0n) - 1n, shop.revision));
+      expect(attempt()).toMatchObject([{ code: "REVISION_MISMATCH" }]);
+      while (attempt()[0]?.kind === "refused");
+      expect(shop.settle()).toBe(998n);
+    },
+  );
 });
 
 describe("a set while more expired holds await release than one log entry may release", () => {
-  it("releases a limited number of expired holds, however many sets the entry has", () => {
+  it("releases no more expired holds than the per-entry limit, even if the log entry has three sets", () => {
     const shop = new Shop({ stock: 60 });
     shop.send(set("stock", 50n), set("stock", 60n), set("stock", 70n));
     expect(shop.table.totals().holdsEnded).toBe(2 + LIMITS.expiredRemoved);
@@ -153,7 +159,7 @@ describe("a set while more expired holds await release than one log entry may re
     expect(shop.settle()).toBe(994n);
   });
 
-  it("cancels the refund of an expired hold whose ID is then released or reused", () => {
+  it("gets no refund added from an expired hold, even if that hold is then released explicitly or its ID is reused", () => {
     const shop = new Shop({ other: 60, stock: 5 });
     const release: Operation = { kind: "resolveHold", key: "stock", id: "cart-0", confirms: false };
     shop.send(set("stock", 50n), release, hold("stock", "cart-1", NOON + 6));
@@ -162,7 +168,7 @@ describe("a set while more expired holds await release than one log entry may re
     expect(shop.settle()).toBe(50n);
   });
 
-  it("does not cancel the refund of a hold that is made after a clock reset", () => {
+  it("does not prevent the refund of a later hold, even if the clock was set back so that this hold expires before the set's time", () => {
     const shop = new Shop({ stock: 60 });
     shop.send(set("stock", 50n));
     shop.settle();
@@ -173,7 +179,7 @@ describe("a set while more expired holds await release than one log entry may re
     expect(shop.settle()).toBe(50n);
   });
 
-  it("keeps the behavior of 0.7.0 in an old entry, where expired holds are refunded on top of the new value", () => {
+  it("in a log entry of release 0.7.0 still gets the expired holds refunded on top of its value, as that release did", () => {
     const shop = new Shop({ stock: 60 });
     shop.format = 7;
     shop.send(set("stock", 50n));
@@ -181,12 +187,12 @@ describe("a set while more expired holds await release than one log entry may re
   });
 });
 
-it("releases a few expired holds before a set, so that its result counts none of them", () => {
+it("a set on a counter with 12 expired holds and one open hold reports only the open hold as held", () => {
   const shop = new Shop({ stock: 12 });
   expect(shop.send(set("stock", 50n))).toMatchObject([{ results: [{ value: 50n, held: -1n }] }]);
 });
 
-it("undoes an expired hold from 0.2.0 whose expiry time is 0", () => {
+it("returns the amount of a hold with the expiry time 0 to its counter, in log entries of release 0.2.0", () => {
   const table = new MemoryTable();
   const items = [item(set("stock", 10n)), item(hold("stock", "cart", 0))];
   applyPayload(table, { format: 2, elapsed: 1, time: 1, items }, LIMITS);

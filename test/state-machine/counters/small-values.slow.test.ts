@@ -59,7 +59,7 @@ class Node {
   }
 }
 
-it("stores, lists and watches counters, strings and hashes as the reference model does", () => {
+it("random commands on counters, Redis strings and Redis hashes give the same results, listings and change streams as the reference model", () => {
   const reached = new Set<string>();
   for (let seed = 1; seed <= Math.max(10, cases(60)); seed++) {
     const prng = new Prng(seed);
@@ -150,7 +150,7 @@ it.each([
   expect(commandProblem({ operation: { kind: "setSmall", key: "s", small: small as never } })).toBeDefined();
 });
 
-it("decodes every hash that it encodes, and never throws on other bytes", () => {
+it("random Redis hashes survive encoding and decoding, and validating random bytes as a hash never throws", () => {
   const prng = new Prng(1);
   const bytes = (most: number) =>
     String.fromCharCode(...Array.from({ length: prng.between(0, most) }, () => prng.between(0, 255)));
@@ -168,7 +168,7 @@ describe("the decimal numbers of INCRBYFLOAT, which have 17 decimal places", () 
     return units === undefined ? undefined : formatDecimal(units);
   };
 
-  it.each([
+  const inputs = [
     ["+.50", "0.5"],
     ["-0", "0"],
     ["5.", "5"],
@@ -185,7 +185,13 @@ describe("the decimal numbers of INCRBYFLOAT, which have 17 decimal places", () 
       text,
       undefined,
     ]),
-  ])("the input %j is normalized to %j (undefined if it is rejected as invalid)", (text = "", printed) => {
+  ];
+  const rows = inputs.map(([text = "", printed]) => {
+    const result = printed === undefined ? "rejected as invalid" : `normalized to "${printed}"`;
+    return [text, result, printed] as const;
+  });
+
+  it.each(rows)("the input %j is %s", (text, _, printed) => {
     expect(print(text)).toBe(printed);
   });
 

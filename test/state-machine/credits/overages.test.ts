@@ -38,7 +38,7 @@ it("splits merged over-quota usage at any timestamp into the exact amounts befor
   }
 });
 
-it("drops the newest over-quota usage first when the total is reduced", () => {
+it("capping three time spans of over-quota usage (5 each) at a total of 7 keeps the oldest 7 and drops the rest", () => {
   expect(limitOverages([span(1, 2, 5), span(3, 4, 5), span(5, 6, 5)], 7n)).toEqual([
     span(1, 2, 5),
     span(3, 4, 2),

@@ -57,7 +57,7 @@ export function recordJourneys(): Promise<Log[]> {
 export function recordLateWebhooks(): Promise<Log[]> {
   lateWebhooks ??= record([
     ...LATE_WEBHOOK_STORIES,
-    ...LATE_RAISE_STORIES.map(([story]): Source => [story, () => runStory(story, "late")]),
+    ...LATE_RAISE_STORIES.map(([, story]): Source => [story, () => runStory(story, "late")]),
   ]);
   return lateWebhooks;
 }

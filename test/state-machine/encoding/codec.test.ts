@@ -149,7 +149,7 @@ describe("the codec of log entry payloads", () => {
     expect(decodePayload(raw([1, 0, [[1, [2, "a", -2]]]])).items).toMatchObject([{ kind: "invalid" }]);
   });
 
-  it("encodes a saturating add with its own operation tag", () => {
+  it("encodes an add that is clamped to its min or max with a different operation code than a plain add, and decodes it unchanged", () => {
     const items = [item(add("b", -2n, { min: 0n, saturate: true, once: "m" }))];
     expect(encodePayload({ elapsed: 0, items })).toEqual(raw([1, 0, [[1, [5, "b", -2, 0, null, "m"]]]]));
     expect(roundTrip({ elapsed: 0, items }).items).toEqual(items);
@@ -202,7 +202,7 @@ describe("the codec of log entry payloads", () => {
     }
   });
 
-  it("encodes into an unshared buffer, and does not modify the buffer that it decodes", () => {
+  it("returns encoded bytes in their own ArrayBuffer, and adds no properties to the buffer that it decodes", () => {
     const payload: Payload = { elapsed: 1, items: [item(add("a"))] };
     const bytes = encodePayload(payload);
     expect(Object.getPrototypeOf(bytes)).toBe(Uint8Array.prototype);
@@ -335,7 +335,7 @@ describe("the codec of log entry payloads", () => {
     ],
     ["a negative revision", [1, 0, [[1, [1, "a", 1, -2]]]]],
     ["a session without a sequence number", [1, 0, [[1, [2, "a"], [1]]]]],
-  ])("decodes %s as an invalid item", (_, value) => {
+  ])("marks only the item as invalid, instead of throwing, when it decodes %s", (_, value) => {
     expect(decodePayload(raw(value)).items).toEqual([{ kind: "invalid", reason: expect.any(String) }]);
   });
 

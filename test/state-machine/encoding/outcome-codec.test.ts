@@ -31,7 +31,7 @@ function asReplay(outcome: Outcome): Outcome {
   return { ...again, parts: again.parts.map(asReplay) };
 }
 
-describe("the outcome codec", () => {
+describe("the codec of the command results that are stored for idempotent retries", () => {
   it("round-trips the outcome of every operation, and marks the decoded outcome as a replay", () => {
     fc.assert(
       fc.property(anyHistoryOfAnyFormat, (history) => {
@@ -56,7 +56,7 @@ describe("the outcome codec", () => {
     );
   });
 
-  it("encodes fixed outcomes to the recorded bytes, which the state digest depends on", () => {
+  it("encodes three sample results to the same bytes as recorded in the test, which the replicas' state digest depends on", () => {
     const done: Outcome = {
       kind: "done",
       results: [
@@ -80,7 +80,7 @@ describe("the outcome codec", () => {
     expect(hex(refused)).toMatchInlineSnapshot(`"95010102a34e6f2e02"`);
   });
 
-  it("stores the applied amount of each saturating add of a batch, and none for other adds", () => {
+  it("stores the amount actually applied for each add of a batch that is clamped to a min or max, and no amount for other adds", () => {
     const result = { key: "a", value: 5n, revision: 1, changed: true };
     const outcome: Outcome = {
       kind: "done",

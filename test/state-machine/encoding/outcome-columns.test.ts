@@ -95,8 +95,8 @@ const LIST: ItemOutcome = {
   },
 };
 
-describe("command outcomes packed for another thread", () => {
-  it("unpack unchanged for random histories", () => {
+describe("command results that are packed into a buffer for another thread", () => {
+  it("are the same after unpacking as before packing, for random command histories", () => {
     fc.assert(
       fc.property(anyHistoryOfAnyFormat, (history) => {
         const table = new MemoryTable();
@@ -146,14 +146,14 @@ describe("command outcomes packed for another thread", () => {
       { done: 1, replays: 0, changes: 3, revisions: 2 },
     ],
   ])(
-    "give their numbers of successes, replays, changes and revisions without being unpacked: %s",
+    "yield the expected counts of successes, replays, changes and revisions without being unpacked, for %s",
     (_name, outcome, counts) => {
       expect(countOutcomes(packOutcomes([outcome]))).toEqual(counts);
       expect(countOutcomes(packOutcomes([RUN, outcome])).changes).toBe(2 + counts.changes);
     },
   );
 
-  it("fail to unpack if there are more outcomes than log items", () => {
+  it("throw on unpacking if there are more results than log items", () => {
     expect(() => unpackOutcomes(packOutcomes([RUN, RUN]), [itemFor(RUN)])).toThrow(/one for each item/);
   });
 });

@@ -75,8 +75,8 @@ function hex(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString("hex");
 }
 
-describe("the encoder", () => {
-  it("writes the same bytes as release 0.2.0", async (context) => {
+describe("the current encoder of log entries", () => {
+  it("writes the same bytes as release 0.2.0 for random entries with extreme values", async (context) => {
     const released = await load(context);
     fc.assert(
       fc.property(extremePayload, (payload) => {
@@ -87,7 +87,7 @@ describe("the encoder", () => {
   });
 
   it.for([15, 16, 65_535, 65_536])(
-    "writes an entry of %i items as release 0.2.0 does",
+    "writes the same bytes as release 0.2.0 for an entry of %i items, at a size boundary of MessagePack arrays",
     async (length, context) => {
       const released = await load(context);
       const items = Array.from(
@@ -100,7 +100,7 @@ describe("the encoder", () => {
   );
 });
 
-describe("the decoder", () => {
+describe("the current decoder of log entries", () => {
   /** The release throws for the whole entry where this program finds an invalid item. */
   function decoded(program: typeof current, bytes: Uint8Array): unknown {
     try {
@@ -137,7 +137,7 @@ describe("the decoder", () => {
 });
 
 describe("the record stored for an idempotent retry", () => {
-  it("has the same request fingerprint as in release 0.2.0", async (context) => {
+  it("has the same request hash (fingerprint) as in release 0.2.0, for random operations", async (context) => {
     const released = await load(context);
     const periods = new Map(["day utc", "hour asia/tokyo"].map((per) => [per, { name: "1", until: 1 }]));
     const valid = extremeOperation
@@ -155,7 +155,7 @@ describe("the record stored for an idempotent retry", () => {
     );
   });
 
-  it("has the same outcome bytes as in release 0.2.0", async (context) => {
+  it("encodes random command results to the same bytes as release 0.2.0", async (context) => {
     const released = await load(context);
     fc.assert(
       fc.property(extremeOutcome, ([outcome, operation]) => {
@@ -213,10 +213,10 @@ describe("release 0.3.0", () => {
     );
   }
 
-  it("encodes entries as the current code does", (context) =>
+  it("encodes random log entries to the same bytes as the current code", (context) =>
     expectSame(context, payload, (program, one) => hex(program.encodePayload(one))));
 
-  it("decodes intact and damaged entries as the current code does", async (context) => {
+  it("decodes random intact and damaged log entries to the same commands or errors as the current code", async (context) => {
     const released = await loadThird(context);
     const decode = (program: Program, bytes: Uint8Array): unknown => {
       try {
@@ -263,7 +263,7 @@ describe("release 0.3.0", () => {
       return [bundle, hex(program.joinBundles({ format: 3, elapsed: 1, time: 2 }, [bundle], [tag]))];
     }));
 
-  it("encodes stored and cross-thread outcomes in the same bytes as the current code", (context) =>
+  it("encodes random command results to the same bytes as the current code, both for storage and for passing between threads", (context) =>
     expectSame(context, extremeBillingOutcome, (program, [outcome, operation]) => {
       const { records, text } = program.packOutcomes([
         { kind: "command", outcome: { ...outcome, replayed: false } },
@@ -310,7 +310,7 @@ describe.each(releasesSince(FOURTH_RELEASE))("release $version", (release) => {
     }
   });
 
-  it("gives a request the same fingerprint as the current code, unless the request has an option that was added later", async (context) => {
+  it("computes the same idempotency fingerprint for a limiter request as the current code, unless the request has a newer option", async (context) => {
     const released = await loadLimiter(context);
     const newest = Math.max(release.clusterVersion, FIFTH_RELEASE.clusterVersion);
     for (const operation of release === FOURTH_RELEASE ? operations() : operations(extremePlanCommand)) {

@@ -92,7 +92,7 @@ describe.each(RELEASES)("the code of release $version", ({ commit, clusterVersio
       : { format, elapsed, time, periods: new Map([...leaderPeriods(time), ...periodsAt(time)]), items };
   }
 
-  it("decodes exactly the commands that are allowed at its cluster version", async (context) => {
+  it("can decode a random command if and only if the current code allows that command in a cluster with this release", async (context) => {
     const released = await load(context);
     const reads = (payload: current.Payload): boolean => {
       try {
@@ -137,7 +137,7 @@ describe.each(RELEASES)("the code of release $version", ({ commit, clusterVersio
     }
   });
 
-  it("gives the same results and digests as the current code for the same entries", async (context) => {
+  it("gives the same results and state digests as the current code when both apply the same random log entries", async (context) => {
     const released = await load(context);
     fc.assert(
       fc.property(anyHistoryOfAnyFormat, (history) => {
@@ -191,7 +191,7 @@ describe.each(RELEASES)("the code of release $version", ({ commit, clusterVersio
     await compareLogs(context, (await recordJourneys()).map(inReleasedFormat));
   });
 
-  it("stores the same credit balances as the current code after late subscription webhooks", async (context) => {
+  it("stores the same credit balances as the current code when both apply logs in which subscription changes arrive late", async (context) => {
     await compareLogs(context, (await recordLateWebhooks()).map(inReleasedFormat));
   });
 });

@@ -82,7 +82,7 @@ function drawOperation(prng: Prng): Operation {
 }
 
 it.each([1, 2, 3, 4])(
-  "gives the same results as the event storage of cluster version 5, despite flushes and restarts (seed %i)",
+  "the usage event store gives the same results and pages as its previous format, despite disk writes and restarts (seed %i)",
   (seed) => {
     const prng = new Prng(seed);
     const [released, steady, restless] = [new Node(), new Node(), new Node(300)];
@@ -109,7 +109,7 @@ it.each([1, 2, 3, 4])(
   },
 );
 
-it("reads few of 4,200 stored events to start up, list a page, detect a duplicate or add events", () => {
+it("with 4,200 stored usage events, a restart reads only the 104 newest, and listing a page or adding 1,000 events takes under 100 reads", () => {
   const node = new Node();
   node.apply(ids(4_200).map((id) => event("a", id)));
   const range = vi.spyOn(node.disk, "range");
@@ -136,7 +136,7 @@ function listRunReads(node: Node, names: readonly string[]) {
   return reads;
 }
 
-it("reads the disk less for new event IDs if spare memory holds full-size Bloom filters, which take no cache space", () => {
+it("checking 1,000 new event IDs takes under 100 disk reads if spare memory holds the full Bloom filters, and over 3,000 otherwise", () => {
   const [cramped, spacious] = [new Node(300), new Node(300, 8_192)];
   const [folded, whole] = [cramped, spacious].map((node) => {
     node.apply(ids(4_200).map((id) => event("a", id)));
@@ -160,7 +160,7 @@ it("stops searching older index segments once it has found a duplicate event ID"
   expect(node.table.read("a")?.value).toBe(4_200n);
 });
 
-it("removes the events of deleted counters in log order, a limited number per entry", () => {
+it("after two counters with 100 usage events are deleted, each log entry removes only a limited number of those events from disk", () => {
   const node = new Node();
   node.apply(ids(50).flatMap((id) => [event("a", id), event("b", id)]));
   node.apply([remove("a"), remove("b")]);
@@ -203,7 +203,7 @@ it.each([
   },
 );
 
-it("finds every sampled hash in a full index segment, even with a halved Bloom filter, with few false positives", () => {
+it("a full segment of the event ID index finds all 10,000 sampled IDs, and its Bloom filter has under 0.4% false positives", () => {
   const start = 2 ** 33;
   const segment = new OpenSegment(start);
   for (let offset = 0; offset < SEGMENT_EVENTS_MAX; offset++) segment.add(start + offset, hash52([offset]));

@@ -108,8 +108,8 @@ function expectAgreement(seed: number, history: readonly Payload[], reached: Set
   }
 }
 
-describe("usage events", () => {
-  it("on increments match the reference model in random histories that cover every rule", () => {
+describe("random histories of usage events", () => {
+  it("recorded by increments give the same results as the reference model, and reach every case of the model", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 60; seed++) expectAgreement(seed, eventHistory(seed), reached);
     for (let seed = 61; seed <= 120; seed++) expectAgreement(seed, eventHistory(seed, 40, 6), reached);
@@ -119,7 +119,7 @@ describe("usage events", () => {
     ).toEqual([]);
   });
 
-  it("on limit checks match the reference model in random histories that cover every rule", () => {
+  it("recorded by limit checks give the same results as the reference model, and reach every case of the model", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 40; seed++) expectAgreement(seed, usageHistory(seed), reached);
     expect(
@@ -128,7 +128,7 @@ describe("usage events", () => {
     ).toEqual([]);
   });
 
-  it("in stored billing periods match the reference model on every rule, even across an upgrade", () => {
+  it("with billing periods that close and expire give the same results as the reference model, even across an upgrade", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 60; seed++)
       expectAgreement(seed, usageHistory(seed, 50, seed % 2 === 0 ? 0 : 15), reached);
@@ -140,19 +140,19 @@ describe("usage events", () => {
     ).toEqual([]);
   });
 
-  it("match the reference model in payload format 6", () => {
+  it("give the same results as the reference model when the log entries have format version 6", () => {
     for (let seed = 1; seed <= 60; seed++)
       expectAgreement(seed, usageHistory(seed, 50, seed % 2 === 0 ? 0 : 15, 6), new Set());
   });
 
-  it("match the reference model under any cleanup budget", () => {
+  it("give the same results as the reference model, however few expired rows each log entry may remove", () => {
     for (let seed = 1; seed <= 40; seed++) {
       expectAgreement(seed, withBudgets(eventHistory(seed, 40, 6), seed, 10));
       expectAgreement(seed, withBudgets(usageHistory(seed, 50, 0, 6), seed));
     }
   });
 
-  it("match the reference model in further random histories", () => {
+  it("give the same results as the reference model for additional seeds, on both increments and limit checks", () => {
     for (let seed = 1_000; seed < 1_000 + cases(40); seed++) {
       expectAgreement(seed, eventHistory(seed));
       expectAgreement(seed, usageHistory(seed));

@@ -68,12 +68,12 @@ describe("an add that records a usage event", () => {
     }
   });
 
-  it("has a distinct request fingerprint for each option, which also differs from that of a plain deduplicated add", () => {
+  it("gets a different idempotency fingerprint for each of its options, and a different one than a plain add with the same ID", () => {
     const all = [...variants, add("a", 2n, { once: "e" })];
     expect(new Set(all.map((one) => fingerprintOf(one))).size).toBe(all.length);
   });
 
-  it("is rejected before the log if it lacks its ID or its previous period, or has the strict option", () => {
+  it("fails validation if it has no event ID, is dated without naming the preceding period, or has the option strict", () => {
     const invalid = [
       add("a", 1n, { event: {} }),
       event("e", { strict: true }),
@@ -102,9 +102,13 @@ describe("the state machine", () => {
     expect([disk.hasRows(EVENTS), disk.hasRows(SUMS), table.totals().digest]).toEqual([false, false, 0]);
   });
 
-  it.each(["flushed", "flushing", "unflushed"])(
-    "computes each counter's held total after an upgrade from payload format 3, with %s holds",
-    (phase) => {
+  it.each([
+    ["on disk", "flushed"],
+    ["being written to disk", "flushing"],
+    ["only in memory", "unflushed"],
+  ])(
+    "computes each counter's total of open holds on the upgrade from log format 3, which stored no totals, if the holds are %s",
+    (_, phase) => {
       const disk = new MemoryDisk();
       const table = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });
       const holds = (key: string): Operation[] => numbered(9, (once) => add(key, 2n, { once, expiry: HOLD }));
@@ -162,7 +166,7 @@ describe("a limit check with an event ID", () => {
     return node;
   }
 
-  it("counts a reservation and its settlement once in a token bucket", () => {
+  it("that finalizes an earlier reservation of 2 leaves a usage of 2, not 4, in both a daily quota and a token bucket", () => {
     const node = nodeWith({ unit: "day" });
     node.apply(putPolicy("rate", { max: 9n, algorithm: "bucket", windowMs: DAY_MS }));
     const both = check(limit, { ...limit, policy: "rate" });
@@ -178,14 +182,14 @@ describe("a limit check with an event ID", () => {
     expect(firstVerdict(node.run(check({ ...limit, at: START_MS }))).retryAfterMs).toBe(500);
   });
 
-  it("refuses a settlement that would leave the 64-bit range", () => {
+  it("is refused with COUNTER_OVERFLOW if replacing its reservation with the final cost would take the counter out of the 64-bit range", () => {
     const node = nodeWith({ unit: "day" });
     const { counter = "" } = firstVerdict(node.run({ ...check(limit), hold }));
     node.apply(set(counter, INT64_MIN));
     expect(node.run(check({ ...limit, cost: 1n }))).toMatchObject({ code: "COUNTER_OVERFLOW" });
   });
 
-  it("is refused with EVENT_TOO_LATE for a closed period, even if lateEvents was set before a clock reset", () => {
+  it("is refused with EVENT_TOO_LATE for a closed period, even if the policy was created while the clock was a year ahead", () => {
     const node = new LimiterNode();
     node.time = START_MS + 365 * DAY_MS;
     node.apply(putPolicy("p", { max: 3n, unit: "day", lateMs: HOUR_MS }));

@@ -47,7 +47,7 @@ class Pair {
   }
 }
 
-it("keeps at most NEW_HOLDS_MAX new holds in memory only, and still flushes all open holds", () => {
+it("when more than 1,024 holds are created, only 1,024 are kept without a database row, and the next disk write stores all open holds", () => {
   const pair = new Pair();
   const keys = Array.from({ length: HELD_MAX + 10 }, (_, at) => `${at}`);
   pair.apply(keys.map((key) => hold(key, "x")));
@@ -57,7 +57,7 @@ it("keeps at most NEW_HOLDS_MAX new holds in memory only, and still flushes all 
   expect(pair.lazy.totals().heldCounters).toBe(keys.length / 2);
 });
 
-it("reads and writes no row of a hold that is confirmed before the flush", () => {
+it("a hold that is created and confirmed between two writes of the state to disk causes no read or write of hold rows", () => {
   const pair = new Pair();
   pair.apply([hold("other", "stored"), add("a", 1n, { once: "first", event: {} })]);
   pair.flush();
@@ -72,7 +72,7 @@ it("reads and writes no row of a hold that is confirmed before the flush", () =>
 });
 
 it.each([4, 7] as const)(
-  "stores the same state with or without flushes if an entry of format %i confirms a hold and reuses its ID",
+  "a log entry of format %i that confirms a hold and reuses its ID gives the same state whether or not the hold was on disk",
   (format) => {
     const [lazy, eager] = [new WorkingSet(new MemoryDisk(), EMPTY_TOTALS, OPTIONS), new MemoryTable()].map(
       (table) => {

@@ -102,7 +102,7 @@ function expectAgreement(
 }
 
 describe("the limiter", () => {
-  it("matches the reference model in random histories that cover every rule", () => {
+  it("matches the reference model in random histories of checks and policy changes that reach every case of the model", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 40; seed++) expectAgreement(seed, WIDE, (name) => reached.add(name));
     expect(
@@ -111,12 +111,12 @@ describe("the limiter", () => {
     ).toEqual([]);
   });
 
-  it("matches the reference model in payload format 5, and across the upgrade to that format", () => {
+  it("matches the reference model in random histories in log format 5, including histories that are upgraded to it midway", () => {
     for (let seed = 1; seed <= 40 + cases(40); seed++)
       expectAgreement(seed, WIDE, undefined, seed % 2 === 0 ? 0 : 15);
   });
 
-  it("matches the reference model on plans, credit grants, concurrency slots, labels and usage notices", () => {
+  it("matches the reference model in random histories with plans, prepaid credits, concurrency limits, labels and quota warnings", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 60 + cases(40); seed++)
       expectAgreement(
@@ -132,12 +132,12 @@ describe("the limiter", () => {
     ).toEqual([]);
   });
 
-  it("matches the reference model on plans in payload format 7", () => {
+  it("matches the reference model in random histories with subscription plans, in log format 7", () => {
     for (let seed = 1; seed <= 20 + cases(40); seed++)
       expectAgreement(seed, WIDE, undefined, 0, (_, entries) => planHistory(seed, entries, 0, 7));
   });
 
-  it("matches the reference model when credit grants are voided and their usage is billed again", () => {
+  it("matches the reference model when prepaid credits are voided and the usage that they paid for is billed again", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 30 + cases(40); seed++)
       expectAgreement(seed, WIDE, (name) => reached.add(name), 0, rebillHistory);
@@ -160,7 +160,7 @@ describe("the limiter", () => {
     ).toEqual([]);
   });
 
-  it("matches the reference model under any per-entry budget for removing expired rows", () => {
+  it("matches the reference model, however few expired rows each log entry may remove", () => {
     for (let seed = 1; seed <= 10 + cases(30); seed++) {
       expectAgreement(seed, WIDE, undefined, 0, (_, entries) =>
         withBudgets(limiterHistory(seed, entries, 0, 6), seed),

@@ -29,6 +29,9 @@ const WINDOWS = (["fixed", "sliding", "bucket"] as const).map((algorithm) => ({
   windowMs: HOUR_MS,
 }));
 const EACH_KIND: readonly Shape[] = [...WINDOWS, { algorithm: "fixed", unit: "day" }];
+const NAMED_KINDS = EACH_KIND.map(
+  (shape) => ["unit" in shape ? "daily quota" : `${shape.algorithm} rate limit`, shape] as const,
+);
 
 /** Calls `probe` in many states of a subject, between its calls and random changes of its rules. */
 function explore(probe: (node: LimiterNode, cost: bigint, change: () => void, shape: Shape) => void): void {
@@ -69,7 +72,7 @@ describe("a limit check", () => {
     expect(waits).toBeGreaterThan(least(100));
   });
 
-  it("as a dry run changes nothing, and returns the same verdict as the next real call", () => {
+  it("as a dry run changes nothing, and returns the same result as the next real call", () => {
     explore((node, cost) => {
       const before = [node.entries, node.table.totals()];
       const verdict = node.preview(cost);
@@ -78,7 +81,7 @@ describe("a limit check", () => {
     });
   });
 
-  it("keeps the usage and the running period through every change of the rules", () => {
+  it("reports the same usage and the same current period after a random change of the policy or of the subject's override", () => {
     explore((node, _cost, change, { algorithm }) => {
       const { used, resetAt, counter } = node.preview();
       if (used === 0n) return;
@@ -117,7 +120,7 @@ describe("a limit check", () => {
     [7n, HOUR_MS, 514_286],
     [100_000n, 1_000, 1],
   ])(
-    "frees exactly half of a used-up sliding limit of %i per %i ms halfway through the next window, in payload format 4",
+    "frees exactly half of a used-up sliding limit of %i per %i ms halfway through the next window, in the log format of release 0.4.0",
     (max, windowMs, firstMs) => {
       const node = nodeWith({ max, algorithm: "sliding", windowMs }, 4);
       node.count(max);
@@ -139,7 +142,7 @@ describe("a limit check", () => {
     });
   });
 
-  it("keeps the level of a bucket when its rate is raised", () => {
+  it("still counts a token bucket's consumed tokens as used after its rate is raised from 10 to 100 an hour", () => {
     const node = nodeWith({ max: 10n, algorithm: "bucket", windowMs: HOUR_MS });
     node.count(10n);
     node.time += HOUR_MS / 10;
@@ -160,9 +163,9 @@ describe("a limit check", () => {
 });
 
 describe("a subject that has reached its limit", () => {
-  it.each(EACH_KIND)(
-    "causes no log entry with further refused calls, even while the log is idle, under the limit %o",
-    (shape) => {
+  it.each(NAMED_KINDS)(
+    "causes no log entry with further refused calls, even while the log is idle, under a %s",
+    (_, shape) => {
       const node = nodeWith({ max: 1n, ...shape });
       node.count();
       node.count();
@@ -196,7 +199,7 @@ describe("a subject that has reached its limit", () => {
 });
 
 describe.each([4, 5] as const)(
-  "a change of the billing anchor or time zone, in payload format %i",
+  "a change of a quota's period start date (anchor) or time zone, in log format %i",
   (format) => {
     const date = (text: string): number => Date.parse(`2026-${text}Z`);
 
@@ -216,7 +219,7 @@ describe.each([4, 5] as const)(
       expect(firstVerdict(node.run(event))).toMatchObject({ used: 5n, counter: "p:x:2026-01" });
     });
 
-    it("gives the first new period a separate counter if the old period has the same name", () => {
+    it("counts the first new period in a separate counter, starting from 0, if it has the same date as the old period", () => {
       const node = nodeWith({ max: 5n, unit: "day" }, format);
       node.count(5n);
       node.apply(putOverride("p", "x", { zone: "America/Los_Angeles" }));
@@ -229,7 +232,7 @@ describe.each([4, 5] as const)(
       });
     });
 
-    it("stays in force after a late event is counted in a period from before the change", () => {
+    it("keeps counting calls in the new period after a late event is counted in a period from before the change", () => {
       const node = nodeWith({ max: 5n, unit: "month" }, format);
       node.time++;
       node.apply(putOverride("p", "x", { anchor: "2025-12-05" }));
@@ -238,7 +241,7 @@ describe.each([4, 5] as const)(
       expect(node.count()).toMatchObject({ isExceeded: true, counter: "p:x:2026-01@05T000000" });
     });
 
-    it("deduplicates an event that was added to the anchored period's counter before the change", () => {
+    it("treats an event as a duplicate if its ID was added directly to the new period's counter before the change", () => {
       const node = nodeWith({ max: 5n, unit: "month" }, format);
       node.apply(add("p:x:2026-01@05T000000", 1n, { once: "e" }));
       node.time++;
@@ -262,17 +265,20 @@ describe.each([4, 5] as const)(
 describe("the limiter's stored state", () => {
   const SUBJECTS = ["a", "b", "c", "d", "e"];
 
-  it.each(EACH_KIND)("keeps the usage when a policy is deleted and recreated (%o)", (shape) => {
-    const node = nodeWith({ max: 5n, ...shape });
-    node.apply(putOverride("p", "x", { max: 9n }));
-    node.count(4n);
-    node.apply(putPolicy("p", undefined));
-    expect(node.run(ONE)).toMatchObject({ code: "POLICY_NOT_FOUND" });
-    node.apply(putPolicy("p", { max: 5n, ...shape }));
-    expect(node.count()).toMatchObject({ used: 5n, capacity: 5n });
-  });
+  it.each(NAMED_KINDS)(
+    "keeps a subject's usage when the policy of a %s is deleted and recreated",
+    (_, shape) => {
+      const node = nodeWith({ max: 5n, ...shape });
+      node.apply(putOverride("p", "x", { max: 9n }));
+      node.count(4n);
+      node.apply(putPolicy("p", undefined));
+      expect(node.run(ONE)).toMatchObject({ code: "POLICY_NOT_FOUND" });
+      node.apply(putPolicy("p", { max: 5n, ...shape }));
+      expect(node.count()).toMatchObject({ used: 5n, capacity: 5n });
+    },
+  );
 
-  it("keeps only the held amount as usage when a subject whose holds exceed its limit is reset", () => {
+  it("keeps only the held amount as usage when a subject whose open reservations exceed its limit has its usage reset", () => {
     const node = nodeWith({ max: 4n, unit: "day" });
     node.count(2n);
     node.run({ ...check({ policy: "p", subject: "x", cost: 2n, event: "e" }), hold: { afterMs: 10 } });
@@ -281,7 +287,7 @@ describe("the limiter's stored state", () => {
     expect(node.preview().used).toBe(2n);
   });
 
-  it("keeps the counter's total when a subject's usage is reset", () => {
+  it("counts from 0 against the limit after a subject's usage is reset, while the period's counter keeps the full total", () => {
     const node = nodeWith({ max: 5n, unit: "day" });
     node.count(5n);
     node.run(resetSubject("p", "x"));
@@ -289,7 +295,7 @@ describe("the limiter's stored state", () => {
     expect(node.table.shown()).toMatchObject([{ key: "p:x:2026-01-10", value: 7n }]);
   });
 
-  it("is removed over several log entries once it has expired, and is never listed as counters", () => {
+  it("of expired sliding windows is removed over several log entries, and never appears in the list of counters", () => {
     const node = nodeWith({ max: 5n, algorithm: "sliding", windowMs: 10 });
     node.limits = { ...LIMITS, expiredRemoved: 2 };
     const { digest } = node.table.totals();
@@ -301,7 +307,7 @@ describe("the limiter's stored state", () => {
     expect(node.table.digestOfRows()).toBe(digest);
   });
 
-  it("drops a deleted policy's overrides over several entries, and keeps those of a new policy of that name", () => {
+  it("removes a deleted policy's per-subject overrides over several log entries, and keeps those of a new policy of that name", () => {
     const settings = { max: 5n, unit: "day" } as const;
     const node = nodeWith(settings);
     node.limits = { ...LIMITS, expiredRemoved: 2 };
@@ -322,7 +328,7 @@ describe("the limiter's stored state", () => {
     expect(node.table.totals()).toMatchObject({ limitStates: 0, digest: node.table.digestOfRows() });
   });
 
-  it("delays a clock reset until its expired rows are removed, so that no old usage returns", () => {
+  it("makes a request to set the clock back fail until all expired token buckets are removed, so that no old usage returns", () => {
     const node = nodeWith({ max: 1n, algorithm: "bucket", windowMs: 10 });
     node.limits = { ...LIMITS, expiredRemoved: 2 };
     for (const subject of SUBJECTS) node.count(1n, subject);
@@ -334,7 +340,7 @@ describe("the limiter's stored state", () => {
   });
 
   it.each(["sliding", "bucket"] as const)(
-    "does not lock out a subject of a %s limit after the clock is reset by a year",
+    "allows a subject of a %s limit one call again after the clock, which was a year ahead, is set back",
     (algorithm) => {
       const node = nodeWith({ max: 1n, algorithm, windowMs: HOUR_MS });
       node.time += 365 * DAY_MS;

@@ -28,7 +28,7 @@ function wait(node: LimiterNode, ms: number): void {
   node.apply(add("other"));
 }
 
-describe("a fixed-window limit that is reserved (held) in one call with a monthly quota", () => {
+describe("a fixed-window rate limit on which a call reserves (holds) units together with a monthly quota", () => {
   function withQuota(format?: 4 | 5): LimiterNode {
     const node = nodeWith({ max: 100n, windowMs: HOUR_MS }, format);
     node.apply(putPolicy("quota", { max: 10_000n, unit: "month" }));
@@ -39,7 +39,7 @@ describe("a fixed-window limit that is reserved (held) in one call with a monthl
     [800, 4],
     [100, 5],
   ] as const)(
-    "admits %i units per window of 100 in payload format %i if usage is reported only to the quota (format 4 frees the holds early)",
+    "admits %i units per window of 100 in log format %i if final usage is reported only to the quota (format 4 frees the holds early)",
     (expected, format) => {
       const node = withQuota(format);
       for (let call = 0; call < 8; call++) {
@@ -51,7 +51,7 @@ describe("a fixed-window limit that is reserved (held) in one call with a monthl
     },
   );
 
-  it("keeps its hold until the window ends, while the quota's hold expires on time", () => {
+  it("keeps the units of a one-minute hold until its one-hour window ends, although the quota has released them", () => {
     const node = withQuota();
     node.count(1n);
     wait(node, MINUTE_MS);
@@ -64,14 +64,14 @@ describe("a fixed-window limit that is reserved (held) in one call with a monthl
     expect(node.preview().used).toBe(100n);
   });
 
-  it("releases its hold at the hold's own expiry if the check leaves out the quota", () => {
+  it("releases the units after the hold's TTL instead if the reservation names only the rate limit", () => {
     const node = withQuota();
     reserve(node, ["p"], "e", 60n);
     wait(node, MINUTE_MS);
     expect(node.preview().used).toBe(0n);
   });
 
-  it("checks the new cost of an ID that is reserved again after the quota's hold has expired", () => {
+  it("checks the full new cost against the limit if the same event ID is reserved again after the quota's hold has expired", () => {
     const node = withQuota();
     reserve(node, ["p", "quota"], "e", 10n);
     wait(node, MINUTE_MS);
@@ -100,7 +100,7 @@ describe("a fixed-window limit that is reserved (held) in one call with a monthl
     },
   );
 
-  it("ignores reported usage that has no matching hold", () => {
+  it("leaves its usage unchanged if usage is reported for an event ID that has no open hold", () => {
     const node = withQuota();
     reserve(node, ["p", "quota"], "e", 60n);
     expect(recordUsage(node, "p", "other", 5n).used).toBe(60n);
@@ -110,13 +110,13 @@ describe("a fixed-window limit that is reserved (held) in one call with a monthl
   });
 });
 
-describe("a fixed window whose counter has lost its TTL", () => {
+describe("a used-up fixed-window limit whose counter lost its TTL through a direct set", () => {
   const rule = { max: 5n, algorithm: "fixed", windowMs: HOUR_MS } as const;
 
   it.each([
     ["a policy", check({ policy: "p", subject: "x", cost: 1n })],
     ["an inline rule", check({ key: "p:x:window", rule, cost: 1n })],
-  ])("ends one window after the first refusal by %s", (_, call) => {
+  ])("allows calls again one window after the first refused call, if the limit comes from %s", (_, call) => {
     const node = nodeWith(rule);
     // The front end then expects a refusal, and tries to answer from a read.
     for (let calls = 0; calls < 6; calls++) node.run(call);
@@ -130,7 +130,7 @@ describe("a fixed window whose counter has lost its TTL", () => {
     expect([waits, node.entries - entries]).toEqual([[HOUR_MS, 1, 0], 2]);
   });
 
-  it("is not confused with a quota that never resets, whose counter gets no TTL", () => {
+  it("gets no new TTL from a check whose rule has no window, because such a quota never resets", () => {
     const node = new LimiterNode();
     node.apply(set("k", 5n));
     const before = node.table.read("k");
@@ -148,22 +148,25 @@ describe("a token bucket whose rate is raised", () => {
     ["a patch", [], { ...putPolicy("p", undefined), patch: { max: 60n } }],
     ["an override", [], putOverride("p", "x", { max: 60n })],
     ["the deletion of an override", [fast, putOverride("p", "x", { max: 1n })], putOverride("p", "x")],
-  ])("refills at the new rate from the time of the change, through %s", (_, setup, raise) => {
-    for (const format of [4, 5] as const) {
-      const node = nodeWith(bucket(1n), format);
-      for (const change of setup) node.apply(change);
-      node.count(10n);
-      node.format = 5;
-      node.time += HOUR_MS / 2;
-      expect(node.count().retryAfterMs).toBe(HOUR_MS / 2);
-      node.apply(raise);
-      expect(node.count()).toMatchObject({ used: 10n, retryAfterMs: MINUTE_MS / 2 });
-      node.time += 4.5 * MINUTE_MS;
-      expect([node.count(5n).retryAfterMs, node.count().retryAfterMs]).toEqual([0, MINUTE_MS]);
-    }
-  });
+  ])(
+    "refills at the new rate from the time of the change, if the rate is raised through %s",
+    (_, setup, raise) => {
+      for (const format of [4, 5] as const) {
+        const node = nodeWith(bucket(1n), format);
+        for (const change of setup) node.apply(change);
+        node.count(10n);
+        node.format = 5;
+        node.time += HOUR_MS / 2;
+        expect(node.count().retryAfterMs).toBe(HOUR_MS / 2);
+        node.apply(raise);
+        expect(node.count()).toMatchObject({ used: 10n, retryAfterMs: MINUTE_MS / 2 });
+        node.time += 4.5 * MINUTE_MS;
+        expect([node.count(5n).retryAfterMs, node.count().retryAfterMs]).toEqual([0, MINUTE_MS]);
+      }
+    },
+  );
 
-  it("refills at the new rate from its last call if the rule is inline in the request", () => {
+  it("refills at the new rate for all the time since the previous call, if the rate is passed in the request instead of a policy", () => {
     const node = new LimiterNode();
     const count = (max: bigint, cost: bigint) =>
       firstVerdict(node.run(check({ key: "k", rule: bucket(max), cost })));
@@ -184,7 +187,7 @@ describe("a token bucket whose rate is raised", () => {
     expect(node.preview()).toMatchObject({ used: 5n, resetAt: node.time + 5 * HOUR_MS });
   });
 
-  it("keeps the old rate for a subject that has an override", () => {
+  it("keeps refilling at a subject's own rate if the rate is raised in the policy and the subject has an override", () => {
     const node = nodeWith(bucket(1n));
     node.apply(putOverride("p", "x", { max: 2n }));
     node.count(10n);
@@ -197,7 +200,7 @@ describe("a token bucket whose rate is raised", () => {
 });
 
 describe("a quota of 1,000", () => {
-  it("has exactly 1,500 remaining after a credit of 500", () => {
+  it("has exactly 1,500 remaining after a usage event of -500 is recorded", () => {
     const node = nodeWith({ max: 1_000n, unit: "month" });
     expect(remainingAmount(recordUsage(node, "p", "credit", -500n))).toBe(1_500n);
     expect([1_501n, 1_500n].map((cost) => node.preview(cost).isExceeded)).toEqual([true, false]);
@@ -207,15 +210,18 @@ describe("a quota of 1,000", () => {
   it.each([
     ["no event ID", undefined],
     ["an event ID", "refund"],
-  ])("applies the same refund with and without an open hold, if the refund has %s", (_, event) => {
-    const afterRefund = (held: bigint, format?: 4 | 5): bigint => {
-      const node = nodeWith({ max: 1_000n, unit: "month" }, format);
-      node.count(100n);
-      reserve(node, ["p"], "e", held);
-      node.run(check({ policy: "p", subject: "x", cost: -500n, event }));
-      wait(node, MINUTE_MS);
-      return node.preview().used;
-    };
-    expect([afterRefund(0n), afterRefund(300n), afterRefund(300n, 4)]).toEqual([0n, 0n, -300n]);
-  });
+  ])(
+    "ends at a usage of 0 if 500 is refunded after 100 was used, whether or not a reservation is open, if the refund has %s",
+    (_, event) => {
+      const afterRefund = (held: bigint, format?: 4 | 5): bigint => {
+        const node = nodeWith({ max: 1_000n, unit: "month" }, format);
+        node.count(100n);
+        reserve(node, ["p"], "e", held);
+        node.run(check({ policy: "p", subject: "x", cost: -500n, event }));
+        wait(node, MINUTE_MS);
+        return node.preview().used;
+      };
+      expect([afterRefund(0n), afterRefund(300n), afterRefund(300n, 4)]).toEqual([0n, 0n, -300n]);
+    },
+  );
 });

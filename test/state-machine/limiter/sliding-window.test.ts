@@ -72,14 +72,14 @@ function expectExactWait({ prng, node, max, where }: Case): boolean {
   return true;
 }
 
-describe("a sliding window", () => {
-  it("with a limit of 1 a day allows a second call after 25 hours", () => {
+describe("a sliding-window rate limit", () => {
+  it("of 1 a day allows a second call after 25 hours, which the older log format 4 refused", () => {
     expect(
       ([4, 5] as const).map((format) => countAllowed(sliding(1, DAY_MS, format), 2, 25 * HOUR_MS)),
     ).toEqual([1, 2]);
   });
 
-  it("with a limit of 2 a minute allows a call every 33 s", () => {
+  it("of 2 a minute allows all 30 calls that are 33 s apart, where the older log format 4 allowed 18", () => {
     const nodes = [sliding(2, 60_000, 4), sliding(2, 60_000)];
     for (const node of nodes) node.time += 3_000;
     expect(nodes.map((node) => countAllowed(node, 30, 33_000))).toEqual([18, 30]);
@@ -95,7 +95,7 @@ describe("a sliding window", () => {
     }
   });
 
-  it("has its whole limit after one idle window", () => {
+  it("allows its full limit at once, and no more, after one window without calls", () => {
     for (const drawn of drawCases(60)) {
       const { node, max, windowMs, where } = drawn;
       callAtRandom(drawn, 8);
@@ -106,7 +106,7 @@ describe("a sliding window", () => {
 
   // A burst at the end of a window reaches this maximum in format 4.
   it.each([4, 5] as const)(
-    "admits at most the limit plus a pro rata share in any span up to one window, in payload format %i",
+    "admits at most limit * (1 + span / window) in any time span up to one window, under random calls in log format %i",
     (format) => {
       for (const drawn of drawCases(40, format)) {
         const { prng, node, max, windowMs, where } = drawn;
@@ -126,7 +126,7 @@ describe("a sliding window", () => {
     },
   );
 
-  it("has room after retryAfterMs, and not 1 ms earlier", () => {
+  it("allows a refused call after its retryAfterMs, and not 1 ms earlier", () => {
     let waits = 0;
     for (const drawn of drawCases(60))
       for (let step = 0; step < 12; step++) {
@@ -136,7 +136,7 @@ describe("a sliding window", () => {
     expect(waits).toBeGreaterThan(least(200));
   });
 
-  it("applies a refund or a reset to the calls of the previous window too", () => {
+  it("lowers its usage on a refund, and clears it on a reset, even if the calls were made in the previous window", () => {
     const node = sliding(10, HOUR_MS);
     node.time += HOUR_MS - 1;
     node.count(10n);
@@ -147,7 +147,7 @@ describe("a sliding window", () => {
     expect(node.preview().used).toBe(0n);
   });
 
-  it("keeps its usage and its exact retryAfterMs through the upgrade to payload format 5", () => {
+  it("reports the same usage and retryAfterMs before and after the log format is upgraded from 4 to 5", () => {
     for (const drawn of drawCases(100, 4)) {
       const { node, max, windowMs, where } = drawn;
       callAtRandom(drawn, 6);

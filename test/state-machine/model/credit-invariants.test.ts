@@ -52,7 +52,11 @@ const DAMAGES: readonly (readonly [label: string, invariant: string, damage: Dam
     "the overage before a reset is a part of the overage",
     inLedger({ resetOverage: 1n }),
   ],
-  ["more credit spilled than used", "spilled credit is a part of granted", inLedger({ spilledGranted: 8n })],
+  [
+    "more credit used after a period's end than in total",
+    "spilled credit is a part of granted",
+    inLedger({ spilledGranted: 8n }),
+  ],
   [
     "overage time spans that do not add up",
     "the spans add up to the debt",

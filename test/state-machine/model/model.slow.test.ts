@@ -64,7 +64,7 @@ function compareStates(table: MemoryTable, model: NaiveModel): void {
 }
 
 describe("applying random log entries", () => {
-  it("matches the reference model with small limits on idempotency keys and sessions", () => {
+  it("matches the reference model if only a few idempotency keys and client sessions can be remembered", () => {
     fc.assert(
       fc.property(anyHistory, (history) => agrees(SMALL, history)),
       { numRuns: cases(500) },
@@ -78,14 +78,14 @@ describe("applying random log entries", () => {
     );
   });
 
-  it("matches the reference model with limits so wide that nothing is evicted", () => {
+  it("matches the reference model if there is room to remember every idempotency key and client session", () => {
     fc.assert(
       fc.property(anyHistory, (history) => agrees(WIDE, history)),
       { numRuns: cases(250) },
     );
   });
 
-  it("matches the reference model under any per-entry budget for removing expired rows", () => {
+  it("matches the reference model, however few expired rows each log entry may remove", () => {
     const small = { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax };
     const limits = fc.constantFrom(WIDE, small, { ...WIDE, expiredRemoved: 0 });
     const histories = fc.oneof(anyBillingHistory, anyPeriodHistory);
@@ -139,7 +139,7 @@ describe("applying random log entries", () => {
     ).toEqual([]);
   });
 
-  it("produces successes, replays and every expected refusal code", () => {
+  it("produces successes, replayed retries and each of nine refusal codes at least once in 200 histories", () => {
     const seenCodes = new Set<string>();
     for (const history of fc.sample(anyHistory, { numRuns: 200, seed: 1 })) {
       const table = new MemoryTable();

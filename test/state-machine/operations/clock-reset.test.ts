@@ -32,12 +32,12 @@ function many(count: number, make: (name: string) => Item): Item[] {
   return Array.from({ length: count }, (_, at) => make(`${at}`));
 }
 
-describe("a reset of the log's clock after it has run ahead", () => {
-  it("needs cluster version 5", () => {
+describe("a command that sets the cluster's clock back after it has run ahead", () => {
+  it("requires at least cluster version 5, so that it is not sent to older nodes", () => {
     expect(commandVersion({ operation: { kind: "resetClock" } })).toBe(5);
   });
 
-  it("sets the time back, and lists the counters and holds that now expire late", () => {
+  it("moves the time back by a year, and lists the counters and holds whose expiry times are still a year ahead", () => {
     const table = new MemoryTable();
     const hold = add("seats", 2n, { once: "ada", expiry: { afterMs: 5, holds: true } });
     apply(table, AHEAD, [item(add("ttl", 1n, { expiry: { afterMs: 9 } })), item(hold), item(add("plain"))]);
@@ -52,7 +52,7 @@ describe("a reset of the log's clock after it has run ahead", () => {
     expect(table.totals()).toMatchObject({ time: NOW, clockResets: 1 });
   });
 
-  it("never moves the time forward, and is refused without the clocks of a majority", () => {
+  it("leaves the time unchanged if its target is in the future, and is refused with CLOCK_SKEW if no majority of clocks gave a target", () => {
     const table = new MemoryTable();
     expect(apply(table, NOW, [RESET], AHEAD)).toMatchObject({ time: NOW, reset: { byMs: 0 } });
     expect(apply(table, NOW, [RESET])).toMatchObject({ code: "CLOCK_SKEW" });

@@ -12,7 +12,7 @@ import { MemoryTable } from "../kits/memory-table.ts";
 const DONE: Outcome = { kind: "done", results: [], replayed: false };
 
 describe("a replicated cluster setting", () => {
-  it("can be set, changed and removed, and only real changes increase settingsChanged", () => {
+  it("can be set, changed and removed, and a write that changes nothing does not increase the count of setting changes", () => {
     const table = new MemoryTable();
     const changes = (): number => table.totals().settingsChanged;
     expect(apply(table, setting("b", "1"))).toEqual(DONE);
@@ -31,7 +31,7 @@ describe("a replicated cluster setting", () => {
     expect(changes()).toBe(4);
   });
 
-  it("does not affect a counter of the same name, or the revision", () => {
+  it("can be written without changing a counter of the same name or the counters' revision", () => {
     const table = new MemoryTable();
     apply(table, add("a"));
     apply(table, setting("a", "1"));
@@ -39,7 +39,7 @@ describe("a replicated cluster setting", () => {
     expect(table.counter("a")?.value).toBe(1n);
   });
 
-  it("is not overwritten by a write with ifAbsent", () => {
+  it("that exists is not overwritten by a write with ifAbsent, which is refused with REVISION_MISMATCH", () => {
     const table = new MemoryTable();
     const isNew = { ifAbsent: true } as const;
     expect(apply(table, setting("a", "1", isNew))).toEqual(DONE);
@@ -48,7 +48,7 @@ describe("a replicated cluster setting", () => {
     expect(table.settings().get("a")).toBe("1");
   });
 
-  it("is changed or removed only if it has the expected value", () => {
+  it("is changed or removed by a write with ifValue only if it has that value, and otherwise the write is refused", () => {
     const values = [undefined, "", "1", "2"];
     for (const before of values)
       for (const value of values)
@@ -85,7 +85,7 @@ describe("a replicated cluster setting", () => {
       expect(apply(table, other, { once })).toMatchObject({ code: "IDEMPOTENCY_KEY_REUSED" });
   });
 
-  it("has a name of up to 255 characters and a value of up to 4,096", () => {
+  it("may have a name of 255 characters and a value of 4,096, and is refused with SETTINGS_LIMIT if either is longer", () => {
     const table = new MemoryTable();
     const [name, value] = ["n".repeat(255), "v".repeat(4_096)];
     expect(apply(table, setting(name, value))).toEqual(DONE);

@@ -41,7 +41,7 @@ it("ends a page of a plan's subjects at the page size, or after examining a boun
   expect(listPages(assignments, { examinedMax: 2 })).toEqual([",a>a", ">c", "d"]);
 });
 
-it("never exposes a subject that the caller may not see in a pagination cursor", () => {
+it("a page cursor in the listing of a plan's subjects skips the subjects that the caller has no permission to see", () => {
   const assignments = { a: { plan: "hidden" }, b: {}, c: { plan: "free" }, d: PRO };
   const ranges = [range("", ["free", "pro"])];
   expect(listPages(assignments, { ranges, seesAll: false, examinedMax: 1 })).toEqual([">c", "d"]);

@@ -31,17 +31,17 @@ function prepaidNode(amount: bigint): LimiterNode {
 }
 
 describe("prepaid credit grants", () => {
-  it("cannot be spent in two billing periods by one limit check", () => {
+  it("cannot be spent in two billing periods by one limit check, which is refused with INVALID_BODY", () => {
     const outcome = prepaidNode(5n).run(check(limit(5n), limit(5n, { at: START_MS + MONTH_MS })));
     expect(outcome).toMatchObject({ code: "INVALID_BODY", position: 1 });
   });
 
-  it("are refused for an IPv4-mapped address that the policy normalizes to another subject", () => {
+  it("are refused with POLICY_CHANGED for an IPv4-mapped IPv6 address, which a per-IP policy counts under another subject name", () => {
     const node = nodeWith({ max: 0n, unit: "month", subjects: "ip" });
     expect(node.apply(putGrant("p", MAPPED_IPV4, "g", 1n))).toMatchObject({ code: "POLICY_CHANGED" });
   });
 
-  it("stay unavailable in a new billing period, up to the amount that an open hold of the previous period has reserved", () => {
+  it("leave only 1 of 5 credits available in a new billing period while an open hold from the previous period reserves 4", () => {
     const node = prepaidNode(5n);
     node.run({ ...check(limit(4n, { event: "e" })), hold: { afterMs: 2 * MONTH_MS } });
     node.time += MONTH_MS;
@@ -57,7 +57,7 @@ describe("prepaid credit grants", () => {
     expect(node.apply(putGrant("p", "x", "last", 1n)).kind).toBe("done");
   });
 
-  it("are not spent on usage from before a subject's reset that was applied at cluster version 5", () => {
+  it("are not spent on usage that a reset of the subject's quota has cleared, even if that reset predates a cluster upgrade", () => {
     const node = nodeWith({ max: 5n, unit: "month" }, 4);
     node.count(5n);
     node.run({ ...check(limit(0n)), resets: true });
@@ -69,14 +69,14 @@ describe("prepaid credit grants", () => {
 });
 
 describe("usage beyond the quota (overage)", () => {
-  it("is recorded in each period if one check counts in two billing periods", () => {
+  it("is recorded separately for each month if one limit check exceeds the quotas of two billing months", () => {
     const node = nodeWith({ max: 1n, unit: "month", enforce: false });
     node.count(2n);
     node.run(check(limit(3n, { at: START_MS - MONTH_MS }), limit(4n)));
     expect(["p:x:2025-12", JANUARY].map((key) => readRow(node.table, key).overage)).toEqual([2n, 5n]);
   });
 
-  it("stays recorded as overage if a new period with a higher quota starts in the same ms", () => {
+  it("is not erased if the subject starts a new billing period on a plan with a higher quota in the same millisecond", () => {
     const node = nodeWith({ max: 1n, unit: "month", enforce: false });
     node.apply(putPlan("pro", { p: { max: 100n } }));
     node.count(5n);
@@ -86,12 +86,12 @@ describe("usage beyond the quota (overage)", () => {
   });
 });
 
-describe("a plan that was assigned while the clock was years ahead", () => {
+describe("a subject's plan that was assigned while the cluster clock was years ahead, before the clock was reset", () => {
   it.each([
     ["stays", "free", 10n],
     ["is replaced", "pro", 20n],
   ])(
-    "reports the right limit for a past period of a policy created after the clock reset, if the plan %s",
+    "the report of a past month shows the quota that applied then, not a later edit of the plan, if the plan %s",
     (_, plan, max) => {
       const node = new LimiterNode();
       node.time += 100 * MONTH_MS;
@@ -112,21 +112,24 @@ describe("a plan that was assigned while the clock was years ahead", () => {
 });
 
 describe("a call under a concurrency limit", () => {
-  it.each(["released", "settled", "expired"])("leaves no row after its slot is %s", (end) => {
-    const node = nodeWith({ max: 1n, algorithm: "concurrent" });
-    const before = node.table.digestOfRows();
-    const call = check(limit(1n, { event: firstVerdict(node.run(check(limit(1n)))).slot?.id }));
-    expect(node.count().isExceeded).toBe(true);
-    if (end === "expired") node.time += 60_000;
-    node.apply(
-      end === "expired" ? remove("other") : end === "released" ? { ...call, change: "release" } : call,
-    );
-    expect(node.table.digestOfRows()).toBe(before);
-  });
+  it.each(["released", "settled", "expired"])(
+    "leaves no row in the state once its slot has been %s",
+    (end) => {
+      const node = nodeWith({ max: 1n, algorithm: "concurrent" });
+      const before = node.table.digestOfRows();
+      const call = check(limit(1n, { event: firstVerdict(node.run(check(limit(1n)))).slot?.id }));
+      expect(node.count().isExceeded).toBe(true);
+      if (end === "expired") node.time += 60_000;
+      node.apply(
+        end === "expired" ? remove("other") : end === "released" ? { ...call, change: "release" } : call,
+      );
+      expect(node.table.digestOfRows()).toBe(before);
+    },
+  );
 });
 
-describe("usage labels", () => {
-  it("get at most LABELS_MAX subtotals, and existing subtotals keep counting at that limit", () => {
+describe("usage that is recorded under more distinct labels than LABELS_MAX", () => {
+  it("gets only LABELS_MAX per-label subtotals, and labels that already have a subtotal keep counting", () => {
     const node = nodeWith({ max: 1n, unit: "month" });
     const labels = [...Array.from({ length: LABELS_MAX + 1 }, (_, at) => `m${at}`), "m0"];
     node.run({ ...check(...labels.map((label, at) => limit(1n, { event: `${at}`, label }))), isUsage: true });
@@ -135,7 +138,7 @@ describe("usage labels", () => {
   });
 });
 
-it("removes the oldest stored notices about quota usage once there are more than NOTICES_KEPT", () => {
+it("the oldest stored quota alerts (such as 100% used) are deleted once there are more than NOTICES_KEPT", () => {
   const workingSet = new LimiterNode().table;
   const totals = { ...workingSet.totals() };
   const notice = { policy: "p", subject: "x", name: "2026-01", used: 1n, max: 1n, percent: 100 };

@@ -55,7 +55,7 @@ const UNDECODABLE: readonly (readonly [string, Command])[] = [
   ],
 ];
 
-describe("a command that the decoder would reject", () => {
+describe("an invalid command that the decoder of log entries would reject", () => {
   it.each(UNDECODABLE)("does not enter the log: %s", (_, invalid) => {
     const combiner = new Combiner();
     expect(() => combiner.add(invalid)).toThrow(InvalidCommand);
@@ -67,7 +67,7 @@ describe("a command that the decoder would reject", () => {
     ["random billing commands with extreme values", extremeBillingCommand],
     ["random limiter commands with extreme values", extremeLimiterCommand],
     ["random per-period changes with extreme values", extremePeriodCommand],
-    ["random format 5 commands with extreme values", extremeProposingCommand],
+    ["random limit checks that carry their billing period, with extreme values", extremeProposingCommand],
     ["random plans, grants and slots with extreme values", extremePlanCommand],
   ])("is detected by validation, with the same reason as the decoder gives: %s", (_, anyCommand) => {
     const names = ["day utc", "hour asia/tokyo"].flatMap((per) => [per, `previous ${per}`]);
@@ -103,20 +103,20 @@ describe("a command that the decoder would reject", () => {
   );
 });
 
-describe("a command that the store could not hold", () => {
+describe("a command with a key, ID or amount that state.db cannot store", () => {
   it.each<[string, Operation]>([
-    ["a run with an amount beyond 64 bits", add("a", 2n ** 64n)],
+    ["an increment by an amount beyond 64 bits", add("a", 2n ** 64n)],
     ["a line break in a key", add("a\nb")],
     ["half a surrogate pair in a key", batch(add("a"), set("\ud800", 1n))],
-    ["a separator in an ID", add("a", 1n, { once: "\u0001" })],
+    ["a control character in a deduplication ID", add("a", 1n, { once: "\u0001" })],
     ["an empty watched key", { kind: "list", operations: [], watched: [{ key: "", revision: 0 }] }],
   ])("does not enter the log: %s", (_, operation) => {
     expect(() => new Combiner().add(command(operation))).toThrow(InvalidCommand);
   });
 });
 
-describe("the limit on the operations of a transaction", () => {
-  it("counts MSETNX as one operation, and each add of a batch", () => {
+describe("the maximum number of operations in a transaction", () => {
+  it("is not exceeded by 11 MSETNX of 1,000 keys, which count as one operation each, but is by 11 batches of 1,000 increments", () => {
     const keys = Array.from({ length: 1_000 }, (_, at) => `${at}`);
     const eleven = (changes: Change[]): Command =>
       command({ kind: "list", operations: Array.from({ length: 11 }, () => ({ kind: "batch", changes })) });
@@ -124,7 +124,7 @@ describe("the limit on the operations of a transaction", () => {
     expect(commandProblem(eleven(keys.map((key) => add(key))))).toBeMessage("list too long", LIST_MAX);
   });
 
-  it("counts INCREX with PERSIST as one operation", () => {
+  it("counts a Redis INCREX with PERSIST (an increment and a TTL removal) as one operation, not as two", () => {
     const persisting = { kind: "batch", changes: [add("a"), expire("a", undefined)] } as const;
     const of = (length: number): Command =>
       command({ kind: "list", operations: Array.from({ length }, () => persisting) });

@@ -91,7 +91,7 @@ function buildsOnRevisions({ operation }: Command): boolean {
   return changesOf(operation).some((change) => "ifRevision" in change);
 }
 
-describe("Combiner, which packs commands into a log entry", () => {
+describe("Combiner, which packs commands into a log entry and merges equal increments (adds)", () => {
   it("merges identical adds to a key across adds to other keys, and returns each add's own value", () => {
     const { tickets, payload } = combine([
       command(add("a")),
@@ -138,7 +138,7 @@ describe("Combiner, which packs commands into a log entry", () => {
     ]);
   });
 
-  it("does not merge adds of 0, which get no revision", () => {
+  it("keeps two adds of 0 to one key as separate commands, and neither changes the counter or its revision", () => {
     const { payload, tickets } = combine([command(add("a", 0n)), command(add("a", 0n))]);
     expect(payload.items.map(({ kind }) => kind)).toEqual(["command", "command"]);
     const outcomes = applyPayload(new MemoryTable(), payload, SMALL);
@@ -158,7 +158,7 @@ describe("Combiner, which packs commands into a log entry", () => {
     expect(payload.items).toHaveLength(2);
   });
 
-  it("is empty after take(), and does not merge later adds into the commands already taken", () => {
+  it("is empty after take() has returned its commands, and does not merge later adds into those commands", () => {
     const combiner = new Combiner();
     expect(combiner.isEmpty).toBe(true);
     combiner.add(command(add("a")));
@@ -191,7 +191,7 @@ describe("Combiner, which packs commands into a log entry", () => {
     ]);
   });
 
-  it("reorders only adds, and only past commands on other keys", () => {
+  it("moves a command ahead of an earlier command only if it is an add, and the earlier command does not touch its key", () => {
     fc.assert(
       fc.property(mixed, (commands) => {
         const order = inPayloadOrder(commands, combine(commands).tickets);
@@ -302,7 +302,7 @@ describe("Combiner, which packs commands into a log entry", () => {
     );
   });
 
-  it("includes every repeat of a change in its size estimate, so that 1 MB holds about 20,000 changes", () => {
+  it("estimates over 48 bytes for each of a batch's 1,000 identical changes, although their encoding stores the change once", () => {
     const repeating = saidOnce(Array.from({ length: 1_000 }, () => add("a")));
     for (const operation of [repeating, { kind: "list", operations: [repeating] } as const])
       expect(combine([{ operation }]).bytes).toBeGreaterThan(48_000);

@@ -38,13 +38,13 @@ function start(limits: Limits = WIDE, table = new MemoryTable()) {
 describe.for(MOVES)(
   "a retry after a permission change moved its client from the %s to the %s namespace of idempotency keys (tenant)",
   ([, , { from, to }]) => {
-    it("gets the first attempt's outcome, even if that attempt counted before the cluster upgrade", () => {
+    it("gets the first attempt's stored outcome, even if that attempt was applied before the cluster upgrade that added this lookup", () => {
       const send = start();
       const outcome = send(from, FIRST, 6);
       expect(send(to, asRetry(FIRST))).toEqual({ ...outcome, replayed: true });
     });
 
-    it("counts again if it is not flagged as a retry, or is in an entry of an older format", () => {
+    it("increments a second time if it lacks the retry flag, or if its log entry has a format from before lookups across namespaces", () => {
       for (const [retry, format] of [
         [FIRST, 7],
         [asRetry(FIRST), 6],
@@ -56,7 +56,7 @@ describe.for(MOVES)(
     });
 
     it.for([CAPPED, LIST])(
-      "is executed if the first attempt of its $kind operation was refused in the former namespace",
+      "is executed, and not answered with the stored refusal, if the first attempt of its $kind operation was refused in the former namespace",
       (operation) => {
         const [send, retry] = [start(), asRetry(command(operation, keyed("k")))];
         send(from, command(set("a", 1n)));
@@ -67,7 +67,7 @@ describe.for(MOVES)(
       },
     );
 
-    it("is executed if its key belongs to a different request in the former namespace", () => {
+    it("is executed as a new request if the former namespace holds the same idempotency key for a different request", () => {
       const send = start();
       send(from, command(add("b"), keyed("k")));
       expect(send(to, asRetry(FIRST))).toMatchObject({ kind: "done", replayed: false });
@@ -76,7 +76,7 @@ describe.for(MOVES)(
 );
 
 it.for([INCREMENT_TENANT, LIMIT_TENANT])(
-  "does not replay a different request of the tenant %s whose fingerprint collides",
+  "a retry is executed, not replayed, if the %s namespace of idempotency keys holds its key for another request with a colliding hash",
   (tenant) => {
     const [table, fingerprint] = [new MemoryTable(), fingerprintOf(FIRST.operation)];
     const send = start(WIDE, table);
@@ -88,7 +88,7 @@ it.for([INCREMENT_TENANT, LIMIT_TENANT])(
   },
 );
 
-it("matches the reference model on random retries across default and named tenants", () => {
+it("random requests and retries with one idempotency key, sent by different tenants, get the same outcomes as in the reference model", () => {
   const prng = new Prng(1);
   const operations = [add("a"), CAPPED, LIST, set("a", 0n), batch(add("a"), add("b")), OPEN];
   for (const operation of operations) {

@@ -44,7 +44,7 @@ describe("an idempotency key", () => {
     expect(seen(table)).toEqual(before);
   });
 
-  it("makes a retry in the same entry get the first outcome", () => {
+  it("makes a retry in the same log entry as the first attempt get that attempt's outcome, and count only once", () => {
     const table = new MemoryTable();
     const items = [item(add("a"), K), item(add("a"), K)];
     expect(applyPayload(table, { elapsed: 0, items }, SMALL)).toMatchObject([
@@ -54,7 +54,7 @@ describe("an idempotency key", () => {
     expect(table.counter("a")?.value).toBe(1n);
   });
 
-  it("replays a refusal, even if the command would succeed by now", () => {
+  it("makes the retry of a refused command get the same refusal, even if the command would succeed by now", () => {
     const table = new MemoryTable();
     apply(table, set("a", INT64_MAX));
     const refusals: [string, Outcome][] = [
@@ -73,7 +73,7 @@ describe("an idempotency key", () => {
     expect(table.counter("a")?.value).toBe(0n);
   });
 
-  it("makes a retried openSession return the same session", () => {
+  it("makes a retried request to open a client session return the first session's ID, and open no second session", () => {
     const table = new MemoryTable();
     expect(apply(table, OPEN, { once: K })).toEqual({
       kind: "done",
@@ -100,19 +100,22 @@ describe("an idempotency key", () => {
     ["a delete", remove("a")],
     ["the same add in a batch", batch(add("a"))],
     ["opening a session", OPEN],
-  ])("is refused when it is reused for a different request: %s", (_, other) => {
-    const table = new MemoryTable();
-    const first = apply(table, add("a"), { once: K });
-    const before = seen(table);
-    expect(apply(table, other, { once: K })).toMatchObject({
-      code: "IDEMPOTENCY_KEY_REUSED",
-      replayed: false,
-    });
-    expect(seen(table)).toEqual(before);
-    expect(apply(table, add("a"), { once: K })).toEqual(again(first));
-  });
+  ])(
+    "that was used for an increment is refused with IDEMPOTENCY_KEY_REUSED for a different request: %s",
+    (_, other) => {
+      const table = new MemoryTable();
+      const first = apply(table, add("a"), { once: K });
+      const before = seen(table);
+      expect(apply(table, other, { once: K })).toMatchObject({
+        code: "IDEMPOTENCY_KEY_REUSED",
+        replayed: false,
+      });
+      expect(seen(table)).toEqual(before);
+      expect(apply(table, add("a"), { once: K })).toEqual(again(first));
+    },
+  );
 
-  it("replays the first outcome of any operation without executing it, even after a snapshot", () => {
+  it("makes the retry of any operation get the first outcome and change nothing, even after later writes or on a snapshot of the state", () => {
     fc.assert(
       fc.property(anyHistory, anyOperation, anyHistory, (before, operation, after) => {
         const table = new MemoryTable();
@@ -135,7 +138,7 @@ describe("an idempotency key", () => {
 });
 
 describe("the retention window of idempotency keys", () => {
-  it("includes its last millisecond of log time, and ends one millisecond later", () => {
+  it("still replays a retry in its last millisecond, and lets a retry one millisecond later count again", () => {
     const table = new MemoryTable();
     apply(table, add("a"), { once: K });
     expect(apply(table, add("a"), { once: K, elapsed: SMALL.windowMs })).toMatchObject({ replayed: true });
@@ -150,7 +153,7 @@ describe("the retention window of idempotency keys", () => {
     expect(apply(table, add("a"), { once: K, elapsed: 1 })).toMatchObject({ replayed: false });
   });
 
-  it("ends after the same total log time, whatever steps the time advances in", () => {
+  it("ends once the elapsed times of later log entries add up to more than its length, however that time is split among the entries", () => {
     const steps = fc.array(fc.nat(40), { minLength: 1, maxLength: 12, size: "max" });
     fc.assert(
       fc.property(steps, (elapsed) => {
@@ -164,7 +167,7 @@ describe("the retention window of idempotency keys", () => {
     );
   });
 
-  it("treats all expired keys as gone immediately, but removes them over several log entries", () => {
+  it("passes for 2,500 keys at once: their rows are deleted over several log entries, but a retry counts again immediately", () => {
     const table = new MemoryTable();
     const limits: Limits = { ...WIDE, windowMs: 100 };
     const items = Array.from({ length: 2_500 }, (_, n) => item(add("a"), keyed(`k${n}`)));
@@ -178,7 +181,7 @@ describe("the retention window of idempotency keys", () => {
     expect(apply(table, add("a"), { once: keyed("k2499"), limits })).toMatchObject({ replayed: true });
   });
 
-  it("lets an entry remove twice as many expired keys as it adds, so that cleanup catches up", () => {
+  it("passes for 3,000 keys: a log entry that adds 1,500 new keys deletes all 3,000, so that cleanup outpaces new keys", () => {
     const table = new MemoryTable();
     const limits: Limits = { ...WIDE, windowMs: 100 };
     for (const [entry, count] of [3_000, 1_500, 1_500].entries()) {
@@ -199,7 +202,7 @@ describe("a full table of idempotency keys", () => {
     return table;
   }
 
-  it("evicts the oldest key if that key is older than the minimum retention", () => {
+  it("evicts its oldest key for a new key if the oldest key is older than the minimum retention", () => {
     const table = full([50, 40, 30]);
     expect(apply(table, add("a"), { once: K })).toMatchObject({ kind: "done" });
     expect(table.totals().rememberedKeys).toBe(SMALL.capacity);
@@ -248,7 +251,7 @@ describe("a full table of idempotency keys", () => {
     );
   });
 
-  it("shrinks the reported retention window to the oldest key's age, and restores it when keys expire", () => {
+  it("reports the oldest key's age as the retention window, and reports the configured window again once an expiry makes room", () => {
     const table = full([90, 60, 40]);
     expect(windowOf(table)).toBe(90);
     apply(table, add("a"), { once: K });
@@ -258,7 +261,7 @@ describe("a full table of idempotency keys", () => {
     expect(windowOf(new MemoryTable())).toBe(SMALL.windowMs);
   });
 
-  it("never reports a retention window below the minimum retention", () => {
+  it("reports the minimum retention as the retention window if all its keys are younger than that", () => {
     expect(windowOf(full([5, 3, 0]))).toBe(SMALL.floorMs);
   });
 });

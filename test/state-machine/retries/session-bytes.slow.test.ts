@@ -44,7 +44,7 @@ beforeEach(() => {
 });
 
 describe("the responses that a client session stores for retries", () => {
-  it("are limited to 4 MiB plus one response, and a refused request runs once there is room", () => {
+  it("make the session refuse new requests once they exceed 4 MiB, until the client acknowledges a response", () => {
     expect(fill(1, 1)).toBe(10);
     expect(remembered()).toBeLessThan(LIMITS.sessionBytesMax + 510_000);
     expect(run(add("a"), place(1, 10, 1))).toMatchObject({ code: "IDEMPOTENCY_CAPACITY" });
@@ -74,7 +74,7 @@ describe("the responses that a client session stores for retries", () => {
     expect(run(add("a"), place(1, 1, 1))).toMatchObject({ kind: "done" });
   });
 
-  it("leave room for another request after the largest forwarded transaction", () => {
+  it("leave room for another request after a transaction with the maximum number of operations, whose response takes under 2 MiB", () => {
     run(set("a", INT64_MIN));
     const refused = add("a", INT64_MIN, { min: INT64_MIN + 1n, strict: true });
     run({ kind: "expire", key: "a", expiry: { at: 4e15 } });
@@ -85,11 +85,11 @@ describe("the responses that a client session stores for retries", () => {
     expect(run(largest, place(1, 3, 1))).toMatchObject({ kind: "done" });
   });
 
-  it("have no byte limit in entries of cluster version 3", () => {
+  it("may exceed the 4 MiB limit without a refusal in log entries of cluster version 3, which predates the limit", () => {
     for (let seq = 1; seq <= 12; seq++) expect(run(LARGE, place(1, seq, 1), 2).kind).toBe("done");
   });
 
-  it("are not read byte by byte when the session runs a later increment", () => {
+  it("are not read again when the session runs a later increment, so that a large stored response does not slow it down", () => {
     run(LARGE, place(1, 1, 1));
     const session = table.session(1);
     const response = session?.outcomes.get(1);

@@ -27,7 +27,7 @@ describe("a client session (which deduplicates retries by sequence number)", () 
     expect(table.counter("a")?.value).toBe(5n);
   });
 
-  it("replays a refusal, even if the command would succeed by now", () => {
+  it("returns the stored refusal to the retry of a refused command, even if the command would succeed by now", () => {
     const refused = apply(table, add("a", 5n, { max: 1n }), { once: place(1, 1) });
     expect(refused).toMatchObject({ code: "LIMIT_REACHED" });
     apply(table, add("a", -10n));
@@ -37,7 +37,7 @@ describe("a client session (which deduplicates retries by sequence number)", () 
     });
   });
 
-  it("accepts sequence numbers in any order", () => {
+  it("executes requests that arrive in the order 3, 1, 2 once each, and replays their outcomes for retries", () => {
     for (const seq of [3, 1, 2]) apply(table, add("a"), { once: place(1, seq, 1) });
     for (const seq of [1, 2, 3]) {
       expect(apply(table, add("a"), { once: place(1, seq, 1) })).toMatchObject({ replayed: true });
@@ -53,7 +53,7 @@ describe("a client session (which deduplicates retries by sequence number)", () 
     expect(seen(table)).toEqual(before);
   });
 
-  it("drops acknowledged outcomes, and refuses their sequence numbers instead of executing them again", () => {
+  it("drops an outcome once the client acknowledges it, and refuses a late retry with SESSION_EXPIRED instead of executing it again", () => {
     apply(table, add("a"), { once: place(1, 1) });
     apply(table, add("a"), { once: place(1, 2, 2) });
     expect([...(table.session(1)?.outcomes.keys() ?? [])]).toEqual([2]);
@@ -66,19 +66,19 @@ describe("a client session (which deduplicates retries by sequence number)", () 
     expect(seen(table)).toEqual(before);
   });
 
-  it("does not lower its first unanswered sequence number for a delayed request", () => {
+  it("keeps its acknowledged sequence number when a delayed request arrives with an older acknowledgement", () => {
     apply(table, add("a"), { once: place(1, 3, 3) });
     expect(apply(table, add("a"), { once: place(1, 4, 1) })).toMatchObject({ kind: "done" });
     expect(table.session(1)?.firstUnanswered).toBe(3);
   });
 
-  it("refuses a request whose sequence number is below the request's own first unanswered number", () => {
+  it("refuses a request with SESSION_EXPIRED if the request acknowledges the response to its own sequence number", () => {
     const before = seen(table);
     expect(apply(table, add("a"), { once: place(1, 1, 2) })).toMatchObject({ code: "SESSION_EXPIRED" });
     expect(seen(table)).toEqual(before);
   });
 
-  it("refuses a sequence number too far ahead of the first unanswered number, and accepts it later", () => {
+  it("refuses a sequence number too far ahead of the oldest unacknowledged request, and accepts it once that request is acknowledged", () => {
     const tooFar = 1 + SMALL.sessionPendingMax;
     const before = seen(table);
     expect(apply(table, add("a"), { once: place(1, tooFar, 1) })).toMatchObject({
@@ -92,12 +92,12 @@ describe("a client session (which deduplicates retries by sequence number)", () 
     });
   });
 
-  it("that never existed is refused", () => {
+  it("whose ID was never issued is refused with SESSION_EXPIRED, and its increment is not applied", () => {
     expect(apply(table, add("a"), { once: place(7, 1) })).toMatchObject({ code: "SESSION_EXPIRED" });
     expect(table.counter("a")).toBeUndefined();
   });
 
-  it("may be used in the entry that opens it", () => {
+  it("executes a request and replays its retry even in the same log entry that opens the session", () => {
     const items = [item(OPEN), item(add("a"), place(2, 1)), item(add("a"), place(2, 1))];
     expect(applyPayload(table, { elapsed: 0, items }, SMALL)).toMatchObject([
       { outcome: { session: 2 } },
@@ -172,7 +172,7 @@ describe("a full table of client sessions", () => {
     expect(table.totals()).toMatchObject({ sessions: 2, digest: table.digestOfRows() });
   });
 
-  it("evicts the least recently used session, counting uses in the same log entry", () => {
+  it("evicts the least recently used session for a new session, even if the other session's latest use is in the same log entry", () => {
     const items = [
       item(add("a"), place(1, 1)),
       item(OPEN),
@@ -188,7 +188,7 @@ describe("a full table of client sessions", () => {
     expect(table.totals()).toMatchObject({ sessions: 2, digest: table.digestOfRows() });
   });
 
-  it("evicts a session whose only recent request, in the same log entry, was refused", () => {
+  it("does not count a refused request as a use, so that its session is still evicted for a new session in the same log entry", () => {
     const items = [item(add("a"), place(1, 1, 2)), item(OPEN), item(add("a"), place(1, 1))];
     expect(applyPayload(table, { elapsed: 30, items }, SMALL)).toMatchObject([
       { outcome: { code: "SESSION_EXPIRED" } },
@@ -206,7 +206,7 @@ describe("a full table of client sessions", () => {
     expect([table.session(1), table.session(2)?.id]).toEqual([undefined, 2]);
   });
 
-  it("does not evict the session whose sequence number the openSession command itself carries", () => {
+  it("does not evict the oldest session for a new session if the request to open the new session was sent through the oldest", () => {
     expect(apply(table, OPEN, { once: place(1, 1), elapsed: 30 })).toMatchObject({ session: 3 });
     expect(apply(table, OPEN, { once: place(1, 1) })).toMatchObject({ session: 3, replayed: true });
     expect(table.totals()).toMatchObject({ sessions: 2, digest: table.digestOfRows() });

@@ -29,8 +29,8 @@ function send(tenant: string | undefined, operation: Operation, token?: Idempote
   return outcomeOf(applyPayload(table, payload, WIDE), ticketAt(0));
 }
 
-describe("an idempotency key", () => {
-  it("counts once for each tenant, and once for clients without a tenant", () => {
+describe("an idempotency key, which is private to a tenant (a group of API clients)", () => {
+  it("counts once for each of two tenants and a client without a tenant that all send it, and replays each sender's own outcome", () => {
     for (const replayed of [false, true]) {
       for (const [at, tenant] of ["acme", "globex", undefined].entries()) {
         const results = [{ value: BigInt(at + 1) }];
@@ -40,13 +40,13 @@ describe("an idempotency key", () => {
     expect(table.totals()).toMatchObject({ rememberedKeys: 3, digest: table.digestOfRows() });
   });
 
-  it("is refused as reused for a different request only within the same tenant", () => {
+  it("that is reused for a different request is refused within the same tenant, but accepted from another tenant", () => {
     send("acme", add("a"), keyed("k"));
     expect(send("globex", add("b"), keyed("k"))).toMatchObject({ kind: "done", replayed: false });
     expect(send("acme", add("b"), keyed("k"))).toMatchObject({ code: "IDEMPOTENCY_KEY_REUSED" });
   });
 
-  it("cannot be crafted to collide with the key of another tenant", () => {
+  it("that is crafted from another tenant's name and key is executed as a new request, and does not replay that tenant's outcome", () => {
     send("acme", add("a"), keyed("k"));
     expect(send("acm", add("a"), keyed("ek"))).toMatchObject({ replayed: false });
     const separators = ["", ...Array.from({ length: 128 }, (_, code) => String.fromCharCode(code))];
@@ -82,7 +82,7 @@ describe("a client session (which deduplicates retries by sequence number)", () 
     expect(send(owner, add("a"), place(1, 1))).toEqual({ ...first, replayed: true });
   });
 
-  it("has a row hash that depends on its tenant", () => {
+  it("has a different row hash in the state digest if only its tenant differs", () => {
     const row = { id: 1, usedAt: 0, firstUnanswered: 0, outcomes: new Map() };
     const rows = [row, { ...row, tenant: "acme" }, { ...row, tenant: "globex" }];
     expect(new Set(rows.map(sessionRowHash)).size).toBe(3);
@@ -90,7 +90,7 @@ describe("a client session (which deduplicates retries by sequence number)", () 
 });
 
 describe("a command", () => {
-  it("needs cluster version 4 only if a tenant sends it with an idempotency key or opens a session", () => {
+  it("requires cluster version 4 if a tenant sends it with an idempotency key or to open a session, and otherwise only version 2", () => {
     const commands: readonly Command[] = [command(add("a")), command(add("a"), keyed("k")), command(OPEN)];
     expect(commands.map((one) => commandVersion(withTenant(one, "acme")))).toEqual([2, 4, 4]);
     expect(commands.map(commandVersion)).toEqual([2, 2, 2]);

@@ -39,8 +39,8 @@ function expectAllDifferent(hashes: readonly number[]): void {
   expect(new Set(hashes).size).toBe(hashes.length);
 }
 
-describe("the hash of a row", () => {
-  it("matches the recorded values, which stored data and other nodes depend on", () => {
+describe("the hash of a row, from which the state digest is summed", () => {
+  it("equals the recorded constant for a sample row of each table, because stored data and other nodes depend on these values", () => {
     expect(COUNTERS.hash(COUNTER)).toMatchInlineSnapshot(`4473903094870314`);
     expect(COUNTERS.hash({ ...COUNTER, value: INT64_MIN })).toMatchInlineSnapshot(`44414722173859`);
     expect(idRowHash("a", "m")).toMatchInlineSnapshot(`2903497993848051`);
@@ -49,7 +49,7 @@ describe("the hash of a row", () => {
     expect(settingRowHash({ name: "s", value: "v" })).toMatchInlineSnapshot(`3822710605633438`);
   });
 
-  it("depends on a counter's key, revision and value, including the value's sign and high bits", () => {
+  it("changes if a counter's key, revision or value changes, even if only in the value's sign or high bits", () => {
     const values = [
       0n,
       5n,
@@ -68,11 +68,11 @@ describe("the hash of a row", () => {
     ]);
   });
 
-  it("depends on the counter key and the deduplication ID, and on the boundary between them", () => {
+  it("differs for deduplication ID rows whose counter key and ID are swapped, or split differently (ab + c, a + bc)", () => {
     expectAllDifferent([idRowHash("ab", "c"), idRowHash("a", "bc"), idRowHash("c", "ab")]);
   });
 
-  it("depends on every field of an outcome that is stored for an idempotency key", () => {
+  it("changes if any one field of an idempotency key's stored outcome changes", () => {
     expectAllDifferent([
       outcomeRowHash(OUTCOME),
       outcomeRowHash({ ...OUTCOME, key: "l" }),
@@ -83,7 +83,7 @@ describe("the hash of a row", () => {
     ]);
   });
 
-  it("depends on every field of a client session, but not on the order of its stored outcomes", () => {
+  it("changes if any field of a client session changes, but not if its stored outcomes are only reordered", () => {
     const [four, five] = [...SESSION.outcomes.values()] as [never, never];
     const turned = new Map([
       [5, five],
@@ -147,7 +147,7 @@ describe("the digest of the whole state", () => {
     expect(table.totals().digest).toBe(0);
   });
 
-  it("is 0 in an empty state, which has the default idempotency window and limits", () => {
+  it("is 0 in an empty state, and the default limits have their recorded values, such as a 10-minute idempotency window", () => {
     expect(EMPTY_TOTALS).toMatchObject({ digest: 0, idempotencyWindowMs: LIMITS.windowMs });
     expect(LIMITS).toEqual({
       windowMs: 600_000,

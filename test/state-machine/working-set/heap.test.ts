@@ -8,7 +8,7 @@ interface Node extends HeapNode {
 }
 
 describe("a heap", () => {
-  it("agrees with a sorted array after adds and removals of any node", () => {
+  it("always returns the smallest element first, as a sorted array does, after random insertions and removals of any element", () => {
     const anyRanks = fc.array(fc.nat(30), { minLength: 60, maxLength: 60 });
     const anySteps = fc.array(fc.nat(59), { maxLength: 300, size: "max" });
     fc.assert(

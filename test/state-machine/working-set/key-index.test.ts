@@ -11,8 +11,8 @@ function lookUp(index: KeyIndex, hash: number): number[] {
   return values.sort((a, b) => a - b);
 }
 
-describe("the index of keys", () => {
-  it("agrees with a Map after adds and removals in any order, even if hashes collide", () => {
+describe("KeyIndex, a hash table from key hashes to row numbers", () => {
+  it("finds the same values as a built-in Map after random insertions and removals, even if hashes collide", () => {
     // Hashes near 0 form clusters that wrap around the end of the table.
     const anyHash = fc.oneof(fc.integer({ min: -6, max: 6 }), fc.integer());
     const anyHashes = fc.array(anyHash, { minLength: 40, maxLength: 40 });
@@ -39,7 +39,7 @@ describe("the index of keys", () => {
     );
   });
 
-  it("grows, and keeps the newest keys while the oldest are removed", () => {
+  it("finds exactly the newest 3,000 of 20,000 inserted keys when the older keys are removed along the way", () => {
     const index = new KeyIndex(7);
     const hash = (serial: number): number => index.hash(`request-${serial}`);
     for (let serial = 1; serial <= 20_000; serial++) {
@@ -60,7 +60,7 @@ describe("the index of keys", () => {
     expect(new Set(hashes).size).toBeGreaterThan(19_990);
   });
 
-  it("refuses to remove a value that it does not have", () => {
+  it("throws when asked to remove a value that is not stored under the given hash", () => {
     const index = new KeyIndex(1);
     index.add(5, 1);
     expect(() => index.remove(5, 2)).toThrow("a removed key is in the index");

@@ -29,7 +29,7 @@ const anyStep = fc.record({
 });
 
 describe("table rows that are grouped under a counter key", () => {
-  it("keep their latest values through each step of a flush, and are listed and deleted in order", () => {
+  it("match a Map in lookups, sorted pages and deletions while random changes interleave with the steps of a flush to disk", () => {
     const property = fc.property(fc.array(anyStep, { maxLength: 60, size: "max" }), (steps) => {
       const disk = new MemoryDisk();
       const rows = NOTES.open(disk, EMPTY_TOTALS, { bytesMax: 0, seed: 1 });
@@ -68,7 +68,7 @@ describe("table rows that are grouped under a counter key", () => {
   });
 
   it.each(["delete", "deleteLowest"])(
-    "are not reread from disk for each page once %s has removed them, even before a flush",
+    "are not read from disk again by every later page query once %s() has removed them in memory",
     (kind) => {
       const disk = new MemoryDisk();
       const rows = NOTES.open(disk, EMPTY_TOTALS, { bytesMax: 0, seed: 1 });
@@ -93,9 +93,9 @@ describe("table rows that are grouped under a counter key", () => {
   );
 });
 
-describe("the order of unflushed IDs", () => {
+describe("the sorted index of row IDs that are not yet written to disk", () => {
   it.each([40, 1_000])(
-    "returns sorted pages of up to %i IDs with few existence checks, while IDs are added and removed",
+    "returns correctly sorted pages while up to %i IDs are added and removed, and checks under 30 IDs per page on average",
     (count) => {
       const random = new Prng(count);
       const anyId = (): string => `${random.between(1, count)}`;

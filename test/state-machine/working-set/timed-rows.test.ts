@@ -47,7 +47,7 @@ function open() {
 }
 
 describe("table rows that are sorted by timestamp", () => {
-  it("keep their order through each step of a flush", () => {
+  it("are returned oldest first while random insertions and deletions interleave with the steps of a flush to disk", () => {
     for (let seed = 1; seed <= cases(100); seed++) {
       const random = new Prng(seed);
       const { rows, advanceFlush } = open();
@@ -70,7 +70,7 @@ describe("table rows that are sorted by timestamp", () => {
     }
   });
 
-  it("are not read back from disk after a flush if they were deleted while the flush ran", () => {
+  it("are skipped without a reread if 400 of them were deleted during a flush to disk, so that the next query reads only one page", () => {
     const { rows, reads, advanceFlush } = open();
     for (let id = 1; id <= 500; id++) rows.put({ id, at: 9 });
     advanceFlush(3);

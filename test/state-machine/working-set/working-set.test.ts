@@ -45,8 +45,8 @@ function filled(): { readonly table: WorkingSet; readonly disk: CountingDisk } {
   return { table, disk };
 }
 
-describe("a cache with ten times more counters than fit in memory", () => {
-  it("stays within its limit, and returns the right values", () => {
+describe("the counter cache, with ten times more counters on disk than fit in it", () => {
+  it("stays within its byte limit under random increments and reads, and every read returns the counter's latest value", () => {
     const { table, disk } = filled();
     const random = new Prng(1);
     const values = new Map(KEYS.map((key) => [key, 1n]));
@@ -80,7 +80,7 @@ describe("a cache with ten times more counters than fit in memory", () => {
     expect(misses).toBe(0);
   });
 
-  it("evicts neither changed nor deleted counters until their flush has ended", () => {
+  it("keeps changed and deleted counters, even beyond its byte limit, until they have been flushed to disk", () => {
     const { table, disk } = filled();
     const expected: (bigint | undefined)[] = KEYS.map(() => 1n);
     const change = (from: number, to: number): void => {

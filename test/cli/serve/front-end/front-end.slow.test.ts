@@ -59,7 +59,7 @@ async function textOf(port: number, path: string, init: RequestInit = {}): Promi
 }
 
 describe("the thread that serves HTTP", () => {
-  it("serves the probes, status and metrics of a starting node, and passes reads and writes to it", async () => {
+  it("serves /livez, the status and /metrics while the node is still starting, and responds to reads and writes with NO_LEADER", async () => {
     const { port } = await opened();
     expect(await textOf(port, "/livez")).toBe("200 ok\n");
     expect(await textOf(port, "/readyz")).toBeMessage("readyz while starting", 503, "[-]started");
@@ -74,7 +74,7 @@ describe("the thread that serves HTTP", () => {
     expect(await textOf(port, "/metrics")).toMatch(/^raftally_log_lines_dropped_total 7$/m);
   });
 
-  it("reports a batch's size in memory for backpressure, not its smaller encoded size", async () => {
+  it("passes a batch of 1,000 increments to the node with its size in memory, not its smaller encoded size, for the limit on queued bytes", async () => {
     const service = openService();
     const bytes: number[] = [];
     service.writeBundle = (bundle, answer) => {
@@ -136,7 +136,7 @@ describe("the thread that serves HTTP", () => {
     expect(fatal).toEqual([new InvariantViolation("counts never fall")]);
   });
 
-  it("can be closed twice after it has exited on its own", async () => {
+  it("can be closed twice without an error or a hang after it has exited on its own", async () => {
     const fatal: Error[] = [];
     // Listens, as far as the main thread knows, and ends.
     const program = `const { parentPort } = require("node:worker_threads");
@@ -148,7 +148,7 @@ describe("the thread that serves HTTP", () => {
     await frontEnd.close(0);
   });
 
-  it("closes without waiting for the leader's response to a forwarded write", async () => {
+  it("shuts down and cuts the client's connection while a write that it forwarded still waits for the leader's response", async () => {
     const sockets: Socket[] = [];
     const leader = createServer((socket) => sockets.push(socket)).listen(0, "127.0.0.1");
     await once(leader, "listening");
@@ -201,7 +201,7 @@ describe("the health probes on a separate port", () => {
     );
   });
 
-  it("keep serving after accept errors", async () => {
+  it("still respond to /livez with 200 after accepting a connection has failed with EMFILE", async () => {
     const listen = vi.spyOn(Server.prototype, "listen");
     onTestFinished(() => listen.mockRestore());
     const port = await probes(() => 0);

@@ -37,7 +37,7 @@ it("batches the reads of one event-loop turn into one query, and gives each call
   expect(asked.slice(1).map((keys) => keys.length)).toEqual([256, 256, 88]);
 });
 
-it("passes a refusal or an exception to every caller in the batch", async () => {
+it("gives every caller of a batched read the same error if the batch's single query is refused or throws", async () => {
   const refusal: ReadResult = { kind: "failed", code: "READ_TIMEOUT", detail: "late", retryAfterMs: 500 };
   const refused = new ReadBatcher(combineGets, async () => refusal, setImmediate);
   expect(await Promise.all([refused.read("a"), refused.read("b")])).toEqual([refusal, refusal]);
@@ -46,7 +46,7 @@ it("passes a refusal or an exception to every caller in the batch", async () => 
 });
 
 it.for([true, false])(
-  "gives each batched limit check the result that it would get alone (response includes the cluster time: %s)",
+  "runs three concurrent limit checks as one query, and each gets the result that it would get alone (query has a timestamp: %s)",
   async (hasTime) => {
     const call = (policy: string, subject: string) => check({ policy, subject, cost: 2n });
     const operations = [

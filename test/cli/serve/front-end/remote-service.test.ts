@@ -24,7 +24,7 @@ it("sends the reads of one event-loop turn to the main thread as one message, so
   ]);
 });
 
-it("refuses only the write that needs a newer cluster version, until the node reports that version", async () => {
+it("refuses a write that needs a newer cluster version with UPGRADE_PENDING, passes other writes on, and accepts it after the upgrade", async () => {
   const { port1, port2 } = new MessageChannel();
   onTestFinished(() => port1.close());
   const view = { ...VIEW, clusterVersion: 1, upgradeAwaits: [nodeId("n3")] };

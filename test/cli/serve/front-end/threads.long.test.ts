@@ -74,7 +74,7 @@ async function serials(port: number, ca: string): Promise<ReadonlySet<string>> {
 }
 
 describe("several threads that serve HTTP", () => {
-  it("share the connections to one port", async () => {
+  it("each serve some of 64 connections to the same port", async () => {
     const { port } = await opened();
     const sent = vi.spyOn(Worker.prototype, "postMessage");
     onTestFinished(() => sent.mockRestore());
@@ -89,7 +89,7 @@ describe("several threads that serve HTTP", () => {
     expect((await ask(port, "/livez")).status).toBe(200);
   });
 
-  it("all load a new certificate, and report when it expires", async () => {
+  it("all serve the new TLS certificate after a renewal, and /metrics reports its expiry time", async () => {
     const authority = new Authority();
     const frontEnd = await opened({
       tls: { certificate: { ...authority.issue(), expiresMs: 5_000 }, only: false },
@@ -104,7 +104,7 @@ describe("several threads that serve HTTP", () => {
     expect(after).not.toEqual(before);
   });
 
-  it("enforce one shared rate limit for a client", async () => {
+  it("together serve only 20 of a client's 64 requests under a rate limit of 20, and respond with 429 to the rest", async () => {
     const { port } = await opened({ api: { rateLimit: { requests: 20, seconds: 3_600 } } });
     const answers = await askOften(port, "/v1/cluster");
     expect(answers.filter(({ status }) => status === 200)).toHaveLength(20);
@@ -127,7 +127,7 @@ describe("several threads that serve HTTP", () => {
     expect(new Set(writers).size).toBe(1);
   });
 
-  it("share one limit of 256 event streams", async () => {
+  it("together accept 256 event streams, and refuse further streams with 503", async () => {
     const { port } = await opened();
     const gone = new AbortController();
     onTestFinished(() => gone.abort());
