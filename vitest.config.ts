@@ -33,8 +33,8 @@ function project(tier: Tier): TestProjectInlineConfiguration {
       // Test files share a process and its loaded modules, which cuts the time to a sixth. No test may keep state in a
       // module or replace one.
       isolate: false,
-      // These limits only detect hangs. On a busy machine, a test of one minute can take more than three.
-      testTimeout: 400_000,
+      // These limits only detect hangs. Beside tests that start clusters, a test may get only a quarter of a core.
+      testTimeout: tier === "long" ? 1_200_000 : 400_000,
       hookTimeout: 120_000,
       expect: { poll: { timeout: 60_000 } },
       allowOnly: false,
