@@ -113,6 +113,12 @@ describe("a mass expiry in a simulated cluster with a round trip of 100 ms", { t
     expect(waitsMs[waitsMs.length >> 1] ?? 0).toBeLessThan(roundTripMs + 25);
   });
 
+  it("proposes writes during an apply of expiries, because their entry takes longer to commit than the apply", () => {
+    const { entries, waitsMs } = simulate({ due: { holds: 10_000 }, roundTripMs });
+    // A leader that waits for each apply has about one entry for two requests.
+    expect(entries / waitsMs.length).toBeGreaterThan(0.65);
+  });
+
   it("removes 6,000 expired counters within 1.2 s, because it does not wait for each batch to commit", () => {
     expect(simulate({ due: { counters: 6_000 }, roundTripMs }).drainMs).toBeLessThan(1_200);
   });
