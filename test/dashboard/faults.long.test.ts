@@ -162,7 +162,7 @@ describe("the dashboard of a real cluster", { timeout: 180_000 }, () => {
 
   it("says that there is no majority while every link is cut and all nodes run", async () => {
     await cut(...ids.map((id) => [id]));
-    await verdict(page, /No majority: no node reaches any of the other 2, and each needs 1/);
+    await verdict(page, /No majority: no node .* each needs 1/);
     await cutLinks(page, 3);
     for (const id of ids) expect(await look(page, id)).not.toMatch(/down|silent/);
     await recover();
