@@ -7,12 +7,13 @@ import multiprocessing
 import os
 import socket
 import sqlite3
+import sys
 from collections import defaultdict
 from collections.abc import Callable
 from contextlib import ExitStack, closing, nullcontext
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from tempfile import TemporaryDirectory
-from types import ModuleType
+from types import ModuleType, SimpleNamespace
 from typing import Any
 
 import httpx
@@ -22,6 +23,7 @@ from raftally import AsyncClient, Client, OutcomeUnknown
 from raftally.testing import Node
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+linux_only = pytest.mark.skipif(sys.platform != "linux", reason="only Linux shows that a channel was idle")
 
 POOL: Any = ModuleType("pool")
 
@@ -97,6 +99,7 @@ class Oneshot(httpx.BaseTransport):
             return httpx.Response(response.status_code, content=response.read())
 
 
+@linux_only
 def test_a_stateless_transport_crosses_a_fork() -> None:
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
@@ -310,6 +313,72 @@ def test_a_bare_descriptor_that_carried_a_request_does_not_cross_a_fork(kind: st
         finally:
             for descriptor in pool:
                 os.close(descriptor)
+
+
+def open_channel(kind: str) -> tuple[int, int]:
+    """Returns bare descriptors. The first one reads what the second one writes."""
+    if kind == "pipe":
+        return os.pipe()
+    near, far = socket.socketpair(type=socket.SOCK_DGRAM if kind == "datagram pair" else socket.SOCK_STREAM)
+    return near.detach(), far.detach()
+
+
+@pytest.mark.parametrize("kind", ["pipe", "socket pair", "datagram pair"])
+@pytest.mark.parametrize("situation", ["opened before", "opened later", "crowded", "gevent", "macOS"])
+def test_a_bare_channel_to_a_helper_does_not_cross_a_fork(
+    monkeypatch: pytest.MonkeyPatch, kind: str, situation: str
+) -> None:
+    if situation == "crowded":
+        monkeypatch.setattr("raftally._transports.MEASURED_DESCRIPTORS_MAX", 0)
+    if situation == "gevent":
+        monkeypatch.delattr("select.epoll", raising=False)
+    if situation == "macOS":
+        monkeypatch.setattr("raftally._traffic.sys", SimpleNamespace(platform="darwin"))
+        monkeypatch.setattr("raftally._traffic.count_writes", lambda: None)
+    ends = [] if situation in ("opened later", "crowded") else list(open_channel(kind))
+    calls = itertools.count(1)
+
+    class Native(httpx.BaseTransport):
+        def handle_request(self, request: httpx.Request) -> httpx.Response:
+            if next(calls) == 1:
+                return httpx.Response(200, json={})
+            ends.extend(() if ends else open_channel(kind))
+            os.write(ends[1], b"{}")
+            return httpx.Response(200, content=os.read(ends[0], 2))
+
+    def read() -> None:
+        with pytest.raises(RuntimeError, match="before a fork"):
+            client.request("GET", "/v1/top")
+
+    client = Client("http://127.0.0.1:1", transport=Native())
+    try:
+        for _ in range(2):
+            client.request("GET", "/v1/top")
+        fork(read)
+    finally:
+        for descriptor in ends:
+            os.close(descriptor)
+
+
+@linux_only
+@pytest.mark.parametrize("kind", ["pipe", "socket pair", "datagram pair"])
+def test_a_stateless_transport_crosses_a_fork_beside_an_idle_channel(kind: str) -> None:
+    """A server such as uWSGI opens its own channels before it loads the application."""
+
+    class Stateless(httpx.BaseTransport):
+        def handle_request(self, request: httpx.Request) -> httpx.Response:
+            return httpx.Response(200, json={})
+
+    client = Client("http://127.0.0.1:1", transport=Stateless())
+    ends = open_channel(kind)
+    try:
+        for _ in range(2):
+            os.write(ends[1], b"ping")
+            client.request("GET", "/v1/top")
+        fork(lambda: client.request("GET", "/v1/top"))
+    finally:
+        for descriptor in ends:
+            os.close(descriptor)
 
 
 def test_a_transport_runs_in_the_thread_of_its_caller(node: Node, name: str) -> None:

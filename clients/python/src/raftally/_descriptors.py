@@ -37,6 +37,22 @@ def list_descriptors() -> set[str]:
     return names - {str(free)}
 
 
+def list_channels(descriptors: Iterable[str]) -> dict[int, os.stat_result]:
+    """Returns the sockets and pipes from which a response could be read, other than the standard streams."""
+    statuses = {}
+    for descriptor in {0, 1, 2, *map(int, descriptors)}:
+        with suppress(OSError):
+            mode = (status := os.fstat(descriptor)).st_mode
+            if stat.S_ISFIFO(mode) and descriptor > 2:
+                # This fails at a pipe's write end.
+                os.read(descriptor, 0)
+            if stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode):
+                statuses[descriptor] = status
+    # A program may have copies of the standard streams.
+    standard = {statuses[descriptor].st_ino for descriptor in (0, 1, 2) if descriptor in statuses}
+    return {descriptor: status for descriptor, status in statuses.items() if status.st_ino not in standard}
+
+
 def list_sockets(descriptors: Iterable[str]) -> set[Socket]:
     """Returns the stream sockets that have a remote address, other than the standard streams."""
     sockets = set()

@@ -3,17 +3,19 @@
 import asyncio
 import os
 import re
-import sys
-from typing import Any, NamedTuple
+from typing import Any
 from urllib.request import getproxies
 from weakref import WeakSet
 
 import httpx
 
-from ._descriptors import Socket, holds_channel, list_descriptors, list_sockets
+from ._descriptors import holds_channel, list_channels, list_descriptors, list_sockets
 from ._retries import NEVER_SENT, Reply
+from ._traffic import Traffic
 
 Owner = tuple[int, asyncio.AbstractEventLoop]
+# Taken before an attempt. A set of descriptors detects only the connections that the attempt opens.
+Snapshot = Traffic | set[str]
 
 FOREIGN_LOOP = (
     "the transport has connections of another event loop or process; "
@@ -26,13 +28,6 @@ MEASURED_DESCRIPTORS_MAX = 40
 
 # The connections of clients without a custom transport, which no transport can share.
 own_streams: WeakSet[Any] = WeakSet()
-
-
-class Snapshot(NamedTuple):
-    """Taken before an attempt. With `sockets`, an old connection that the attempt uses is detected too."""
-
-    descriptors: set[str]
-    sockets: set[Socket] | None
 
 
 def find_owner() -> Owner:
@@ -60,6 +55,8 @@ class Connections:
         # Where its hidden connections may lead: to a node, or to a peer that an attempt may have sent to.
         self._node_urls: set[str] = set()
         self._peers: set[Any] = set()
+        self._inodes: dict[int, int] = {}
+        self._is_measured = False
         self._is_crowded = False
         self._has_unwatched_attempt = False
 
@@ -69,13 +66,14 @@ class Connections:
         is_known = self._is_local or (self._is_revealing and self._opaque_pid is None)
         # A mock's handler, or another task of the event loop, may use the application's database meanwhile.
         is_measured = is_blocking and not self._is_mock
-        if is_known or self._is_crowded or (is_measured and sys.platform != "linux"):
+        self._is_measured |= is_measured
+        if is_known or self._is_crowded:
             return None
         descriptors = list_descriptors()
         self._is_crowded = len(descriptors) > (
             MEASURED_DESCRIPTORS_MAX if is_measured else WATCHED_DESCRIPTORS_MAX
         )
-        return Snapshot(descriptors, list_sockets(descriptors) if is_measured else None)
+        return Traffic(descriptors) if is_measured else descriptors
 
     def end_attempt(self, node_url: str, reply: Reply, before: Snapshot | None) -> None:
         if self._is_local or isinstance(reply, NEVER_SENT):
@@ -94,13 +92,12 @@ class Connections:
         self._node_urls.add(node_url)
         if before is None:
             self._has_unwatched_attempt = True
-            return
-        if before.sockets is None:
-            used = list_sockets(list_descriptors() - before.descriptors)
+        elif isinstance(before, Traffic):
+            used = before.finish()
+            self._peers |= used.peers
+            self._inodes |= used.inodes
         else:
-            after = list_sockets(list_descriptors())
-            used = (before.sockets ^ after) | {socket for socket in after if socket.sent_segments is None}
-        self._peers |= {socket.peer for socket in used}
+            self._peers |= {socket.peer for socket in list_sockets(list_descriptors() - before)}
 
     def add_stream(self, stream: Any) -> None:
         self._is_revealing = True
@@ -152,8 +149,11 @@ class Connections:
         # A mock has the URL of a node without connecting to it.
         if self._is_mock:
             return not self._peers.isdisjoint(peers)
+        inodes = {status.st_ino for status in list_channels(descriptors).values()}
         if self._has_unwatched_attempt:
-            return bool(peers)
+            return bool(inodes if self._is_measured else peers)
+        if not inodes.isdisjoint(self._inodes.values()):
+            return True
         proxies = [url for scheme, url in getproxies().items() if scheme != "no"]
         ports = set(map(find_port, [*self._node_urls, *proxies]))
         return any(peer in self._peers or (isinstance(peer, tuple) and peer[1] in ports) for peer in peers)
