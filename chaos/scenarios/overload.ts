@@ -11,8 +11,8 @@ import { onNodes, type ScenarioContext } from "./setup.ts";
 
 const ROUTES: readonly Route[] = ["increment", "forwarded", "check", "redis"];
 /** Each level raises the requests a second, and lowers the share of the time in which the nodes run. */
-const RATE = { first: 50, growth: 1.35, max: 4_000 } as const;
-const SHARE = { decline: 0.85, min: 0.1 } as const;
+const RATE = { first: 50, growth: 1.35, max: 1_000 } as const;
+const SHARE = { decline: 0.85, min: 0.02 } as const;
 /** A pause is much shorter than an election timeout. */
 const CYCLE_MS = 50;
 /** The level rises each second until the node sheds, so that the flood fits the speed of the machine. */
@@ -41,6 +41,11 @@ async function applyLevel(cluster: ProcessCluster, flood: Flood, level: number):
   await Promise.all([flood.offer(rateAt(level), 1), slow()]);
 }
 
+async function applyOverload(cluster: ProcessCluster, flood: Flood, level: number): Promise<void> {
+  flood.burst();
+  await applyLevel(cluster, flood, level);
+}
+
 /** The sum of a metric over all nodes. */
 async function readMetric({ urls }: ProcessCluster, name: string): Promise<number> {
   const read = async (url: string): Promise<number> => {
@@ -55,8 +60,8 @@ async function readMetric({ urls }: ProcessCluster, name: string): Promise<numbe
 /** Returns the highest level. */
 async function raiseUntilShed(cluster: ProcessCluster, flood: Flood): Promise<number> {
   let level = 0;
-  while (level < LEVEL_MAX && flood.count("shed") < SHED_MIN) await applyLevel(cluster, flood, ++level);
-  for (let second = 0; second < SHEDDING_SECONDS; second++) await applyLevel(cluster, flood, level);
+  while (level < LEVEL_MAX && flood.count("shed") < SHED_MIN) await applyOverload(cluster, flood, ++level);
+  for (let second = 0; second < SHEDDING_SECONDS; second++) await applyOverload(cluster, flood, level);
   return level;
 }
 
@@ -80,7 +85,7 @@ async function inspectDuringFlood(
     isReading = false;
   });
   const flooding = async (): Promise<void> => {
-    while (isReading) await applyLevel(cluster, flood, level);
+    while (isReading) await applyOverload(cluster, flood, level);
   };
   await Promise.all([reading, flooding()]);
 }

@@ -1,6 +1,9 @@
 /**
  * Callers that arrive at a given rate, never retry, and close their connection at their timeout. Each request increments a
  * counter of its own, so the final counters show exactly which requests were applied.
+ *
+ * A shedding node leaves most new connections to time out in the operating system. So a pool of patient callers, which keep their
+ * connections, provokes the refusals.
  */
 
 import { Agent, request } from "node:http";
@@ -11,6 +14,7 @@ import type { Node } from "../cluster/target.ts";
 import { RedisConnection } from "./redis-connection.ts";
 
 const TIMEOUT_MS = 1_000;
+const POOL = { size: 2_000, timeoutMs: 10_000 } as const;
 const TICK_MS = 10;
 /** The prefix of the counters, and the policy of the checks. */
 export const FLOOD = "flood";
@@ -19,12 +23,24 @@ export const FLOOD = "flood";
 export type Outcome = "served" | "shed" | "unknown";
 export type Route = "increment" | "forwarded" | "check" | "redis";
 
+/** Callers that share a timeout and their idle connections. */
+interface Callers {
+  readonly timeoutMs: number;
+  readonly agent: Agent;
+  readonly idle: RedisConnection[];
+  readonly pending: Set<Promise<void>>;
+}
+
+function createCallers(timeoutMs: number): Callers {
+  const agent = new Agent({ keepAlive: true, maxFreeSockets: Number.POSITIVE_INFINITY });
+  return { timeoutMs, agent, idle: [], pending: new Set() };
+}
+
 export class Flood {
   /** The outcome of each request, by its number. */
   readonly #outcomes: Outcome[] = [];
-  readonly #agent: Agent = new Agent({ keepAlive: true, maxFreeSockets: Number.POSITIVE_INFINITY });
-  readonly #idle: RedisConnection[] = [];
-  readonly #pending: Set<Promise<void>> = new Set();
+  readonly #arriving: Callers = createCallers(TIMEOUT_MS);
+  readonly #pool: Callers = createCallers(POOL.timeoutMs);
   readonly #route: Route;
   readonly #node: Required<Node>;
 
@@ -42,18 +58,25 @@ export class Flood {
   async offer(rate: number, seconds: number): Promise<void> {
     const startMs = performance.now();
     for (let begun = 0, elapsed = 0; elapsed < seconds; elapsed = (performance.now() - startMs) / 1_000) {
-      for (; begun < rate * elapsed; begun++) this.#begin();
+      for (; begun < rate * elapsed; begun++) this.#begin(this.#arriving);
       await sleep(TICK_MS);
     }
   }
 
+  /** Begins a request for each caller of the pool that has none in progress. */
+  burst(): void {
+    while (this.#pool.pending.size < POOL.size) this.#begin(this.#pool);
+  }
+
   async drain(): Promise<void> {
-    await Promise.all(this.#pending);
+    await Promise.all([...this.#arriving.pending, ...this.#pool.pending]);
   }
 
   close(): void {
-    this.#agent.destroy();
-    for (const { socket } of this.#idle.splice(0)) socket.destroy();
+    for (const { agent, idle } of [this.#arriving, this.#pool]) {
+      agent.destroy();
+      for (const { socket } of idle.splice(0)) socket.destroy();
+    }
   }
 
   /** @throws {Error} unless every served request has counted once, no shed request has counted, and no request has counted twice */
@@ -68,34 +91,35 @@ export class Flood {
     }
   }
 
-  #begin(): void {
+  #begin(callers: Callers): void {
     const at = this.#outcomes.push("unknown") - 1;
     const name = `${this.#route}-${at}`;
-    const sent = (this.#route === "redis" ? this.#sendRedis(name) : this.#sendHttp(name)).then((outcome) => {
+    const sending = this.#route === "redis" ? this.#sendRedis(name, callers) : this.#sendHttp(name, callers);
+    const sent = sending.then((outcome) => {
       this.#outcomes[at] = outcome;
-      this.#pending.delete(sent);
+      callers.pending.delete(sent);
     });
-    this.#pending.add(sent);
+    callers.pending.add(sent);
   }
 
-  async #sendRedis(name: string): Promise<Outcome> {
-    const connection = this.#idle.pop() ?? new RedisConnection(this.#node.redisPort);
-    const timer = setTimeout(() => connection.socket.destroy(), TIMEOUT_MS);
+  async #sendRedis(name: string, { idle, timeoutMs }: Callers): Promise<Outcome> {
+    const connection = idle.pop() ?? new RedisConnection(this.#node.redisPort);
+    const timer = setTimeout(() => connection.socket.destroy(), timeoutMs);
     const reply = await connection.ask("INCR", `${FLOOD}:${name}`);
     clearTimeout(timer);
-    if (connection.socket.writable) this.#idle.push(connection);
+    if (connection.socket.writable) idle.push(connection);
     if (reply.startsWith("-OVERLOADED ")) return "shed";
     return reply.startsWith(":") ? "served" : "unknown";
   }
 
-  #sendHttp(name: string): Promise<Outcome> {
+  #sendHttp(name: string, { agent, timeoutMs }: Callers): Promise<Outcome> {
     const isCheck = this.#route === "check";
     const path = isCheck ? "/v1/limit" : `/v1/counters/${FLOOD}:${name}/increment`;
     const refusal = isCheck ? "TOO_MANY_REQUESTS" : "OVERLOADED";
     // Requests are still served if the leader changes.
     const headers = { "Content-Type": "application/json", Prefer: "forward" };
-    const sent = request(this.#node.url + path, { method: "POST", agent: this.#agent, headers });
-    const timer = setTimeout(() => sent.destroy(), TIMEOUT_MS);
+    const sent = request(this.#node.url + path, { method: "POST", agent, headers });
+    const timer = setTimeout(() => sent.destroy(), timeoutMs);
     return new Promise<Outcome>((resolve) => {
       sent.on("error", () => resolve("unknown"));
       sent.on("response", async (response) => {
