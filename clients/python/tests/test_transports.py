@@ -3,6 +3,7 @@
 import asyncio
 import http.client
 import itertools
+import logging
 import multiprocessing
 import os
 import socket
@@ -15,6 +16,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from tempfile import TemporaryDirectory
 from types import ModuleType, SimpleNamespace
 from typing import Any
+from unittest.mock import mock_open, patch
 
 import httpx
 import pytest
@@ -256,7 +258,7 @@ def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
         os.write(descriptors[0], b"SELECT 1")
     monkeypatch.setenv("http_proxy", node.url if kind == "proxy variable" else "")
     if kind == "crowded":
-        monkeypatch.setattr("raftally._transports.MEASURED_DESCRIPTORS_MAX", 0)
+        monkeypatch.setattr("raftally._transports.MEASURED_CHANNELS_MAX", -1)
     url, calls = node.url, itertools.count(1)
 
     class Native(httpx.BaseTransport):
@@ -315,6 +317,11 @@ def test_a_bare_descriptor_that_carried_a_request_does_not_cross_a_fork(kind: st
                 os.close(descriptor)
 
 
+class Stateless(httpx.BaseTransport):
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        return httpx.Response(200, json={})
+
+
 def open_channel(kind: str) -> tuple[int, int]:
     """Returns bare descriptors. The first one reads what the second one writes."""
     if kind == "pipe":
@@ -324,13 +331,16 @@ def open_channel(kind: str) -> tuple[int, int]:
 
 
 @pytest.mark.parametrize("kind", ["pipe", "socket pair", "datagram pair"])
-@pytest.mark.parametrize("situation", ["opened before", "opened later", "crowded", "gevent", "macOS"])
+@pytest.mark.parametrize(
+    "situation", ["opened before", "opened later", "replaced", "crowded", "no epoll", "macOS"]
+)
 def test_a_bare_channel_to_a_helper_does_not_cross_a_fork(
     monkeypatch: pytest.MonkeyPatch, kind: str, situation: str
 ) -> None:
     if situation == "crowded":
-        monkeypatch.setattr("raftally._transports.MEASURED_DESCRIPTORS_MAX", 0)
-    if situation == "gevent":
+        monkeypatch.setattr("raftally._transports.MEASURED_CHANNELS_MAX", -1)
+    if situation == "no epoll":
+        monkeypatch.delitem(sys.modules, "gevent.monkey", raising=False)
         monkeypatch.delattr("select.epoll", raising=False)
     if situation == "macOS":
         monkeypatch.setattr("raftally._traffic.sys", SimpleNamespace(platform="darwin"))
@@ -354,6 +364,10 @@ def test_a_bare_channel_to_a_helper_does_not_cross_a_fork(
     try:
         for _ in range(2):
             client.request("GET", "/v1/top")
+        if situation == "replaced":
+            ends.extend(open_channel(kind))
+            os.close(ends.pop(0))
+            os.close(ends.pop(0))
         fork(read)
     finally:
         for descriptor in ends:
@@ -362,23 +376,56 @@ def test_a_bare_channel_to_a_helper_does_not_cross_a_fork(
 
 @linux_only
 @pytest.mark.parametrize("kind", ["pipe", "socket pair", "datagram pair"])
-def test_a_stateless_transport_crosses_a_fork_beside_an_idle_channel(kind: str) -> None:
-    """A server such as uWSGI opens its own channels before it loads the application."""
+def test_a_stateless_transport_crosses_a_fork_beside_an_unrelated_channel(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, kind: str
+) -> None:
+    """The channel carries the log lines of httpx, and the application has replaced `open`."""
 
-    class Stateless(httpx.BaseTransport):
-        def handle_request(self, request: httpx.Request) -> httpx.Response:
-            return httpx.Response(200, json={})
+    def log(record: logging.LogRecord) -> bool:
+        return os.write(ends[1], b"log") > 0
 
+    caplog.set_level(logging.INFO, "httpx")
+    monkeypatch.setattr(logging.getLogger("httpx"), "filters", [log])
     client = Client("http://127.0.0.1:1", transport=Stateless())
     ends = open_channel(kind)
     try:
-        for _ in range(2):
-            os.write(ends[1], b"ping")
-            client.request("GET", "/v1/top")
+        with patch("builtins.open", mock_open(read_data="key: value")):
+            for _ in range(2):
+                client.request("GET", "/v1/top")
         fork(lambda: client.request("GET", "/v1/top"))
     finally:
         for descriptor in ends:
             os.close(descriptor)
+
+
+def test_a_failing_transport_leaves_no_descriptor_open() -> None:
+    class Failing(httpx.BaseTransport):
+        def handle_request(self, request: httpx.Request) -> httpx.Response:
+            raise ValueError("broken")
+
+    client = Client("http://127.0.0.1:1", transport=Failing())
+    before = set(os.listdir("/dev/fd"))
+    # An application may keep the exception, and thereby its frames.
+    with pytest.raises(ValueError, match="broken") as kept:
+        client.request("GET", "/v1/top")
+    assert len(os.listdir("/dev/fd")) <= len(before), kept
+
+
+def test_a_connection_that_another_thread_opens_after_a_fork_is_no_reason_to_refuse(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    checks = itertools.count()
+
+    def hides_connections(connections: object) -> bool:
+        """During the first check, another call passes its own check and connects."""
+        if is_first := next(checks) == 0:
+            client.request("GET", "/v1/top")
+        return is_first
+
+    client = Client("http://127.0.0.1:1", transport=Stateless())
+    client.request("GET", "/v1/top")
+    monkeypatch.setattr("raftally._transports.Connections._may_hide_connections", hides_connections)
+    fork(lambda: client.request("GET", "/v1/top"))
 
 
 def test_a_transport_runs_in_the_thread_of_its_caller(node: Node, name: str) -> None:

@@ -44,7 +44,7 @@ def list_channels(descriptors: Iterable[str]) -> dict[int, os.stat_result]:
         with suppress(OSError):
             mode = (status := os.fstat(descriptor)).st_mode
             if stat.S_ISFIFO(mode) and descriptor > 2:
-                # This fails at a pipe's write end.
+                # An empty read fails on a pipe's write end, which cannot carry a response.
                 os.read(descriptor, 0)
             if stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode):
                 statuses[descriptor] = status
@@ -53,7 +53,7 @@ def list_channels(descriptors: Iterable[str]) -> dict[int, os.stat_result]:
     return {descriptor: status for descriptor, status in statuses.items() if status.st_ino not in standard}
 
 
-def list_sockets(descriptors: Iterable[str]) -> set[Socket]:
+def list_sockets(descriptors: Iterable[str | int]) -> set[Socket]:
     """Returns the stream sockets that have a remote address, other than the standard streams."""
     sockets = set()
     for descriptor in map(int, descriptors):
@@ -86,7 +86,7 @@ def count_sent_segments(socket: _socket.socket) -> int | None:
 
 
 def holds_channel(roots: list[Any], ignored: type) -> bool:
-    """Whether the objects refer to a connected socket or a pipe, other than the standard streams."""
+    """Whether the objects refer to a connected socket, or to a pipe other than the standard streams."""
     seen: dict[int, Any] = {}
     for _ in range(REFERENCES_DEPTH_MAX):
         level = {id(item): item for item in roots if id(item) not in seen}
@@ -122,4 +122,4 @@ def is_channel(item: Any) -> bool:
             item.getpeername()
     except (OSError, ValueError):
         return False
-    return descriptor > 2 and (stat.S_ISSOCK(mode) or stat.S_ISFIFO(mode))
+    return (descriptor > 2 or kind is not io.FileIO) and (stat.S_ISSOCK(mode) or stat.S_ISFIFO(mode))

@@ -1,8 +1,10 @@
 """Detects the sockets and pipes that a blocking transport uses, even if no Python object wraps them."""
 
+import os
 import select
 import stat
 import sys
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -13,44 +15,48 @@ class Used(NamedTuple):
     peers: set[Any]
     # The inode of each descriptor. A pipe or a socket pair has no address.
     inodes: dict[int, int]
+    # Whether one of these was open before the request, so that the transport may keep and replace it.
+    has_old_inode: bool
 
 
 class Traffic:
-    """Watches one attempt. A socket or pipe counts as used, unless the system shows that it was idle."""
+    """Watches one request. A socket or pipe counts as used, unless the system shows that it was idle."""
 
-    def __init__(self, descriptors: set[str]) -> None:
-        self._channels = list_channels(descriptors)
-        self._sockets = list_linux_sockets(descriptors)
+    def __init__(self, channels: dict[int, os.stat_result]) -> None:
+        self._channels = channels
+        self._sockets = list_linux_sockets(channels)
         has_pipe = any(stat.S_ISFIFO(status.st_mode) for status in self._channels.values())
         self._writes = count_writes() if has_pipe else None
         self._poller: Any = None
-        # gevent removes `epoll`.
-        if sys.platform == "linux" and hasattr(select, "epoll"):
-            with suppress(OSError):
-                poller = select.epoll()
+        if sys.platform == "linux":
+            with suppress(OSError, AttributeError):
+                # gevent removes `epoll` from its module.
+                monkey = sys.modules.get("gevent.monkey")
+                poller = monkey.get_original("select", "epoll")() if monkey else select.epoll()
                 for descriptor, status in self._channels.items():
                     if stat.S_ISSOCK(status.st_mode):
-                        # A socket is writable, so it reports each arrival even after its data was read.
+                        # With EPOLLOUT, epoll reports an arrival even after its data was read.
                         poller.register(descriptor, select.EPOLLIN | select.EPOLLOUT | select.EPOLLET)
                 poller.poll(0)
                 self._poller = poller
 
     def finish(self) -> Used:
         idle = self._list_idle_inodes()
-        descriptors = list_descriptors()
-        sockets = list_linux_sockets(descriptors)
+        channels = list_channels(list_descriptors())
+        sockets = list_linux_sockets(channels)
         # A count of sent segments also shows a request that had no response, and ignores a server's messages.
         counted = {socket.inode for socket in sockets if socket.sent_segments is not None}
         inodes = {
             descriptor: status.st_ino
-            for descriptor, status in list_channels(descriptors).items()
+            for descriptor, status in channels.items()
             if status.st_ino not in idle | counted
         }
         used = (self._sockets ^ sockets) | {socket for socket in sockets if socket.inode in inodes.values()}
-        return Used({socket.peer for socket in used}, inodes)
+        has_old_inode = any(status.st_ino in inodes.values() for status in self._channels.values())
+        return Used({socket.peer for socket in used}, inodes, has_old_inode)
 
     def _list_idle_inodes(self) -> set[int]:
-        # A pipe shows no past traffic, but a request in a pipe needs a call of write(2).
+        # A pipe shows no past traffic, but sending a request through it calls write(2).
         idle_kinds = {stat.S_IFIFO} if self._writes is not None and self._writes == count_writes() else set()
         active = {}
         if self._poller:
@@ -64,15 +70,20 @@ class Traffic:
         }
 
 
-def list_linux_sockets(descriptors: set[str]) -> set[Socket]:
-    """Elsewhere, reading a socket's address can briefly make it non-blocking for the thread that uses it."""
+def list_linux_sockets(descriptors: Iterable[int]) -> set[Socket]:
+    """On other systems, reading a socket's address can briefly make it non-blocking for another thread."""
     return list_sockets(descriptors) if sys.platform == "linux" else set()
 
 
 def count_writes() -> int | None:
     """The calls of write(2), but not of send(2), by all threads. None if the system has no count."""
-    with suppress(OSError, KeyError, ValueError), open("/proc/self/io", "rb") as file:
-        counts = dict(line.split(b":") for line in file)
+    with suppress(OSError, KeyError, ValueError):
+        # An application's test may have replaced `open`.
+        descriptor = os.open("/proc/self/io", os.O_RDONLY)
+        try:
+            counts = dict(line.split(b":") for line in os.read(descriptor, 4096).splitlines())
+        finally:
+            os.close(descriptor)
         # Every process has read its modules, but an emulated kernel may leave the counts at 0.
         return int(counts[b"syscw"]) if int(counts[b"syscr"]) else None
     return None

@@ -3,6 +3,8 @@
 import asyncio
 import os
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 from urllib.request import getproxies
 from weakref import WeakSet
@@ -14,17 +16,15 @@ from ._retries import NEVER_SENT, Reply
 from ._traffic import Traffic
 
 Owner = tuple[int, asyncio.AbstractEventLoop]
-# Taken before an attempt. A set of descriptors detects only the connections that the attempt opens.
-Snapshot = Traffic | set[str]
 
 FOREIGN_LOOP = (
     "the transport has connections of another event loop or process; "
     "create a transport for each loop, or await aclose() before a loop ends"
 )
 
-# Listing more descriptors for each attempt, or reading their traffic counts, would slow a busy server down.
+# Listing more descriptors for each attempt, or measuring more sockets and pipes, would slow a server down.
 WATCHED_DESCRIPTORS_MAX = 256
-MEASURED_DESCRIPTORS_MAX = 40
+MEASURED_CHANNELS_MAX = 40
 
 # The connections of clients without a custom transport, which no transport can share.
 own_streams: WeakSet[Any] = WeakSet()
@@ -56,26 +56,38 @@ class Connections:
         self._node_urls: set[str] = set()
         self._peers: set[Any] = set()
         self._inodes: dict[int, int] = {}
-        self._is_measured = False
+        self._may_use_any_channel = False
         self._is_crowded = False
         self._has_unwatched_attempt = False
 
-    def begin_attempt(self, *, is_blocking: bool) -> Snapshot | None:
-        """Returns the argument for `end_attempt`."""
+    @contextmanager
+    def watch(self, *, is_blocking: bool) -> Iterator[None]:
+        """Surrounds each call of the transport, and records the connections that it may have used."""
         self._close_inherited()
         is_known = self._is_local or (self._is_revealing and self._opaque_pid is None)
         # A mock's handler, or another task of the event loop, may use the application's database meanwhile.
         is_measured = is_blocking and not self._is_mock
-        self._is_measured |= is_measured
         if is_known or self._is_crowded:
-            return None
-        descriptors = list_descriptors()
-        self._is_crowded = len(descriptors) > (
-            MEASURED_DESCRIPTORS_MAX if is_measured else WATCHED_DESCRIPTORS_MAX
-        )
-        return Traffic(descriptors) if is_measured else descriptors
+            self._has_unwatched_attempt = True
+            self._may_use_any_channel |= is_measured and not is_known
+            yield
+            return
+        before = list_descriptors()
+        channels = list_channels(before) if is_measured else {}
+        self._is_crowded = len(before) > WATCHED_DESCRIPTORS_MAX or len(channels) > MEASURED_CHANNELS_MAX
+        traffic = Traffic(channels) if is_measured else None
+        try:
+            yield
+        finally:
+            if traffic:
+                used = traffic.finish()
+                self._peers |= used.peers
+                self._inodes |= used.inodes
+                self._may_use_any_channel |= used.has_old_inode
+            else:
+                self._peers |= {socket.peer for socket in list_sockets(list_descriptors() - before)}
 
-    def end_attempt(self, node_url: str, reply: Reply, before: Snapshot | None) -> None:
+    def end_attempt(self, node_url: str, reply: Reply) -> None:
         if self._is_local or isinstance(reply, NEVER_SENT):
             return
         if not isinstance(reply, httpx.Response):
@@ -90,14 +102,6 @@ class Connections:
                 return
         self._opaque_pid = os.getpid()
         self._node_urls.add(node_url)
-        if before is None:
-            self._has_unwatched_attempt = True
-        elif isinstance(before, Traffic):
-            used = before.finish()
-            self._peers |= used.peers
-            self._inodes |= used.inodes
-        else:
-            self._peers |= {socket.peer for socket in list_sockets(list_descriptors() - before)}
 
     def add_stream(self, stream: Any) -> None:
         self._is_revealing = True
@@ -125,7 +129,8 @@ class Connections:
     def _close_inherited(self) -> None:
         """Closes only this process's descriptors. The transport then opens new connections."""
         if self._opaque_pid not in (None, os.getpid()):
-            if self._may_hide_connections():
+            # Meanwhile another thread may have passed this check, and opened a connection of its own.
+            if self._may_hide_connections() and self._opaque_pid != os.getpid():
                 raise RuntimeError("the transport was used before a fork; create one in each process")
             self._opaque_pid = os.getpid()
         for pid, streams in self._streams.copy().items():
@@ -150,10 +155,10 @@ class Connections:
         if self._is_mock:
             return not self._peers.isdisjoint(peers)
         inodes = {status.st_ino for status in list_channels(descriptors).values()}
-        if self._has_unwatched_attempt:
-            return bool(inodes if self._is_measured else peers)
-        if not inodes.isdisjoint(self._inodes.values()):
+        if (inodes and self._may_use_any_channel) or not inodes.isdisjoint(self._inodes.values()):
             return True
+        if self._has_unwatched_attempt:
+            return bool(peers)
         proxies = [url for scheme, url in getproxies().items() if scheme != "no"]
         ports = set(map(find_port, [*self._node_urls, *proxies]))
         return any(peer in self._peers or (isinstance(peer, tuple) and peer[1] in ports) for peer in peers)
@@ -165,6 +170,20 @@ class Connections:
                 self._sockets.pop(socket, None)
             elif owner != current:
                 raise RuntimeError(FOREIGN_LOOP)
+
+
+class WatchedTransport(httpx.BaseTransport):
+    """Watching all of `httpx.Client.send` would mistake its log line for the transport's traffic."""
+
+    def __init__(self, transport: httpx.BaseTransport, connections: Connections) -> None:
+        self._transport, self._connections = transport, connections
+
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        with self._connections.watch(is_blocking=True):
+            return self._transport.handle_request(request)
+
+    def close(self) -> None:
+        self._transport.close()
 
 
 def find_connections(transport: object) -> Connections | None:
