@@ -93,7 +93,10 @@ async function inspectDuringFlood(
 /** Waits until the requests of a whole second are served, and no node sheds. */
 async function awaitRecovery(cluster: ProcessCluster, flood: Flood, level: number): Promise<void> {
   const countUnserved = (): number => flood.count("shed") + flood.count("unknown");
-  for (const untilMs = performance.now() + RECOVERY_MS_MAX; performance.now() < untilMs; ) {
+  const untilMs = performance.now() + RECOVERY_MS_MAX;
+  // Otherwise the nodes would have an idle time as long as the pool's timeout.
+  while (flood.hasPendingBurst) await applyLevel(cluster, flood, level);
+  while (performance.now() < untilMs) {
     await flood.drain();
     const before = countUnserved();
     await applyLevel(cluster, flood, level);
@@ -122,9 +125,7 @@ async function overload(
     const recededMs = performance.now();
     await awaitRecovery(cluster, flood, receded);
     const seconds = ((performance.now() - recededMs) / 1_000).toFixed(1);
-    log(
-      `${route}: from ${rateAt(level)} to ${rateAt(receded)} requests a second; recovered within ${seconds} s`,
-    );
+    log(`${route}: recovered within ${seconds} s at ${rateAt(receded)} requests a second`);
   } finally {
     flood.close();
   }

@@ -2,7 +2,7 @@
  * Callers that arrive at a given rate, never retry, and close their connection at their timeout. Each request increments a
  * counter of its own, so the final counters show exactly which requests were applied.
  *
- * A shedding node leaves most new connections to time out in the operating system. So a pool of patient callers, which keep their
+ * Most new connections to a shedding node time out while they connect. So a pool of patient callers, which keep their
  * connections, provokes the refusals.
  */
 
@@ -66,6 +66,10 @@ export class Flood {
   /** Begins a request for each caller of the pool that has none in progress. */
   burst(): void {
     while (this.#pool.pending.size < POOL.size) this.#begin(this.#pool);
+  }
+
+  get hasPendingBurst(): boolean {
+    return this.#pool.pending.size > 0;
   }
 
   async drain(): Promise<void> {
