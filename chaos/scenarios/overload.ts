@@ -11,8 +11,8 @@ import { onNodes, type ScenarioContext } from "./setup.ts";
 
 const ROUTES: readonly Route[] = ["increment", "forwarded", "check", "redis"];
 /** Each level raises the requests a second, and lowers the share of the time in which the nodes run. */
-const RATE = { first: 50, growth: 1.35, max: 1_000 } as const;
-const SHARE = { decline: 0.85, min: 0.02 } as const;
+const RATE = { first: 50, growth: 1.35, max: 4_000 } as const;
+const SHARE = { decline: 0.85, min: 0.1 } as const;
 /** A pause is much shorter than an election timeout. */
 const CYCLE_MS = 50;
 /** The level rises each second until the node sheds, so that the flood fits the speed of the machine. */
@@ -41,53 +41,62 @@ async function applyLevel(cluster: ProcessCluster, flood: Flood, level: number):
   await Promise.all([flood.offer(rateAt(level), 1), slow()]);
 }
 
-async function applyOverload(cluster: ProcessCluster, flood: Flood, level: number): Promise<void> {
-  flood.burst();
-  await applyLevel(cluster, flood, level);
+function sumSamples(metrics: string, name: string): number {
+  const samples = [...metrics.matchAll(new RegExp(`^${name}(?:\\{.*\\})? (\\S+)$`, "gm"))];
+  if (samples.length === 0) throw new Error(`a node has no metric ${name}`);
+  return samples.reduce((sum, [, value]) => sum + Number(value), 0);
 }
 
 /** The sum of a metric over all nodes. */
 async function readMetric({ urls }: ProcessCluster, name: string): Promise<number> {
   const read = async (url: string): Promise<number> => {
     const response = await fetch(`${url}/metrics`, { signal: AbortSignal.timeout(RECOVERY_MS_MAX) });
-    const samples = [...(await response.text()).matchAll(new RegExp(`^${name}(?:\\{.*\\})? (\\S+)$`, "gm"))];
-    if (samples.length === 0) throw new Error(`${url} has no metric ${name}`);
-    return samples.reduce((sum, [, value]) => sum + Number(value), 0);
+    return sumSamples(await response.text(), name);
   };
   return (await Promise.all(urls.map(read))).reduce((sum, value) => sum + value, 0);
 }
 
-/** Returns the highest level. */
-async function raiseUntilShed(cluster: ProcessCluster, flood: Flood): Promise<number> {
-  let level = 0;
-  while (level < LEVEL_MAX && flood.count("shed") < SHED_MIN) await applyOverload(cluster, flood, ++level);
-  for (let second = 0; second < SHEDDING_SECONDS; second++) await applyOverload(cluster, flood, level);
-  return level;
-}
-
-/** Continues the flood until an operator has read the flooded node's status and metrics through another member. */
-async function inspectDuringFlood(
+/** Continues the flood until an operator has read these paths of the flooded node through another member. */
+async function readDuringFlood(
   cluster: ProcessCluster,
   flood: Flood,
   level: number,
-  id: string,
-): Promise<void> {
+  paths: readonly string[],
+): Promise<string[]> {
+  const { id } = flood.node;
   const url = cluster.nodes.find((node) => node.id !== id)?.url;
-  const read = async (path: string): Promise<void> => {
+  const read = async (path: string): Promise<string> => {
     const response = await fetch(`${url}${path}?node=${id}`, {
       signal: AbortSignal.timeout(RECOVERY_MS_MAX),
     });
     const text = await response.text();
     if (!response.ok) throw new Error(`${path} of the flooded node responded with ${text}`);
+    return text;
   };
   let isReading = true;
-  const reading = Promise.all(["/v1/cluster", "/metrics"].map(read)).finally(() => {
+  const reading = Promise.all(paths.map(read)).finally(() => {
     isReading = false;
   });
   const flooding = async (): Promise<void> => {
-    while (isReading) await applyOverload(cluster, flood, level);
+    while (isReading) await applyLevel(cluster, flood, level);
   };
-  await Promise.all([reading, flooding()]);
+  return (await Promise.all([reading, flooding()]))[0];
+}
+
+/** Returns the highest level. */
+async function raiseUntilShed(cluster: ProcessCluster, flood: Flood): Promise<number> {
+  let level = 0;
+  while (level < LEVEL_MAX && flood.count("shed") < SHED_MIN) {
+    const [metrics = ""] = await readDuringFlood(cluster, flood, ++level, ["/metrics"]);
+    // An earlier burst would be served in large batches, and the node would fit its limit to them.
+    if (sumSamples(metrics, "raftally_shedding") === 0) continue;
+    const applied = applyLevel(cluster, flood, level);
+    // The nodes are paused now. Otherwise they would serve the burst as fast as it is sent.
+    flood.burst();
+    await applied;
+  }
+  for (let second = 0; second < SHEDDING_SECONDS; second++) await applyLevel(cluster, flood, level);
+  return level;
 }
 
 /** Waits until the requests of a whole second are served, and no node sheds. */
@@ -119,8 +128,11 @@ async function overload(
   const shedBefore = await readMetric(cluster, "raftally_shed_requests_total");
   const fault = faults.begin("overload", [id], { detail: route });
   try {
+    // This opens the pool's connections.
+    flood.burst();
+    await flood.drain();
     const level = await raiseUntilShed(cluster, flood);
-    await inspectDuringFlood(cluster, flood, level, id);
+    await readDuringFlood(cluster, flood, level, ["/v1/cluster", "/metrics"]);
     const receded = Math.floor(Math.min(level / 2, level - RECEDED_LEVELS));
     const recededMs = performance.now();
     await awaitRecovery(cluster, flood, receded);

@@ -14,7 +14,7 @@ import type { Node } from "../cluster/target.ts";
 import { RedisConnection } from "./redis-connection.ts";
 
 const TIMEOUT_MS = 1_000;
-const POOL = { size: 2_000, timeoutMs: 10_000 } as const;
+const POOL = { size: 3_000, timeoutMs: 10_000 } as const;
 const TICK_MS = 10;
 /** The prefix of the counters, and the policy of the checks. */
 export const FLOOD = "flood";
@@ -37,16 +37,16 @@ function createCallers(timeoutMs: number): Callers {
 }
 
 export class Flood {
+  readonly node: Required<Node>;
   /** The outcome of each request, by its number. */
   readonly #outcomes: Outcome[] = [];
   readonly #arriving: Callers = createCallers(TIMEOUT_MS);
   readonly #pool: Callers = createCallers(POOL.timeoutMs);
   readonly #route: Route;
-  readonly #node: Required<Node>;
 
   constructor(route: Route, node: Required<Node>) {
     this.#route = route;
-    this.#node = node;
+    this.node = node;
   }
 
   /** The requests with this outcome so far. Pending requests are `unknown`. */
@@ -107,7 +107,7 @@ export class Flood {
   }
 
   async #sendRedis(name: string, { idle, timeoutMs }: Callers): Promise<Outcome> {
-    const connection = idle.pop() ?? new RedisConnection(this.#node.redisPort);
+    const connection = idle.pop() ?? new RedisConnection(this.node.redisPort);
     const timer = setTimeout(() => connection.socket.destroy(), timeoutMs);
     const reply = await connection.ask("INCR", `${FLOOD}:${name}`);
     clearTimeout(timer);
@@ -122,7 +122,7 @@ export class Flood {
     const refusal = isCheck ? "TOO_MANY_REQUESTS" : "OVERLOADED";
     // Requests are still served if the leader changes.
     const headers = { "Content-Type": "application/json", Prefer: "forward" };
-    const sent = request(this.#node.url + path, { method: "POST", agent, headers });
+    const sent = request(this.node.url + path, { method: "POST", agent, headers });
     const timer = setTimeout(() => sent.destroy(), timeoutMs);
     return new Promise<Outcome>((resolve) => {
       sent.on("error", () => resolve("unknown"));
