@@ -124,7 +124,7 @@ describe("in the rate limit middleware, a flood of requests from one subject", (
     const other = send("b", 11);
     const flood = await run("a", 500, 400);
     cluster.latencyMs = 100;
-    await vi.runAllTimersAsync();
+    await vi.advanceTimersByTimeAsync(60_000);
     expect(flood).toEqual({ 200: 10, 429: 490 });
     expect(other).toEqual({ 200: 10, 429: 1 });
   });
@@ -147,7 +147,7 @@ it("retries a limit check that timed out while the event loop was blocked, and c
   const { send, onError } = start(2n);
   const statuses = send("a", 3);
   stalledMs += 1_000;
-  await vi.runAllTimersAsync();
+  await vi.advanceTimersByTimeAsync(60_000);
   expect(statuses).toEqual({ 200: 2, 429: 1 });
   expect(onError).not.toHaveBeenCalled();
 });

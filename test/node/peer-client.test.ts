@@ -40,7 +40,7 @@ function follower(script: readonly (object | "down" | "lost" | "silent")[], link
   ): Promise<unknown> => {
     const submit = async () => ({ kind: "redirect", leader: state.leader, url: "" }) as const;
     const result = client.toLeader({ submit, message: { kind: "leaderReport" }, ...options });
-    await vi.runAllTimersAsync();
+    await vi.advanceTimersByTimeAsync(60_000);
     return await result;
   };
   return { client, state, forward };
@@ -90,7 +90,7 @@ describe("a status query to another member", () => {
     "whose connection is %s, at peer protocol version %i, fails with %s",
     async (fate, version, code) => {
       const result = follower([fate], version).client.query(N2, { kind: "report" });
-      await vi.runAllTimersAsync();
+      await vi.advanceTimersByTimeAsync(60_000);
       expect(await result).toMatchObject({ code });
     },
   );
@@ -100,7 +100,7 @@ describe("a status query to another member", () => {
     const query = (node: NodeId): Promise<unknown> => client.query(node, { kind: "report" });
     for (let count = 0; count < 32; count++) void query(N2);
     expect([await query(N2), await query(N3)]).toMatchObject([{ code: "OVERLOADED" }, DONE]);
-    await vi.runAllTimersAsync();
+    await vi.advanceTimersByTimeAsync(60_000);
     expect(await query(N2)).toEqual(DONE);
   });
 });

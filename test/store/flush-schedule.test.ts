@@ -4,6 +4,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { Prng } from "../../src/base/index.ts";
 import { type Index, index, type SnapshotMeta } from "../../src/raft/index.ts";
 import { FlushSchedule } from "../../src/store/state/flush-schedule.ts";
+import { advanceFakeTime } from "../support/fake-time.ts";
 import { LogMaker } from "./state-log.ts";
 
 /** Fakes both the state and the flush thread. */
@@ -90,35 +91,31 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-async function advance(ms: number): Promise<void> {
-  await vi.advanceTimersByTimeAsync(ms);
-}
-
 describe("a background flush of applied entries to state.db", () => {
   it("begins 500 ms after the first apply if few rows have changed, and not again while nothing is applied", async () => {
-    await advance(100);
+    await advanceFakeTime(100);
     fake.apply(2_000);
-    await advance(400);
+    await advanceFakeTime(400);
     fake.apply(47);
-    await advance(60_000);
+    await advanceFakeTime(60_000);
     expect([fake.beganMs, fake.flushed, vi.getTimerCount()]).toEqual([[600], 2, 0]);
   });
 
   it("begins 10 s after the first apply if many rows have changed", async () => {
     for (let step = 0; step < 200; step++) {
       fake.apply(500);
-      await advance(100);
+      await advanceFakeTime(100);
     }
-    await advance(60_000);
+    await advanceFakeTime(60_000);
     expect([fake.beganMs, fake.flushed]).toEqual([[10_000, 20_000], 200]);
   });
 
   it("begins as soon as the previous flush ends, if entries were applied during that flush", async () => {
     fake.flushMs = 2_000;
     fake.apply();
-    await advance(600);
+    await advanceFakeTime(600);
     fake.apply();
-    await advance(60_000);
+    await advanceFakeTime(60_000);
     expect([fake.beganMs, fake.flushed]).toEqual([[500, 2_500], 2]);
   });
 
@@ -129,14 +126,14 @@ describe("a background flush of applied entries to state.db", () => {
     "begins without the usual delay, as soon as the current apply has returned, if %s",
     async (_name, rows, ms) => {
       fake.apply(rows, ms);
-      await advance(10);
+      await advanceFakeTime(10);
       fake.apply(rows, ms);
       expect(fake.beganMs).toEqual([]);
-      await advance(0);
+      await advanceFakeTime(0);
       expect(fake.beganMs).toEqual([10]);
       // The estimate starts again with each flush.
       fake.apply(rows, ms);
-      await advance(400);
+      await advanceFakeTime(400);
       expect(fake.beganMs).toEqual([10]);
     },
   );
@@ -144,20 +141,20 @@ describe("a background flush of applied entries to state.db", () => {
   it("begins without the usual delay, as soon as the current apply has returned, if the changed rows take too much memory", async () => {
     fake.needsFlush = true;
     fake.apply();
-    await advance(0);
+    await advanceFakeTime(0);
     expect(fake.beganMs).toEqual([0]);
   });
 
   it("blocks further applies only once the unflushed entries would take 3 s to replay after a crash", async () => {
     fake.flushMs = 60_000;
     fake.apply(1, 1_000);
-    await advance(0);
+    await advanceFakeTime(0);
     fake.apply(1, 2_900);
-    await advance(0);
+    await advanceFakeTime(0);
     expect([fake.blocks, fake.flushed]).toEqual([0, 0]);
     fake.apply(1, 100);
     expect([fake.blocks, fake.flushed]).toEqual([1, 1]);
-    await advance(0);
+    await advanceFakeTime(0);
     expect(fake.beganMs).toEqual([0, 0]);
   });
 
@@ -173,7 +170,7 @@ describe("a background flush of applied entries to state.db", () => {
       throw error;
     };
     fake.apply();
-    await advance(60_000);
+    await advanceFakeTime(60_000);
     expect(fake.failures).toEqual([error]);
   });
 });
@@ -187,9 +184,9 @@ describe("a flush to state.db that a scan (a query that reads the file) or a sna
   it("runs only once for ten scans that wait for the same entries", async () => {
     fake.apply(5_000);
     const scans = Array.from({ length: 10 }, () => fake.schedule.flushForScan());
-    await advance(50);
+    await advanceFakeTime(50);
     await Promise.all(scans);
-    await advance(60_000);
+    await advanceFakeTime(60_000);
     expect(fake.beganMs).toEqual([0]);
   });
 
@@ -201,9 +198,9 @@ describe("a flush to state.db that a scan (a query that reads the file) or a sna
       void fake.schedule.flushForScan().then(() => {
         longestMs = Math.max(longestMs, performance.now() - startMs);
       });
-      await advance(10);
+      await advanceFakeTime(10);
     }
-    await advance(60_000);
+    await advanceFakeTime(60_000);
     expect(fake.beganMs).toEqual([0, 50, 1_000, 1_050, 2_000, 2_050, 3_000, 3_050, 4_000, 4_050, 5_000]);
     expect(longestMs).toBeLessThanOrEqual(1_000);
     expect(fake.blocks).toBe(0);
@@ -213,7 +210,7 @@ describe("a flush to state.db that a scan (a query that reads the file) or a sna
     for (const wait of ["flushForScan", "flushForScan", "flushForScan", "flush"] as const) {
       fake.apply();
       void fake.schedule[wait]();
-      await advance(100);
+      await advanceFakeTime(100);
     }
     expect([fake.beganMs, fake.flushed]).toEqual([[0, 100, 300], 4]);
   });
@@ -232,10 +229,10 @@ describe("a flush to state.db that a scan (a query that reads the file) or a sna
         void waited.then(() => results.push(fake.flushed >= wanted));
         waiters++;
       }
-      await advance(random.pick([0, 0, 5, 300]));
+      await advanceFakeTime(random.pick([0, 0, 5, 300]));
       if (step % 10 !== 9) continue;
       // No later apply may be needed to resolve a waiter.
-      await advance(7_000);
+      await advanceFakeTime(7_000);
       expect(results).toHaveLength(waiters);
     }
     expect(results).not.toContain(false);
@@ -248,7 +245,7 @@ describe("stopping the scheduler of flushes to state.db", () => {
     fake.apply();
     fake.schedule.stop();
     expect(vi.getTimerCount()).toBe(0);
-    await advance(60_000);
+    await advanceFakeTime(60_000);
     expect(fake.beganMs).toEqual([]);
   });
 
@@ -258,7 +255,7 @@ describe("stopping the scheduler of flushes to state.db", () => {
       void fake.schedule.flush();
     }
     fake.schedule.stop();
-    await advance(60_000);
+    await advanceFakeTime(60_000);
     expect([fake.beganMs, fake.flushed]).toEqual([[0], 1]);
   });
 });

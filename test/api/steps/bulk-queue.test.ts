@@ -6,12 +6,11 @@ import { Metrics } from "../../../src/api/index.ts";
 import { BulkQueue } from "../../../src/api/steps/bulk-queue.ts";
 import type { ClientSocket } from "../../../src/node/service/index.ts";
 import { createStateLoad } from "../../../src/store/state/state-load.ts";
+import { advanceFakeTime } from "../../support/fake-time.ts";
 import { makeBench, post } from "../kits/kit.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
-
-const advance = (ms: number) => vi.advanceTimersByTimeAsync(ms);
 
 function setUp(hasChecks: boolean) {
   const load = createStateLoad();
@@ -27,7 +26,7 @@ function setUp(hasChecks: boolean) {
           () => new Promise((finish, fail) => started.push({ caller, finish, fail })),
         )
         .catch((error: ProblemError) => refused.push(`${caller} ${error.code}`));
-    return advance(0);
+    return advanceFakeTime(0);
   };
   return { load, queue, started, refused, send };
 }
@@ -42,7 +41,7 @@ it.each([
     const { send, started } = setUp(hasChecks);
     await send(count, bytes);
     expect(started).toHaveLength(running);
-    await advance(3_010);
+    await advanceFakeTime(3_010);
     expect(started).toHaveLength(count);
   },
 );
@@ -52,9 +51,9 @@ it("the queue of large requests alternates between callers as requests finish or
   await send(5, 90_000);
   await send(1, 90_000, "b");
   started[0]?.finish(undefined);
-  await advance(0);
+  await advanceFakeTime(0);
   started[1]?.fail(new Error("invalid"));
-  await advance(0);
+  await advanceFakeTime(0);
   expect(started.map(({ caller }) => caller)).toEqual(["a", "a", "b"]);
 });
 
@@ -62,10 +61,10 @@ it("large requests start at a minimum rate while the state's disk flush lags, an
   const { send, started, load } = setUp(false);
   load.isFlushBehind[0] = 1;
   await send(20, 3_200);
-  await advance(120);
+  await advanceFakeTime(120);
   expect(started).toHaveLength(3);
   load.isFlushBehind[0] = 0;
-  await advance(10);
+  await advanceFakeTime(10);
   expect(started).toHaveLength(6);
 });
 
@@ -74,7 +73,7 @@ it("a full queue of large requests refuses those of the caller with the most que
   await send(34, 2 ** 20);
   await send(1, 2 ** 20, "b");
   expect(refused).toEqual(["a OVERLOADED", "a OVERLOADED"]);
-  await advance(5_000);
+  await advanceFakeTime(5_000);
   expect(queue.size).toBe(0);
   await send(32, 2 ** 20, "c");
   expect(refused).not.toContain("c OVERLOADED");
@@ -88,9 +87,9 @@ it.each([
   const { send, started } = setUp(true);
   const socket = { destroyed: false, readableEnded: false };
   await send(2, 90_000, "a", socket);
-  await advance(ms);
+  await advanceFakeTime(ms);
   socket[how] = true;
-  await advance(6_000);
+  await advanceFakeTime(6_000);
   expect([started.length, vi.getTimerCount()]).toEqual([runs, 0]);
 });
 
@@ -112,10 +111,10 @@ it.each(["/v1/batch", "/v1/usage", "/v1/small-values"])(
     const send = (bytes: number) => post(bench, path, { body: "{}".padEnd(bytes) });
     await send(5_000);
     const delayed = send(5_000);
-    await advance(0);
+    await advanceFakeTime(0);
     expect((await send(100)).status).toBe(400);
     expect(metrics.use().bulkWaiting).toBe(1);
-    await advance(100);
+    await advanceFakeTime(100);
     expect((await delayed).status).toBe(400);
   },
 );
@@ -129,8 +128,8 @@ it("while the state's disk flush lags, /v1/calls queues calls with 30 usage even
     },
   }));
   const response = post(bench, "/v1/calls", { body: JSON.stringify({ calls }) });
-  await advance(0);
+  await advanceFakeTime(0);
   expect(metrics.use().bulkWaiting).toBe(2);
-  await advance(100);
+  await advanceFakeTime(100);
   expect(JSON.parse(await (await response).text()).results).toHaveLength(4);
 });

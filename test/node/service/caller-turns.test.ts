@@ -4,11 +4,10 @@ import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { recordActivity } from "../../../src/base/index.ts";
 import { CallerTurns } from "../../../src/node/service/index.ts";
 import { createStateLoad } from "../../../src/store/state/state-load.ts";
+import { advanceFakeTime } from "../../support/fake-time.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
-
-const advance = (ms: number) => vi.advanceTimersByTimeAsync(ms);
 
 function setUp(load = createStateLoad()) {
   const turns = new CallerTurns(() => load);
@@ -37,7 +36,7 @@ it("while other clients are active, queues one client's requests beyond a cost l
   expect(names()).toBe("b0 a0 a1 c0");
   started[1]?.finish(undefined);
   started[2]?.fail(new Error("invalid"));
-  await advance(0);
+  await advanceFakeTime(0);
   expect(names()).toBe("b0 a0 a1 c0 a2 a3");
 });
 
@@ -47,9 +46,9 @@ it("a client counts as the only active one again 3 s after the last activity of 
     if (where === "thread") setUp(load).send("b", 1, 1);
     else recordActivity(load.tenants, "b", Date.now());
     recordActivity(load.tenants, "a", Date.now());
-    await advance(2_999);
+    await advanceFakeTime(2_999);
     expect(turns.isAlone({ key: "a", tenant: "a" })).toBe(false);
-    await advance(1);
+    await advanceFakeTime(1);
     expect(turns.isAlone({ key: "a", tenant: "a" })).toBe(true);
   }
 });
@@ -58,12 +57,12 @@ it("if a throttled client's running requests hang, starts its queued requests on
   const { send, started } = setUp();
   send("b", 1, 1);
   send("a", 100, 256);
-  await advance(250);
+  await advanceFakeTime(250);
   expect(started).toHaveLength(1 + 3);
   started[1]?.finish(undefined);
-  await advance(0);
+  await advanceFakeTime(0);
   expect(started).toHaveLength(1 + 3);
-  await advance(2_750);
+  await advanceFakeTime(2_750);
   expect([started.length, vi.getTimerCount()]).toEqual([1 + 100, 0]);
 });
 

@@ -1,0 +1,22 @@
+/**
+ * Test files share a process, so a timer of an earlier file may fire and set its successor on this file's fake clock. The asynchronous
+ * methods of `vi` allow that, because they yield to the event loop. A test that counts fake timers must use this function instead.
+ */
+
+import { vi } from "vitest";
+
+function runMicrotasks(): Promise<void> {
+  return new Promise((resolve) => process.nextTick(resolve));
+}
+
+export async function advanceFakeTime(ms: number): Promise<void> {
+  await runMicrotasks();
+  let hasPassed = false;
+  setTimeout(() => {
+    hasPassed = true;
+  }, ms);
+  while (!hasPassed) {
+    vi.advanceTimersToNextTimer();
+    await runMicrotasks();
+  }
+}
