@@ -1,6 +1,7 @@
 """A user's transport in several processes and event loops."""
 
 import asyncio
+import functools
 import http.client
 import itertools
 import logging
@@ -22,6 +23,7 @@ import httpx
 import pytest
 
 from raftally import AsyncClient, Client, OutcomeUnknown
+from raftally._descriptors import list_channels, list_descriptors
 from raftally.testing import Node
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
@@ -31,10 +33,27 @@ POOL: Any = ModuleType("pool")
 
 
 def fork(work: Callable[[], object]) -> None:
-    child = multiprocessing.get_context("fork").Process(target=work, daemon=True)
+    child = multiprocessing.get_context("fork").Process(target=work)
     child.start()
     child.join(60)
+    child.kill()
     assert child.exitcode == 0
+
+
+def isolated(test: Callable[..., None]) -> Callable[..., None]:
+    """Runs a test without the threads and connections of earlier tests, which could cause a refusal."""
+
+    def run_alone(arguments: dict[str, Any]) -> None:
+        null = os.open(os.devnull, os.O_RDWR)
+        for descriptor in list_channels(list_descriptors()):
+            os.dup2(null, descriptor)
+        test(**arguments)
+
+    @functools.wraps(test)
+    def run(**arguments: Any) -> None:
+        fork(lambda: run_alone(arguments))
+
+    return run
 
 
 class Wrapper(httpx.BaseTransport):
@@ -102,6 +121,7 @@ class Oneshot(httpx.BaseTransport):
 
 
 @linux_only
+@isolated
 def test_a_stateless_transport_crosses_a_fork() -> None:
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
@@ -109,7 +129,7 @@ def test_a_stateless_transport_crosses_a_fork() -> None:
         def do_GET(self) -> None:
             self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
 
-    # The node's connections from other tests, or the server's end of a connection, could be this transport's.
+    # The server's end of a connection could be this transport's.
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         process = multiprocessing.get_context("fork").Process(target=server.serve_forever, daemon=True)
         process.start()
@@ -218,6 +238,7 @@ def test_a_socket_pair_in_another_module_does_not_cross_a_fork(
         fork(read)
 
 
+@isolated
 def test_a_stateless_async_transport_crosses_a_fork_beside_a_busy_database_connection() -> None:
     class Stateless(httpx.AsyncBaseTransport):
         async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
@@ -246,12 +267,12 @@ def connect(node: Node) -> socket.socket:
 
 
 @pytest.mark.parametrize("kind", ["late", "crowded", "proxy variable", "unrelated"])
+@isolated
 def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
     node: Node, monkeypatch: pytest.MonkeyPatch, kind: str
 ) -> None:
     """A library written in C has no socket objects."""
     descriptors = [connect(node).detach()] if kind == "proxy variable" else []
-    # The garbage collector may close another test's connection to the node during an attempt.
     database = socket.create_server(("127.0.0.1", 0))
     if kind == "unrelated":
         descriptors.append(socket.create_connection(database.getsockname()).detach())
@@ -284,6 +305,7 @@ def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
 
 
 @pytest.mark.parametrize("kind", ["TCP", "Unix", "closed after use"])
+@isolated
 def test_a_bare_descriptor_that_carried_a_request_does_not_cross_a_fork(kind: str) -> None:
     """The pool connects before the first call, to a proxy that no variable names."""
 
@@ -334,6 +356,7 @@ def open_channel(kind: str) -> tuple[int, int]:
 @pytest.mark.parametrize(
     "situation", ["opened before", "opened later", "replaced", "crowded", "no epoll", "macOS"]
 )
+@isolated
 def test_a_bare_channel_to_a_helper_does_not_cross_a_fork(
     monkeypatch: pytest.MonkeyPatch, kind: str, situation: str
 ) -> None:
@@ -376,6 +399,7 @@ def test_a_bare_channel_to_a_helper_does_not_cross_a_fork(
 
 @linux_only
 @pytest.mark.parametrize("kind", ["pipe", "socket pair", "datagram pair"])
+@isolated
 def test_a_stateless_transport_crosses_a_fork_beside_an_unrelated_channel(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, kind: str
 ) -> None:
@@ -398,6 +422,7 @@ def test_a_stateless_transport_crosses_a_fork_beside_an_unrelated_channel(
             os.close(descriptor)
 
 
+@isolated
 def test_a_failing_transport_leaves_no_descriptor_open() -> None:
     class Failing(httpx.BaseTransport):
         def handle_request(self, request: httpx.Request) -> httpx.Response:

@@ -51,7 +51,8 @@ class Traffic:
             for descriptor, status in channels.items()
             if status.st_ino not in idle | counted
         }
-        used = (self._sockets ^ sockets) | {socket for socket in sockets if socket.inode in inodes.values()}
+        # Without a count, a request that the server has not read yet leaves no trace.
+        used = (self._sockets ^ sockets) | {socket for socket in sockets if socket.inode not in counted}
         has_old_inode = any(status.st_ino in inodes.values() for status in self._channels.values())
         return Used({socket.peer for socket in used}, inodes, has_old_inode)
 
