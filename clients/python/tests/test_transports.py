@@ -24,6 +24,7 @@ import pytest
 
 from raftally import AsyncClient, Client, OutcomeUnknown
 from raftally._descriptors import list_channels, list_descriptors
+from raftally._traffic import Traffic
 from raftally.testing import Node
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
@@ -420,6 +421,15 @@ def test_a_stateless_transport_crosses_a_fork_beside_an_unrelated_channel(
     finally:
         for descriptor in ends:
             os.close(descriptor)
+
+
+@linux_only
+@isolated
+def test_a_socket_that_another_thread_closes_does_not_make_idle_sockets_count_as_used() -> None:
+    closed, _ = open_channel("socket pair")
+    channels = list_channels(list_descriptors())
+    os.close(closed)
+    assert Traffic(channels).finish() == (set(), {}, False)
 
 
 @isolated

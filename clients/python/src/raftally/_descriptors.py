@@ -37,7 +37,7 @@ def list_descriptors() -> set[str]:
     return names - {str(free)}
 
 
-def list_channels(descriptors: Iterable[str]) -> dict[int, os.stat_result]:
+def list_channels(descriptors: Iterable[str | int]) -> dict[int, os.stat_result]:
     """Returns the sockets and pipes from which a response could be read, other than the standard streams."""
     statuses = {}
     for descriptor in {0, 1, 2, *map(int, descriptors)}:

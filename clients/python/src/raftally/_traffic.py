@@ -28,6 +28,7 @@ class Traffic:
         has_pipe = any(stat.S_ISFIFO(status.st_mode) for status in self._channels.values())
         self._writes = count_writes() if has_pipe else None
         self._poller: Any = None
+        self._registered: set[int] = set()
         if sys.platform == "linux":
             with suppress(OSError, AttributeError):
                 # gevent removes `epoll` from its module.
@@ -35,17 +36,24 @@ class Traffic:
                 poller = monkey.get_original("select", "epoll")() if monkey else select.epoll()
                 for descriptor, status in self._channels.items():
                     if stat.S_ISSOCK(status.st_mode):
-                        # With EPOLLOUT, epoll reports an arrival even after its data was read.
-                        poller.register(descriptor, select.EPOLLIN | select.EPOLLOUT | select.EPOLLET)
+                        self._register(poller, descriptor)
                 poller.poll(0)
                 self._poller = poller
 
+    def _register(self, poller: Any, descriptor: int) -> None:
+        # Another thread may have closed the socket.
+        with suppress(OSError):
+            # With EPOLLOUT, epoll reports an arrival even after its data was read.
+            poller.register(descriptor, select.EPOLLIN | select.EPOLLOUT | select.EPOLLET)
+            self._registered.add(descriptor)
+
     def finish(self) -> Used:
         idle = self._list_idle_inodes()
-        channels = list_channels(list_descriptors())
-        sockets = list_linux_sockets(channels)
+        sockets = list_linux_sockets(channels := list_channels(list_descriptors()))
+        # A socket that another thread has just closed must not look like one without an address.
+        channels = list_channels(channels)
         # A count of sent segments also shows a request that had no response, and ignores a server's messages.
-        counted = {socket.inode for socket in sockets if socket.sent_segments is not None}
+        counted = {socket.inode for socket in self._sockets | sockets if socket.sent_segments is not None}
         inodes = {
             descriptor: status.st_ino
             for descriptor, status in channels.items()
@@ -58,16 +66,15 @@ class Traffic:
 
     def _list_idle_inodes(self) -> set[int]:
         # A pipe shows no past traffic, but sending a request through it calls write(2).
-        idle_kinds = {stat.S_IFIFO} if self._writes is not None and self._writes == count_writes() else set()
-        active = {}
+        are_pipes_idle = self._writes is not None and self._writes == count_writes()
+        idle = set()
         if self._poller:
-            idle_kinds.add(stat.S_IFSOCK)
             with self._poller:
-                active = dict(self._poller.poll(0))
+                idle = self._registered.difference(dict(self._poller.poll(0)))
         return {
             status.st_ino
             for descriptor, status in self._channels.items()
-            if stat.S_IFMT(status.st_mode) in idle_kinds and descriptor not in active
+            if descriptor in idle or (are_pipes_idle and stat.S_ISFIFO(status.st_mode))
         }
 
 
