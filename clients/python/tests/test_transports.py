@@ -82,6 +82,28 @@ def test_a_child_has_its_own_connection(node: Node, name: str, is_new_client: bo
     assert client.increment(name)["value"] == 3
 
 
+def test_a_wrapped_pool_crosses_a_fork_although_its_first_attempt_failed(node: Node, name: str) -> None:
+    faults = [httpx.ReadError("reset")]
+
+    class Flaky(Wrapper):
+        def handle_request(self, request: httpx.Request) -> httpx.Response:
+            if faults:
+                raise faults.pop()
+            return super().handle_request(request)
+
+    transport = Flaky()
+    client = Client(node.url, transport=transport, timeout=60)
+    client.increment(name)
+    inherited = transport.address
+
+    def count() -> None:
+        client.increment(name)
+        assert transport.address != inherited
+
+    fork(count)
+    assert client.increment(name)["value"] == 3
+
+
 def test_hidden_connections_do_not_cross_a_fork(node: Node, name: str) -> None:
     client = Client(node.url, transport=Wrapper(is_opaque=True), timeout=60)
     fork(lambda: client.increment(name))

@@ -26,11 +26,17 @@ class Socket(NamedTuple):
     sent_segments: int | None
 
 
+def find_unpatched(module: ModuleType, name: str) -> Any:
+    """gevent removes `select.epoll`, and its `os.close` leaves a descriptor open until its loop runs."""
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey.get_original(module.__name__, name) if monkey else getattr(module, name)
+
+
 def list_descriptors() -> set[str]:
     """The set is empty if the system does not list them."""
     try:
         # The listing has its own descriptor, the lowest free one, which the next connection would get.
-        os.close(free := os.open("/dev/fd", os.O_RDONLY))
+        find_unpatched(os, "close")(free := os.open("/dev/fd", os.O_RDONLY))
         names = set(os.listdir("/dev/fd"))
     except OSError:
         return set()

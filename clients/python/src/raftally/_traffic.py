@@ -8,14 +8,14 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from ._descriptors import Socket, list_channels, list_descriptors, list_sockets
+from ._descriptors import Socket, find_unpatched, list_channels, list_descriptors, list_sockets
 
 
 class Used(NamedTuple):
     peers: set[Any]
     # The inode of each descriptor. A pipe or a socket pair has no address.
     inodes: dict[int, int]
-    # Whether one of these was open before the request, so that the transport may keep and replace it.
+    # Whether a used descriptor predates the request. The transport may later replace that descriptor.
     has_old_inode: bool
 
 
@@ -31,9 +31,7 @@ class Traffic:
         self._registered: set[int] = set()
         if sys.platform == "linux":
             with suppress(OSError, AttributeError):
-                # gevent removes `epoll` from its module.
-                monkey = sys.modules.get("gevent.monkey")
-                poller = monkey.get_original("select", "epoll")() if monkey else select.epoll()
+                poller = find_unpatched(select, "epoll")()
                 for descriptor, status in self._channels.items():
                     if stat.S_ISSOCK(status.st_mode):
                         self._register(poller, descriptor)
@@ -50,7 +48,7 @@ class Traffic:
     def finish(self) -> Used:
         idle = self._list_idle_inodes()
         sockets = list_linux_sockets(channels := list_channels(list_descriptors()))
-        # A socket that another thread has just closed must not look like one without an address.
+        # A second listing drops the sockets that another thread has just closed, which had no address.
         channels = list_channels(channels)
         # A count of sent segments also shows a request that had no response, and ignores a server's messages.
         counted = {socket.inode for socket in self._sockets | sockets if socket.sent_segments is not None}
@@ -84,14 +82,14 @@ def list_linux_sockets(descriptors: Iterable[int]) -> set[Socket]:
 
 
 def count_writes() -> int | None:
-    """The calls of write(2), but not of send(2), by all threads. None if the system has no count."""
+    """The number of write(2) calls by all threads, without send(2). None if the system has no count."""
     with suppress(OSError, KeyError, ValueError):
         # An application's test may have replaced `open`.
         descriptor = os.open("/proc/self/io", os.O_RDONLY)
         try:
             counts = dict(line.split(b":") for line in os.read(descriptor, 4096).splitlines())
         finally:
-            os.close(descriptor)
+            find_unpatched(os, "close")(descriptor)
         # Every process has read its modules, but an emulated kernel may leave the counts at 0.
         return int(counts[b"syscw"]) if int(counts[b"syscr"]) else None
     return None

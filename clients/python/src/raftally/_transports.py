@@ -52,9 +52,11 @@ class Connections:
         self._is_revealing = False
         # The process that has used a transport which does not reveal its connections.
         self._opaque_pid: int | None = None
+        self._has_opaque_response = False
         # Where its hidden connections may lead: to a node, or to a peer that an attempt may have sent to.
         self._node_urls: set[str] = set()
         self._peers: set[Any] = set()
+        # The used sockets and pipes (channels) that have no count of segments, by descriptor.
         self._inodes: dict[int, int] = {}
         self._may_use_any_channel = False
         self._is_crowded = False
@@ -62,7 +64,7 @@ class Connections:
 
     @contextmanager
     def watch(self, *, is_blocking: bool) -> Iterator[None]:
-        """Surrounds each call of the transport, and records the connections that it may have used."""
+        """Closes or refuses inherited connections, and records those that the block may have used."""
         self._close_inherited()
         is_known = self._is_local or (self._is_revealing and self._opaque_pid is None)
         # A mock's handler, or another task of the event loop, may use the application's database meanwhile.
@@ -96,11 +98,15 @@ class Connections:
                 return
         elif stream := reply.extensions.get("network_stream"):
             if not hasattr(stream, "aclose"):
+                # Only failed attempts have made the transport suspect, and it does reveal its connections.
+                if not self._has_opaque_response:
+                    self._opaque_pid = None
                 return self.add_stream(stream)
             # A wrapper that builds a new request drops the trace, so its connections have no guard.
             if "write" in getattr(stream, "__dict__", ()):
                 return
         self._opaque_pid = os.getpid()
+        self._has_opaque_response |= isinstance(reply, httpx.Response)
         self._node_urls.add(node_url)
 
     def add_stream(self, stream: Any) -> None:
@@ -173,7 +179,7 @@ class Connections:
 
 
 class WatchedTransport(httpx.BaseTransport):
-    """Watching all of `httpx.Client.send` would mistake its log line for the transport's traffic."""
+    """Watches only the transport's own work, because the log line of httpx would count as traffic."""
 
     def __init__(self, transport: httpx.BaseTransport, connections: Connections) -> None:
         self._transport, self._connections = transport, connections
