@@ -1,6 +1,6 @@
 /**
  * Test files share a process, so a timer of an earlier file may fire and set its successor on this file's fake clock. The asynchronous
- * methods of `vi` allow that, because they yield to the event loop. A test that counts fake timers must use this function instead.
+ * methods of `vi` allow that, because they yield to the event loop. A test that counts fake timers must use `advanceFakeTime` instead.
  */
 
 import { vi } from "vitest";
