@@ -2,11 +2,13 @@
 
 import asyncio
 import functools
+import gc
 import http.client
 import itertools
 import logging
 import multiprocessing
 import os
+import select
 import socket
 import sqlite3
 import sys
@@ -23,7 +25,8 @@ import httpx
 import pytest
 
 from raftally import AsyncClient, Client, OutcomeUnknown
-from raftally._descriptors import list_channels, list_descriptors
+from raftally._descriptors import find_unpatched, list_channels, list_descriptors
+from raftally._hidden import QUICK_SEARCH_MAX, WATCHED_DESCRIPTORS
 from raftally._traffic import Traffic
 from raftally.testing import Node
 
@@ -45,6 +48,7 @@ def isolated(test: Callable[..., None]) -> Callable[..., None]:
     """Runs a test without the threads and connections of earlier tests, which could cause a refusal."""
 
     def run_alone(arguments: dict[str, Any]) -> None:
+        gc.collect()
         null = os.open(os.devnull, os.O_RDWR)
         for descriptor in list_channels(list_descriptors()):
             os.dup2(null, descriptor)
@@ -238,10 +242,14 @@ def test_a_channel_from_before_the_first_call_does_not_cross_a_fork(node: Node, 
 
 
 @pytest.mark.parametrize("is_mock", [False, True])
-def test_a_socket_pair_in_another_module_does_not_cross_a_fork(
-    monkeypatch: pytest.MonkeyPatch, is_mock: bool
-) -> None:
+@isolated
+def test_a_socket_pair_in_another_module_does_not_cross_a_fork(is_mock: bool) -> None:
+    def open_pair() -> None:
+        POOL.connection, POOL.helper = socket.socketpair()
+
     def forward(request: httpx.Request) -> httpx.Response:
+        if is_mock:
+            open_pair()
         POOL.connection.send(b"GET")
         return httpx.Response(200, json={})
 
@@ -254,15 +262,69 @@ def test_a_socket_pair_in_another_module_does_not_cross_a_fork(
             client.request("GET", "/v1/top")
 
     client = Client("http://127.0.0.1:1", transport=httpx.MockTransport(forward) if is_mock else Relay())
-    near, far = socket.socketpair()
-    with near, far:
-        monkeypatch.setattr(POOL, "connection", near, raising=False)
-        client.request("GET", "/v1/top")
-        fork(read)
+    if not is_mock:
+        open_pair()
+    client.request("GET", "/v1/top")
+    fork(read)
+
+
+@pytest.mark.parametrize("kind", ["queue", "socket pair", "TCP"])
+@pytest.mark.parametrize("is_async", [False, True])
+@isolated
+def test_a_mock_that_reports_its_requests_crosses_a_fork(kind: str, is_async: bool) -> None:
+    collector = socket.create_server(("127.0.0.1", 0))
+    pair = socket.socketpair()
+    queue: multiprocessing.SimpleQueue[bytes] = multiprocessing.SimpleQueue()
+    sends: dict[str, Callable[[bytes], object]] = {
+        "queue": queue.put,
+        "socket pair": pair[0].send,
+        "TCP": socket.create_connection(collector.getsockname()).send,
+    }
+
+    def report(request: httpx.Request) -> httpx.Response:
+        sends[kind](request.url.raw_path)
+        return httpx.Response(200, json={})
+
+    def read() -> None:
+        if is_async:
+            asyncio.run(AsyncClient("http://127.0.0.1:1", transport=transport).request("GET", "/v1/top"))
+        else:
+            Client("http://127.0.0.1:1", transport=transport).request("GET", "/v1/top")
+
+    transport = httpx.MockTransport(report)
+    read()
+    fork(read)
 
 
 @isolated
-def test_a_stateless_async_transport_crosses_a_fork_beside_a_busy_database_connection() -> None:
+def test_a_mock_that_passes_some_requests_to_a_pool_has_its_own_connection_after_a_fork(
+    node: Node, name: str
+) -> None:
+    inner, faults = Wrapper(), [httpx.Response(200, json={})]
+    transport = httpx.MockTransport(lambda request: faults.pop() if faults else inner.handle_request(request))
+    client = Client(node.url, transport=transport, timeout=60)
+    client.request("GET", "/v1/top")
+    client.increment(name)
+    inherited = inner.address
+
+    def count() -> None:
+        client.increment(name)
+        assert inner.address != inherited
+
+    fork(count)
+    assert client.increment(name)["value"] == 3
+
+
+def crowd(files: int = len(WATCHED_DESCRIPTORS)) -> None:
+    for _ in range(files):
+        os.open(os.devnull, os.O_RDONLY)
+
+
+@pytest.mark.parametrize("is_crowded", [False, True])
+@isolated
+def test_a_stateless_async_transport_crosses_a_fork_beside_a_busy_database_connection(
+    is_crowded: bool,
+) -> None:
     class Stateless(httpx.AsyncBaseTransport):
         async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
             await asyncio.sleep(0)
@@ -281,7 +343,10 @@ def test_a_stateless_async_transport_crosses_a_fork_beside_a_busy_database_conne
     client = AsyncClient("http://127.0.0.1:1", transport=Stateless())
     database = socket.create_server(("127.0.0.1", 0))
     with database, socket.create_connection(database.getsockname()) as connection:
-        asyncio.run(read_beside_queries())
+        if is_crowded:
+            crowd()
+        for _ in range(2):
+            asyncio.run(read_beside_queries())
         fork(lambda: asyncio.run(client.request("GET", "/v1/top")))
 
 
@@ -289,7 +354,7 @@ def connect(node: Node) -> socket.socket:
     return socket.create_connection(("127.0.0.1", httpx.URL(node.url).port or 80))
 
 
-@pytest.mark.parametrize("kind", ["late", "crowded", "proxy variable", "unrelated"])
+@pytest.mark.parametrize("kind", ["late", "beside files", "crowded", "proxy variable", "unrelated"])
 @isolated
 def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
     node: Node, monkeypatch: pytest.MonkeyPatch, kind: str
@@ -302,7 +367,9 @@ def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
         os.write(descriptors[0], b"SELECT 1")
     monkeypatch.setenv("http_proxy", node.url if kind == "proxy variable" else "")
     if kind == "crowded":
-        monkeypatch.setattr("raftally._transports.MEASURED_CHANNELS_MAX", -1)
+        crowd()
+    if kind == "beside files":
+        crowd(QUICK_SEARCH_MAX)
     url, calls = node.url, itertools.count(1)
 
     class Native(httpx.BaseTransport):
@@ -319,12 +386,33 @@ def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
 
     client = Client("http://127.0.0.1:1", transport=Native())
     try:
-        for _ in range(30):
+        file = os.open(os.devnull, os.O_RDONLY)
+        for call in range(30):
+            # A lower descriptor becomes free, or the free ones are taken.
+            if call == 20 and kind == "late":
+                os.close(file)
+            if call == 20 and kind == "beside files":
+                crowd(10)
             client.request("GET", "/v1/top")
         fork(read)
     finally:
         os.close(descriptors[0])
         database.close()
+
+
+@isolated
+def test_a_bare_descriptor_that_a_mock_opened_to_a_node_does_not_cross_a_fork(node: Node) -> None:
+    def open_pool(request: httpx.Request) -> httpx.Response:
+        connect(node).detach()
+        return httpx.Response(200, json={})
+
+    def read() -> None:
+        with pytest.raises(RuntimeError, match="before a fork"):
+            client.request("GET", "/v1/top")
+
+    client = Client(node.url, transport=httpx.MockTransport(open_pool), timeout=60)
+    client.request("GET", "/v1/top")
+    fork(read)
 
 
 @pytest.mark.parametrize("kind", ["TCP", "Unix", "closed after use"])
@@ -384,12 +472,13 @@ def test_a_bare_channel_to_a_helper_does_not_cross_a_fork(
     monkeypatch: pytest.MonkeyPatch, kind: str, situation: str
 ) -> None:
     if situation == "crowded":
-        monkeypatch.setattr("raftally._transports.MEASURED_CHANNELS_MAX", -1)
+        crowd()
     if situation == "no epoll":
         monkeypatch.delitem(sys.modules, "gevent.monkey", raising=False)
         monkeypatch.delattr("select.epoll", raising=False)
     if situation == "macOS":
-        monkeypatch.setattr("raftally._traffic.sys", SimpleNamespace(platform="darwin"))
+        for module in ("_descriptors", "_traffic"):
+            monkeypatch.setattr(f"raftally.{module}.sys", SimpleNamespace(platform="darwin"))
         monkeypatch.setattr("raftally._traffic.count_writes", lambda: None)
     ends = [] if situation in ("opened later", "crowded") else list(open_channel(kind))
     calls = itertools.count(1)
@@ -449,9 +538,70 @@ def test_a_stateless_transport_crosses_a_fork_beside_an_unrelated_channel(
 @isolated
 def test_a_socket_that_another_thread_closes_does_not_make_idle_sockets_count_as_used() -> None:
     closed, _ = open_channel("socket pair")
-    channels = list_channels(list_descriptors())
-    os.close(closed)
-    assert Traffic(channels).finish() == (set(), {}, False)
+    descriptors = list(list_channels(list_descriptors()))
+    open_poller = find_unpatched(select, "epoll")
+
+    def close_and_open_poller() -> object:
+        poller = open_poller()
+        os.close(closed)
+        return poller
+
+    with patch("raftally._traffic.find_unpatched", return_value=close_and_open_poller):
+        assert Traffic(descriptors).finish() == (set(), False)
+
+
+@linux_only
+@isolated
+def test_a_socket_that_takes_the_descriptor_of_a_file_does_not_count_as_a_used_pipe() -> None:
+    file = os.open(os.devnull, os.O_WRONLY)
+    traffic = Traffic([file])
+    os.write(file, b"log")
+    os.dup2(open_channel("socket pair")[0], file)
+    assert traffic.finish() == (set(), False)
+
+
+@linux_only
+@isolated
+def test_a_connection_that_another_thread_opens_or_accepts_does_not_make_every_channel_suspect() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server, socket.socket() as connection:
+        traffic = Traffic([server.fileno(), connection.fileno()])
+        connection.connect(server.getsockname())
+        assert not traffic.finish().has_used_other_channel
+
+
+@pytest.mark.parametrize(("calls", "samples"), [(8, 8), (1000, 14)])
+def test_ever_fewer_attempts_are_measured(calls: int, samples: int) -> None:
+    client = Client("http://127.0.0.1:1", transport=Stateless())
+    with patch("raftally._hidden.Traffic", wraps=Traffic) as measure:
+        for _ in range(calls):
+            client.request("GET", "/v1/top")
+    assert measure.call_count == samples
+
+
+@linux_only
+@isolated
+def test_a_stateless_transport_crosses_a_fork_after_many_calls_and_with_many_later_pipes() -> None:
+    client = Client("http://127.0.0.1:1", transport=Stateless())
+    for _ in range(100):
+        client.request("GET", "/v1/top")
+    for _ in range(150):
+        os.pipe()
+    fork(lambda: client.request("GET", "/v1/top"))
+
+
+@pytest.mark.parametrize("function", ["close", "fstat", "get_inheritable", "listdir", "open", "read"])
+@isolated
+def test_a_call_ignores_the_mocks_of_its_application(function: str) -> None:
+    class Opening(httpx.BaseTransport):
+        def handle_request(self, request: httpx.Request) -> httpx.Response:
+            os.write(os.pipe()[1], b"log")
+            return httpx.Response(200, json={})
+
+    os.pipe()
+    client = Client("http://127.0.0.1:1", transport=Opening())
+    with patch(f"os.{function}") as mock:
+        assert client.request("GET", "/v1/top") == {}
+    mock.assert_not_called()
 
 
 @isolated
@@ -517,18 +667,25 @@ class Rebuilder(Pools):
         return await super().handle_async_request(copy)
 
 
-@pytest.mark.parametrize(
-    ("wrapper", "refusal"), [(Pools, "another event loop or process"), (Rebuilder, "before a fork")]
-)
-def test_a_wrapped_pool_does_not_cross_a_fork(
-    node: Node, name: str, wrapper: type[Pools], refusal: str
-) -> None:
+@pytest.mark.parametrize("wrapper", [Pools, Rebuilder])
+def test_a_wrapped_pool_for_each_loop_crosses_a_fork(node: Node, name: str, wrapper: type[Pools]) -> None:
+    transport = wrapper(asyncio.get_running_loop)
+    client = AsyncClient(node.url, transport=transport, timeout=60)
+    with closing(asyncio.new_event_loop()) as loop:
+        loop.run_until_complete(client.increment(name))
+        fork(lambda: asyncio.run(client.increment(name)))
+        assert loop.run_until_complete(client.increment(name))["value"] == 3
+        loop.run_until_complete(transport.pools[loop].aclose())
+
+
+@pytest.mark.parametrize("wrapper", [Pools, Rebuilder])
+def test_a_wrapped_pool_does_not_cross_a_fork(node: Node, name: str, wrapper: type[Pools]) -> None:
     transport = wrapper(lambda: None)
     transport.pools[None] = httpx.AsyncHTTPTransport(limits=httpx.Limits(keepalive_expiry=None))
     client = AsyncClient(node.url, transport=transport, timeout=60)
 
     def count() -> None:
-        with pytest.raises(RuntimeError, match=refusal):
+        with pytest.raises(RuntimeError, match="another event loop or process"):
             asyncio.run(client.increment(name))
 
     with closing(asyncio.new_event_loop()) as loop:

@@ -11,9 +11,10 @@ import anyio
 import httpx
 
 from ._clock import call_later
+from ._hidden import own_streams
 from ._network import Deadline, current_deadline, limit_stream, limit_timeout
 from ._retries import Reply, Send
-from ._transports import Connections, own_streams
+from ._transports import Connections
 
 # The timeouts of httpx fire first, because they know more precisely whether a request was sent.
 GRACE_SECONDS = 0.05

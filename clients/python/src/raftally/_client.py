@@ -142,7 +142,7 @@ class Client(BaseClient, BlockingOperations):
         http = self._find_http()
         reply = Attempt(http, step, self._connections).send(http)
         if self._connections:
-            self._connections.end_attempt(step.node_url, reply)
+            self._connections.end_attempt(step.node_url, reply, is_blocking=True)
         return reply
 
 
@@ -254,7 +254,7 @@ class AsyncClient(BaseClient, AsyncOperations):
             with self._connections.watch(is_blocking=False) if self._connections else nullcontext():
                 reply = await attempt.send_async(http)
             if self._connections:
-                self._connections.end_attempt(step.node_url, reply)
+                self._connections.end_attempt(step.node_url, reply, is_blocking=False)
             return reply
         finally:
             pool.idle.append(http)

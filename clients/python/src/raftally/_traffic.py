@@ -1,95 +1,68 @@
-"""Detects the sockets and pipes that a blocking transport uses, even if no Python object wraps them."""
+"""Detects the open sockets and pipes that one request uses, even if no Python object wraps them."""
 
 import os
 import select
 import stat
 import sys
-from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from ._descriptors import Socket, find_unpatched, list_channels, list_descriptors, list_sockets
+from ._descriptors import close, find_unpatched, list_channels, list_sockets, open_descriptor, read
 
 
-class Used(NamedTuple):
-    peers: set[Any]
-    # The inode of each descriptor. A pipe or a socket pair has no address.
-    inodes: dict[int, int]
-    # Whether a used descriptor predates the request. The transport may later replace that descriptor.
-    has_old_inode: bool
+class Activity(NamedTuple):
+    # The remote ports of the TCP connections that sent data or were closed.
+    ports: set[int]
+    has_used_other_channel: bool
 
 
 class Traffic:
-    """Watches one request. A socket or pipe counts as used, unless the system shows that it was idle."""
+    """A channel counts as used, unless the system shows that it was idle."""
 
-    def __init__(self, channels: dict[int, os.stat_result]) -> None:
-        self._channels = channels
-        self._sockets = list_linux_sockets(channels)
-        has_pipe = any(stat.S_ISFIFO(status.st_mode) for status in self._channels.values())
-        self._writes = count_writes() if has_pipe else None
+    def __init__(self, descriptors: list[int]) -> None:
+        self._sockets = list_sockets(descriptors)
+        self._others = set(descriptors).difference(self._sockets)
+        self._uncounted = {descriptor for descriptor, state in self._sockets.items() if state is None}
         self._poller: Any = None
-        self._registered: set[int] = set()
-        if sys.platform == "linux":
+        if self._uncounted and sys.platform == "linux":
             with suppress(OSError, AttributeError):
                 poller = find_unpatched(select, "epoll")()
-                for descriptor, status in self._channels.items():
-                    if stat.S_ISSOCK(status.st_mode):
-                        self._register(poller, descriptor)
+                for descriptor in self._uncounted:
+                    # Another thread may have closed the socket.
+                    with suppress(OSError):
+                        # With EPOLLOUT, epoll reports an arrival even after its data was read.
+                        poller.register(descriptor, select.EPOLLIN | select.EPOLLOUT | select.EPOLLET)
                 poller.poll(0)
                 self._poller = poller
+        self._writes = count_writes() if self._others else None
 
-    def _register(self, poller: Any, descriptor: int) -> None:
-        # Another thread may have closed the socket.
-        with suppress(OSError):
-            # With EPOLLOUT, epoll reports an arrival even after its data was read.
-            poller.register(descriptor, select.EPOLLIN | select.EPOLLOUT | select.EPOLLET)
-            self._registered.add(descriptor)
-
-    def finish(self) -> Used:
-        idle = self._list_idle_inodes()
-        sockets = list_linux_sockets(channels := list_channels(list_descriptors()))
-        # A second listing drops the sockets that another thread has just closed, which had no address.
-        channels = list_channels(channels)
-        # A count of sent segments also shows a request that had no response, and ignores a server's messages.
-        counted = {socket.inode for socket in self._sockets | sockets if socket.sent_segments is not None}
-        inodes = {
-            descriptor: status.st_ino
-            for descriptor, status in channels.items()
-            if status.st_ino not in idle | counted
-        }
-        # Without a count, a request that the server has not read yet leaves no trace.
-        used = (self._sockets ^ sockets) | {socket for socket in sockets if socket.inode not in counted}
-        has_old_inode = any(status.st_ino in inodes.values() for status in self._channels.values())
-        return Used({socket.peer for socket in used}, inodes, has_old_inode)
-
-    def _list_idle_inodes(self) -> set[int]:
-        # A pipe shows no past traffic, but sending a request through it calls write(2).
-        are_pipes_idle = self._writes is not None and self._writes == count_writes()
-        idle = set()
+    def finish(self) -> Activity:
+        active = self._uncounted
         if self._poller:
             with self._poller:
-                idle = self._registered.difference(dict(self._poller.poll(0)))
-        return {
-            status.st_ino
-            for descriptor, status in self._channels.items()
-            if descriptor in idle or (are_pipes_idle and stat.S_ISFIFO(status.st_mode))
-        }
+                active = set(dict(self._poller.poll(0)))
+        # A count of sent segments also shows a request that had no response, and ignores a server's messages.
+        changed = self._sockets.items() ^ list_sockets(self._sockets).items()
+        ports = {state.peer_port for _, state in changed if state}
+        return Activity(ports, bool(active and list_channels(active)) or self._may_have_used_pipe())
 
-
-def list_linux_sockets(descriptors: Iterable[int]) -> set[Socket]:
-    """On other systems, reading a socket's address can briefly make it non-blocking for another thread."""
-    return list_sockets(descriptors) if sys.platform == "linux" else set()
+    def _may_have_used_pipe(self) -> bool:
+        # A pipe shows no past traffic, but sending a request through it calls write(2).
+        if not self._others or (self._writes is not None and self._writes == count_writes()):
+            return False
+        # On Linux, these were no sockets, but another thread may have reused a descriptor.
+        statuses = list_channels(self._others).values()
+        return any(stat.S_ISFIFO(status.st_mode) or sys.platform != "linux" for status in statuses)
 
 
 def count_writes() -> int | None:
     """The number of write(2) calls by all threads, without send(2). None if the system has no count."""
     with suppress(OSError, KeyError, ValueError):
-        # An application's test may have replaced `open`.
-        descriptor = os.open("/proc/self/io", os.O_RDONLY)
+        descriptor = open_descriptor("/proc/self/io", os.O_RDONLY)
         try:
-            counts = dict(line.split(b":") for line in os.read(descriptor, 4096).splitlines())
+            counts = dict(line.split(b":") for line in read(descriptor, 4096).splitlines())
         finally:
-            find_unpatched(os, "close")(descriptor)
+            close(descriptor)
         # Every process has read its modules, but an emulated kernel may leave the counts at 0.
         return int(counts[b"syscw"]) if int(counts[b"syscr"]) else None
     return None

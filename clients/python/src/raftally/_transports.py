@@ -2,18 +2,17 @@
 
 import asyncio
 import os
-import re
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from functools import partial
 from typing import Any
-from urllib.request import getproxies
 from weakref import WeakSet
 
 import httpx
 
-from ._descriptors import holds_channel, list_channels, list_descriptors, list_sockets
+from ._hidden import HiddenConnections
+from ._references import list_held_descriptors
 from ._retries import NEVER_SENT, Reply
-from ._traffic import Traffic
 
 Owner = tuple[int, asyncio.AbstractEventLoop]
 
@@ -22,22 +21,9 @@ FOREIGN_LOOP = (
     "create a transport for each loop, or await aclose() before a loop ends"
 )
 
-# Listing more descriptors for each attempt, or measuring more sockets and pipes, would slow a server down.
-WATCHED_DESCRIPTORS_MAX = 256
-MEASURED_CHANNELS_MAX = 40
-
-# The connections of clients without a custom transport, which no transport can share.
-own_streams: WeakSet[Any] = WeakSet()
-
 
 def find_owner() -> Owner:
     return os.getpid(), asyncio.get_running_loop()
-
-
-def find_port(url: str) -> int:
-    """The URL of a proxy may lack its scheme."""
-    port = re.search(r":(\d+)(?:/|$)", url)
-    return int(port[1]) if port else 443 if url.startswith("https:") else 80
 
 
 class Connections:
@@ -50,64 +36,37 @@ class Connections:
         self._streams: dict[int, WeakSet[Any]] = {}
         self._sockets: dict[Any, Owner] = {}
         self._is_revealing = False
+        self._hidden = HiddenConnections()
         # The process that has used a transport which does not reveal its connections.
         self._opaque_pid: int | None = None
-        self._has_opaque_response = False
-        # Where its hidden connections may lead: to a node, or to a peer that an attempt may have sent to.
-        self._node_urls: set[str] = set()
-        self._peers: set[Any] = set()
-        # The used sockets and pipes (channels) that have no count of segments, by descriptor.
-        self._inodes: dict[int, int] = {}
-        self._may_use_any_channel = False
-        self._is_crowded = False
-        self._has_unwatched_attempt = False
+        # A blocking transport, other than a mock, has returned a response without its connection.
+        self._is_suspect = False
 
-    @contextmanager
-    def watch(self, *, is_blocking: bool) -> Iterator[None]:
+    def watch(self, *, is_blocking: bool) -> AbstractContextManager[None]:
         """Closes or refuses inherited connections, and records those that the block may have used."""
         self._close_inherited()
-        is_known = self._is_local or (self._is_revealing and self._opaque_pid is None)
+        if self._is_local:
+            return nullcontext()
+        is_opaque = self._is_suspect or not self._is_revealing
         # A mock's handler, or another task of the event loop, may use the application's database meanwhile.
-        is_measured = is_blocking and not self._is_mock
-        if is_known or self._is_crowded:
-            self._has_unwatched_attempt = True
-            self._may_use_any_channel |= is_measured and not is_known
-            yield
-            return
-        before = list_descriptors()
-        channels = list_channels(before) if is_measured else {}
-        self._is_crowded = len(before) > WATCHED_DESCRIPTORS_MAX or len(channels) > MEASURED_CHANNELS_MAX
-        traffic = Traffic(channels) if is_measured else None
-        try:
-            yield
-        finally:
-            if traffic:
-                used = traffic.finish()
-                self._peers |= used.peers
-                self._inodes |= used.inodes
-                self._may_use_any_channel |= used.has_old_inode
-            else:
-                self._peers |= {socket.peer for socket in list_sockets(list_descriptors() - before)}
+        return self._hidden.watch(can_measure=is_blocking and is_opaque and not self._is_mock)
 
-    def end_attempt(self, node_url: str, reply: Reply) -> None:
+    def end_attempt(self, node_url: str, reply: Reply, *, is_blocking: bool) -> None:
         if self._is_local or isinstance(reply, NEVER_SENT):
             return
-        if not isinstance(reply, httpx.Response):
-            # Otherwise the late response may still arrive on a hidden connection.
-            if self._is_revealing:
-                return
-        elif stream := reply.extensions.get("network_stream"):
-            if not hasattr(stream, "aclose"):
-                # Only failed attempts have made the transport suspect, and it does reveal its connections.
-                if not self._has_opaque_response:
-                    self._opaque_pid = None
-                return self.add_stream(stream)
-            # A wrapper that builds a new request drops the trace, so its connections have no guard.
-            if "write" in getattr(stream, "__dict__", ()):
-                return
-        self._opaque_pid = os.getpid()
-        self._has_opaque_response |= isinstance(reply, httpx.Response)
-        self._node_urls.add(node_url)
+        is_response = isinstance(reply, httpx.Response)
+        stream = reply.extensions.get("network_stream") if isinstance(reply, httpx.Response) else None
+        if stream and not hasattr(stream, "aclose"):
+            self.add_stream(stream)
+        elif hasattr(stream, "write") and hasattr(stream, "__dict__"):
+            # A wrapper that builds a new request drops the trace, so the connection's loop is unknown.
+            if "write" not in vars(stream):
+                self._guard(stream, os.getpid)
+        else:
+            # After a failed attempt, the late response may still arrive on a hidden connection.
+            self._opaque_pid = os.getpid()
+            self._is_suspect |= is_response and is_blocking and not self._is_mock
+            self._hidden.node_urls.add(node_url)
 
     def add_stream(self, stream: Any) -> None:
         self._is_revealing = True
@@ -115,19 +74,22 @@ class Connections:
 
     def add_async_stream(self, stream: Any) -> None:
         """Only its own event loop can use or close a connection."""
-        self._is_revealing = True
-        owner, write, close = find_owner(), stream.write, stream.aclose
         if self._has_one_pool and (socket := stream.get_extra_info("socket")):
-            self._sockets[socket] = owner
+            self._sockets[socket] = find_owner()
+        self._guard(stream, find_owner)
+
+    def _guard(self, stream: Any, identify: Callable[[], object]) -> None:
+        self._is_revealing = True
+        owner, write, close = identify(), stream.write, stream.aclose
 
         # A wrapper may have a pool for each loop, so only the use of a connection shows a mistake.
         async def write_if_owned(*args: Any, **kwargs: Any) -> None:
-            if find_owner() != owner:
+            if identify() != owner:
                 raise RuntimeError(FOREIGN_LOOP)
             await write(*args, **kwargs)
 
         async def close_if_owned() -> None:
-            if find_owner() == owner:
+            if identify() == owner:
                 await close()
 
         stream.write, stream.aclose = write_if_owned, close_if_owned
@@ -146,28 +108,13 @@ class Connections:
                 self._streams.pop(pid, None)
 
     def _may_hide_connections(self) -> bool:
+        if self._is_revealing and not self._is_suspect:
+            return False
         kind = type(self._transport)
         methods = [getattr(kind, name, None) for name in ("handle_request", "handle_async_request")]
-        if holds_channel([self._transport, *methods], ignored=Connections):
-            return True
-        # A library may keep its pool in C, or in a module.
-        descriptors = list_descriptors()
-        if not descriptors:
-            return not self._is_mock
-        own = [stream.get_extra_info("socket") for stream in own_streams.copy()]
-        descriptors -= {str(socket.fileno()) for socket in own if socket}
-        peers = {socket.peer for socket in list_sockets(descriptors)}
-        # A mock has the URL of a node without connecting to it.
-        if self._is_mock:
-            return not self._peers.isdisjoint(peers)
-        inodes = {status.st_ino for status in list_channels(descriptors).values()}
-        if (inodes and self._may_use_any_channel) or not inodes.isdisjoint(self._inodes.values()):
-            return True
-        if self._has_unwatched_attempt:
-            return bool(peers)
-        proxies = [url for scheme, url in getproxies().items() if scheme != "no"]
-        ports = set(map(find_port, [*self._node_urls, *proxies]))
-        return any(peer in self._peers or (isinstance(peer, tuple) and peer[1] in ports) for peer in peers)
+        list_held = partial(list_held_descriptors, [self._transport, *methods], ignored=Connections)
+        # 0.7.0 refused only suspect transports, so refusing any other one needs evidence.
+        return self._hidden.may_exist(list_held) if self._is_suspect else self._hidden.is_evident(list_held)
 
     def check_loop(self) -> None:
         current = find_owner()

@@ -1,0 +1,112 @@
+"""Infers whether a forked process has inherited a connection that its transport does not reveal."""
+
+import os
+import re
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from itertools import filterfalse, islice
+from typing import Any
+from urllib.request import getproxies_environment
+from weakref import WeakSet
+
+from ._descriptors import fstat, is_open, list_channels, list_descriptors, list_peers, list_sockets
+from ._traffic import Traffic
+
+# Watching more would slow a server down. A system without `fork` needs no watching.
+WATCHED_DESCRIPTORS = range(3, 256 if hasattr(os, "fork") else 0)
+# Measuring takes about as long as a request, so the interval doubles after these attempts.
+FIRST_SAMPLES = 8
+# A new connection gets the lowest free descriptor, but a few temporary ones may precede it.
+FREE_DESCRIPTORS = 4
+# A search takes 1 µs for each open descriptor, so the result of a longer one is kept while it stays free.
+QUICK_SEARCH_MAX = 64
+
+# The connections of clients without a custom transport, which no transport can share.
+own_streams: WeakSet[Any] = WeakSet()
+
+
+def find_port(url: str) -> int:
+    """The URL of a proxy may lack its scheme."""
+    port = re.search(r":(\d+)(?:/|$)", url)
+    return int(port[1]) if port else 443 if url.startswith("https:") else 80
+
+
+class HiddenConnections:
+    def __init__(self) -> None:
+        self.node_urls: set[str] = set()
+        self._attempts = 0
+        self._free: list[int] = []
+        # The inodes that attempts have left open, by descriptor.
+        self._opened: dict[int, int] = {}
+        # The remote ports of the TCP connections that attempts have opened or used.
+        self._ports: set[int] = set()
+        # An attempt had too many descriptors to watch, or used a pipe or socket pair, which may be replaced.
+        self._may_use_any_channel = False
+
+    @contextmanager
+    def watch(self, *, can_measure: bool) -> Iterator[None]:
+        """Records the descriptors that the block leaves open. Samples also record the old ones it uses."""
+        self._attempts += 1
+        is_sample = self._attempts <= FIRST_SAMPLES or self._attempts.bit_count() == 1
+        if is_sample or any(free < QUICK_SEARCH_MAX or is_open(free) for free in self._free):
+            self._free = list(islice(filterfalse(is_open, WATCHED_DESCRIPTORS), FREE_DESCRIPTORS))
+        free = self._free
+        self._may_use_any_channel |= can_measure and not free
+        traffic = Traffic(list(filter(is_open, WATCHED_DESCRIPTORS))) if is_sample and can_measure else None
+        try:
+            yield
+        finally:
+            if traffic:
+                activity = traffic.finish()
+                self._ports |= activity.ports
+                self._may_use_any_channel |= activity.has_used_other_channel
+            if opened := list(filter(is_open, free)):
+                self._add_opened(opened)
+
+    def _add_opened(self, descriptors: list[int]) -> None:
+        self._ports |= {state.peer_port for state in list_sockets(descriptors).values() if state}
+        for descriptor in descriptors:
+            with suppress(OSError):
+                self._opened[descriptor] = fstat(descriptor).st_ino
+
+    def may_exist(self, list_held: Callable[[], set[int]]) -> bool:
+        """Whether any inherited channel may be the transport's. A library may keep its pool in C."""
+        if not list_descriptors():
+            return True
+        channels = list_foreign_channels()
+        peers = list_peers(channels)
+        return (
+            (self._may_use_any_channel and bool(channels))
+            # On a Unix connection, a request that the server has not read yet leaves no trace.
+            or any(not isinstance(peer, tuple) for peer in peers.values())
+            or bool(self._list_used(channels, peers) | self._list_to_nodes(peers) or list_held())
+        )
+
+    def is_evident(self, list_held: Callable[[], set[int]]) -> bool:
+        """Whether a channel has two signs: the transport holds it, has used it, or it leads to a node."""
+        channels = list_foreign_channels()
+        peers = list_peers(channels)
+        to_nodes = self._list_to_nodes(peers)
+        suspects = to_nodes | self._list_used(channels, peers)
+        return bool(to_nodes & self._list_opened(channels) or (suspects and suspects & list_held()))
+
+    def _list_opened(self, channels: dict[int, os.stat_result]) -> set[int]:
+        inodes = set(self._opened.values())
+        return {descriptor for descriptor, status in channels.items() if status.st_ino in inodes}
+
+    def _list_used(self, channels: dict[int, os.stat_result], peers: dict[int, Any]) -> set[int]:
+        return self._list_opened(channels) | filter_by_port(peers, self._ports)
+
+    def _list_to_nodes(self, peers: dict[int, Any]) -> set[int]:
+        # On macOS, `getproxies` can crash a forked process.
+        proxies = [url for scheme, url in getproxies_environment().items() if scheme != "no"]
+        return filter_by_port(peers, set(map(find_port, [*self.node_urls, *proxies])))
+
+
+def list_foreign_channels() -> dict[int, os.stat_result]:
+    own = [stream.get_extra_info("socket") for stream in own_streams.copy()]
+    return list_channels(list_descriptors() - {socket.fileno() for socket in own if socket})
+
+
+def filter_by_port(peers: dict[int, Any], ports: set[int]) -> set[int]:
+    return {descriptor for descriptor, peer in peers.items() if isinstance(peer, tuple) and peer[1] in ports}

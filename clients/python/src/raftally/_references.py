@@ -1,0 +1,53 @@
+"""Finds the sockets and pipes that a transport can reach through Python objects."""
+
+import _socket
+import gc
+import io
+import logging
+import stat
+from types import FrameType, FunctionType, ModuleType
+from typing import Any
+
+from ._descriptors import fstat
+
+# The socket of a `requests.Session` behind a proxy is 21 references away from the session.
+REFERENCES_DEPTH_MAX = 32
+
+
+def list_held_descriptors(roots: list[Any], ignored: type) -> set[int]:
+    """Returns the connected sockets, and the pipes other than the standard streams."""
+    seen: dict[int, Any] = {}
+    for _ in range(REFERENCES_DEPTH_MAX):
+        level = {id(item): item for item in roots if id(item) not in seen}
+        seen |= level
+        roots = [referent for item in level.values() for referent in list_referents(item, ignored)]
+    return {descriptor for descriptor in map(find_descriptor, seen.values()) if descriptor is not None}
+
+
+def list_referents(item: Any, ignored: type) -> list[Any]:
+    # `isinstance` would evaluate a lazy object. Through these types, every object is reachable.
+    if issubclass(type(item), (ignored, type, ModuleType, FrameType, logging.Logger)):
+        return []
+    if type(item) is FunctionType:
+        names = item.__code__.co_names
+        values = list(map(item.__globals__.get, names))
+        scopes = [vars(value) for value in values if issubclass(type(value), (type, ModuleType))]
+        attributes = [scope.get(name) for scope in scopes for name in names]
+        return [item.__closure__, item.__defaults__, *values, *attributes]
+    return gc.get_referents(item)
+
+
+def find_descriptor(item: Any) -> int | None:
+    kind = type(item)
+    is_pipe = kind.__name__ == "Connection" and kind.__module__ == "multiprocessing.connection"
+    if not is_pipe and not issubclass(kind, (_socket.socket, io.FileIO)):
+        return None
+    try:
+        descriptor: int = item.fileno()
+        mode = fstat(descriptor).st_mode
+        if issubclass(kind, _socket.socket):
+            item.getpeername()
+    except (OSError, ValueError):
+        return None
+    is_standard = descriptor <= 2 and kind is io.FileIO
+    return descriptor if not is_standard and (stat.S_ISSOCK(mode) or stat.S_ISFIFO(mode)) else None
