@@ -41,7 +41,7 @@ const UNKNOWN = invalid(
 );
 const OUT_OF_RANGE = invalid("is too far in the future", "leave the cell empty if the counter never expires");
 const DAY_OR_MONTH = invalid(
-  "could start with the day or with the month",
+  "needs the order of its day and month",
   "save the dates in the form 2030-01-31, or use --date-order dmy or --date-order mdy",
 );
 const NO_ZONE = invalid("has no time zone", "--zone with the file's time zone, such as UTC or Europe/Berlin");
