@@ -99,6 +99,20 @@ def test_a_ninja_authenticator_that_would_accept_the_refusal_is_an_error(client:
         method_decorator(limit)(Bearer.authenticate)(Bearer(), RequestFactory().get("/"), "token")
 
 
+@pytest.mark.parametrize("method", ["authenticate", "setup"])
+def test_a_view_can_have_the_name_of_a_hook(client: Client, name: str, method: str) -> None:
+    class TwoFactor:
+        def authenticate(self, request: object) -> Any:
+            return HttpResponse()
+
+        def setup(self, request: object) -> Any:
+            return HttpResponse()
+
+    limit = raftally.django.rate_limit(client, policy="api", subject=lambda _: name, cost=15, timeout=30)
+    view = getattr(method_decorator(limit, method)(TwoFactor)(), method)
+    assert [view(RequestFactory().get("/")).status_code for _ in range(2)] == [200, 429]
+
+
 @pytest.mark.parametrize("is_async", [False, True])
 def test_a_refused_ninja_auth_function_lets_nobody_in(client: Client, name: str, is_async: bool) -> None:
     from ninja import Router

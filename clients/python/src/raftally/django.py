@@ -39,15 +39,11 @@ def rate_limit(
         return limiter.admit(request, lambda value: async_to_sync(resolve)(value))
 
     def decorate(view: View) -> View:
-        # Django ignores the result of `setup`, and Django Ninja would take a refusal for a user.
-        if re.search(r"(?<!>)\.(setup|authenticate)$", name := getattr(view, "__qualname__", "")):
-            raise TypeError(f"rate_limit must decorate a view, not {name}")
-
         def limited(request: HttpRequest, /, *args: Any, **kwargs: Any) -> Any:
             admission = admit(request)
             try:
                 response = refuse(admission.status) if admission.status else view(request, *args, **kwargs)
-                return finish(request, response, admission)
+                return finish(view, request, response, admission)
             except BaseException:
                 admission.end()
                 raise
@@ -59,7 +55,7 @@ def rate_limit(
                 response = (
                     refuse(admission.status) if admission.status else await view(request, *args, **kwargs)
                 )
-                return await sync_to_async(finish)(request, response, admission)
+                return await sync_to_async(finish)(view, request, response, admission)
             except BaseException:
                 await sync_to_async(admission.end)()
                 raise
@@ -98,9 +94,12 @@ class UncachedHeaders(ResponseHeaders):  # type: ignore[misc]
         return ResponseHeaders, ({name: self[name] for name in self if name.lower() not in private},)
 
 
-def finish(request: HttpRequest, response: Any, admission: Admission) -> Any:
+def finish(view: object, request: HttpRequest, response: Any, admission: Admission) -> Any:
     """Sets the headers, and frees the slot once the response needs no more work."""
     if not isinstance(response, HttpResponseBase):
+        # Django ignores the result of `setup`, and Django Ninja could take a refusal for a user.
+        if re.search(r"(?<!>)\.(setup|authenticate)$", name := getattr(view, "__qualname__", "")):
+            raise TypeError(f"rate_limit must decorate a view, not {name}")
         # Django REST framework ignores the result of a hook such as `initial`, and so would ignore a refusal.
         if hasattr(request, "_request"):
             raise TypeError("rate_limit must decorate a method that returns a response, such as get")
