@@ -8,10 +8,12 @@ import itertools
 import logging
 import multiprocessing
 import os
+import pickle
 import select
 import socket
 import sqlite3
 import sys
+import threading
 from collections import defaultdict
 from collections.abc import Callable
 from contextlib import ExitStack, closing, nullcontext
@@ -25,9 +27,10 @@ import httpx
 import pytest
 
 from raftally import AsyncClient, Client, OutcomeUnknown
-from raftally._descriptors import find_unpatched, list_channels, list_descriptors
+from raftally._descriptors import list_channels, list_descriptors
 from raftally._hidden import QUICK_SEARCH_MAX, WATCHED_DESCRIPTORS
-from raftally._traffic import Traffic
+from raftally._inherited import _inodes
+from raftally._traffic import INSPECTED_MAX, Traffic, open_poller
 from raftally.testing import Node
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
@@ -173,49 +176,197 @@ def test_a_stateless_transport_crosses_a_fork() -> None:
         process.join()
 
 
-@pytest.mark.parametrize("kind", ["connected before", "proxy", "mock", "async", "timed out"])
+class Adapter(httpx.BaseTransport, httpx.AsyncBaseTransport):
+    """Like the pool of `requests`, it reconnects if the server has closed the connection."""
+
+    def __init__(self, connection: http.client.HTTPConnection) -> None:
+        self.connection = connection
+        self.faults: list[Exception] = []
+
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        if self.connection.sock and select.select([self.connection.sock], [], [], 0)[0]:
+            self.connection.close()
+        self.connection.request(request.method, request.url.path, request.content, dict(request.headers))
+        response = self.connection.getresponse()
+        content = response.read()
+        if self.faults:
+            raise self.faults.pop()
+        return httpx.Response(response.status, content=content)
+
+    async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
+        return self.handle_request(request)
+
+
+@pytest.mark.parametrize("kind", ["connected before", "proxy"])
 def test_a_pool_that_httpx_cannot_see_does_not_cross_a_fork(node: Node, name: str, kind: str) -> None:
     connection = http.client.HTTPConnection(node.url.removeprefix("http://"), timeout=60)
     if kind == "connected before":
         connection.connect()
-    faults = [httpx.ReadTimeout("late")] if kind == "timed out" else []
 
-    def forward(request: httpx.Request) -> httpx.Response:
-        connection.request(request.method, request.url.path, request.content, dict(request.headers))
-        response = connection.getresponse()
-        content = response.read()
-        if faults:
-            raise faults.pop()
-        return httpx.Response(response.status, content=content)
-
-    class Hidden(httpx.BaseTransport, httpx.AsyncBaseTransport):
-        def handle_request(self, request: httpx.Request) -> httpx.Response:
-            return forward(request)
-
-        async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
-            return forward(request)
-
-    transport = httpx.MockTransport(forward) if kind == "mock" else Hidden()
     url = "http://127.0.0.1:1" if kind == "proxy" else node.url
-
-    def increment() -> int:
-        if kind == "async":
-            return asyncio.run(AsyncClient(url, transport=transport, timeout=60).increment(name))["value"]
-        return Client(url, transport=transport, timeout=60).increment(name)["value"]
+    client = Client(url, transport=Adapter(connection), timeout=60)
 
     def count() -> None:
         with pytest.raises(RuntimeError, match="before a fork"):
-            increment()
+            client.increment(name)
 
     with closing(connection):
-        if faults:
-            # This write is not repeated, so the transport has never returned a response.
-            with pytest.raises(OutcomeUnknown):
-                Client(url, transport=transport, timeout=60).remove_webhook(name)
-        else:
-            increment()
+        client.increment(name)
         fork(count)
-        assert increment() == (1 if kind == "timed out" else 2)
+        assert client.increment(name)["value"] == 2
+
+
+@pytest.mark.parametrize("kind", ["mock", "async", "timed out", "new wrapper", "no call"])
+@pytest.mark.parametrize("is_connected", [False, True])
+@isolated
+def test_a_child_replaces_a_connection_that_httpx_cannot_see(
+    node: Node, name: str, kind: str, is_connected: bool
+) -> None:
+    connection = http.client.HTTPConnection(node.url.removeprefix("http://"), timeout=60)
+    adapter = Adapter(connection)
+    transport = httpx.MockTransport(adapter.handle_request) if kind == "mock" else adapter
+    client = Client(node.url, transport=transport, timeout=60)
+
+    def increment() -> int:
+        if kind == "async":
+            return asyncio.run(AsyncClient(node.url, transport=transport, timeout=60).increment(name))[
+                "value"
+            ]
+        current = (
+            Client(node.url, transport=Adapter(connection), timeout=60) if kind == "new wrapper" else client
+        )
+        return current.increment(name)["value"]
+
+    def count() -> None:
+        increment()
+        assert connection.sock.getsockname() != inherited
+
+    if is_connected or kind == "no call":
+        connection.connect()
+    if kind == "timed out":
+        adapter.faults.append(httpx.ReadTimeout("late"))
+        # This write is not repeated, so the transport has never returned a response.
+        with pytest.raises(OutcomeUnknown):
+            client.remove_webhook(name)
+    elif kind != "no call":
+        increment()
+    inherited = connection.sock.getsockname()
+    fork(count)
+    assert increment() == (2 if kind in ("timed out", "no call") else 3)
+    assert connection.sock.getsockname() == inherited
+
+
+@isolated
+def test_a_child_replaces_a_connection_that_a_mock_opened_to_a_proxy(node: Node, name: str) -> None:
+    connection = http.client.HTTPConnection(node.url.removeprefix("http://"), timeout=60)
+    client = Client(
+        "http://127.0.0.1:1", transport=httpx.MockTransport(Adapter(connection).handle_request), timeout=60
+    )
+
+    def count() -> None:
+        client.increment(name)
+        assert connection.sock.getsockname() != inherited
+
+    client.increment(name)
+    inherited = connection.sock.getsockname()
+    fork(count)
+
+
+@isolated
+def test_a_new_wrapper_of_a_shared_pool_has_its_own_connection_to_a_proxy(node: Node, name: str) -> None:
+    pool = Wrapper()
+
+    def increment() -> None:
+        def forward(request: httpx.Request) -> httpx.Response:
+            request.url = httpx.URL(node.url).copy_with(raw_path=request.url.raw_path)
+            return pool.handle_request(request)
+
+        Client("http://127.0.0.1:1", transport=httpx.MockTransport(forward), timeout=60).increment(name)
+
+    def count() -> None:
+        increment()
+        assert pool.address != inherited
+
+    increment()
+    inherited = pool.address
+    fork(count)
+
+
+@pytest.mark.parametrize("kind", ["another library's", "opened after the fork"])
+@isolated
+def test_a_child_keeps_a_connection_that_is_not_an_inherited_one_of_the_transport(
+    node: Node, kind: str
+) -> None:
+    held: list[socket.socket] = []
+
+    def read() -> None:
+        if kind == "opened after the fork":
+            held.append(connect(node))
+        client.request("GET", "/v1/top")
+        assert all(connection.getpeername() == address for connection in [other, *held])
+
+    client = Client(
+        node.url, transport=httpx.MockTransport(lambda _: httpx.Response(200, json={"held": len(held)}))
+    )
+    client.request("GET", "/v1/top")
+    with connect(node) as other:
+        address = other.getpeername()
+        fork(read)
+
+
+@linux_only
+@isolated
+def test_a_stateless_transport_crosses_a_fork_although_the_child_has_connected_to_a_node(node: Node) -> None:
+    def read() -> None:
+        with connect(node):
+            client.request("GET", "/v1/top")
+
+    client = Client(node.url, transport=Stateless())
+    client.request("GET", "/v1/top")
+    fork(read)
+
+
+@isolated
+def test_a_fork_without_pythons_hooks_is_refused_too(node: Node) -> None:
+    def read() -> None:
+        del _inodes[os.getpid()]
+        with pytest.raises(RuntimeError, match="before a fork"):
+            client.request("GET", "/v1/top")
+
+    client = Client(node.url, transport=Stateless())
+    with connect(node):
+        client.request("GET", "/v1/top")
+        fork(read)
+
+
+@isolated
+def test_a_transport_that_reveals_only_some_connections_is_measured(node: Node) -> None:
+    ends, calls = open_channel("socket pair"), itertools.count(1)
+
+    class Mixed(httpx.BaseTransport):
+        def handle_request(self, request: httpx.Request) -> httpx.Response:
+            if next(calls) == 1:
+                with httpx.HTTPTransport() as inner:
+                    (response := inner.handle_request(request)).read()
+                    return response
+            os.write(ends[1], b"{}")
+            return httpx.Response(200, content=os.read(ends[0], 2))
+
+    def read() -> None:
+        with pytest.raises(RuntimeError, match="before a fork"):
+            client.request("GET", "/v1/top")
+
+    client = Client(node.url, transport=Mixed(), timeout=60)
+    for _ in range(3):
+        client.request("GET", "/v1/counters")
+    fork(read)
+
+
+def test_a_used_transport_can_be_pickled(node: Node, name: str) -> None:
+    transport = Oneshot()
+    Client(node.url, transport=transport, timeout=60).increment(name)
+    copy = pickle.loads(pickle.dumps(transport))
+    assert Client(node.url, transport=copy, timeout=60).increment(name)["value"] == 2
 
 
 @pytest.mark.parametrize("kind", ["proxy", "socket pair", "pipe"])
@@ -241,15 +392,9 @@ def test_a_channel_from_before_the_first_call_does_not_cross_a_fork(node: Node, 
         fork(read)
 
 
-@pytest.mark.parametrize("is_mock", [False, True])
 @isolated
-def test_a_socket_pair_in_another_module_does_not_cross_a_fork(is_mock: bool) -> None:
-    def open_pair() -> None:
-        POOL.connection, POOL.helper = socket.socketpair()
-
+def test_a_socket_pair_in_another_module_does_not_cross_a_fork() -> None:
     def forward(request: httpx.Request) -> httpx.Response:
-        if is_mock:
-            open_pair()
         POOL.connection.send(b"GET")
         return httpx.Response(200, json={})
 
@@ -261,9 +406,8 @@ def test_a_socket_pair_in_another_module_does_not_cross_a_fork(is_mock: bool) ->
         with pytest.raises(RuntimeError, match="before a fork"):
             client.request("GET", "/v1/top")
 
-    client = Client("http://127.0.0.1:1", transport=httpx.MockTransport(forward) if is_mock else Relay())
-    if not is_mock:
-        open_pair()
+    client = Client("http://127.0.0.1:1", transport=Relay())
+    POOL.connection, POOL.helper = socket.socketpair()
     client.request("GET", "/v1/top")
     fork(read)
 
@@ -401,14 +545,17 @@ def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
 
 
 @isolated
-def test_a_bare_descriptor_that_a_mock_opened_to_a_node_does_not_cross_a_fork(node: Node) -> None:
+def test_a_child_disconnects_a_bare_descriptor_that_a_mock_opened_to_a_node(node: Node) -> None:
+    pool: list[int] = []
+
     def open_pool(request: httpx.Request) -> httpx.Response:
-        connect(node).detach()
+        pool.append(connect(node).detach())
         return httpx.Response(200, json={})
 
     def read() -> None:
-        with pytest.raises(RuntimeError, match="before a fork"):
-            client.request("GET", "/v1/top")
+        client.request("GET", "/v1/top")
+        os.set_blocking(pool[0], False)
+        assert os.read(pool[0], 1) == b""
 
     client = Client(node.url, transport=httpx.MockTransport(open_pool), timeout=60)
     client.request("GET", "/v1/top")
@@ -539,14 +686,13 @@ def test_a_stateless_transport_crosses_a_fork_beside_an_unrelated_channel(
 def test_a_socket_that_another_thread_closes_does_not_make_idle_sockets_count_as_used() -> None:
     closed, _ = open_channel("socket pair")
     descriptors = list(list_channels(list_descriptors()))
-    open_poller = find_unpatched(select, "epoll")
 
     def close_and_open_poller() -> object:
         poller = open_poller()
         os.close(closed)
         return poller
 
-    with patch("raftally._traffic.find_unpatched", return_value=close_and_open_poller):
+    with patch("raftally._traffic.open_poller", close_and_open_poller):
         assert Traffic(descriptors).finish() == (set(), False)
 
 
@@ -569,7 +715,22 @@ def test_a_connection_that_another_thread_opens_or_accepts_does_not_make_every_c
         assert not traffic.finish().has_used_other_channel
 
 
-@pytest.mark.parametrize(("calls", "samples"), [(8, 8), (1000, 14)])
+@pytest.mark.parametrize("kind", ["file", "socket pair"])
+@isolated
+def test_too_many_descriptors_count_as_used_without_being_inspected(kind: str) -> None:
+    null = os.open(os.devnull, os.O_WRONLY)
+    descriptors = [
+        os.dup(null) if kind == "file" else open_channel(kind)[0] for _ in range(INSPECTED_MAX + 1)
+    ]
+    with patch("raftally._traffic.list_channels") as inspect, patch("raftally._traffic.open_poller") as poll:
+        traffic = Traffic(descriptors)
+        os.write(null, b"log")
+        assert traffic.finish().has_used_other_channel
+    assert not inspect.called and not poll.called
+
+
+@pytest.mark.parametrize(("calls", "samples"), [(4, 4), (1000, 11)])
+@isolated
 def test_ever_fewer_attempts_are_measured(calls: int, samples: int) -> None:
     client = Client("http://127.0.0.1:1", transport=Stateless())
     with patch("raftally._hidden.Traffic", wraps=Traffic) as measure:
@@ -618,21 +779,25 @@ def test_a_failing_transport_leaves_no_descriptor_open() -> None:
     assert len(os.listdir("/dev/fd")) <= len(before), kept
 
 
-def test_a_connection_that_another_thread_opens_after_a_fork_is_no_reason_to_refuse(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+def test_threads_of_a_child_drop_its_inherited_connections_once(monkeypatch: pytest.MonkeyPatch) -> None:
     checks = itertools.count()
+    threads: list[threading.Thread] = []
 
-    def hides_connections(connections: object) -> bool:
-        """During the first check, another call passes its own check and connects."""
-        if is_first := next(checks) == 0:
-            client.request("GET", "/v1/top")
-        return is_first
+    def drop_inherited(connections: object) -> None:
+        if next(checks) == 0:
+            threads.append(threading.Thread(target=client.request, args=("GET", "/v1/top")))
+            threads[0].start()
+            threads[0].join(0.2)
+
+    def read() -> None:
+        client.request("GET", "/v1/top")
+        threads[0].join()
+        assert next(checks) == 1
 
     client = Client("http://127.0.0.1:1", transport=Stateless())
     client.request("GET", "/v1/top")
-    monkeypatch.setattr("raftally._transports.Connections._may_hide_connections", hides_connections)
-    fork(lambda: client.request("GET", "/v1/top"))
+    monkeypatch.setattr("raftally._transports.Connections._drop_inherited", drop_inherited)
+    fork(read)
 
 
 def test_a_transport_runs_in_the_thread_of_its_caller(node: Node, name: str) -> None:
@@ -649,16 +814,29 @@ def test_a_transport_runs_in_the_thread_of_its_caller(node: Node, name: str) -> 
 
 class Pools(httpx.AsyncBaseTransport):
     def __init__(self, find_key: Callable[[], object]) -> None:
-        self.find_key = find_key
+        self.find_key, self.address = find_key, None
         self.pools: dict[object, httpx.AsyncHTTPTransport] = defaultdict(httpx.AsyncHTTPTransport)
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
-        return await self.pools[self.find_key()].handle_async_request(request)
+        response = await self.pools[self.find_key()].handle_async_request(request)
+        self.address = response.extensions["network_stream"].get_extra_info("client_addr")
+        return response
 
 
 def test_a_transport_with_a_pool_for_each_loop_serves_any_loop(node: Node, name: str) -> None:
     client = AsyncClient(node.url, transport=Pools(asyncio.get_running_loop), timeout=60)
     assert [asyncio.run(client.increment(name))["value"] for _ in range(2)] == [1, 2]
+
+
+def test_a_wrapped_pool_refuses_another_loop(node: Node, name: str) -> None:
+    transport = Pools(lambda: None)
+    transport.pools[None] = httpx.AsyncHTTPTransport(limits=httpx.Limits(keepalive_expiry=None))
+    client = AsyncClient(node.url, transport=transport, timeout=60)
+    with closing(asyncio.new_event_loop()) as loop:
+        loop.run_until_complete(client.increment(name))
+        with pytest.raises(RuntimeError, match="another event loop"):
+            asyncio.run(client.increment(name))
+        loop.run_until_complete(transport.pools[None].aclose())
 
 
 class Rebuilder(Pools):
@@ -679,28 +857,32 @@ def test_a_wrapped_pool_for_each_loop_crosses_a_fork(node: Node, name: str, wrap
 
 
 @pytest.mark.parametrize("wrapper", [Pools, Rebuilder])
-def test_a_wrapped_pool_does_not_cross_a_fork(node: Node, name: str, wrapper: type[Pools]) -> None:
+def test_a_wrapped_asynchronous_pool_has_its_own_connection_after_a_fork(
+    node: Node, name: str, wrapper: type[Pools]
+) -> None:
     transport = wrapper(lambda: None)
     transport.pools[None] = httpx.AsyncHTTPTransport(limits=httpx.Limits(keepalive_expiry=None))
     client = AsyncClient(node.url, transport=transport, timeout=60)
 
     def count() -> None:
-        with pytest.raises(RuntimeError, match="another event loop or process"):
-            asyncio.run(client.increment(name))
+        assert asyncio.run(client.increment(name))["value"] == 2
+        assert transport.address != inherited
 
     with closing(asyncio.new_event_loop()) as loop:
         loop.run_until_complete(client.increment(name))
+        inherited = transport.address
         fork(count)
-        assert loop.run_until_complete(client.increment(name))["value"] == 2
+        assert loop.run_until_complete(client.increment(name))["value"] == 3
+        assert transport.address == inherited
         loop.run_until_complete(transport.pools[None].aclose())
 
 
 @pytest.mark.parametrize("has_thread", [False, True])
 def test_an_async_transport_can_wrap_a_blocking_one(node: Node, name: str, has_thread: bool) -> None:
-    class Adapter(httpx.AsyncBaseTransport):
+    class Bridge(httpx.AsyncBaseTransport):
         async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
             send = Oneshot().handle_request
             return await asyncio.to_thread(send, request) if has_thread else send(request)
 
-    client = AsyncClient(node.url, transport=Adapter(), timeout=60)
+    client = AsyncClient(node.url, transport=Bridge(), timeout=60)
     assert [asyncio.run(client.increment(name))["value"] for _ in range(2)] == [1, 2]

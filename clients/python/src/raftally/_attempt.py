@@ -11,10 +11,10 @@ import anyio
 import httpx
 
 from ._clock import call_later
-from ._hidden import own_streams
+from ._inherited import own_streams
 from ._network import Deadline, current_deadline, limit_stream, limit_timeout
 from ._retries import Reply, Send
-from ._transports import Connections
+from ._transports import Connections, add_stream
 
 # The timeouts of httpx fire first, because they know more precisely whether a request was sent.
 GRACE_SECONDS = 0.05
@@ -61,7 +61,7 @@ class Progress:
             elif is_async:
                 self._connections.add_async_stream(stream)
             else:
-                self._connections.add_stream(stream)
+                add_stream(stream)
         elif event.endswith(CONNECTING):
             self._is_connecting = not self._is_sent
         elif event.endswith("start_tls.started") and "timeout" in info:

@@ -81,7 +81,7 @@ class Client(BaseClient, BlockingOperations):
 
     def _open(self, **settings: Any) -> None:
         transport = settings["transport"]
-        self._connections = find_connections(transport)
+        self._connections = find_connections(transport, self._caller.urls)
         if transport is None:
             transport = httpx.HTTPTransport(settings["verify"], limits=settings["limits"], trust_env=False)
         install_backend(transport)
@@ -142,7 +142,7 @@ class Client(BaseClient, BlockingOperations):
         http = self._find_http()
         reply = Attempt(http, step, self._connections).send(http)
         if self._connections:
-            self._connections.end_attempt(step.node_url, reply, is_blocking=True)
+            self._connections.add_reply(reply)
         return reply
 
 
@@ -161,7 +161,7 @@ class AsyncClient(BaseClient, AsyncOperations):
 
     def _open(self, **settings: Any) -> None:
         self._settings = settings
-        self._connections = find_connections(settings["transport"])
+        self._connections = find_connections(settings["transport"], self._caller.urls)
         self._pools: dict[Owner, Pool] = {}
 
     def reserve(
@@ -252,10 +252,7 @@ class AsyncClient(BaseClient, AsyncOperations):
         try:
             attempt = Attempt(http, replace(step, timeout=timeout), self._connections)
             with self._connections.watch(is_blocking=False) if self._connections else nullcontext():
-                reply = await attempt.send_async(http)
-            if self._connections:
-                self._connections.end_attempt(step.node_url, reply, is_blocking=False)
-            return reply
+                return await attempt.send_async(http)
         finally:
             pool.idle.append(http)
             room.release()

@@ -7,9 +7,11 @@ import stat
 import struct
 import sys
 from collections.abc import Iterable
-from contextlib import suppress
-from types import ModuleType
+from contextlib import closing, suppress
 from typing import Any, NamedTuple
+
+# The module behind `os`, whose functions neither gevent nor an application's mocks replace.
+system: Any = sys.modules[os.name]
 
 # Linux's value, which Python does not export.
 SO_PEERNAME = 28
@@ -27,22 +29,10 @@ class TcpState(NamedTuple):
 UNCONNECTED = TcpState(0, 0)
 
 
-def find_unpatched(module: ModuleType, name: str) -> Any:
-    """gevent removes `select.epoll`, and its `os.close` leaves a descriptor open until its loop runs."""
-    monkey = sys.modules.get("gevent.monkey")
-    return monkey.get_original(module.__name__, name) if monkey else getattr(module, name)
-
-
-# Bound once, because an application's test may mock these functions.
-close, fstat, get_inheritable, open_descriptor, read = (
-    find_unpatched(os, name) for name in ("close", "fstat", "get_inheritable", "open", "read")
-)
-
-
 def is_open(descriptor: int) -> bool:
     """Keeps the GIL. Beside a busy thread, each call that releases the GIL takes up to 5 ms."""
     try:
-        get_inheritable(descriptor)
+        system.get_inheritable(descriptor)
     except OSError:
         return False
     return True
@@ -51,7 +41,7 @@ def is_open(descriptor: int) -> bool:
 def list_descriptors() -> set[int]:
     """The set is empty if the system does not list them."""
     try:
-        return set(map(int, os.listdir("/dev/fd")))
+        return set(map(int, system.listdir("/dev/fd")))
     except OSError:
         return set()
 
@@ -61,15 +51,24 @@ def list_channels(descriptors: Iterable[int]) -> dict[int, os.stat_result]:
     statuses = {}
     for descriptor in {0, 1, 2, *descriptors}:
         with suppress(OSError):
-            mode = (status := fstat(descriptor)).st_mode
+            mode = (status := system.fstat(descriptor)).st_mode
             if stat.S_ISFIFO(mode) and descriptor > 2:
                 # An empty read fails on a pipe's write end, which cannot carry a response.
-                read(descriptor, 0)
+                system.read(descriptor, 0)
             if stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode):
                 statuses[descriptor] = status
     # A program may have copies of the standard streams.
     standard = {statuses[descriptor].st_ino for descriptor in (0, 1, 2) if descriptor in statuses}
     return {descriptor: status for descriptor, status in statuses.items() if status.st_ino not in standard}
+
+
+def disconnect(descriptor: int) -> None:
+    """In this process only, the connection then looks closed by its server, so that a pool replaces it."""
+    with closing(_socket.socket()) as unconnected:
+        # Linux reports an error, but marks the socket, so that a read returns the end of the stream.
+        with suppress(OSError):
+            unconnected.shutdown(_socket.SHUT_RDWR)
+        system.dup2(unconnected.fileno(), descriptor, inheritable=False)
 
 
 def wrap_socket(descriptor: int) -> _socket.socket:
@@ -84,11 +83,11 @@ def list_peers(descriptors: Iterable[int]) -> dict[int, Any]:
     peers = {}
     for descriptor in descriptors:
         with suppress(OSError):
-            is_blocking = os.get_blocking(descriptor)
+            is_blocking = system.get_blocking(descriptor)
             socket = wrap_socket(descriptor)
             try:
-                if is_blocking and not os.get_blocking(descriptor):
-                    os.set_blocking(descriptor, True)
+                if is_blocking and not system.get_blocking(descriptor):
+                    system.set_blocking(descriptor, True)
                 is_stream = socket.getsockopt(_socket.SOL_SOCKET, _socket.SO_TYPE) == _socket.SOCK_STREAM
                 if is_stream and (peer := socket.getpeername()):
                     peers[descriptor] = peer

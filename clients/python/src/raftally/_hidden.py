@@ -1,4 +1,4 @@
-"""Infers whether a forked process has inherited a connection that its transport does not reveal."""
+"""Infers which connections belong to a transport that does not reveal them to httpx."""
 
 import os
 import re
@@ -7,22 +7,19 @@ from contextlib import contextmanager, suppress
 from itertools import filterfalse, islice
 from typing import Any
 from urllib.request import getproxies_environment
-from weakref import WeakSet
 
-from ._descriptors import fstat, is_open, list_channels, list_descriptors, list_peers, list_sockets
+from ._descriptors import disconnect, is_open, list_descriptors, list_peers, list_sockets, system
+from ._inherited import list_inherited
 from ._traffic import Traffic
 
 # Watching more would slow a server down. A system without `fork` needs no watching.
 WATCHED_DESCRIPTORS = range(3, 256 if hasattr(os, "fork") else 0)
-# Measuring takes about as long as a request, so the interval doubles after these attempts.
-FIRST_SAMPLES = 8
+# Measuring is slow, so after these attempts the interval between samples doubles.
+FIRST_SAMPLES = 4
 # A new connection gets the lowest free descriptor, but a few temporary ones may precede it.
 FREE_DESCRIPTORS = 4
 # A search takes 1 µs for each open descriptor, so the result of a longer one is kept while it stays free.
 QUICK_SEARCH_MAX = 64
-
-# The connections of clients without a custom transport, which no transport can share.
-own_streams: WeakSet[Any] = WeakSet()
 
 
 def find_port(url: str) -> int:
@@ -52,7 +49,8 @@ class HiddenConnections:
             self._free = list(islice(filterfalse(is_open, WATCHED_DESCRIPTORS), FREE_DESCRIPTORS))
         free = self._free
         self._may_use_any_channel |= can_measure and not free
-        traffic = Traffic(list(filter(is_open, WATCHED_DESCRIPTORS))) if is_sample and can_measure else None
+        is_measured = is_sample and can_measure and not self._may_use_any_channel
+        traffic = Traffic(list(filter(is_open, WATCHED_DESCRIPTORS))) if is_measured else None
         try:
             yield
         finally:
@@ -67,45 +65,40 @@ class HiddenConnections:
         self._ports |= {state.peer_port for state in list_sockets(descriptors).values() if state}
         for descriptor in descriptors:
             with suppress(OSError):
-                self._opened[descriptor] = fstat(descriptor).st_ino
+                self._opened[descriptor] = system.fstat(descriptor).st_ino
 
     def may_exist(self, list_held: Callable[[], set[int]]) -> bool:
         """Whether any inherited channel may be the transport's. A library may keep its pool in C."""
         if not list_descriptors():
             return True
-        channels = list_foreign_channels()
+        channels = list_inherited()
         peers = list_peers(channels)
         return (
             (self._may_use_any_channel and bool(channels))
             # On a Unix connection, a request that the server has not read yet leaves no trace.
             or any(not isinstance(peer, tuple) for peer in peers.values())
-            or bool(self._list_used(channels, peers) | self._list_to_nodes(peers) or list_held())
+            or bool(filter_by_port(peers, self._ports | self._list_node_ports()))
+            or bool(self._list_opened(channels) or list_held())
         )
 
-    def is_evident(self, list_held: Callable[[], set[int]]) -> bool:
-        """Whether a channel has two signs: the transport holds it, has used it, or it leads to a node."""
-        channels = list_foreign_channels()
+    def disconnect_inherited(self, list_held: Callable[[], set[int]]) -> None:
+        """A connection needs two signs: an attempt opened it, it leads to a node, the transport holds it."""
+        channels = list_inherited()
         peers = list_peers(channels)
-        to_nodes = self._list_to_nodes(peers)
-        suspects = to_nodes | self._list_used(channels, peers)
-        return bool(to_nodes & self._list_opened(channels) or (suspects and suspects & list_held()))
+        to_nodes = filter_by_port(peers, self._list_node_ports())
+        opened = self._list_opened(channels).intersection(peers)
+        unsure = to_nodes ^ opened
+        for descriptor in (to_nodes & opened) | (unsure and unsure & list_held()):
+            disconnect(descriptor)
 
     def _list_opened(self, channels: dict[int, os.stat_result]) -> set[int]:
         inodes = set(self._opened.values())
         return {descriptor for descriptor, status in channels.items() if status.st_ino in inodes}
 
-    def _list_used(self, channels: dict[int, os.stat_result], peers: dict[int, Any]) -> set[int]:
-        return self._list_opened(channels) | filter_by_port(peers, self._ports)
-
-    def _list_to_nodes(self, peers: dict[int, Any]) -> set[int]:
+    def _list_node_ports(self) -> set[int]:
         # On macOS, `getproxies` can crash a forked process.
         proxies = [url for scheme, url in getproxies_environment().items() if scheme != "no"]
-        return filter_by_port(peers, set(map(find_port, [*self.node_urls, *proxies])))
-
-
-def list_foreign_channels() -> dict[int, os.stat_result]:
-    own = [stream.get_extra_info("socket") for stream in own_streams.copy()]
-    return list_channels(list_descriptors() - {socket.fileno() for socket in own if socket})
+        return set(map(find_port, [*self.node_urls, *proxies]))
 
 
 def filter_by_port(peers: dict[int, Any], ports: set[int]) -> set[int]:

@@ -8,7 +8,7 @@ import stat
 from types import FrameType, FunctionType, ModuleType
 from typing import Any
 
-from ._descriptors import fstat
+from ._descriptors import system
 
 # The socket of a `requests.Session` behind a proxy is 21 references away from the session.
 REFERENCES_DEPTH_MAX = 32
@@ -44,7 +44,7 @@ def find_descriptor(item: Any) -> int | None:
         return None
     try:
         descriptor: int = item.fileno()
-        mode = fstat(descriptor).st_mode
+        mode = system.fstat(descriptor).st_mode
         if issubclass(kind, _socket.socket):
             item.getpeername()
     except (OSError, ValueError):

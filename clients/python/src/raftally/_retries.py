@@ -118,7 +118,7 @@ class Caller:
     """Each call starts at the node that responded last. Threads can share an instance."""
 
     def __init__(self, urls: Sequence[str]) -> None:
-        self._urls = urls
+        self.urls = urls
         self._preferred = 0
         self._budget = RetryBudget()
 
@@ -139,10 +139,10 @@ class Caller:
         is_unknown = was_shed = False
         backoff = 1
         while True:
-            first, count = self._preferred, len(self._urls)
+            first, count = self._preferred, len(self.urls)
             round_failures, lacks_budget = [], False
             for node in [*range(first, count), *range(first)]:
-                now, url = monotonic() if failures else now, self._urls[node]
+                now, url = monotonic() if failures else now, self.urls[node]
                 needed = min(LAST_ATTEMPT_SECONDS_MIN, call.timeout / 4) if call.is_write else 0
                 if deadline - now <= (needed if failures and not is_unknown else 0):
                     break

@@ -7,7 +7,10 @@ import sys
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from ._descriptors import close, find_unpatched, list_channels, list_sockets, open_descriptor, read
+from ._descriptors import list_channels, list_sockets, system
+
+# Inspecting a descriptor other than a TCP socket releases the GIL. Beyond this many, all count as used.
+INSPECTED_MAX = 16
 
 
 class Activity(NamedTuple):
@@ -24,9 +27,9 @@ class Traffic:
         self._others = set(descriptors).difference(self._sockets)
         self._uncounted = {descriptor for descriptor, state in self._sockets.items() if state is None}
         self._poller: Any = None
-        if self._uncounted and sys.platform == "linux":
+        if 0 < len(self._uncounted) <= INSPECTED_MAX:
             with suppress(OSError, AttributeError):
-                poller = find_unpatched(select, "epoll")()
+                poller = open_poller()
                 for descriptor in self._uncounted:
                     # Another thread may have closed the socket.
                     with suppress(OSError):
@@ -44,25 +47,34 @@ class Traffic:
         # A count of sent segments also shows a request that had no response, and ignores a server's messages.
         changed = self._sockets.items() ^ list_sockets(self._sockets).items()
         ports = {state.peer_port for _, state in changed if state}
-        return Activity(ports, bool(active and list_channels(active)) or self._may_have_used_pipe())
+        has_used_socket = len(active) > INSPECTED_MAX or bool(active and list_channels(active))
+        return Activity(ports, has_used_socket or self._may_have_used_pipe())
 
     def _may_have_used_pipe(self) -> bool:
         # A pipe shows no past traffic, but sending a request through it calls write(2).
         if not self._others or (self._writes is not None and self._writes == count_writes()):
             return False
+        if len(self._others) > INSPECTED_MAX:
+            return True
         # On Linux, these were no sockets, but another thread may have reused a descriptor.
         statuses = list_channels(self._others).values()
         return any(stat.S_ISFIFO(status.st_mode) or sys.platform != "linux" for status in statuses)
 
 
+def open_poller() -> Any:
+    """gevent removes `select.epoll`."""
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey.get_original("select", "epoll")() if monkey else select.epoll()
+
+
 def count_writes() -> int | None:
     """The number of write(2) calls by all threads, without send(2). None if the system has no count."""
     with suppress(OSError, KeyError, ValueError):
-        descriptor = open_descriptor("/proc/self/io", os.O_RDONLY)
+        descriptor = system.open("/proc/self/io", os.O_RDONLY)
         try:
-            counts = dict(line.split(b":") for line in read(descriptor, 4096).splitlines())
+            counts = dict(line.split(b":") for line in system.read(descriptor, 4096).splitlines())
         finally:
-            close(descriptor)
+            system.close(descriptor)
         # Every process has read its modules, but an emulated kernel may leave the counts at 0.
         return int(counts[b"syscw"]) if int(counts[b"syscr"]) else None
     return None
