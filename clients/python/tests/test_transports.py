@@ -30,6 +30,7 @@ from raftally import AsyncClient, Client, OutcomeUnknown
 from raftally._descriptors import list_channels, list_descriptors
 from raftally._hidden import QUICK_SEARCH_MAX, WATCHED_DESCRIPTORS
 from raftally._inherited import _inodes
+from raftally._references import OBJECTS_MAX, list_held_descriptors
 from raftally._traffic import INSPECTED_MAX, Traffic, open_poller
 from raftally.testing import Node
 
@@ -256,19 +257,49 @@ def test_a_child_replaces_a_connection_that_httpx_cannot_see(
     assert connection.sock.getsockname() == inherited
 
 
+@pytest.mark.parametrize("place", ["class", "helper", "lambda", "beside a large table"])
 @isolated
-def test_a_child_replaces_a_connection_that_a_mock_opened_to_a_proxy(node: Node, name: str) -> None:
-    connection = http.client.HTTPConnection(node.url.removeprefix("http://"), timeout=60)
-    client = Client(
-        "http://127.0.0.1:1", transport=httpx.MockTransport(Adapter(connection).handle_request), timeout=60
-    )
+def test_a_child_finds_a_connection_that_no_call_has_opened(node: Node, place: str) -> None:
+    class Holder(httpx.BaseTransport):
+        shared: object = None
 
+        def handle_request(self, request: httpx.Request) -> httpx.Response:
+            return httpx.Response(200, json={})
+
+    def read() -> None:
+        client.request("GET", "/v1/top")
+        assert POOL.connection.recv(1, socket.MSG_DONTWAIT) == b""
+
+    POOL.connection = connect(node)
+    holdings: dict[str, list[object]] = {
+        "class": [POOL.connection],
+        "helper": [lambda: POOL.connection],
+        "lambda": [lambda: lambda: POOL.connection],
+        "beside a large table": [[[row] for row in range(OBJECTS_MAX)], [[[POOL.connection]]]],
+    }
+    Holder.shared = holdings[place]
+    client = Client(node.url, transport=Holder())
+    fork(read)
+
+
+def test_the_search_for_connections_ends_in_a_large_application() -> None:
+    application = [[[row] for row in range(500)] for _ in range(500)]
+    with patch("raftally._references.find_descriptor", return_value=None) as inspect:
+        list_held_descriptors(application, ignored=Node)
+    assert 500 < inspect.call_count <= OBJECTS_MAX
+
+
+@isolated
+def test_a_daemon_keeps_the_file_that_has_replaced_an_inherited_connection(node: Node, name: str) -> None:
     def count() -> None:
-        client.increment(name)
-        assert connection.sock.getsockname() != inherited
+        os.dup2(null, descriptor)
+        Client(node.url, transport=httpx.HTTPTransport(), timeout=60).increment(name)
+        assert os.path.samestat(os.fstat(descriptor), os.fstat(null))
 
+    null = os.open(os.devnull, os.O_WRONLY)
+    client = Client(node.url, transport=httpx.HTTPTransport(), timeout=60)
     client.increment(name)
-    inherited = connection.sock.getsockname()
+    (descriptor,) = list_channels(list_descriptors())
     fork(count)
 
 
@@ -412,7 +443,7 @@ def test_a_socket_pair_in_another_module_does_not_cross_a_fork() -> None:
     fork(read)
 
 
-@pytest.mark.parametrize("kind", ["queue", "socket pair", "TCP"])
+@pytest.mark.parametrize("kind", ["queue", "socket pair", "TCP", "TCP on first use"])
 @pytest.mark.parametrize("is_async", [False, True])
 @isolated
 def test_a_mock_that_reports_its_requests_crosses_a_fork(kind: str, is_async: bool) -> None:
@@ -426,6 +457,8 @@ def test_a_mock_that_reports_its_requests_crosses_a_fork(kind: str, is_async: bo
     }
 
     def report(request: httpx.Request) -> httpx.Response:
+        if kind not in sends:
+            sends[kind] = socket.create_connection(collector.getsockname()).send
         sends[kind](request.url.raw_path)
         return httpx.Response(200, json={})
 
@@ -512,6 +545,8 @@ def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
     monkeypatch.setenv("http_proxy", node.url if kind == "proxy variable" else "")
     if kind == "crowded":
         crowd()
+    if kind == "late":
+        monkeypatch.setattr("raftally._hidden.QUICK_SEARCH_MAX", WATCHED_DESCRIPTORS.stop)
     if kind == "beside files":
         crowd(QUICK_SEARCH_MAX)
     url, calls = node.url, itertools.count(1)
@@ -545,20 +580,23 @@ def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
 
 
 @isolated
-def test_a_child_disconnects_a_bare_descriptor_that_a_mock_opened_to_a_node(node: Node) -> None:
+def test_a_new_transport_disconnects_the_bare_descriptors_that_a_call_opened_to_a_node(node: Node) -> None:
     pool: list[int] = []
 
     def open_pool(request: httpx.Request) -> httpx.Response:
-        pool.append(connect(node).detach())
+        pool.extend([] if pool else [connect(node).detach() for _ in range(8)])
         return httpx.Response(200, json={})
 
-    def read() -> None:
-        client.request("GET", "/v1/top")
-        os.set_blocking(pool[0], False)
-        assert os.read(pool[0], 1) == b""
+    def call() -> None:
+        Client(node.url, transport=httpx.MockTransport(open_pool), timeout=60).request("GET", "/v1/top")
 
-    client = Client(node.url, transport=httpx.MockTransport(open_pool), timeout=60)
-    client.request("GET", "/v1/top")
+    def read() -> None:
+        call()
+        for descriptor in pool:
+            os.set_blocking(descriptor, False)
+            assert os.read(descriptor, 1) == b""
+
+    call()
     fork(read)
 
 
@@ -836,6 +874,26 @@ def test_a_wrapped_pool_refuses_another_loop(node: Node, name: str) -> None:
         loop.run_until_complete(client.increment(name))
         with pytest.raises(RuntimeError, match="another event loop"):
             asyncio.run(client.increment(name))
+        loop.run_until_complete(transport.pools[None].aclose())
+
+
+def test_a_wrapped_pool_to_another_port_does_not_cross_a_fork(node: Node, name: str) -> None:
+    class Proxied(Pools):
+        async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
+            request.url = httpx.URL(node.url).copy_with(raw_path=request.url.raw_path)
+            return await super().handle_async_request(request)
+
+    def count() -> None:
+        with pytest.raises(RuntimeError, match="another event loop or process"):
+            asyncio.run(client.increment(name))
+
+    transport = Proxied(lambda: None)
+    transport.pools[None] = httpx.AsyncHTTPTransport(limits=httpx.Limits(keepalive_expiry=None))
+    client = AsyncClient("http://127.0.0.1:1", transport=transport, timeout=60)
+    with closing(asyncio.new_event_loop()) as loop:
+        loop.run_until_complete(client.increment(name))
+        fork(count)
+        assert loop.run_until_complete(client.increment(name))["value"] == 2
         loop.run_until_complete(transport.pools[None].aclose())
 
 

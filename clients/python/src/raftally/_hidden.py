@@ -18,8 +18,11 @@ WATCHED_DESCRIPTORS = range(3, 256 if hasattr(os, "fork") else 0)
 FIRST_SAMPLES = 4
 # A new connection gets the lowest free descriptor, but a few temporary ones may precede it.
 FREE_DESCRIPTORS = 4
-# A search takes 1 µs for each open descriptor, so the result of a longer one is kept while it stays free.
-QUICK_SEARCH_MAX = 64
+# A search takes 1 µs for each open descriptor, so higher descriptors are reused while they are free.
+QUICK_SEARCH_MAX = 16
+
+# The inodes that attempts of any transport have left open. Several transports can wrap one pool.
+_opened: dict[int, int] = {}
 
 
 def find_port(url: str) -> int:
@@ -65,7 +68,7 @@ class HiddenConnections:
         self._ports |= {state.peer_port for state in list_sockets(descriptors).values() if state}
         for descriptor in descriptors:
             with suppress(OSError):
-                self._opened[descriptor] = system.fstat(descriptor).st_ino
+                self._opened[descriptor] = _opened[descriptor] = system.fstat(descriptor).st_ino
 
     def may_exist(self, list_held: Callable[[], set[int]]) -> bool:
         """Whether any inherited channel may be the transport's. A library may keep its pool in C."""
@@ -78,27 +81,31 @@ class HiddenConnections:
             # On a Unix connection, a request that the server has not read yet leaves no trace.
             or any(not isinstance(peer, tuple) for peer in peers.values())
             or bool(filter_by_port(peers, self._ports | self._list_node_ports()))
-            or bool(self._list_opened(channels) or list_held())
+            or bool(filter_by_inode(channels, self._opened) or list_held())
         )
 
     def disconnect_inherited(self, list_held: Callable[[], set[int]]) -> None:
-        """A connection needs two signs: an attempt opened it, it leads to a node, the transport holds it."""
+        """Closes only connections to a node or a proxy, whose pools must expect that at any time."""
         channels = list_inherited()
         peers = list_peers(channels)
         to_nodes = filter_by_port(peers, self._list_node_ports())
-        opened = self._list_opened(channels).intersection(peers)
-        unsure = to_nodes ^ opened
-        for descriptor in (to_nodes & opened) | (unsure and unsure & list_held()):
+        # Concurrent attempts can open more connections than they record.
+        addresses = {peers[descriptor] for descriptor in to_nodes & filter_by_inode(channels, _opened)}
+        pooled = {descriptor for descriptor in to_nodes if peers[descriptor] in addresses}
+        if to_nodes - pooled:
+            pooled |= to_nodes & list_held()
+        for descriptor in pooled:
             disconnect(descriptor)
-
-    def _list_opened(self, channels: dict[int, os.stat_result]) -> set[int]:
-        inodes = set(self._opened.values())
-        return {descriptor for descriptor, status in channels.items() if status.st_ino in inodes}
 
     def _list_node_ports(self) -> set[int]:
         # On macOS, `getproxies` can crash a forked process.
         proxies = [url for scheme, url in getproxies_environment().items() if scheme != "no"]
         return set(map(find_port, [*self.node_urls, *proxies]))
+
+
+def filter_by_inode(channels: dict[int, os.stat_result], recorded: dict[int, int]) -> set[int]:
+    inodes = set(recorded.values())
+    return {descriptor for descriptor, status in channels.items() if status.st_ino in inodes}
 
 
 def filter_by_port(peers: dict[int, Any], ports: set[int]) -> set[int]:

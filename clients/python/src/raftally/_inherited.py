@@ -4,7 +4,10 @@ import os
 from typing import Any
 from weakref import WeakSet
 
-from ._descriptors import list_channels, list_descriptors
+from ._descriptors import is_open, list_channels, list_descriptors
+
+# With more descriptors, a child lists them only at its first call, so that other children stay fast.
+QUICK_FORK_DESCRIPTORS_MAX = 128
 
 # The connections of clients without a custom transport, which no transport can share.
 own_streams: WeakSet[Any] = WeakSet()
@@ -16,7 +19,12 @@ _inodes: dict[int, dict[int, int]] = {}
 def watch_forks() -> None:
     if not _inodes and hasattr(os, "register_at_fork"):
         _inodes[os.getpid()] = {}
-        os.register_at_fork(after_in_child=record_inodes)
+        os.register_at_fork(after_in_child=record_inodes_if_quick)
+
+
+def record_inodes_if_quick() -> None:
+    if not is_open(QUICK_FORK_DESCRIPTORS_MAX):
+        record_inodes()
 
 
 def record_inodes() -> None:

@@ -5,22 +5,28 @@ import gc
 import io
 import logging
 import stat
-from types import FrameType, FunctionType, ModuleType
+from itertools import islice
+from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
 from ._descriptors import system
 
 # The socket of a `requests.Session` behind a proxy is 21 references away from the session.
 REFERENCES_DEPTH_MAX = 32
+# A transport may refer to its whole application. Searching more objects would delay a child's first call.
+OBJECTS_MAX = 20_000
+CONTAINER_ITEMS_MAX = 1000
 
 
-def list_held_descriptors(roots: list[Any], ignored: type) -> set[int]:
+def list_held_descriptors(transport: object, ignored: type) -> set[int]:
     """Returns the connected sockets, and the pipes other than the standard streams."""
+    roots = [transport, *(value for base in type(transport).__mro__ for value in vars(base).values())]
     seen: dict[int, Any] = {}
     for _ in range(REFERENCES_DEPTH_MAX):
         level = {id(item): item for item in roots if id(item) not in seen}
         seen |= level
-        roots = [referent for item in level.values() for referent in list_referents(item, ignored)]
+        referents = (referent for item in level.values() for referent in list_referents(item, ignored))
+        roots = list(islice(referents, max(0, OBJECTS_MAX - len(seen))))
     return {descriptor for descriptor in map(find_descriptor, seen.values()) if descriptor is not None}
 
 
@@ -28,13 +34,20 @@ def list_referents(item: Any, ignored: type) -> list[Any]:
     # `isinstance` would evaluate a lazy object. Through these types, every object is reachable.
     if issubclass(type(item), (ignored, type, ModuleType, FrameType, logging.Logger)):
         return []
+    if type(item) in (dict, list, set, tuple) and len(item) > CONTAINER_ITEMS_MAX:
+        return []
     if type(item) is FunctionType:
-        names = item.__code__.co_names
+        names = list_names(item.__code__)
         values = list(map(item.__globals__.get, names))
         scopes = [vars(value) for value in values if issubclass(type(value), (type, ModuleType))]
         attributes = [scope.get(name) for scope in scopes for name in names]
         return [item.__closure__, item.__defaults__, *values, *attributes]
     return gc.get_referents(item)
+
+
+def list_names(code: CodeType) -> list[str]:
+    nested = [constant for constant in code.co_consts if isinstance(constant, CodeType)]
+    return [*code.co_names, *(name for inner in nested for name in list_names(inner))]
 
 
 def find_descriptor(item: Any) -> int | None:

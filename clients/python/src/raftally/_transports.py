@@ -7,10 +7,11 @@ from collections.abc import Iterable
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import Any
-from weakref import WeakSet
+from weakref import WeakKeyDictionary
 
 import httpx
 
+from ._descriptors import system
 from ._hidden import HiddenConnections
 from ._inherited import watch_forks
 from ._references import list_held_descriptors
@@ -23,8 +24,8 @@ FOREIGN_LOOP = (
     "create a transport for each loop, or await aclose() before a loop ends"
 )
 
-# The blocking connections that httpx has revealed, by process. Several transports can wrap one pool.
-_streams: dict[int, WeakSet[Any]] = {}
+# The blocking connections that httpx has revealed, with their inodes, by process. Transports can share them.
+_streams: dict[int, WeakKeyDictionary[Any, int | None]] = {}
 # By process, because a fork copies a held lock.
 _locks: dict[int, threading.Lock] = {}
 
@@ -33,14 +34,26 @@ def find_owner() -> Owner:
     return os.getpid(), asyncio.get_running_loop()
 
 
+def find_inode(stream: Any) -> int | None:
+    try:
+        return int(system.fstat(stream.get_extra_info("socket").fileno()).st_ino)
+    except (OSError, AttributeError, TypeError):
+        return None
+
+
 def add_stream(stream: Any) -> None:
-    _streams.setdefault(os.getpid(), WeakSet()).add(stream)
+    streams = _streams.setdefault(os.getpid(), WeakKeyDictionary())
+    if stream not in streams:
+        streams[stream] = find_inode(stream)
 
 
 def close_inherited_streams() -> None:
     """Closes only this process's descriptors. The pool then opens new connections."""
     for pid in _streams.keys() - {os.getpid()}:
-        for stream in list(_streams.pop(pid)):
+        for stream, inode in list(_streams.pop(pid).items()):
+            # A daemon closes all descriptors, and may have reused this one.
+            if find_inode(stream) != inode:
+                stream.get_extra_info("socket").detach()
             stream.close()
 
 
@@ -76,9 +89,7 @@ class Connections:
         return self._hidden.watch(can_measure=may_be_opaque or (is_blocking and self._is_opaque))
 
     def _drop_inherited(self) -> None:
-        kind = type(self._transport)
-        methods = [getattr(kind, name, None) for name in ("handle_request", "handle_async_request")]
-        list_held = partial(list_held_descriptors, [self._transport, *methods], ignored=Connections)
+        list_held = partial(list_held_descriptors, self._transport, ignored=Connections)
         if self._is_opaque and self._hidden.may_exist(list_held):
             raise RuntimeError("the transport was used before a fork; create one in each process")
         close_inherited_streams()
