@@ -29,7 +29,7 @@ import pytest
 from raftally import AsyncClient, Client, OutcomeUnknown
 from raftally._descriptors import list_channels, list_descriptors
 from raftally._hidden import QUICK_SEARCH_MAX, WATCHED_DESCRIPTORS
-from raftally._inherited import _inodes
+from raftally._inherited import _exact_pids, _inodes
 from raftally._references import OBJECTS_MAX, list_held_descriptors
 from raftally._traffic import INSPECTED_MAX, Traffic, open_poller
 from raftally.testing import Node
@@ -282,6 +282,19 @@ def test_a_child_finds_a_connection_that_no_call_has_opened(node: Node, place: s
     fork(read)
 
 
+@isolated
+def test_a_variable_of_another_kind_of_proxy_does_not_close_a_connection(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def report(request: httpx.Request) -> httpx.Response:
+        return httpx.Response(200, json={"peer": database.getpeername()})
+
+    monkeypatch.setenv("SQL_PROXY", node.url)
+    client = Client("http://127.0.0.1:1", transport=httpx.MockTransport(report))
+    with connect(node) as database:
+        fork(lambda: client.request("GET", "/v1/top"))
+
+
 def test_the_search_for_connections_ends_in_a_large_application() -> None:
     application = [[[row] for row in range(500)] for _ in range(500)]
     with patch("raftally._references.find_descriptor", return_value=None) as inspect:
@@ -323,7 +336,9 @@ def test_a_new_wrapper_of_a_shared_pool_has_its_own_connection_to_a_proxy(node: 
     fork(count)
 
 
-@pytest.mark.parametrize("kind", ["another library's", "opened after the fork"])
+@pytest.mark.parametrize(
+    "kind", ["another library's", "opened after the fork", "opened before a late listing"]
+)
 @isolated
 def test_a_child_keeps_a_connection_that_is_not_an_inherited_one_of_the_transport(
     node: Node, kind: str
@@ -331,7 +346,10 @@ def test_a_child_keeps_a_connection_that_is_not_an_inherited_one_of_the_transpor
     held: list[socket.socket] = []
 
     def read() -> None:
-        if kind == "opened after the fork":
+        if kind == "opened before a late listing":
+            del _inodes[os.getpid()]
+            _exact_pids.remove(os.getpid())
+        if kind != "another library's":
             held.append(connect(node))
         client.request("GET", "/v1/top")
         assert all(connection.getpeername() == address for connection in [other, *held])

@@ -9,7 +9,7 @@ from typing import Any
 from urllib.request import getproxies_environment
 
 from ._descriptors import disconnect, is_open, list_descriptors, list_peers, list_sockets, system
-from ._inherited import list_inherited
+from ._inherited import is_listing_exact, list_inherited
 from ._traffic import Traffic
 
 # Watching more would slow a server down. A system without `fork` needs no watching.
@@ -20,6 +20,7 @@ FIRST_SAMPLES = 4
 FREE_DESCRIPTORS = 4
 # A search takes 1 µs for each open descriptor, so higher descriptors are reused while they are free.
 QUICK_SEARCH_MAX = 16
+PROXY_SCHEMES = ("http", "https", "all")
 
 # The inodes that attempts of any transport have left open. Several transports can wrap one pool.
 _opened: dict[int, int] = {}
@@ -85,21 +86,24 @@ class HiddenConnections:
         )
 
     def disconnect_inherited(self, list_held: Callable[[], set[int]]) -> None:
-        """Closes only connections to a node or a proxy, whose pools must expect that at any time."""
-        channels = list_inherited()
+        """Closes only connections to a node's or proxy's port, whose pools must expect that at any time."""
+        channels = list_inherited(ports := self._list_node_ports())
         peers = list_peers(channels)
-        to_nodes = filter_by_port(peers, self._list_node_ports())
-        # Concurrent attempts can open more connections than they record.
-        addresses = {peers[descriptor] for descriptor in to_nodes & filter_by_inode(channels, _opened)}
-        pooled = {descriptor for descriptor in to_nodes if peers[descriptor] in addresses}
-        if to_nodes - pooled:
-            pooled |= to_nodes & list_held()
+        to_nodes = filter_by_port(peers, ports)
+        pooled = to_nodes & filter_by_inode(channels, _opened)
+        # Otherwise this process may have opened the other connections itself.
+        if is_listing_exact():
+            # Concurrent attempts can open more connections than they record.
+            addresses = {peers[descriptor] for descriptor in pooled}
+            pooled = {descriptor for descriptor in to_nodes if peers[descriptor] in addresses}
+            if to_nodes - pooled:
+                pooled |= to_nodes & list_held()
         for descriptor in pooled:
             disconnect(descriptor)
 
     def _list_node_ports(self) -> set[int]:
         # On macOS, `getproxies` can crash a forked process.
-        proxies = [url for scheme, url in getproxies_environment().items() if scheme != "no"]
+        proxies = [url for scheme, url in getproxies_environment().items() if scheme in PROXY_SCHEMES]
         return set(map(find_port, [*self.node_urls, *proxies]))
 
 
