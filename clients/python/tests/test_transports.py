@@ -9,7 +9,6 @@ import logging
 import multiprocessing
 import os
 import pickle
-import select
 import socket
 import sqlite3
 import sys
@@ -30,7 +29,7 @@ from raftally import AsyncClient, Client, OutcomeUnknown
 from raftally._descriptors import list_channels, list_descriptors
 from raftally._hidden import QUICK_SEARCH_MAX, WATCHED_DESCRIPTORS
 from raftally._inherited import _exact_pids, _inodes
-from raftally._references import OBJECTS_MAX, list_held_descriptors
+from raftally._references import OBJECTS_MAX, list_reachable
 from raftally._traffic import INSPECTED_MAX, Traffic, open_poller
 from raftally.testing import Node
 
@@ -178,15 +177,11 @@ def test_a_stateless_transport_crosses_a_fork() -> None:
 
 
 class Adapter(httpx.BaseTransport, httpx.AsyncBaseTransport):
-    """Like the pool of `requests`, it reconnects if the server has closed the connection."""
-
     def __init__(self, connection: http.client.HTTPConnection) -> None:
         self.connection = connection
         self.faults: list[Exception] = []
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
-        if self.connection.sock and select.select([self.connection.sock], [], [], 0)[0]:
-            self.connection.close()
         self.connection.request(request.method, request.url.path, request.content, dict(request.headers))
         response = self.connection.getresponse()
         content = response.read()
@@ -297,9 +292,7 @@ def test_a_variable_of_another_kind_of_proxy_does_not_close_a_connection(
 
 def test_the_search_for_connections_ends_in_a_large_application() -> None:
     application = [[[row] for row in range(500)] for _ in range(500)]
-    with patch("raftally._references.find_descriptor", return_value=None) as inspect:
-        list_held_descriptors(application, ignored=Node)
-    assert 500 < inspect.call_count <= OBJECTS_MAX
+    assert 500 < len(list_reachable(application, ignored=Node)) <= OBJECTS_MAX
 
 
 @isolated

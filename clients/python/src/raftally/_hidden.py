@@ -10,6 +10,7 @@ from urllib.request import getproxies_environment
 
 from ._descriptors import disconnect, is_open, list_descriptors, list_peers, list_sockets, system
 from ._inherited import is_listing_exact, list_inherited
+from ._references import close_http_connections, list_held_descriptors
 from ._traffic import Traffic
 
 # Watching more would slow a server down. A system without `fork` needs no watching.
@@ -71,7 +72,7 @@ class HiddenConnections:
             with suppress(OSError):
                 self._opened[descriptor] = _opened[descriptor] = system.fstat(descriptor).st_ino
 
-    def may_exist(self, list_held: Callable[[], set[int]]) -> bool:
+    def may_exist(self, list_objects: Callable[[], list[Any]]) -> bool:
         """Whether any inherited channel may be the transport's. A library may keep its pool in C."""
         if not list_descriptors():
             return True
@@ -82,10 +83,10 @@ class HiddenConnections:
             # On a Unix connection, a request that the server has not read yet leaves no trace.
             or any(not isinstance(peer, tuple) for peer in peers.values())
             or bool(filter_by_port(peers, self._ports | self._list_node_ports()))
-            or bool(filter_by_inode(channels, self._opened) or list_held())
+            or bool(filter_by_inode(channels, self._opened) or list_held_descriptors(list_objects()))
         )
 
-    def disconnect_inherited(self, list_held: Callable[[], set[int]]) -> None:
+    def disconnect_inherited(self, list_objects: Callable[[], list[Any]]) -> None:
         """Closes only connections to a node's or proxy's port, whose pools must expect that at any time."""
         channels = list_inherited(ports := self._list_node_ports())
         peers = list_peers(channels)
@@ -97,9 +98,11 @@ class HiddenConnections:
             addresses = {peers[descriptor] for descriptor in pooled}
             pooled = {descriptor for descriptor in to_nodes if peers[descriptor] in addresses}
             if to_nodes - pooled:
-                pooled |= to_nodes & list_held()
+                pooled |= to_nodes & list_held_descriptors(list_objects())
         for descriptor in pooled:
             disconnect(descriptor)
+        if pooled:
+            close_http_connections(list_objects(), pooled)
 
     def _list_node_ports(self) -> set[int]:
         # On macOS, `getproxies` can crash a forked process.

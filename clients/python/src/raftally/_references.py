@@ -5,6 +5,7 @@ import gc
 import io
 import logging
 import stat
+from http.client import HTTPConnection
 from itertools import islice
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
@@ -18,8 +19,7 @@ OBJECTS_MAX = 20_000
 CONTAINER_ITEMS_MAX = 1000
 
 
-def list_held_descriptors(transport: object, ignored: type) -> set[int]:
-    """Returns the connected sockets, and the pipes other than the standard streams."""
+def list_reachable(transport: object, ignored: type) -> list[Any]:
     roots = [transport, *(value for base in type(transport).__mro__ for value in vars(base).values())]
     seen: dict[int, Any] = {}
     for _ in range(REFERENCES_DEPTH_MAX):
@@ -27,7 +27,20 @@ def list_held_descriptors(transport: object, ignored: type) -> set[int]:
         seen |= level
         referents = (referent for item in level.values() for referent in list_referents(item, ignored))
         roots = list(islice(referents, max(0, OBJECTS_MAX - len(seen))))
-    return {descriptor for descriptor in map(find_descriptor, seen.values()) if descriptor is not None}
+    return list(seen.values())
+
+
+def list_held_descriptors(objects: list[Any]) -> set[int]:
+    """Returns the connected sockets, and the pipes other than the standard streams."""
+    return {descriptor for descriptor in map(find_descriptor, objects) if descriptor is not None}
+
+
+def close_http_connections(objects: list[Any], descriptors: set[int]) -> None:
+    """Unlike a pool, `http.client` reconnects only after its own `close`."""
+    for item in objects:
+        socket = getattr(item, "sock", None) if issubclass(type(item), HTTPConnection) else None
+        if socket and socket.fileno() in descriptors:
+            item.close()
 
 
 def list_referents(item: Any, ignored: type) -> list[Any]:

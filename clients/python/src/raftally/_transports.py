@@ -5,7 +5,7 @@ import os
 import threading
 from collections.abc import Iterable
 from contextlib import AbstractContextManager, nullcontext
-from functools import partial
+from functools import cache
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -14,7 +14,7 @@ import httpx
 from ._descriptors import system
 from ._hidden import HiddenConnections
 from ._inherited import watch_forks
-from ._references import list_held_descriptors
+from ._references import list_reachable
 from ._retries import Reply
 
 Owner = tuple[int, asyncio.AbstractEventLoop]
@@ -89,11 +89,11 @@ class Connections:
         return self._hidden.watch(can_measure=may_be_opaque or (is_blocking and self._is_opaque))
 
     def _drop_inherited(self) -> None:
-        list_held = partial(list_held_descriptors, self._transport, ignored=Connections)
-        if self._is_opaque and self._hidden.may_exist(list_held):
+        list_objects = cache(lambda: list_reachable(self._transport, ignored=Connections))
+        if self._is_opaque and self._hidden.may_exist(list_objects):
             raise RuntimeError("the transport was used before a fork; create one in each process")
         close_inherited_streams()
-        self._hidden.disconnect_inherited(list_held)
+        self._hidden.disconnect_inherited(list_objects)
 
     def add_reply(self, reply: Reply) -> None:
         """Takes the result of a blocking attempt."""
