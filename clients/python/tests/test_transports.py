@@ -89,6 +89,18 @@ def test_a_child_has_its_own_connection(node: Node, name: str, is_new_client: bo
     assert client.increment(name)["value"] == 3
 
 
+def assert_child_reconnects(client: Client, pool: Wrapper, name: str) -> None:
+    client.increment(name)
+    inherited = pool.address
+
+    def count() -> None:
+        client.increment(name)
+        assert pool.address != inherited
+
+    fork(count)
+    assert client.increment(name)["value"] == 3
+
+
 def test_a_wrapped_pool_crosses_a_fork_although_its_first_attempt_failed(node: Node, name: str) -> None:
     faults = [httpx.ReadError("reset")]
 
@@ -100,15 +112,7 @@ def test_a_wrapped_pool_crosses_a_fork_although_its_first_attempt_failed(node: N
 
     transport = Flaky()
     client = Client(node.url, transport=transport, timeout=60)
-    client.increment(name)
-    inherited = transport.address
-
-    def count() -> None:
-        client.increment(name)
-        assert transport.address != inherited
-
-    fork(count)
-    assert client.increment(name)["value"] == 3
+    assert_child_reconnects(client, transport, name)
 
 
 def test_hidden_connections_do_not_cross_a_fork(node: Node, name: str) -> None:
@@ -492,15 +496,7 @@ def test_a_mock_that_passes_some_requests_to_a_pool_has_its_own_connection_after
     transport = httpx.MockTransport(lambda request: faults.pop() if faults else inner.handle_request(request))
     client = Client(node.url, transport=transport, timeout=60)
     client.request("GET", "/v1/top")
-    client.increment(name)
-    inherited = inner.address
-
-    def count() -> None:
-        client.increment(name)
-        assert inner.address != inherited
-
-    fork(count)
-    assert client.increment(name)["value"] == 3
+    assert_child_reconnects(client, inner, name)
 
 
 def crowd(files: int = len(WATCHED_DESCRIPTORS)) -> None:

@@ -46,6 +46,14 @@ def list_descriptors() -> set[int]:
         return set()
 
 
+def read_inodes(descriptors: Iterable[int]) -> dict[int, int]:
+    inodes = {}
+    for descriptor in descriptors:
+        with suppress(OSError):
+            inodes[descriptor] = system.fstat(descriptor).st_ino
+    return inodes
+
+
 def list_channels(descriptors: Iterable[int]) -> dict[int, os.stat_result]:
     """Omits the standard streams."""
     statuses = {}

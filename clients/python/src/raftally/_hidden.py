@@ -3,12 +3,12 @@
 import os
 import re
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from itertools import filterfalse, islice
 from typing import Any
 from urllib.request import getproxies_environment
 
-from ._descriptors import disconnect, is_open, list_descriptors, list_peers, list_sockets, system
+from ._descriptors import disconnect, is_open, list_descriptors, list_peers, list_sockets, read_inodes
 from ._inherited import is_listing_exact, list_inherited
 from ._references import close_http_connections, list_held_descriptors
 from ._traffic import Traffic
@@ -23,8 +23,8 @@ FREE_DESCRIPTORS = 4
 QUICK_SEARCH_MAX = 16
 PROXY_SCHEMES = ("http", "https", "all")
 
-# The inodes that attempts of any transport have left open. Several transports can wrap one pool.
-_opened: dict[int, int] = {}
+# Inodes by descriptor. Several transports can wrap one pool.
+_opened_by_any_transport: dict[int, int] = {}
 
 
 def find_port(url: str) -> int:
@@ -68,9 +68,8 @@ class HiddenConnections:
 
     def _add_opened(self, descriptors: list[int]) -> None:
         self._ports |= {state.peer_port for state in list_sockets(descriptors).values() if state}
-        for descriptor in descriptors:
-            with suppress(OSError):
-                self._opened[descriptor] = _opened[descriptor] = system.fstat(descriptor).st_ino
+        self._opened |= (inodes := read_inodes(descriptors))
+        _opened_by_any_transport.update(inodes)
 
     def may_exist(self, list_objects: Callable[[], list[Any]]) -> bool:
         """Whether any inherited channel may be the transport's. A library may keep its pool in C."""
@@ -91,7 +90,7 @@ class HiddenConnections:
         channels = list_inherited(ports := self._list_node_ports())
         peers = list_peers(channels)
         to_nodes = filter_by_port(peers, ports)
-        pooled = to_nodes & filter_by_inode(channels, _opened)
+        pooled = to_nodes & filter_by_inode(channels, _opened_by_any_transport)
         # Otherwise this process may have opened the other connections itself.
         if is_listing_exact():
             # Concurrent attempts can open more connections than they record.

@@ -2,11 +2,10 @@
 
 import os
 import sys
-from contextlib import suppress
 from typing import Any
 from weakref import WeakSet
 
-from ._descriptors import is_open, list_channels, list_descriptors, list_sockets, system
+from ._descriptors import is_open, list_channels, list_descriptors, list_sockets, read_inodes
 
 # With more descriptors, a child lists them only at its first call, so that other children stay fast.
 QUICK_FORK_DESCRIPTORS_MAX = 1000
@@ -38,10 +37,7 @@ def is_listing_exact() -> bool:
 
 def record_inodes() -> None:
     if os.getpid() not in _inodes:
-        _inodes[os.getpid()] = inodes = {}
-        for descriptor in list_descriptors():
-            with suppress(OSError):
-                inodes[descriptor] = system.fstat(descriptor).st_ino
+        _inodes[os.getpid()] = read_inodes(list_descriptors())
 
 
 def list_inherited(ports: set[int] | None = None) -> dict[int, os.stat_result]:

@@ -24,7 +24,7 @@ class Traffic:
 
     def __init__(self, descriptors: list[int]) -> None:
         self._sockets = list_sockets(descriptors)
-        self._others = set(descriptors).difference(self._sockets)
+        self._non_sockets = set(descriptors).difference(self._sockets)
         self._uncounted = {descriptor for descriptor, state in self._sockets.items() if state is None}
         self._poller: Any = None
         if 0 < len(self._uncounted) <= INSPECTED_MAX:
@@ -37,7 +37,7 @@ class Traffic:
                         poller.register(descriptor, select.EPOLLIN | select.EPOLLOUT | select.EPOLLET)
                 poller.poll(0)
                 self._poller = poller
-        self._writes = count_writes() if self._others else None
+        self._writes = count_writes() if self._non_sockets else None
 
     def finish(self) -> Activity:
         active = self._uncounted
@@ -52,12 +52,12 @@ class Traffic:
 
     def _may_have_used_pipe(self) -> bool:
         # A pipe shows no past traffic, but sending a request through it calls write(2).
-        if not self._others or (self._writes is not None and self._writes == count_writes()):
+        if not self._non_sockets or (self._writes is not None and self._writes == count_writes()):
             return False
-        if len(self._others) > INSPECTED_MAX:
+        if len(self._non_sockets) > INSPECTED_MAX:
             return True
         # On Linux, these were no sockets, but another thread may have reused a descriptor.
-        statuses = list_channels(self._others).values()
+        statuses = list_channels(self._non_sockets).values()
         return any(stat.S_ISFIFO(status.st_mode) or sys.platform != "linux" for status in statuses)
 
 
