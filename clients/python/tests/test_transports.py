@@ -297,6 +297,7 @@ def test_a_variable_of_another_kind_of_proxy_does_not_close_a_connection(
 def test_the_search_for_connections_ends_in_a_large_application() -> None:
     application = [[[row] for row in range(500)] for _ in range(500)]
     assert 500 < len(list_reachable(application, ignored=Node)) <= OBJECTS_MAX
+    assert len(list_reachable(defaultdict(list, {row: [] for row in range(5000)}), ignored=Node)) < 1000
 
 
 @isolated
@@ -587,24 +588,62 @@ def test_a_bare_descriptor_stops_a_fork_unless_it_is_unrelated(
 
 
 @isolated
-def test_a_new_transport_disconnects_the_bare_descriptors_that_a_call_opened_to_a_node(node: Node) -> None:
+def test_a_child_disconnects_the_bare_descriptors_that_a_call_opened_to_a_node(node: Node) -> None:
     pool: list[int] = []
 
     def open_pool(request: httpx.Request) -> httpx.Response:
         pool.extend([] if pool else [connect(node).detach() for _ in range(8)])
         return httpx.Response(200, json={})
 
-    def call() -> None:
-        Client(node.url, transport=httpx.MockTransport(open_pool), timeout=60).request("GET", "/v1/top")
-
     def read() -> None:
-        call()
+        client.request("GET", "/v1/top")
         for descriptor in pool:
             os.set_blocking(descriptor, False)
             assert os.read(descriptor, 1) == b""
 
-    call()
+    client = Client(node.url, transport=httpx.MockTransport(open_pool), timeout=60)
+    client.request("GET", "/v1/top")
     fork(read)
+
+
+@isolated
+def test_a_child_leaves_each_connection_to_its_owner(node: Node, name: str) -> None:
+    def count() -> None:
+        for client in clients:
+            client.increment(name)
+        own.request("GET", "/livez")
+        assert own.getresponse().status == 200
+
+    own, *others = (
+        http.client.HTTPConnection(node.url.removeprefix("http://"), timeout=60) for _ in range(3)
+    )
+    transports = [httpx.MockTransport(Adapter(connection).handle_request) for connection in others]
+    clients = [Client(node.url, transport=transport, timeout=60) for transport in transports]
+    for client in clients:
+        client.increment(name)
+    own.connect()
+    fork(count)
+    assert clients[0].increment(name)["value"] == 5
+
+
+@pytest.mark.parametrize("situation", ["crowded", "late listing"])
+@isolated
+def test_a_new_wrapper_replaces_a_connection_that_the_parent_used(
+    node: Node, name: str, situation: str
+) -> None:
+    def count() -> None:
+        if situation == "late listing":
+            del _inodes[os.getpid()]
+            _exact_pids.remove(os.getpid())
+        Client(node.url, transport=Adapter(connection), timeout=60).increment(name)
+        assert connection.sock.getsockname() != inherited
+
+    if situation == "crowded":
+        crowd()
+    connection = http.client.HTTPConnection(node.url.removeprefix("http://"), timeout=60)
+    Client(node.url, transport=Adapter(connection), timeout=60).increment(name)
+    inherited = connection.sock.getsockname()
+    fork(count)
 
 
 @pytest.mark.parametrize("kind", ["TCP", "Unix", "closed after use"])

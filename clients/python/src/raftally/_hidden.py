@@ -89,19 +89,20 @@ class HiddenConnections:
         """Closes only connections to a node's or proxy's port, whose pools must expect that at any time."""
         channels = list_inherited(ports := self._list_node_ports())
         peers = list_peers(channels)
-        to_nodes = filter_by_port(peers, ports)
-        pooled = to_nodes & filter_by_inode(channels, _opened_by_any_transport)
-        # Otherwise this process may have opened the other connections itself.
+        if not (to_nodes := filter_by_port(peers, ports)):
+            return
+        held = to_nodes & list_held_descriptors(list_objects())
+        bare = (to_nodes - held) & filter_by_inode(channels, self._opened)
         if is_listing_exact():
-            # Concurrent attempts can open more connections than they record.
-            addresses = {peers[descriptor] for descriptor in pooled}
-            pooled = {descriptor for descriptor in to_nodes if peers[descriptor] in addresses}
-            if to_nodes - pooled:
-                pooled |= to_nodes & list_held_descriptors(list_objects())
-        for descriptor in pooled:
+            # A pool in C can open more connections than its attempts record.
+            addresses = {peers[descriptor] for descriptor in bare}
+            bare = {descriptor for descriptor in to_nodes if peers[descriptor] in addresses}
+        else:
+            # This process may have opened the other connections itself.
+            held &= filter_by_inode(channels, _opened_by_any_transport)
+        for descriptor in held | bare:
             disconnect(descriptor)
-        if pooled:
-            close_http_connections(list_objects(), pooled)
+        close_http_connections(list_objects(), held)
 
     def _list_node_ports(self) -> set[int]:
         # On macOS, `getproxies` can crash a forked process.

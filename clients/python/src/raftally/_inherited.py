@@ -5,10 +5,7 @@ import sys
 from typing import Any
 from weakref import WeakSet
 
-from ._descriptors import is_open, list_channels, list_descriptors, list_sockets, read_inodes
-
-# With more descriptors, a child lists them only at its first call, so that other children stay fast.
-QUICK_FORK_DESCRIPTORS_MAX = 1000
+from ._descriptors import list_channels, list_descriptors, list_sockets, read_inodes
 
 # The connections of clients without a custom transport, which no transport can share.
 own_streams: WeakSet[Any] = WeakSet()
@@ -22,13 +19,12 @@ _exact_pids: set[int] = set()
 def watch_forks() -> None:
     if not _inodes and hasattr(os, "register_at_fork"):
         _inodes[os.getpid()] = {}
-        os.register_at_fork(after_in_child=record_inodes_if_quick)
+        os.register_at_fork(after_in_child=record_fork)
 
 
-def record_inodes_if_quick() -> None:
-    if not is_open(QUICK_FORK_DESCRIPTORS_MAX):
-        record_inodes()
-        _exact_pids.add(os.getpid())
+def record_fork() -> None:
+    record_inodes()
+    _exact_pids.add(os.getpid())
 
 
 def is_listing_exact() -> bool:

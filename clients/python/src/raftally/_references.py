@@ -5,6 +5,7 @@ import gc
 import io
 import logging
 import stat
+from collections import deque
 from http.client import HTTPConnection
 from itertools import islice
 from types import CodeType, FrameType, FunctionType, ModuleType
@@ -17,6 +18,7 @@ REFERENCES_DEPTH_MAX = 32
 # A transport may refer to its whole application. Searching more objects would delay a child's first call.
 OBJECTS_MAX = 20_000
 CONTAINER_ITEMS_MAX = 1000
+CONTAINERS: tuple[Any, ...] = (dict, list, set, frozenset, tuple, deque)
 
 
 def list_reachable(transport: object, ignored: type) -> list[Any]:
@@ -47,7 +49,7 @@ def list_referents(item: Any, ignored: type) -> list[Any]:
     # `isinstance` would evaluate a lazy object. Through these types, every object is reachable.
     if issubclass(type(item), (ignored, type, ModuleType, FrameType, logging.Logger)):
         return []
-    if type(item) in (dict, list, set, tuple) and len(item) > CONTAINER_ITEMS_MAX:
+    if any(issubclass(type(item), base) and base.__len__(item) > CONTAINER_ITEMS_MAX for base in CONTAINERS):
         return []
     if type(item) is FunctionType:
         names = list_names(item.__code__)
