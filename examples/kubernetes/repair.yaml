@@ -16,7 +16,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: raftally
-      image: raftally:0.8.0
+      image: raftally:0.9.0
       command: [sleep, infinity]
       securityContext:
         allowPrivilegeEscalation: false

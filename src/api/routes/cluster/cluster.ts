@@ -161,7 +161,7 @@ const readCluster = route({
           peerAddress: "127.0.0.1:4100",
           apiUrl: "http://127.0.0.1:4000",
           state: "running",
-          version: "0.8.0",
+          version: "0.9.0",
           role: "leader",
           term: 2,
           leader,
