@@ -145,8 +145,12 @@ export class LocalService implements NodeService, NodeView {
     return this.#writers.forward(command, accessVersion);
   }
 
-  writeNow(commands: readonly Command[], accessVersion?: AccessVersion): Promise<WritesResult> {
-    return this.#writers.writeNow(commands, accessVersion);
+  writeNow(
+    commands: readonly Command[],
+    accessVersion?: AccessVersion,
+    canFailOver?: boolean,
+  ): Promise<WritesResult> {
+    return this.#writers.writeNow(commands, accessVersion, canFailOver);
   }
 
   /** Calls `callback` exactly once. */

@@ -144,6 +144,10 @@ export class Connection {
     this.#startAuthTimer();
   }
 
+  get canFailOver(): boolean {
+    return this.#parts.runner.canFailOver();
+  }
+
   /** Sends a message to a subscriber, after the pending replies. */
   publish(channel: string, text: string): void {
     const messages = this.#parts.session.messages(channel, text);

@@ -18,9 +18,22 @@ export class Leadership {
   #clockResets: number | undefined;
   #retry: Promise<void> | undefined;
   #isCutOff = false;
+  /** How often this node has lost the leadership. */
+  #demotions = 0;
 
   constructor(service: Pick<NodeService, "cluster" | "status">) {
     this.#service = service;
+    let wasLeader = service.cluster.view.isLeader;
+    service.cluster.subscribe(({ isLeader }) => {
+      if (wasLeader && !isLeader) this.#demotions += 1;
+      wasLeader = isLeader;
+    });
+  }
+
+  /** Returns a function that tells whether this node has been the leader at any time since this call. */
+  trackLeading(): () => boolean {
+    const before = this.#demotions;
+    return () => this.#demotions > before || this.#service.cluster.view.isLeader;
   }
 
   /** Whether any command is waiting for a leader to be elected. */

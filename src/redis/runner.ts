@@ -84,8 +84,15 @@ const TENANTS_NEED_UPGRADE = `UPGRADEPENDING The idempotency keys of a tenant ne
 /** Thrown for an operation that must not enter the log, for example because it is too large. Nothing was changed. */
 export class Inadmissible extends CommandError {}
 
-/** Thrown if the leader has refused a write for lack of disk space. Nothing was changed. */
-class DiskFull extends CommandError {}
+/** Thrown if a write was refused because of only some kinds of its operations. Nothing was changed. */
+class SelectiveRefusal extends CommandError {
+  readonly refuses: (operation: ListedOperation) => boolean;
+
+  constructor(message: string, refuses: (operation: ListedOperation) => boolean) {
+    super(message);
+    this.refuses = refuses;
+  }
+}
 
 /**
  * The result of a `list` operation: the outcome of each operation in the list, and the cluster's time when the list
@@ -116,6 +123,8 @@ export interface RunnerParts {
 /** Executes the commands of one connection. */
 export class Runner {
   readonly authorizer: Authorizer;
+  /** Sentinels name only leaders, so a client cannot have come through one unless this node has led during its connection. */
+  readonly canFailOver: () => boolean;
   readonly #service: NodeService;
   readonly #forwardOverHttp: ForwardOverHttp;
   readonly #socket: ClientSocket | undefined;
@@ -132,6 +141,7 @@ export class Runner {
     this.#identity = identity;
     this.#forwardOverHttp = forwardOverHttp;
     this.#leadership = leadership;
+    this.canFailOver = leadership.trackLeading();
     this.#turns = turns;
     this.#socket = socket;
     this.authorizer = new Authorizer(identity, (attempt) => this.#withRetries(attempt));
@@ -206,7 +216,7 @@ export class Runner {
         return this.#replies(plans, [await this.#write({ operation: first })], 0);
       return this.#listReplies(plans, await this.#write({ operation: { kind: "list", operations } }));
     } catch (refusal) {
-      if (refusal instanceof DiskFull) return await this.#runNonGrowing(plans, refusal);
+      if (refusal instanceof SelectiveRefusal) return await this.#runUnaffected(plans, refusal);
       if (!(refusal instanceof Inadmissible) || plans.length === 1) return errorReplies(plans, refusal);
       // The batch was refused before it entered the log. Run each half separately, so that only an invalid command
       // gets the error, and commands that are too large together still run. Each half is authorized on its own.
@@ -215,13 +225,16 @@ export class Runner {
     }
   }
 
-  /** Refuses the commands of a batch that add data, and runs the others. */
-  async #runNonGrowing(plans: readonly OperationPlan[], refusal: DiskFull): Promise<readonly string[]> {
-    const nonGrowing = plans.filter(({ operations }) => !operations.some(addsData));
-    // If the disk has no room even for deletes, only the reads remain.
+  /** Refuses the commands of a batch that have caused the refusal, and runs the others. */
+  async #runUnaffected(
+    plans: readonly OperationPlan[],
+    refusal: SelectiveRefusal,
+  ): Promise<readonly string[]> {
+    const unaffected = plans.filter(({ operations }) => !operations.some(refusal.refuses));
+    // If the node refuses even those, for example because its disk has no room for deletes, only the reads remain.
     const kept =
-      nonGrowing.length < plans.length
-        ? nonGrowing
+      unaffected.length < plans.length
+        ? unaffected
         : plans.filter(({ operations }) => operations.every(isRead));
     const replies = kept.length === 0 || kept.length === plans.length ? [] : await this.#runNow(kept);
     let at = 0;
@@ -328,6 +341,7 @@ export class Runner {
       const result = await this.#service.runScripts({
         ...job,
         caller,
+        canFailOver: this.canFailOver(),
         accessVersion: this.authorizer.accessVersion,
       });
       if (result.kind === "failed" && result.code === "INVALID_BODY")
@@ -399,9 +413,7 @@ export class Runner {
   async #add(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     try {
       const commands = plans.map(toAddCommand);
-      const result = await this.#withRetries(() =>
-        this.#service.writeNow(commands, this.authorizer.accessVersion),
-      );
+      const result = await this.#withRetries(() => this.#writeNow(commands));
       // Nothing was applied. The HTTP API of an older leader takes the increments only as a `list` operation.
       if (result.kind === "redirect") return await this.#run(plans);
       return plans.map((plan, at) => {
@@ -436,10 +448,15 @@ export class Runner {
       const lacksLeader = refusal?.kind === "failed" && refusal.code === "NO_LEADER";
       if (refusal !== undefined && !lacksLeader && required >= SMALL_VALUES_VERSION)
         throw new Inadmissible(SMALL_VALUES_NEED_UPGRADE);
-      return refusal ?? (await this.#service.writeNow(commands, this.authorizer.accessVersion));
+      return refusal ?? (await this.#writeNow(commands));
     });
     if (result.kind === "redirect") return undefined;
     return result.tickets.map((ticket) => outcomeOf(result.outcomes, ticket));
+  }
+
+  #writeNow(commands: readonly Command[]): Promise<WritesResult> {
+    const canFailOver = this.canFailOver() && commands.some(({ operation }) => isRefusedIfSick(operation));
+    return this.#service.writeNow(commands, this.authorizer.accessVersion, canFailOver);
   }
 
   /** @throws {CommandError} if the write was not applied or its outcome is unknown. */
@@ -496,6 +513,10 @@ export class Runner {
       const result = await attempt();
       if (!isRefusal(result)) return result;
       if (isAccessChanged(result)) throw new AccessChanged();
+      if (result.code === "READ_TIMEOUT" && this.#service.cluster.view.leader !== undefined)
+        throw new CommandError(
+          "CLUSTERDOWN This node did not catch up with the leader in time, nothing was changed",
+        );
       if (!TRANSIENT.has(result.code) || performance.now() >= untilMs) throw toCommandError(result);
       if (result.code === "NO_LEADER") await this.#leadership.nextRetry();
       else await sleep(OVERLOAD_RETRY_MS);
@@ -516,6 +537,12 @@ function isRefusal<R extends { readonly kind: string }>(result: R | NodeRefusal)
 
 function isRead(operation: ListedOperation): operation is Read {
   return operation.kind === "read";
+}
+
+/** A refused EXPIRE would leave the counter of a rate limiter without a TTL, and sending one twice does no harm. */
+function isRefusedIfSick(operation: Command["operation"] | ListedOperation): boolean {
+  if (operation.kind === "list") return operation.operations.some(isRefusedIfSick);
+  return operation.kind !== "expire" && operation.kind !== "read";
 }
 
 /** Whether a command is a single increment without options. */
@@ -567,8 +594,9 @@ function listResult(outcome: Outcome): ListDone {
 function toCommandError({ code, detail }: Failure): CommandError {
   if (code === "OUTCOME_UNKNOWN")
     return new CommandError("UNKNOWNOUTCOME The command may or may not have been applied.");
-  if (code === "DISK_FULL") return new DiskFull(`DISKFULL ${detail}`);
-  if (code === "NO_LEADER" || code === "SHUTTING_DOWN" || code === "READ_TIMEOUT")
+  if (code === "DISK_FULL") return new SelectiveRefusal(`DISKFULL ${detail}`, addsData);
+  if (code === "SHUTTING_DOWN") return new SelectiveRefusal(`CLUSTERDOWN ${detail}`, isRefusedIfSick);
+  if (code === "NO_LEADER" || code === "READ_TIMEOUT")
     return new CommandError("CLUSTERDOWN No leader, nothing was changed");
   return new CommandError(`${code.replaceAll("_", "")} ${detail}`);
 }

@@ -134,7 +134,9 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   if (secure !== undefined) server.on("connection", (socket) => closeIfSilent(socket, options));
   const listener = await Listener.open(server, options);
   shedding.add(listener);
-  disconnectWhenEvacuated(service, () => [...open.values()].filter((one) => !sentinel.isSubscribed(one)));
+  disconnectWhenEvacuated(service, () =>
+    [...open.values()].filter((one) => one.canFailOver && !sentinel.isSubscribed(one)),
+  );
   return {
     port: listener.port,
     use,

@@ -215,7 +215,7 @@ export class ReducerCluster {
   write(
     member: Member,
     command: Command,
-    options: Pick<Bundle, "forward" | "failFast" | "accessVersion"> = {},
+    options: Pick<Bundle, "forward" | "failFast" | "canFailOver" | "accessVersion"> = {},
   ): number {
     const id = member.nextRequest();
     const combiner = new Combiner();

@@ -1,7 +1,7 @@
 /** How a node acts on its health verdict. test/sim/slow-nodes.slow.test.ts covers the verdict and the handover. */
 
 import { describe, expect, it } from "vitest";
-import { HEALTH_PARTS, HEALTH_VERSION } from "../../src/base/index.ts";
+import { describeSlowParts, HEALTH_PARTS, HEALTH_VERSION } from "../../src/base/index.ts";
 import { Health } from "../../src/node/decide/health.ts";
 import { SICK } from "../../src/node/decide/refusals.ts";
 import { NODE_SETTINGS } from "../../src/node/index.ts";
@@ -10,6 +10,7 @@ import { nodeId } from "../../src/raft/index.ts";
 import { add, type Member, ReducerCluster, type Setup, TICK_MS } from "./cluster.ts";
 
 const FORWARD = { forward: true } as const;
+const FAIL_OVER = { forward: true, canFailOver: true } as const;
 const DONE = { id: 0, allowanceMs: 0, isDone: true };
 
 function start(size = 3, setup: Setup = {}) {
@@ -45,22 +46,35 @@ function start(size = 3, setup: Setup = {}) {
 }
 
 describe("a follower that is unhealthy because one of its threads is slow or stuck", () => {
-  it("refuses to forward new writes, and signals clients to switch nodes only after its pending write has a response", () => {
+  it("refuses new writes of clients that can fail over, and signals them to switch nodes only after their pending write has a response", () => {
     const { cluster, pass } = start();
     const follower = cluster.at(2);
     follower.holdMachine = true;
     cluster.write(cluster.at(1), add("a"));
     pass(1_500);
-    const pending = cluster.write(follower, add("a"), FORWARD);
+    const pending = cluster.write(follower, add("a"), FAIL_OVER);
     pass(1_000);
-    const refused = cluster.write(follower, add("a"), FORWARD);
+    const refused = cluster.write(follower, add("a"), FAIL_OVER);
     const redirected = cluster.write(follower, add("a"));
     cluster.settle();
     expect([follower.answer(refused), follower.answer(redirected)?.kind]).toEqual([SICK, "redirect"]);
     expect([follower.answer(pending), follower.reducer.isEvacuated]).toEqual([undefined, false]);
-    pass(1_100);
+    pass(NODE_SETTINGS.writeMs - 900);
     expect(follower.answer(pending)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
     expect(follower.reducer.isEvacuated).toBe(true);
+  });
+
+  it("forwards the writes of other clients, gives them the full write timeout, and signals a switch without waiting for them", () => {
+    const { cluster, pass } = start();
+    const follower = cluster.at(2);
+    follower.holdMachine = true;
+    cluster.write(cluster.at(1), add("a"));
+    const early = cluster.write(follower, add("a"), FORWARD);
+    pass(2_500);
+    const late = cluster.write(follower, add("a"), FORWARD);
+    pass(2_000);
+    expect([follower.answer(early), follower.answer(late)]).toEqual([undefined, undefined]);
+    expect([follower.forwards.length, follower.reducer.isEvacuated]).toEqual([2, true]);
   });
 
   it("signals clients to switch nodes even if a write that it committed as the leader is never applied, and so ends as OUTCOME_UNKNOWN", () => {
@@ -68,7 +82,9 @@ describe("a follower that is unhealthy because one of its threads is slow or stu
     const former = cluster.at(1);
     former.holdMachine = true;
     const write = cluster.write(former, add("a"));
-    pass(2_500);
+    pass(NODE_SETTINGS.writeMs - 100);
+    expect([former.reducer.isLeader, former.reducer.isEvacuated]).toEqual([false, false]);
+    pass(200);
     expect([former.answer(write), former.reducer.isEvacuated]).toMatchObject([
       { code: "OUTCOME_UNKNOWN" },
       true,
@@ -101,7 +117,7 @@ describe("a follower that is unhealthy because one of its threads is slow or stu
     follower.holdMachine = true;
     cluster.write(cluster.at(1), add("a"));
     pass(NODE_SETTINGS.applyStallMs + NODE_SETTINGS.readMs + 300);
-    cluster.write(follower, add("a"), FORWARD);
+    cluster.write(follower, add("a"), FAIL_OVER);
     cluster.settle();
     expect([follower.forwards.length, follower.reducer.isEvacuated]).toEqual([1, false]);
     expect(failing(follower)).toEqual(["health"]);
@@ -119,6 +135,30 @@ describe("a follower that is unhealthy because one of its threads is slow or stu
     expect(follower.answer(late)).toEqual(SICK);
     pass(3_500, follower);
     expect([follower.reducer.isEvacuated, follower.reducer.health.verdict.slowParts]).toEqual([false, []]);
+  });
+});
+
+describe("a manual transfer of leadership beside a follower with a stuck state machine", () => {
+  function transfer(to?: string) {
+    const { cluster, pass } = start();
+    const [leader, sick] = [cluster.at(1), cluster.at(2)];
+    sick.holdMachine = true;
+    cluster.write(leader, add("a"));
+    pass(2_500);
+    const request = cluster.transfer(leader, to === undefined ? undefined : nodeId(to));
+    pass(NODE_SETTINGS.writeMs + 100);
+    return { result: leader.outcome(request), slowParts: leader.reducer.health.slowPartsOf(sick.id) };
+  }
+
+  it("names the slow part if that follower is the target", () => {
+    const { result, slowParts } = transfer("n2");
+    expect(slowParts).toMatchObject([{ part: "apply" }]);
+    const part = describeSlowParts(slowParts).replace(/[\d.]+ s$/, "");
+    expect(result).toMatchObject({ code: "OUTCOME_UNKNOWN", detail: expect.stringContaining(`n2 (${part}`) });
+  });
+
+  it("chooses the other follower if it has no target", () => {
+    expect(transfer().result).toMatchObject({ kind: "transferred", leader: "n3" });
   });
 });
 

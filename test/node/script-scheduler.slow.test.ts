@@ -211,6 +211,14 @@ describe("a script that writes", () => {
 });
 
 describe("a forwarded script", () => {
+  it.each([true, false])(
+    "can be refused by a sick follower only if its client can fail over: %s",
+    (canFailOver) => {
+      run(incr("a"), { keys: ["a"], at: "follower", canFailOver });
+      expect(rig.forwarded.map((bundle) => bundle.canFailOver === true)).toEqual([canFailOver]);
+    },
+  );
+
   function resend(origin: { readonly term: number; readonly seq: number }): BundleResult[] {
     const results: BundleResult[] = [];
     const bundle = defined(rig.forwarded[0], "test: a job was forwarded");

@@ -106,13 +106,13 @@ it("publishes +switch-master away from an unhealthy node only once that node has
   expect(await client.reply()).toContain("\r\nraftally 10.0.0.3 4300 pod-1.peers 4300\r\n");
 });
 
-it("an unhealthy node with no unanswered writes left disconnects its clients, but keeps its subscribers and accepts new connections", async () => {
+it("a sick former leader with no unanswered writes left disconnects its clients, but keeps its subscribers and accepts new connections", async () => {
   const { node, port } = await start("n3");
   const client = new RedisConnection(port);
   const subscriber = new RedisConnection(port);
   await client.ask("PING");
   await subscriber.ask("SUBSCRIBE", "+switch-master");
-  node.about = Object.assign(node.status(), { isEvacuated: true });
+  node.about = Object.assign(node.status(), { role: "follower", isEvacuated: true });
   await until(() => client.socket.readableEnded, "the client is disconnected");
   expect(await subscriber.ask("PING")).toContain("pong");
   expect(await new RedisConnection(port).ask("PING")).toBe("+PONG\r\n");

@@ -56,13 +56,15 @@ export function createHealthyCluster(options: ClusterOptions): readonly SimNode[
   const initial = initialMeta({ voters: ids, outgoing: [], learners: [], removed: [], members });
   /** When the last message on each link arrives. Messages do not overtake each other. */
   const arrivals = new Map<string, number>();
-  const send = (from: NodeId, to: NodeId, event: NodeEvent): void => {
+  const deliver = (from: NodeId, to: NodeId, arrive: (node: SimNode) => void): void => {
     const link = `${from} ${to}`;
     const delayMs = 0.05 + prng.real() * NETWORK_MS + (options.delayMs?.() ?? 0);
     const at = Math.max(queue.now + delayMs, arrivals.get(link) ?? 0);
     arrivals.set(link, at);
-    queue.after(at - queue.now, () => nodes.find(({ id }) => id === to)?.feed(event));
+    for (const node of nodes) if (node.id === to) queue.after(at - queue.now, () => arrive(node));
   };
+  const send = (from: NodeId, to: NodeId, event: NodeEvent): void =>
+    deliver(from, to, (node) => node.feed(event));
   const nodes: readonly SimNode[] = members.map(
     ({ id, incarnation }) =>
       new SimNode({
@@ -90,7 +92,12 @@ export function createHealthyCluster(options: ClusterOptions): readonly SimNode[
         },
         core: options.cores?.[id],
         send: (_, message) => send(id, message.to, { kind: "receive", message }),
-        forward: nothing,
+        forward: (_, sent) =>
+          deliver(id, sent.to, (leader) =>
+            leader.serve(sent, (result) =>
+              send(sent.to, id, { kind: "forwardResult", seq: sent.origin.seq, result }),
+            ),
+          ),
         sendClock: (_, clockMs) => {
           for (const to of options.sharesClocks ? ids : [])
             if (to !== id) send(id, to, { kind: "clock", from: id, clockMs });

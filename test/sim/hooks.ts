@@ -6,7 +6,7 @@ import type { Entry, Message } from "../../src/raft/index.ts";
 import type { Command } from "../../src/state-machine/index.ts";
 
 /** Asks a follower to forward a write. While no leader is known, the write either waits or fails at once. */
-export type Forwarding = "wait" | "failFast";
+export type Forwarding = "wait" | "failFast" | "failOver";
 
 /** What a client asks a process for. */
 export type Request =

@@ -118,9 +118,10 @@ export const BUNDLE_COMMANDS_MAX = 8;
 /** Chance that entries that only the disk has cannot be read. */
 const CHANCE_OF_UNREADABLE = 0.03;
 
-const BUNDLE_OPTIONS: Readonly<Record<Forwarding, Pick<Bundle, "forward" | "failFast">>> = {
+const BUNDLE_OPTIONS: Readonly<Record<Forwarding, Pick<Bundle, "forward" | "failFast" | "canFailOver">>> = {
   wait: { forward: true },
   failFast: { forward: true, failFast: true },
+  failOver: { forward: true, canFailOver: true },
 };
 
 interface BundledWrite {
@@ -364,7 +365,7 @@ export class SimNode {
   /** Takes a bundle that a follower has forwarded. `respond` is called at most once, and never if the process dies. */
   serve({ origin, bundle: sent }: Forward, respond: (result: BundleResult) => void): void {
     // The real request does not carry these options.
-    const { forward, failFast, ...bundle } = sent;
+    const { forward, failFast, canFailOver, ...bundle } = sent;
     const id = ++this.#requests;
     this.#when(this.boot, () => {
       if (bundle.isScript === true) return this.#scripts?.serve({ bundle, origin }, respond);

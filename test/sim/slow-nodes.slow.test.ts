@@ -41,6 +41,8 @@ describe("a simulated cluster with one slow node", { timeout: 120_000 }, () => {
         everSick: ["leader"],
         stillSick: ["leader"],
         slowParts: [fault.part],
+        failures: [],
+        surplus: 0,
       });
     }
   });
@@ -143,5 +145,46 @@ describe("a simulated cluster with slowness that a change of leader would not fi
   it("stops after two leadership transfers if the disk of each node becomes slow as soon as that node leads", () => {
     for (const result of simulate([{ part: "log", ms: 200, of: "whoever leads" }]))
       expect(result).toMatchObject({ elections: 2, stillSick: [] });
+  });
+});
+
+describe("callers that know one node and never retry", { timeout: 120_000 }, () => {
+  const PLAIN = { hasPlainCallers: true };
+  const slowDisk = (of: Slowdown["of"], untilMs: number): Slowdown => ({ part: "log", ms: 400, of, untilMs });
+
+  it.each(["leader", "follower"] as const)(
+    "lose no write if the disk of a %s pauses for 3.5 s, although that node refuses keyed writes and its reads time out",
+    (of) => {
+      const pause = { part: "log", ms: 1, of, isPause: true, fromMs: 1_000, untilMs: 4_500 } as const;
+      const failures = [`keyed write at ${of}: SHUTTING_DOWN`, `read at ${of}: READ_TIMEOUT`];
+      for (const result of simulate([pause], PLAIN)) expect(result).toMatchObject({ failures, surplus: 0 });
+    },
+  );
+
+  it.each(["leader", "follower"] as const)(
+    "lose no write and no read if the syncs of a %s take 400 ms, although that node refuses keyed writes",
+    (of) => {
+      const failures = [`keyed write at ${of}: SHUTTING_DOWN`];
+      for (const result of simulate([slowDisk(of, 10_000)], PLAIN))
+        expect(result).toMatchObject({ failures, surplus: 0, everSick: [of] });
+    },
+  );
+
+  it.each([
+    [
+      "the leader's recovers 2 s after the others",
+      [slowDisk("leader", 10_000), slowDisk("followers", 8_000)],
+    ],
+    [
+      "a follower's recovers 2 s after the others",
+      [slowDisk("leader", 8_000), slowDisk("follower", 10_000), slowDisk("other follower", 8_000)],
+    ],
+    [
+      "they recover one after the other",
+      [slowDisk("leader", 9_000), slowDisk("follower", 10_000), slowDisk("other follower", 8_000)],
+    ],
+  ])("get no error, and no node is sick, if all disks are slow and %s", (_, faults) => {
+    for (const result of simulate(faults, PLAIN))
+      expect(result).toMatchObject({ failures: [], surplus: 0, everSick: [] });
   });
 });

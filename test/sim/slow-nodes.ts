@@ -2,18 +2,19 @@
 
 import { defined, type HealthPart, hash52, NEWEST_VERSION, Prng } from "../../src/base/index.ts";
 import { TICK_MS } from "../../src/node/index.ts";
-import type { WriteResult } from "../../src/node/service/index.ts";
+import type { ReadResult, WriteResult } from "../../src/node/service/index.ts";
 import type { NodeId } from "../../src/raft/index.ts";
 import type { Command } from "../../src/state-machine/index.ts";
 import { EventQueue } from "./event-queue.ts";
 import { createHealthyCluster } from "./healthy-cluster.ts";
+import type { Forwarding } from "./hooks.ts";
 import { all } from "./observer.ts";
 import type { SimNode } from "./sim-node.ts";
 import { Standing } from "./standing.ts";
 import { underVirtualClocks } from "./wall-clock.ts";
 
 /** `leader` and `follower` are the roles when the fault begins. `whoever leads` moves with the leadership, as its clients do. */
-type Victim = "leader" | "follower" | "followers" | "all" | "whoever leads";
+type Victim = "leader" | "follower" | "other follower" | "followers" | "all" | "whoever leads";
 
 export interface Slowdown {
   /** `query`: the state thread also serves slow reads. `cpu`: a quota stops the process for `ms` of every 100. */
@@ -23,6 +24,8 @@ export interface Slowdown {
   readonly of: Victim;
   /** The share of the tasks that are slow; 1 by default. */
   readonly share?: number;
+  /** The part makes no progress until `untilMs`, however long `ms` is. */
+  readonly isPause?: boolean;
   /** When the fault begins and ends; by default it lasts for the whole run. */
   readonly fromMs?: number;
   readonly untilMs?: number;
@@ -39,6 +42,8 @@ export interface SlowRun {
   readonly hasOlderFollowers?: boolean;
   /** The leader is asked to hand over to the first follower this long after the faults have begun. */
   readonly transferAtMs?: number;
+  /** Each node also has callers that know only that node, and never retry. */
+  readonly hasPlainCallers?: boolean;
 }
 
 export interface SlowResult {
@@ -50,6 +55,10 @@ export interface SlowResult {
   readonly stillSick: readonly string[];
   /** The parts that the first leader judges slow at the end. */
   readonly slowParts: readonly HealthPart[];
+  /** The failures of the plain callers, such as "read at follower: READ_TIMEOUT". */
+  readonly failures: readonly string[];
+  /** How much more their counter has than they were acknowledged. */
+  readonly surplus: number;
 }
 
 const CHECK_TIMEOUT_MS = 250;
@@ -57,6 +66,10 @@ const FAULT_MS = 3_000;
 /** A run is shorter than the time for which a former leader remembers its delay. */
 export const RUN_MS = 30_000;
 const POLL_MS = 100;
+const PLAIN_MS = 100;
+/** The plain callers stop this long before the end of a run, so that all get their responses. */
+const QUIET_MS = 6_000;
+const PLAIN: Command = { operation: { kind: "add", key: "plain", by: 1n } };
 const CHECK: Command = { operation: { kind: "add", key: "checks", by: 1n } };
 
 export function simulateSlowNodes(run: SlowRun): SlowResult {
@@ -75,6 +88,9 @@ class SlowNodes {
   readonly #tasks: Map<string, { readonly id: number; readonly endMs: number }> = new Map();
   /** The first leader, and then its followers. */
   #roles: readonly SimNode[] = [];
+  readonly #failures = new Set<string>();
+  #acknowledged = 0;
+  #counted = 0;
   #preferred = 0;
   #lastFailedMs = FAULT_MS;
 
@@ -101,7 +117,10 @@ class SlowNodes {
       this.#queue.after(this.#prng.real() * TICK_MS, () => {
         node.start();
         for (const { id: peer } of this.#nodes)
-          if (peer !== node.id) node.feed({ kind: "linked", peer, version: NEWEST_VERSION });
+          if (peer !== node.id) {
+            node.feed({ kind: "linked", peer, version: NEWEST_VERSION });
+            node.feed({ kind: "requestConnection", peer, isUp: true });
+          }
         this.#poll(node);
       });
     this.#queue.run(FAULT_MS);
@@ -111,15 +130,57 @@ class SlowNodes {
     this.#planEvents(leader);
     const termBefore = this.#term;
     this.#check();
+    for (const node of this.#run.hasPlainCallers ? this.#nodes : []) this.#callPlainly(node);
     this.#queue.run(FAULT_MS + RUN_MS);
-    const name = (node: SimNode): string => (node === leader ? "leader" : "follower");
+    const name = (node: SimNode): string => this.#name(node);
     return {
       recoveryMs: this.#lastFailedMs - FAULT_MS,
       elections: this.#term - termBefore,
       everSick: [...this.#everSick].map(name),
       stillSick: this.#roles.filter(isSick).map(name),
       slowParts: leader.reducer?.health.verdict.slowParts.map(({ part }) => part) ?? [],
+      failures: [...this.#failures].sort(),
+      surplus: this.#counted - this.#acknowledged,
     };
+  }
+
+  #name(node: SimNode): string {
+    return node === this.#roles[0] ? "leader" : "follower";
+  }
+
+  /** Sends a read and a write of each kind on a schedule. Only the write with `failOver` has an idempotency key in real life. */
+  #callPlainly(node: SimNode): void {
+    if (this.#queue.now < FAULT_MS + RUN_MS - QUIET_MS)
+      this.#queue.after(2 * PLAIN_MS * this.#prng.real(), () => this.#callPlainly(node));
+    else this.#queue.after(QUIET_MS / 2, () => this.#readPlainly(node));
+    for (const forwarding of [undefined, "wait", "failOver"] as const) this.#writePlainly(node, forwarding);
+    this.#readPlainly(node);
+  }
+
+  #writePlainly(node: SimNode, forwarding: Forwarding | undefined): void {
+    const kind = forwarding === "failOver" ? "keyed write" : "write";
+    node.request(
+      (id) => ({ kind: "write", id, command: PLAIN, forwarding }),
+      (response) => {
+        const result = response as WriteResult;
+        if (result.kind === "applied") this.#acknowledged += 1;
+        else if (result.kind === "failed")
+          this.#failures.add(`${kind} at ${this.#name(node)}: ${result.code}`);
+        else for (const to of this.#nodes) if (to.id === result.leader) this.#writePlainly(to, forwarding);
+      },
+    );
+  }
+
+  #readPlainly(node: SimNode): void {
+    node.request(
+      (id) => ({ kind: "read", id, query: { kind: "get", key: "plain" }, consistency: "linearizable" }),
+      (response) => {
+        const result = response as ReadResult;
+        if (result.kind === "failed") this.#failures.add(`read at ${this.#name(node)}: ${result.code}`);
+        else if (result.answer.kind === "get")
+          this.#counted = Math.max(this.#counted, Number(result.answer.row?.value ?? 0));
+      },
+    );
   }
 
   #planEvents(leader: SimNode): void {
@@ -139,14 +200,16 @@ class SlowNodes {
     const victims: Record<Victim, boolean> = {
       leader: position === 0,
       follower: position === 1,
+      "other follower": position === 2,
       followers: position > 0,
       all: position >= 0,
       "whoever leads": position >= 0 && this.#standing.leader?.id === id,
     };
     const fault = this.#run.faults.find((one) => one.part === part && victims[one.of]);
-    const { ms = 0, share = 1, fromMs = 0, untilMs = RUN_MS } = fault ?? {};
+    const { ms = 0, share = 1, fromMs = 0, untilMs = RUN_MS, isPause } = fault ?? {};
     const atMs = this.#queue.now - FAULT_MS;
-    return ms > 0 && atMs >= fromMs && atMs < untilMs && this.#prng.chance(share) ? ms : 0;
+    if (ms === 0 || atMs < fromMs || atMs >= untilMs || !this.#prng.chance(share)) return 0;
+    return isPause ? untilMs - atMs : ms;
   }
 
   /** Plays the driver, the polled threads, the reads and the CPU quota of one node. */

@@ -3,7 +3,7 @@
  * automatic removal of silent members.
  */
 
-import { joined } from "../../base/index.ts";
+import { joined, type SlowPart } from "../../base/index.ts";
 import {
   index as indexOf,
   type Member,
@@ -40,6 +40,7 @@ interface ClusterChangesOptions {
   /** A peer counts as unreachable after more than this many ticks without a message from it. */
   readonly reachableTicks: number;
   readonly heartbeatTicks: number;
+  readonly slowPartsOf: (peer: NodeId) => readonly SlowPart[];
 }
 
 export class ClusterChanges {
@@ -62,7 +63,8 @@ export class ClusterChanges {
   /** Peers whose link has broken and that have sent no message since. */
   readonly #unlinked: Set<NodeId> = new Set();
 
-  constructor({ raft, versions, self, settings, reachableTicks, heartbeatTicks }: ClusterChangesOptions) {
+  constructor(options: ClusterChangesOptions) {
+    const { raft, versions, self, settings, reachableTicks, heartbeatTicks, slowPartsOf } = options;
     this.#raft = raft;
     this.#versions = versions;
     this.#self = self;
@@ -75,11 +77,13 @@ export class ClusterChanges {
       raft,
       applyStallMs: settings.applyStallMs,
       isReachable: this.#isConnected,
+      isSlow: (id) => slowPartsOf(id).length > 0,
     });
     this.#transfers = new TransferQueue({
       self,
       raft,
       isReachable: (id) => this.isReachable(id) || !this.#isInformed,
+      slowPartsOf,
       begin: (to) => this.#handover.begin(to),
     });
   }

@@ -1,35 +1,48 @@
 /**
- * Moves the clients of a sick follower to other nodes. Redis clients resend their unanswered commands after a Sentinel's switch, so
- * the node first refuses new writes, and responds to the pending ones. It is then *drained*, and Sentinels may switch.
+ * Moves clients from a sick follower to other nodes, if they can fail over (`Bundle.canFailOver`). For all other callers a
+ * refusal would be a lost count, so the node keeps serving them, however slowly.
  *
- * Some clients know only this node, so the refusals end after a while. A front end that was stuck may still hold commands that its
- * clients have sent again elsewhere, so the refusals last for as long as the front end is sick.
+ * Redis clients resend their unanswered commands after a Sentinel's switch. The node therefore first refuses their new writes,
+ * and responds to their pending ones. It is then *drained*, and Sentinels may switch. The refusals end after a while, because a
+ * caller that seems able to fail over may know only this node.
+ *
+ * A front end that was stuck may still hold requests that any caller has given up and sent again elsewhere. The node then
+ * refuses every write, for as long as the front end is sick.
  */
 
 import type { SlowPart } from "../../base/index.ts";
+import type { Bundle } from "../../state-machine/index.ts";
 
 export class Evacuation {
   readonly #drainedMsMax: number;
   #phase: "none" | "draining" | "drained" | "over" = "none";
   #drainedMs = 0;
+  /** Whether the front end has been sick during this evacuation. */
+  #wasStuck = false;
 
   /** @param drainedMsMax - how long the node stays drained. */
   constructor(drainedMsMax: number) {
     this.#drainedMsMax = drainedMsMax;
   }
 
-  get refusesWrites(): boolean {
-    return this.#phase === "draining" || this.isDrained;
+  /** A redirect is never refused, because it leads away from this node. */
+  refuses({ forward, canFailOver }: Bundle): boolean {
+    return this.#isActive && forward === true && (canFailOver === true || this.#wasStuck);
   }
 
   get isDrained(): boolean {
     return this.#phase === "drained";
   }
 
+  get #isActive(): boolean {
+    return this.#phase === "draining" || this.isDrained;
+  }
+
   advance(
     node: {
       readonly sickParts: readonly SlowPart[];
       readonly isLeader: boolean;
+      /** Whether a caller that may fail over is waiting for a write. */
       readonly hasWrites: boolean;
     },
     nowMs: number,
@@ -43,6 +56,7 @@ export class Evacuation {
       this.#phase = node.hasWrites ? "draining" : "drained";
       this.#drainedMs = nowMs;
     }
+    this.#wasStuck = this.#isActive && (this.#wasStuck || isStuck);
   }
 }
 

@@ -23,12 +23,15 @@ interface HandoverOptions {
   readonly raft: Raft;
   readonly applyStallMs: number;
   readonly isReachable: (id: NodeId) => boolean;
+  /** Whether the peer has reported a slow part. */
+  readonly isSlow: (id: NodeId) => boolean;
 }
 
 export class Handover {
   readonly #raft: Raft;
   readonly #applyStallMs: number;
   readonly #isReachable: (id: NodeId) => boolean;
+  readonly #isSlow: (id: NodeId) => boolean;
   readonly #backoff: Backoff;
   /** Whether this node is transferring leadership because it is sick, its state machine has stalled, or its disk lacks space. */
   #isAttempting = false;
@@ -36,10 +39,11 @@ export class Handover {
   /** The successors that this leader has tried in `term`, most recent last. */
   #tried: { readonly term: number; readonly ids: readonly NodeId[] } = { term: 0, ids: [] };
 
-  constructor({ raft, applyStallMs, isReachable }: HandoverOptions) {
+  constructor({ raft, applyStallMs, isReachable, isSlow }: HandoverOptions) {
     this.#raft = raft;
     this.#applyStallMs = applyStallMs;
     this.#isReachable = isReachable;
+    this.#isSlow = isSlow;
     this.#backoff = new Backoff(applyStallMs);
   }
 
@@ -93,14 +97,19 @@ export class Handover {
 
   /**
    * Chooses the next leader among the reachable voters, or among all voters if none is reachable. The voter that was
-   * tried least recently is preferred, and the longer log breaks a tie.
+   * tried least recently is preferred, then one without a slow part, and then the longer log.
    */
   #chooseSuccessor(tried: readonly NodeId[], among: readonly NodeId[]): NodeId | undefined {
     const { progress } = this.#raft.status();
     const voters = [...progress].filter(([id]) => among.includes(id));
     const reachable = voters.filter(([id]) => this.#isReachable(id));
     const candidates = reachable.length > 0 ? reachable : voters;
-    candidates.sort(([a, ofA], [b, ofB]) => tried.indexOf(a) - tried.indexOf(b) || ofB.match - ofA.match);
+    candidates.sort(
+      ([a, ofA], [b, ofB]) =>
+        tried.indexOf(a) - tried.indexOf(b) ||
+        Number(this.#isSlow(a)) - Number(this.#isSlow(b)) ||
+        ofB.match - ofA.match,
+    );
     return candidates[0]?.[0];
   }
 }

@@ -129,6 +129,9 @@ export class Health {
     );
     const healthier = new Set<NodeId>();
     const sickParts = slowParts.filter(({ part, delayMs }) => {
+      // If all disks were slow, the last one to recover still has its score when its peers report that they are fast again.
+      const wasSick = this.verdict.sickParts.some((sick) => sick.part === part);
+      if (!wasSick && !this.#parts[part].isDelayed(nowMs - this.#lostMs)) return false;
       const at = HEALTH_PARTS.indexOf(part);
       const fit = peers.filter(([, { parts }]) => parts[at]?.level === "ok");
       // The disks of a slow majority are needed for every write, but one front end can serve all clients.

@@ -26,6 +26,7 @@ import {
   type Term,
   versionOf,
 } from "../../raft/index.ts";
+import type { Bundle } from "../../state-machine/index.ts";
 import type { PackedApplied, StateDigest } from "../../store/index.ts";
 import type {
   AccessVersion,
@@ -141,6 +142,7 @@ export class NodeReducer {
       settings: options.settings,
       reachableTicks: options.raft.settings.electionTicks,
       heartbeatTicks: options.raft.settings.heartbeatTicks,
+      slowPartsOf: (peer) => this.health.slowPartsOf(peer),
     });
     this.#writes = new WriteQueue(options.periodAt, options.senderId);
     this.#reads = new ReadQueue(options.periodAt);
@@ -302,12 +304,9 @@ export class NodeReducer {
     this.#applies.tick();
     const { isLeader, configuration } = this.#raft;
     this.health.judge(configuration.voters, isLeader, nowMs);
-    const { holdMs, writeMs, applyStallMs } = this.#settings;
-    // A hung node would never apply its pending writes, and their callers cannot move on before they have a response.
-    const waitMs = this.#evacuation.refusesWrites ? Math.min(writeMs, applyStallMs) : writeMs;
-    this.#writes.expire(nowMs, { holdMs, writeMs: waitMs });
+    this.#writes.expire(nowMs, this.#settings);
     const { sickParts } = this.health.verdict;
-    this.#evacuation.advance({ sickParts, isLeader, hasWrites: this.#writes.bytes > 0 }, nowMs);
+    this.#evacuation.advance({ sickParts, isLeader, hasWrites: this.#writes.delaysFailover }, nowMs);
     this.#reads.expire(nowMs, this.#settings, this.#raft);
     this.#clusterChanges.tick(nowMs);
     this.#mayRequestReadIndex = true;
@@ -476,7 +475,7 @@ export class NodeReducer {
     return this.#stopping;
   }
 
-  /** Whether this sick node refuses the writes that it would forward, and has responded to all earlier ones. */
+  /** See `ClusterView.isEvacuated`. */
   get isEvacuated(): boolean {
     return this.#evacuation.isDrained;
   }
@@ -586,10 +585,12 @@ export class NodeReducer {
 
   #write(event: Omit<NewBundle, "nowMs">, nowMs: number): void {
     const { id, bundle, origin, script } = event;
-    const refusal = (origin && this.#originRefusal(origin)) ?? this.#writeRefusal(bundle.forward);
+    const refusal = (origin && this.#originRefusal(origin)) ?? this.#writeRefusal(bundle);
     if (refusal !== undefined) return this.#writes.refuse(event, refusal);
     if (origin !== undefined) this.#accepted.add(origin);
-    this.#writes.add({ id, bundle, origin, script, nowMs });
+    // A leader's write can hang with its disk. If it is an EXPIRE or a script's effect, it lacks the flag, but commands wait behind it.
+    const delaysFailover = bundle.canFailOver === true || this.#raft.isLeader;
+    this.#writes.add({ id, bundle, origin, script, delaysFailover, nowMs });
   }
 
   #originRefusal(origin: Origin): NodeRefusal | undefined {
@@ -601,9 +602,9 @@ export class NodeReducer {
     return this.#raft.isLeader && this.#raft.term === term;
   }
 
-  #writeRefusal(isForwarded = false): NodeRefusal | undefined {
+  #writeRefusal(bundle: Bundle): NodeRefusal | undefined {
     if (this.#divergence.diverged) return diverged(this.alarm);
-    if (isForwarded && this.#evacuation.refusesWrites) return SICK;
+    if (this.#evacuation.refuses(bundle)) return SICK;
     if (this.#writes.bytes >= this.#settings.pendingBytesMax || this.#isFull) return overloaded("writes");
     return undefined;
   }

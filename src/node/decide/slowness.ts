@@ -84,6 +84,11 @@ export class Slowness {
     return Math.max(0, nowMs - Math.max(task.beganMs, this.#endedMs, this.#resumedMs) - task.allowanceMs);
   }
 
+  /** Whether the running or the latest task is slow. A part that has recovered keeps its score for another 4 s. */
+  isDelayed(nowMs: number): boolean {
+    return this.#wasTaskSlow || this.pendingMs(nowMs) >= SLOW_TASK_MS;
+  }
+
   /** The delay of a slow part is that of its slow tasks, and otherwise the mean. */
   judge(nowMs: number): PartReport {
     const scoreMs = this.#score(nowMs, false);

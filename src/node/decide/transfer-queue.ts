@@ -6,6 +6,7 @@
  * reported as failed only if no `timeoutNow` was sent.
  */
 
+import { describeSlowParts, type SlowPart } from "../../base/index.ts";
 import { type Configuration, type Message, memberOf, type NodeId, type Term } from "../../raft/index.ts";
 import type { MembershipRefusal, NodeRefusal, TransferResult } from "../service/index.ts";
 import type { RequestId, Response } from "./events.ts";
@@ -38,6 +39,7 @@ interface TransferQueueOptions {
   readonly self: NodeId;
   readonly raft: Leadership;
   readonly isReachable: (id: NodeId) => boolean;
+  readonly slowPartsOf: (id: NodeId) => readonly SlowPart[];
   /** Starts a transfer in Raft. @returns whether it is in progress. */
   readonly begin: (to: NodeId | undefined) => boolean;
 }
@@ -85,7 +87,7 @@ export class TransferQueue {
     this.#respond(({ to, arrivedMs, begunIn }) => {
       if (nowMs - arrivedMs < (begunIn === undefined ? holdMs : writeMs)) return undefined;
       if (begunIn !== undefined)
-        return unknown(`${to ?? "the successor"} has not taken over within ${writeMs} ms, but still may`);
+        return unknown(`${this.#describe(to)} has not taken over within ${writeMs} ms, but still may`);
       return this.#options.raft.transferring ? failed("Another transfer is in progress.") : noLeader(holdMs);
     });
   }
@@ -149,10 +151,17 @@ export class TransferQueue {
     const { leader, term, transferring } = raft;
     if (leader === undefined || transferring) return undefined;
     if (leader !== self && (to === undefined || leader === to)) return this.#ledBy(leader, "transferred");
-    const successor = to ?? "the successor";
+    const successor = this.#describe(to);
     if (!isSent) return failed(`The log of ${successor} did not catch up in time. ${leader} is the leader.`);
     if (term === begunIn) return undefined;
     return unknown(`${successor} was told to take over, but ${leader} won a later election`);
+  }
+
+  /** A sick successor declines without a response, so its health report is the only explanation that the leader has. */
+  #describe(to: NodeId | undefined): string {
+    if (to === undefined) return "the successor";
+    const parts = this.#options.slowPartsOf(to);
+    return parts.length === 0 ? to : `${to} (${describeSlowParts(parts)})`;
   }
 
   /**

@@ -45,6 +45,8 @@ interface PendingWrite {
   readonly origin: Origin | undefined;
   /** Set if the write comes from the script scheduler. */
   readonly script: Omit<ScriptWrite, "bundle"> | undefined;
+  /** Whether Sentinels must wait for the response before they switch clients away from this node (see evacuation.ts). */
+  readonly delaysFailover: boolean;
   readonly arrivedMs: number;
   /** The write's position in the order of arrival. */
   readonly serial: number;
@@ -82,6 +84,7 @@ export interface NewBundle {
   readonly bundle: Bundle;
   readonly origin?: Origin | undefined;
   readonly script?: PendingWrite["script"];
+  readonly delaysFailover?: boolean;
   readonly nowMs: number;
 }
 
@@ -104,6 +107,7 @@ export class WriteQueue {
   readonly #abandoned: Set<ProposalId> = new Set();
   #responses: Response[] = [];
   #bytes = 0;
+  #delayingFailover = 0;
   #proposals = 0;
   #arrivals = 0;
   readonly #lock = new KeyLock();
@@ -117,6 +121,10 @@ export class WriteQueue {
   /** The estimated memory, in bytes, of the commands that have no response yet. */
   get bytes(): number {
     return this.#bytes;
+  }
+
+  get delaysFailover(): boolean {
+    return this.#delayingFailover > 0;
   }
 
   get hasWaiting(): boolean {
@@ -181,7 +189,7 @@ export class WriteQueue {
     return this.#forwarded.takeOutbox();
   }
 
-  add({ id, bundle, origin, script, nowMs }: NewBundle): void {
+  add({ id, bundle, origin, script, delaysFailover = false, nowMs }: NewBundle): void {
     this.#bytes += estimateMemory(bundle);
     const serial = ++this.#arrivals;
     const write = {
@@ -189,11 +197,13 @@ export class WriteQueue {
       bundle,
       origin,
       script,
+      delaysFailover,
       arrivedMs: nowMs,
       serial,
       isForwarded: false,
       hasResponse: false,
     };
+    if (delaysFailover) this.#delayingFailover += 1;
     // The effects of scripts go first, before a waiting write can invalidate their guards.
     if (script !== undefined && script.locks === undefined) return void this.#waiting.unshift(write);
     this.#waiting.push(write);
@@ -429,6 +439,7 @@ export class WriteQueue {
     write.hasResponse = true;
     const { id, bundle, origin, isForwarded } = write;
     this.#bytes -= estimateMemory(bundle);
+    if (write.delaysFailover) this.#delayingFailover -= 1;
     const response = { kind: "write", id, commands: bundle.commands, result } as const;
     const isCountedElsewhere = result.kind === "applied" ? isForwarded : origin !== undefined;
     this.#responses.push(isCountedElsewhere ? { ...response, isCountedElsewhere } : response);

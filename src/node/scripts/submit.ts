@@ -67,7 +67,10 @@ export class ScriptSubmitter {
     };
     const attempt = { ...job, conflicts };
     if (this.#host.leadingTerm() !== undefined) this.#scheduler.submit(attempt, undefined, onResult);
-    else this.#host.forward(toScriptBundle(attempt, this.#host.clusterVersion()), onResult);
+    else {
+      const bundle = toScriptBundle(attempt, this.#host.clusterVersion());
+      this.#host.forward(job.canFailOver === true ? { ...bundle, canFailOver: true } : bundle, onResult);
+    }
   }
 
   /** A lock does not delay expiry, so a job whose guard has failed under a lock is tried as a read, which needs no guard. */

@@ -28,6 +28,8 @@ export interface ScriptJob {
   readonly isReadOnly: boolean;
   /** Set if the caller may write. Even a read-only job then goes through the log if its keys keep changing. */
   readonly mayAddEntry?: boolean;
+  /** See `Bundle.canFailOver`. */
+  readonly canFailOver?: boolean;
   /** The version of the access rules that the permissions in `request` come from (see `AccessVersion`). */
   readonly accessVersion?: number | undefined;
 }

@@ -42,8 +42,13 @@ export interface NodeService {
   /**
    * Like `forward`, for commands that share a log entry and whose caller waits for a leader itself. The call fails at once
    * with NO_LEADER while no leader is known. The caller must check that the cluster version supports each command.
+   * @param canFailOver - see `Bundle.canFailOver`.
    */
-  writeNow(commands: readonly Command[], accessVersion?: AccessVersion): Promise<WritesResult>;
+  writeNow(
+    commands: readonly Command[],
+    accessVersion?: AccessVersion,
+    canFailOver?: boolean,
+  ): Promise<WritesResult>;
   /**
    * Runs Redis scripts atomically and at most once. While no leader is known, a read-only job waits like a read, and any
    * other job fails at once. The caller must check that the cluster has `SCRIPTS_VERSION`.

@@ -10,17 +10,24 @@ export function createWriters(
   cluster: ClusterWatch,
   submit: SubmitBundle,
 ): Pick<NodeService, "write" | "forward" | "writeNow"> {
-  const bundler = (options: Pick<Bundle, "failFast" | "forward">): Writer =>
+  const bundler = (options: Pick<Bundle, "failFast" | "forward" | "canFailOver">): Writer =>
     withResubmission(
       () => new Bundler((bundle, onResult, isFull) => submit({ ...bundle, ...options }, onResult, isFull)),
     );
+  const byFailover = (options: Pick<Bundle, "failFast" | "forward">): ((canFailOver: boolean) => Writer) => {
+    const [staying, moving] = [bundler(options), bundler({ ...options, canFailOver: true })];
+    return (canFailOver) => (canFailOver ? moving : staying);
+  };
   const redirecting = bundler({});
-  const forwarding = bundler({ forward: true });
-  const failFast = bundler({ forward: true, failFast: true });
+  const forwarding = byFailover({ forward: true });
+  const failFast = byFailover({ forward: true, failFast: true });
   return {
     write: withUpgradeGate(cluster, (command, access) => redirecting.write(command, access)),
-    forward: withUpgradeGate(cluster, (command, access) => forwarding.write(command, access)),
-    writeNow: (commands, access) => failFast.writeAll(commands, access),
+    // An idempotency key or a session shows that the caller retries.
+    forward: withUpgradeGate(cluster, (command, access) =>
+      forwarding(command.idempotency !== undefined).write(command, access),
+    ),
+    writeNow: (commands, access, canFailOver = false) => failFast(canFailOver).writeAll(commands, access),
   };
 }
 
