@@ -17,6 +17,15 @@ export interface PartReport {
 
 export const HEALTH_LEVELS = ["ok", "strained", "slow"] as const;
 
+/** A sick follower's refusal. Released clients go to another node after this code, and the Redis port does not retry it. */
+export const SICK = {
+  kind: "failed",
+  code: "SHUTTING_DOWN",
+  detail:
+    "This node is much slower than the others, and sends its clients away. Nothing was applied; ask another node.",
+  retryAfterMs: 1_000,
+} as const;
+
 const SUBJECTS: Readonly<Record<HealthPart, string>> = {
   log: "writes to the log are",
   flush: "flushes to state.db are",

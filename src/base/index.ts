@@ -31,6 +31,7 @@ export {
   HEALTH_PARTS,
   type HealthPart,
   type PartReport,
+  SICK,
   type SlowNode,
   type SlowPart,
 } from "./health-parts.ts";

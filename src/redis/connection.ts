@@ -50,7 +50,6 @@ const LINGER_MS = 100;
 
 const OVERLOADED = error("OVERLOADED Too many commands are waiting for a leader. Nothing was changed");
 const SHED = error("OVERLOADED This node has more requests than it can serve in time. Nothing was changed");
-const DATABASES_UNKNOWN = error("CLUSTERDOWN No leader, nothing was changed");
 /**
  * Matches the first word of an HTTP POST line or Host header. A malicious web page can make a browser send an HTTP
  * request with Redis commands in its body to this port, so such a line closes the connection.
@@ -144,8 +143,12 @@ export class Connection {
     this.#startAuthTimer();
   }
 
-  get canFailOver(): boolean {
-    return this.#parts.runner.canFailOver();
+  /** If the client may have come through a Sentinel, refuses its further writes, and closes the connection after `delayMs`. */
+  sendAway(delayMs: number): void {
+    const { runner } = this.#parts;
+    if (!runner.canFailOver()) return;
+    runner.isSentAway = true;
+    setTimeout(() => this.end(), delayMs).unref();
   }
 
   /** Sends a message to a subscriber, after the pending replies. */
@@ -240,9 +243,9 @@ export class Connection {
   async #checkAndPlan(request: readonly string[]): Promise<void> {
     const { session } = this.#parts;
     this.#begin();
-    const isKnown = await session.runner.prepare(() => session.keyspace.databases.check("linearizable"));
-    if (isKnown) return this.#plan(request);
-    this.#push(session.refuse(request, DATABASES_UNKNOWN));
+    const refusal = await session.runner.prepare(() => session.keyspace.databases.check("linearizable"));
+    if (refusal === undefined) return this.#plan(request);
+    this.#push(session.refuse(request, refusal));
     if (isSelect(request)) this.#endAfterFailedSelect();
   }
 

@@ -16,6 +16,7 @@ import {
   defined,
   LEADER_WAIT_MS,
   SCRIPTS_VERSION,
+  SICK,
   SMALL_VALUES_VERSION,
   TENANTS_VERSION,
 } from "../base/index.ts";
@@ -30,6 +31,7 @@ import {
   type ReadResult,
   readWhileConnected,
   type ScriptJob,
+  type ScriptResult,
   TURN_WEIGHT,
   type WritesResult,
   watchDisconnect,
@@ -125,6 +127,8 @@ export class Runner {
   readonly authorizer: Authorizer;
   /** Sentinels name only leaders, so a client cannot have come through one unless this node has led during its connection. */
   readonly canFailOver: () => boolean;
+  /** Set once Sentinels may have switched the client, which then sends its queued commands to another node. */
+  isSentAway = false;
   readonly #service: NodeService;
   readonly #forwardOverHttp: ForwardOverHttp;
   readonly #socket: ClientSocket | undefined;
@@ -332,11 +336,12 @@ export class Runner {
     const { cluster } = this.#service;
     // Scripts take turns in the node's scheduler, but other callers must see this one as active.
     this.#turns.isAlone(this.#identity.turnCaller);
-    const { response } = await this.#withRetries(async () => {
+    const { response } = await this.#withRetries(async (): Promise<ScriptResult> => {
       const isSupported = cluster.view.clusterVersion >= SCRIPTS_VERSION;
       const refusal = isSupported ? undefined : await checkClusterVersion(cluster, SCRIPTS_VERSION, 0);
       if (refusal?.kind === "failed" && refusal.code === "NO_LEADER") return refusal;
       if (refusal !== undefined) throw new CommandError(SCRIPTS_NEED_UPGRADE);
+      if (this.isSentAway && !job.isReadOnly) return SICK;
       const caller = this.#identity.fairnessKey;
       const result = await this.#service.runScripts({
         ...job,
@@ -351,14 +356,14 @@ export class Runner {
     return response;
   }
 
-  /** Retries a step that precedes a command, for as long as the command itself would wait. Returns whether it succeeded. */
-  async prepare(step: () => Promise<NodeRefusal | undefined>): Promise<boolean> {
+  /** Retries a step that precedes a command, for as long as the command itself would wait. Returns the error reply if it fails. */
+  async prepare(step: () => Promise<NodeRefusal | undefined>): Promise<string | undefined> {
     try {
       await this.#withRetries(async () => (await step()) ?? { kind: "done" });
-      return true;
+      return undefined;
     } catch (refusal) {
       if (!(refusal instanceof CommandError)) throw refusal;
-      return false;
+      return error(refusal.message);
     }
   }
 
@@ -455,8 +460,14 @@ export class Runner {
   }
 
   #writeNow(commands: readonly Command[]): Promise<WritesResult> {
-    const canFailOver = this.canFailOver() && commands.some(({ operation }) => isRefusedIfSick(operation));
-    return this.#service.writeNow(commands, this.authorizer.accessVersion, canFailOver);
+    const submit = (canFailOver: boolean): Promise<WritesResult> =>
+      this.#service.writeNow(commands, this.authorizer.accessVersion, canFailOver);
+    if (commands.some(({ operation }) => isRefusedIfSick(operation)))
+      return this.isSentAway ? Promise.resolve(SICK) : submit(this.canFailOver());
+    // The first attempt has the flag of the other commands, so that they share bundles.
+    return submit(this.canFailOver()).then((result) =>
+      result.kind === "failed" && result.code === SICK.code ? submit(false) : result,
+    );
   }
 
   /** @throws {CommandError} if the write was not applied or its outcome is unknown. */
@@ -539,7 +550,7 @@ function isRead(operation: ListedOperation): operation is Read {
   return operation.kind === "read";
 }
 
-/** A refused EXPIRE would leave the counter of a rate limiter without a TTL, and sending one twice does no harm. */
+/** A refused EXPIRE would leave the counter of a rate limiter without a TTL, and block its subject permanently. */
 function isRefusedIfSick(operation: Command["operation"] | ListedOperation): boolean {
   if (operation.kind === "list") return operation.operations.some(isRefusedIfSick);
   return operation.kind !== "expire" && operation.kind !== "read";

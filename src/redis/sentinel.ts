@@ -1,7 +1,7 @@
 /**
  * Every node is also a Redis Sentinel, which names the leader as the master. Every node accepts writes, so a client may
  * stay with a former leader. Clients resend their unanswered commands when they switch, which can count twice, so a
- * switch is published only if the node that was named is unreachable, or is sick and has answered their writes.
+ * switch is published only if the node that was named is unreachable, or is sick and has responded to the clients' writes.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";

@@ -134,9 +134,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   if (secure !== undefined) server.on("connection", (socket) => closeIfSilent(socket, options));
   const listener = await Listener.open(server, options);
   shedding.add(listener);
-  disconnectWhenEvacuated(service, () =>
-    [...open.values()].filter((one) => one.canFailOver && !sentinel.isSubscribed(one)),
-  );
+  disconnectWhenEvacuated(service, () => [...open.values()].filter((one) => !sentinel.isSubscribed(one)));
   return {
     port: listener.port,
     use,
@@ -149,10 +147,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
 function disconnectWhenEvacuated({ cluster }: NodeService, list: () => readonly Connection[]): void {
   let wasEvacuated = false;
   cluster.subscribe(({ isEvacuated = false }) => {
-    const disconnect = (): void => {
-      for (const connection of list()) connection.end();
-    };
-    if (isEvacuated && !wasEvacuated) setTimeout(disconnect, SWITCH_MS).unref();
+    if (isEvacuated && !wasEvacuated) for (const connection of list()) connection.sendAway(SWITCH_MS);
     wasEvacuated = isEvacuated;
   });
 }

@@ -1,9 +1,8 @@
 /** How a node acts on its health verdict. test/sim/slow-nodes.slow.test.ts covers the verdict and the handover. */
 
 import { describe, expect, it } from "vitest";
-import { describeSlowParts, HEALTH_PARTS, HEALTH_VERSION } from "../../src/base/index.ts";
+import { describeSlowParts, HEALTH_PARTS, HEALTH_VERSION, SICK } from "../../src/base/index.ts";
 import { Health } from "../../src/node/decide/health.ts";
-import { SICK } from "../../src/node/decide/refusals.ts";
 import { NODE_SETTINGS } from "../../src/node/index.ts";
 import { checkReadiness } from "../../src/node/readiness.ts";
 import { nodeId } from "../../src/raft/index.ts";

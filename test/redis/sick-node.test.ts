@@ -2,7 +2,7 @@
 
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
-import { SICK } from "../../src/node/decide/refusals.ts";
+import { SICK } from "../../src/base/index.ts";
 import type { NodeService } from "../../src/node/service/index.ts";
 import { MemoryService } from "../api/kits/memory-service.ts";
 import { until } from "../support/until.ts";
@@ -86,6 +86,30 @@ describe("a sick follower", () => {
     const run = vi.spyOn(node, "runScripts").mockResolvedValue(SICK);
     for (const client of [during, after]) await client.ask("EVAL", "return redis.call('INCR', 'a')", "0");
     expect(run.mock.calls.map(([job]) => job.canFailOver)).toEqual([true, false]);
+  });
+
+  it("refuses the commands that were queued behind a slow EXPIRE, even after it has recovered, because their client may have resent them", async () => {
+    const { node, during } = await start();
+    node.isSick = false;
+    let finishExpire = (): void => undefined;
+    const expire = new Promise<void>((resolve) => {
+      finishExpire = resolve;
+    });
+    const write = node.writeNow.bind(node);
+    const writeNow = vi
+      .spyOn(node, "writeNow")
+      .mockImplementationOnce((...args) => expire.then(() => write(...args)));
+    during.send(["EXPIRE", "a", "60"]);
+    await until(() => writeNow.mock.calls.length === 1, "EXPIRE is pending");
+    during.send(["INCR", "a"], ["EVAL", "return redis.call('INCR', 'a')", "0"]);
+    node.about = Object.assign(node.status(), { isEvacuated: true });
+    node.about = { role: "follower" };
+    finishExpire();
+    expect([await during.reply(), await during.reply(), await during.reply()]).toEqual([
+      ":1\r\n",
+      REFUSED,
+      REFUSED,
+    ]);
   });
 
   it("closes only the connections that were open while it led, once their writes are answered", async () => {

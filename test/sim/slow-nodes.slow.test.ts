@@ -153,18 +153,18 @@ describe("callers that know one node and never retry", { timeout: 120_000 }, () 
   const slowDisk = (of: Slowdown["of"], untilMs: number): Slowdown => ({ part: "log", ms: 400, of, untilMs });
 
   it.each(["leader", "follower"] as const)(
-    "lose no write if the disk of a %s pauses for 3.5 s, although that node refuses keyed writes and its reads time out",
+    "lose no write if the disk of a %s pauses for 3.5 s, although that node refuses Sentinel clients and its reads time out",
     (of) => {
       const pause = { part: "log", ms: 1, of, isPause: true, fromMs: 1_000, untilMs: 4_500 } as const;
-      const failures = [`keyed write at ${of}: SHUTTING_DOWN`, `read at ${of}: READ_TIMEOUT`];
+      const failures = [`Sentinel write at ${of}: SHUTTING_DOWN`, `read at ${of}: READ_TIMEOUT`];
       for (const result of simulate([pause], PLAIN)) expect(result).toMatchObject({ failures, surplus: 0 });
     },
   );
 
   it.each(["leader", "follower"] as const)(
-    "lose no write and no read if the syncs of a %s take 400 ms, although that node refuses keyed writes",
+    "lose no write and no read if the syncs of a %s take 400 ms, although that node refuses Sentinel clients",
     (of) => {
-      const failures = [`keyed write at ${of}: SHUTTING_DOWN`];
+      const failures = [`Sentinel write at ${of}: SHUTTING_DOWN`];
       for (const result of simulate([slowDisk(of, 10_000)], PLAIN))
         expect(result).toMatchObject({ failures, surplus: 0, everSick: [of] });
     },

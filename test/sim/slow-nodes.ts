@@ -148,7 +148,7 @@ class SlowNodes {
     return node === this.#roles[0] ? "leader" : "follower";
   }
 
-  /** Sends a read and a write of each kind on a schedule. Only the write with `failOver` has an idempotency key in real life. */
+  /** Sends a read and a write of each kind on a schedule. The write with `failOver` is that of a Sentinel client. */
   #callPlainly(node: SimNode): void {
     if (this.#queue.now < FAULT_MS + RUN_MS - QUIET_MS)
       this.#queue.after(2 * PLAIN_MS * this.#prng.real(), () => this.#callPlainly(node));
@@ -158,7 +158,7 @@ class SlowNodes {
   }
 
   #writePlainly(node: SimNode, forwarding: Forwarding | undefined): void {
-    const kind = forwarding === "failOver" ? "keyed write" : "write";
+    const kind = forwarding === "failOver" ? "Sentinel write" : "write";
     node.request(
       (id) => ({ kind: "write", id, command: PLAIN, forwarding }),
       (response) => {

@@ -8,7 +8,7 @@
  */
 
 import type { ErrorCode } from "../../base/index.ts";
-import { LEADER_WAIT_MS } from "../../base/index.ts";
+import { LEADER_WAIT_MS, SICK } from "../../base/index.ts";
 import { type Authenticator, type Caller, unconfirmed } from "../../node/access/index.ts";
 import { HttpForwarder, usesLegacyForwarding } from "../../node/legacy-forwarding/index.ts";
 import {
@@ -42,6 +42,8 @@ interface LeaderRequest<T extends LeaderResult> {
   respond(result: T | NodeRefusal): Response | Promise<Response>;
   /** Whether forwarding over HTTP may send the request twice, for example because it has an idempotency key. */
   readonly repeatable: boolean;
+  /** Whether the caller seems to retry at another node, so that a sick follower may refuse it. */
+  readonly canFailOver?: boolean;
 }
 
 /** Serves a request at this node if it leads, and otherwise redirects or forwards it to the leader. */
@@ -150,6 +152,8 @@ export class LeaderRouter {
 
   /** Authorizes and submits a request. Returns a redirect only while the cluster version is below 4. */
   async #submitForwarded<T extends LeaderResult>(request: LeaderRequest<T>): Promise<Response | Redirect> {
+    if (request.canFailOver === true && this.#service.cluster.view.isEvacuated === true)
+      return request.respond(SICK);
     // A node that believes it leads also checks: it may have been deposed without knowing it, and would then forward the request.
     const caller = await this.#authenticator.identify(
       request.call.gatewayToken ?? parseBearer(request.call.header("authorization")),

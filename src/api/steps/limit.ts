@@ -47,6 +47,10 @@ function submitLimit(
     submit: ({ forward }) => checkLimits(defined(caller, "limit: the caller is known"), check, node, forward),
     respond: (result) => respondToCheck({ call, caller, check, format }, result, node),
     repeatable: check.idempotency !== undefined && !check.isDryRun,
+    // The clients send usage events without a key, but with `Prefer` if they choose to stay at a follower.
+    canFailOver:
+      check.idempotency !== undefined ||
+      (check.operation.isUsage === true && call.header("prefer") !== undefined),
   });
 }
 

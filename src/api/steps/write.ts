@@ -64,6 +64,7 @@ export function performWrite(write: Write, node: NodeAccess): Promise<Response> 
     },
     respond: (result) => finishWrite(write, authorized, result, node),
     repeatable: command.idempotency !== undefined,
+    canFailOver: command.idempotency !== undefined,
   });
 }
 

@@ -1,10 +1,10 @@
 /**
- * Moves clients from a sick follower to other nodes, if they can fail over (`Bundle.canFailOver`). For all other callers a
- * refusal would be a lost count, so the node keeps serving them, however slowly.
+ * Moves clients from a sick follower to other nodes, if they can fail over. For all other callers a refusal would be a lost
+ * count, so the node keeps serving them, however slowly.
  *
- * Redis clients resend their unanswered commands after a Sentinel's switch. The node therefore first refuses their new writes,
- * and responds to their pending ones. It is then *drained*, and Sentinels may switch. The refusals end after a while, because a
- * caller that seems able to fail over may know only this node.
+ * Redis clients resend their unanswered commands after a Sentinel's switch. The node therefore first refuses their new writes
+ * (`Bundle.canFailOver`), and responds to their pending ones. It is then *drained*: Sentinels may switch, and the HTTP port
+ * refuses the callers that retry. This ends after a while, because a caller that seems able to fail over may know only this node.
  *
  * A front end that was stuck may still hold requests that any caller has given up and sent again elsewhere. The node then
  * refuses every write, for as long as the front end is sick.

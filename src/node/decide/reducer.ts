@@ -8,6 +8,7 @@ import {
   defined,
   FORWARDING_VERSION,
   joined,
+  SICK,
   TIMED_VERSION,
   takeAll,
   versionFormats,
@@ -57,7 +58,6 @@ import {
   diverged,
   noLeader,
   overloaded,
-  SICK,
   stopping,
   unknown,
 } from "./refusals.ts";
@@ -588,7 +588,7 @@ export class NodeReducer {
     const refusal = (origin && this.#originRefusal(origin)) ?? this.#writeRefusal(bundle);
     if (refusal !== undefined) return this.#writes.refuse(event, refusal);
     if (origin !== undefined) this.#accepted.add(origin);
-    // A leader's write can hang with its disk. If it is an EXPIRE or a script's effect, it lacks the flag, but commands wait behind it.
+    // The effects of a leader's scripts have no flag, but their Redis clients can fail over too.
     const delaysFailover = bundle.canFailOver === true || this.#raft.isLeader;
     this.#writes.add({ id, bundle, origin, script, delaysFailover, nowMs });
   }

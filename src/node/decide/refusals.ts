@@ -73,15 +73,6 @@ export const STOPPED: NodeRefusal = {
   retryAfterMs: 1_000,
 };
 
-/** Released clients go to another node after this code, and the Redis port does not retry it. */
-export const SICK: NodeRefusal = {
-  kind: "failed",
-  code: "SHUTTING_DOWN",
-  detail:
-    "This node is much slower than the others, and sends its clients away. Nothing was applied; ask another node.",
-  retryAfterMs: 1_000,
-};
-
 export const NOTHING_YET: NodeRefusal = {
   kind: "failed",
   code: "NO_LEADER",

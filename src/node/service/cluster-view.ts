@@ -19,7 +19,7 @@ export interface ClusterView {
   readonly leaderVersion?: number | undefined;
   /** Whether this follower falls behind because its disk is full. It then serves only stale reads. */
   readonly dropsEntries?: boolean;
-  /** Whether this sick follower refuses the clients that can fail over, and has responded to their writes. They may then safely resend. */
+  /** Whether this sick follower sends away the clients that can fail over. Its Redis clients have no pending write, and may safely resend. */
   readonly isEvacuated?: boolean;
   readonly configuration: Configuration;
   readonly clusterVersion: number;

@@ -14,20 +14,15 @@ export function createWriters(
     withResubmission(
       () => new Bundler((bundle, onResult, isFull) => submit({ ...bundle, ...options }, onResult, isFull)),
     );
-  const byFailover = (options: Pick<Bundle, "failFast" | "forward">): ((canFailOver: boolean) => Writer) => {
-    const [staying, moving] = [bundler(options), bundler({ ...options, canFailOver: true })];
-    return (canFailOver) => (canFailOver ? moving : staying);
-  };
   const redirecting = bundler({});
-  const forwarding = byFailover({ forward: true });
-  const failFast = byFailover({ forward: true, failFast: true });
+  const forwarding = bundler({ forward: true });
+  const failFast = bundler({ forward: true, failFast: true });
+  const failingOver = bundler({ forward: true, failFast: true, canFailOver: true });
   return {
     write: withUpgradeGate(cluster, (command, access) => redirecting.write(command, access)),
-    // An idempotency key or a session shows that the caller retries.
-    forward: withUpgradeGate(cluster, (command, access) =>
-      forwarding(command.idempotency !== undefined).write(command, access),
-    ),
-    writeNow: (commands, access, canFailOver = false) => failFast(canFailOver).writeAll(commands, access),
+    forward: withUpgradeGate(cluster, (command, access) => forwarding.write(command, access)),
+    writeNow: (commands, access, canFailOver) =>
+      (canFailOver ? failingOver : failFast).writeAll(commands, access),
   };
 }
 

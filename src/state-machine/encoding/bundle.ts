@@ -21,7 +21,7 @@ export interface Bundle extends Omit<Combined, "items"> {
   readonly failFast?: true;
   /** If set, a follower forwards the bundle to the leader instead of responding with a redirect. */
   readonly forward?: true;
-  /** If set, the callers can move to another node, so a sick follower refuses the bundle instead of forwarding it. */
+  /** If set, the callers may be clients of a Sentinel, so a sick follower refuses the bundle instead of forwarding it. */
   readonly canFailOver?: true;
   /** If set, `data` holds scripts for the leader to run, and never enters the log. Their effects become one item. */
   readonly isScript?: true;

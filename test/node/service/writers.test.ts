@@ -52,21 +52,3 @@ it("if a delete gets DISK_FULL in a batch and again when it is resubmitted on it
   expect(new Set(kinds)).toEqual(new Set(["failed"]));
   expect(bundles).toHaveLength(6);
 });
-
-it("marks only a forwarded write with an idempotency key or a session as able to fail over", async () => {
-  const marks: [number, boolean][] = [];
-  const cluster = new ClusterWatch(() => ({ clusterVersion: NEWEST_VERSION }) as never);
-  const writers = createWriters(cluster, ({ commands, canFailOver = false }, onResult) => {
-    marks.push([commands, canFailOver]);
-    onResult({ kind: "failed", code: "OVERLOADED", detail: "", retryAfterMs: 0 });
-  });
-  await Promise.all([
-    writers.forward(ADD),
-    writers.forward({ ...ADD, idempotency: { kind: "key", key: "k" } }),
-    writers.forward({ ...ADD, idempotency: { kind: "session", session: 1, seq: 1, firstUnanswered: 1 } }),
-  ]);
-  expect(marks).toEqual([
-    [1, false],
-    [2, true],
-  ]);
-});
