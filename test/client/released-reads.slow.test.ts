@@ -199,6 +199,7 @@ const READS: Readonly<
         (event) => event.kind === "event" && event.event.election !== undefined,
       ),
   ],
+  "process IDs": [9, async (_, node) => [await node().status()].filter(({ status }) => status.processId)],
 };
 
 /** The client of 0.4.0 rejects the algorithm `concurrent`. `policies.get` shows that it accepts the other policies. */

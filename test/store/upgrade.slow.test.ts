@@ -2,9 +2,10 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } 
 import { join } from "node:path";
 import Sqlite from "better-sqlite3";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { BACKUP_SETTING, parseSchedule } from "../../src/api/streams/backup.ts";
 import { crc32c, defined, NEWEST_VERSION, versionFormats } from "../../src/base/index.ts";
 import { chainHash, type Entry, type EntryBody, index, nodeId, term } from "../../src/raft/index.ts";
-import { decodePayload, encodePayload, payloadFormat } from "../../src/state-machine/index.ts";
+import { decodePayload, encodePayload, type Payload, payloadFormat } from "../../src/state-machine/index.ts";
 import { IdentityFile, initIdentity } from "../../src/store/directory/identity.ts";
 import { openStore } from "../../src/store/directory/open.ts";
 import { EntryFailure } from "../../src/store/entry-failure.ts";
@@ -16,6 +17,7 @@ import { FIXTURE_RELEASES, fixturePath } from "../fixtures/data.ts";
 import { add, item } from "../state-machine/generators/commands.ts";
 import { check, DAY_MS, START_MS, WINDOW_ALGORITHMS } from "../state-machine/generators/limiter-commands.ts";
 import {
+  EIGHTH_RELEASE,
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   type Release,
@@ -65,6 +67,22 @@ async function countersOf(store: NodeStore): Promise<Record<string, readonly [st
   const { answers } = await store.query([list]);
   const rows = answers[0]?.kind === "list" ? answers[0].rows : [];
   return Object.fromEntries(rows.map(({ key, value, revision }) => [key, [String(value), revision]]));
+}
+
+/** Applies the last entry of the fixture, and then a new one. */
+async function applyAfterLog(store: NodeStore, payload: Pick<Payload, "items" | "budget">): Promise<void> {
+  const last = defined(store.recovered.entries.at(-1), "test: the log has entries");
+  const bytes = encodePayload({
+    format: payloadFormat(NEWEST_VERSION),
+    elapsed: 1,
+    time: START_MS,
+    ...payload,
+  });
+  const body: EntryBody = { kind: "command", data: bytes, crc: crc32c(bytes) };
+  const id = { index: index(last.index + 1), term: last.term };
+  const entry: Entry = { ...id, ...body, chain: chainHash(last.chain, id, body) };
+  await store.write({ seq: 1, append: [entry] });
+  await store.apply([last, entry], false);
 }
 
 async function refusal(promise: Promise<unknown>): Promise<Error> {
@@ -154,7 +172,7 @@ describe.each(releasesSince(FOURTH_RELEASE))(
         { row: { value: 15n }, recorded: { count: 3, amount: 15n }, events: [{ id: "call 60" }] },
         { row: { value: 5n, held: 5n }, events: [] },
       ]);
-      const heldCounters = release === FOURTH_RELEASE ? 2 : release === FIFTH_RELEASE ? 4 : 5;
+      const heldCounters = { "0.4.0": 2, "0.5.0": 4, "0.6.0": 5, "0.7.0": 5 }[release.version] ?? 6;
       const closingPolicies = release === FOURTH_RELEASE ? 1 : 2;
       expect(await store.totals()).toMatchObject({ heldCounters, closingPolicies });
     });
@@ -266,6 +284,8 @@ describe.each(releasesSince(SIXTH_RELEASE))(
         { kind: "limit", command: { operation: check({ policy: "login", subject, cost: 0n }) } },
         { kind: "settings" },
       ]);
+      const settings = new Map([["webhook:shop", expect.stringContaining("whsec_AAAA")]]);
+      if (releasesSince(EIGHTH_RELEASE).includes(release)) settings.set("backup", expect.any(String));
       expect(answers).toMatchObject([
         {
           assignment: { plan: "free", asOf: START_MS + 100, next: { anchor: "2026-01-20", newPeriod: true } },
@@ -273,7 +293,7 @@ describe.each(releasesSince(SIXTH_RELEASE))(
         { rules: [{ policy: { settings: { maxOverage: 4n, notifyBelow: 3n } } }] },
         { outcome: { verdicts: [{ used: 1n, resetAt: undefined }] } },
         { outcome: { verdicts: [{ blockedUntil: START_MS + 162 + DAY_MS }] } },
-        { settings: new Map([["webhook:shop", expect.stringContaining("whsec_AAAA")]]) },
+        { settings },
       ]);
     });
   },
@@ -300,21 +320,32 @@ describe.each(releasesSince(SEVENTH_RELEASE))(
     it("does not count an increment again that was stored under a restricted API token and is retried without the token", async () => {
       copyFixture(release);
       const store = await open("fixture");
-      const { entries } = store.recovered;
-      const last = defined(entries.at(-1), "test: the log has entries");
-      const items = [item(add("views"), { kind: "key", key: "view", isRetry: true })];
-      const bytes = encodePayload({
-        format: payloadFormat(NEWEST_VERSION),
-        elapsed: 1,
-        time: START_MS,
-        items,
+      await applyAfterLog(store, {
+        items: [item(add("views"), { kind: "key", key: "view", isRetry: true })],
       });
-      const body: EntryBody = { kind: "command", data: bytes, crc: crc32c(bytes) };
-      const id = { index: index(last.index + 1), term: last.term };
-      const retry: Entry = { ...id, ...body, chain: chainHash(last.chain, id, body) };
-      await store.write({ seq: 1, append: [retry] });
-      await store.apply([last, retry], false);
       expect((await countersOf(store))["views"]?.[0]).toBe("1");
+    });
+  },
+);
+
+describe.each(releasesSince(EIGHTH_RELEASE))(
+  "the current store, reading overdue work written by release $version,",
+  { timeout: 180_000 },
+  (release) => {
+    it("releases the expired holds that a set has overridden, and keeps the value of the set", async () => {
+      copyFixture(release);
+      const store = await open("fixture");
+      expect(await store.totals()).toMatchObject({ heldCounters: 6, overriddenCounters: 1 });
+      await applyAfterLog(store, { items: [], budget: 10_000 });
+      expect(await store.totals()).toMatchObject({ heldCounters: 5, overriddenCounters: 0 });
+      expect((await countersOf(store))["tickets"]?.[0]).toBe("50");
+    });
+
+    it("returns the time at which a scheduled backup was due, and the time of a later one-off backup", async () => {
+      copyFixture(release);
+      const [answer] = (await (await open("fixture")).query([{ kind: "settings" }])).answers;
+      const stored = answer?.kind === "settings" ? answer.settings.get(BACKUP_SETTING) : undefined;
+      expect(parseSchedule(stored)).toEqual({ due: START_MS, oneOff: START_MS + 200 });
     });
   },
 );

@@ -19,7 +19,7 @@ export const FOURTH_RELEASE: Release = { version: "0.4.0", commit: "28349bca", c
 export const FIFTH_RELEASE: Release = { version: "0.5.0", commit: "11a7aa34", clusterVersion: 6 };
 export const SIXTH_RELEASE: Release = { version: "0.6.0", commit: "38bfc369", clusterVersion: 7 };
 export const SEVENTH_RELEASE: Release = { version: "0.7.0", commit: "0edfa11b", clusterVersion: 8 };
-const EIGHTH_RELEASE: Release = { version: "0.8.0", commit: "51af0cf4", clusterVersion: 9 };
+export const EIGHTH_RELEASE: Release = { version: "0.8.0", commit: "51af0cf4", clusterVersion: 9 };
 export const RELEASES: readonly Release[] = [
   FIRST_RELEASE,
   SECOND_RELEASE,
