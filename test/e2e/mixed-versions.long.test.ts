@@ -114,10 +114,16 @@ it.for(releasesSince(SECOND_RELEASE))(
     await useEverything(cluster, "upgraded");
     expect(cluster.crashes).toEqual([]);
 
-    if (release.clusterVersion === NEWEST_VERSION) return;
     await cluster.terminate("n1");
     programs.set("n1", program);
-    await expect(cluster.startNode("n1")).rejects.toThrow(/start the newer version/);
+    if (release.clusterVersion < NEWEST_VERSION) {
+      await expect(cluster.startNode("n1")).rejects.toThrow(/start the newer version/);
+      return;
+    }
+    await cluster.startNode("n1");
+    await makeLeader(cluster, "n1");
+    await useEverything(cluster, "rolled-back-after-upgrade");
+    expect(cluster.crashes).toEqual([]);
   },
 );
 

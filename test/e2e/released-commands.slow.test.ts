@@ -120,7 +120,7 @@ describe.each(releasesSince(SIXTH_RELEASE))(
     });
 
     it(
-      "restores a current node's backup with all its data, which a release with an older cluster version refuses to serve",
+      "restores a current node's backup with all its data, and serves the data unless the release has an older cluster version",
       LONG,
       async () => {
         const [file, data] = [join(folder, "manual.backup"), join(folder, "restored")];
@@ -139,17 +139,23 @@ describe.each(releasesSince(SIXTH_RELEASE))(
         ];
         await expectSuccess(atNode("backup", file), released);
         await expectSuccess(["restore", file, ...node], released);
+        const client = new RaftallyClient({ urls: [`http://${api}`], token: OPERATOR, timeoutMs: 60_000 });
 
         if (release.clusterVersion < NEWEST_VERSION) {
           const stopped = await run(["serve", ...node], released);
           expect(stopped.exitCode).toBe(1);
           expect(stopped.out).toContain("cluster version");
+        } else {
+          const serving = start(["serve", ...node], released);
+          await serving.until(/"ready"/);
+          expect(await readEverything(client)).toEqual(await readEverything(operator(cluster)));
+          serving.child.kill("SIGTERM");
+          expect(await serving.ended).toMatchObject({ exitCode: 0 });
         }
         expectIntactIndex(data);
 
         const running = start(["serve", ...node], { env });
         await running.until(/"ready"/);
-        const client = new RaftallyClient({ urls: [`http://${api}`], token: OPERATOR, timeoutMs: 60_000 });
         expect(await readEverything(client)).toEqual(await readEverything(operator(cluster)));
         expect(await client.increment("stock", { by: 9, once: "delivery" })).toMatchObject({ value: 7n });
         expect(await client.increment("stock", { by: -1, once: "brief", hold: "1s" })).toMatchObject({
