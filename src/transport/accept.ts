@@ -3,7 +3,7 @@
 import { randomBytes } from "node:crypto";
 import type { Socket } from "node:net";
 import type { NodeId } from "../raft/index.ts";
-import { addressFault, type HostPort, parseAddress } from "./address.ts";
+import { addressFault, formatRemote, type HostPort, parseAddress } from "./address.ts";
 import { HandshakeChannel, HandshakeFailure } from "./channel.ts";
 import type { Context } from "./context.ts";
 import {
@@ -48,7 +48,7 @@ export async function acceptLink(
   head: Buffer,
   context: Context,
 ): Promise<Accepted | undefined> {
-  const remote = `${socket.remoteAddress}:${socket.remotePort}`;
+  const remote = formatRemote(socket);
   const channel = new HandshakeChannel(socket, head, context.settings.handshakeMsMax);
   try {
     const challenge = encodeJson({ ...context.versions, nonce: randomBytes(16).toString("hex") });

@@ -24,6 +24,16 @@ export function parseAddress(address: string): HostPort | undefined {
   return host === undefined || port < 1 || port > 65_535 ? undefined : { host, port };
 }
 
+/** The system forgets the remote address of a connection that was reset. A socket remembers it once it has been read. */
+export function formatRemote(socket?: {
+  remoteAddress?: string | undefined;
+  remotePort?: number | undefined;
+}): string {
+  return socket?.remoteAddress === undefined
+    ? "unknown address"
+    : `${socket.remoteAddress}:${socket.remotePort}`;
+}
+
 /**
  * Maps a peer's address to another address to dial instead, for peers behind NAT, a tunnel or a proxy. Both addresses
  * are host:port. A detour changes only where this node dials, not the addresses that the node stores or advertises.

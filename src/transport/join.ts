@@ -21,7 +21,7 @@ import { randomBytes } from "node:crypto";
 import type { Socket } from "node:net";
 import { FIRST_VERSION, readMember } from "../base/index.ts";
 import { isNodeId, type Member, nodeId } from "../raft/index.ts";
-import { addressFault, parseAddress, resolveDetour } from "./address.ts";
+import { addressFault, formatRemote, parseAddress, resolveDetour } from "./address.ts";
 import { HandshakeChannel, HandshakeFailure } from "./channel.ts";
 import { isIncarnation } from "./codec.ts";
 import type { Context } from "./context.ts";
@@ -244,7 +244,7 @@ export class JoinAcceptor {
    */
   async accept(socket: Socket, head: Buffer): Promise<void> {
     const { settings, versions } = this.#context;
-    const remote = `${socket.remoteAddress}:${socket.remotePort}`;
+    const remote = formatRemote(socket);
     const channel = new HandshakeChannel(socket, head, settings.handshakeMsMax);
     try {
       const challenge = encodeJson({ ...versions, nonce: randomBytes(16).toString("hex") });

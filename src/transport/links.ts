@@ -7,7 +7,7 @@ import type { Socket } from "node:net";
 import { formatAddress } from "../base/index.ts";
 import type { NodeId } from "../raft/index.ts";
 import type { Accepted } from "./accept.ts";
-import type { HostPort } from "./address.ts";
+import { formatRemote, type HostPort } from "./address.ts";
 import { decodePacket, encodeFrame } from "./codec.ts";
 import type { Context } from "./context.ts";
 import { type Dialled, dialPeer, redialDelayMs, type Welcomed } from "./dial.ts";
@@ -413,8 +413,8 @@ export class InboundLink {
     this.#socket = socket;
     this.#reader = new FrameReader(context.settings.frameBytesMax);
     this.#context = context;
-    this.#remote = `${socket.remoteAddress}:${socket.remotePort}`;
-    this.origin = `${accepted.address ? formatAddress(accepted.address) : "no address"} (from ${socket.remoteAddress})`;
+    this.#remote = formatRemote(socket);
+    this.origin = `${accepted.address ? formatAddress(accepted.address) : "no address"} (from ${socket.remoteAddress ?? this.#remote})`;
     socket.on("data", (chunk: Buffer) => this.#onData(chunk));
     // A "close" event follows every error. This listener only keeps the error from crashing the
     // process.

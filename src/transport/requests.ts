@@ -11,7 +11,7 @@ import type { Socket } from "node:net";
 import { formatAddress } from "../base/index.ts";
 import type { NodeId } from "../raft/index.ts";
 import type { Accepted } from "./accept.ts";
-import type { HostPort } from "./address.ts";
+import { formatRemote, type HostPort } from "./address.ts";
 import type { Context } from "./context.ts";
 import { dialPeer, redialDelayMs, type Welcomed } from "./dial.ts";
 import { FRAME_HEADER_BYTES, FrameReader } from "./frame.ts";
@@ -65,7 +65,7 @@ class Connection {
     this.#socket = socket;
     this.#secret = secret;
     this.#newer = newer;
-    this.#remote = `${socket.remoteAddress}:${socket.remotePort}`;
+    this.#remote = formatRemote(socket);
     this.#context = context;
     this.#listener = listener;
     const reader = new FrameReader(context.settings.frameBytesMax);

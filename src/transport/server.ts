@@ -5,7 +5,7 @@ import { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import type { NodeId } from "../raft/index.ts";
 import { acceptLink } from "./accept.ts";
-import type { HostPort } from "./address.ts";
+import { formatRemote, type HostPort } from "./address.ts";
 import { CloneDetector } from "./clones.ts";
 import type { Context } from "./context.ts";
 import { isEncrypted } from "./handshake.ts";
@@ -69,11 +69,13 @@ export class PeerServer {
     // reader has stalled.
     this.#server.timeout = snapshotIdleMsMax;
     this.#server.on("connection", (socket) => {
+      // Makes the socket remember its address.
+      formatRemote(socket);
       this.#sockets.add(socket);
       socket.on("close", () => this.#sockets.delete(socket));
     });
     this.#server.on("drop", (dropped) => {
-      const remote = `${dropped?.remoteAddress}:${dropped?.remotePort}`;
+      const remote = formatRemote(dropped);
       const detail = "A connection to the peer port was refused: there are too many connections.";
       this.#context.handlers.onNotice({ event: "tooManyConnections", remote, detail });
     });
@@ -132,8 +134,7 @@ export class PeerServer {
   }
 
   #onRequest(request: IncomingMessage, response: ServerResponse): void {
-    const { remoteAddress, remotePort } = request.socket;
-    const remote = `${remoteAddress}:${remotePort}`;
+    const remote = formatRemote(request.socket);
     // Unencrypted snapshot downloads are allowed only while the cluster accepts protocol version 2, which has no
     // encryption.
     const isAllowed = request.socket instanceof TLSSocket || !isEncrypted(this.#context.versions.min);
@@ -215,7 +216,9 @@ export class PeerServer {
   }
 
   #refuse(socket: Socket, why: string): void {
-    const remote = `${socket.remoteAddress}:${socket.remotePort}`;
+    // A TCP health check may reset its connection.
+    if (socket.destroyed && socket.bytesRead === 0) return;
+    const remote = formatRemote(socket);
     const detail = `A connection to the peer port was closed: ${why}.`;
     this.#context.handlers.onNotice({ event: "badRequest", remote, detail });
   }

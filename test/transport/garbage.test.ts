@@ -1,9 +1,19 @@
+import { execFileSync } from "node:child_process";
 import fc from "fast-check";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import { cases, some } from "../support/cases.ts";
 import { encodePacket } from "./encode-packet.ts";
 import { incarnationOf, isUp, type TestNode, until, World } from "./nodes.ts";
-import { frame, introduce, macOf, RawAcceptor, RawPeer, sealedAnswer, UPGRADE } from "./raw-peer.ts";
+import {
+  frame,
+  introduce,
+  macOf,
+  RawAcceptor,
+  RawPeer,
+  sealedAnswer,
+  UPGRADE,
+  UPGRADE_TO_JOIN,
+} from "./raw-peer.ts";
 import { onePacketOfEachKind } from "./samples.ts";
 
 /**
@@ -81,6 +91,44 @@ describe("invalid input on the peer port", () => {
     await peer.end();
     expect(b.heard.notices.map((notice) => notice.event)).toContain("badRequest");
     await expectOthersUnaffected();
+  });
+
+  it.each(["end", "resetAndDestroy"] as const)(
+    "a TCP health check that sends nothing and closes with %s() is not logged",
+    async (close) => {
+      const peer = await RawPeer.dial(b.transport.port);
+      await expectOthersUnaffected();
+      peer.socket[close]();
+      await peer.end();
+      await expectOthersUnaffected();
+      expect(b.heard.notices).toEqual([]);
+    },
+  );
+
+  it.each([
+    ["in the middle of a request", "GET /raft", "badRequest"],
+    ["after a request for a link", UPGRADE, "handshakeFailed"],
+    ["after a request to join", UPGRADE_TO_JOIN, "joinFailed"],
+  ])("a connection that is reset %s is logged with its address", async (_, request, event) => {
+    const peer = await RawPeer.dial(b.transport.port);
+    const remote = `127.0.0.1:${peer.socket.localPort}`;
+    // The node accepts the connection, and reads the request, before the next packet of n1.
+    await expectOthersUnaffected();
+    peer.socket.write(request);
+    await expectOthersUnaffected();
+    peer.socket.resetAndDestroy();
+    await until(() => b.heard.notices.length > 0);
+    expect(b.heard.notices).toMatchObject([{ event, remote }]);
+  });
+
+  it("a bad request on a connection that was reset before the node accepted it is logged as from an unknown address", async () => {
+    // The node shares this process, so it accepts nothing until the child has ended.
+    const script = `const socket = net.connect(${b.transport.port}, "127.0.0.1", () =>
+      socket.write("nonsense\\r\\n", () => socket.resetAndDestroy()))`;
+    execFileSync(process.execPath, ["-e", script]);
+    await until(() => b.heard.notices.length > 0);
+    expect(b.heard.notices[0]?.event).toBe("badRequest");
+    expect(b.heard.notices[0]?.remote).toBeMessage("unknown remote address");
   });
 
   it.each([
