@@ -80,7 +80,7 @@ describe("the side-by-side view of the Raft logs", () => {
     expect(lanes.map(({ fresh }) => fresh)).toEqual([true, false, true]);
     expect(lanes[1]?.description).toContain("its last known state");
     const unheard = buildLanes(viewOf(2, { n2: "unheard" }), 10).lanes[1];
-    expect(unheard).toMatchObject({ noData: true, cells: [] });
+    expect(unheard).toMatchObject({ placeholder: expect.toBeMessage("lane without an answer"), cells: [] });
   });
 
   it("starts at index 1 if the log is shorter than the view", () => {

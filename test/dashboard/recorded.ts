@@ -14,6 +14,23 @@ export interface Seat {
   readonly url: string;
 }
 
+/** A restarted node that has not read its data directory yet. */
+export const STARTING: Change = {
+  status: {
+    state: "forming",
+    incarnation: "",
+    role: "follower",
+    term: 0,
+    commit: 0,
+    applied: 0,
+    last: 0,
+    first: 1,
+    snapshot: 0,
+    configuration: { voters: [], outgoing: [], learners: [], members: [] },
+  },
+  picture: { tail: [], stable: 0 },
+};
+
 const TERM = 7;
 const LAST = 1_240;
 

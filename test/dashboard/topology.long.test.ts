@@ -3,6 +3,7 @@
 import { afterAll, afterEach, describe, expect, it } from "vitest";
 import { messagePattern, showsDots, verdict } from "./browser.ts";
 import { FakeCluster } from "./fake-cluster.ts";
+import { STARTING } from "./recorded.ts";
 import { Stage } from "./stage.ts";
 
 const stage = new Stage();
@@ -90,6 +91,19 @@ describe("the cluster diagram", { timeout: 180_000 }, () => {
     await page
       .locator('.log-lane[data-node="n3"] .log-away', { hasText: /ends at 300, 9\d\d entries behind/ })
       .waitFor();
+  });
+
+  it("shows a restarted node as starting in its log lane and in the table of nodes", async (context) => {
+    const cluster = await stage.recorded(context, 3);
+    cluster.set("n3", STARTING);
+    const { page } = await stage.open(cluster.url);
+    await page.locator('.log-lane[data-node="n3"] .log-marks', { hasText: /^starting$/ }).waitFor();
+    expect(await page.locator(".log-away").count()).toBe(0);
+    const cells = await page
+      .locator("table.nodes tbody tr", { hasText: "n3" })
+      .locator("td")
+      .allTextContents();
+    expect(cells.slice(0, 5)).toEqual(["starting", "–", "–", "–", "–"]);
   });
 });
 

@@ -1,7 +1,7 @@
 /** Builds the data for the log panel. A lane is one node's row, with the latest log entries aligned by index. */
 
 import { formatInteger } from "../format.ts";
-import type { ClusterView, ViewedNode } from "../model/view.ts";
+import { type ClusterView, isStarting, type ViewedNode } from "../model/view.ts";
 
 /** The progress of a log entry on a node. `stable` means written to disk. Each state implies the previous ones. */
 type EntryState = "appended" | "stable" | "committed" | "applied";
@@ -31,8 +31,8 @@ export interface Lane {
   readonly id: string;
   readonly fresh: boolean;
   readonly leads: boolean;
-  /** Whether the page has never received a status snapshot from this node. */
-  readonly noData: boolean;
+  /** The text to show instead of the indexes, while the node's log is unknown. */
+  readonly placeholder?: string;
   readonly cells: readonly LogCell[];
   readonly runs: readonly TermRun[];
   /** The number of columns on the left whose entries were compacted into a Raft snapshot. */
@@ -95,15 +95,10 @@ interface LaneWindow {
 
 function buildLane(node: ViewedNode, frame: LaneWindow): Lane {
   const { id, statusSnapshot, fresh, leads } = node;
-  if (statusSnapshot === undefined) {
-    return {
-      id,
-      fresh,
-      leads,
-      noData: true,
-      ...EMPTY_LANE,
-      description: `${id}: its log has not been seen yet.`,
-    };
+  if (statusSnapshot === undefined || isStarting(statusSnapshot.status)) {
+    const placeholder = fresh ? "starting" : statusSnapshot === undefined ? "no answer yet" : "no answer";
+    const description = fresh ? `${id} is starting.` : `${id}: its log has not been seen yet.`;
+    return { id, fresh, leads, placeholder, ...EMPTY_LANE, description };
   }
   const { status, stable } = statusSnapshot;
   const { last, commit, applied, snapshot, first } = status;
@@ -113,7 +108,6 @@ function buildLane(node: ViewedNode, frame: LaneWindow): Lane {
     id,
     fresh,
     leads,
-    noData: false,
     cells,
     runs: termRuns(cells),
     compacted: last < from ? 0 : Math.max(0, Math.min(first - from, to - from + 1)),
@@ -130,7 +124,7 @@ function buildLane(node: ViewedNode, frame: LaneWindow): Lane {
   return { ...lane, description: describeLane(lane) };
 }
 
-const EMPTY_LANE: Omit<Lane, "id" | "fresh" | "leads" | "noData" | "description"> = {
+const EMPTY_LANE: Omit<Lane, "id" | "fresh" | "leads" | "description"> = {
   cells: [],
   runs: [],
   compacted: 0,

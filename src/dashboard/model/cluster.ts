@@ -9,6 +9,7 @@ import {
   type ClusterView,
   EVENTS_MAX,
   type FeedEvent,
+  isStarting,
   type LinkState,
   type MemberRole,
   type Route,
@@ -214,7 +215,7 @@ export class ClusterModel {
       return reachable === true && other.receivedAtMs < lostAtMs ? undefined : reachable;
     };
     const { status, digests = [] } = known?.statusSnapshot ?? {};
-    const applied = status?.applied;
+    const applied = isStarting(status) ? undefined : status?.applied;
     const commit = this.#commits.at(-1)?.commit;
     const fsync = (known?.fsync ?? []).filter(({ atMs }) => nowMs - atMs < FSYNC_MEMORY_MS);
     return {
@@ -235,7 +236,7 @@ export class ClusterModel {
       missedBy: others.filter((other) => reportsReachable(other) === false).map((other) => other.id),
       leads: false,
       lag: applied === undefined || commit === undefined ? undefined : Math.max(0, commit - applied),
-      behind: fresh && (applied ?? 0) < this.#commitAt(nowMs - BEHIND_MS),
+      behind: fresh && applied !== undefined && applied < this.#commitAt(nowMs - BEHIND_MS),
       fsyncWorstMs: fsync.length === 0 ? undefined : Math.max(...fsync.map(({ ms }) => ms)),
       servedPage: id === this.#homeId,
     };

@@ -272,7 +272,7 @@ function learnerLag(
   leader: ViewedNode | undefined,
 ): number | undefined {
   const node = nodes.find((one) => one.id === id);
-  if (node?.fresh === true) return node.behind ? node.lag : 0;
+  if (node?.fresh === true && node.lag !== undefined) return node.behind ? node.lag : 0;
   const status = leader?.statusSnapshot?.status;
   const match = status?.peers.find((peer) => peer.id === id)?.match;
   return status === undefined || match === undefined ? undefined : Math.max(0, status.commit - match);

@@ -5,6 +5,7 @@ import {
   type ClusterVerdict,
   type ClusterView,
   FIRST_RESPONSE_MS,
+  isStarting,
   soleRelay,
   type Tone,
   type VerdictKind,
@@ -95,7 +96,9 @@ function forming({ nodes }: Facts): ClusterVerdict {
   const sentence =
     joining.length > 0
       ? `${formatList(joining)} ${joining.length === 1 ? "asks" : "ask"} to join the cluster`
-      : `${formatList(ids)} ${ids.length === 1 ? "waits" : "wait"} for the other founding members: the cluster starts when all have met`;
+      : nodes.every(({ report }) => report === undefined || isStarting(report))
+        ? `${formatList(ids)} ${ids.length === 1 ? "is" : "are"} starting`
+        : `${formatList(ids)} ${ids.length === 1 ? "waits" : "wait"} for the other founding members: the cluster starts when all have met`;
   return verdict({ kind: "forming", tone: "busy", sentence, notes: [] });
 }
 

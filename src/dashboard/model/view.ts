@@ -69,6 +69,11 @@ export interface ViewedNode extends ObservedNode {
   readonly servedPage: boolean;
 }
 
+/** A node that is still reading its data directory reports the state `forming`, and 0 for every index. */
+export function isStarting(status: PictureStatus | undefined): boolean {
+  return status?.state === "forming" && status.incarnation === "";
+}
+
 export interface FeedEvent extends ClusterEvent {
   /** Combines the node ID with the event's timestamp and sequence number. */
   readonly key: string;

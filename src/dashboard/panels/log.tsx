@@ -59,7 +59,7 @@ function rangeText({ from, to }: Lanes): string {
 }
 
 function marksText(lane: Lane): string {
-  if (lane.noData) return "no answer yet";
+  if (lane.placeholder !== undefined) return lane.placeholder;
   const parts = [`last ${formatInteger(lane.last)}`];
   if (lane.stable < lane.last) parts.push(`on disk ${formatInteger(lane.stable)}`);
   parts.push(`committed ${formatInteger(lane.commit)}`, `applied ${formatInteger(lane.applied)}`);

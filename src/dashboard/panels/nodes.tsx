@@ -6,7 +6,7 @@ import { isSameJson } from "../app/same-json.ts";
 import { useCluster } from "../app/services.ts";
 import { formatDuration, formatInteger, formatRole } from "../format.ts";
 import { listSlowNodes } from "../model/notes.ts";
-import { SNAPSHOT_INTERVAL_MS, type ViewedNode } from "../model/view.ts";
+import { isStarting, SNAPSHOT_INTERVAL_MS, type ViewedNode } from "../model/view.ts";
 
 /** A clock skew below this many ms is not shown. */
 const CLOCK_SKEW_MIN_MS = 2_000;
@@ -29,21 +29,19 @@ const COLUMNS: readonly NodeColumn[] = [
     title: "Term",
     hint: "the number of the latest election that it knows of",
     number: true,
-    text: whileFresh(({ statusSnapshot }) => formatInteger(statusSnapshot?.status.term ?? 0)),
+    text: whileFresh(statusNumber("term")),
   },
   {
     title: "Committed",
     hint: "the last log entry that it knows to be on a majority",
     number: true,
-    text: ({ statusSnapshot }) =>
-      statusSnapshot === undefined ? "–" : formatInteger(statusSnapshot.status.commit),
+    text: statusNumber("commit"),
   },
   {
     title: "Applied",
     hint: "the last entry whose increments are in its counters",
     number: true,
-    text: ({ statusSnapshot }) =>
-      statusSnapshot === undefined ? "–" : formatInteger(statusSnapshot.status.applied),
+    text: statusNumber("applied"),
   },
   { title: "Lag", number: true, text: ({ lag }) => (lag === undefined ? "–" : formatInteger(lag)) },
   {
@@ -92,6 +90,11 @@ const SLOW_PARTS: Readonly<Record<HealthPart, string>> = {
   frontEnd: "front end stuck",
 };
 
+function statusNumber(field: "term" | "commit" | "applied"): NodeColumn["text"] {
+  return ({ statusSnapshot: { status } = {} }) =>
+    !status || isStarting(status) ? "–" : formatInteger(status[field]);
+}
+
 /** The election timer measures the last contact only while a leader is known, and only in whole ticks. */
 function describeContact({ report, statusSnapshot }: ViewedNode): string {
   if (report?.role === "leader") return "leads";
@@ -102,6 +105,7 @@ function describeContact({ report, statusSnapshot }: ViewedNode): string {
 
 function describeRole({ fresh, statusSnapshot, membership }: ViewedNode): string {
   if (!fresh) return "no answer";
+  if (isStarting(statusSnapshot?.status)) return "starting";
   if (statusSnapshot?.status.state !== "running") return statusSnapshot?.status.state ?? "–";
   const role = formatRole(statusSnapshot.status.role);
   return membership === "joining" || membership === "leaving" ? `${role}, ${membership}` : role;

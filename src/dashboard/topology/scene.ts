@@ -1,5 +1,5 @@
 import { formatInteger, formatList, formatRole } from "../format.ts";
-import { type ClusterView, SNAPSHOT_INTERVAL_MS, type ViewedNode } from "../model/view.ts";
+import { type ClusterView, isStarting, SNAPSHOT_INTERVAL_MS, type ViewedNode } from "../model/view.ts";
 import { nodeLabels } from "./labels.ts";
 
 /**
@@ -69,9 +69,9 @@ export function buildScene(view: ClusterView): Scene {
 function sceneNode(node: ViewedNode, label: string, edges: readonly SceneEdge[]): SceneNode {
   const appearance = nodeAppearance(node);
   const role = roleText(node, appearance);
-  const { statusSnapshot } = node;
+  const { statusSnapshot, report } = node;
   const age = node.ageMs === undefined ? "" : `for ${ageText(node.ageMs)}`;
-  const secondLine = node.fresh && statusSnapshot !== undefined ? `term ${statusSnapshot.status.term}` : age;
+  const secondLine = report === undefined ? age : isStarting(report) ? "" : `term ${report.term}`;
   return {
     id: node.id,
     label,
@@ -112,7 +112,7 @@ function roleText(node: ViewedNode, appearance: Appearance): string {
     case "follower":
       return formatRole(status?.role ?? appearance);
     case "joining":
-      return status?.state ?? "joining";
+      return isStarting(status) ? "starting" : (status?.state ?? "joining");
     case "down":
       return "no answer";
     case "silent":
@@ -217,6 +217,7 @@ function describeAppearance(node: ViewedNode, appearance: Appearance): string {
     case "learner":
       return `is a learner in term ${term}: it receives the log and has no vote`;
     case "joining":
+      if (isStarting(status)) return "is starting";
       return status?.state === "forming"
         ? "waits for the other founding members"
         : "asks to join the cluster";
