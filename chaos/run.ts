@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { type Evaluation, evaluateInThread } from "./checkers/evaluation.ts";
+import { checkOut, hasCommit } from "./cluster/checkout.ts";
 import { type NotRun, renderReport } from "./report/html.ts";
 import { Progress } from "./report/progress.ts";
 import { conclude, formatOverview, formatReport } from "./report/terminal.ts";
@@ -20,13 +21,16 @@ const HELP = `Usage: npm run chaos -- [options] [SCENARIO...]
 Starts real nodes, and injects faults under load. Then checks that no acknowledged write
 was lost or counted twice, and that the responses are linearizable.
 
-Without arguments, the command runs all ${SCENARIOS.length} scenarios, which takes about 20 minutes.
+Without arguments, the command runs all ${SCENARIOS.length} scenarios, which takes about 30 minutes.
 For a short run, try: npm run chaos -- kill-leader
 
 Options:
   --list        List the scenarios.
   --minutes M   Run the scenario "mixed" for M minutes (default: ${DEFAULT_MINUTES}). Other scenarios
                 then run only if you name them.
+  --short       Run the short form of the scenarios that have one.
+  --release REV Run the nodes and load balancer examples of this Git commit or tag.
+                Only the maintenance and hiccups scenarios support this.
   --seed N      Repeat the faults of an earlier run, but not their timing.
   --keep DIR    Write the results to a folder in DIR, and keep the nodes' data too.
   -h, --help    Print this help.
@@ -44,6 +48,8 @@ interface Command {
   /** The folder for all files of the run. */
   readonly directory: string;
   readonly keepData: boolean;
+  /** The sources that `--release` names. */
+  readonly checkout: string | undefined;
 }
 
 const CLEAR_LINE = process.stdout.isTTY ? "\r\u001b[K" : "";
@@ -68,6 +74,8 @@ const OPTIONS = {
   help: { type: "boolean", short: "h" },
   list: { type: "boolean" },
   minutes: { type: "string" },
+  short: { type: "boolean" },
+  release: { type: "string" },
   seed: { type: "string" },
   keep: { type: "string" },
 } as const;
@@ -77,6 +85,8 @@ interface Parsed {
     readonly help?: boolean;
     readonly list?: boolean;
     readonly minutes?: string;
+    readonly short?: boolean;
+    readonly release?: string;
     readonly seed?: string;
     readonly keep?: string;
   };
@@ -110,9 +120,22 @@ function parseCommand(argv: readonly string[]): Command | number | string {
   const unknown = positionals.filter((name) => !SCENARIOS.some((scenario) => scenario.name === name));
   if (unknown.length > 0) return `there is no scenario ${unknown.join(", ")}: try --list`;
   const names = positionals.length === 0 && values.minutes !== undefined ? ["mixed"] : positionals;
-  const scenarios = SCENARIOS.filter(({ name }) => names.length === 0 || names.includes(name));
-  const keepData = values.keep !== undefined;
-  return { scenarios, durationMs: minutes * 60_000, seed, directory: createDirectory(values.keep), keepData };
+  const scenarios = SCENARIOS.filter(({ name }) => names.length === 0 || names.includes(name)).map(
+    (scenario) => (values.short === true ? (scenario.short ?? scenario) : scenario),
+  );
+  const { release, keep } = values;
+  if (release !== undefined && !scenarios.every(({ runsReleases }) => runsReleases))
+    return "--release works only with the maintenance and hiccups scenarios";
+  if (release !== undefined && !hasCommit(release)) return `this clone has no commit ${release}`;
+  const checkout = release === undefined ? undefined : checkOut(release);
+  return {
+    scenarios,
+    durationMs: minutes * 60_000,
+    seed,
+    directory: createDirectory(keep),
+    keepData: keep !== undefined,
+    checkout,
+  };
 }
 
 function createDirectory(keep: string | undefined): string {
@@ -127,7 +150,7 @@ async function runOne(
   command: Command,
   signal: AbortSignal,
 ): Promise<Evaluation | NotRun> {
-  const { seed, durationMs, directory, keepData, scenarios } = command;
+  const { seed, durationMs, directory, keepData, checkout, scenarios } = command;
   const { name } = scenario;
   const position = scenarios.length > 1 ? ` (${scenarios.indexOf(scenario) + 1} of ${scenarios.length})` : "";
   print(`\n${name}${position}: ${scenario.about}`);
@@ -142,6 +165,7 @@ async function runOne(
       seed,
       durationMs,
       keepData,
+      checkout,
       signal,
       progress,
       directory: join(directory, name),

@@ -100,12 +100,15 @@ function formatVerdict({ checker, valid, detail }: Verdict): string {
 }
 
 function findInconclusiveReasons(
-  { scenario, seconds, faults, leaderTerms, result }: ScenarioRun,
+  { scenario, seconds, faults, leaderTerms, result, availability }: ScenarioRun,
   traffic: { operations: number; all: number },
 ): string[] {
   const found: string[] = [...faults.inconclusiveReasons];
   const { operations, all } = traffic;
-  const rate = operations / seconds;
+  const unrecorded = (availability?.steps ?? []).map(
+    ({ requests, failed, excused }) => requests - failed - excused,
+  );
+  const rate = unrecorded.reduce((sum, served) => sum + served, operations) / seconds;
   if (rate < OPERATIONS_PER_SECOND_MIN)
     found.push(
       `${rate.toFixed(0)} requests succeeded per second, but ${OPERATIONS_PER_SECOND_MIN} are required`,

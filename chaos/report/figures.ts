@@ -1,5 +1,6 @@
 /** The result of a scenario in words, which the terminal and the HTML report share. */
 
+import type { StepResult } from "../checkers/availability.ts";
 import { type Evaluation, median } from "../checkers/evaluation.ts";
 import type { FaultSpan } from "../nemesis/fault-log.ts";
 import { duration, grouped } from "./markup.ts";
@@ -65,6 +66,19 @@ function describeLinearizability({ verdicts }: Evaluation): Omit<Figure, "name">
   return { value: "yes", note: "one order of the requests explains all responses" };
 }
 
+export const STEP_COLUMNS: readonly string[] = ["step", "requests", "failed", "excused", "longest wait"];
+
+/** In the order of {@link STEP_COLUMNS}. */
+export function formatStep({
+  name,
+  requests,
+  failed,
+  excused,
+  longestWaitMs,
+}: StepResult): readonly string[] {
+  return [name, grouped(requests), grouped(failed), grouped(excused), duration(longestWaitMs)];
+}
+
 const FAULT_TEXTS: Readonly<Record<string, string>> = {
   kill: "killed a node",
   "kill-all": "killed all nodes",
@@ -75,6 +89,9 @@ const FAULT_TEXTS: Readonly<Record<string, string>> = {
   "replace-node": "replaced a node",
   "change-members": "changed the members",
   "back-up": "took and restored a backup",
+  transfer: "transferred leadership",
+  download: "downloaded a backup",
+  browse: "opened the dashboard and the manual",
   partition: "partitioned the network",
   "one-way": "cut links in one direction",
   "isolate-leader": "isolated the leader",

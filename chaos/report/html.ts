@@ -2,7 +2,14 @@
 
 import type { Evaluation } from "../checkers/evaluation.ts";
 import { renderChart, STALL_MS } from "./chart.ts";
-import { describeFaults, FIGURE_NAMES, listFigures, OUTCOME_TEXTS } from "./figures.ts";
+import {
+  describeFaults,
+  FIGURE_NAMES,
+  formatStep,
+  listFigures,
+  OUTCOME_TEXTS,
+  STEP_COLUMNS,
+} from "./figures.ts";
 import { duration, escaped, grouped, table } from "./markup.ts";
 import { colourOf, STYLE } from "./style.ts";
 
@@ -75,7 +82,15 @@ ${legend([...faults.counts.keys()])}
 ${verdictTable(evaluation)}
 <h3>Requests</h3>
 ${requestTable(evaluation)}
+${availabilityTable(evaluation)}
 </section>`;
+}
+
+function availabilityTable({ run: { availability } }: Evaluation): string {
+  if (availability === undefined) return "";
+  const rows = availability.steps.map((step) => formatStep(step).map(escaped));
+  const excused = availability.excused.map((line) => `<p class="faint">Excused: ${escaped(line)}</p>`);
+  return `<h3>Callers that never retry</h3>${table(STEP_COLUMNS, rows)}${excused.join("")}`;
 }
 
 function requestTable({ operations, bounded, fail, info, run: { result } }: Evaluation): string {

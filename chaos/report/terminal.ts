@@ -1,7 +1,15 @@
 /** The report on the terminal. */
 
+import type { Availability } from "../checkers/availability.ts";
 import type { Evaluation } from "../checkers/evaluation.ts";
-import { describeFaults, FIGURE_NAMES, listFigures, OUTCOME_TEXTS } from "./figures.ts";
+import {
+  describeFaults,
+  FIGURE_NAMES,
+  formatStep,
+  listFigures,
+  OUTCOME_TEXTS,
+  STEP_COLUMNS,
+} from "./figures.ts";
 import type { NotRun } from "./html.ts";
 
 /** Keeps the figures on the screen. The HTML report lists more. */
@@ -18,6 +26,7 @@ export function formatReport(evaluation: Evaluation): string[] {
     ...listFigures(evaluation).flatMap(({ name, value, note }) =>
       labelled(name, [note === undefined ? value : `${value} (${note})`]),
     ),
+    ...(run.availability === undefined ? [] : formatAvailability(run.availability)),
     ...labelled(label, reasons),
   ];
 }
@@ -45,7 +54,18 @@ export function formatOverview(evaluations: readonly Evaluation[], notRun: reado
     ...listFigures(evaluation).map(({ value }) => value),
   ]);
   const others = notRun.map(({ name, outcome, why }) => [name, outcome.toUpperCase(), why]);
-  const all = [head, ...rows, ...others];
+  return formatTable(head, [...rows, ...others]);
+}
+
+function formatAvailability({ steps, excused }: Availability): string[] {
+  return [
+    ...labelled("no retries", formatTable(STEP_COLUMNS, steps.map(formatStep))),
+    ...labelled("excused", excused),
+  ];
+}
+
+function formatTable(head: readonly string[], rows: readonly (readonly string[])[]): string[] {
+  const all = [head, ...rows];
   // The last cell of a row may span several columns.
   const widths = head.map((_, at) => Math.max(...all.map((row) => row.slice(0, -1)[at]?.length ?? 0)));
   return all.map((row) =>

@@ -8,8 +8,10 @@ import { CLOCK_SCENARIO } from "./clock-jump.ts";
 import { DEGRADED_NODE_SCENARIOS } from "./degraded-node.ts";
 import { DISK_AND_CRASH_SCENARIOS } from "./disks-and-crashes.ts";
 import { EXPIRY_SCENARIO } from "./expiry.ts";
+import { HICCUPS_SCENARIOS } from "./hiccups.ts";
 import { LEAK_SCENARIO } from "./leak.ts";
 import { LINK_SCENARIOS, NAMESPACE_SCENARIO } from "./links.ts";
+import { MAINTENANCE_SCENARIOS } from "./maintenance.ts";
 import { MIDNIGHT_SCENARIO } from "./midnight.ts";
 import { MIXED_SCENARIO } from "./mixed.ts";
 import { OVERLOAD_SCENARIO } from "./overload.ts";
@@ -19,6 +21,7 @@ import { SHARED_REQUESTS_SCENARIO } from "./shared-requests.ts";
 
 /** Long enough that the other nodes react while the fault lasts. */
 const PAUSE_MS = 5_000;
+const OUTPUT_DELAY_MS = 100;
 
 async function killLeaders({ cluster, nemesis, harness: { load } }: ScenarioContext): Promise<void> {
   for (let round = 0; round < 5; round++) {
@@ -130,10 +133,12 @@ export const SCENARIOS: readonly Scenario[] = [
       return { cluster, run: (harness) => backUp(cluster, harness) };
     },
   },
+  ...MAINTENANCE_SCENARIOS,
+  ...HICCUPS_SCENARIOS,
   MIXED_SCENARIO,
 ];
 
-async function restartEach(cluster: LocalCluster, { load, log, faults }: Harness): Promise<void> {
+async function restartEach(cluster: LocalCluster, { load, log, faults, timeline }: Harness): Promise<void> {
   for (let round = 0; round < 3; round++) {
     await waitForWrites(load, 500);
     load.lap();
@@ -141,9 +146,15 @@ async function restartEach(cluster: LocalCluster, { load, log, faults }: Harness
       "rolling-restart",
       cluster.nodes.map(({ id }) => id),
     );
+    timeline.beginStep(`rolling restart ${round + 1}`);
+    let fromMs = timeline.nowMs();
     await cluster.rollingRestart((line) => {
-      const ofNode = /^n\d+ \(/.test(line);
-      log(ofNode ? `${line} Longest outage: ${Math.round(load.lap())} ms.` : line);
+      const node = /^(n\d+) \(/.exec(line)?.[1];
+      if (node === undefined) return log(line);
+      // The command reports a node when it is back. The next node's restart may begin before that line arrives.
+      timeline.record({ node, state: "stopping", fromMs: fromMs - OUTPUT_DELAY_MS, toMs: timeline.nowMs() });
+      fromMs = timeline.nowMs();
+      log(`${line} Longest outage: ${Math.round(load.lap())} ms.`);
     });
     fault.end({ effective: true });
   }

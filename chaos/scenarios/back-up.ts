@@ -6,11 +6,15 @@ import type { ProcessCluster } from "../cluster/process-cluster.ts";
 import type { Harness } from "./scenario.ts";
 
 /** Takes a backup at each node in turn, restores it as a new cluster, and compares a backup of that cluster with it. */
-export async function backUp(cluster: ProcessCluster, { load, faults, log }: Harness): Promise<void> {
+export async function backUp(
+  cluster: ProcessCluster,
+  { load, faults, timeline, log }: Harness,
+): Promise<void> {
   for (const { id, url } of cluster.nodes) {
     await sleep(500);
     const file = join(cluster.directory, `${id}.backup`);
     load.lap();
+    timeline.beginStep(`back up ${id}`);
     const fault = faults.begin("back-up", [id]);
     const before = load.copyTotals();
     const began = performance.now();

@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProcessCluster } from "../cluster/process-cluster.ts";
 import type { FaultLog } from "../nemesis/fault-log.ts";
+import type { Timeline } from "../nemesis/timeline.ts";
 import type { Load } from "../workload/load.ts";
 import type { Harness } from "./scenario.ts";
 
@@ -12,9 +13,11 @@ type Log = (line: string) => void;
 class Steps {
   readonly #load: Load;
   readonly #faults: FaultLog;
+  readonly #timeline: Timeline;
   readonly #log: Log;
 
-  constructor({ load, faults, log }: Harness) {
+  constructor({ load, faults, timeline, log }: Harness) {
+    this.#timeline = timeline;
     this.#load = load;
     this.#faults = faults;
     this.#log = log;
@@ -22,6 +25,7 @@ class Steps {
 
   async step(what: string, action: () => Promise<string | undefined>): Promise<void> {
     this.#load.lap();
+    this.#timeline.beginStep(what);
     const fault = this.#faults.begin("change-members", [], { detail: what });
     const began = performance.now();
     const found = await action();
@@ -39,33 +43,54 @@ class Steps {
 export async function changeMembers(cluster: ProcessCluster, harness: Harness): Promise<void> {
   const client = cluster.client();
   const steps = new Steps(harness);
-  await steps.step("add n4", async () => await addVoter(cluster, "n4"));
-  await steps.step("add n5", async () => await addVoter(cluster, "n5"));
+  const { timeline } = harness;
+  for (const id of ["n4", "n5"])
+    await steps.step(`add ${id}`, () => timeline.during(id, "starting", () => addVoter(cluster, id)));
   const leader = await cluster.leader();
   const follower = cluster.nodes.find(({ id }) => id !== leader)?.id ?? "n1";
-  await steps.step(`remove the follower ${follower}`, async () => {
-    await client.removeMember(follower);
-    return describeExit(follower, await cluster.waitForRemoval(follower));
-  });
-  await steps.step(`remove the leader ${leader}`, async () => {
-    await client.removeMember(leader);
-    return describeExit(leader, await cluster.waitForRemoval(leader));
-  });
+  for (const [role, id] of [
+    ["follower", follower],
+    ["leader", leader],
+  ] as const) {
+    await steps.step(`remove the ${role} ${id}`, () =>
+      timeline.during(id, "stopping", async () => {
+        await client.removeMember(id);
+        return describeExit(id, await cluster.waitForRemoval(id));
+      }),
+    );
+  }
   for (const [at, { id: old }] of [...cluster.nodes].entries()) {
     const fresh = `n${6 + at}`;
     await steps.step(`replace ${old} by ${fresh}`, async () => {
-      await cluster.addNode(fresh, "learner");
-      await waitForCatchUp(cluster, fresh);
-      await client.replaceMember(old, fresh);
-      return describeExit(old, await cluster.waitForRemoval(old));
+      await addLearner(cluster, timeline, fresh);
+      return describeExit(old, await replaceMember(cluster, timeline, old, fresh));
     });
   }
   const before = (await client.status()).term;
   await steps.step(`${leader} comes back`, async () =>
-    describeExit(leader, await cluster.restartRemoved(leader)),
+    describeExit(leader, await timeline.during(leader, "starting", () => cluster.restartRemoved(leader))),
   );
   const after = (await client.status()).term;
   if (after !== before) throw new Error(`a removed node moved the term from ${before} to ${after}`);
+}
+
+/** Resolves when the new node has caught up. */
+export async function addLearner(cluster: ProcessCluster, timeline: Timeline, id: string): Promise<void> {
+  await timeline.during(id, "starting", () => cluster.addNode(id, "learner"));
+  await waitForCatchUp(cluster, id);
+}
+
+/** Resolves with the exit code of the old node. */
+export function replaceMember(
+  cluster: ProcessCluster,
+  timeline: Timeline,
+  old: string,
+  fresh: string,
+): Promise<number | undefined> {
+  return timeline.during(old, "stopping", async () => {
+    await cluster.client().replaceMember(old, fresh);
+    return await cluster.waitForRemoval(old);
+  });
 }
 
 function describeExit(id: string, exitCode: number | undefined): string {

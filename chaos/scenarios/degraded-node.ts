@@ -3,19 +3,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { DEGRADATIONS, DegradableMachines } from "../cluster/degradable-machines.ts";
 import { needsShim } from "../cluster/machines.ts";
+import { waitUntil } from "../wait.ts";
 import { type Harness, type Scenario, waitForWrites } from "./scenario.ts";
 
-/** Only detects hangs. bench/scale/sick-node.ts measures the recovery. */
-const TIMEOUT_MS = 60_000;
 /** A fault continues for this long after the nodes have noticed it, so that a needless election can show. */
 const HOLD_MS = 4_000;
 const REQUEST_MS = 2_000;
 const POLL_MS = 200;
-
-async function waitUntil(what: string, isTrue: () => Promise<boolean>): Promise<void> {
-  for (const untilMs = performance.now() + TIMEOUT_MS; !(await isTrue()); await sleep(POLL_MS))
-    if (performance.now() > untilMs) throw new Error(`waited in vain until ${what}`);
-}
 
 /** The status code of `/readyz`; undefined without a response. */
 async function readReadiness(url: string): Promise<number | undefined> {

@@ -3,14 +3,16 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Target } from "../cluster/target.ts";
 import type { FaultLog } from "../nemesis/fault-log.ts";
+import type { Timeline } from "../nemesis/timeline.ts";
 import type { Random } from "../random.ts";
 import type { Load } from "../workload/load.ts";
+import type { Caller } from "../workload/plain-callers.ts";
 
 export interface Scenario {
   readonly name: string;
   /** One line for `--list`. */
   readonly about: string;
-  /** Whether the scenario contains only normal operations and no faults, so that no client request may fail. */
+  /** Whether no request may fail. The run then also has callers that never retry (see checkers/availability.ts). */
   readonly expectsNoFailures: boolean;
   /**
    * Returns why this machine cannot run the scenario ("needs …"), or undefined if it can.
@@ -20,6 +22,12 @@ export interface Scenario {
   readonly requiredFaults: Readonly<Record<string, number>>;
   /** Whether the scenario lasts for `durationMs`, instead of ending after its faults. */
   readonly isTimed?: boolean;
+  /** The size of the retrying load and the interval of status requests, if the defaults would take too much CPU. */
+  readonly load?: { readonly writers: number; readonly thinkTimeMs: number; readonly leaderPollMs?: number };
+  /** The form that `--short` runs. */
+  readonly short?: Scenario;
+  /** Whether `setup` honours `checkout`. */
+  readonly runsReleases?: boolean;
   readonly setup: (options: SetupOptions) => Promise<PreparedScenario>;
 }
 
@@ -28,11 +36,15 @@ export interface SetupOptions {
   readonly random: Random;
   /** The duration of scenarios that have no end of their own, ms. */
   readonly durationMs: number;
+  /** The sources to run instead of this clone's. */
+  readonly checkout?: string | undefined;
 }
 
 /** A running cluster, and the scenario to run on it. */
 export interface PreparedScenario {
   readonly cluster: ScenarioCluster;
+  /** The callers that never retry, with `expectsNoFailures`. By default, those that use the nodes directly. */
+  readonly callers?: readonly Caller[];
   /** Leaves the cluster healthy: every node runs, and all links work. */
   readonly run: (harness: Harness) => Promise<void>;
 }
@@ -53,6 +65,8 @@ export interface Harness {
   readonly load: Load;
   /** Records every fault. */
   readonly faults: FaultLog;
+  /** Records the steps, and the states of nodes that excuse a failure. */
+  readonly timeline: Timeline;
   readonly random: Random;
   readonly log: (line: string) => void;
 }

@@ -3,10 +3,10 @@
 import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, expect, it, onTestFinished } from "vitest";
+import { Balancer } from "../../chaos/cluster/balancer.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
 import { counterAddress, limitsAddress } from "../../src/dashboard/app/route.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
-import { Balancer } from "../repo/examples/balancer.ts";
 import { SECRET, startHiddenNodes } from "../support/one-address.ts";
 import { until } from "../support/until.ts";
 import { violations } from "./axe.ts";

@@ -1,10 +1,10 @@
 /** The releases, taken from the history of this clone: their data must open, and their nodes must form a cluster with new ones. */
 
-import { execFileSync } from "node:child_process";
 import { existsSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
-import { buildOnce, ROOT } from "./build-once.ts";
+import { extractCommit } from "../../chaos/cluster/checkout.ts";
+import { buildOnce } from "./build-once.ts";
 
 export interface Release {
   readonly version: string;
@@ -60,10 +60,7 @@ export function checkOutRelease(commit: string = FIRST_RELEASE.commit): string {
     "test/support",
   ];
   return buildOnce(`releases/${commit}-${crc32(wanted.join())}`, (folder) => {
-    const git = (...args: string[]): Buffer => execFileSync("git", args, { cwd: ROOT, maxBuffer: 1e9 });
-    const present = git("ls-tree", "--name-only", commit, ...wanted).toString();
-    const archive = git("archive", commit, ...present.trim().split("\n"));
-    execFileSync("tar", ["-x", "-C", folder], { input: archive });
+    extractCommit(commit, folder, wanted);
     symlinkSync("../../../node_modules", join(folder, "node_modules"));
   });
 }

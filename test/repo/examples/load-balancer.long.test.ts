@@ -2,12 +2,13 @@
 
 import { readFileSync } from "node:fs";
 import { afterEach, describe, expect, it } from "vitest";
+import { Balancer, configuration, type Program } from "../../../chaos/cluster/balancer.ts";
 import { Load, ProcessCluster, type Target } from "../../../chaos/index.ts";
 import { HEARTBEAT_MS } from "../../../src/api/streams/sse.ts";
 import { RaftallyClient } from "../../../src/client/index.ts";
 import { requires } from "../../support/capability.ts";
 import { until } from "../../support/until.ts";
-import { Balancer, configuration, FakeNode, type Program } from "./balancer.ts";
+import { FakeNode } from "./fake-node.ts";
 import { serveNames } from "./names.ts";
 
 interface Example {

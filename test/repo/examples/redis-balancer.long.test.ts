@@ -1,12 +1,12 @@
 /** Real Redis clients behind the Redis listeners of examples/load-balancer, while their node is cut off. */
 
 import { expect, it, onTestFinished } from "vitest";
+import { Balancer } from "../../../chaos/cluster/balancer.ts";
 import { ProcessCluster, RedisConnection } from "../../../chaos/index.ts";
 import { ProxiedNetwork } from "../../../chaos/network/proxied.ts";
 import { Running } from "../../redis/running-client.ts";
 import { requires } from "../../support/capability.ts";
 import { until } from "../../support/until.ts";
-import { Balancer } from "./balancer.ts";
 
 /** By the counter that each program increments. */
 const CLIENTS = {

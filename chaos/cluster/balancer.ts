@@ -3,15 +3,13 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { freePortRange, REDIS_PORT_OFFSET, RedisConnection } from "../../../chaos/index.ts";
-import { until } from "../../support/until.ts";
+import { waitUntil } from "../wait.ts";
+import { RedisConnection } from "../workload/redis-connection.ts";
+import { ROOT } from "./checkout.ts";
+import { freePortRange, REDIS_PORT_OFFSET } from "./ports.ts";
 
-const FOLDER = fileURLToPath(new URL("../../../examples/load-balancer/", import.meta.url));
 /** The address on which the examples listen, and their first node. */
 const FRONT = "127.0.0.1:8080";
 const FIRST_NODE = "127.0.0.1:4000";
@@ -36,8 +34,14 @@ interface Route {
  * @param redis the addresses for Redis clients. Without them, the example's own stay.
  * @throws {Error} if the example does not have the expected form.
  */
-export function configuration(file: string, front: string, nodes: readonly string[], redis?: Route): string {
-  const text = readFileSync(join(FOLDER, file), "utf8");
+export function configuration(
+  file: string,
+  front: string,
+  nodes: readonly string[],
+  redis?: Route,
+  checkout: string = ROOT,
+): string {
+  const text = readFileSync(join(checkout, "examples/load-balancer", file), "utf8");
   if (text.split(FRONT).length > 2) throw new Error(`${file} listens at most once on ${FRONT}`);
   let lists = 0;
   const served = text.replace(LISTS, (list) => {
@@ -48,7 +52,9 @@ export function configuration(file: string, front: string, nodes: readonly strin
     if (!first.includes(example)) throw new Error(`${file} lists ${example} first`);
     lists++;
     const lines = own?.map((node, at) =>
-      first.replace(example, node).replace(/ n1 |\/1 |\/n1$/g, (name) => name.replace("1", String(at + 1))),
+      first
+        .replace(example, node)
+        .replace(/ n1[ .]|\/1 |\/n1$/g, (name) => name.replace("1", String(at + 1))),
     );
     return lines === undefined ? list : `${lines.join("\n")}\n`;
   });
@@ -67,13 +73,16 @@ interface Example {
   readonly program: Program;
   /** The Redis ports of the nodes, as host:port. Only a test of Redis clients sets them. */
   readonly redisNodes?: readonly string[];
+  /** The checkout that contains the file; by default this one. */
+  readonly checkout?: string | undefined;
 }
 
 export class Balancer {
   readonly url: string;
   readonly redisPort: number;
   readonly #redisNodes: readonly string[] | undefined;
-  readonly #file: string;
+  readonly file: string;
+  readonly #checkout: string | undefined;
   readonly #program: Program;
   readonly #directory: string;
   readonly #process: ChildProcess;
@@ -81,14 +90,15 @@ export class Balancer {
   #said = "";
 
   private constructor(
-    { file, program, redisNodes }: Example,
+    { file, program, redisNodes, checkout }: Example,
     front: string,
     { nodes, edit }: { readonly nodes: readonly string[]; readonly edit: Edit },
   ) {
     this.url = `http://${front}`;
     this.redisPort = Number(new URL(this.url).port) + REDIS_PORT_OFFSET;
     this.#redisNodes = redisNodes;
-    this.#file = file;
+    this.file = file;
+    this.#checkout = checkout;
     this.#program = program;
     this.#edit = edit;
     this.#directory = mkdtempSync(join(tmpdir(), "raftally-balancer-"));
@@ -117,10 +127,10 @@ export class Balancer {
     const { file, program } = example;
     const balancer = new Balancer(example, `127.0.0.1:${await freePortRange(1)}`, { nodes, edit });
     try {
-      await until(() => {
+      await waitUntil(`${file} lets a request through`, () => {
         if (balancer.#process.exitCode !== null) throw new Error(`${program} ended: ${balancer.#said}`);
         return balancer.#answers();
-      }, `${file} lets a request through`);
+      });
     } catch (error) {
       await balancer.stop();
       throw error;
@@ -129,12 +139,15 @@ export class Balancer {
   }
 
   get #path(): string {
-    return join(this.#directory, this.#file);
+    return join(this.#directory, this.file);
   }
 
   #write(nodes: readonly string[]): void {
     const redis = { front: `127.0.0.1:${this.redisPort}`, nodes: this.#redisNodes ?? nodes };
-    writeFileSync(this.#path, this.#edit(configuration(this.#file, new URL(this.url).host, nodes, redis)));
+    writeFileSync(
+      this.#path,
+      this.#edit(configuration(this.file, new URL(this.url).host, nodes, redis, this.#checkout)),
+    );
   }
 
   async #answers(): Promise<boolean> {
@@ -161,63 +174,5 @@ export class Balancer {
       await exit;
     }
     rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 });
-  }
-}
-
-/** A request that has reached a node. */
-export interface Came {
-  readonly method: string;
-  readonly target: string;
-  readonly id: string;
-}
-
-/** What a node does with a request: answer it, read it and break the connection, never answer, or redirect it. */
-export type Manner = "answer" | "break" | "hang" | `http://${string}`;
-
-/** A fake node. It reports that it is ready, records requests, and behaves as the test says. */
-export class FakeNode {
-  readonly came: Came[] = [];
-  /** Returns the behaviour for each request, by its target. A health check can only be answered or hang. */
-  manner: (target: string) => Manner = () => "answer";
-  /** The number of health checks so far. */
-  checks = 0;
-  leads = false;
-  readonly #server: Server = createServer((asked, answer) => this.#serve(asked, answer));
-
-  static async start(): Promise<FakeNode> {
-    const node = new FakeNode();
-    node.#server.listen(0, "127.0.0.1");
-    await once(node.#server, "listening");
-    return node;
-  }
-
-  get address(): string {
-    return `127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
-  }
-
-  #serve(asked: IncomingMessage, answer: ServerResponse): void {
-    const { method = "", url: target = "" } = asked;
-    asked.resume().once("end", () => {
-      const manner = this.manner(target);
-      if (manner === "hang") return;
-      if (target.startsWith("/readyz")) {
-        this.checks++;
-        answer.writeHead(this.leads || !target.includes("leader") ? 200 : 503).end("");
-        return;
-      }
-      this.came.push({ method, target, id: asked.headers["x-request-id"]?.toString() ?? "" });
-      if (manner === "break") asked.socket.destroy();
-      else if (manner === "answer") answer.writeHead(200, { "Content-Type": "application/json" }).end("{}");
-      else answer.writeHead(307, { Location: manner + target }).end("");
-    });
-  }
-
-  /** Stops listening. */
-  async stop(): Promise<void> {
-    if (!this.#server.listening) return;
-    const closed = once(this.#server, "close");
-    this.#server.close();
-    this.#server.closeAllConnections();
-    await closed;
   }
 }

@@ -1,0 +1,53 @@
+/** Records the steps of a scenario, and the states of nodes that excuse a failed request. Times are in ms since the run began. */
+
+/** A step lasts until the next one begins, so it includes the recovery. */
+export interface Step {
+  readonly name: string;
+  readonly fromMs: number;
+}
+
+/** A node is `starting` from the exit of its previous process until it is ready. */
+export type NodeState = "starting" | "stopping" | "disk-paused";
+
+export interface StateSpan {
+  readonly node: string;
+  readonly state: NodeState;
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+export class Timeline {
+  readonly nowMs: () => number;
+  readonly #steps: Step[] = [{ name: "before the first step", fromMs: 0 }];
+  readonly #states: StateSpan[] = [];
+
+  constructor(nowMs: () => number) {
+    this.nowMs = nowMs;
+  }
+
+  get steps(): readonly Step[] {
+    return this.#steps;
+  }
+
+  get states(): readonly StateSpan[] {
+    return this.#states;
+  }
+
+  beginStep(name: string): void {
+    this.#steps.push({ name, fromMs: this.nowMs() });
+  }
+
+  record(span: StateSpan): void {
+    this.#states.push(span);
+  }
+
+  /** Records that the node is in this state while `action` runs. */
+  async during<T>(node: string, state: NodeState, action: () => Promise<T>): Promise<T> {
+    const fromMs = this.nowMs();
+    try {
+      return await action();
+    } finally {
+      this.record({ node, state, fromMs, toMs: this.nowMs() });
+    }
+  }
+}
