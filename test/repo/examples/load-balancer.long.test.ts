@@ -8,7 +8,7 @@ import { HEARTBEAT_MS } from "../../../src/api/streams/sse.ts";
 import { RaftallyClient } from "../../../src/client/index.ts";
 import { requires } from "../../support/capability.ts";
 import { until } from "../../support/until.ts";
-import { FakeNode } from "./fake-node.ts";
+import { FakeNode, type Manner } from "./fake-node.ts";
 import { serveNames } from "./names.ts";
 
 interface Example {
@@ -60,7 +60,7 @@ async function ask(
   path: string,
   headers: Readonly<Record<string, string>> = {},
   signal: AbortSignal | null = null,
-): Promise<{ readonly id: string; readonly status: number }> {
+): Promise<{ readonly id: string; readonly status: number; readonly text: string }> {
   const id = `ask-${++asked}`;
   const body = method === "GET" || method === "DELETE" ? null : "{}";
   const init = {
@@ -71,8 +71,7 @@ async function ask(
     redirect: "manual",
   } as const;
   const answer = await fetch(balancer.url + path, init);
-  await answer.arrayBuffer();
-  return { id, status: answer.status };
+  return { id, status: answer.status, text: await answer.text() };
 }
 
 /** Whatever changes something. */
@@ -200,9 +199,135 @@ describe.each(EXAMPLES)("the example load balancer $file", (example) => {
   );
 });
 
+/** What a node does with an attempt. `redirect` points to the next node. */
+type Reaction = Manner | "redirect";
+
+/** Sends a write without a key. The nodes react to its attempts in this order, and answer any further attempt. */
+async function attempt(
+  balancer: Balancer,
+  nodes: readonly FakeNode[],
+  [method, path]: (typeof WRITES)[number],
+  reactions: readonly Reaction[],
+): Promise<{ readonly status: number; readonly text: string; readonly reached: readonly FakeNode[] }> {
+  const reached: FakeNode[] = [];
+  for (const [at, node] of nodes.entries()) {
+    node.manner = (target) => {
+      if (target.startsWith("/readyz")) return "answer";
+      const reaction = reactions[reached.push(node) - 1] ?? "answer";
+      return reaction === "redirect" ? `http://${nodes[(at + 1) % nodes.length]?.address}` : reaction;
+    };
+  }
+  return { ...(await ask(balancer, method, path)), reached };
+}
+
+/** Keeps nginx's passive health checks from carrying over from one request to the next. */
+function withoutMarking(text: string): string {
+  return text.replaceAll("max_fails=1", "max_fails=0");
+}
+
+describe.each(EXAMPLES.filter(({ program }) => program === "nginx"))(
+  "a write without a key behind $file",
+  (example) => {
+    async function start(edit = withoutMarking): Promise<readonly [Balancer, readonly FakeNode[]]> {
+      const nodes = await fakes();
+      return [
+        await balance(
+          example,
+          nodes.map(({ address }) => address),
+          edit,
+        ),
+        nodes,
+      ];
+    }
+
+    it("is tried at one other node after a 503, whose response the client gets", async (context) => {
+      requires(context, example.program);
+      const [balancer, nodes] = await start();
+      for (const write of WRITES) {
+        const once = await attempt(balancer, nodes, write, [503]);
+        expect([once.status, once.reached.length, new Set(once.reached).size], write.join(" ")).toEqual([
+          200, 2, 2,
+        ]);
+        const twice = await attempt(balancer, nodes, write, [503, 503]);
+        expect([twice.status, twice.text, twice.reached.length], write.join(" ")).toEqual([
+          503,
+          "refused with 503",
+          2,
+        ]);
+      }
+    });
+
+    it.for<readonly [readonly Reaction[], number]>([
+      [[504], 504],
+      [["break"], 502],
+      [[503, 504], 504],
+      [[503, "break"], 502],
+    ])("is never repeated after the reactions %j", async ([reactions, expected], context) => {
+      requires(context, example.program);
+      const [balancer, nodes] = await start();
+      for (const write of WRITES) {
+        const { status, reached } = await attempt(balancer, nodes, write, reactions);
+        expect([status, reached.length], write.join(" ")).toEqual([expected, reactions.length]);
+      }
+    });
+
+    it("is never repeated when no response comes", async (context) => {
+      requires(context, example.program);
+      const [balancer, nodes] = await start();
+      const { status, reached } = await attempt(balancer, nodes, WRITES[0], ["hang"]);
+      expect([status, reached.length]).toEqual([504, 1]);
+    });
+
+    it("reaches the third node if one node responds with 503 and another refuses connections", async (context) => {
+      requires(context, example.program);
+      const [balancer, nodes] = await start((text) => text);
+      await nodes.at(-1)?.stop();
+      for (const write of WRITES) {
+        const { status, reached } = await attempt(balancer, nodes, write, [503]);
+        expect([status, reached.length], write.join(" ")).toEqual([200, 2]);
+      }
+    });
+
+    if (example.file === "nginx-redirect.conf") {
+      it.for<readonly [readonly Reaction[], number]>([
+        [["redirect", "redirect", "answer"], 200],
+        [["redirect", 503, "answer"], 200],
+        [["redirect", 503, "redirect", "answer"], 200],
+        [["redirect", 503, "redirect", 503], 503],
+        [[503, "redirect", 503], 503],
+        [["redirect", "redirect", "redirect"], 307],
+        [["redirect", 504], 504],
+        [["redirect", "break"], 502],
+        [["redirect", "redirect", "break"], 502],
+        [["redirect", 503, "break"], 502],
+        [["redirect", 503, "redirect", 504], 504],
+      ])("ends after the reactions %j with %i", async ([reactions, expected], context) => {
+        requires(context, "nginx");
+        const [balancer, nodes] = await start();
+        for (const write of WRITES) {
+          const { status, reached } = await attempt(balancer, nodes, write, reactions);
+          expect([status, reached.length], write.join(" ")).toEqual([expected, reactions.length]);
+        }
+      });
+    }
+  },
+);
+
 describe.each(EXAMPLES.filter(({ program }) => program === "haproxy"))(
   "the health checks of the example load balancer $file",
   (example) => {
+    it("let writes through while no node reports that it leads", async (context) => {
+      requires(context, "haproxy");
+      const nodes = await fakes();
+      for (const node of nodes) node.leads = false;
+      const balancer = await balance(
+        example,
+        nodes.map(({ address }) => address),
+      );
+      await until(() => nodes.every(({ checks }) => checks > 8), "all were asked for their health");
+      for (const [method, path] of WRITES) expect((await ask(balancer, method, path)).status).toBe(200);
+    });
+
     it("keep a node in use after one unanswered check, and send writes to the new leader once the old leader dies or hangs", async (context) => {
       requires(context, "haproxy");
       const [first, second, third] = await fakes();
