@@ -27,6 +27,7 @@ import {
   NODE_DURATIONS,
   type RedisUse,
 } from "./node-metrics.ts";
+import { preload } from "./preload.ts";
 import type { MetricsRegistry } from "./registry.ts";
 
 const PREFIX = "raftally_";
@@ -217,6 +218,7 @@ export class Metrics {
 }
 
 async function newRegistry(): Promise<MetricsRegistry> {
+  await preload("@prometheus-io/client", import.meta.url);
   const { MetricsRegistry } = await import("./registry.ts");
   return new MetricsRegistry(PREFIX, [...NODE_DURATIONS, HTTP_REQUESTS]);
 }
