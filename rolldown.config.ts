@@ -58,6 +58,8 @@ const config: InputOptions & { readonly output: OutputOptions } = {
   platform: "node",
   // What is installed beside the package stays there, and gets its own updates.
   external: (id) => !id.startsWith(".") && !isAbsolute(id),
+  // Without this, a front-end thread would load the whole node for its first backup, and hold up requests meanwhile.
+  treeshake: { moduleSideEffects: [{ test: /src[\\/](?:node|store)[\\/]index\.ts$/, sideEffects: false }] },
   plugins: [keepPlaces(), copyDocsScript()],
   output: {
     dir: "dist",

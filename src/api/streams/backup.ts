@@ -12,8 +12,7 @@ export type BackupWriter = (backup: Backup, createdBy: string) => BackupStream |
  * the startup time.
  */
 export async function writeBackupFile({ manifest, path }: Backup, createdBy: string): Promise<BackupStream> {
-  const { writeBackup } = await import("../../node/index.ts");
-  return writeBackup(manifest, path, createdBy);
+  return (await import("./backup-writer.ts")).write(manifest, path, createdBy);
 }
 
 export const BACKUP_SETTING = "backup";
