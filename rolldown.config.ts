@@ -10,6 +10,7 @@ const ENTRIES = [
   "client/index",
   "testing/index",
   "testing/child",
+  "api/reference/manual-worker",
   "cli/serve/front-end/thread",
   "redis/scripting/worker",
   "store/snapshots/snapshot-worker",

@@ -9,20 +9,8 @@ import yaml from "@speed-highlight/core/languages/yaml.js";
 import { type ShjLanguageData, tokenizeWith } from "@speed-highlight/core/tokenize";
 import { Marked, Renderer, type TokenizerAndRendererExtension, type Tokens } from "marked";
 import { ERRORS_PATH } from "../http/problem.ts";
+import { escapeHtml } from "./docs-text.ts";
 import { type Manual, resolveLink } from "./manual-files.ts";
-
-const ENTITIES: Readonly<Record<string, string>> = {
-  "&": "&amp;",
-  "<": "&lt;",
-  ">": "&gt;",
-  '"': "&quot;",
-  "'": "&#39;",
-};
-
-/** Escapes text for use between tags and in attribute values. */
-export function escapeHtml(text: string): string {
-  return text.replace(/[&<>"']/g, (character) => ENTITIES[character] ?? character);
-}
 
 interface ContentsEntry {
   readonly id: string;

@@ -1,5 +1,6 @@
 import { ERRORS_PATH } from "../http/problem.ts";
-import { type Article, escapeHtml } from "./docs-html.ts";
+import type { Article } from "./docs-html.ts";
+import { escapeHtml } from "./docs-text.ts";
 import type { Section } from "./manual-files.ts";
 
 const HEADER_LINKS: readonly (readonly [path: string, text: string])[] = [

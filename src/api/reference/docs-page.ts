@@ -1,10 +1,11 @@
 /** Builds the pages below /docs from the files of the manual and from the OpenAPI document. */
 
 import { ERRORS_PATH } from "../http/problem.ts";
-import { type Article, escapeHtml, renderMarkdown } from "./docs-html.ts";
+import { type Article, renderMarkdown } from "./docs-html.ts";
 import { renderPage } from "./docs-layout.ts";
 import { apiMarkdown, errorsMarkdown, movedSection } from "./docs-markdown.ts";
 import { type SearchEntry, splitSections } from "./docs-search.ts";
+import { NODE_URL } from "./docs-text.ts";
 import {
   API_FILE,
   INDEX_FILE,
@@ -15,43 +16,21 @@ import {
 } from "./manual-files.ts";
 import type { OpenApiDocument } from "./openapi-document.ts";
 
-/** Stands for the node's URL in the example commands of a cached page. It is one word, so that highlighting keeps it whole. */
-const NODE_URL = "URL_OF_THIS_NODE";
-
-/** Renders each page once, because the thread that renders it also serves clients. */
 export class ManualPages {
   readonly #document: OpenApiDocument;
   readonly #manual: Manual = loadManual();
-  readonly #pages: Map<string, string> = new Map();
 
   constructor(document: OpenApiDocument) {
     this.#document = document;
   }
 
-  /**
-   * Returns the HTML of a page or the bytes of an image, or undefined if the manual has no such path.
-   * @param base - the URL of the node in the example commands of the API reference.
-   * @param requested - the path of the request. Links are relative to it, so that they work under a proxy's sub-path.
-   */
-  async read(
-    path: string,
-    base: string,
-    requested = path,
-  ): Promise<string | Buffer<ArrayBuffer> | undefined> {
+  /** Returns the HTML for `completePage` or the bytes of an image, or undefined if the manual has no such path. */
+  async read(path: string): Promise<string | Buffer<ArrayBuffer> | undefined> {
     const [file] = [...this.#manual.paths].find(([, served]) => served === path) ?? [];
     if (file === undefined && path !== ERRORS_PATH) return undefined;
     if (file?.endsWith(".png")) return readManualFile(file);
-    const page =
-      this.#pages.get(path) ??
-      renderPage(
-        path,
-        await (file === INDEX_FILE ? this.#index() : this.#article(file)),
-        this.#manual.sections,
-      );
-    this.#pages.set(path, page);
-    return page
-      .replace(/ (href|src)="\//g, ` $1="${"../".repeat(requested.split("/").length - 2) || "./"}`)
-      .replaceAll(NODE_URL, () => `<span class="node-url">${escapeHtml(base)}</span>`);
+    const article = await (file === INDEX_FILE ? this.#index() : this.#article(file));
+    return renderPage(path, article, this.#manual.sections);
   }
 
   /** Returns every section of every page. */

@@ -13,11 +13,12 @@ import {
 } from "../../../scripts/docs/write.ts";
 import { ERRORS_PATH, problemType } from "../../../src/api/http/problem.ts";
 import type { Api } from "../../../src/api/index.ts";
-import { escapeHtml, renderMarkdown } from "../../../src/api/reference/docs-html.ts";
+import { renderMarkdown } from "../../../src/api/reference/docs-html.ts";
 import { apiMarkdown } from "../../../src/api/reference/docs-markdown.ts";
 import { ManualPages } from "../../../src/api/reference/docs-page.ts";
 import { schemaSections } from "../../../src/api/reference/docs-schemas.ts";
 import type { SearchEntry } from "../../../src/api/reference/docs-search.ts";
+import { completePage, escapeHtml } from "../../../src/api/reference/docs-text.ts";
 import { loadManual } from "../../../src/api/reference/manual-files.ts";
 import type { JsonSchema, OpenApiDocument } from "../../../src/api/reference/openapi-document.ts";
 import { pathTemplate } from "../../../src/api/route.ts";
@@ -280,7 +281,7 @@ describe("the API reference", () => {
   });
 
   it("does not echo a Host header that contains markup characters", async () => {
-    const html = await new ManualPages(DOCUMENT).read(DOCS_API, 'http://x"><b>');
+    const html = completePage(`${await new ManualPages(DOCUMENT).read(DOCS_API)}`, 'http://x"><b>', DOCS_API);
     expect(html).not.toContain('"><b>');
     const odd = await makeBench().api.request(DOCS_API, { headers: { Host: "a&b" } });
     expect(withoutTags(await odd.text())).toContain("http://127.0.0.1:4000/");
@@ -292,7 +293,7 @@ describe("the API reference", () => {
         .replaceAll("counter", "<img src=x onerror='a'>&amp;")
         .replaceAll("Add", "</p>"),
     );
-    const html = await new ManualPages(hostile as OpenApiDocument).read(DOCS_API, "http://x");
+    const html = await new ManualPages(hostile as OpenApiDocument).read(DOCS_API);
     expect(html).not.toMatch(/<img|onerror='/);
     expect(html).toContain("&lt;img src=x onerror=&#39;a&#39;&gt;&amp;amp;");
     expect(escapeHtml('<a href="x">\'&')).toBe("&lt;a href=&quot;x&quot;&gt;&#39;&amp;");

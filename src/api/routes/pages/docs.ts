@@ -1,12 +1,15 @@
-/** The routes of the OpenAPI document and the manual. Their code is loaded on first use, so that a node starts sooner. */
+/** The routes of the OpenAPI document and the manual. */
 
 import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
-import { gunzip, gzip } from "node:zlib";
+import { gunzip } from "node:zlib";
 import type { Call } from "../../http/call.ts";
 import { ERRORS_PATH, ProblemError } from "../../http/problem.ts";
 import { pathOf } from "../../http/target.ts";
 import { acceptsEncoding } from "../../pages/page.ts";
+import { DOCS_STYLE } from "../../reference/docs-style.ts";
+import { completePage } from "../../reference/docs-text.ts";
+import { DOCUMENT_PATH, ManualThread, type Rendered, SEARCH_PATH } from "../../reference/manual-thread.ts";
 import { ANY_QUERY } from "../../request/query.ts";
 import { perNode, type RouteDeclaration, type RouteServices, route } from "../../route.ts";
 import { HTML, TEXT } from "../content.ts";
@@ -15,39 +18,21 @@ import { requestBaseUrl } from "../respond.ts";
 const POLICY =
   "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-const document = perNode(async ({ service, routes }) => {
-  const { openApiDocument } = await import("../../reference/openapi.ts");
-  return openApiDocument(service.version, routes);
-});
-
-const manual = perNode(async (node) => {
-  const { ManualPages } = await import("../../reference/docs-page.ts");
-  return new ManualPages(await document(node));
-});
+const manual = perNode(({ service }) => new ManualThread(service.version));
 
 /** Only the compressed form is kept, because nearly every client accepts it. */
-const searchIndex = perNode(async (node) =>
-  promisify(gzip)(JSON.stringify(await (await manual(node)).searchEntries())),
-);
-
 async function readSearchIndex(node: RouteServices, call: Call): Promise<Response> {
-  const compressed = await searchIndex(node);
+  const compressed = await readManual(SEARCH_PATH, node, call);
   const headers = { Vary: "Accept-Encoding" };
   return acceptsEncoding(call.header("accept-encoding"), "gzip")
     ? new Response(compressed, { headers: { ...headers, "Content-Encoding": "gzip" } })
     : new Response(await promisify(gunzip)(compressed), { headers });
 }
 
-async function readManual(
-  path: string,
-  node: RouteServices,
-  call: Call,
-): Promise<string | Buffer<ArrayBuffer>> {
-  const content = await (await manual(node)).read(
-    path,
-    requestBaseUrl(call, "127.0.0.1:4000"),
-    pathOf(call.target),
-  );
+async function readManual(path: string, node: RouteServices, call: Call): Promise<Rendered> {
+  const content = await manual(node).read(path);
+  if (typeof content === "string")
+    return completePage(content, requestBaseUrl(call, "127.0.0.1:4000"), pathOf(call.target));
   if (content !== undefined) return content;
   throw new ProblemError(
     "ROUTE_NOT_FOUND",
@@ -60,7 +45,7 @@ type Page = Pick<RouteDeclaration, "path" | "id" | "summary"> &
     /** The Content-Type; HTML by default. */
     readonly type?: string;
     /** By default, the route serves the part of the manual that has the request's path. */
-    render?(node: RouteServices, call: Call): Promise<string | Buffer<ArrayBuffer> | Response>;
+    render?(node: RouteServices, call: Call): Promise<Rendered | Response>;
   };
 
 function page({
@@ -135,7 +120,7 @@ function script(path: string, id: string, summary: string, render: () => Promise
 /** The router takes the first match, so the fixed paths come before those with parameters. */
 export const DOCS_ROUTES = [
   page({
-    path: "/openapi.json",
+    path: DOCUMENT_PATH,
     id: "readDocument",
     summary: "Get this API as an OpenAPI 3.1 document",
     description: "The document is generated from the schemas that validate requests.",
@@ -143,7 +128,6 @@ export const DOCS_ROUTES = [
       200: { description: "The document.", content: { "application/json": { schema: "OpenApiDocument" } } },
     },
     type: "application/json",
-    render: async (node) => JSON.stringify(await document(node)),
   }),
   page({
     path: "/docs",
@@ -173,7 +157,7 @@ export const DOCS_ROUTES = [
     description: "Every page of the manual loads this style sheet.",
     responses: { 200: { description: "The style sheet.", content: { "text/css": { schema: TEXT } } } },
     type: "text/css; charset=utf-8",
-    render: async () => (await import("../../reference/docs-style.ts")).DOCS_STYLE,
+    render: async () => DOCS_STYLE,
   }),
   script("/docs/script.js", "readDocsScript", "Get the script of the manual", async () => {
     const source = readFileSync(new URL("../../reference/docs-script.js", import.meta.url), "utf8");
@@ -183,7 +167,7 @@ export const DOCS_ROUTES = [
     readFileSync(new URL(import.meta.resolve("minisearch")), "utf8"),
   ),
   page({
-    path: "/docs/search.json",
+    path: SEARCH_PATH,
     id: "readSearchIndex",
     summary: "Get the text that the search covers",
     responses: {
