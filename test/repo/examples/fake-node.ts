@@ -22,6 +22,7 @@ export class FakeNode {
   /** The number of health checks so far. */
   checks = 0;
   leads = false;
+  isReady = true;
   readonly #server: Server = createServer((asked, answer) => this.#serve(asked, answer));
 
   static async start(): Promise<FakeNode> {
@@ -42,7 +43,7 @@ export class FakeNode {
       if (manner === "hang") return;
       if (target.startsWith("/readyz")) {
         this.checks++;
-        answer.writeHead(this.leads || !target.includes("leader") ? 200 : 503).end("");
+        answer.writeHead(this.isReady && (this.leads || !target.includes("leader")) ? 200 : 503).end("");
         return;
       }
       this.came.push({ method, target, id: asked.headers["x-request-id"]?.toString() ?? "" });

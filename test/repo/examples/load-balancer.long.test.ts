@@ -328,6 +328,23 @@ describe.each(EXAMPLES.filter(({ program }) => program === "haproxy"))(
       for (const [method, path] of WRITES) expect((await ask(balancer, method, path)).status).toBe(200);
     });
 
+    it("let requests through while no node is ready, and still repeat no write without a key", async (context) => {
+      requires(context, "haproxy");
+      const nodes = await fakes();
+      const balancer = await balance(
+        example,
+        nodes.map(({ address }) => address),
+      );
+      for (const node of nodes) Object.assign(node, { isReady: false, checks: 0 });
+      await until(() => nodes.every(({ checks }) => checks > 8), "all were asked for their health");
+      expect((await ask(balancer, "GET", "/v1/counters/a")).status).toBe(200);
+      for (const write of WRITES) {
+        expect((await attempt(balancer, nodes, write, [])).status).toBe(200);
+        for (const reaction of ["break", 504] as const)
+          expect((await attempt(balancer, nodes, write, [reaction])).reached).toHaveLength(1);
+      }
+    });
+
     it("keep a node in use after one unanswered check, and send writes to the new leader once the old leader dies or hangs", async (context) => {
       requires(context, "haproxy");
       const [first, second, third] = await fakes();
