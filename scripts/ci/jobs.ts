@@ -43,6 +43,10 @@ export const MORE_CHAOS: readonly Job[] = chaos(
   "stuck-front-end",
   "hung-sqlite",
   "all-disks-slow",
+  "maintenance",
+  "maintenance-forward",
+  "hiccups",
+  "hiccups-forward",
 );
 
 const MUTANT_SHARDS = 20;
@@ -51,7 +55,7 @@ export const COMMANDS_OF_EVERY_RUN: readonly Job[] = [
   // With that variable, vitest.config.ts has no global setup, and knip would report it as unused.
   "env -u TEST_PROGRAM npm run check",
   "npm run sim -- --from 251 --seeds 50",
-  ...chaos("kill-leader", "power-loss"),
+  ...chaos("kill-leader", "power-loss", "maintenance --short", "hiccups --short"),
 ];
 
 export const LONG_COMMANDS: readonly Job[] = [
