@@ -66,11 +66,11 @@ export async function changeMembers(cluster: ProcessCluster, harness: Harness): 
       return describeExit(old, await replaceMember(cluster, timeline, old, fresh));
     });
   }
-  const before = (await client.status()).term;
+  const before = (await cluster.client().status()).term;
   await steps.step(`${leader} comes back`, async () =>
     describeExit(leader, await timeline.during(leader, "starting", () => cluster.restartRemoved(leader))),
   );
-  const after = (await client.status()).term;
+  const after = (await cluster.client().status()).term;
   if (after !== before) throw new Error(`a removed node moved the term from ${before} to ${after}`);
 }
 
