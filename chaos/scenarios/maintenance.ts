@@ -37,7 +37,7 @@ class Maintenance {
       // The leader is first, because it would otherwise be restarted by chance only.
       const leader = await this.#cluster.leader();
       for (const id of [leader, ...this.#others(leader)]) await this.#restart(id);
-      await this.#replace(`n${4 + round}`);
+      await this.#replace(`n${4 + round}`, round % 2 === 0 ? "follower" : "leader");
       await this.#download();
       await this.#browse();
     }
@@ -79,11 +79,12 @@ class Maintenance {
   }
 
   /** Follows examples/load-balancer/README.md: the load balancers learn of the change before the old node leaves. */
-  async #replace(fresh: string): Promise<void> {
+  async #replace(fresh: string, role: "leader" | "follower"): Promise<void> {
     const cluster = this.#cluster;
     const { timeline, random } = this.#harness;
-    const old = random.pick(this.#others(await cluster.leader()));
-    await this.#step("replace-node", old, `replace ${old} by ${fresh}`, async () => {
+    const leader = await cluster.leader();
+    const old = role === "leader" ? leader : random.pick(this.#others(leader));
+    await this.#step("replace-node", old, `replace the ${role} ${old} by ${fresh}`, async () => {
       await addLearner(cluster, timeline, fresh);
       await this.#balancers.replace(old, fresh);
       await replaceMember(cluster, timeline, old, fresh);

@@ -471,7 +471,10 @@ export class NodeDriver {
    */
   #leave(nowMs: number): void {
     this.#removedMs ??= nowMs;
-    const waits = !this.#reducer.isIdle || this.#reducer.status().role === "leader";
+    const { isIdle, isLeader, successor, electionTicks } = this.#reducer;
+    // Followers redirect writes to a former leader until they hear from its successor.
+    const isNamed = successor !== undefined && nowMs - this.#removedMs < electionTicks * this.#options.tickMs;
+    const waits = !isIdle || isLeader || isNamed;
     if (waits && nowMs - this.#removedMs < LEAVE_MS_MAX) return;
     this.fail(new RemovedFromCluster(removedMessage(this.#options.own.id)));
   }

@@ -197,7 +197,7 @@ describe("a membership change", () => {
     expect(leaders).toHaveLength(1);
   });
 
-  it("that removes the leader leaves no concurrent write with an unknown outcome", () => {
+  it("that removes the leader applies each concurrent write, or redirects it to the next leader", () => {
     const [cluster, leader] = led(3);
     const asked = cluster.change(leader, { kind: "remove", id: id("n1") });
     const writes: number[] = [];
@@ -206,11 +206,11 @@ describe("a membership change", () => {
       for (const member of cluster.members) cluster.act(member);
     }
     expect(leader.outcome(asked)).toMatchObject({ kind: "changed" });
-    const left = leader.reducer.abandon().map(({ result }) => (result.kind === "failed" ? result.code : ""));
-    const ended = writes.map((write) => leader.answer(write)).filter((answer) => answer !== undefined);
-    expect(new Set(ended.map(({ kind }) => kind))).toEqual(new Set(["applied"]));
-    expect(new Set(left)).toEqual(new Set(["SHUTTING_DOWN"]));
-    expect(ended.length + left.length).toBe(writes.length);
+    expect(leader.reducer.abandon()).toEqual([]);
+    const next = cluster.members.find(({ reducer }) => reducer.isLeader)?.id;
+    const results = writes.map((write) => leader.answer(write));
+    const ends = results.map((result) => (result?.kind === "redirect" ? result.leader : result?.kind));
+    expect(new Set(ends)).toEqual(new Set(["applied", next ?? "a leader"]));
   });
 
   it("fails with SHUTTING_DOWN at a stopping node, or with OUTCOME_UNKNOWN if it is already in the log", () => {

@@ -44,6 +44,8 @@ interface ClusterChangesOptions {
 }
 
 export class ClusterChanges {
+  /** The voter that this node told to take over when it removed itself. A removed node never hears from the next leader. */
+  successor: Member | undefined;
   readonly #raft: Raft;
   readonly #versions: Versions;
   readonly #self: NodeId;
@@ -227,6 +229,9 @@ export class ClusterChanges {
 
   sent(messages: readonly Message[]): void {
     this.#transfers.sent(messages);
+    for (const { kind, to } of messages)
+      if (kind === "timeoutNow" && memberOf(this.#raft.configuration, this.#self) === undefined)
+        this.successor = memberOf(this.#raft.configuration, to);
   }
 
   /** Handles the outcome of a proposal. @returns false if the proposal was not a membership change from this class. */

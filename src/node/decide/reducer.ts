@@ -18,6 +18,7 @@ import {
   type Entry,
   index,
   type LogRetention,
+  type Member,
   type Message,
   type NodeId,
   Raft,
@@ -364,6 +365,11 @@ export class NodeReducer {
     return this.#raft.leader;
   }
 
+  /** See `ClusterChanges.successor`. */
+  get successor(): Member | undefined {
+    return this.#clusterChanges.successor;
+  }
+
   get isLeader(): boolean {
     return this.#raft.isLeader;
   }
@@ -644,14 +650,20 @@ export class NodeReducer {
       const term = (origin ?? script)?.term;
       return term === undefined ? bundle.isScript === true && leader === this.#self : !this.#leads(term);
     });
-    if (leader === undefined)
-      return this.#writes.respondToWaiting(NO_LEADER, ({ bundle }) => bundle.failFast === true);
+    if (leader === undefined) return this.#routeWithoutLeader();
     if (leader !== this.#self) return this.#sendToLeader(leader, nowMs);
     this.#writes.respondToWaiting(ACCESS_CHANGED, ({ bundle }) =>
       this.isAccessOutdated(bundle.accessVersion),
     );
     // This leader is stopping, and there is no successor to redirect the writes to.
     if (this.#stopping && !this.#hasSuccessor) this.#writes.respondToWaiting(stopping());
+  }
+
+  #routeWithoutLeader(): void {
+    this.#writes.respondToWaiting(NO_LEADER, ({ bundle }) => bundle.failFast === true);
+    if (this.successor === undefined) return;
+    const { id: leader, api: url } = this.successor;
+    this.#writes.respondToWaiting({ kind: "redirect", leader, url }, ({ bundle }) => bundle.forward !== true);
   }
 
   #sendToLeader(leader: NodeId, nowMs: number): void {
