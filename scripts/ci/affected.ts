@@ -94,6 +94,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
       "e2e/breakdown",
     ],
   },
+  "src/node/connections": { tests: ["cli/https", "cli/serve/*"], commands: chaos("overload", "leak") },
   "src/node/service": {
     tests: [
       "state-machine/billing/*",

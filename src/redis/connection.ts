@@ -2,7 +2,7 @@
 
 import type { Socket } from "node:net";
 import { assert } from "../base/index.ts";
-import type { Admission, Shedding } from "../node/service/index.ts";
+import type { Admission, Shedding } from "../node/connections/index.ts";
 import { LIST_BYTES_MAX, listBytes, SMALL_READS_MAX } from "../state-machine/index.ts";
 import { isSelect } from "./databases.ts";
 import { ErrorTracker, type Faults, type OnErrorReply } from "./error-tracker.ts";

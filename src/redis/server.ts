@@ -1,16 +1,15 @@
 import { createServer, type Socket } from "node:net";
 import type { Authenticator } from "../node/access/index.ts";
-import { lazyRedisForwarder } from "../node/legacy-forwarding/index.ts";
 import {
-  CallerTurns,
   type Certificate,
   Listener,
   type ListenerOptions,
-  type NodeService,
   type PortConnections,
   SecurePort,
   Shedding,
-} from "../node/service/index.ts";
+} from "../node/connections/index.ts";
+import { lazyRedisForwarder } from "../node/legacy-forwarding/index.ts";
+import { CallerTurns, type NodeService } from "../node/service/index.ts";
 import { findCommand } from "./commands.ts";
 import { AUTH_TIMEOUT_MS, Connection } from "./connection.ts";
 import { ErrorStats } from "./error-stats.ts";

@@ -1,6 +1,6 @@
 import { defined } from "../../src/base/index.ts";
 import { fairnessKey } from "../../src/node/access/index.ts";
-import { Shedding } from "../../src/node/service/index.ts";
+import { Shedding } from "../../src/node/connections/index.ts";
 
 /** An anonymous caller on this machine. */
 export const LOOPBACK: string = fairnessKey(undefined, "127.0.0.1");

@@ -1,7 +1,7 @@
 /** What the HTTP port does with a connection beyond the descriptor budget. */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { PortConnections } from "../../node/service/index.ts";
+import type { PortConnections } from "../../node/connections/index.ts";
 
 export const TOO_MANY_CONNECTIONS = {
   code: "OVERLOADED",

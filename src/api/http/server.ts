@@ -21,7 +21,7 @@ import {
   type PortConnections,
   SecurePort,
   Shedding,
-} from "../../node/service/index.ts";
+} from "../../node/connections/index.ts";
 import { SCHEME } from "../steps/forward.ts";
 import { endStreamOf } from "../streams/sse.ts";
 import { type Api, makeRequestId } from "./call.ts";

@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { BODY_BYTES_MAX, ERRORS } from "../../base/index.ts";
 import { type Authenticator, fairnessKey } from "../../node/access/index.ts";
-import type { Admission, Overload, Shedding } from "../../node/service/index.ts";
+import type { Admission, Overload, Shedding } from "../../node/connections/index.ts";
 import { parseBearer } from "../steps/access.ts";
 import { BULK_BYTES_MIN } from "../steps/bulk-queue.ts";
 import { weighText } from "../steps/turns.ts";

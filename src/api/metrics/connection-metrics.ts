@@ -1,7 +1,7 @@
 /** Adds up the client connections of all front-end threads. */
 
 import { sumCounts } from "../../base/index.ts";
-import type { ClientPort, ConnectionUse } from "../../node/service/index.ts";
+import type { ClientPort, ConnectionUse } from "../../node/connections/index.ts";
 
 export interface PortTotals {
   readonly port: ClientPort;

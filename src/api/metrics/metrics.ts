@@ -6,11 +6,10 @@
 
 import { assert, Buckets, ERRORS, sumCounts } from "../../base/index.ts";
 import type { IdempotencyKeyCounts } from "../../node/access/index.ts";
+import type { ConnectionUse, Overload } from "../../node/connections/index.ts";
 import {
-  type ConnectionUse,
   type LimitActivity,
   type NodeService,
-  type Overload,
   parseWebhooks,
   type StoredWebhook,
   threadUse,

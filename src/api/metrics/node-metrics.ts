@@ -1,9 +1,9 @@
 import { addHistograms, HEALTH_PARTS, type Histogram } from "../../base/index.ts";
 import type { KeysByToken } from "../../node/access/index.ts";
+import type { ConnectionUse } from "../../node/connections/index.ts";
 import {
   type CheckCounts,
   COUNTS,
-  type ConnectionUse,
   type CountMetric,
   type CountName,
   findLagMs,

@@ -3,7 +3,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
-import type { Certificate } from "../../node/service/index.ts";
+import type { Certificate } from "../../node/connections/index.ts";
 import { orRefuse, readText, StartRefusal } from "../shared/index.ts";
 
 export interface CertificateFiles {

@@ -1,7 +1,7 @@
 /** Divides the process's limit on open files between the node and its clients. */
 
 import { readFileSync } from "node:fs";
-import { createPools, type DescriptorPools } from "../../node/service/index.ts";
+import { createPools, type DescriptorPools } from "../../node/connections/index.ts";
 
 /** For the log, SQLite, snapshots, the worker threads, the peers and webhooks. */
 const NODE_FILES = 88;

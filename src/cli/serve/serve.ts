@@ -6,6 +6,7 @@ import { setFlagsFromString } from "node:v8";
 import type { Logger } from "pino";
 import { formatAddress, isLoopback } from "../../base/index.ts";
 import { accessOf, operatorToken } from "../../node/access/index.ts";
+import type { Certificate } from "../../node/connections/index.ts";
 import {
   holdsNothing,
   LocalService,
@@ -17,7 +18,6 @@ import {
   type Telemetry,
   TICK_MS,
 } from "../../node/index.ts";
-import type { Certificate } from "../../node/service/index.ts";
 import {
   type Adapt,
   type Address,

@@ -8,7 +8,8 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { ERRORS, type ErrorCode } from "../../base/index.ts";
-import type { DescriptorBudget, NodeId, Redirect } from "../service/index.ts";
+import type { DescriptorBudget } from "../connections/index.ts";
+import type { NodeId, Redirect } from "../service/index.ts";
 import { Relay, type RelayResponse, type RelayResult } from "./relay.ts";
 
 const FORWARDED_BY = "Raftally-Forwarded-By";

@@ -2,7 +2,7 @@
 
 import type { Agent, Dispatcher } from "undici";
 import { certificateReason } from "../../base/index.ts";
-import type { DescriptorBudget } from "../service/index.ts";
+import type { DescriptorBudget } from "../connections/index.ts";
 
 interface RelayRequest {
   readonly method: string;

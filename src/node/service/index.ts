@@ -11,17 +11,13 @@ export { CallerTurns, TURN_WEIGHT, type TurnCaller } from "./caller-turns.ts";
 export { describeClockReset } from "./clock-reset.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export { DATABASES_SETTING, readDatabasesEnabled } from "./databases.ts";
-export { type ClientPort, createPools, DescriptorBudget, type DescriptorPools } from "./descriptors.ts";
 export { type ClientSocket, readWhileConnected, watchDisconnect } from "./disconnect.ts";
 export { type CheckResult, type LimitCheck, Limiter } from "./limiter/limiter.ts";
 export { anchorTime, resolveAnchor } from "./limiter/schedule.ts";
 export { describeSubject, escapeSubject, isShortened, unescapeSubject } from "./limiter/subjects.ts";
 export { type UsageRow, type UsageSelection, usagePage } from "./limiter/usage-report.ts";
 export { readList } from "./list-reads.ts";
-export { Listener, type ListenerOptions } from "./listener.ts";
 export { afterCallback } from "./microtask.ts";
-export type { Admission, Overload } from "./overload.ts";
-export { type ConnectionUse, PortConnections } from "./port-connections.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
 export {
   type GroupResult,
@@ -34,8 +30,6 @@ export {
   type ScriptRound,
   type ScriptSources,
 } from "./scripts.ts";
-export { type Certificate, SecurePort } from "./secure-port.ts";
-export { Shedding } from "./shedding.ts";
 export {
   type BacklogMeasure,
   type ClusterEvent,

@@ -7,9 +7,9 @@ import type { ErrorCode, SlowPart } from "../../base/index.ts";
 import type { Configuration, Member, NodeId } from "../../raft/index.ts";
 import type { Command, ItemOutcome, Outcome, PackedOutcomes, Ticket } from "../../state-machine/index.ts";
 import type { Query, QueryAnswer, SnapshotManifest } from "../../store/index.ts";
+import type { DescriptorBudget } from "../connections/index.ts";
 import type { Complete, ResponseBody } from "../schemas/index.ts";
 import type { ClusterWatch } from "./cluster-view.ts";
-import type { DescriptorBudget } from "./descriptors.ts";
 import type { ScriptJob, ScriptSources } from "./scripts.ts";
 import type {
   BacklogMeasure,

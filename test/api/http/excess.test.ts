@@ -8,7 +8,7 @@ import { RedisConnection } from "../../../chaos/index.ts";
 import { createApi, Metrics, serveApi } from "../../../src/api/index.ts";
 import { connectionFindings, parsePortLoads } from "../../../src/client/doctor/connections.ts";
 import { Authenticator } from "../../../src/node/access/index.ts";
-import { createPools, DescriptorBudget, PortConnections } from "../../../src/node/service/index.ts";
+import { createPools, DescriptorBudget, PortConnections } from "../../../src/node/connections/index.ts";
 import { serveMemory } from "../../redis/service.ts";
 import { Authority } from "../../support/certificates.ts";
 import { until } from "../../support/until.ts";

@@ -4,7 +4,7 @@ import { connect as connectSecurely } from "node:tls";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { serveApi } from "../../../src/api/index.ts";
 import { Authenticator } from "../../../src/node/access/index.ts";
-import { Listener, Shedding } from "../../../src/node/service/index.ts";
+import { Listener, Shedding } from "../../../src/node/connections/index.ts";
 import { Authority } from "../../support/certificates.ts";
 import { LOOPBACK, shedCallers } from "../../support/shedding.ts";
 import { INCREMENT, makeBench, OPERATOR, post, RawConnection } from "../kits/kit.ts";

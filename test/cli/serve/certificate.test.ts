@@ -11,7 +11,7 @@ import {
   watchCertificate,
 } from "../../../src/cli/serve/certificate.ts";
 import { readAuthorities } from "../../../src/cli/shared/pem-files.ts";
-import type { Certificate } from "../../../src/node/service/index.ts";
+import type { Certificate } from "../../../src/node/connections/index.ts";
 import { Authority, type Pair } from "../../support/certificates.ts";
 import { until } from "../../support/until.ts";
 

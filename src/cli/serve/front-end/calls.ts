@@ -7,12 +7,11 @@ import type {
   ServerTls,
 } from "../../../api/index.ts";
 import type { RefusalCounts, TokenUses } from "../../../node/access/index.ts";
+import type { Certificate, DescriptorPools } from "../../../node/connections/index.ts";
 import type {
   Backup,
   BundleResult,
-  Certificate,
   ClusterView,
-  DescriptorPools,
   FollowOptions,
   ForwardedMethods,
   MemberUpdate,

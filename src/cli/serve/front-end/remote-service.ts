@@ -1,11 +1,11 @@
 /** The node as the API sees it from a front-end thread. */
 
 import { defined } from "../../../base/index.ts";
+import { DescriptorBudget } from "../../../node/connections/index.ts";
 import {
   type BundleResult,
   ClusterWatch,
   createWriters,
-  DescriptorBudget,
   FORWARDED_METHODS,
   type MemberUpdate,
   type NodeId,

@@ -5,14 +5,8 @@ import { parentPort, workerData } from "node:worker_threads";
 import { type ApiServer, createApi, Metrics, serveApi, WebhookSender } from "../../../api/index.ts";
 import { defined, ListenError } from "../../../base/index.ts";
 import { Authenticator, memberToken } from "../../../node/access/index.ts";
-import {
-  CallerTurns,
-  OwnThrottling,
-  PortConnections,
-  Shedding,
-  type Throttling,
-  trustOnly,
-} from "../../../node/service/index.ts";
+import { PortConnections, Shedding } from "../../../node/connections/index.ts";
+import { CallerTurns, OwnThrottling, type Throttling, trustOnly } from "../../../node/service/index.ts";
 import type { RedisServer } from "../../../redis/index.ts";
 import { followSharedClock, Link, toCloneableError } from "../../../threads/index.ts";
 import type { FrontEndCalls, FrontEndSettings, ListenFailure, NodeCalls } from "./calls.ts";

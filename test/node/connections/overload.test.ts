@@ -7,7 +7,7 @@ import {
   Overload,
   WINDOW_MS,
   type Work,
-} from "../../../src/node/service/overload.ts";
+} from "../../../src/node/connections/overload.ts";
 
 /** Requests per second. */
 const CAPACITY = 1_000;

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 import { expect, it } from "vitest";
-import { type ClientPort, createPools, DescriptorBudget } from "../../../src/node/service/index.ts";
+import { type ClientPort, createPools, DescriptorBudget } from "../../../src/node/connections/index.ts";
 
 function takeAll(budget: DescriptorBudget, port: ClientPort): number {
   let taken = 0;
@@ -26,7 +26,7 @@ it("file descriptors that a port releases refill its own reserve first, and only
 
 it("file descriptors that a worker thread takes from the shared pool are no longer available to the main thread", async () => {
   const pools = createPools({ common: 10, own: 3, excess: 1 });
-  const module = new URL("../../../src/node/service/descriptors.ts", import.meta.url).href;
+  const module = new URL("../../../src/node/connections/descriptors.ts", import.meta.url).href;
   const source = `import(${JSON.stringify(module)}).then(({ DescriptorBudget }) => {
     const budget = new DescriptorBudget(require("node:worker_threads").workerData);
     for (let count = 0; count < 4; count++) budget.take("redis");

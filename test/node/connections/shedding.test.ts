@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import type { Listener } from "../../../src/node/service/index.ts";
-import { WINDOW_MS } from "../../../src/node/service/overload.ts";
+import type { Listener } from "../../../src/node/connections/index.ts";
+import { WINDOW_MS } from "../../../src/node/connections/overload.ts";
 import { shedCallers } from "../../support/shedding.ts";
 
 /** Ends one window for each age of the accept queue, and returns how often the waiting connections were reset. */
