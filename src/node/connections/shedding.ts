@@ -17,6 +17,8 @@ const STALE_WINDOWS = 2;
 
 export class Shedding {
   readonly overload: Overload = new Overload(() => performance.now());
+  /** Called when shedding starts or ends. */
+  onChange: ((isShedding: boolean) => void) | undefined;
   readonly #hasLeader: () => boolean;
   readonly #progress: Int32Array;
   readonly #listeners: Listener[] = [];
@@ -66,11 +68,13 @@ export class Shedding {
 
   #endWindow(): void {
     const { overload } = this;
+    const wasShedding = overload.isShedding;
     overload.endWindow({
       isIdle: this.#idleWindows >= IDLE.windowsMin,
       hasAcceptQueue: this.#hasAcceptQueue,
       hasLeader: this.#hasLeader(),
     });
+    if (overload.isShedding !== wasShedding) this.onChange?.(overload.isShedding);
     this.#queuedWindows = this.#hasAcceptQueue ? this.#queuedWindows + 1 : 0;
     for (const listener of this.#listeners) {
       const isStale = this.#queuedWindows >= STALE_WINDOWS && (listener.queueMs ?? 0) >= WINDOW_MS;
