@@ -1,6 +1,7 @@
 /** The requests that a client sends to nodes that are silent, distant or overloaded, in virtual time. */
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { Prng } from "../../src/base/index.ts";
 import { type ClientOptions, RaftallyClient } from "../../src/client/index.ts";
 import { failure } from "./kit.ts";
 import { refusal, StubNodes } from "./stub-nodes.ts";
@@ -94,6 +95,25 @@ describe("the client's requests in flight", () => {
 });
 
 describe("a call that is queued behind 256 requests in flight", () => {
+  it("is sent if it has time for one round trip, so 500 reads with a timeout of 500 ms succeed at a round trip of 200 ms", async () => {
+    const { nodes, client } = start();
+    nodes.latencyMs = () => 200;
+    const reads = Promise.allSettled(Array.from({ length: 500 }, () => client.get("k", { timeoutMs: 500 })));
+    await vi.advanceTimersByTimeAsync(500);
+    expect((await reads).filter(({ status }) => status === "rejected")).toHaveLength(0);
+    expect([nodes.requests.length, nodes.openMax < 500]).toEqual([500, true]);
+  });
+
+  it("is not sent if a slightly slower response would come too late, so its outcome is known", async () => {
+    const { nodes, outcomes, send } = start();
+    const prng = new Prng(1);
+    nodes.latencyMs = () => prng.between(180, 220);
+    send(1_500, 590);
+    await vi.advanceTimersByTimeAsync(600);
+    const done = nodes.requests.length;
+    expect(outcomes).toEqual({ done, "Unavailable OVERLOADED": 1_500 - done });
+  });
+
   it("fails with Unavailable if it times out, or with the abort reason if it is aborted, and is never sent", async () => {
     const { nodes, client, outcomes, send } = start();
     nodes.latencyMs = () => 60_000;

@@ -14,6 +14,8 @@ const QUICK = { factor: 3, ms: 20 };
 const FASTEST_AGING_MS = 0.05;
 /** The share of the limit that a lost or shed request takes away. */
 const DECREASE = 0.1;
+/** A queued attempt is sent only if it has this many round trips left. The part above 1 allows for jitter. */
+const RESERVED_ROUND_TRIPS = 1.25;
 /** A queued attempt that has this share of its time left is sent, however slow the node has been. */
 const RESERVED_SHARE_MAX = 0.8;
 
@@ -81,7 +83,8 @@ export class SendWindow {
       const nowMs = performance.now();
       const restMs = Math.ceil(findDueMs() - nowMs);
       // A request that times out costs the node its work and a connection, and leaves the outcome unknown.
-      if (restMs <= Math.min(2 * this.#usualMs, RESERVED_SHARE_MAX * timeoutMs)) return giveUp();
+      const reservedMs = Math.min(RESERVED_ROUND_TRIPS * this.#usualMs, RESERVED_SHARE_MAX * timeoutMs);
+      if (restMs <= reservedMs) return giveUp();
       leave(this.#send(sender, { ...options, timeoutMs: restMs, leftMs: beganMs + leftMs - nowMs }));
     };
     const waiter: Waiter = { start };
