@@ -125,7 +125,10 @@ type Scan =
       /** Set if only the number of keys is needed, with those of small values, in `total.counters`. SQLite then counts the rows, which is much faster than reading them. */
       readonly countsOnly?: true;
     }
-  /** Selects the counters whose key is in `keys` or matches one of `globs`, in key order and without duplicates. */
+  /**
+   * Selects the counters whose key is in `keys` or matches one of `globs`, in key order and without duplicates. Without
+   * globs, the query is not a scan, and runs in the apply thread.
+   */
   | {
       readonly kind: "select";
       readonly keys: readonly string[];

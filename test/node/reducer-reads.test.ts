@@ -330,6 +330,27 @@ describe("a read that scans many keys, such as a sum by prefix,", () => {
   });
 });
 
+describe("a read of named counters", () => {
+  const select = { kind: "select", keys: ["a", "b", "c"], globs: [], limit: 10 } as const;
+
+  it("shares a job with other reads, unless it has a glob", () => {
+    const { cluster, leader } = led(1);
+    leader.holdMachine = true;
+    for (const query of [GET, select, select, { ...select, globs: ["*"] }])
+      cluster.read(leader, query, "stale");
+    cluster.act(leader);
+    expect(leader.machine).toHaveLength(2);
+  });
+
+  it("counts each key towards the limit on pending reads", () => {
+    const { cluster, leader } = led(1, { node: { pendingReadsMax: 6 } });
+    leader.holdMachine = true;
+    const ids = [select, select, select].map((query) => cluster.read(leader, query, "stale"));
+    cluster.act(leader);
+    expect(ids.map((id) => leader.answer(id))).toMatchObject([undefined, undefined, { code: "OVERLOADED" }]);
+  });
+});
+
 describe("pending reads at shutdown", () => {
   it("each fail once with SHUTTING_DOWN", () => {
     const { cluster, leader } = led(3);

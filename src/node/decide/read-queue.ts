@@ -118,7 +118,7 @@ export class ReadQueue {
   }
 
   addLinearizable({ id, query, nowMs, minIndex, accessVersion }: NewRead): void {
-    this.#size += requestCount(query);
+    this.#size += weigh(query);
     this.#waiting.push({
       id,
       query,
@@ -136,7 +136,7 @@ export class ReadQueue {
    * state is measured later, when the query is handed to the state machine.
    */
   addStale({ id, query, nowMs, minIndex }: NewRead): void {
-    this.#size += requestCount(query);
+    this.#size += weigh(query);
     const ageMs = undefined;
     const read = { id, query, arrivedMs: nowMs, minIndex, ageMs, isStale: true, hasResponse: false };
     if (minIndex === 0) this.#ready.push(read);
@@ -208,11 +208,11 @@ export class ReadQueue {
     if (open.length === 0) return NO_TICKETS;
     for (const read of open) {
       if (read.isStale) read.ageMs = node.ageMs();
-      if (IS_SCAN[read.query.kind]) read.isScanning = true;
+      if (isScan(read.query)) read.isScanning = true;
     }
     const scans = open.filter(({ isScanning }) => isScanning).map((read) => this.#ticket([read]));
     if (scans.length === open.length) return scans;
-    const quick = scans.length === 0 ? open : open.filter(({ query }) => !IS_SCAN[query.kind]);
+    const quick = scans.length === 0 ? open : open.filter(({ isScanning }) => !isScanning);
     return [this.#ticket(quick), ...scans];
   }
 
@@ -245,7 +245,7 @@ export class ReadQueue {
     assert(reads !== undefined, "reads: each ticket gets its results once");
     assert(reads.length === answers.length, "reads: each query has one result");
     this.#querying.delete(ticket);
-    this.#size -= totalRequestCount(reads);
+    this.#size -= totalWeight(reads);
     for (const [at, read] of reads.entries()) {
       const given = answers[at] as QueryAnswers["answers"][number];
       const { counter, ageMs } = read;
@@ -258,8 +258,7 @@ export class ReadQueue {
   expire(nowMs: number, limits: Pick<NodeSettings, "readMs" | "scanMs">, position: LogPosition): void {
     for (const reads of this.#all()) {
       for (const read of reads) {
-        const readMs =
-          limits.readMs + (read.isScanning === true && mayBeLong(read.query) ? limits.scanMs : 0);
+        const readMs = limits.readMs + (read.isScanning === true ? limits.scanMs : 0);
         if (nowMs - read.arrivedMs < readMs) continue;
         const isBehind = read.minIndex > position.applied;
         this.#respond(read, isBehind ? behind(read.minIndex, readMs, position) : timedOut(readMs));
@@ -290,7 +289,7 @@ export class ReadQueue {
   /** Returns the reads that have no response yet, and subtracts the others from the queue's size. */
   #stillOpen(reads: readonly WaitingRead[]): WaitingRead[] {
     const open = reads.filter((read) => !read.hasResponse);
-    this.#size -= totalRequestCount(reads) - totalRequestCount(open);
+    this.#size -= totalWeight(reads) - totalWeight(open);
     return open;
   }
 
@@ -301,9 +300,9 @@ export class ReadQueue {
   }
 }
 
-/** False for the scans that always read only a few counters (see `boundedRows` in the store). */
-function mayBeLong(query: Query): boolean {
-  return query.kind !== "select" || query.globs.length > 0;
+/** Must agree with `isScanQuery` in the store. */
+function isScan(query: Query): boolean {
+  return query.kind === "select" ? query.globs.length > 0 : IS_SCAN[query.kind];
 }
 
 function needsNodeTime({ query, time }: WaitingRead): boolean {
@@ -311,8 +310,13 @@ function needsNodeTime({ query, time }: WaitingRead): boolean {
   return isTimedQuery(query) || (query.kind === "get" && query.per !== undefined);
 }
 
-function totalRequestCount(reads: readonly WaitingRead[]): number {
-  return reads.reduce((sum, { query }) => sum + requestCount(query), 0);
+function totalWeight(reads: readonly WaitingRead[]): number {
+  return reads.reduce((sum, { query }) => sum + weigh(query), 0);
+}
+
+/** Each named counter counts as a read, so that the limit on pending reads also limits the apply thread's work. */
+function weigh(query: Query): number {
+  return query.kind === "select" ? Math.max(1, query.keys.length) : requestCount(query);
 }
 
 /** Returns the number of client requests that were combined into a query. */

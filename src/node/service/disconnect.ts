@@ -27,7 +27,7 @@ export function watchDisconnect(socket: ClientSocket, onGone: () => void): () =>
   return () => clearInterval(timer);
 }
 
-const LONG_SCANS: ReadonlySet<Query["kind"]> = new Set(["scan", "sum", "top", "select", "scanHolds"]);
+const LONG_SCANS: ReadonlySet<Query["kind"]> = new Set(["scan", "sum", "top", "scanHolds"]);
 
 /** Calls `read` with the query. A scan is cancelled if the client disconnects. */
 export function readWhileConnected<T>(
@@ -35,7 +35,8 @@ export function readWhileConnected<T>(
   query: Query,
   read: (query: Query) => Promise<T>,
 ): Promise<T> {
-  if (socket === undefined || !LONG_SCANS.has(query.kind)) return read(query);
+  const mayBeLong = query.kind === "select" ? query.globs.length > 0 : LONG_SCANS.has(query.kind);
+  if (socket === undefined || !mayBeLong) return read(query);
   const cancellable = { ...query, cancelled: new Int32Array(new SharedArrayBuffer(4)) };
   return read(cancellable).finally(watchDisconnect(socket, () => Atomics.store(cancellable.cancelled, 0, 1)));
 }

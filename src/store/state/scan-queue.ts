@@ -7,7 +7,6 @@
 import { FairQueue, SCAN_MS } from "../../base/index.ts";
 import type { QueryAnswer, QueryAnswers, ScanQuery } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
-import { boundedSource, runScan } from "./scan.ts";
 import { isCancelled, SHORT_SCAN_MS } from "./scan-limits.ts";
 import type { ScanCalls, ScanWorkerOptions } from "./scan-worker.ts";
 import type { ScanRows } from "./state-protocol.ts";
@@ -163,9 +162,6 @@ export class ScanQueue {
     if (this.#failure !== undefined) throw this.#failure;
     if (isCancelled(query)) return CANCELLED;
     if (isLate) return LATE;
-    // This query has no glob and its rows are at hand, so it should not wait for a thread to start.
-    if (rows !== undefined && query.kind === "select")
-      return { answers: [runScan(query, boundedSource(rows.rows))], index: rows.index, term: rows.term };
     const mayBeLong = lane === "main" && rows === undefined;
     // A checkpoint waits for the running flush, so do not delay a scan that does not read state.db.
     if (mayBeLong && performance.now() - this.#gapMs > GAP_EVERY_MS) {

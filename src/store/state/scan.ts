@@ -43,9 +43,16 @@ const SCANS: readonly Query["kind"][] = ["scan", "sum", "select", "scanHolds", "
 class ScanStopped extends Error {}
 
 type Source = Required<RowSource>;
+type Select = Extract<ScanQuery, { readonly kind: "select" }>;
 
 export function isScanQuery(query: Query): query is ScanQuery {
-  return SCANS.includes(query.kind);
+  return query.kind === "select" ? query.globs.length > 0 : SCANS.includes(query.kind);
+}
+
+/** Runs a `select` without globs, which reads only the counters that it names. */
+export function selectNamed(query: Select, source: BoundedSource): QueryAnswer {
+  assert(query.globs.length === 0, "scan: globs are matched in a thread of their own");
+  return runScan(query, boundedSource(query.keys.flatMap((key) => source.read(key) ?? [])));
 }
 
 /**
@@ -53,8 +60,6 @@ export function isScanQuery(query: Query): query is ScanQuery {
  * need not wait for a flush to state.db.
  */
 export function boundedRows(query: ScanQuery, source: BoundedSource): readonly CounterRow[] | undefined {
-  if (query.kind === "select" && query.globs.length === 0)
-    return query.keys.flatMap((key) => source.read(key) ?? []);
   if (query.kind !== "scan" || query.limitsExamined !== true) return undefined;
   return source.list(query.prefix, query.after?.key, query.limit + 1, query.withSmall);
 }
@@ -274,10 +279,7 @@ function groupPrefix(key: string, prefix: string, depth: number): string {
   return key.slice(0, at);
 }
 
-function select(
-  { keys, globs, limit }: Extract<ScanQuery, { readonly kind: "select" }>,
-  source: Source,
-): QueryAnswer {
+function select({ keys, globs, limit }: Select, source: Source): QueryAnswer {
   const found = new Map<string, CounterRow>();
   for (const key of keys) {
     const row = source.row(key);

@@ -36,7 +36,7 @@ import type {
 } from "../types.ts";
 import type { FlushThread } from "./flush-thread.ts";
 import { Flusher, type StateFlush } from "./flusher.ts";
-import { boundedRows } from "./scan.ts";
+import { boundedRows, selectNamed } from "./scan.ts";
 import { findSpareBytes } from "./spare-memory.ts";
 import {
   addLaterIndexes,
@@ -247,6 +247,8 @@ export class StateDatabase {
   query(queries: readonly Query[]): QueryAnswers {
     if (queries.some(({ kind }) => kind === "limits")) this.#options.load?.checkedAtMs.fill(Date.now());
     const answers = queries.map((query) => {
+      if (query.kind === "select")
+        return runTask(this.#options.load, "getMany", () => selectNamed(query, this.#opened.workingSet));
       assert(isStateQuery(query), "state: scans are answered in a thread of their own");
       return runTask(this.#options.load, query.kind, () => runQuery(this.#opened.workingSet, query));
     });
