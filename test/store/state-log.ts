@@ -23,6 +23,7 @@ import {
   type Item,
   type ItemOutcome,
   LIMITS,
+  type Payload,
   payloadFormat,
   type SetSetting,
 } from "../../src/state-machine/index.ts";
@@ -79,7 +80,11 @@ export class LogMaker {
 
   commands(items: readonly Item[], elapsed: number = 1): Entry {
     this.#time += elapsed;
-    const data = encodePayload({ format: this.#format, elapsed, time: this.#time, items });
+    return this.payload({ format: this.#format, elapsed, time: this.#time, items });
+  }
+
+  payload(payload: Payload): Entry {
+    const data = encodePayload(payload);
     return this.#entry({ kind: "command", data, crc: crc32c(data) });
   }
 
