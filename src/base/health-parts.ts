@@ -1,23 +1,29 @@
-/** The parts of a node whose speed it judges (src/node/decide/health.ts). Health reports list them in this order. */
+/**
+ * The parts of a node that can be slow (src/node/decide/health.ts): writes to the log, flushes to state.db, the state machine's applies,
+ * and the front-end threads. The reports between nodes identify a part by its position in this list.
+ */
 export const HEALTH_PARTS = ["log", "flush", "apply", "frontEnd"] as const;
 export type HealthPart = (typeof HEALTH_PARTS)[number];
 
 export interface SlowPart {
   readonly part: HealthPart;
-  /** How much longer than its size explains the part's latest slow task has taken, or has been running. */
+  /** The time by which the part's running or latest slow task exceeds the time that is allowed for a task of its size. */
   readonly delayMs: number;
 }
 
 /** One part in a node's report to its peers. */
 export interface PartReport {
   readonly delayMs: number;
-  /** `strained`: the part has been slow, but not for long. */
+  /** `strained`: the part has had slow tasks, but too few to be `slow`. Peers compare themselves only with a part that is `ok`. */
   readonly level: (typeof HEALTH_LEVELS)[number];
 }
 
 export const HEALTH_LEVELS = ["ok", "strained", "slow"] as const;
 
-/** A sick follower's refusal. Released clients go to another node after this code, and the Redis port does not retry it. */
+/**
+ * The refusal with which a sick follower sends a client to another node. Released clients know no code for sickness, but switch nodes
+ * after `SHUTTING_DOWN`. The Redis port also passes that code on at once, whereas it would retry `OVERLOADED` on the same node.
+ */
 export const SICK = {
   kind: "failed",
   code: "SHUTTING_DOWN",
@@ -52,7 +58,10 @@ interface Reported {
   readonly peers?: readonly Reported[];
 }
 
-/** A node whose own status is missing is described by a peer, and counts as sick if that peer has no slow part. */
+/**
+ * Lists the nodes that have a slow part. A node whose front end hangs returns no status, so its peers' statuses describe it instead. Such
+ * a node counts as sick if the describing peer has no slow part itself.
+ */
 export function findSlowNodes(statuses: readonly Reported[]): readonly SlowNode[] {
   const byPeers = statuses.flatMap(({ peers = [], slowParts }) =>
     peers.flatMap((peer) => (peer.slowParts ? { ...peer, sick: slowParts === undefined } : [])),

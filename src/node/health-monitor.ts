@@ -1,4 +1,7 @@
-/** Polls the threads that cannot report a hang themselves, exchanges health reports with the peers, and logs changes of the verdict. */
+/**
+ * The I/O for decide/health.ts. A flush or front-end thread that hangs cannot report that itself, so the main thread polls them. It also
+ * sends this node's health report to the peers, and logs when a part becomes slow or sick, or recovers.
+ */
 
 import { HEALTH_VERSION } from "../base/index.ts";
 import type { NodeId } from "../raft/index.ts";
@@ -8,12 +11,15 @@ import type { NodeEvent, PolledTask } from "./decide/events.ts";
 import type { NodeReducer } from "./decide/reducer.ts";
 import type { Telemetry } from "./telemetry.ts";
 
-/** A healthy front end is pinged at this interval, because wake-ups account for most of an idle node's CPU use. */
+/**
+ * Each ping wakes the front-end threads, and wake-ups account for most of an idle node's CPU use. So a front end that responds in time is
+ * pinged only at this interval. After a late response, the next ping follows at once.
+ */
 const PING_MS = 500;
-/** One request can keep a healthy front end busy for this long. */
+/** One large request can keep a healthy front end busy for this long, so only a ping's further wait counts as delay. */
 const FRONT_END_ALLOWANCE_MS = 100;
 
-/** Pings the front-end threads. Returns a function that tells whether all have made progress since. */
+/** Pings the front-end threads. The returned function checks whether each has since handled the ping or a request. */
 export type PingFrontEnd = () => () => boolean;
 
 interface MonitoredParts {
@@ -28,7 +34,7 @@ export class HealthMonitor {
   readonly #parts: MonitoredParts;
   #ping = { id: 0, sentMs: 0, hasProgress: (): boolean => true };
   #wasLate = false;
-  /** The names in the last verdict that was logged. */
+  /** The slow and sick parts that were last logged. Their delays change all the time, so only a change of the parts is logged. */
   #logged = "";
 
   constructor(parts: MonitoredParts) {

@@ -38,10 +38,16 @@ export function checkReadiness(
   ];
 }
 
-/** A task that writes wait for has failed them after this many ms, so the node is not ready even if no other node is. */
+/**
+ * Writes time out after this many ms. If the log, an apply or the front end has hung for that long, the node serves no write, so it is
+ * not ready even if no other node is faster. Writes do not wait for a single flush, so a hung flush does not count.
+ */
 const HUNG_MS = 5_000;
 
-/** A sick leader stays ready until it has a successor, because some load balancers use only the leader. */
+/**
+ * Fails on a sick follower, and on any node that hangs. Some load balancers send requests only to the leader, and would have no target
+ * if it were not ready. So a sick leader stays ready until it has handed over.
+ */
 function healthCheck({ health, isLeader }: NodeReducer, nowMs: number): Check {
   const { slowParts, sickParts } = health.verdict;
   const isHung = slowParts.some(({ part }) => part !== "flush" && health.pendingMs(part, nowMs) >= HUNG_MS);
@@ -49,7 +55,10 @@ function healthCheck({ health, isLeader }: NodeReducer, nowMs: number): Check {
   return { name: "health", ok, detail: describeSlowParts(slowParts) };
 }
 
-/** Whether the node can tell that no other voter has a faster disk. */
+/**
+ * Whether the check `disk` ignores a slow log write. If all disks are slow, that check would take every node out of the load balancer.
+ * So a slow write counts only if the log makes this node sick, or if the cluster version is too old for nodes to compare their disks.
+ */
 function excusesLog({ health, clusterVersion, configuration }: NodeReducer): boolean {
   const mayCompare = clusterVersion >= HEALTH_VERSION || configuration.voters.length === 1;
   return mayCompare && !health.verdict.sickParts.some(({ part }) => part === "log");
@@ -72,7 +81,7 @@ function catchUpCheck(problem: string | undefined): Check {
   return { name: "catchup", ok: problem === undefined, detail };
 }
 
-/** A node is not ready if its oldest log write has been waiting for the disk for more than this many ms. */
+/** The check `disk` fails if the oldest log write has waited for more than this many ms, unless {@link excusesLog} applies. */
 const HANGING_MS = 1_000;
 
 interface Disk {

@@ -1,8 +1,11 @@
 /**
- * The node's one judgement of its health. A part is *slow* by its own measure (slowness.ts). The node is *sick* if a part is slow,
- * and another voter reports that the same part is clearly faster there. If most disks are slow, no node is sick.
+ * Decides whether this node is so much slower than the others that leadership and clients should leave it.
  *
- * Members of older releases send no reports, so a node beside them is never sick.
+ * A leader whose disk takes 300 ms for each write still sends heartbeats, so Raft never replaces it. But if all disks are that slow,
+ * another leader would be no faster. So there are two levels. A part of the node, such as its log, is *slow* by its own measurements
+ * (slowness.ts). The node is *sick* only if another voter also reports that the same part is `OUTPACED_TIMES` as fast there.
+ *
+ * Until all members run 0.8.0 or later, no reports are sent, so no node is sick.
  */
 
 import { HEALTH_PARTS, type HealthPart, type PartReport, type SlowPart } from "../../base/index.ts";
@@ -10,15 +13,23 @@ import { type Entry, entryBytes, type LogWrite, type NodeId, OUTPACED_TIMES } fr
 import type { NodeEvent, PolledTask } from "./events.ts";
 import { Slowness } from "./slowness.ts";
 
-/** The time that a task may take for its size: a disk of 20 MB/s, and applies at a quarter of their usual speed. */
+/**
+ * A large task takes long even on a healthy node, so each task has an *allowance* of time that does not count as delay. These values
+ * assume a disk of 20 MB/s, and applies at a quarter of their usual speed. `sliceMs` is added for each entry during a backlog of
+ * background work, and `snapshotMs` for each disk write while a snapshot is copied.
+ */
 const ALLOWANCE = { logMsPerByte: 5e-5, applyMsPerByte: 5e-4, sliceMs: 20, snapshotMs: 500 } as const;
-/** Peers report every second. */
+/** Peers report every second. A peer whose report is older than this may be down, so the node does not compare itself with that peer. */
 const REPORT_MS_MAX = 2_500;
-/** A peer's hiccup must not make the node's readiness flap, so a slow part stays sick for this long after the last comparison. */
+/**
+ * If the faster peer is briefly slow too, this node would turn ready and then unready again. So a slow part stays sick for this long
+ * after a peer was last faster.
+ */
 const STAY_SICK_MS = 3_000;
 /**
- * A part may be slow because its node leads. A former leader therefore keeps reporting its delay, and cannot get the leadership back
- * for that part. The time doubles with each repetition.
+ * A part may be slow only under a leader's load. It then looks fast after a handover, and the next leader, now slow itself, would hand
+ * the leadership back. So a former leader keeps reporting the delay that it had as leader for this long. The time doubles whenever the
+ * part makes this node a sick leader again.
  */
 const REMEMBER_MS = { first: 60_000, max: 3_600_000 } as const;
 
@@ -26,7 +37,7 @@ export interface Verdict {
   readonly slowParts: readonly SlowPart[];
   /** The slow parts that make the node sick. */
   readonly sickParts: readonly SlowPart[];
-  /** The voters that should lead instead of this node. */
+  /** The voters that should lead instead: each is clearly faster in a sick part, and has no trouble in a part that is fine here. */
   readonly healthier: readonly NodeId[];
 }
 
@@ -40,11 +51,14 @@ export class Health {
   readonly #whileLeading = new Map<HealthPart, Readonly<Record<"delayMs" | "atMs" | "forMs", number>>>();
   /** When a voter was last clearly faster in each part. */
   readonly #outpacedMs = new Map<HealthPart, number>();
-  /** The time in which the main thread could not run. A node that lacks CPU time is overloaded, and its clients would follow the leadership. */
+  /**
+   * On a node that lacks CPU time, every task looks slow. A handover would only move the clients, and thus the overload, to another node.
+   * So the parts are timed by a clock that omits this total time in which the main thread could not run.
+   */
   #lostMs = 0;
   #snapshotMs = 0;
 
-  /** @param slowMs - how long a part must be slow. */
+  /** @param slowMs - the sum of delays at which a part counts as slow. */
   constructor(slowMs: number) {
     const create = (): Slowness => new Slowness(slowMs);
     this.#parts = { log: create(), flush: create(), apply: create(), frontEnd: create() };
@@ -54,7 +68,7 @@ export class Health {
     if (event.kind === "health") this.#peers.set(event.from, { parts: event.parts, atMs: nowMs });
     else if (event.kind === "delayed") this.#lostMs += event.ms;
     else {
-      // A snapshot's copy competes for the disk, and a backup causes one on a single node.
+      // A backup makes one node copy a snapshot, which slows only that node's disk. Its disk writes get more time meanwhile.
       this.#snapshotMs = event.isCopying ? ALLOWANCE.snapshotMs : 0;
       this.#poll("flush", event.flush, nowMs);
       this.#poll("frontEnd", event.frontEnd, nowMs);
@@ -80,12 +94,16 @@ export class Health {
     this.#parts[part].end(id, nowMs - this.#lostMs);
   }
 
-  /** Only a node with clients runs queries, so an apply's wait behind them must not count. @param index - of the state that they read. */
+  /**
+   * Queries and applies share a thread, so a node that serves many reads would look slower than its idle peers. An apply is therefore
+   * timed from the end of the queries that ran before it.
+   * @param index - the log index of the state that the queries have read.
+   */
   queried(index: number, nowMs: number): void {
     if (index < (this.#parts.apply.running ?? 0)) this.#parts.apply.resume(nowMs - this.#lostMs);
   }
 
-  /** A task lasts from the first to the last poll that saw it running. */
+  /** Flushes and front ends run in other threads, and are only polled. So a task lasts from the first to the last poll that saw it running. */
   #poll(part: "flush" | "frontEnd", { id, allowanceMs, isDone }: PolledTask, nowMs: number): void {
     const slowness = this.#parts[part];
     const atMs = nowMs - this.#lostMs;
@@ -129,12 +147,14 @@ export class Health {
     );
     const healthier = new Set<NodeId>();
     const sickParts = slowParts.filter(({ part, delayMs }) => {
-      // If all disks were slow, the last one to recover still has its score when its peers report that they are fast again.
+      // After all disks were slow, the last one to recover still counts as slow for some seconds, while its peers are fast again.
+      // So a part becomes sick only while its running or latest task is slow.
       const wasSick = this.verdict.sickParts.some((sick) => sick.part === part);
       if (!wasSick && !this.#parts[part].isDelayed(nowMs - this.#lostMs)) return false;
       const at = HEALTH_PARTS.indexOf(part);
       const fit = peers.filter(([, { parts }]) => parts[at]?.level === "ok");
-      // The disks of a slow majority are needed for every write, but one front end can serve all clients.
+      // If most voters have a slow disk, every commit waits for one of them, whichever node leads. So only a minority can be sick.
+      // Front ends are the exception, because a single healthy one can serve all clients.
       const isMinority = 2 * (1 + peers.length - fit.length) <= voters.length || part === "frontEnd";
       for (const [id, { parts }] of isMinority ? fit : []) {
         if (OUTPACED_TIMES * (parts[at]?.delayMs ?? delayMs) > delayMs) continue;

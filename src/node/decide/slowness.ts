@@ -1,22 +1,30 @@
 /**
  * Measures whether one part of a node, which works through its tasks in order, stays slow.
  *
- * A task's *delay* is its duration without its wait for earlier tasks, and without the time that its size explains. Load therefore
- * does not make a part slow. Each slow task adds its delay to a score, and all other time lowers it. So a part becomes
- * slow through one hang, or by spending over a third of its time in slow tasks, and stays slow until the score is 0 again.
+ * Under load, a healthy part has long queues and large tasks. So a task's *delay* is its duration without its wait for earlier tasks,
+ * and without the allowance for its size.
+ *
+ * One delayed task is no reason to move the leadership. So each slow task adds its delay to a *score*, other time lowers the score, and
+ * the part is slow once the score reaches its maximum (2 s by default). That takes one long hang, or over a third of the time in slow
+ * tasks. The part then stays slow until the score is 0 again.
  */
 
 import type { PartReport } from "../../base/index.ts";
 
-/** A check can wait for three applies, and the middleware gives up after 250 ms. */
+/** A limit check may wait for three applies, and the middleware times out after 250 ms. So a task is slow from a third of that delay on. */
 const SLOW_TASK_MS = 80;
-/** The rate at which time lowers the score. */
+/** Each ms without a slow task lowers the score by this many ms. */
 const DECAY = 1 / 2;
-/** A pause after a slow task shows nothing, so this much of it does not count. One slow task a second then suffices. */
+/**
+ * With one write a second, even a slow disk is mostly idle, and the idle time would erase its score. So after a slow task, this much idle
+ * time does not lower the score.
+ */
 const PAUSE_MS = 2_000;
-/** A node that has just started does not know its speed before this many tasks. */
+/** A node that has just started would report no delay, and look faster than its peers. Before this many tasks, it reports the maximum score. */
 const TASKS_MIN = 2;
+/** A part that is becoming slow is no better than a slow one. From this share of the maximum score on, it reports `strained`. */
 const STRAINED_SHARE = 1 / 4;
+/** The weight of the latest task in the moving average of the delays. */
 const MEAN_WEIGHT = 1 / 4;
 
 interface Task {
@@ -30,7 +38,7 @@ export class Slowness {
   readonly #tasks: Task[] = [];
   /** When the previous task ended. The score is as of this time. */
   #endedMs = 0;
-  /** When the part last finished work that is not a task. */
+  /** When the part last finished other work, such as a query, that kept the running task waiting. */
   #resumedMs = 0;
   #scoreMs = 0;
   #wasTaskSlow = false;
@@ -54,17 +62,17 @@ export class Slowness {
     this.#tasks.push({ id, beganMs: nowMs, allowanceMs });
   }
 
-  /** The running task has been waiting behind other work until now. */
+  /** Reports that the running task has waited behind other work until now. That wait does not count as delay. */
   resume(nowMs: number): void {
     this.#resumedMs = nowMs;
   }
 
-  /** Ends the tasks up to `id` as one task. */
+  /** Ends all tasks up to `id`. They have finished together, so they are scored as one task. */
   end(id: number, nowMs: number): void {
     const [first] = this.#tasks;
     if (first === undefined || first.id > id) return;
     const delayMs = this.pendingMs(nowMs);
-    // Queued log writes share one sync, and all but the first would pass for fast.
+    // Queued log writes share one sync, so all but the first seem to take no time. A queued task that ends within 1 ms is not scored.
     if (first.beganMs >= this.#endedMs || nowMs - this.#endedMs >= 1) {
       this.#scoreMs = this.#score(nowMs, true);
       this.#isSlow ||= this.#scoreMs >= this.#scoreMaxMs;
@@ -84,12 +92,15 @@ export class Slowness {
     return Math.max(0, nowMs - Math.max(task.beganMs, this.#endedMs, this.#resumedMs) - task.allowanceMs);
   }
 
-  /** Whether the running or the latest task is slow. A part that has recovered keeps its score for another 4 s. */
+  /** Whether the running or the latest task is slow. This shows a recovery at once, whereas the score takes 4 s to fall to 0. */
   isDelayed(nowMs: number): boolean {
     return this.#wasTaskSlow || this.pendingMs(nowMs) >= SLOW_TASK_MS;
   }
 
-  /** The delay of a slow part is that of its slow tasks, and otherwise the mean. */
+  /**
+   * Fast tasks between the slow ones would hide a slow part's delay in the mean. So a slow part reports the delay of its latest slow task,
+   * and any other part the mean. The running task's delay replaces either if it is longer.
+   */
   judge(nowMs: number): PartReport {
     const scoreMs = this.#score(nowMs, false);
     this.#isSlow = this.#isSlow ? scoreMs > 0 : scoreMs >= this.#scoreMaxMs;
