@@ -47,6 +47,7 @@ import { pageOptions } from "./page.ts";
 import { isSupervised, sendReport } from "./report.ts";
 import { acceptedSecrets, watchSecrets } from "./secrets.ts";
 import { type ServeConfig, serveConfig } from "./serve-config.ts";
+import { logShedding } from "./shed-log.ts";
 
 /** A start that takes longer may be replaying a long log, whose garbage would exceed the memory limit with V8's defaults. */
 const SLOW_START_MS = 1_000;
@@ -324,6 +325,7 @@ class Server {
           if (isCutOff) log.warn({}, "closed the Redis port until this node can follow a leader");
           else log.info({}, "reopening the Redis port");
         },
+        onShedding: logShedding(log),
         onNoRedis: (error) => {
           if (this.#values.listenRedis !== undefined) throw error;
           log.warn(

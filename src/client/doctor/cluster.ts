@@ -5,7 +5,7 @@ import { backlogFindings } from "./backlog.ts";
 import { backupFindings } from "./backups.ts";
 import { cloneFindings } from "./clones.ts";
 import { clusterTimeFindings } from "./cluster-time.ts";
-import { connectionFindings } from "./connections.ts";
+import { connectionFindings, sheddingFinding } from "./connections.ts";
 import { diskSpaceFinding, type Finding, freePagesFinding, listed, syncFinding } from "./finding.ts";
 import { idempotencyFindings } from "./idempotency.ts";
 import { lagFindings } from "./lag.ts";
@@ -57,6 +57,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...own.flatMap(disks),
     ...own.flatMap(memoryFindings),
     ...own.flatMap(({ status, ports }) => connectionFindings(status.id, ports)),
+    ...own.flatMap(({ status, isShedding }) => (isShedding ? sheddingFinding(status.id) : [])),
     ...backlogFindings(own),
     ...backupFindings(own),
     ...own.flatMap(certificates),

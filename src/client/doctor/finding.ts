@@ -12,6 +12,7 @@ type Section =
   | "A node is slow or sick"
   | "Background work is behind"
   | "Too many connections"
+  | "A node is overloaded"
   | "Add a node"
   | "Remove a node"
   | "Replace a lost disk"

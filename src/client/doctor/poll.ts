@@ -58,6 +58,7 @@ export interface NodePoll {
   readonly oneOffBackupAgeMs?: number;
   /** Missing if the node has no memory limit. */
   readonly memory?: { readonly usedBytes: number; readonly limitBytes: number };
+  readonly isShedding?: boolean;
   readonly ports?: readonly PortLoad[];
   /** The tokens that have recently sent the most new idempotency keys to the node. */
   readonly recentKeys?: ReadonlyMap<string, number>;
@@ -292,6 +293,7 @@ type Measured = Pick<
   | "certificateMs"
   | "memory"
   | "ports"
+  | "isShedding"
   | "recentKeys"
   | "hasBackupSchedule"
   | "backupDueInMs"
@@ -321,6 +323,7 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
     ...(!Number.isNaN(statePages.usedBytes + statePages.freeBytes) && { statePages }),
     ...(!Number.isNaN(usedBytes + limitBytes) && { memory: { usedBytes, limitBytes } }),
     ports: parsePortLoads(metrics),
+    isShedding: value("shedding") === 1,
     hasBackupSchedule: !Number.isNaN(backupDueInMs),
     ...(!Number.isNaN(backupDueInMs) && { backupDueInMs }),
     ...(!Number.isNaN(oneOffBackupAgeMs) && { oneOffBackupAgeMs }),

@@ -27,3 +27,19 @@ describe("a node that sheds requests", () => {
     expect(countResets([undefined, 2_000, undefined, 2_000])).toBe(0);
   });
 });
+
+describe("the listener for shedding", () => {
+  it("is called once when shedding starts, and once when it ends", () => {
+    vi.useFakeTimers({ toFake: ["setTimeout"] });
+    onTestFinished(() => void vi.useRealTimers());
+    const shedding = shedCallers([]);
+    const isShedding = vi.spyOn(shedding.overload, "isShedding", "get").mockReturnValue(false);
+    const states = [false, true, true, false, false];
+    shedding.overload.endWindow = () => void isShedding.mockReturnValue(states.shift() ?? false);
+    const changes: boolean[] = [];
+    shedding.onChange = (change) => changes.push(change);
+    shedding.admit({ caller: "", kind: "required", weight: 1 });
+    vi.advanceTimersByTime(5 * WINDOW_MS);
+    expect(changes).toEqual([true, false]);
+  });
+});

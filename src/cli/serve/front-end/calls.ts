@@ -84,6 +84,7 @@ export interface NodeCalls extends ForwardedMethods {
   readonly droppedLogLines: () => number;
   readonly logOmittedCounters: (counters: number) => void;
   readonly logRedisCutOff: (isCutOff: boolean) => void;
+  readonly logShedding: (isShedding: boolean, refused: number) => void;
   readonly logRequest: (request: AnsweredRequest) => void;
   readonly logOperation: (request: OperatorRequest) => void;
   readonly logRefusals: (counts: RefusalCounts) => void;

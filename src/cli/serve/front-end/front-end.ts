@@ -47,6 +47,7 @@ interface FrontEndHooks {
   readonly onNoRedis?: (error: ListenError) => void;
   /** The Redis port has closed because the node has no leader, or reopens because the node has one again. */
   readonly onRedisCutOff?: (isCutOff: boolean) => void;
+  readonly onShedding?: NodeCalls["logShedding"];
   readonly droppedLogLines: () => number;
   /** Called for every completed request. Setting this hook has a small cost per request. */
   readonly onRequest?: NonNullable<ApiOptions["onRequest"]>;
@@ -326,6 +327,7 @@ function nodeHandlers(
     logOperation: (request) => hooks.onOperated?.(request),
     logRefusals: (counts) => hooks.onRefused?.(counts),
     logRedisCutOff: (isCutOff) => hooks.onRedisCutOff?.(isCutOff),
+    logShedding: (isShedding, refused) => hooks.onShedding?.(isShedding, refused),
     reportError: hooks.onError,
     reportViolation: ({ message, stack }) => {
       const violation = new InvariantViolation(message);

@@ -24,6 +24,11 @@ const httpConnections = descriptors && new PortConnections(descriptors, "http");
 const redisConnections = descriptors && settings.redis && new PortConnections(descriptors, "redis");
 let certificateEndsMs = settings.tls?.certificate.expiresMs;
 const shedding = new Shedding(() => service.cluster.view.leader !== undefined, settings.progress);
+let loggedRefusals = 0;
+shedding.onChange = (isShedding) => {
+  node.notify("logShedding", isShedding, shedding.overload.refused - loggedRefusals);
+  loggedRefusals = shedding.overload.refused;
+};
 const metrics = new Metrics(service, {
   overload: shedding.overload,
   certificateEndsMs: () => certificateEndsMs,
