@@ -101,7 +101,10 @@ export class Connection {
   #refused = 0;
   #isBusy = false;
   #admission: Admission | undefined;
-  /** Whether the client has ever sent a command while another that counts was waiting. */
+  /**
+   * Whether the client has ever begun to send a command before the reply to an earlier one. TCP may split a pipeline anywhere, so any
+   * later command of this client may be the rest of one.
+   */
   #isPipelining = false;
   /** Resolves when all queued commands have been answered. */
   #drained: Promise<void> | undefined;
@@ -182,6 +185,7 @@ export class Connection {
 
   #receive(chunk: Buffer): void {
     if (this.#isEnding || this.#isOver) return;
+    this.#isPipelining ||= this.#isBusy || this.#isParsing;
     this.#parser.feed(chunk);
     this.#hasInput = true;
     this.#receivedBytes += chunk.length;
@@ -291,7 +295,10 @@ export class Connection {
       const request = this.#parser.next(this.#parts.session.identity.needsAuth);
       if (request === undefined) this.#hasInput = false;
       else if (HTTP_LINE.test(request[0] ?? "")) this.#socket.destroy();
-      else return request;
+      else {
+        this.#isPipelining ||= this.#parser.bufferedBytes > 0;
+        return request;
+      }
     } catch (failure) {
       if (!(failure instanceof ProtocolError)) throw failure;
       this.#finalError = error(`ERR Protocol error: ${failure.message}`);
@@ -326,7 +333,6 @@ export class Connection {
 
   #push(plan: Plan, name: string = "", faults?: Faults): void {
     this.#errors.queued(name, faults);
-    this.#isPipelining ||= this.#admission !== undefined;
     this.#waiting += weightOf(plan);
     this.#plans.push(plan);
     // OVERLOADED replies all share one string, so they do not count towards the limit on reply bytes. Reaching that
@@ -402,7 +408,6 @@ export class Connection {
   #admit(): void {
     const plan = this.#plans.find((one) => typeof one === "object");
     if (plan === undefined || plan.kind === "ask") return;
-    this.#isPipelining ||= this.#plans.length > 1;
     const { session, shedding } = this.#parts;
     const isExpire = plan.kind === "count" && plan.operations.every(({ kind }) => kind === "expire");
     // The scripts of rate limiters are their checks.
@@ -410,7 +415,7 @@ export class Connection {
     this.#admission = shedding.admit({ caller: session.identity.fairnessKey, kind, weight: 1 });
     if (this.#admission !== undefined) return;
     this.#waiting += 1 - weightOf(plan);
-    this.#plans[0] = SHED;
+    this.#plans[this.#plans.indexOf(plan)] = SHED;
     if (shedding.overload.chargeRefusal()) this.end();
   }
 
