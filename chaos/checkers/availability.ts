@@ -75,12 +75,13 @@ export function judgeAvailability(
   losses: readonly LeadershipLoss[],
   counters: ReadonlyMap<string, FinalCounter> | undefined,
 ): Availability {
-  const judged = requests.map((request) => ({
+  const all = requests.map((request) => ({
     ...request,
     step: steps.findLast(({ fromMs }) => fromMs <= request.sentMs),
     excuse: findExcuse(request, states, losses),
   }));
-  const audit = counters === undefined ? { excused: [], violations: [] } : auditCounters(judged, counters);
+  const audit = counters === undefined ? { excused: [], violations: [] } : auditCounters(all, counters);
+  const judged = all.filter(({ hasGivenUp }) => hasGivenUp !== true);
   const excuses = groupBy(
     judged.flatMap(({ excuse }) => (excuse === undefined ? [] : [EXCUSES[excuse]])),
     (text) => text,

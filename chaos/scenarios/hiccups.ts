@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { Machines, needsShim } from "../cluster/machines.ts";
-import type { Writes } from "../workload/plain-callers.ts";
+import { hastyCallers, type Writes } from "../workload/plain-callers.ts";
 import { BALANCED, Balancers, launchOptions, needsBalancers, waitForHealth } from "./balanced.ts";
 import type { Harness, Scenario } from "./scenario.ts";
 
@@ -26,6 +26,8 @@ interface Form {
   readonly hiccups: readonly Hiccup[];
   /** How long disks stay slow. */
   readonly slowMs: number;
+  /** The interval of each kind of caller that gives up early, at each node. */
+  readonly hastyEveryMs: number;
 }
 
 /** Followers come first, because the excuse for a former leader's Redis connections could hide their failures. */
@@ -40,6 +42,7 @@ const FULL: Form = {
     { kind: "hung-disk", role: "leader" },
   ],
   slowMs: 10_000,
+  hastyEveryMs: 40,
 };
 
 /** A pause leaves too little of the write timeout for a busy machine. */
@@ -50,6 +53,7 @@ const SHORT: Form = {
     { kind: "slow-syncs", role: "leader", syncMs: SYNC_MS },
   ],
   slowMs: 6_000,
+  hastyEveryMs: 100,
 };
 
 /** Resolves when the disks are fast again. */
@@ -127,7 +131,11 @@ function hiccups(name: string, about: string, writes: Writes, form: Form = FULL)
     setup: async ({ checkout }) => {
       const machines = await Machines.start(() => launchOptions(writes, checkout));
       const { scenarioCluster, callers } = await Balancers.start(machines.scenarioCluster, writes, checkout);
-      return { cluster: scenarioCluster, callers, run: (harness) => run(machines, harness, form) };
+      return {
+        cluster: scenarioCluster,
+        callers: [...callers, ...hastyCallers(writes, form.hastyEveryMs)],
+        run: (harness) => run(machines, harness, form),
+      };
     },
     ...(form === FULL && { short: hiccups(name, about, writes, SHORT) }),
   };

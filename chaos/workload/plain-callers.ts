@@ -23,6 +23,8 @@ export interface Caller {
   readonly name: string;
   readonly pattern: Pattern;
   readonly everyMs: number;
+  /** When the first request arrives; at once by default. */
+  readonly startMs?: number;
   /** The timeout of each request, including its redirects. */
   readonly waitMs: number;
   /** Without a load balancer, there is one such caller for each node. */
@@ -74,6 +76,16 @@ export function directCallers(writes: Writes): readonly Caller[] {
   ];
 }
 
+/** Callers that give up while a disk is slow. A node must not take that for overload, and refuse the patient callers. */
+export function hastyCallers(writes: Writes, everyMs: number): readonly Caller[] {
+  // Most of these callers need a new connection. On two cores, they would really overload nodes whose code is still cold.
+  const hasty = { pattern: "increment", everyMs, startMs: 4_000, followsRedirects: true } as const;
+  return [
+    { ...hasty, name: "increments with the middleware's timeout", waitMs: 250 },
+    { ...hasty, name: "increments that close at once", waitMs: 0, ...forwarding(writes) },
+  ];
+}
+
 export function parsePattern(key: string): string | undefined {
   return key.split(":")[1];
 }
@@ -100,7 +112,7 @@ export class PlainCallers {
     const schedules = callers.map((caller, at) => ({
       caller,
       arrivals: 0,
-      dueMs: nowMs() + (caller.everyMs * at) / callers.length,
+      dueMs: nowMs() + (caller.startMs ?? 0) + (caller.everyMs * at) / callers.length,
     }));
     this.#timer = setInterval(() => {
       for (const schedule of schedules)
@@ -140,7 +152,7 @@ export class PlainCallers {
     for (const node of balancer === undefined ? this.#target.nodes : [undefined]) {
       const key = pattern === "read" ? READ_KEY : `${PREFIX}${pattern}:${this.#keys++}`;
       // Servers and load balancers treat the first request of a connection differently.
-      const keepsAlive = arrival % 4 !== 0 && balancer?.isReloading() !== true;
+      const keepsAlive = arrival % 4 !== 0 && caller.waitMs > 0 && balancer?.isReloading() !== true;
       const sending =
         pattern === "increment" || pattern === "read"
           ? this.#sendHttp(caller, node, key, keepsAlive)
@@ -172,6 +184,7 @@ export class PlainCallers {
       key,
       node: node?.id,
       redirectedTo,
+      hasGivenUp: waitMs < WAIT_MS && failure?.kind === "timeout",
       sentMs,
       endedMs: this.#nowMs(),
       failure,

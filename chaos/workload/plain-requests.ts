@@ -31,6 +31,8 @@ export interface PlainRequest {
   readonly sentMs: number;
   readonly endedMs: number;
   readonly failure: Failure | undefined;
+  /** Whether the caller closed the connection at a deliberately short timeout, which is no fault of the cluster. */
+  readonly hasGivenUp?: boolean;
 }
 
 const TIMEOUT: Failure = { kind: "timeout", code: "timeout", detail: "no response", isUnknown: true };
@@ -38,6 +40,7 @@ const TIMEOUT: Failure = { kind: "timeout", code: "timeout", detail: "no respons
 export interface HttpCall {
   readonly method: "GET" | "POST";
   readonly headers: Readonly<Record<string, string>>;
+  /** With 0, the connection is closed as soon as the request has been sent. */
   readonly waitMs: number;
   readonly keepsAlive: boolean;
   readonly followsRedirects: boolean;
@@ -57,11 +60,12 @@ export class HttpSender {
     firstUrl: string,
     call: HttpCall,
   ): Promise<{ readonly url: string; readonly failure?: Failure }> {
-    const signal = AbortSignal.timeout(call.waitMs);
+    const closer = new AbortController();
+    const signal = call.waitMs === 0 ? closer.signal : AbortSignal.timeout(call.waitMs);
     let url = firstUrl;
     try {
       for (let redirects = 0; ; redirects++) {
-        const response = await this.#exchange(url, call, signal);
+        const response = await this.#exchange(url, call, signal, () => closer.abort());
         const { status, location } = response;
         if (status === 200) return { url };
         if (status !== 307 || location === undefined || !call.followsRedirects || redirects === REDIRECTS_MAX)
@@ -79,6 +83,7 @@ export class HttpSender {
     url: string,
     { method, headers, keepsAlive }: HttpCall,
     signal: AbortSignal,
+    onSent: () => void,
   ): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
       const sent = request(url, { method, headers, signal, agent: keepsAlive && this.#agent }, (response) => {
@@ -88,7 +93,7 @@ export class HttpSender {
         } = response;
         text(response).then((body) => resolve({ status, location, body }), reject);
       });
-      sent.on("error", reject).end();
+      sent.on("error", reject).end(onSent);
     });
   }
 

@@ -112,6 +112,13 @@ describe("the availability of a run", () => {
     expect([violations.length, excused.length]).toEqual([1, 1]);
   });
 
+  it("does not count a caller that gave up early as a failure, but still compares its counter", () => {
+    const gaveUp = request(900, TIMEOUT, { node: "n2", hasGivenUp: true });
+    const countViolations = (value: number): number =>
+      judge([gaveUp], { "plain:increment:0": { value, hasTtl: false } }).violations.length;
+    expect([0, 1, 2].map(countViolations)).toEqual([0, 0, 1]);
+  });
+
   it("is violated by a caller whose every request failed with an excuse", () => {
     expect(judge([request(1_500, CLOSED, { caller: "other" })]).violations).toHaveLength(1);
   });
