@@ -9,6 +9,7 @@ import type { Authenticator } from "../node/access/index.ts";
 import type { CallerTurns, Limiter, NodeService, Throttling } from "../node/service/index.ts";
 import { type ApiContext, andThen, Call, type Route } from "./http/call.ts";
 import { type ErrorFormat, withErrorFormat } from "./http/error-format.ts";
+import type { Shed } from "./http/shed.ts";
 import { refuseParameters } from "./http/target.ts";
 import type { Throttle } from "./http/throttle.ts";
 import type { Metrics } from "./metrics/metrics.ts";
@@ -142,6 +143,7 @@ export interface ParsedRequest<Param, Query, Headers, Body> {
 
 export interface RouteDeclaration<Param = unknown, Query = unknown, Headers = unknown, Body = unknown>
   extends Omit<Route, "handler"> {
+  readonly shed: Shed;
   /** The OpenAPI operationId, which generated clients use as a method name. */
   readonly id: string;
   readonly tag: Tag;

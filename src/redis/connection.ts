@@ -2,12 +2,12 @@
 
 import type { Socket } from "node:net";
 import { assert } from "../base/index.ts";
-import type { Admission, Shedding } from "../node/connections/index.ts";
+import type { Admission, Shedding, Work } from "../node/connections/index.ts";
 import { LIST_BYTES_MAX, listBytes, SMALL_READS_MAX } from "../state-machine/index.ts";
 import { isSelect } from "./databases.ts";
 import { ErrorTracker, type Faults, type OnErrorReply } from "./error-tracker.ts";
 import { ProtocolError, RequestParser } from "./parser.ts";
-import { CommandError, type OperationPlan, type Plan } from "./plan.ts";
+import { CommandError, type OperationPlan, type Plan, type ScriptPlan } from "./plan.ts";
 import { error } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 import type { Session } from "./session.ts";
@@ -402,16 +402,14 @@ export class Connection {
   }
 
   /**
-   * Under overload, replaces a lone command by a refusal. A pipeline has one batch in progress however long it is, and pausing its socket
-   * slows its sender down instead. A refused EXPIRE would leave the counter of a rate limiter without a TTL, and block its subject.
+   * Under overload, replaces a lone command by a refusal. A pipeline is never refused: it has only one batch in progress however long it
+   * is, and its sender slows down when the socket is paused.
    */
   #admit(): void {
     const plan = this.#plans.find((one) => typeof one === "object");
     if (plan === undefined || plan.kind === "ask") return;
     const { session, shedding } = this.#parts;
-    const isExpire = plan.kind === "count" && plan.operations.every(({ kind }) => kind === "expire");
-    // The scripts of rate limiters are their checks.
-    const kind = this.#isPipelining || isExpire ? "required" : plan.kind === "script" ? "check" : "usual";
+    const kind = this.#isPipelining ? "required" : findPriority(plan);
     this.#admission = shedding.admit({ caller: session.identity.fairnessKey, kind, weight: 1 });
     if (this.#admission !== undefined) return;
     this.#waiting += 1 - weightOf(plan);
@@ -518,6 +516,18 @@ export class Connection {
     if (!this.#socket.destroyed)
       this.#socket.end(() => setTimeout(() => this.#socket.destroy(), LINGER_MS).unref());
   }
+}
+
+function findPriority(plan: OperationPlan | ScriptPlan): Work["kind"] {
+  // The scripts of rate limiters are their checks.
+  if (plan.kind === "script") return "check";
+  // A refused EXPIRE would leave the counter of a rate limiter without a TTL, and block its subject permanently.
+  if (plan.operations.every(({ kind }) => kind === "expire")) return "required";
+  // DECR and DEL often return a slot or a lock that an admitted command has taken.
+  const isRelease = plan.operations.every(
+    (one) => one.kind === "delete" || (one.kind === "add" && one.by < 0n),
+  );
+  return isRelease ? "check" : "usual";
 }
 
 /** How much a command counts towards `WAITING_MAX`: once for each of its operations. */

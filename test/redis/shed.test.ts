@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
-import { LOOPBACK, shedCallers } from "../support/shedding.ts";
+import { LOOPBACK, shedCallers, shedUsual } from "../support/shedding.ts";
 import { exchange } from "./restricted.ts";
 import { serveMemory } from "./service.ts";
 
@@ -25,6 +25,23 @@ describe("the Redis port of an overloaded node", () => {
     const port = await serveOverloaded();
     await exchange(port, "INCR a\r\nINCR a\r\n");
     expect(await new RedisConnection(port).ask("EXPIRE", "a", "60")).toBe(":1\r\n");
+  });
+
+  it("serves the commands that return a slot or a lock while it refuses INCR, until it refuses checks too", async () => {
+    const commands = [
+      ["INCR", "a"],
+      ["DECR", "a"],
+      ["DECRBY", "a", "2"],
+      ["DEL", "a"],
+    ];
+    const send = async (port: number): Promise<string[]> => {
+      const client = new RedisConnection(port);
+      const replies = [];
+      for (const command of commands) replies.push((await client.ask(...command)).split(/\s/)[0] ?? "");
+      return replies;
+    };
+    expect(await send(await serveOverloaded(shedUsual()))).toEqual(["-OVERLOADED", ":-1", ":-3", ":1"]);
+    expect(await send(await serveOverloaded())).toEqual(commands.map(() => "-OVERLOADED"));
   });
 
   it("runs a pipelined transaction instead of refusing it, and counts it toward the client's load", async () => {

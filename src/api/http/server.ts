@@ -30,7 +30,8 @@ import { FastLane } from "./fast-lane.ts";
 import { TOKEN_HEADER } from "./forward-auth.ts";
 import { hasQueuedRequests, isQueued, keepParsing, runInTurn } from "./pipelining.ts";
 import { problemResponse, problemText } from "./problem.ts";
-import { admit, refuse, refuseOverload } from "./shed.ts";
+import { admit, refuse, refuseOverload, type ShedRule } from "./shed.ts";
+import { findShedRule } from "./shed-rules.ts";
 import { Slices } from "./slices.ts";
 import { originForm } from "./target.ts";
 
@@ -207,19 +208,22 @@ function routeTo(api: Api, { tls, connections, access }: ServeOptions, shedding:
   const handle = getRequestListener(api.fetch, { hostname: "localhost", errorHandler: adapterErrorResponse });
   const slices = new Slices(undefined, () => shedding.favorsAccepts);
   const { overload } = shedding;
-  const shed: RequestListener = (incoming, outgoing) =>
-    void (refuseOverload(overload, incoming, outgoing) || handle(incoming, outgoing));
+  const shed = (incoming: IncomingMessage, outgoing: ServerResponse, rule: ShedRule): void =>
+    void (refuseOverload(overload, incoming, outgoing, rule) || handle(incoming, outgoing));
   return (incoming, outgoing) => {
     const isExcess = refusesExcess(connections, incoming, outgoing);
     const host = hostProblem(incoming);
     if (host !== undefined) return refuseEarly(outgoing, host);
     if (!prepareTarget(incoming)) return refuseEarly(outgoing, backslashIn(incoming));
     if (tls !== undefined && !recordScheme(incoming, tls)) return refuseEarly(outgoing, toHttps(incoming));
+    const rule = findShedRule(incoming);
     if (isExcess)
-      return void (refuse(incoming, outgoing, TOO_MANY_CONNECTIONS.detail) || handle(incoming, outgoing));
+      return void (
+        refuse(incoming, outgoing, rule, TOO_MANY_CONNECTIONS.detail) || handle(incoming, outgoing)
+      );
     const { socket } = incoming;
-    const admission = admit(shedding, access, incoming);
-    if (admission === undefined) return shed(incoming, outgoing);
+    const admission = admit(shedding, access, incoming, rule);
+    if (admission === undefined) return shed(incoming, outgoing, rule);
     // The request may have been queued while other handlers ran. Skip it if the client has disconnected in the meantime.
     if (admission === "exempt")
       return slices.run(() => void (socket.destroyed || handle(incoming, outgoing)));
@@ -232,7 +236,7 @@ function routeTo(api: Api, { tls, connections, access }: ServeOptions, shedding:
       if (socket.destroyed) finish();
       else if (overload.withdraw(admission, socket.readableEnded)) {
         ADMITTED.delete(socket);
-        shed(incoming, outgoing);
+        shed(incoming, outgoing, rule);
       } else void handle(incoming, outgoing).then(finish);
     });
   };

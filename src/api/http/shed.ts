@@ -11,45 +11,57 @@ import { type ApiContext, makeRequestId } from "./call.ts";
 import { TOKEN_HEADER } from "./forward-auth.ts";
 import { ProblemError, problemText } from "./problem.ts";
 
-const CALLS = /^\/v1\/calls(?:\?|$)/;
-const GATE = /^\/v1\/policies\/[^/]+\/gate(?:\?|$)/;
-/** The requests that check limits or may contain checks, and the opening of the session that a client's checks need. */
-const CHECK = /^\/v1\/(?:limit|calls|sessions|policies\/[^/]+\/gate)(?:\?|$)/;
-/** The other requests that applications send in numbers. The status, the metrics, the probes and the settings are never refused. */
-const COUNTING = /^\/(?:v1\/(?:counters\/|batch|usage$)|hit\/|api\/v1\/increment|increment|items)/;
+/**
+ * When an overloaded node refuses the requests of a route.
+ *
+ * - `never`: what operators need during an overload, such as the status and the settings, and streams.
+ * - `first`: the writes and reads that applications send in numbers. They get 503.
+ * - `last`: requests that finish admitted work, such as the release of a hold, and the checks of gateways. They get 503.
+ * - `check`: limit checks, and the sessions that they need. They are shed last, and get 429.
+ * - `eachCall`: `/v1/calls`, which is shed last unless all its calls are `first`. Each call gets 429.
+ */
+export type Shed = "never" | "first" | "last" | "check" | "eachCall";
+
+/** The fields of a route's declaration that shedding needs. */
+export interface ShedRule {
+  readonly shed: Shed;
+  readonly bulk?: true | undefined;
+  readonly forwardAuth?: true | undefined;
+}
 
 const DETAIL = "This node has more requests than it can serve in time. Nothing was applied; retry later.";
 
-/** Returns the error with which a request's route must refuse it, if any. */
-const DEFERRED: WeakMap<IncomingMessage, (hasCheck: () => boolean) => ProblemError | undefined> =
-  new WeakMap();
-/** Released middleware takes OVERLOADED for an outage, and then serves even the subjects that it knows to be blocked. */
+/** Released middleware takes a 503 for an outage, and then serves even the subjects that it knows to be blocked. */
 const CHECK_REFUSAL = new ProblemError("TOO_MANY_REQUESTS", DETAIL);
-/** A gateway gets this too, because it takes every status below 500 for a decision about its end user. */
+/** A gateway's check gets this too, because a gateway takes every status below 500 for a decision about its end user. */
 const REFUSAL = new ProblemError("OVERLOADED", DETAIL);
+
+/** The refusals that a request's route must send, because a web page can read only a response with the route's CORS headers. */
+const DEFERRED: WeakMap<IncomingMessage, ProblemError> = new WeakMap();
+/** Returns the error for each call of a `/v1/calls`, if any. Its argument tells whether one of the calls is shed last. */
+const DEFERRED_CALLS: WeakMap<IncomingMessage, (hasPriority: () => boolean) => ProblemError | undefined> =
+  new WeakMap();
 
 /** Returns "exempt" for a request that is never refused, and undefined for one that must be refused now. */
 export function admit(
   shedding: Shedding,
   access: Authenticator | undefined,
   incoming: IncomingMessage,
+  { shed, bulk }: ShedRule,
 ): Admission | "exempt" | undefined {
-  const { url = "", method, headers } = incoming;
   const { overload } = shedding;
-  const bytes = Math.min(BODY_BYTES_MAX, Number(headers["content-length"] ?? 0));
-  const isCheck = CHECK.test(url);
-  // Bulk requests have a queue of their own, and a browser hides why a preflight has failed.
-  if (!isCheck && (bytes >= BULK_BYTES_MIN || !COUNTING.test(url))) return "exempt";
-  if (method === "OPTIONS" && !GATE.test(url)) return "exempt";
-  // A queue stands before any request is shed, so ordinary requests are spared the lookup.
+  const bytes = Math.min(BODY_BYTES_MAX, Number(incoming.headers["content-length"] ?? 0));
+  // A large list waits in the bulk queue, which has limits of its own.
+  if (shed === "never" || (bulk === true && bytes >= BULK_BYTES_MIN)) return "exempt";
+  // Callers have shares only while the node sheds. A queue stands before that, so ordinary requests can skip the token's lookup.
   const caller = overload.hasQueue || overload.isShedding ? nameCaller(access, incoming) : "";
-  const needsCheck = !overload.hasRoom({ caller, kind: "usual" }) && CALLS.test(url);
+  const needsPriority = shed === "eachCall" && !overload.hasRoom({ caller, kind: "usual" });
   const weight = Math.max(1, weighText(bytes));
-  const admission = shedding.admit({ caller, kind: isCheck ? "check" : "usual", weight });
-  // Only the body tells whether a shared request has a check.
-  if (admission !== undefined && needsCheck)
-    DEFERRED.set(incoming, (hasCheck) => {
-      if (!hasCheck()) overload.takeBack(admission);
+  const admission = shedding.admit({ caller, kind: shed === "first" ? "usual" : "check", weight });
+  // The node has room only for requests that are shed last, and only the body tells whether `/v1/calls` is one.
+  if (admission !== undefined && needsPriority)
+    DEFERRED_CALLS.set(incoming, (hasPriority) => {
+      if (!hasPriority()) overload.takeBack(admission);
       return admission.isTakenBack ? CHECK_REFUSAL : undefined;
     });
   return admission;
@@ -61,21 +73,25 @@ function nameCaller(access: Authenticator | undefined, { headers, socket }: Inco
   return fairnessKey(access?.findCached(token), socket.remoteAddress);
 }
 
-function findRefusal({ url = "" }: IncomingMessage): ProblemError {
-  return CHECK.test(url) && !GATE.test(url) ? CHECK_REFUSAL : REFUSAL;
-}
-
 /**
- * Responds with the refusal, or returns false if the request's route must do so. A web page needs the route's CORS headers. A released
- * client sends each call alone once `/v1/calls` has failed as a whole, so that route refuses each of its calls instead.
+ * Responds with the refusal, or returns false if the request's route must do so.
  * @param detail - replaces the text about overload.
  */
-export function refuse(incoming: IncomingMessage, outgoing: ServerResponse, detail?: string): boolean {
-  const { url = "", headers } = incoming;
-  const usual = findRefusal(incoming);
+export function refuse(
+  incoming: IncomingMessage,
+  outgoing: ServerResponse,
+  { shed, forwardAuth }: ShedRule,
+  detail?: string,
+): boolean {
+  const usual = shed === "check" || shed === "eachCall" ? CHECK_REFUSAL : REFUSAL;
   const refusal = detail === undefined ? usual : new ProblemError(usual.code, detail);
-  if (CALLS.test(url) || (headers.origin !== undefined && !GATE.test(url))) {
-    DEFERRED.set(incoming, () => refusal);
+  // If `/v1/calls` failed as a whole, a released client would stop sharing requests, and so add to the load.
+  if (shed === "eachCall") {
+    DEFERRED_CALLS.set(incoming, () => refusal);
+    return false;
+  }
+  if (incoming.headers.origin !== undefined && forwardAuth !== true) {
+    DEFERRED.set(incoming, refusal);
     return false;
   }
   const requestId = makeRequestId();
@@ -91,24 +107,26 @@ export function refuse(incoming: IncomingMessage, outgoing: ServerResponse, deta
   return true;
 }
 
-/** Like {@link refuse}. Clients limit their shared requests themselves, and would take a failed reconnection for an outage. */
+/**
+ * Like {@link refuse}, but may close the connection. That of `/v1/calls` stays open: clients limit their shared requests
+ * themselves, and would take a failed reconnection for an outage.
+ */
 export function refuseOverload(
   overload: Overload,
   incoming: IncomingMessage,
   outgoing: ServerResponse,
+  rule: ShedRule,
 ): boolean {
-  if (!CALLS.test(incoming.url ?? "") && overload.chargeRefusal()) outgoing.shouldKeepAlive = false;
-  return refuse(incoming, outgoing);
+  if (rule.shed !== "eachCall" && overload.chargeRefusal()) outgoing.shouldKeepAlive = false;
+  return refuse(incoming, outgoing, rule);
 }
 
-/** The error with which a route must refuse its request, if {@link refuse} has left that to it. `/v1/calls` is never refused as a whole. */
+/** The error with which a route must refuse its request, if {@link refuse} has left that to it. */
 export function findShedError({ env }: ApiContext): ProblemError | undefined {
-  const decide = env?.incoming && DEFERRED.get(env.incoming);
-  return decide === undefined || CALLS.test(env?.incoming?.url ?? "") ? undefined : decide(() => false);
+  return env?.incoming && DEFERRED.get(env.incoming);
 }
 
-/** The error with which `/v1/calls` must refuse each of its calls. */
-export function findCallsError({ env }: ApiContext, calls: readonly unknown[]): ProblemError | undefined {
-  const decide = env?.incoming && DEFERRED.get(env.incoming);
-  return decide?.(() => calls.some((call) => CHECK.test(String(Object(call).path))));
+/** The error with which `/v1/calls` must refuse each of its calls, if any. */
+export function findCallsError({ env }: ApiContext, hasPriority: () => boolean): ProblemError | undefined {
+  return env?.incoming && DEFERRED_CALLS.get(env.incoming)?.(hasPriority);
 }

@@ -35,6 +35,7 @@ export const runCalls = route({
   method: "POST",
   path: "/v1/calls",
   permission: "calls",
+  shed: "eachCall",
   id: "runCalls",
   tag: "Counting",
   summary: "Send independent limit checks, usage, increments and changes of holds in one request",

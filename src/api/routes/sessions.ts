@@ -10,6 +10,7 @@ export const openSession = route({
   method: "POST",
   path: "/v1/sessions",
   permission: "limit",
+  shed: "check",
   id: "openSession",
   tag: "Counting",
   summary: "Open a session for safe retries at a high write rate",

@@ -61,7 +61,7 @@ export class CallList {
 
   run(): Promise<Response> {
     const { context, outer, node } = this.#request;
-    const shed = findCallsError(context, this.#items);
+    const shed = findCallsError(context, () => this.#items.some((item) => this.#isShedLast(item)));
     if (shed !== undefined) {
       const refusal = node.respondToError(shed, outer);
       for (const position of this.#items.keys()) this.#add(position, undefined, refusal);
@@ -79,6 +79,13 @@ export class CallList {
       else void this.#runAlone(position);
     if (caller !== undefined && shared.length > 0) void this.#runTogether(shared, caller);
     return this.#results.response;
+  }
+
+  #isShedLast(item: unknown): boolean {
+    const path = String(Object(item).path);
+    return this.#routes.some(
+      ({ declaration, pattern }) => declaration.shed !== "first" && pattern.test(path),
+    );
   }
 
   async #runTogether(positions: readonly number[], caller: Caller): Promise<void> {

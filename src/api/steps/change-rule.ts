@@ -32,7 +32,12 @@ export const DRY_RUN = {
 };
 
 /** The part of a route's declaration that `changeRule` relies on. */
-export const RULE_CHANGE = { permission: "policies", query: query(DRY_RUN), headers: IDEMPOTENT } as const;
+export const RULE_CHANGE = {
+  permission: "policies",
+  shed: "never",
+  query: query(DRY_RUN),
+  headers: IDEMPOTENT,
+} as const;
 export const SUBJECT_CHANGE = { ...RULE_CHANGE, permission: "customers" } as const;
 
 export type RuleRequest<Param = unknown, Body = unknown> = ParsedRequest<

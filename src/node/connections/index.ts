@@ -2,7 +2,7 @@
 
 export { type ClientPort, createPools, DescriptorBudget, type DescriptorPools } from "./descriptors.ts";
 export { Listener, type ListenerOptions } from "./listener.ts";
-export type { Admission, Overload } from "./overload.ts";
+export type { Admission, Overload, Work } from "./overload.ts";
 export { type ConnectionUse, PortConnections } from "./port-connections.ts";
 export { type Certificate, SecurePort } from "./secure-port.ts";
 export { Shedding } from "./shedding.ts";

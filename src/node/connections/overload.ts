@@ -5,29 +5,31 @@
  * timeout, the node works only for callers that have left, and their reconnections keep it there. So while a queue stands and callers
  * abandon their requests, the node limits the requests in progress, and refuses the rest at once. As in TCP's congestion control,
  * abandoned requests lower the limit, and it grows again without them. It thus fits the callers' timeouts, which the node does not know.
+ *
+ * Requests are also slow if they wait for a disk or a distant node, and no refusal would speed them up. A queue therefore *stands* only
+ * while requests are slow at a busy thread, or while connections wait to be accepted.
  */
 
 /** The load is judged over windows of at least this many ms. A window lasts until a request finishes, so a pause is only one window. */
 export const WINDOW_MS = 250;
-/** A queue stands if requests take this many ms longer than `BASE_FACTOR` times as long as without a queue. */
+/** Requests count as slow if they take more than this many ms on average. */
 const QUEUE_MS = 100;
-const BASE_FACTOR = 1.5;
-/** A shorter queue is a burst or a cold start. */
+/** A burst or a cold start also causes a queue, but one that ends by itself. Shedding starts only after this many windows with a queue. */
 const STANDING_WINDOWS_MIN = 3;
-/** A few callers that give up must not cause refusals for many that wait. */
+/** A few callers may have a very short timeout. Shedding starts only if this number and this share of the callers give up. */
 const ABANDONED_MIN = 8;
 const ABANDONED_SHARE_MIN = 0.05;
-/** Fewer requests in progress would make small log entries, which cost almost as much as large ones. */
+/** Concurrent requests share a log entry, and a small entry costs almost as much as a large one. The limit therefore stays above this. */
 const LIMIT_MIN = 64;
-/** Requests should take this share of their callers' timeout. A longer queue makes larger log entries, but some requests take twice the mean. */
+/** Some requests take twice the mean duration, so the limit aims at a mean, the *target*, of this share of the callers' timeout. */
 const TARGET_SHARE = 0.5;
-/** Requests are too slow for further connections only at this multiple of their target. */
+/** The mean duration varies around its target. The node takes fewer new connections only once it exceeds the target by this factor. */
 const TOLERANCE = 1.3;
-/** The limit's growth in each window, with requests within and above that target. The second rate finds out whether callers wait longer now. */
+/** The limit's growth in each window: fast while requests meet their target, and otherwise slow, in case callers now wait longer. */
 const GROWTH = { fast: 1.25, slow: 1.01 } as const;
-/** The timeout that is assumed at first, if callers have spent an unknown time in the accept queue. */
+/** The node cannot see how long a caller has waited in the accept queue. If that queue starts the shedding, it assumes this timeout. */
 const USUAL_TIMEOUT_MS = 1_000;
-/** The factor by which a limit is lowered. */
+/** If callers still give up while the node sheds, the limit is multiplied by this. */
 const LOWERED_SHARE = 0.6;
 /** A new connection costs more than a response, and only the length of the accept queue limits their number. */
 const ACCEPT_QUEUE = { min: 1, max: 32 } as const;
@@ -36,8 +38,8 @@ const HANDSHAKES_MIN = 2;
 /** Shedding ends after this many windows without a refusal. */
 const CALM_WINDOWS = 4;
 /**
- * The limit of each kind of request, as a factor. Limit checks are shed last, because a middleware without a result may serve its request
- * unchecked. A required request is never refused, but shows the load too.
+ * The limit of each kind of request, as a factor. A middleware without a result may serve its request unchecked, and a refused release
+ * leaves a slot taken, so both have the kind `check`, which is shed last. A `required` request is never refused, but counts as load.
  */
 const LIMIT_FACTORS: Readonly<Record<Work["kind"], number>> = {
   usual: 1,
@@ -51,8 +53,8 @@ const REFUSALS_PER_CLOSE = 16;
 
 /** The state of the thread at the end of a window. */
 export interface Conditions {
-  /** Whether the thread has had CPU time to spare. */
-  readonly isIdle: boolean;
+  /** Whether the thread has been short of CPU time. */
+  readonly isBusy: boolean;
   /** Whether connections have been waiting to be accepted throughout the window. */
   readonly hasAcceptQueue: boolean;
   /** Without a leader, requests wait whatever the load. */
@@ -92,8 +94,6 @@ export class Overload {
   #pending = 0;
   #limit = Number.POSITIVE_INFINITY;
   #loweredMs = Number.NEGATIVE_INFINITY;
-  /** How long a request takes without a queue, which depends on the disks and the distance between the nodes. */
-  #baseMs = 0;
   #window: Window;
   #standingWindows = 0;
   #calmWindows = 0;
@@ -194,21 +194,18 @@ export class Overload {
   }
 
   /** Call this every {@link WINDOW_MS} while {@link isActive}. */
-  endWindow({ isIdle, hasAcceptQueue, hasLeader }: Conditions): void {
+  endWindow({ isBusy, hasAcceptQueue, hasLeader }: Conditions): void {
     const window = this.#window;
-    // A stall does not end the window, but one stalled request at an idle thread must not keep the node shedding.
-    if (window.finished === 0 && this.#pending > 0 && !(this.isShedding && isIdle && window.refused === 0))
+    // During a pause no request finishes, and the window continues. But one hung request must not keep an idle node shedding.
+    if (window.finished === 0 && this.#pending > 0 && !(this.isShedding && !isBusy && window.refused === 0))
       return;
     const nowMs = this.#now();
     this.#window = this.#openWindow(nowMs);
     const waitMs = window.waitedMs / Math.max(1, window.finished);
-    // If few requests are slow at an idle thread, refusing more would not speed them up.
-    if (isIdle && window.finished > 0 && window.pendingMax <= LIMIT_FACTORS.check * LIMIT_MIN)
-      this.#baseMs = waitMs;
-    const isSlow = waitMs > QUEUE_MS + BASE_FACTOR * this.#baseMs;
+    const isSlow = isBusy && waitMs > QUEUE_MS;
     this.#standingWindows = hasLeader && (isSlow || hasAcceptQueue) ? this.#standingWindows + 1 : 0;
     const isAbandoned = this.#abandoned >= Math.max(ABANDONED_MIN, ABANDONED_SHARE_MIN * this.#finished);
-    // Once requests are shed, a lower limit helps only if they are slow.
+    // If the admitted requests are fast, their callers gave up in the accept queue, which a lower limit would not shorten.
     const mayHelp = isSlow || !this.isShedding;
     if (this.#standingWindows >= STANDING_WINDOWS_MIN && isAbandoned && mayHelp)
       return this.#lower(window, hasAcceptQueue, nowMs);
@@ -225,13 +222,13 @@ export class Overload {
     waitMs: number,
     hasAcceptQueue: boolean,
   ): void {
-    // The node does not see the connections that a short accept queue drops, so that queue must have grown first.
+    // A short accept queue drops connections without the node seeing them. Shedding therefore ends only once that queue has grown back.
     const isCalm = refused === 0 && handshakes <= this.#handshakesMax && !hasAcceptQueue;
     this.#calmWindows = isCalm ? this.#calmWindows + 1 : 0;
     if (this.#calmWindows >= CALM_WINDOWS && this.#acceptQueue === ACCEPT_QUEUE.max)
       this.#limit = Number.POSITIVE_INFINITY;
     else if (pendingMax >= this.#limit) this.#limit *= waitMs <= this.#targetMs ? GROWTH.fast : GROWTH.slow;
-    // A caller needs a connection even to be refused. After a long calm, slow requests have shown that their callers are patient.
+    // If requests have been slow for a while and none was refused, their callers are patient, and more of them may connect.
     const isTolerated = waitMs <= TOLERANCE * this.#targetMs || this.#calmWindows >= 2 * CALM_WINDOWS;
     this.#wantsConnections = isTolerated && refused <= finished / 2;
     const factor = this.#wantsConnections ? GROWTH.fast : LOWERED_SHARE;
@@ -267,7 +264,7 @@ export class Overload {
     const isHidden = hasAcceptQueue && !this.isShedding;
     this.#targetMs = TARGET_SHARE * Math.max(this.#timeoutMs, isHidden ? USUAL_TIMEOUT_MS : 0);
     const served = (finished * this.#targetMs) / (nowMs - startedMs);
-    // The first limit has to end the queue. Later ones were nearly right.
+    // The first limit is what the node has served within the target. A later one only corrects its predecessor.
     const limit = this.isShedding ? LOWERED_SHARE * Math.min(this.#limit, pendingMax) : served;
     this.#limit = Math.max(LIMIT_MIN, limit);
     this.#handshakesMax = HANDSHAKES_MIN;

@@ -5,12 +5,15 @@ import { performance } from "node:perf_hooks";
 import type { Listener } from "./listener.ts";
 import { type Admission, Overload, WINDOW_MS, type Work } from "./overload.ts";
 
-/** A closed connection answers a response with a reset within one round trip. */
+/** If a client has closed its connection, its system answers the response with a reset. The node waits this many ms for that reset. */
 const RESET_WAIT_MS = 100;
 const NOTHING = Buffer.alloc(0);
-/** A thread has CPU time to spare if it works less than this share of the time, and its timer was punctual for several windows. */
-const IDLE = { utilizationMax: 0.5, lateMsMax: 20, windowsMin: 3 } as const;
-/** Ordinarily, requests yield to an accept queue only once it has stood for this many ms. */
+/**
+ * A thread is short of CPU time in a window if it works for this share of the time, or if its timer is this many ms late. Either can
+ * happen by chance, so each such window raises a score, each other one lowers it, and the thread is busy from `scoreMin` on.
+ */
+const BUSY = { utilizationMin: 0.75, lateMsMin: 20, scoreMin: 2, scoreMax: 4 } as const;
+/** While the node does not shed, requests yield to new connections only once the accept queue has stood for this many ms. */
 const FAVORED_QUEUE_MS = 50;
 /** The callers in an accept queue that has stood for this many windows have left, or soon will. A pause is only one window. */
 const STALE_WINDOWS = 2;
@@ -23,7 +26,7 @@ export class Shedding {
   readonly #progress: Int32Array;
   readonly #listeners: Listener[] = [];
   #timer: NodeJS.Timeout | undefined;
-  #idleWindows = 0;
+  #busyScore = 0;
   #queuedWindows = 0;
 
   /** @param progress - its element changes with each request, so that the main thread can tell a busy thread from a stuck one. */
@@ -59,9 +62,9 @@ export class Shedding {
     const start = performance.eventLoopUtilization();
     this.#timer = setTimeout(() => {
       // A thread that a CPU quota has stopped counts as waiting for events, but its timer is late.
-      const isPunctual = performance.now() - dueMs <= IDLE.lateMsMax;
-      const isIdle = isPunctual && performance.eventLoopUtilization(start).utilization < IDLE.utilizationMax;
-      this.#idleWindows = isIdle ? this.#idleWindows + 1 : 0;
+      const isLate = performance.now() - dueMs >= BUSY.lateMsMin;
+      const isShort = isLate || performance.eventLoopUtilization(start).utilization >= BUSY.utilizationMin;
+      this.#busyScore = Math.min(BUSY.scoreMax, Math.max(0, this.#busyScore + (isShort ? 1 : -1)));
       this.#endWindow();
     }, WINDOW_MS).unref();
   }
@@ -70,7 +73,7 @@ export class Shedding {
     const { overload } = this;
     const wasShedding = overload.isShedding;
     overload.endWindow({
-      isIdle: this.#idleWindows >= IDLE.windowsMin,
+      isBusy: this.#busyScore >= BUSY.scoreMin,
       hasAcceptQueue: this.#hasAcceptQueue,
       hasLeader: this.#hasLeader(),
     });
@@ -108,7 +111,7 @@ export class Shedding {
     });
   }
 
-  /** A first request may have spent its time in the accept queue. That is a reason to start shedding, but not to shed more. */
+  /** The caller of a connection's first request may have given up in the accept queue. That starts shedding, but a lower limit would not help. */
   #showsTimeout(socket: Socket): boolean {
     return !this.overload.isShedding || socket.bytesWritten > 0 || !this.#hasAcceptQueue;
   }

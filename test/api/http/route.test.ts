@@ -18,6 +18,7 @@ const JSON_TYPE = { "Content-Type": "application/json" };
 
 describe("a route that is declared with schemas", () => {
   const echo = route({
+    shed: "never",
     method: "POST",
     path: "/v1/counters/:key/echo",
     permission: "count",

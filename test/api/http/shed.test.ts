@@ -6,7 +6,7 @@ import { serveApi } from "../../../src/api/index.ts";
 import { Authenticator } from "../../../src/node/access/index.ts";
 import { Listener, Shedding } from "../../../src/node/connections/index.ts";
 import { Authority } from "../../support/certificates.ts";
-import { LOOPBACK, shedCallers } from "../../support/shedding.ts";
+import { LOOPBACK, shedCallers, shedUsual } from "../../support/shedding.ts";
 import { INCREMENT, makeBench, OPERATOR, post, RawConnection } from "../kits/kit.ts";
 
 const AUTHORITY = new Authority();
@@ -40,6 +40,10 @@ describe.each(["http", "https"])("an overloaded node, over %s,", (scheme) => {
     [`POST ${INCREMENT}`, "", 503, "OVERLOADED"],
     ["POST /v1/batch", '{"operations":[{"key":"hits"}]}', 503, "OVERLOADED"],
     ["GET /v1/counters/hits", "", 503, "OVERLOADED"],
+    ["GET /v1/query?key=hits", "", 503, "OVERLOADED"],
+    ["GET /metrics/query?name=hits", "", 503, "OVERLOADED"],
+    ["POST /v1/counters/hits/release", '{"event":"a"}', 503, "OVERLOADED"],
+    ["PUT /v1/policies/api/gate?header=X-Real-IP", "", 503, "OVERLOADED"],
     ["GET /v1/policies/api/gate?header=X-Real-IP", "", 503, "OVERLOADED"],
     ["POST /v1/limit", CHECK, 429, "TOO_MANY_REQUESTS"],
     ["POST /v1/sessions", "", 429, "TOO_MANY_REQUESTS"],
@@ -93,9 +97,7 @@ it("under overload, a CORS preflight is still served, and the 503 for the write 
 });
 
 it("under overload, a multi-call request (/v1/calls) of only increments is refused, while one that includes a limit check is served", async () => {
-  const shedding = shedCallers([]);
-  const usual = { caller: LOOPBACK, kind: "usual", weight: 1 } as const;
-  while (shedding.overload.hasRoom(usual)) shedding.overload.admit(usual);
+  const shedding = shedUsual();
   const { open, service } = await serve(shedding);
   service.time = Date.now();
   const connection = new RawConnection(await open());
@@ -105,9 +107,32 @@ it("under overload, a multi-call request (/v1/calls) of only increments is refus
   };
   for (let round = 0; round < 200; round++) expect(await send({ path: INCREMENT })).toEqual([429]);
   expect([service.counter("hits"), shedding.overload.refused]).toEqual([undefined, 200]);
-  expect(shedding.overload.hasRoom(usual)).toBe(false);
+  expect(shedding.overload.hasRoom({ caller: LOOPBACK, kind: "usual" })).toBe(false);
   expect(await send({ path: INCREMENT }, { path: "/v1/limit", body: JSON.parse(CHECK) })).toEqual([200, 200]);
 });
+
+it.each([
+  ["confirm", -1n],
+  ["release", 0n],
+])(
+  "a node that refuses increments still serves the %s of a hold, alone and in /v1/calls",
+  async (action, value) => {
+    const bench = await serve(shedUsual());
+    bench.service.time = Date.now();
+    const connection = new RawConnection(await bench.open());
+    const send = (path: string, body: object) =>
+      connection.send(request(`POST ${path}`, JSON.stringify(body))).answer();
+    for (const event of ["a", "b"])
+      await post(bench, INCREMENT, { body: JSON.stringify({ by: -1, event, hold: "1h" }) });
+    const path = `/v1/counters/hits/${action}`;
+    expect([(await send(INCREMENT, {})).status, (await send(path, { event: "a" })).status]).toEqual([
+      503, 200,
+    ]);
+    const shared = await send("/v1/calls", { calls: [{ path, body: { event: "b" } }] });
+    expect(JSON.parse(shared.body).results).toMatchObject([{ status: 200 }]);
+    expect(bench.service.counter("hits")?.value).toBe(2n * value);
+  },
+);
 
 it("sheds all tokens of a flooding tenant and invalid tokens of a flooding address, but serves another tenant", async () => {
   const bench = await serve(shedCallers(["tenant flood", LOOPBACK]));

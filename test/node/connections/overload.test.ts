@@ -84,9 +84,9 @@ class Node {
   }
 
   #takeConditions(): Conditions {
-    const isIdle = this.#idleMs > WINDOW_MS / 2;
+    const isBusy = this.#idleMs <= WINDOW_MS / 4;
     this.#idleMs = 0;
-    return { isIdle, hasAcceptQueue: false, hasLeader: this.hasLeader };
+    return { isBusy, hasAcceptQueue: false, hasLeader: this.hasLeader };
   }
 }
 
@@ -201,12 +201,16 @@ describe("load shedding refuses no request", () => {
     expect(node.overload.refused).toBe(0);
   });
 
-  it("once the node has found that slow disks, and not its queue, cause the timeouts", () => {
+  it.each([
+    { cause: "syncs of 400 ms", diskMs: 800, patient: 0.24, hasty: 0.03, timeoutMs: 250 },
+    { cause: "syncs of 250 ms", diskMs: 500, patient: 0.05, hasty: 0.6, timeoutMs: 250 },
+    { cause: "a round trip of 150 ms", diskMs: 300, patient: 0.24, hasty: 0.3, timeoutMs: 100 },
+    { cause: "closing at once", diskMs: 800, patient: 0.24, hasty: 0.24, timeoutMs: 0 },
+  ])("at a thread with CPU time to spare, if callers give up because of $cause", (row) => {
     const node = new Node();
-    node.diskMs = 600;
-    const callers = [{ load: 0.2, timeoutMs: 250 }, { load: 0.2 }];
-    node.run(5, ...callers);
-    expect(node.run(30, ...callers).map(({ refused }) => refused)).toEqual([0, 0]);
+    node.diskMs = row.diskMs;
+    node.run(30, { load: row.patient, timeoutMs: 10_000 }, { load: row.hasty, timeoutMs: row.timeoutMs });
+    expect(node.overload.refused).toBe(0);
   });
 });
 

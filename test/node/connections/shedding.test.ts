@@ -1,5 +1,6 @@
+import { performance } from "node:perf_hooks";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import type { Listener } from "../../../src/node/connections/index.ts";
+import { type Listener, Shedding } from "../../../src/node/connections/index.ts";
 import { WINDOW_MS } from "../../../src/node/connections/overload.ts";
 import { shedCallers } from "../../support/shedding.ts";
 
@@ -42,4 +43,31 @@ describe("the listener for shedding", () => {
     vi.advanceTimersByTime(5 * WINDOW_MS);
     expect(changes).toEqual([true, false]);
   });
+});
+
+it.each([
+  ["in no window after one late timer", [50, 0, 0, 50, 0], 0, "-----"],
+  ["from the second late timer on, even through a punctual one", [50, 50, 50, 0, 50], 0, "-BBBB"],
+  ["until its timers are punctual again", [50, 50, 50, 50, 50, 0, 0, 0], 0, "-BBBBBB-"],
+  ["in no window if it works for 60% of the time", [0, 0, 0], 0.6, "---"],
+  ["from the second window on if it works for 90% of the time", [0, 0, 0], 0.9, "-BB"],
+])("a thread counts as busy %s", (_, latenessMs, utilization, expected) => {
+  vi.useFakeTimers({ toFake: ["setTimeout"] });
+  let nowMs = 0;
+  const spies = [
+    vi.spyOn(performance, "now").mockImplementation(() => nowMs),
+    vi.spyOn(performance, "eventLoopUtilization").mockReturnValue({ idle: 0, active: 0, utilization }),
+  ];
+  onTestFinished(() => {
+    vi.useRealTimers();
+    for (const spy of spies) spy.mockRestore();
+  });
+  const shedding = new Shedding(() => true);
+  const endWindow = vi.spyOn(shedding.overload, "endWindow");
+  shedding.admit({ caller: "", kind: "usual", weight: 1 });
+  for (const lateMs of latenessMs) {
+    nowMs += WINDOW_MS + lateMs;
+    vi.advanceTimersByTime(WINDOW_MS);
+  }
+  expect(endWindow.mock.calls.map(([{ isBusy }]) => (isBusy ? "B" : "-")).join("")).toBe(expected);
 });

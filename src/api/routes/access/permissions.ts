@@ -7,6 +7,7 @@ export const readPermissions = route({
   method: "GET",
   path: "/v1/permissions",
   permission: "nothing",
+  shed: "never",
   id: "readPermissions",
   tag: "Access",
   summary: "Read the caller's permissions",

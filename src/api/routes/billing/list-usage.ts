@@ -130,6 +130,7 @@ export const listUsage = route({
   method: "GET",
   path: "/v1/usage",
   permission: "read",
+  shed: "never",
   id: "listUsage",
   tag: "Metering",
   summary: "List the usage of a policy's subjects",

@@ -105,6 +105,7 @@ export const recordUsage = writeRoute({
   path: "/v1/usage",
   bulk: true,
   permission: "count",
+  shed: "first",
   id: "recordUsage",
   tag: "Metering",
   summary: "Record usage",

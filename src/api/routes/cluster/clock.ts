@@ -23,6 +23,7 @@ export const resetClock = route({
   method: "POST",
   path: "/v1/cluster/clock/reset",
   permission: "operator",
+  shed: "never",
   id: "resetClock",
   tag: "Cluster",
   summary: "Set the cluster time back to the nodes' clocks",

@@ -22,6 +22,7 @@ export const watchCluster = route({
   method: "GET",
   path: "/v1/cluster/events",
   permission: "known",
+  shed: "never",
   id: "watchCluster",
   tag: "Cluster",
   summary: "Stream events about elections, snapshots, connections and faults",

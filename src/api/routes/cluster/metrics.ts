@@ -16,6 +16,7 @@ export const readMetrics = route({
   method: "GET",
   path: "/metrics",
   permission: "known",
+  shed: "never",
   id: "readMetrics",
   tag: "Health and metrics",
   summary: "Get Prometheus metrics",

@@ -26,6 +26,7 @@ export const carryOutOperation = route({
   method: "POST",
   path: "/v1/operations",
   permission: "count",
+  shed: "never",
   id: "carryOutOperation",
   tag: "Counting",
   summary: "Apply operations that another node forwards",

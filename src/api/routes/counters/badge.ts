@@ -35,6 +35,7 @@ export const hitBadge = route({
   method: "GET",
   path: "/hit/:key.svg",
   permission: "increment",
+  shed: "first",
   id: "hitBadge",
   tag: "Counting",
   summary: "Count a visit and show the count as an image",

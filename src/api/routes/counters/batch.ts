@@ -215,6 +215,7 @@ export const writeBatch = route({
   path: "/v1/batch",
   bulk: true,
   permission: "increment",
+  shed: "first",
   id: "writeBatch",
   tag: "Counting",
   summary: "Apply up to 1,000 operations atomically",

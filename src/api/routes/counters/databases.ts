@@ -17,6 +17,7 @@ export const enableDatabases = route({
   method: "PUT",
   path: "/v1/databases",
   permission: "operator",
+  shed: "never",
   id: "enableDatabases",
   tag: "Cluster",
   summary: "Enable the Redis databases 1 to 15",

@@ -112,6 +112,7 @@ export const incrementCounter = writeRoute({
   method: "POST",
   path: "/v1/counters/:key/increment",
   permission: "increment",
+  shed: "first",
   id: "incrementCounter",
   tag: "Counting",
   summary: "Increment or decrement a counter",

@@ -24,6 +24,7 @@ export const listHolds = route({
   method: "GET",
   path: "/v1/counters/:key/holds",
   permission: "read",
+  shed: "first",
   id: "listHolds",
   tag: "Reading",
   summary: "List a counter's holds",

@@ -43,6 +43,7 @@ export const listEvents = route({
   method: "GET",
   path: "/v1/counters/:key/events",
   permission: "read",
+  shed: "first",
   id: "listEvents",
   tag: "Reading",
   summary: "Read a counter's statement",

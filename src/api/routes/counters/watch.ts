@@ -34,6 +34,7 @@ export const watchCounters = route({
   method: "GET",
   path: "/v1/watch",
   permission: "read",
+  shed: "never",
   id: "watchCounters",
   tag: "Watching",
   summary: "Stream changes to counters",

@@ -131,6 +131,7 @@ async function changeGrant(
 const CHANGE = {
   path: `${PATH}/:grant`,
   permission: "customers",
+  shed: "never",
   param: GRANT,
   headers: IDEMPOTENT,
 } as const;
@@ -226,6 +227,7 @@ const listGrants = route({
   method: "GET",
   path: PATH,
   permission: "rules",
+  shed: "never",
   id: "listGrants",
   tag: "Metering",
   summary: "List the grants of a subject",

@@ -56,6 +56,7 @@ export const listNotices = route({
   method: "GET",
   path: "/v1/notices",
   permission: "rules",
+  shed: "never",
   id: "listNotices",
   tag: "Metering",
   summary: "List the notices about thresholds, and low or used-up credit",

@@ -30,6 +30,7 @@ export const gateRequest = route({
   method: "GET",
   path: "/v1/policies/:policy/gate",
   permission: "limit",
+  shed: "last",
   forwardAuth: true,
   id: "gateRequest",
   tag: "Limiting",

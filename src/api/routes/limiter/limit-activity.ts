@@ -28,6 +28,7 @@ export const readLimitActivity = route({
   method: "GET",
   path: "/v1/limit/activity",
   permission: "rules",
+  shed: "never",
   id: "readLimitActivity",
   tag: "Limiting",
   summary: "Read the call rates of policies, and the most refused subjects",

@@ -153,6 +153,7 @@ export const checkLimit = writeRoute({
   method: "POST",
   path: "/v1/limit",
   permission: "limit",
+  shed: "check",
   id: "checkLimit",
   tag: "Limiting",
   summary: "Check a rate limit or a quota, and count the call",

@@ -56,6 +56,7 @@ function page({
   return route({
     method: "GET",
     permission: "nothing",
+    shed: "never",
     tag: "Pages",
     description: "",
     help: false,

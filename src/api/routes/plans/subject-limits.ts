@@ -117,6 +117,7 @@ export const readSubjectLimits = route({
   method: "GET",
   path: "/v1/subjects/:subject",
   permission: "rules",
+  shed: "first",
   id: "readSubjectLimits",
   tag: "Limiting",
   summary: "Read a subject's plan, and its limit and usage in each policy",
