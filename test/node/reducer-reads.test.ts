@@ -342,10 +342,11 @@ describe("a read of named counters", () => {
     expect(leader.machine).toHaveLength(2);
   });
 
-  it("counts each key towards the limit on pending reads", () => {
+  it("counts as one pending read for every ten keys", () => {
     const { cluster, leader } = led(1, { node: { pendingReadsMax: 6 } });
     leader.holdMachine = true;
-    const ids = [select, select, select].map((query) => cluster.read(leader, query, "stale"));
+    const large = { ...select, keys: Array.from({ length: 30 }, (_, at) => `k${at}`) };
+    const ids = [large, large, large].map((query) => cluster.read(leader, query, "stale"));
     cluster.act(leader);
     expect(ids.map((id) => leader.answer(id))).toMatchObject([undefined, undefined, { code: "OVERLOADED" }]);
   });

@@ -314,9 +314,9 @@ function totalWeight(reads: readonly WaitingRead[]): number {
   return reads.reduce((sum, { query }) => sum + weigh(query), 0);
 }
 
-/** Each named counter counts as a read, so that the limit on pending reads also limits the apply thread's work. */
+/** Ten named counters count as one read. At the default limit, 200 queries of 1,000 counters each may thus wait for the apply thread. */
 function weigh(query: Query): number {
-  return query.kind === "select" ? Math.max(1, query.keys.length) : requestCount(query);
+  return query.kind === "select" ? Math.max(1, Math.ceil(query.keys.length / 10)) : requestCount(query);
 }
 
 /** Returns the number of client requests that were combined into a query. */
