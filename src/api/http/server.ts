@@ -206,7 +206,7 @@ const ADMITTED: WeakMap<Socket, Admission> = new WeakMap();
 function routeTo(api: Api, { tls, connections, access }: ServeOptions, shedding: Shedding): RequestListener {
   // `handle` never rejects: errors become responses, either in the application or in `adapterErrorResponse`.
   const handle = getRequestListener(api.fetch, { hostname: "localhost", errorHandler: adapterErrorResponse });
-  const slices = new Slices(undefined, () => shedding.favorsAccepts);
+  const slices = new Slices();
   const { overload } = shedding;
   const shed = (incoming: IncomingMessage, outgoing: ServerResponse, rule: ShedRule): void =>
     void (refuseOverload(overload, incoming, outgoing, rule) || handle(incoming, outgoing));

@@ -104,7 +104,6 @@ export class Overload {
   /** The longest that one of those callers has waited. */
   #timeoutMs = 0;
   #targetMs = 0;
-  #wantsConnections = false;
   #acceptQueue: number = ACCEPT_QUEUE.min;
   #handshakesMax = HANDSHAKES_MIN;
 
@@ -119,11 +118,6 @@ export class Overload {
 
   get isActive(): boolean {
     return this.#pending > 0 || this.#window.finished > 0 || this.isShedding || this.hasQueue;
-  }
-
-  /** Whether the node has time for more callers. */
-  get wantsConnections(): boolean {
-    return this.#wantsConnections || !this.isShedding;
   }
 
   /** How many connections should wait to be accepted while the node sheds. */
@@ -230,8 +224,7 @@ export class Overload {
     else if (pendingMax >= this.#limit) this.#limit *= waitMs <= this.#targetMs ? GROWTH.fast : GROWTH.slow;
     // If requests have been slow for a while and none was refused, their callers are patient, and more of them may connect.
     const isTolerated = waitMs <= TOLERANCE * this.#targetMs || this.#calmWindows >= 2 * CALM_WINDOWS;
-    this.#wantsConnections = isTolerated && refused <= finished / 2;
-    const factor = this.#wantsConnections ? GROWTH.fast : LOWERED_SHARE;
+    const factor = isTolerated && refused <= finished / 2 ? GROWTH.fast : LOWERED_SHARE;
     this.#acceptQueue = Math.min(ACCEPT_QUEUE.max, Math.max(ACCEPT_QUEUE.min, factor * this.#acceptQueue));
     this.#handshakesMax = HANDSHAKES_MIN + factor * Math.min(handshakes, this.#handshakesMax);
   }
@@ -269,7 +262,6 @@ export class Overload {
     this.#limit = Math.max(LIMIT_MIN, limit);
     this.#handshakesMax = HANDSHAKES_MIN;
     this.#acceptQueue = ACCEPT_QUEUE.min;
-    this.#wantsConnections = false;
     this.#timeoutMs = 0;
     this.#loweredMs = nowMs;
     this.#calmWindows = 0;

@@ -13,8 +13,6 @@ const NOTHING = Buffer.alloc(0);
  * happen by chance, so each such window raises a score, each other one lowers it, and the thread is busy from `scoreMin` on.
  */
 const BUSY = { utilizationMin: 0.75, lateMsMin: 20, scoreMin: 2, scoreMax: 4 } as const;
-/** While the node does not shed, requests yield to new connections only once the accept queue has stood for this many ms. */
-const FAVORED_QUEUE_MS = 50;
 /** The callers in an accept queue that has stood for this many windows have left, or soon will. A pause is only one window. */
 const STALE_WINDOWS = 2;
 
@@ -37,12 +35,6 @@ export class Shedding {
 
   add(listener: Listener): void {
     this.#listeners.push(listener);
-  }
-
-  /** Whether waiting connections should get more turns of the event loop, so that their callers get a response before they give up. */
-  get favorsAccepts(): boolean {
-    const afterMs = this.overload.isShedding ? 0 : FAVORED_QUEUE_MS;
-    return this.overload.wantsConnections && this.#listeners.some(({ queueMs = -1 }) => queueMs >= afterMs);
   }
 
   /** See {@link Overload.admit}. */

@@ -40,16 +40,3 @@ it("a request handler that arrives after the time slice is used up runs after th
   slices.run(() => ran.push(["at once", 0]));
   expect(ran.at(-1)?.[0]).toBe("at once");
 });
-
-it("delays a handler for one time slice while connections wait to be accepted", async () => {
-  let nowMs = 0;
-  let hasRun = false;
-  new Slices(
-    () => nowMs,
-    () => true,
-  ).run(() => {
-    hasRun = true;
-  });
-  for (; !hasRun; nowMs++) await new Promise((resolve) => setImmediate(resolve));
-  expect(nowMs).toBe(6);
-});

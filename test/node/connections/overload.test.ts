@@ -218,10 +218,10 @@ describe("a node that sheds load", () => {
   it("shrinks its TCP accept queue to 1 under overload, and enlarges it when the load drops, even before shedding ends", () => {
     const node = new Node();
     node.run(10, { load: 4 });
-    expect([node.overload.acceptQueue, node.overload.wantsConnections]).toEqual([1, false]);
+    expect(node.overload.acceptQueue).toBe(1);
     node.run(2, { load: 0.25 });
     expect(node.overload.acceptQueue).toBeGreaterThan(1);
-    expect([node.overload.isShedding, node.overload.wantsConnections]).toEqual([true, true]);
+    expect(node.overload.isShedding).toBe(true);
   });
 
   it("admits at most 5 TLS handshakes per interval while it refuses requests, and all handshakes again after the load drops", () => {
