@@ -229,6 +229,7 @@ export class ClusterChanges {
 
   sent(messages: readonly Message[]): void {
     this.#transfers.sent(messages);
+    if (this.#raft.leader !== undefined) this.successor = undefined;
     for (const { kind, to } of messages)
       if (kind === "timeoutNow" && memberOf(this.#raft.configuration, this.#self) === undefined)
         this.successor = memberOf(this.#raft.configuration, to);
