@@ -60,6 +60,9 @@ const HTTP_LINE = /^(?:post|host:)$/i;
  */
 const CHANGES_IDENTITY = /^(?:auth|hello|reset)$/i;
 
+/** Many libraries send these together when they connect, even if they never pipeline afterwards. */
+const HANDSHAKE = /^(?:auth|client|hello|select)$/i;
+
 export interface ConnectionParts {
   readonly session: Session;
   readonly runner: Runner;
@@ -106,6 +109,8 @@ export class Connection {
    * later command of this client may be the rest of one.
    */
   #isPipelining = false;
+  /** Whether the client has sent only handshake commands so far. */
+  #isGreeting = true;
   /** Resolves when all queued commands have been answered. */
   #drained: Promise<void> | undefined;
   /** Whether no more bytes are accepted. Requests that were received are still answered. */
@@ -297,6 +302,7 @@ export class Connection {
       else if (HTTP_LINE.test(request[0] ?? "")) this.#socket.destroy();
       else {
         this.#isPipelining ||= this.#parser.bufferedBytes > 0;
+        this.#isGreeting &&= HANDSHAKE.test(request[0] ?? "");
         return request;
       }
     } catch (failure) {
@@ -392,6 +398,7 @@ export class Connection {
       this.#fail(failure);
     }
     this.#finishAdmission();
+    if (this.#isGreeting && this.#parser.bufferedBytes === 0) this.#isPipelining = false;
     this.#refused = 0;
     this.#replyBytes = 0;
     this.#receivedBytes = 0;
@@ -520,14 +527,14 @@ export class Connection {
 
 function findPriority(plan: OperationPlan | ScriptPlan): Work["kind"] {
   // The scripts of rate limiters are their checks.
-  if (plan.kind === "script") return "check";
+  if (plan.kind === "script") return "last";
   // A refused EXPIRE would leave the counter of a rate limiter without a TTL, and block its subject permanently.
   if (plan.operations.every(({ kind }) => kind === "expire")) return "required";
   // DECR and DEL often return a slot or a lock that an admitted command has taken.
   const isRelease = plan.operations.every(
     (one) => one.kind === "delete" || (one.kind === "add" && one.by < 0n),
   );
-  return isRelease ? "check" : "usual";
+  return isRelease ? "last" : "usual";
 }
 
 /** How much a command counts towards `WAITING_MAX`: once for each of its operations. */

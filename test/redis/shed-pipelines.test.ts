@@ -117,6 +117,8 @@ describe("a Redis connection to an overloaded node", () => {
       fc.array(command, { minLength: 2, maxLength: 8 }),
       fc.array(turns, { minLength: 1, maxLength: 4 }),
       async (commands, delays) => {
+        // A pipelined handshake is no pipeline, which shed.test.ts covers.
+        fc.pre(!/^(?:HELLO|SELECT)/.test(commands[0]?.words ?? ""));
         const { replies, answered } = await run(commands, delays);
         expect(replies).not.toContain("");
         seen.shed += replies.filter(isShed).length;

@@ -52,6 +52,15 @@ describe("the Redis port of an overloaded node", () => {
     expect(admit).toHaveBeenCalledOnce();
   });
 
+  it("refuses a single command of a connection that has pipelined only its handshake, but not one that is part of that pipeline", async () => {
+    const port = await serveOverloaded();
+    const client = new RedisConnection(port);
+    client.send(["CLIENT", "SETNAME", "a"], ["CLIENT", "SETINFO", "LIB-NAME", "b"]);
+    expect([await client.reply(), await client.reply()]).toEqual(["+OK\r\n", "+OK\r\n"]);
+    expect(await client.ask("INCR", "a")).toMatch(/^-OVERLOADED /);
+    expect(await exchange(port, "HELLO 2\r\nINCR a\r\n")).toMatch(/\r\n:1\r\n$/);
+  });
+
   it("does not refuse a single command from a connection that has just sent a pipeline, as it may be the pipeline's last command", async () => {
     const client = new RedisConnection(await serveOverloaded());
     client.send(["INCR", "a"], ["INCR", "a"]);

@@ -14,7 +14,7 @@ import { ProblemError, problemText } from "./problem.ts";
 /**
  * When an overloaded node refuses the requests of a route.
  *
- * - `never`: what operators need during an overload, such as the status and the settings, and streams.
+ * - `never`: streams, and the rare requests of operators and jobs, such as the status, the settings and exports.
  * - `first`: the writes and reads that applications send in numbers. They get 503.
  * - `last`: requests that finish admitted work, such as the release of a hold, and the checks of gateways. They get 503.
  * - `check`: limit checks, and the sessions that they need. They are shed last, and get 429.
@@ -31,7 +31,7 @@ export interface ShedRule {
 
 const DETAIL = "This node has more requests than it can serve in time. Nothing was applied; retry later.";
 
-/** Released middleware takes a 503 for an outage, and then serves even the subjects that it knows to be blocked. */
+/** Middleware up to 0.7.0 takes a 503 for an outage, and then serves even the subjects that it knows to be blocked. */
 const CHECK_REFUSAL = new ProblemError("TOO_MANY_REQUESTS", DETAIL);
 /** A gateway's check gets this too, because a gateway takes every status below 500 for a decision about its end user. */
 const REFUSAL = new ProblemError("OVERLOADED", DETAIL);
@@ -53,11 +53,11 @@ export function admit(
   const bytes = Math.min(BODY_BYTES_MAX, Number(incoming.headers["content-length"] ?? 0));
   // A large list waits in the bulk queue, which has limits of its own.
   if (shed === "never" || (bulk === true && bytes >= BULK_BYTES_MIN)) return "exempt";
-  // Callers have shares only while the node sheds. A queue stands before that, so ordinary requests can skip the token's lookup.
+  // The caller's name matters only while the node sheds, or just before. Otherwise the lookup of its token is skipped.
   const caller = overload.hasQueue || overload.isShedding ? nameCaller(access, incoming) : "";
   const needsPriority = shed === "eachCall" && !overload.hasRoom({ caller, kind: "usual" });
   const weight = Math.max(1, weighText(bytes));
-  const admission = shedding.admit({ caller, kind: shed === "first" ? "usual" : "check", weight });
+  const admission = shedding.admit({ caller, kind: shed === "first" ? "usual" : "last", weight });
   // The node has room only for requests that are shed last, and only the body tells whether `/v1/calls` is one.
   if (admission !== undefined && needsPriority)
     DEFERRED_CALLS.set(incoming, (hasPriority) => {
@@ -85,7 +85,7 @@ export function refuse(
 ): boolean {
   const usual = shed === "check" || shed === "eachCall" ? CHECK_REFUSAL : REFUSAL;
   const refusal = detail === undefined ? usual : new ProblemError(usual.code, detail);
-  // If `/v1/calls` failed as a whole, a released client would stop sharing requests, and so add to the load.
+  // If `/v1/calls` failed as a whole, a client up to 0.7.0 would stop sharing requests, and so add to the load.
   if (shed === "eachCall") {
     DEFERRED_CALLS.set(incoming, () => refusal);
     return false;
@@ -108,7 +108,7 @@ export function refuse(
 }
 
 /**
- * Like {@link refuse}, but may close the connection. That of `/v1/calls` stays open: clients limit their shared requests
+ * Like {@link refuse}, but may close the connection. A connection that sends `/v1/calls` stays open: clients limit their shared requests
  * themselves, and would take a failed reconnection for an outage.
  */
 export function refuseOverload(

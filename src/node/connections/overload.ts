@@ -39,16 +39,16 @@ const HANDSHAKES_MIN = 2;
 const CALM_WINDOWS = 4;
 /**
  * The limit of each kind of request, as a factor. A middleware without a result may serve its request unchecked, and a refused release
- * leaves a slot taken, so both have the kind `check`, which is shed last. A `required` request is never refused, but counts as load.
+ * leaves a slot taken, so both are shed last. A `required` request is never refused, but counts as load.
  */
 const LIMIT_FACTORS: Readonly<Record<Work["kind"], number>> = {
   usual: 1,
-  check: 2,
+  last: 2,
   required: Number.POSITIVE_INFINITY,
 };
 /** A refusal costs about half a response, so each response pays for one refusal. A burst may use what this many responses have saved. */
 const SAVED_REFUSALS_MAX = 256;
-/** Beyond that, one in this many refusals closes its connection. */
+/** Once the savings are used up, refusals take the time of responses. One in this many then closes its connection. */
 const REFUSALS_PER_CLOSE = 16;
 
 /** The state of the thread at the end of a window. */
@@ -63,7 +63,7 @@ export interface Conditions {
 
 export interface Work {
   readonly caller: string;
-  readonly kind: "usual" | "check" | "required";
+  readonly kind: "usual" | "last" | "required";
   /** How many increments or checks the request is worth; at least 1. The limit counts this weight. */
   readonly weight: number;
 }

@@ -103,7 +103,7 @@ export class Shedding {
     });
   }
 
-  /** The caller of a connection's first request may have given up in the accept queue. That starts shedding, but a lower limit would not help. */
+  /** A new connection's caller may have given up in the accept queue. Such callers can start the shedding, but do not lower its limit. */
   #showsTimeout(socket: Socket): boolean {
     return !this.overload.isShedding || socket.bytesWritten > 0 || !this.#hasAcceptQueue;
   }

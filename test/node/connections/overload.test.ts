@@ -115,14 +115,14 @@ describe("an overloaded node whose clients time out", () => {
   it("refuses no rate-limit check while other requests cause the overload", () => {
     const node = new Node();
     node.run(10, { load: 2 });
-    const [, checks] = node.run(20, { load: 2 }, { load: 0.3, kind: "check" });
+    const [, checks] = node.run(20, { load: 2 }, { load: 0.3, kind: "last" });
     expect(checks?.refused).toBe(0);
   });
 
   it("serves under 25% of a flooding tenant's requests in time, and refuses no request of a quiet tenant", () => {
     const node = new Node();
-    node.run(10, { load: 4, kind: "check" });
-    const [flood, quiet] = node.run(20, { load: 4, kind: "check" }, { load: 0.1, caller: "quiet" });
+    node.run(10, { load: 4, kind: "last" });
+    const [flood, quiet] = node.run(20, { load: 4, kind: "last" }, { load: 0.1, caller: "quiet" });
     expect(flood?.inTime).toBeLessThan(0.25);
     expect(quiet?.inTime).toBeGreaterThan(0.85);
     expect(quiet?.refused).toBe(0);
