@@ -45,7 +45,7 @@ const LIBRARIES = [
 
 const PYTHON_TOOLS =
   "-c conda-forge httpx fastapi-core uvicorn websockets gunicorn flask django pytest hatchling python-build pip " +
-  "gevent freezegun djangorestframework django-ninja flask-cors django-cors-headers";
+  "gevent freezegun djangorestframework django-ninja flask-cors django-cors-headers requests";
 /** A new release of a linter must not fail an unchanged commit. */
 const PYTHON_LINTERS = "mypy=1.20 ruff=0.16";
 

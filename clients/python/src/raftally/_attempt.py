@@ -11,7 +11,6 @@ import anyio
 import httpx
 
 from ._clock import call_later
-from ._inherited import own_streams
 from ._network import Deadline, current_deadline, limit_stream, limit_timeout
 from ._retries import Reply, Send
 from ._transports import Connections, add_stream
@@ -56,11 +55,9 @@ class Progress:
             stream = info["return_value"]
             if not is_async:
                 limit_stream(stream)
-            if self._connections is None:
-                own_streams.add(stream)
-            elif is_async:
+            if self._connections and is_async:
                 self._connections.add_async_stream(stream)
-            else:
+            elif self._connections:
                 add_stream(stream)
         elif event.endswith(CONNECTING):
             self._is_connecting = not self._is_sent

@@ -7,7 +7,7 @@ import ssl
 import time
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, closing, nullcontext
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, closing
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any, ParamSpec, TypeVar, cast
@@ -24,7 +24,7 @@ from ._network import install_backend
 from ._operations import AsyncOperations, BlockingOperations, Operations
 from ._reservation import AsyncReservation, Reservation
 from ._retries import Caller, Reply, Send, Steps
-from ._transports import Owner, WatchedTransport, find_connections, find_owner
+from ._transports import Owner, find_connections, find_owner
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -85,8 +85,6 @@ class Client(BaseClient, BlockingOperations):
         if transport is None:
             transport = httpx.HTTPTransport(settings["verify"], limits=settings["limits"], trust_env=False)
         install_backend(transport)
-        if self._connections:
-            transport = WatchedTransport(transport, self._connections)
         self._http = httpx.Client(**{**settings, "transport": transport})
         self._settings, self._pid = settings, os.getpid()
 
@@ -140,9 +138,11 @@ class Client(BaseClient, BlockingOperations):
 
     def _send(self, step: Send) -> Reply:
         http = self._find_http()
+        if self._connections:
+            self._connections.check_process()
         reply = Attempt(http, step, self._connections).send(http)
         if self._connections:
-            self._connections.add_reply(reply)
+            self._connections.add_reply(reply, is_blocking=True)
         return reply
 
 
@@ -231,6 +231,7 @@ class AsyncClient(BaseClient, AsyncOperations):
 
     async def _send(self, step: Send) -> Reply:
         if self._connections:
+            self._connections.check_process()
             self._connections.check_loop()
         pool, timeout = self._find_pool(), step.timeout
         room = pool.room[step.node_url]
@@ -250,9 +251,10 @@ class AsyncClient(BaseClient, AsyncOperations):
             await room.acquire()
         http = pool.idle.pop() if pool.idle else httpx.AsyncClient(**self._settings)
         try:
-            attempt = Attempt(http, replace(step, timeout=timeout), self._connections)
-            with self._connections.watch(is_blocking=False) if self._connections else nullcontext():
-                return await attempt.send_async(http)
+            reply = await Attempt(http, replace(step, timeout=timeout), self._connections).send_async(http)
+            if self._connections:
+                self._connections.add_reply(reply, is_blocking=False)
+            return reply
         finally:
             pool.idle.append(http)
             room.release()

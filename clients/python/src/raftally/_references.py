@@ -1,24 +1,40 @@
-"""Finds the sockets and pipes that a transport can reach through Python objects."""
+"""Finds a transport's connections of `http.client`, on which urllib3 and requests are built."""
 
-import _socket
 import gc
-import io
 import logging
-import stat
 from collections import deque
+from collections.abc import Iterable
+from contextlib import suppress
 from http.client import HTTPConnection
 from itertools import islice
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
+from urllib.parse import urlsplit
+from urllib.request import getproxies_environment
 
-from ._descriptors import system
-
-# The socket of a `requests.Session` behind a proxy is 21 references away from the session.
+PROXY_SCHEMES = ("http", "https", "all")
+# A connection of a `requests.Session` behind a proxy is about 20 references away from the session.
 REFERENCES_DEPTH_MAX = 32
 # A transport may refer to its whole application. Searching more objects would delay a child's first call.
 OBJECTS_MAX = 20_000
 CONTAINER_ITEMS_MAX = 1000
 CONTAINERS: tuple[Any, ...] = (dict, list, set, frozenset, tuple, deque)
+
+
+def close_http_connections(objects: Iterable[Any], node_urls: Iterable[str]) -> None:
+    """Closes the connections to a node or a proxy. They reconnect at their next request."""
+    # On macOS, `getproxies` can crash a forked process.
+    proxies = [url for scheme, url in getproxies_environment().items() if scheme in PROXY_SCHEMES]
+    addresses = set()
+    for url in [*node_urls, *proxies]:
+        # A proxy variable may be malformed, or lack its scheme.
+        with suppress(ValueError):
+            parts = urlsplit(url if "://" in url else f"http://{url}")
+            addresses.add((parts.hostname, parts.port or (443 if parts.scheme == "https" else 80)))
+    for item in objects:
+        is_connected = issubclass(type(item), HTTPConnection) and getattr(item, "sock", None)
+        if is_connected and (item.host.lower(), item.port) in addresses:
+            item.close()
 
 
 def list_reachable(transport: object, ignored: type) -> list[Any]:
@@ -30,19 +46,6 @@ def list_reachable(transport: object, ignored: type) -> list[Any]:
         referents = (referent for item in level.values() for referent in list_referents(item, ignored))
         roots = list(islice(referents, max(0, OBJECTS_MAX - len(seen))))
     return list(seen.values())
-
-
-def list_held_descriptors(objects: list[Any]) -> set[int]:
-    """Returns the connected sockets, and the pipes other than the standard streams."""
-    return {descriptor for descriptor in map(find_descriptor, objects) if descriptor is not None}
-
-
-def close_http_connections(objects: list[Any], descriptors: set[int]) -> None:
-    """Unlike a pool, `http.client` reconnects only after its own `close`."""
-    for item in objects:
-        socket = getattr(item, "sock", None) if issubclass(type(item), HTTPConnection) else None
-        if socket and socket.fileno() in descriptors:
-            item.close()
 
 
 def list_referents(item: Any, ignored: type) -> list[Any]:
@@ -63,19 +66,3 @@ def list_referents(item: Any, ignored: type) -> list[Any]:
 def list_names(code: CodeType) -> list[str]:
     nested = [constant for constant in code.co_consts if isinstance(constant, CodeType)]
     return [*code.co_names, *(name for inner in nested for name in list_names(inner))]
-
-
-def find_descriptor(item: Any) -> int | None:
-    kind = type(item)
-    is_pipe = kind.__name__ == "Connection" and kind.__module__ == "multiprocessing.connection"
-    if not is_pipe and not issubclass(kind, (_socket.socket, io.FileIO)):
-        return None
-    try:
-        descriptor: int = item.fileno()
-        mode = system.fstat(descriptor).st_mode
-        if issubclass(kind, _socket.socket):
-            item.getpeername()
-    except (OSError, ValueError):
-        return None
-    is_standard = descriptor <= 2 and kind is io.FileIO
-    return descriptor if not is_standard and (stat.S_ISSOCK(mode) or stat.S_ISFIFO(mode)) else None

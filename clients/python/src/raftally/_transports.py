@@ -1,31 +1,37 @@
 """Keeps the connections of a user's transport to the process and the event loop that opened them."""
 
 import asyncio
+import logging
 import os
 import threading
 from collections.abc import Iterable
-from contextlib import AbstractContextManager, nullcontext
-from functools import cache
 from typing import Any
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakSet
 
+import httpcore
 import httpx
 
-from ._descriptors import system
-from ._hidden import HiddenConnections
-from ._inherited import watch_forks
-from ._references import list_reachable
+from ._references import close_http_connections, list_reachable
 from ._retries import Reply
+
+log = logging.getLogger("raftally")
 
 Owner = tuple[int, asyncio.AbstractEventLoop]
 
 FOREIGN_LOOP = (
-    "the transport has connections of another event loop or process; "
+    "the transport has connections of another event loop; "
     "create a transport for each loop, or await aclose() before a loop ends"
+)
+USED_BEFORE_FORK = (
+    "the transport %s was used before a fork; if it keeps connections, create it in each process, "
+    "because a call could get another process's result"
 )
 
 # The blocking connections that httpx has revealed, with their inodes, by process. Transports can share them.
 _streams: dict[int, WeakKeyDictionary[Any, int | None]] = {}
+_async_streams: WeakSet[Any] = WeakSet()
+# This process and its ancestors, if they have had a client with a transport.
+_pids: set[int] = set()
 # By process, because a fork copies a held lock.
 _locks: dict[int, threading.Lock] = {}
 
@@ -36,7 +42,7 @@ def find_owner() -> Owner:
 
 def find_inode(stream: Any) -> int | None:
     try:
-        return int(system.fstat(stream.get_extra_info("socket").fileno()).st_ino)
+        return os.fstat(stream.get_extra_info("socket").fileno()).st_ino
     except (OSError, AttributeError, TypeError):
         return None
 
@@ -57,53 +63,74 @@ def close_inherited_streams() -> None:
             stream.close()
 
 
+def confine_to_process(stream: Any) -> None:
+    """A child cannot close an asynchronous connection, because it shares its parent's selector."""
+    if stream in _async_streams:
+        return
+    _async_streams.add(stream)
+    pid, get_info, write, close = os.getpid(), stream.get_extra_info, stream.write, stream.aclose
+
+    def get_extra_info(name: str) -> Any:
+        # httpcore discards an idle HTTP/1.1 connection that is readable.
+        return True if name == "is_readable" and os.getpid() != pid else get_info(name)
+
+    async def write_if_owned(*args: Any, **kwargs: Any) -> None:
+        # httpcore discards an HTTP/2 connection only after an error.
+        if os.getpid() != pid:
+            raise httpcore.ConnectError("the connection belongs to another process")
+        await write(*args, **kwargs)
+
+    async def close_if_owned() -> None:
+        if os.getpid() == pid:
+            await close()
+
+    stream.get_extra_info, stream.write, stream.aclose = get_extra_info, write_if_owned, close_if_owned
+
+
 class Connections:
     def __init__(self, transport: object) -> None:
-        watch_forks()
+        _pids.add(os.getpid())
         self._transport = transport
         self._is_mock = isinstance(transport, httpx.MockTransport)
         self._is_local = isinstance(transport, httpx.WSGITransport | httpx.ASGITransport)
         send = getattr(type(transport), "handle_async_request", None)
         self._has_one_pool = send is httpx.AsyncHTTPTransport.handle_async_request
         self._sockets: dict[Any, Owner] = {}
-        self._is_revealing = type(transport) is httpx.HTTPTransport
-        self._hidden = HiddenConnections()
+        self._node_urls: set[str] = set()
         # The process that has made the latest attempt.
         self._pid: int | None = None
         # A blocking transport, other than a mock, has returned a response without its connection.
         self._is_opaque = False
 
     def add_nodes(self, urls: Iterable[str]) -> None:
-        self._hidden.node_urls.update(urls)
+        self._node_urls.update(urls)
 
-    def watch(self, *, is_blocking: bool) -> AbstractContextManager[None]:
-        """Closes or refuses inherited connections, and records those that the block may have used."""
-        if self._is_local:
-            return nullcontext()
-        if self._pid != os.getpid():
-            with _locks.setdefault(os.getpid(), threading.Lock()):
-                if self._pid != os.getpid():
-                    self._drop_inherited()
-                    self._pid = os.getpid()
-        may_be_opaque = is_blocking and not self._is_mock and not self._is_revealing
-        return self._hidden.watch(can_measure=may_be_opaque or (is_blocking and self._is_opaque))
+    def check_process(self) -> None:
+        """Closes inherited connections before the transport's first attempt in a child."""
+        if self._is_local or self._pid == os.getpid():
+            return
+        with _locks.setdefault(os.getpid(), threading.Lock()):
+            if self._pid == os.getpid():
+                return
+            # A transport that a child has created can wrap an inherited pool.
+            if _pids - {os.getpid()}:
+                close_inherited_streams()
+                close_http_connections(list_reachable(self._transport, ignored=Connections), self._node_urls)
+            is_suspect, self._pid = self._is_opaque, os.getpid()
+        if is_suspect:
+            log.warning(USED_BEFORE_FORK, type(self._transport).__name__)
 
-    def _drop_inherited(self) -> None:
-        list_objects = cache(lambda: list_reachable(self._transport, ignored=Connections))
-        if self._is_opaque and self._hidden.may_exist(list_objects):
-            raise RuntimeError("the transport was used before a fork; create one in each process")
-        close_inherited_streams()
-        self._hidden.disconnect_inherited(list_objects)
-
-    def add_reply(self, reply: Reply) -> None:
-        """Takes the result of a blocking attempt."""
-        if not isinstance(reply, httpx.Response) or self._is_local:
+    def add_reply(self, reply: Reply, *, is_blocking: bool) -> None:
+        """A wrapper that rebuilds the request drops the trace, but the response still has the connection."""
+        if not isinstance(reply, httpx.Response):
             return
         stream = reply.extensions.get("network_stream")
-        if stream and not hasattr(stream, "aclose"):
-            self._is_revealing = True
+        if isinstance(stream, httpcore.NetworkStream):
             add_stream(stream)
-        elif not self._is_mock:
+            return
+        if isinstance(stream, httpcore.AsyncNetworkStream):
+            confine_to_process(stream)
+        if is_blocking and not self._is_mock:
             self._is_opaque = True
 
     def add_async_stream(self, stream: Any) -> None:
@@ -123,28 +150,15 @@ class Connections:
                 await close()
 
         stream.write, stream.aclose = write_if_owned, close_if_owned
+        confine_to_process(stream)
 
     def check_loop(self) -> None:
         current = find_owner()
         for socket, owner in self._sockets.copy().items():
-            if socket.fileno() < 0:
+            if socket.fileno() < 0 or owner[0] != os.getpid():
                 self._sockets.pop(socket, None)
             elif owner != current:
                 raise RuntimeError(FOREIGN_LOOP)
-
-
-class WatchedTransport(httpx.BaseTransport):
-    """Watches only the transport's own work, because the log line of httpx would count as traffic."""
-
-    def __init__(self, transport: httpx.BaseTransport, connections: Connections) -> None:
-        self._transport, self._connections = transport, connections
-
-    def handle_request(self, request: httpx.Request) -> httpx.Response:
-        with self._connections.watch(is_blocking=True):
-            return self._transport.handle_request(request)
-
-    def close(self) -> None:
-        self._transport.close()
 
 
 def find_connections(transport: object, node_urls: Iterable[str]) -> Connections | None:
