@@ -173,6 +173,72 @@ it("the middleware serves requests again after a long outage, although one limit
   expect(await run("a", 1)).toEqual({ 200: 1 });
 });
 
+it("lets no request wait during an outage if a short stall makes each probe repeat", async () => {
+  const { cluster, run } = start(100n, { fail: "closed" });
+  cluster.latencyMs = Infinity;
+  for (let round = 0; round < 3; round++) await run("a", 1, 250);
+  const limit = vi.spyOn(cluster, "limit");
+  for (let round = 0; round < 40; round++) {
+    const served = run("a", 1, 0);
+    await vi.advanceTimersByTimeAsync(1);
+    stalledMs += 100;
+    await vi.advanceTimersByTimeAsync(700);
+    await served;
+  }
+  expect(new Set(limit.mock.calls.map(([, { dryRun }]) => dryRun))).toEqual(new Set([true]));
+});
+
+describe("the open circuit breaker, whose probes time out while the event loop stands still,", () => {
+  /** Only probes fail afterwards. `serveAfter` lets `ms` pass without running timers, and then sends a request. */
+  async function open(options: Partial<RateLimitOptions<[string], unknown>> = {}) {
+    const { cluster, run } = start(100n, { fail: "closed", ...options });
+    cluster.latencyMs = Infinity;
+    for (let round = 0; round < 3; round++) await run("a", 1, options.timeoutMs ?? 250);
+    const probes: (() => void)[] = [];
+    const checks = vi.fn(() => cluster.count("a", 1n));
+    cluster.limit = async (_, { dryRun, timeoutMs = 0 }) => {
+      if (!dryRun) return checks();
+      const deadline = performance.now() + timeoutMs;
+      while (performance.now() < deadline) await new Promise<void>((wake) => probes.push(wake));
+      throw new Unavailable("UNREACHABLE", "timeout", []);
+    };
+    const serveAfter = async (ms: number): Promise<Record<number, number>> => {
+      stalledMs += ms;
+      for (const wake of probes.splice(0)) wake();
+      await vi.advanceTimersByTimeAsync(0);
+      return run("a", 1, 0);
+    };
+    await serveAfter(options.pauseMs ?? 1_000);
+    return { checks, serveAfter };
+  }
+
+  it.each([
+    [300, 1_000],
+    [1_300, 1_000],
+    [3_000, 1_000],
+    [60_000, 1_000],
+    [700, 5_000],
+    [3_000, 5_000],
+    [6_000, 5_000],
+  ])(
+    "closes within six pauses in a process that is frozen for %i ms between requests, with a pause of %i ms",
+    async (frozenMs, pauseMs) => {
+      const { serveAfter } = await open({ pauseMs });
+      for (let ms = frozenMs; ms < 5 * pauseMs; ms += frozenMs) await serveAfter(frozenMs);
+      for (let round = 0; round < 12; round++) expect(await serveAfter(frozenMs)).toEqual({ 200: 1 });
+    },
+  );
+
+  it.each([{}, { timeoutMs: 2_000, pauseMs: 200 }])(
+    "lets no request of a busy route wait for a check, with the options %j",
+    async (options) => {
+      const { checks, serveAfter } = await open(options);
+      for (let round = 0; round < 300; round++) expect(await serveAfter(100)).toEqual({ 503: 1 });
+      expect(checks).not.toHaveBeenCalled();
+    },
+  );
+});
+
 it("a circuit breaker that one limiter opened also skips the checks of the client's other limiters, except those with a different timeout", async () => {
   const { cluster, run } = start(0n);
   cluster.latencyMs = 300;

@@ -4,6 +4,7 @@ import asyncio
 import socket
 import subprocess
 import sys
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 import httpx
@@ -12,13 +13,21 @@ from faults import Network, until
 from test_middleware import Site
 from test_wsgi import get, limit
 
-from raftally import AsyncClient, Client
+from raftally import AsyncClient, Client, Unavailable
 
 pytestmark = pytest.mark.anyio
 
 
 class Clock:
-    now = 1000.0
+    def __init__(self) -> None:
+        self.now, self.moved = 1000.0, asyncio.Event()
+
+    async def advance(self, seconds: float) -> None:
+        """The tasks that wait for `moved` run only afterwards, as after a freeze."""
+        self.now += seconds
+        self.moved.set()
+        self.moved.clear()
+        await asyncio.sleep(0)
 
 
 @pytest.fixture
@@ -93,6 +102,76 @@ async def test_the_first_request_long_after_an_outage_is_checked(
     site = await open_breaker(aclient, network, name)
     clock.now += 501
     assert (await site.get(name)).status_code == 200
+
+
+async def open_breaker_with_silent_probes(
+    aclient: AsyncClient,
+    name: str,
+    clock: Clock,
+    monkeypatch: pytest.MonkeyPatch,
+    timeout: float,
+    pause: float,
+) -> Callable[[float], Awaitable[int]]:
+    """The result lets seconds pass in which the loop stands still, and returns the status of a request."""
+    limit, is_down = aclient.limit, True
+
+    async def check(*, timeout: float, dry_run: bool = False, **fields: Any) -> Any:
+        deadline = clock.now + timeout
+        while dry_run and clock.now < deadline:
+            await clock.moved.wait()
+        if dry_run or is_down:
+            raise Unavailable("UNREACHABLE", "timed out")
+        return await limit(**fields)
+
+    async def serve_after(seconds: float) -> int:
+        await clock.advance(seconds)
+        return (await site.get(name)).status_code
+
+    monkeypatch.setattr(aclient, "limit", check)
+    # A tick in real time would hide a part of the stall.
+    monkeypatch.setattr("raftally._checks.call_later", lambda *_: None)
+    site = Site(aclient, fail="closed", cost=0, timeout=timeout, pause=pause)
+    assert [await serve_after(seconds) for seconds in (0, 0, 0, pause)] == [503] * 4
+    is_down = False
+    return serve_after
+
+
+@pytest.mark.parametrize(("frozen", "pause"), [(0.3, 1), (0.7, 1), (1.3, 1), (3, 1), (60, 1), (3, 5), (6, 5)])
+async def test_a_process_that_is_frozen_between_requests_leaves_an_outage_within_six_pauses(
+    aclient: AsyncClient,
+    name: str,
+    clock: Clock,
+    monkeypatch: pytest.MonkeyPatch,
+    frozen: float,
+    pause: float,
+) -> None:
+    serve_after = await open_breaker_with_silent_probes(aclient, name, clock, monkeypatch, 0.25, pause)
+    for _ in range(int(5 * pause / frozen)):
+        await serve_after(frozen)
+    statuses = [await serve_after(frozen) for _ in range(12)]
+    await end_probes(aclient, clock)
+    assert statuses == [200] * 12
+
+
+@pytest.mark.parametrize(("timeout", "pause"), [(0.25, 1), (2, 0.2)])
+async def test_no_request_of_a_busy_route_waits_although_the_probes_are_late(
+    aclient: AsyncClient,
+    name: str,
+    clock: Clock,
+    monkeypatch: pytest.MonkeyPatch,
+    timeout: float,
+    pause: float,
+) -> None:
+    serve_after = await open_breaker_with_silent_probes(aclient, name, clock, monkeypatch, timeout, pause)
+    statuses = {await serve_after(0.1) for _ in range(300)}
+    await end_probes(aclient, clock)
+    # A request that waited for its check would have been served.
+    assert statuses == {503}
+
+
+async def end_probes(aclient: AsyncClient, clock: Clock) -> None:
+    while aclient._find_pool().tasks:
+        await clock.advance(1)
 
 
 @pytest.mark.parametrize("is_listening", [False, True])

@@ -9,7 +9,14 @@ import { ISOLATES_REQUESTS } from "../connection/runtime.ts";
 import { OutcomeUnknown } from "../errors.ts";
 import { isConcurrent, type LimitOptions, type LimitResult, type PolicyLimit } from "../limiter/limit.ts";
 import { Allowance, Allowances } from "./allowance.ts";
-import { type CircuitBreaker, FAILURES_MAX, findBreaker, isOutage, isOverload } from "./circuit-breaker.ts";
+import {
+  type CircuitBreaker,
+  FAILURES_MAX,
+  findBreaker,
+  isOutage,
+  isOverload,
+  STALLED_FAILURES,
+} from "./circuit-breaker.ts";
 import { keepSlot, Lease } from "./lease.ts";
 import { StallClock } from "./stall-clock.ts";
 
@@ -79,6 +86,7 @@ export class CheckQueue {
   /** Never rejects. */
   check(policies: readonly string[], subject: string, cost: bigint): Promise<CheckOutcome> {
     const lane = this.#lane(policies, subject);
+    this.#breaker.noteRequest();
     if (this.#breaker.needsProbe) {
       const probe = this.#probe(lane, cost);
       return Promise.resolve({ ...this.#decideLocally(lane, cost), probe });
@@ -218,6 +226,7 @@ export class CheckQueue {
         errors.push(error);
         stalledMs = this.#clock.stalledMs - before;
         const wasStalled = stalledMs > timeoutMs / 4;
+        if (wasStalled) STALLED_FAILURES.add(Object(error));
         if (!wasStalled || !isOutage(error) || errors.length > STALL_REPEATS_MAX) throw error;
       }
     }

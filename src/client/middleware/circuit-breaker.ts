@@ -12,6 +12,11 @@ export const FAILURES_MAX = 3;
 
 /** After this many pauses without a failed probe, the outage may be long over, so a request waits for its check. */
 const STALE_PAUSES = 5;
+/** A probe that fails later than this, in a stall of the event loop, proves nothing, because the process may have been frozen, as on Lambda. */
+const PROBE_TIMEOUTS_MAX = 2;
+
+/** The errors of attempts during which the event loop stalled. */
+export const STALLED_FAILURES: WeakSet<object> = new WeakSet();
 
 const breakers = new WeakMap<object, Map<string, CircuitBreaker>>();
 
@@ -35,7 +40,8 @@ export class CircuitBreaker {
   /** The number of failures ever counted. Calls that overlap a counted failure belong to the same stall. */
   #counted = 0;
   #probeAtMs = 0;
-  #failedAtMs = 0;
+  #staleAtMs = 0;
+  #requestedAtMs = 0;
 
   /**
    * @param pauseMs - the time from a failure to the next probe.
@@ -54,7 +60,14 @@ export class CircuitBreaker {
   get needsProbe(): boolean {
     if (!this.isOpen || ISOLATES_REQUESTS) return false;
     const nowMs = performance.now();
-    return nowMs >= this.#probeAtMs && nowMs <= this.#failedAtMs + STALE_PAUSES * this.#pauseMs;
+    return nowMs >= this.#probeAtMs && nowMs <= this.#staleAtMs;
+  }
+
+  /** An outage does not grow stale on a busy route, even if a blocked event loop makes every probe late. */
+  noteRequest(): void {
+    const gapMs = performance.now() - this.#requestedAtMs;
+    this.#requestedAtMs += gapMs;
+    if (gapMs < Math.min(this.#timeoutMs, this.#pauseMs)) this.#staleAtMs += gapMs;
   }
 
   /**
@@ -68,18 +81,20 @@ export class CircuitBreaker {
       this.#probeAtMs = performance.now() + this.#timeoutMs + this.#pauseMs;
     }
     const countedAtStart = this.#counted;
+    const lateAtMs = performance.now() + PROBE_TIMEOUTS_MAX * this.#timeoutMs;
     try {
       const result = await call();
       this.#failures = isProbe ? Math.min(this.#failures, FAILURES_MAX - 1) : 0;
       return result;
     } catch (error) {
       if (!isOutage(error)) this.#failures = 0;
+      else if (isProbe && performance.now() > lateAtMs && STALLED_FAILURES.has(Object(error))) throw error;
       else if (countedAtStart === this.#counted && !isForgottenRepeat(error)) {
         this.#failures += 1;
         this.#counted += 1;
       }
-      this.#failedAtMs = performance.now();
-      this.#probeAtMs = this.#failedAtMs + this.#pauseMs;
+      this.#probeAtMs = performance.now() + this.#pauseMs;
+      this.#staleAtMs = performance.now() + STALE_PAUSES * this.#pauseMs;
       throw error;
     }
   }

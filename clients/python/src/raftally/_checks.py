@@ -27,6 +27,8 @@ BURST_CHECKS_MIN = 32
 TICK_SECONDS = 0.01
 # After this many pauses without a failed probe, the outage may be long over, so a request is checked.
 STALE_PAUSES = 5
+# A probe that fails later than this, in a stall, proves nothing: the process may be frozen, as on Lambda.
+PROBE_TIMEOUTS_MAX = 2
 
 
 def is_outage(error: RaftallyError) -> bool:
@@ -39,6 +41,7 @@ class Checker:
         self._client, self._timeout, self._pause = client, timeout, pause
         self._failures = self._in_flight = self._results = 0
         self._failed_at = self._probe_at = self._overloaded_until = 0.0
+        self._stale_at = self._requested_at = 0.0
         # The time for which the event loop has been blocked. Timers then fire before responses are read.
         self._stalled = self._ticked_at = 0.0
         self._timer: asyncio.TimerHandle | threading.Timer | None = None
@@ -55,6 +58,13 @@ class Checker:
     def is_overloaded(self) -> bool:
         return monotonic() < self._overloaded_until
 
+    def note_request(self) -> None:
+        """An outage does not grow stale on a busy route, even if a blocked loop makes every probe late."""
+        now = monotonic()
+        gap, self._requested_at = now - self._requested_at, now
+        if gap < min(self._timeout, self._pause):
+            self._stale_at += gap
+
     async def check(self, fields: dict[str, Any], is_flood: Callable[[], bool]) -> LimitResult | None:
         """Returns None in an outage. If the check may have counted, `fields` gets its idempotency key."""
         self._in_flight += 1
@@ -70,6 +80,7 @@ class Checker:
 
     async def _repeat(self, fields: dict[str, Any], is_flood: Callable[[], bool]) -> LimitResult | None:
         results_before, stalled, is_probe = self._results, 0.0, "dry_run" in fields
+        late_at = monotonic() + PROBE_TIMEOUTS_MAX * self._timeout
         for attempt in range(1, FAILURES_MAX + 1):
             if not is_probe and self._skip(fields):
                 break
@@ -77,7 +88,7 @@ class Checker:
             timeout = max(
                 self._timeout, min(attempt * self._timeout + 4 * stalled, EXTENDED_TIMEOUT_SECONDS_MAX)
             )
-            if self.is_open:
+            if self.is_open and not is_probe:
                 self._probe_at = start + timeout + self._pause
             try:
                 result = await self._client.limit(**fields, timeout=timeout)
@@ -94,10 +105,12 @@ class Checker:
                     self._overloaded_until = now + self._pause + OVERLOAD_TIMEOUTS * self._timeout
                 if stalled > timeout / 4 and attempt < FAILURES_MAX:
                     continue
+                if is_probe and now > late_at and stalled > timeout / 4:
+                    break
                 # Checks that overlap a counted failure belong to the same stall of the cluster.
                 if start >= self._failed_at:
                     self._failures, self._failed_at = self._failures + 1, now
-                self._probe_at = now + self._pause
+                self._probe_at, self._stale_at = now + self._pause, now + STALE_PAUSES * self._pause
                 # After a refusal, the client has already retried as often as its budget allows.
                 if not is_flood() or error.code in OVERLOAD:
                     break
@@ -112,7 +125,7 @@ class Checker:
         """Returns whether the open breaker skips this check, and starts a probe if one is due."""
         if not self.is_open or self.is_paused:
             return self.is_open
-        if monotonic() > self._failed_at + STALE_PAUSES * self._pause:
+        if monotonic() > self._stale_at:
             return False
         self._probe_at = monotonic() + self._timeout + self._pause
         self._client._spawn(self._probe({name: fields[name] for name in ("subject", "cost", "limits")}))

@@ -199,6 +199,7 @@ class Limiter(Generic[R]):
 
     def _enqueue(self, lane: Lane) -> None:
         key = hash((self._find_key(lane), asyncio.get_running_loop()))
+        self._checker.note_request()
         if self._checker.is_paused:
             self._decide_locally(lane, lane.waiters)
         elif known := self._lanes.get(key):
