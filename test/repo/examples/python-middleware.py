@@ -60,6 +60,15 @@ def check_tokens(http):
     assert (get("bob").json(), get("eve").status_code) == ({"name": "bob"}, 401)
 
 
+def check_static_files(http, node):
+    Path("static").mkdir()
+    Path("static/site.css").write_text("body {}")
+    used = node.client.limit("api", "-")["used"]
+    assert [http.get(path).status_code for path in ("/static/site.css", "/missing")] == [200, 404]
+    # Only the 404 and this check count.
+    assert node.client.limit("api", "-")["used"] == used + 2
+
+
 def check_cors(http, node):
     node.client.put_policy("api", max=1, window="1h", subjects="ip")
     node.advance("2h")
@@ -102,6 +111,8 @@ def test_example(raftally_session_node, command):
                 check_logins(http, node)
                 if "project" in command:
                     check_tokens(http)
+                if "manual_3" in command:
+                    check_static_files(http, node)
                 check_cors(http, node)
         finally:
             server.terminate()
