@@ -98,6 +98,32 @@ def test_each_call_succeeds_under_gevent(node: Node, name: str, patches_threads:
     assert node.client.increment(name)["value"] == 31
 
 
+FLASK_UNDER_GEVENT = """
+import sys
+from gevent import monkey
+monkey.patch_all(thread=sys.argv[4] == "True")
+import logging.handlers, flask, raftally.flask
+
+log = logging.getLogger("script")
+log.addHandler(logging.handlers.MemoryHandler(10, target=logging.StreamHandler(sys.stdout)))
+log.warning("flushed at the exit")
+client, app = raftally.Client(sys.argv[1]), flask.Flask(__name__)
+limit = raftally.flask.rate_limit(client, policy=sys.argv[3], subject=lambda _: sys.argv[2], timeout=30)
+app.get("/")(limit(lambda: "hello"))
+assert "RateLimit" in app.test_client().get("/").headers
+"""
+
+
+@pytest.mark.parametrize("policy", ["api", "jobs"])
+@pytest.mark.parametrize("patches_threads", [False, True])
+def test_a_flask_script_exits_without_an_error_under_gevent(
+    node: Node, name: str, patches_threads: bool, policy: str
+) -> None:
+    arguments = [FLASK_UNDER_GEVENT, node.url, name, policy, str(patches_threads)]
+    result = subprocess.run([sys.executable, "-c", *arguments], capture_output=True, timeout=60, text=True)
+    assert (result.returncode, result.stdout, result.stderr) == (0, "flushed at the exit\n", "")
+
+
 FROZEN = """
 import asyncio, socket, freezegun, raftally
 

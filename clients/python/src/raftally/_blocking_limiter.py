@@ -4,6 +4,7 @@ import asyncio
 import atexit
 import functools
 import inspect
+import logging
 import os
 import sys
 import threading
@@ -67,6 +68,15 @@ def find_background() -> Background:
 def finish_background() -> None:
     if background := _backgrounds.get(os.getpid()):
         background.stop()
+        if find_gevent("threading"):
+            drop_handler_callbacks()
+
+
+def drop_handler_callbacks() -> None:
+    """When a log handler is collected after the exit, its callback takes a lock, and gevent's lock raises."""
+    # `logging.shutdown` still finds the handlers in this list, and flushes them.
+    references: list[weakref.ref[logging.Handler]] = getattr(logging, "_handlerList", [])
+    references[:] = [weakref.ref(handler) for reference in references if (handler := reference())]
 
 
 class Admission:
