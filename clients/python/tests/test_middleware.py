@@ -6,7 +6,7 @@ from typing import Annotated, Any
 
 import httpx
 import pytest
-from fastapi import Depends, FastAPI, Header
+from fastapi import Depends, FastAPI, Header, HTTPException
 from fastapi.responses import StreamingResponse
 from fastapi.testclient import TestClient
 from faults import Network, until
@@ -104,6 +104,22 @@ def test_a_dependency_as_subject_with_a_loop_for_each_request(node: Node, name: 
         429,
     ]
     assert node.client.limit("api", name)["used"] == 20
+
+
+@KINDS
+@pytest.mark.parametrize(("query", "status"), [("number=1", 401), ("number=one", 422)])
+async def test_a_failed_request_counts_but_only_the_middleware_sets_its_headers(
+    client: Client, aclient: AsyncClient, name: str, kind: str, query: str, status: int
+) -> None:
+    site = Site(aclient, kind)
+
+    @site.app.get("/private")
+    async def deny(number: int) -> None:
+        raise HTTPException(401)
+
+    response = await site.get(name, f"/private?{query}")
+    assert (response.status_code, "RateLimit" in response.headers) == (status, kind == "middleware")
+    assert client.limit("api", name)["used"] == 2
 
 
 @pytest.mark.parametrize("policy", ["api", "sliding"])
