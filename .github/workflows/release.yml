@@ -108,7 +108,7 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           # Trusted publishing needs npm 11.5.1, which early versions of Node.js 24 lack.
-          node-version: ^24.21.0
+          node-version: ^24.24.0
           registry-url: https://registry.npmjs.org
       - uses: actions/download-artifact@v7
         with:
