@@ -46,7 +46,8 @@ const config: ViteUserConfig = {
   test: {
     projects: TIERS.map(project),
     globalSetup: TEST_PROGRAM === undefined ? ["test/support/bundle.ts"] : [],
-    sequence: { sequencer: LongFirst },
+    // Vitest would ignore the flag `--sequence.shuffle.files` beside a sequencer of ours.
+    sequence: process.argv.includes("--sequence.shuffle.files") ? {} : { sequencer: LongFirst },
     // Three workers suit two cores, because many tests wait for processes that they have started.
     maxWorkers: 3,
     teardownTimeout: 30_000,
