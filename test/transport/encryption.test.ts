@@ -9,7 +9,16 @@ import type { Packet, SnapshotOffer } from "../../src/transport/index.ts";
 import { Authority } from "../support/certificates.ts";
 import { ask, MEMBER, memberThat, REQUEST } from "./joining.ts";
 import { incarnationOf, isUp, type OpenOptions, type TestNode, until, World } from "./nodes.ts";
-import { frame, introduce, macOf, RawAcceptor, RawPeer, sealedAnswer, UPGRADE } from "./raw-peer.ts";
+import {
+  frame,
+  introduce,
+  MUTE_KEEPALIVE_MS,
+  macOf,
+  RawAcceptor,
+  RawPeer,
+  sealedAnswer,
+  UPGRADE,
+} from "./raw-peer.ts";
 
 const SECRET = "a secret for tests";
 const OLD = { min: 2, max: 2 };
@@ -53,7 +62,7 @@ function hello(changes: Record<string, unknown> = {}): Record<string, unknown> {
     clusterId: "cluster-a",
     ...ids,
     nonce: "0".repeat(32),
-    keepaliveMs: 1000,
+    keepaliveMs: MUTE_KEEPALIVE_MS,
     ...changes,
   };
 }

@@ -2,7 +2,16 @@ import { afterEach, describe, expect, it } from "vitest";
 import { VERSIONS } from "../../src/transport/handshake.ts";
 import type { HandshakeRefusal } from "../../src/transport/types.ts";
 import { gateway, incarnationOf, isUp, type OpenOptions, until, World } from "./nodes.ts";
-import { frame, introduce, macOf, RawAcceptor, RawPeer, sealedAnswer, UPGRADE } from "./raw-peer.ts";
+import {
+  frame,
+  introduce,
+  MUTE_KEEPALIVE_MS,
+  macOf,
+  RawAcceptor,
+  RawPeer,
+  sealedAnswer,
+  UPGRADE,
+} from "./raw-peer.ts";
 
 const SECRET = "a secret for tests";
 const NONCE = "0".repeat(32);
@@ -26,7 +35,7 @@ function hello(changes: Record<string, unknown> = {}): Record<string, unknown> {
     to: "n2",
     toIncarnation: null,
     nonce: NONCE,
-    keepaliveMs: 1000,
+    keepaliveMs: MUTE_KEEPALIVE_MS,
     ...changes,
   };
 }

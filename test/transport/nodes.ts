@@ -20,7 +20,7 @@ import { Relay } from "./relay.ts";
 export const QUICK: Partial<TransportSettings> = {
   reconnectMsMin: 5,
   reconnectMsMax: 40,
-  handshakeMsMax: 2000,
+  handshakeMsMax: 30_000,
   keepaliveMs: 100,
 };
 

@@ -11,6 +11,9 @@ import { crc32c } from "../../src/base/index.ts";
 
 const SECRET = "a secret for tests";
 
+/** A raw peer sends no pings, and a node closes a link after three silent intervals. This is the longest valid one. */
+export const MUTE_KEEPALIVE_MS = 600_000;
+
 export function frame(payload: Uint8Array): Buffer {
   const header = Buffer.alloc(8);
   header.writeUInt32BE(payload.length, 0);

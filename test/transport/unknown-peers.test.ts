@@ -3,7 +3,7 @@ import { type Member, nodeId } from "../../src/raft/index.ts";
 import type { Packet } from "../../src/transport/index.ts";
 import { encodePacket } from "./encode-packet.ts";
 import { incarnationOf, isUp, type OpenOptions, type TestNode, until, World } from "./nodes.ts";
-import { frame, introduce, type RawPeer } from "./raw-peer.ts";
+import { frame, introduce, MUTE_KEEPALIVE_MS, type RawPeer } from "./raw-peer.ts";
 import { Relay } from "./relay.ts";
 
 const SECRET = "a secret for tests";
@@ -34,7 +34,7 @@ function hello(changes: Record<string, unknown> = {}): Record<string, unknown> {
     to: "n1",
     toIncarnation: incarnationOf("n1"),
     nonce: "0".repeat(32),
-    keepaliveMs: 1000,
+    keepaliveMs: MUTE_KEEPALIVE_MS,
     address: "127.0.0.1:1",
     ...changes,
   };
