@@ -26,6 +26,8 @@ export interface Running {
   text(): string;
   /** Resolves once the output matches. Rejects if the process ends first. */
   until(pattern: RegExp): Promise<RegExpExecArray>;
+  /** Waits for something that the process must cause. Rejects if the process ends first. */
+  whileRunning<T>(event: Promise<T>): Promise<T>;
 }
 
 export interface StartOptions {
@@ -76,7 +78,9 @@ export function startProgram(argv: readonly string[], options: StartOptions = {}
       check();
       void ended.then(() => reject(new Error(`it ended before it said ${pattern}:\n${text()}`)));
     });
-  return { child, ended, text, until };
+  const whileRunning = <T>(event: Promise<T>): Promise<T> =>
+    Promise.race([event, ended.then(() => Promise.reject(new Error(`it ended too early:\n${text()}`)))]);
+  return { child, ended, text, until, whileRunning };
 }
 
 /**

@@ -27,7 +27,7 @@ it("Ctrl-C during an import prints how to resume, and the process dies of SIGINT
       };
     });
     const program = startProgram(["import", file, "--yes", "--url", url]);
-    await begun;
+    await program.whileRunning(begun);
     program.child.kill("SIGINT");
     const { signal, error } = await program.ended;
     expect(signal).toBe("SIGINT");
