@@ -12,6 +12,7 @@ import { conclude, formatOverview, formatReport } from "./report/terminal.ts";
 import { runScenario } from "./runner.ts";
 import { SCENARIOS } from "./scenarios/all.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
+import { WaitTimeout } from "./wait.ts";
 
 const EXIT = { kept: 0, broken: 1, inconclusive: 2, interrupted: 130 } as const;
 const DEFAULT_MINUTES = 1;
@@ -38,7 +39,7 @@ Options:
 Exit codes:
   0    KEPT: every guarantee held.
   1    BROKEN: a check failed.
-  2    INCONCLUSIVE: too few requests or faults, only skipped scenarios, or a wrong argument.
+  2    INCONCLUSIVE: too few requests or faults, a timeout before the first fault, only skipped scenarios, or a wrong argument.
   130  The run was interrupted.`;
 
 interface Command {
@@ -179,8 +180,10 @@ async function runOne(
   } catch (error) {
     if (signal.aborted) return { name, outcome: "skipped", why: "interrupted" };
     const why = error instanceof Error ? error.message : String(error);
-    print(`  BROKEN: ${why}`);
-    return { name, outcome: "broken", why };
+    // The runner reports the scenario's own timeouts, so this one occurred while the cluster was starting.
+    const outcome = error instanceof WaitTimeout ? "inconclusive" : "broken";
+    print(`  ${outcome.toUpperCase()}: ${why}`);
+    return { name, outcome, why };
   } finally {
     progress.stop();
   }

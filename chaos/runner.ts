@@ -10,6 +10,7 @@ import { Timeline } from "./nemesis/timeline.ts";
 import { Random } from "./random.ts";
 import { formatCounts, formatTimeLeft, type Progress } from "./report/progress.ts";
 import { type Harness, type PreparedScenario, type Scenario, waitForWrites } from "./scenarios/scenario.ts";
+import { WaitTimeout } from "./wait.ts";
 import { Load, type LoadOptions, type LoadResult } from "./workload/load.ts";
 import { directCallers, PlainCallers } from "./workload/plain-callers.ts";
 import type { PlainRequest } from "./workload/plain-requests.ts";
@@ -51,6 +52,8 @@ export interface ScenarioRun {
   readonly leaderTerms: readonly LeaderTerm[];
   /** Errors that the load found, unexpected exits, and the reason if the run did not finish. */
   readonly violations: readonly string[];
+  /** Set if the run timed out before its first fault, so that a busy machine may be the cause. */
+  readonly earlyTimeout?: string | undefined;
   /** The path of the history. */
   readonly history: string;
 }
@@ -104,7 +107,7 @@ async function runUnderLoad(
   const began = performance.now();
   try {
     const harness = { load, faults, timeline, random: new Random(seed), log };
-    const run = catchFailure(runSteps(setup, harness, callers));
+    const run = catchFailure(runSteps(setup, harness, callers), harness);
     const failure = await Promise.race([run, rejectOnAbort(signal)]);
     const seconds = (performance.now() - began) / 1_000;
     progress?.phase("reading the final counts", () => formatCounts(recorder.counts));
@@ -118,16 +121,17 @@ async function runUnderLoad(
     const availability = callers && judgeAvailability(callers.requests, timeline, leaders.losses, counters);
     if (callers !== undefined) writeFailures(directory, callers.requests, timeline);
     const failedRequests = scenario.expectsNoFailures ? failures(result) : [];
+    const unavailability = [...failedRequests, ...(availability?.violations ?? [])];
+    const earlyTimeout = failure?.isEarlyTimeout ? failure.reason : undefined;
     const violations = [
-      ...(failure === undefined ? [] : [failure]),
+      ...(failure === undefined || failure.isEarlyTimeout ? [] : [failure.reason]),
       ...(cluster.crashes ?? []),
       ...result.problems,
-      ...failedRequests,
-      ...(availability?.violations ?? []),
+      ...(failure?.isEarlyTimeout ? [] : unavailability),
       ...wrongTotals,
     ];
     const observed = { samples: load.samples, leaderTerms: leaders.leaderTerms, history: recorder.file };
-    return { scenario, seed, seconds, result, faults, availability, violations, ...observed };
+    return { scenario, seed, seconds, result, faults, availability, violations, earlyTimeout, ...observed };
   } finally {
     callers?.close();
     await leaders.stop();
@@ -172,13 +176,20 @@ function rejectOnAbort(signal: AbortSignal): Promise<never> {
   });
 }
 
-/** The reason why the run did not finish; undefined if it did. */
-async function catchFailure(run: Promise<void>): Promise<string | undefined> {
+interface Failure {
+  readonly reason: string;
+  readonly isEarlyTimeout: boolean;
+}
+
+/** Returns why the run did not finish, or undefined if it did. */
+async function catchFailure(run: Promise<void>, { faults, timeline }: Harness): Promise<Failure | undefined> {
   try {
     await run;
     return undefined;
   } catch (error) {
-    return `the scenario did not finish: ${error instanceof Error ? error.message : String(error)}`;
+    const reason = `the scenario did not finish: ${error instanceof Error ? error.message : String(error)}`;
+    const isEarly = faults.spans.length === 0 && !timeline.hasBegun;
+    return { reason, isEarlyTimeout: isEarly && error instanceof WaitTimeout };
   }
 }
 

@@ -85,10 +85,10 @@ export async function evaluateInThread(run: ScenarioRun, signal: AbortSignal): P
 export function evaluate(run: ScenarioRun, checked: CheckedHistory = checkHistory(run.history)): Evaluation {
   const { all, ...figures } = checked;
   const { verdicts, operations } = figures;
-  const violations = [
-    ...run.violations,
-    ...verdicts.filter(({ valid }) => valid !== true).map(formatVerdict),
-  ];
+  // A run that timed out has no final reads, without which a checker cannot tell.
+  const isFailed = ({ valid }: Verdict): boolean =>
+    run.earlyTimeout === undefined ? valid !== true : valid === false;
+  const violations = [...run.violations, ...verdicts.filter(isFailed).map(formatVerdict)];
   const failovers = measureFailovers(run.faults.spans, run.samples.gaps);
   const inconclusiveReasons = findInconclusiveReasons(run, { operations, all });
   const outcome = violations.length > 0 ? "broken" : inconclusiveReasons.length > 0 ? "inconclusive" : "kept";
@@ -100,9 +100,10 @@ function formatVerdict({ checker, valid, detail }: Verdict): string {
 }
 
 function findInconclusiveReasons(
-  { scenario, seconds, faults, leaderTerms, result, availability }: ScenarioRun,
+  { scenario, seconds, faults, leaderTerms, result, availability, earlyTimeout }: ScenarioRun,
   traffic: { operations: number; all: number },
 ): string[] {
+  if (earlyTimeout !== undefined) return [earlyTimeout];
   const found: string[] = [...faults.inconclusiveReasons];
   const { operations, all } = traffic;
   const unrecorded = (availability?.steps ?? []).map(

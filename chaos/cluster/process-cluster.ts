@@ -8,6 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type ClientOptions, type NodeView, RaftallyClient } from "../../src/client/index.ts";
 import { DirectNetwork } from "../network/direct.ts";
 import type { Network, NodeAddresses } from "../network/types.ts";
+import { WaitTimeout } from "../wait.ts";
 import { type Exit, type Launch, mergedLaunch, NodeProcess } from "./node-process.ts";
 import { freePorts } from "./ports.ts";
 import { runProgram } from "./program.ts";
@@ -246,7 +247,7 @@ export class ProcessCluster implements Target {
       await sleep(20);
     }
     const checks = await fetch(`${this.node(id).url}/readyz?verbose`).then((answer) => answer.text(), String);
-    throw new Error(`${id} was not ready within ${READY_MS} ms: ${checks}\n${lastLines(this.log(id))}`);
+    throw new WaitTimeout(`${id} was not ready within ${READY_MS} ms: ${checks}\n${lastLines(this.log(id))}`);
   }
 
   #process(id: string): NodeProcess {

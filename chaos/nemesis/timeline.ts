@@ -33,6 +33,11 @@ export class Timeline {
     return this.#states;
   }
 
+  /** Whether the scenario has begun its first step. */
+  get hasBegun(): boolean {
+    return this.#steps.length > 1;
+  }
+
   beginStep(name: string): void {
     this.#steps.push({ name, fromMs: this.nowMs() });
   }

@@ -18,7 +18,7 @@ const REASONS_MAX = 50;
 /** A scenario that this machine cannot run, or that could not start. */
 export interface NotRun {
   readonly name: string;
-  readonly outcome: "skipped" | "broken";
+  readonly outcome: "skipped" | "broken" | "inconclusive";
   readonly why: string;
 }
 

@@ -5,6 +5,7 @@ import type { Target } from "../cluster/target.ts";
 import type { FaultLog } from "../nemesis/fault-log.ts";
 import type { Timeline } from "../nemesis/timeline.ts";
 import type { Random } from "../random.ts";
+import { WaitTimeout } from "../wait.ts";
 import type { Load } from "../workload/load.ts";
 import type { Caller } from "../workload/plain-callers.ts";
 
@@ -77,7 +78,7 @@ export async function waitForWrites(load: Load, increments: number, timeoutMs = 
   const until = performance.now() + timeoutMs;
   while (load.acknowledged < goal) {
     if (performance.now() > until) {
-      throw new Error(
+      throw new WaitTimeout(
         `only ${increments - (goal - load.acknowledged)} of ${increments} writes were served within ${timeoutMs} ms`,
       );
     }

@@ -80,6 +80,25 @@ describe("a chaos scenario on real nodes", { timeout: 3 * PATIENT_MS }, () => {
     expect(result.longestStallMs).toBeGreaterThan(samples.longestStallMs);
   });
 
+  it.each([
+    ["before", "inconclusive"],
+    ["after", "broken"],
+  ])("that times out %s its first fault is %s", async (when, expected) => {
+    const scenario: Scenario = {
+      name: "short",
+      about: "waits for more writes than any machine serves",
+      requiredFaults: { kill: 1 },
+      ...onNodes(async ({ nemesis, harness: { load } }) => {
+        await waitForWrites(load, 20);
+        if (when === "after") await nemesis.kill("kill", "n2");
+        await waitForWrites(load, 1e9, 1);
+      }),
+    };
+    const { outcome, violations, inconclusiveReasons } = evaluate(await runScenario(scenario, options()));
+    expect(outcome, violations.join("; ")).toBe(expected);
+    expect((when === "after" ? violations : inconclusiveReasons)[0]).toContain("did not finish");
+  });
+
   it("is reported as broken when a node exits unexpectedly and the scenario throws", async () => {
     const scenario: Scenario = {
       name: "short",
