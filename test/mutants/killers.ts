@@ -5,8 +5,6 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { isDeclared, testOf } from "./catalogue.ts";
 
-/** The simulator hangs if one seed takes this long, s. */
-const HANG_SECONDS = 60;
 /** Tests hang if they take longer than this, s. */
 const TESTS_SECONDS = 180;
 
@@ -27,6 +25,7 @@ export interface Finding {
 interface Ended {
   readonly stdout: string;
   readonly stderr: string;
+  /** Whether the simulator's watchdog killed the process. */
   readonly hung: boolean;
   readonly ms: number;
 }
@@ -46,12 +45,10 @@ function runNode(cwd: string, args: readonly string[], onOutput: (text: string) 
       env: { ...process.env, CI: "true", FORCE_COLOR: "0" },
       stdio: ["ignore", "pipe", "pipe"],
     });
-    const watchdog = setTimeout(() => child.kill("SIGKILL"), HANG_SECONDS * 1_000);
     running.add(child);
     let stdout = "";
     child.stdout.setEncoding("utf8").on("data", (text: string) => {
       stdout += text;
-      watchdog.refresh();
       onOutput(text);
     });
     let stderr = "";
@@ -60,7 +57,6 @@ function runNode(cwd: string, args: readonly string[], onOutput: (text: string) 
     });
     child.on("error", reject);
     child.on("close", (_code, signal) => {
-      clearTimeout(watchdog);
       running.delete(child);
       resolve({ stdout, stderr, hung: signal === "SIGKILL", ms: performance.now() - startedMs });
     });

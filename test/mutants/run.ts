@@ -46,7 +46,7 @@ Exit codes:
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const PACKAGES = join(ROOT, "node_modules");
-/** Seeds that must pass without a mutant. */
+/** Seeds that must pass without a mutant, besides each seed that catches one. `--only` skips them. */
 const CONTROL_SEEDS = 40;
 
 interface Chosen extends Plan {
@@ -54,6 +54,8 @@ interface Chosen extends Plan {
   readonly jobs: number;
   readonly list: boolean;
   readonly trusted: boolean;
+  /** Whether the mutants were named with `--only`. */
+  readonly areNamed: boolean;
   readonly saveSeeds: boolean;
 }
 
@@ -98,6 +100,7 @@ function choose(args: readonly string[]): Chosen {
     simulatorOnly: values.simulator,
     list: values.list,
     trusted: values.trusted,
+    areNamed: values.only !== undefined,
     saveSeeds: values["save-seeds"],
     seconds,
     jobs,
@@ -127,7 +130,7 @@ function list(): void {
 /** Everything must pass without a mutant. Otherwise false alarms would kill mutants. */
 async function control(
   workspace: Workspace,
-  { mutants, simulatorOnly }: Chosen,
+  { mutants, simulatorOnly, areNamed }: Chosen,
   progress: Progress,
 ): Promise<string | undefined> {
   const tests = simulatorOnly ? [] : [...new Set(mutants.flatMap(({ tests }) => tests))];
@@ -138,7 +141,8 @@ async function control(
       return `tests fail without a planted bug: ${[...by, ...strays].join(", ")}`;
     if (ran < tests.length) return `only ${ran} of ${tests.length} declared tests exist or ran`;
   }
-  if (mutants.every(({ simulator }) => simulator.length === 0) && !simulatorOnly) return undefined;
+  const usesSimulator = simulatorOnly || mutants.some(({ simulator }) => simulator.length > 0);
+  if (areNamed || !usesSimulator) return undefined;
   progress.begin(`control run: ${CONTROL_SEEDS} simulator seeds must pass without a bug`);
   const onSeed = (seed: number): void => {
     progress.status = `control run: seed ${seed} of ${CONTROL_SEEDS}`;

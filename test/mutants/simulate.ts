@@ -11,9 +11,12 @@ import { InvariantViolation } from "../../src/base/index.ts";
 import { Violation } from "../sim/violation.ts";
 import { simulate } from "../sim/world.ts";
 import { isDeclared } from "./catalogue.ts";
+import { startCpuWatchdog } from "./cpu-watchdog.ts";
 
 /** Gives up after this many seeds that failed in other ways. */
 const STRAYS_MAX = 25;
+/** The simulator hangs if one seed takes this much CPU time. */
+const HANG_CPU_SECONDS = 60;
 
 const { values } = parseArgs({
   options: {
@@ -39,8 +42,10 @@ let killedBy: string | undefined;
 let detail: string | undefined;
 let failed = 0;
 let seed = from;
+const beginSeed = startCpuWatchdog(HANG_CPU_SECONDS);
 for (; seed < from + seeds && performance.now() - startedMs < budgetMs && failed < STRAYS_MAX; seed++) {
   process.stdout.write(`seed ${seed}\n`);
+  beginSeed();
   try {
     simulate(seed);
   } catch (error) {
