@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { isInUse, lockDirectory } from "../../src/store/directory/lock.ts";
 import { IdentityError } from "../../src/store/errors.ts";
+import { firstOutput } from "../support/first-output.ts";
 import { temporaryDirectory } from "./real-log.ts";
 
 const LOCK = fileURLToPath(new URL("../../src/store/directory/lock.ts", import.meta.url));
@@ -23,7 +24,7 @@ async function holder(path: string) {
   const child = spawn(process.execPath, ["--input-type=module", "-e", script, path], {
     stdio: ["ignore", "pipe", "inherit"],
   });
-  await once(child.stdout, "data");
+  await firstOutput(child);
   return child;
 }
 

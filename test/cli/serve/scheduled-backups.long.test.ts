@@ -109,8 +109,8 @@ it("backup --every keeps only --keep backups even if the --then command always f
   child.stderr.on("data", (chunk: Buffer) => {
     said += chunk.toString();
   });
-  await until(() => said.split("The --then command failed for").length > 4, "four backups");
   const ended = new Promise((resolve) => child.once("exit", resolve));
+  await until(() => said.split("The --then command failed for").length > 4, "four backups");
   child.kill("SIGTERM");
   await ended;
   const kept = readdirSync(folder).filter((name) => name.endsWith(".backup"));
@@ -176,11 +176,11 @@ it("backup --every backs up at once despite a future-dated backup, removes stale
   child.stdout.on("data", (chunk: Buffer) => {
     said += chunk.toString();
   });
+  const ended = new Promise((resolve) => child.once("exit", resolve));
   await until(() => said.includes("handed"), "the command");
   const names = readdirSync(folder);
   expect(names).toHaveLength(2);
   expect(names).toContain(future);
-  const ended = new Promise((resolve) => child.once("exit", resolve));
   child.kill("SIGTERM");
   expect(await ended).toBe(0);
 });

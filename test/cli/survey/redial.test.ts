@@ -5,6 +5,7 @@ import { createServer } from "node:http";
 import { type AddressInfo, connect, type Socket } from "node:net";
 import { describe, expect, it, onTestFinished, type TestContext, vi } from "vitest";
 import { fetchRedialing } from "../../../src/cli/survey/redial.ts";
+import { firstOutput } from "../../support/first-output.ts";
 
 /** Accepts no connection until its standard input ends. */
 const BLOCKED_SERVER = `
@@ -19,7 +20,7 @@ async function startFullServer(context: TestContext) {
   context.skip(process.platform !== "linux", "needs the accept queue of Linux");
   const child = spawn(process.execPath, ["-e", BLOCKED_SERVER]);
   onTestFinished(() => void child.kill("SIGKILL"));
-  const port = Number(String((await once(child.stdout, "data"))[0]));
+  const port = Number(await firstOutput(child));
   const dial = () => {
     const socket = connect(port, "127.0.0.1").on("error", () => undefined);
     onTestFinished(() => void socket.destroy());
