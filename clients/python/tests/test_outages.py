@@ -169,6 +169,34 @@ async def test_no_request_of_a_busy_route_waits_although_the_probes_are_late(
     assert statuses == {503}
 
 
+async def test_no_request_waits_during_an_outage_if_a_short_stall_makes_each_probe_repeat(
+    aclient: AsyncClient, name: str, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ticks: list[Callable[[], None]] = []
+    dry_runs: list[bool] = []
+
+    async def time_out(*, timeout: float, dry_run: bool = False, **_: Any) -> None:
+        dry_runs.append(dry_run)
+        deadline = clock.now + timeout
+        # Only a probe's first attempt stalls. The repeat has a longer timeout, so the probe fails late.
+        if dry_run and timeout == 0.25:
+            clock.now += 0.1
+        while clock.now < deadline:
+            clock.now += 0.01
+            ticks.pop()()
+        raise Unavailable("UNREACHABLE", "timed out")
+
+    monkeypatch.setattr(aclient, "limit", time_out)
+    monkeypatch.setattr("raftally._checks.call_later", lambda _, tick: ticks.append(tick))
+    site = Site(aclient, fail="closed", timeout=0.25, pause=1)
+    for _ in range(3 + 10):
+        assert (await site.get(name)).status_code == 503
+        await until(lambda: not aclient._find_pool().tasks)
+        clock.now += 1.5
+    # Three checks open the breaker. Each later request starts a probe, which has two attempts.
+    assert dry_runs == [False] * 3 + [True, True] * 10
+
+
 async def end_probes(aclient: AsyncClient, clock: Clock) -> None:
     while aclient._find_pool().tasks:
         await clock.advance(1)
