@@ -29,16 +29,9 @@ export {
   skipEntry,
   writeBackup,
 } from "../store/index.ts";
-export {
-  type Effects,
-  type Forward,
-  NODE_SETTINGS,
-  type NodeEvent,
-  type NodeSettings,
-  type NodeTrace,
-  type Response,
-} from "./decide/events.ts";
+export type { Effects, Forward, NodeEvent, NodeTrace, Response } from "./decide/events.ts";
 export { NodeReducer } from "./decide/reducer.ts";
+export { NODE_SETTINGS, type NodeSettings } from "./decide/settings.ts";
 export { LocalService } from "./local-service.ts";
 export type { MemberAddress } from "./node-info.ts";
 export type { NodeNotice } from "./notices.ts";

@@ -1,7 +1,8 @@
 import type { RaftSettings } from "../raft/index.ts";
 import type { DataDirectory, NodeStore, StoreLimits } from "../store/index.ts";
 import { openTransport, type Secret, type Transport, type TransportOptions } from "../transport/index.ts";
-import type { NodeSettings, NodeTrace } from "./decide/events.ts";
+import type { NodeTrace } from "./decide/events.ts";
+import type { NodeSettings } from "./decide/settings.ts";
 import type { LocalService } from "./local-service.ts";
 import type { NodeInfo } from "./node-info.ts";
 import type { NodeNotice } from "./notices.ts";

@@ -5,8 +5,8 @@
 
 import { memberOf, type NodeId } from "../raft/index.ts";
 import { hasRequestConnection, type Transport } from "../transport/index.ts";
-import type { NodeSettings } from "./decide/events.ts";
 import { noLeader } from "./decide/refusals.ts";
+import type { NodeSettings } from "./decide/settings.ts";
 import { hasKind, type PeerMessage, UNSUPPORTED } from "./peer-messages.ts";
 import type {
   ClusterWatch,

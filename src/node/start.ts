@@ -14,8 +14,8 @@ import {
   StorageFailure,
 } from "../store/index.ts";
 import type { Packet, Peer, Transport } from "../transport/index.ts";
-import { NODE_SETTINGS } from "./decide/events.ts";
 import { NodeReducer } from "./decide/reducer.ts";
+import { NODE_SETTINGS } from "./decide/settings.ts";
 import { watchDiskSpace } from "./disk-space.ts";
 import { type DriverOptions, NodeDriver } from "./driver.ts";
 import {

@@ -1,6 +1,6 @@
 import { type Configuration, isVoter, type NodeId } from "../../raft/index.ts";
-import type { NodeSettings } from "./events.ts";
 import type { LastContact } from "./last-contact.ts";
+import type { NodeSettings } from "./settings.ts";
 
 /**
  * Selects the silent members that a leader removes automatically, if `autoremoveMs` is set. Members are removed one at

@@ -16,7 +16,7 @@ import {
 } from "../../raft/index.ts";
 import type { MembershipRequest, NodeRefusal, PlanResult } from "../service/index.ts";
 import { Autoremove } from "./autoremove.ts";
-import type { NodeSettings, NodeTrace, RequestId, Response } from "./events.ts";
+import type { NodeTrace, RequestId, Response } from "./events.ts";
 import { type Fitness, Handover } from "./handover.ts";
 import { LastContact } from "./last-contact.ts";
 import {
@@ -29,6 +29,7 @@ import {
 } from "./membership-plan.ts";
 import { MembershipQueue, type PendingChange } from "./membership-queue.ts";
 import { stopping } from "./refusals.ts";
+import type { NodeSettings } from "./settings.ts";
 import { TransferQueue, type TransferTarget } from "./transfer-queue.ts";
 import type { Versions } from "./versions.ts";
 

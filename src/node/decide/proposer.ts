@@ -10,9 +10,10 @@ import type { PackedApplied } from "../../store/index.ts";
 import type { BackgroundPace } from "./background-pace.ts";
 import { allVoters, awaitsClockReset, type ClusterClock } from "./clock.ts";
 import type { DiskGuard } from "./disk-guard.ts";
-import type { NodeSettings, NodeTrace } from "./events.ts";
+import type { NodeTrace } from "./events.ts";
 import type { Fitness } from "./handover.ts";
 import { LogTime } from "./log-time.ts";
+import type { NodeSettings } from "./settings.ts";
 import type { WriteQueue } from "./write-queue.ts";
 
 /** During a backlog, nothing is proposed while an apply is older than this, so that the waiting writes share one entry. */

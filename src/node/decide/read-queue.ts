@@ -10,8 +10,9 @@ import type { Raft, ReadId, Ready } from "../../raft/index.ts";
 import { findResolved, isStateQuery, isTimedQuery, keyInPeriod } from "../../state-machine/index.ts";
 import type { Query, QueryAnswers } from "../../store/index.ts";
 import type { AccessVersion, NodeRefusal, PeriodAt, ReadResult } from "../service/index.ts";
-import type { NodeSettings, RequestId, Response } from "./events.ts";
+import type { RequestId, Response } from "./events.ts";
 import { ACCESS_CHANGED } from "./refusals.ts";
+import type { NodeSettings } from "./settings.ts";
 
 interface WaitingRead {
   readonly id: RequestId;

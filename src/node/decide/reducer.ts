@@ -48,7 +48,7 @@ import { Contact } from "./contact.ts";
 import { DiskGuard } from "./disk-guard.ts";
 import { DivergenceCheck } from "./divergence.ts";
 import { Evacuation } from "./evacuation.ts";
-import type { Effects, NodeEvent, NodeSettings, NodeTrace, Origin, Response } from "./events.ts";
+import type { Effects, NodeEvent, NodeTrace, Origin, Response } from "./events.ts";
 import type { Fitness } from "./handover.ts";
 import { Health } from "./health.ts";
 import { Proposer } from "./proposer.ts";
@@ -62,6 +62,7 @@ import {
   stopping,
   unknown,
 } from "./refusals.ts";
+import type { NodeSettings } from "./settings.ts";
 import { type SnapshotSizes, SnapshotTrigger } from "./snapshot-trigger.ts";
 import { Versions } from "./versions.ts";
 import { type NewBundle, WriteQueue } from "./write-queue.ts";

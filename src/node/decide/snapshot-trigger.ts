@@ -1,6 +1,6 @@
 import { SUBSCRIPTIONS_VERSION } from "../../base/index.ts";
 import { type Entry, entryBytes, type SnapshotMeta } from "../../raft/index.ts";
-import type { NodeSettings } from "./events.ts";
+import type { NodeSettings } from "./settings.ts";
 
 /** A snapshot of `snapshotBytesMax` or more multiplies `snapshotEntries` by this. */
 const SNAPSHOT_ENTRIES_FACTOR_MAX = 10;
