@@ -269,13 +269,16 @@ function recordScheme(incoming: IncomingMessage, { only }: ServerTls): boolean {
   return isSecure || !only || PROBES.test(incoming.url ?? "");
 }
 
+/** Hono's adapter refuses `%2e` and `%2e%2e` as path segments. The routes parse the target themselves, and judge such names. */
+const DOT_SEGMENT = /\/(?:\.|%2e){1,2}(?=[/?#]|$)/gi;
+
 /**
  * Reduces the request target to a path and query. Returns false if the target contains a backslash, which is invalid in
  * a URI: a `Request` built from such a target would have a different path than the client sent.
  */
 function prepareTarget(incoming: IncomingMessage): boolean {
   const target = incoming.url ?? "/";
-  if (target.charCodeAt(0) !== 47) incoming.url = originForm(target);
+  incoming.url = originForm(target).replace(DOT_SEGMENT, decodeURIComponent);
   return !target.includes("\\");
 }
 
