@@ -33,7 +33,7 @@ export interface MemoryPlan {
   readonly workerFlags: readonly string[];
   /**
    * V8 flags to set when the node is running. A thread that starts later cannot use Node's code cache, and takes twice as
-   * long to start. V8 warns about an unknown flag, and continues.
+   * long to start. V8 prints an error for an unknown flag, and continues.
    */
   readonly collectorFlags: readonly string[];
   readonly warning: string | undefined;
@@ -42,6 +42,7 @@ export interface MemoryPlan {
 export function planMemory(
   { memoryMb, cacheMb, httpThreads }: Pick<ServeValues, "memoryMb" | "cacheMb" | "httpThreads">,
   containerBytes: number | undefined = containerMemory(),
+  v8Version: string = process.versions.v8,
 ): MemoryPlan {
   const limitBytes = memoryMb === undefined ? containerBytes : memoryMb * MIB;
   const spare = ((limitBytes ?? AMPLE_BYTES) - FIXED_BYTES) / (AMPLE_BYTES - FIXED_BYTES);
@@ -77,8 +78,8 @@ export function planMemory(
       // V8's helper threads do not make a collection cheaper, and they take cores from the log and the state machine.
       "--no-parallel-scavenge",
       // V8 collects short-lived buffers when they reach four times this size (Heap::AllocateExternalBackingStore). With the
-      // default, each thread that streams a snapshot or a backup grows by about 70 MiB.
-      "--scavenger-max-new-space-capacity-mb=2",
+      // default, each thread that streams a snapshot or a backup grows by about 70 MiB. V8 14 (Node.js 25) removed the flag.
+      ...(Number.parseInt(v8Version, 10) < 14 ? ["--scavenger-max-new-space-capacity-mb=2"] : []),
       // By default, the old generation may grow fourfold between two collections.
       `--heap-growing-percent=${share < 1 ? 50 : 100}`,
     ],

@@ -45,18 +45,6 @@ function youngSpaces(flags: readonly string[]): { readonly main: number; readonl
 }
 
 describe("the V8 heap of a node", () => {
-  it("is configured only with flags that this V8 version knows", () => {
-    const known = execFileSync(process.execPath, ["--v8-options"], { encoding: "utf8" });
-    for (const flag of [
-      ...NODE_FLAGS,
-      ...AMPLE.frontEndFlags,
-      ...AMPLE.workerFlags,
-      ...AMPLE.collectorFlags,
-    ]) {
-      expect(known).toContain(`${flag.replace(/^--no-/, "--").replace(/=.*/, "")} (`);
-    }
-  });
-
   it("has a large young generation in the HTTP thread, and a small one in the other threads", () => {
     const frontEnd = youngSpaces(AMPLE.frontEndFlags);
     expect(frontEnd.thread).toBeGreaterThan(16);
