@@ -17,6 +17,7 @@ import { join } from "node:path";
 import type { TestContext } from "vitest";
 
 const IS_CI = process.env["CI"] === "true";
+const IS_LINUX = process.platform === "linux";
 
 /** `absent`: it is not installed. `refused`: this machine or user may not use it. */
 type Presence = "present" | "absent" | "refused";
@@ -30,6 +31,7 @@ interface CapabilityInfo {
 }
 
 export type Capability =
+  | "linux-tcp"
   | "root"
   | "tmpfs"
   | "namespaces"
@@ -93,6 +95,12 @@ export const TRAEFIK: string = join(import.meta.dirname, "../../.build/traefik/b
 export const OLDEST_NODE: string = join(import.meta.dirname, "../e2e/oldest-node/node_modules/.bin/node");
 
 export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
+  // On Linux, a loopback handshake is complete when connect(2) returns, and accept(2) returns even a reset connection.
+  "linux-tcp": {
+    lack: "the accept queue of Linux",
+    package: undefined,
+    probe: () => (IS_LINUX ? "present" : "refused"),
+  },
   root: { lack: "root", package: undefined, probe: () => (isRoot() ? "present" : "refused") },
   tmpfs: { lack: "root and the right to mount a tmpfs", package: undefined, probe: probeTmpfs },
   namespaces: {
@@ -111,7 +119,12 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
     package: "strace",
     probe: () => probeCommand("strace", ["-o", "/dev/null", "true"]),
   },
-  compiler: { lack: "a C compiler (gcc)", package: "gcc", probe: () => probeCommand("gcc", ["--version"]) },
+  // The C programs use epoll or LD_PRELOAD. On macOS, `gcc` exists too, as a name of Apple's clang.
+  compiler: {
+    lack: "Linux and a C compiler (gcc)",
+    package: "gcc",
+    probe: () => (IS_LINUX ? probeCommand("gcc", ["--version"]) : "refused"),
+  },
   busybox: { lack: "BusyBox", package: "busybox", probe: () => probeCommand("busybox", ["true"]) },
   systemd: {
     lack: "systemd-analyze",

@@ -1,6 +1,7 @@
 import { execFileSync } from "node:child_process";
 import fc from "fast-check";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
+import { requires } from "../support/capability.ts";
 import { cases, some } from "../support/cases.ts";
 import { encodePacket } from "./encode-packet.ts";
 import { incarnationOf, isUp, type TestNode, until, World } from "./nodes.ts";
@@ -121,7 +122,8 @@ describe("invalid input on the peer port", () => {
     expect(b.heard.notices).toMatchObject([{ event, remote }]);
   });
 
-  it("a bad request on a connection that was reset before the node accepted it is logged as from an unknown address", async () => {
+  it("a bad request on a connection that was reset before the node accepted it is logged as from an unknown address", async (context) => {
+    requires(context, "linux-tcp");
     // The node shares this process, so it accepts nothing until the child has ended.
     const script = `const socket = net.connect(${b.transport.port}, "127.0.0.1", () =>
       socket.write("nonsense\\r\\n", () => socket.resetAndDestroy()))`;

@@ -1,10 +1,11 @@
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 import { connect as connectSecurely } from "node:tls";
-import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { serveApi } from "../../../src/api/index.ts";
 import { Authenticator } from "../../../src/node/access/index.ts";
 import { Listener, Shedding } from "../../../src/node/connections/index.ts";
+import { requires } from "../../support/capability.ts";
 import { Authority } from "../../support/certificates.ts";
 import { LOOPBACK, shedCallers, shedUsual } from "../../support/shedding.ts";
 import { INCREMENT, makeBench, OPERATOR, post, RawConnection } from "../kits/kit.ts";
@@ -202,6 +203,8 @@ describe.each([
 });
 
 describe("the accept queue", () => {
+  beforeEach((context) => requires(context, "linux-tcp"));
+
   async function listen() {
     const accepted: Socket[] = [];
     const server = createServer((socket) => accepted.push(socket));

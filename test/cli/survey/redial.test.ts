@@ -5,6 +5,7 @@ import { createServer } from "node:http";
 import { type AddressInfo, connect, type Socket } from "node:net";
 import { describe, expect, it, onTestFinished, type TestContext, vi } from "vitest";
 import { fetchRedialing } from "../../../src/cli/survey/redial.ts";
+import { requires } from "../../support/capability.ts";
 import { firstOutput } from "../../support/first-output.ts";
 
 /** Accepts no connection until its standard input ends. */
@@ -17,7 +18,7 @@ const BLOCKED_SERVER = `
 
 /** Starts a server whose accept queue is full, so that Linux drops new connections. */
 async function startFullServer(context: TestContext) {
-  context.skip(process.platform !== "linux", "needs the accept queue of Linux");
+  requires(context, "linux-tcp");
   const child = spawn(process.execPath, ["-e", BLOCKED_SERVER]);
   onTestFinished(() => void child.kill("SIGKILL"));
   const port = Number(await firstOutput(child));
