@@ -41,6 +41,58 @@ jobs:
       # As root, for the tests that trace, mount or install. sudo keeps the PATH that setup-node has set.
       - run: sudo env "PATH=$PATH" .ci/run
 
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+          # Some quick tests check out released commits.
+          fetch-depth: 0
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 24
+          cache: npm
+      - run: npm install --no-fund --no-audit
+      - run: .ci/start
+      - run: npm test
+      - run: npm run sim -- --seeds 10
+      - run: npm run chaos -- kill-leader
+      - run: npm run mutants -- --only reads-are-local
+
+  newest-node:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+          # Some quick tests check out released commits.
+          fetch-depth: 0
+      - uses: actions/setup-node@v6
+        id: node
+        with:
+          node-version: latest
+          cache: npm
+      - run: npm ci --no-fund --no-audit
+      # npm puts node_modules/.bin first on the PATH of its scripts.
+      - name: Bypass the locked Node.js
+        env:
+          NEWEST: ${{ steps.node.outputs.node-version }}
+        run: |
+          locked=$(node_modules/.bin/node --version)
+          rm node_modules/.bin/node
+          used=$(npm exec --call 'node --version')
+          echo "locked: $locked, newest: $NEWEST, used: $used"
+          test "$used" = "$NEWEST"
+          test "${used%%.*}" != "${locked%%.*}"
+      - run: .ci/start
+      - run: npm test
+      - run: npm run sim -- --seeds 10
+      - run: npm run chaos -- kill-leader
+      - run: npm run mutants -- --only reads-are-local
+
   nightly:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     uses: ./.github/workflows/all-tests.yml
