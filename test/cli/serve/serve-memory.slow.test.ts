@@ -38,7 +38,9 @@ function youngSpaces(flags: readonly string[]): { readonly main: number; readonl
     };
     for (const flag of ${JSON.stringify(flags)}) require("node:v8").setFlagsFromString(flag);
     run();`;
-  return JSON.parse(execFileSync(process.execPath, [...NODE_FLAGS, "-e", program], { encoding: "utf8" })) as {
+  // A running node has pretenuring off too. With it, V8 14 moves these objects to the old generation before the young one has grown.
+  const args = [...NODE_FLAGS, "--no-allocation-site-pretenuring", "-e", program];
+  return JSON.parse(execFileSync(process.execPath, args, { encoding: "utf8" })) as {
     readonly main: number;
     readonly thread: number;
   };
