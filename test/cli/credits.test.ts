@@ -31,6 +31,10 @@ it("raftally grant add, run twice with one ID, adds the prepaid credit only once
   expect((await run("grant add tokens ada unpaid")).exitCode).toBe(2);
 });
 
+it("a refusal without advice of its own names the help of the command that was run", async () => {
+  expect((await run("policy set a --max 5 --window 60")).error).toContain("raftally policy set --help");
+});
+
 it("a customer's maxOverage (usage allowed above the limit) comes from the override, else the plan, else the policy, and is absent if max is overridden to 0", async () => {
   const { policies, plans, subjects } = cluster.client;
   const read = async () => (await subjects.get("ada")).limits[0]?.maxOverage;

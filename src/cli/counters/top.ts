@@ -78,7 +78,7 @@ async function refresh(
         // Give up if the very first request fails (`before` is undefined), because there is probably no cluster at this
         // URL.
         if (!(error instanceof RaftallyError) || before === undefined) throw error;
-        const { what, why } = explain("read the highest counters", error);
+        const { what, why } = explain("top", "read the highest counters", error);
         screen.show([what, `  why: ${printable(why)}`]);
       }
       await sleep(parsed.values.interval, undefined, { signal }).catch(() => undefined);

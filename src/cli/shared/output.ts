@@ -121,17 +121,18 @@ export function shellWord(text: string): string {
  * @param advise - may return command-specific advice, which replaces the general advice.
  */
 export function explain(
+  command: string,
   operation: string,
   error: unknown,
   advise: (failure: RaftallyError) => string | undefined = () => undefined,
 ): Explanation {
   if (!(error instanceof RaftallyError)) throw error;
   const advice = advise(error);
-  const explained = explainByType(printable(operation), error);
+  const explained = explainByType(command, printable(operation), error);
   return advice === undefined ? explained : { ...explained, try: advice };
 }
 
-function explainByType(operation: string, error: RaftallyError): Explanation {
+function explainByType(command: string, operation: string, error: RaftallyError): Explanation {
   if (error instanceof OutcomeUnknown) {
     const { idempotencyKey: key } = error;
     return {
@@ -148,7 +149,7 @@ function explainByType(operation: string, error: RaftallyError): Explanation {
     return {
       what: `The cluster refused to ${operation}; nothing has changed (${error.code}).`,
       why: error.message,
-      try: waitAdvice(error) ?? ADVICE[error.code] ?? "raftally COMMAND --help shows what is allowed",
+      try: waitAdvice(error) ?? ADVICE[error.code] ?? `raftally ${command} --help shows what is allowed`,
       exitCode: EXIT.failed,
     };
   }

@@ -63,11 +63,8 @@ export async function explainingErrors(
       return error.explanation.exitCode;
     }
     if (!(error instanceof RaftallyError)) throw error;
-    const explanation = explain(
-      operation,
-      error,
-      () => accessAdvice(parsed, error) ?? rerunAdvice(parsed, error),
-    );
+    const advise = (): string | undefined => accessAdvice(parsed, error) ?? rerunAdvice(parsed, error);
+    const explanation = explain(parsed.command.name, operation, error, advise);
     if (parsed.values.json) terminal.error(printExact(errorAsJson(error)));
     else printExplanation(terminal, explanation);
     return explanation.exitCode;
