@@ -65,17 +65,15 @@ export async function check(layout: Layout, options: CheckOptions): Promise<Chec
   const checker = new Checker(layout, options);
   for await (const rows of layout.rows()) {
     // Most files have only plain digits, and need no extra pass to find the decimal mark.
-    if (options.mark === undefined && !checker.hasSearchedMark && rows.some(hasMark))
-      checker.useMark(
-        await findMark(layout, (row) => (row.kind === "data" && row.value) || [], options.scale),
-      );
+    if (options.mark === undefined && !checker.hasSearchedMark && /[.,]/.test(rows.map(readValue).join("")))
+      checker.useMark(await findMark(layout, readValue, options.scale));
     for (const row of rows) checker.add(row);
   }
   return await checker.finish();
 }
 
-function hasMark(row: Row): boolean {
-  return row.kind === "data" && /[.,]/.test(row.value ?? "");
+export function readValue(row: Row): string {
+  return (row.kind === "data" && row.value) || "";
 }
 
 const WHICH_TOTALS = "--totals skip to leave out total rows, or --totals keep to import them as counters";

@@ -1,15 +1,15 @@
-/** Finds out whether the values of a file use a point or a comma as their decimal mark. */
+/** Finds out whether the values of a file use a point or a comma as their decimal mark, and which scale they need. */
 
-import { parseValue } from "./entries.ts";
-import { quote } from "./findings.ts";
+import { OR_SCALE, parseValue } from "./entries.ts";
+import { ImportError, quote } from "./findings.ts";
 import type { Layout } from "./layout.ts";
-import { type DecimalMark, FRACTION, readNumber } from "./numbers.ts";
+import { type DecimalMark, FRACTION, readNumber, valueIn } from "./numbers.ts";
+import type { Values } from "./steps.ts";
 
-export function chosenMark({
-  decimalMark,
-}: {
-  readonly decimalMark: string | undefined;
-}): DecimalMark | undefined {
+/** The largest value of `--scale`. */
+const SCALE_MAX = 1e12;
+
+export function chosenMark({ decimalMark }: Pick<Values, "decimalMark">): DecimalMark | undefined {
   return decimalMark === undefined ? undefined : decimalMark === "comma" ? "," : ".";
 }
 
@@ -25,7 +25,7 @@ export function describeAssumption(text: string, mark: DecimalMark | undefined):
 export async function findMark<Row>(
   layout: Pick<Layout, "unlikelyMark"> & { readonly rows: () => AsyncIterable<readonly Row[]> },
   readValues: (row: Row) => string | readonly string[],
-  scale: number | undefined,
+  scale?: number,
 ): Promise<{ mark?: DecimalMark; assumed?: string }> {
   const marks = new Set<DecimalMark>();
   let assumed: string | undefined;
@@ -49,4 +49,19 @@ export async function findMark<Row>(
   const isLikely = (hasPlain && hasZero) || (hasFraction && mark !== layout.unlikelyMark);
   const isClear = isLikely && marks.size === 1 && (scale ?? 1) === 1;
   return isClear && mark !== undefined && assumed !== undefined ? { mark, assumed } : {};
+}
+
+/** Rethrows `error`. If it advises `--scale`, adds the factor that makes all values whole. */
+export async function suggestScale<Row>(
+  ...[error, values, layout, readValues]: [unknown, Values, ...Parameters<typeof findMark<Row>>]
+): Promise<never> {
+  if (!(error instanceof ImportError && error.advice.includes(OR_SCALE))) throw error;
+  const mark = chosenMark(values) ?? (await findMark(layout, readValues, SCALE_MAX)).mark;
+  let scale = values.scale ?? 1;
+  for await (const rows of layout.rows())
+    for (const text of rows.flatMap(readValues))
+      while (scale <= SCALE_MAX && valueIn(readNumber(text, scale), { mark }) === FRACTION) scale *= 10;
+  const hint = `${OR_SCALE} ${scale} to ${scale === 1 ? "round floating-point noise" : "make all values whole"}`;
+  const advice = error.advice.replaceAll(OR_SCALE, scale > SCALE_MAX ? ", or round the values" : hint);
+  throw new ImportError(error.message, advice, error.details);
 }

@@ -33,6 +33,12 @@ export interface Invalid {
 }
 
 export const FIX = "fix or remove the line";
+/** `suggestScale` replaces this advice once it has read the whole file. */
+export const OR_SCALE = ", or use --scale";
+const NUMBER_ADVICE: Readonly<Record<string, string>> = {
+  [FRACTION]: FIX + OR_SCALE,
+  [ROUNDED]: "save the file again with all digits, in a number format without an exponent",
+};
 
 /** Matches a key that a spreadsheet has taken for a number and shortened, or that has lost characters in decoding. */
 export const DAMAGED_KEY = /^[0-9][.,][0-9]+E\+[0-9]{2}$|\ufffd/;
@@ -70,17 +76,7 @@ export function parseValue(text: string, mark: DecimalMark | undefined, scale?: 
     if (value >= INT64_MIN && value <= INT64_MAX) return value;
     return { why: `${quote(text)} does not fit into a signed 64-bit integer`, advice: FIX };
   }
-  if (value === FRACTION) {
-    const isNoise = typeof valueIn(readNumber(text, scale ?? 1), { mark }) === "bigint";
-    const factor = `with a factor that makes all values whole${scale === undefined ? ", such as 100" : ""}`;
-    const advice = `${FIX}, or use --scale ${isNoise ? "1 to round floating-point noise" : factor}`;
-    return { why: `${quote(text)} ${value}`, advice };
-  }
-  if (value !== undefined) {
-    const advice =
-      value === ROUNDED ? "save the file again with all digits, in a number format without an exponent" : FIX;
-    return { why: `${quote(text)} ${value}`, advice };
-  }
+  if (value !== undefined) return { why: `${quote(text)} ${value}`, advice: NUMBER_ADVICE[value] ?? FIX };
   const { point, comma } = written.kind === "ambiguous" ? written : { point: undefined, comma: undefined };
   return {
     why: `${quote(text)} is ${comma ?? "a fraction"} with a decimal comma, but ${point ?? "a fraction"} with a decimal point`,

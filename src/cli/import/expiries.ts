@@ -12,6 +12,8 @@ export interface ExpiryOptions {
   readonly expiresFormat?: "ttl" | "ttl-ms" | "unix" | "unix-ms" | undefined;
   /** Never guessed for expiries, or `--skip-bad-rows` could not resume an import that 0.7.0 began. */
   readonly dateOrder?: DateOrder | undefined;
+  /** Skips month names as 0.8.0 did. Otherwise an `--add` that it began would restart, and add twice. */
+  readonly skipsNames?: boolean;
 }
 
 export type ParsedExpiry =
@@ -32,6 +34,12 @@ const NUMBER = /^-?[0-9]+(?:\.[0-9]+)?$/;
 const YEAR_FIRST = /^(?<year>\+?[0-9]{5,6}|[0-9]{4})([-/])(?<month>[0-9]{1,2})\2(?<day>[0-9]{1,2})(?![0-9])/;
 /** A date with points always starts with the day. */
 const DAY_FIRST = /^(?<day>[0-9]{1,2})\.(?<month>[0-9]{1,2})\.(?<year>[0-9]{4})/;
+const MONTHS = "january february march april may june july august september october november december";
+/** Matches `3rd Feb 2031`, `03-Feb-2031`, `2031-Feb-03` and `Monday, Feb 3, 2031`. */
+const NAMED_DATE =
+  /^(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*\.?,? )?(?:(\d+)(?:st|nd|rd|th)?[-/. ]*([a-z]{3,})[-/., ]*|([a-z]{3,})[-/. ]*(\d+)(?:st|nd|rd|th)?[-/, ]+)(\d+)(?:,| at)?/i;
+/** Spreadsheets count days since 1900. These numbers are the years 1982 to 2119. */
+const SERIAL = /^[3-7][0-9]{4}(?:[.,][0-9]+)?$/;
 const TIME =
   /^(?:[T ]([0-9]{1,2}):([0-9]{2})(?::([0-9]{2})(?:[.,]([0-9]{1,9}))?)?(?: ?(Z|UTC|GMT)| ?(?:UTC|GMT)?([+-])([0-9]{2})(?::?([0-9]{2}))?(?: [A-Z]{3,5})?)?)?$/i;
 
@@ -45,9 +53,11 @@ const DAY_OR_MONTH = invalid(
   "save the dates in the form 2030-01-31, or use --date-order dmy or --date-order mdy",
 );
 const NO_ZONE = invalid("has no time zone", "--zone with the file's time zone, such as UTC or Europe/Berlin");
+const SHORT_YEAR = invalid("has an ambiguous year", "write the year with four digits");
+const SERIAL_DATE = invalid("looks like a spreadsheet's serial date", "format the column as dates");
 const WHICH_NUMBER = "--expires-format with ttl (seconds), ttl-ms, unix (seconds since 1970) or unix-ms";
 
-function invalid(why: string, advice: string): ParsedExpiry {
+function invalid(why: string, advice: string): Extract<ParsedExpiry, { kind: "invalid" }> {
   return { kind: "invalid", why, advice };
 }
 
@@ -64,7 +74,20 @@ export function parseExpiry(cell: string, column: string, options: ExpiryOptions
     return invalid("could mean minutes or months", 'write "1m" for a minute, or "30d" for about a month');
   const ms = durationMs(text);
   if (ms > DURATION_MS_MAX) return OUT_OF_RANGE;
-  return ms >= 1 ? { kind: "duration", text } : UNKNOWN;
+  return ms >= 1 ? { kind: "duration", text } : parseNamedDate(text.replace(/\s+/g, " "), options);
+}
+
+function parseNamedDate(text: string, options: ExpiryOptions): ParsedExpiry {
+  const [date, start, middle, name = middle, first = start ?? "", last = ""] = NAMED_DATE.exec(text) ?? [];
+  const [day, year] = start?.length === 4 ? [last, first] : [first, last];
+  const month = MONTHS.split(" ").findIndex((full) => name && full.startsWith(name.toLowerCase())) + 1;
+  if (month === 0 || day.length > 2) return SERIAL.test(text) ? SERIAL_DATE : UNKNOWN;
+  if (year.length !== 4) return SHORT_YEAR;
+  if (options.skipsNames) return invalid("has a month name, which --add --skip-bad-rows skips", "");
+  const time = normalizeTime(text.slice(date?.length), undefined);
+  const parsed = parseExpiry(`${year}-${month}-${day}${time}`, "", options);
+  // Advice that starts with an option would stop `--skip-bad-rows`, which skipped this row in 0.8.0.
+  return parsed === NO_ZONE ? { ...NO_ZONE, advice: `use ${NO_ZONE.advice}` } : parsed;
 }
 
 /** The API takes the times of events and anchors until this one. */
@@ -100,12 +123,13 @@ export function parseTime(
   const cut = cell.replace(/^([0-9]{13})(?:[0-9]{3}){1,2}$|^([0-9]{10}\.[0-9]{3})[0-9]+$/, "$1$2");
   const text = normalizeTime(cut, order);
   const written = parseExpiry(text, "", {});
-  const time = written === NO_ZONE ? parseExpiry(text, "", { zone }) : written;
-  if (time.kind === "invalid" && (time === NO_ZONE || time === DAY_OR_MONTH))
+  const isLocal = "why" in written && written.why === NO_ZONE.why;
+  const time = isLocal ? parseExpiry(text, "", { zone }) : SERIAL.test(text) ? SERIAL_DATE : written;
+  if ("why" in time && (isLocal || [DAY_OR_MONTH, SHORT_YEAR, SERIAL_DATE].includes(time)))
     return { why: `${quote(cell)} ${time.why}`, advice: time.advice };
   if (time.kind !== "timestamp" || time.at <= 0 || time.at > TIME_MS_MAX)
     return { why: `${quote(cell)} is not a valid date or timestamp`, advice };
-  const local = written === NO_ZONE ? parseExpiry(text, "", { zone: "UTC" }) : undefined;
+  const local = isLocal ? parseExpiry(text, "", { zone: "UTC" }) : undefined;
   return local?.kind === "timestamp" ? { at: time.at, local: local.at } : time;
 }
 
@@ -175,6 +199,8 @@ function parseNumber(number: number, column: string, { expiresFormat }: ExpiryOp
     return timestamp(Math.round(number * 1_000));
   if (unitMs === undefined && number >= TEN_DIGITS * 1_000 && number < TEN_DIGITS * 10_000)
     return timestamp(Math.round(number));
+  if (unitMs === undefined && SERIAL.test(String(number)))
+    return invalid(SERIAL_DATE.why, `--expires-format ttl for seconds, or else ${SERIAL_DATE.advice}`);
   return invalid("could be a TTL or a Unix time", WHICH_NUMBER);
 }
 

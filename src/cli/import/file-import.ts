@@ -5,8 +5,8 @@ import { countOf, visible } from "../../base/index.ts";
 import type { RaftallyClient } from "../../client/index.ts";
 import { createClient, EXIT, printable, type Terminal, table } from "../shared/index.ts";
 import { agreed, reached } from "./before-writing.ts";
-import { type Checked, check } from "./check.ts";
-import { chosenMark } from "./decimal-mark.ts";
+import { type Checked, check, readValue } from "./check.ts";
+import { chosenMark, suggestScale } from "./decimal-mark.ts";
 import { formatExpiry, hasExpired } from "./entries.ts";
 import { Findings, formatList, quote } from "./findings.ts";
 import type { Layout } from "./layout.ts";
@@ -30,7 +30,10 @@ export async function importFile(run: Run): Promise<number> {
   const report = (sentence: string): void => terminal.error(printable(sentence));
   const layout = await detectLayout(source, values);
   const onBadRow = values.skipBadRows ? report : undefined;
-  const checked = await check(layout, { ...values, mark: chosenMark(values), onBadRow });
+  const options = { ...values, mark: chosenMark(values), onBadRow, skipsNames: values.add && !!onBadRow };
+  const checked = await check(layout, options).catch((error) =>
+    suggestScale(error, values, layout, readValue),
+  );
   const plan: Plan = { ...run, layout, checked, mode };
   for (const line of summarize(plan)) terminal.error(line);
   const client = values.dryRun

@@ -4,13 +4,13 @@ import { CALLS_MAX, countOf } from "../../base/index.ts";
 import { type RaftallyClient, Refused } from "../../client/index.ts";
 import { reached } from "./before-writing.ts";
 import { type Column, listNames, suggest } from "./columns.ts";
-import { chosenMark, describeAssumption, findMark } from "./decimal-mark.ts";
+import { chosenMark, describeAssumption, findMark, suggestScale } from "./decimal-mark.ts";
 import { FIX } from "./entries.ts";
 import { DAY_MS } from "./expiries.ts";
 import { ImportError, quote } from "./findings.ts";
 import { findDateOrder, findNamedZone, fitsRole, readCell } from "./record-columns.ts";
 import { RecordImport, type Written } from "./record-import.ts";
-import { readRecords } from "./records.ts";
+import { type RecordRow, readRecords } from "./records.ts";
 import { warnOfSpellings } from "./spellings.ts";
 import type { Run } from "./steps.ts";
 import {
@@ -45,14 +45,10 @@ export async function importUsage(run: Run): Promise<number> {
   const all = findEventColumns(records.columns, values);
   const { type, traits: _, ...columns } = all;
   const { scale } = values;
+  const readValues = (row: RecordRow | { readonly kind: "skipped" | "invalid" }): readonly string[] =>
+    columns.value.flatMap((column) => (row.kind === "data" && readCell(row, [column])) || []);
   const { mark = chosenMark(values), assumed } =
-    values.decimalMark === undefined
-      ? await findMark(
-          records,
-          (row) => columns.value.flatMap((column) => (row.kind === "data" && readCell(row, [column])) || []),
-          scale,
-        )
-      : {};
+    values.decimalMark === undefined ? await findMark(records, readValues, scale) : {};
   const [client, policy = ""] = [await reached(values), values.usage];
   const settings = await readQuota(client, policy);
   const zone = values.zone ?? findNamedZone(columns.time) ?? settings.zone ?? "UTC";
@@ -87,12 +83,15 @@ export async function importUsage(run: Run): Promise<number> {
     ],
     write: (batch) => record(client, policy, batch),
   });
-  await events.check(({ subject, at, hasZone }) => {
+  const checking = events.check(({ subject, at, hasZone }) => {
     // The copy keeps the map from retaining the chunk of the file that the subject is a slice of.
     if (at < (earliest.get(subject) ?? Number.POSITIVE_INFINITY))
       earliest.set(Buffer.from(subject).toString(), at);
     [first, last, hasZones] = [Math.min(first, at), Math.max(last, at), hasZones && hasZone];
   });
+  const readSelected: typeof readValues = (row) =>
+    row.kind === "data" && events.isSelected(row) ? readValues(row) : [];
+  await checking.catch((error) => suggestScale(error, values, records, readSelected));
   const probe = createProbe(client, policy);
   if (possibleIds.length > 0) await refuseUnclearIds(probe, events, possibleIds);
   if (!hasZones) await refuseOtherZone(probe, events);

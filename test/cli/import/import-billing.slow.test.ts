@@ -205,6 +205,18 @@ describe("raftally import --usage", () => {
     expect(await counters()).toEqual({ [JANUARY]: 225 });
   });
 
+  it("suggests the --scale that fits all value columns of the selected rows", async () => {
+    const content = "tenant,date,in,out\nada,2030-01-05,0.5,0.0625\nbob,2030-01-05,1,0.000001";
+    const { error } = await usage(content, "--value-column in+out --where tenant=ada");
+    expect(/--scale (\d+)/.exec(error)?.[1]).toBe("10000");
+  });
+
+  it("does not count an event again if a later export writes its date with a month name", async () => {
+    await usage(`${PLAIN}ada,2030-01-05,1`);
+    await usage(`${PLAIN}ada,5 Jan 2030,1\nada,"Jan 6, 2030",2`);
+    expect(await counters()).toEqual({ [JANUARY]: 3 });
+  });
+
   it("fails instead of counting twice if a file is imported again with another --scale", async () => {
     const content = `${PLAIN}ada,2030-01-05,0.5\nada,2030-01-06,1`;
     await usage(content, "--scale 10");
@@ -643,12 +655,7 @@ it("import --subjects succeeds with a token that has only the customers permissi
 
 describe("an import of counters", () => {
   it.each([
-    [
-      "the fraction 39,5, and imports it as 3950 with --scale 100",
-      "sku;stock\ncup;39,5",
-      "--scale 100",
-      3_950,
-    ],
+    ["the fraction 39,5, and imports it as 395 with --scale 10", "sku;stock\ncup;39,5", "--scale 10", 395],
     [
       "the float 3.0000000000000004, and imports it as 3 with --scale 1",
       "sku,stock\ncup,3.0000000000000004",
@@ -656,10 +663,10 @@ describe("an import of counters", () => {
       3,
     ],
     [
-      "the JSON float 6.6000000000000005, and imports it as 660 with --scale 100",
+      "the JSON float 6.6000000000000005, and imports it as 66 with --scale 10",
       lines({ sku: "cup", stock: 6.6000000000000005 }),
-      "--scale 100",
-      660,
+      "--scale 10",
+      66,
     ],
   ])("refuses a file that has %s", async (_, content, flags, cup) => {
     const { exitCode, error } = await run(content);
@@ -668,9 +675,9 @@ describe("an import of counters", () => {
     expect(await counters()).toEqual({ cup });
   });
 
-  it("fails without suggesting --scale 100 again if the value 0.125 is still a fraction with --scale 100", async () => {
+  it("suggests --scale 1000 if the value 0.125 is still a fraction with --scale 100", async () => {
     const { exitCode, error } = await run("sku,stock\ncup,0.125", "--scale 100");
-    expect([exitCode, /--scale \D*100/.test(error)]).toEqual([1, false]);
+    expect([exitCode, error.match(/--scale \D*\d+/g)]).toEqual([1, ["--scale 1000"]]);
   });
 
   it("with --totals skip and --scale skips a last row that has no key and holds the sum, and imports the other rows scaled", async () => {
@@ -707,6 +714,47 @@ describe("an import of counters", () => {
       expect((await client.get("cup"))?.expiresAt).toBe(new Date(at).toISOString());
     },
   );
+
+  it.each([
+    ["four decimal places", "a,0.5\nb,1.2345", "", "10000"],
+    ["padded decimal places", "a,0.5000\nb,1.2500", "", "100"],
+    ["three decimal places, which could be thousands", "a,0.5\nb,1.125", "", "1000"],
+    ["a decimal comma and thousands", 'a,"0,5"\nb,1.125', "", "10"],
+    ["an exponent", "a,0.5\nb,2.5e-5", "", "1000000"],
+    ["only floating-point noise", "a,3.0000000000000004", "", "1"],
+    ["noise and a fraction", "a,3.0000000000000004\nb,6.6000000000000005", "", "10"],
+    ["more decimal places than the given scale", "a,0.5\nb,1.2345", "--scale 100", "10000"],
+    ["its longest fraction after 10,000 errors", `${"a,0.5\n".repeat(10_001)}b,0.0625`, "", "10000"],
+  ])("suggests only the --scale that fits a file with %s", async (_, rows, flags, scale) => {
+    const content = `key,value\n${rows}`;
+    const { error } = await run(content, `--add ${flags}`);
+    expect([...error.matchAll(/--scale (\d+)/g)].map(([, factor]) => factor)).toEqual([scale]);
+    expect((await run(content, `--add --dry-run --scale ${scale}`)).exitCode).toBe(0);
+  });
+
+  it("suggests no --scale if even the largest leaves a fraction", async () => {
+    const { exitCode, error } = await run("key,value\na,0.5\nb,0.333333333333333");
+    expect([exitCode, error.includes("--scale")]).toEqual([1, false]);
+  });
+
+  it("reads an expiry with a month name in --zone, and without a zone lets --skip-bad-rows skip it as 0.8.0 did", async () => {
+    const content = "key,value,expires\ncup,1,\nmug,2,3 Feb 2131";
+    expect((await run(content)).error).toContain("--zone");
+    expect((await run(content, "--skip-bad-rows")).exitCode).toBe(0);
+    expect(await counters()).toEqual({ cup: 1 });
+    await run(content, "--skip-bad-rows --zone UTC");
+    expect(await counters()).toEqual({ cup: 1, mug: 2 });
+  });
+
+  it("resumes an interrupted --add of release 0.8.0, which skipped a month name, without adding twice", async () => {
+    const content = "key,value,expires\ncup,1,\nmug,1,3 Feb 2131";
+    const badRows = ["badRows", hash("sha256", "3,")];
+    const identity = JSON.stringify([hash("sha256", content), "add", null, "key", "value", badRows]);
+    await client.set(`raftally-import:${hash("sha256", identity).slice(0, 16)}:0`, 1);
+    await client.set("cup", 1);
+    expect((await run(content, "--add --skip-bad-rows --zone UTC")).exitCode).toBe(0);
+    expect(await counters()).toEqual({ cup: 1 });
+  });
 
   it("resumes an interrupted --add of release 0.7.0 without adding twice, and still skips the rows that this release skipped as bad", async () => {
     const content = "key,value,expires\ncup,1,\njug,3.0000000000000004,\nmug,1,25/11/2031";

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseExpiry as parseInApi } from "../../../src/api/index.ts";
-import { type ExpiryOptions, parseExpiry } from "../../../src/cli/import/expiries.ts";
+import { type ExpiryOptions, parseExpiry, parseTime } from "../../../src/cli/import/expiries.ts";
 import { cases, ownSeed } from "../../support/cases.ts";
 
 const RUNS = { seed: ownSeed(39_118), numRuns: cases(1_000) };
@@ -100,6 +100,70 @@ describe("an imported expiry timestamp", () => {
 
   it("in Unix ms is refused as out of range if the format is Unix seconds", () => {
     expect(read("1935000000000", { expiresFormat: "unix" })).toBeMessage("expiry: out of range");
+  });
+});
+
+describe("an imported date with an English month name", () => {
+  const DATE = Date.UTC(2031, 1, 3);
+  const UNKNOWN: unknown = expect.toBeMessage("expiry: unknown form");
+  const SHORT_YEAR: unknown = expect.toBeMessage("expiry: short year");
+
+  it.each([
+    ["3 Feb 2031", DATE],
+    ["3\u00a0February  2031", DATE],
+    ["Feb 3, 2031", DATE],
+    ["Feb. 3rd 2031", DATE],
+    ["03-Feb-2031", DATE],
+    ["03FEB2031", DATE],
+    ["2031-Feb-03", DATE],
+    ["Monday, February 3, 2031", DATE],
+    ["1st Sept 2031", Date.UTC(2031, 8, 1)],
+    ["Feb 3, 2031, 3:04\u202fPM", Date.UTC(2031, 1, 3, 15, 4)],
+    ["February 3, 2031 at 12:04 AM", Date.UTC(2031, 1, 3, 0, 4)],
+    ["03-Feb-2031 07:08:09.5+02:00", Date.UTC(2031, 1, 3, 5, 8, 9, 500)],
+    ["Mon, 03 Feb 2031 07:08:09 GMT", Date.UTC(2031, 1, 3, 7, 8, 9)],
+    ["29 Feb 2031", NO_DATE],
+    ["0 Feb 2031", NO_DATE],
+    ["3 Feb 2031 25:00", NO_DATE],
+    ["03-Feb-31", SHORT_YEAR],
+    ["Feb 3, 31", SHORT_YEAR],
+    ["Feb 2031", UNKNOWN],
+    ["3 Feb", UNKNOWN],
+    ["3 Ju 2031", UNKNOWN],
+    ["3 Febx 2031", UNKNOWN],
+    ["3 Feb 2031 soon", UNKNOWN],
+  ])("%j is read as %s, with any --date-order", (text, wanted) => {
+    for (const dateOrder of [undefined, "dmy", "mdy"] as const)
+      expect(read(text, { zone: "UTC", dateOrder })).toEqual(wanted);
+  });
+
+  it("is the same local time as its numeric form, for an expiry and for an event", () => {
+    const formats = ["en-US", "en-GB"].flatMap((locale) =>
+      (["medium", "long", "full"] as const).map(
+        (dateStyle) => new Intl.DateTimeFormat(locale, { timeZone: "UTC", dateStyle, timeStyle: "medium" }),
+      ),
+    );
+    const zone = "Europe/Berlin";
+    fc.assert(
+      fc.property(instant, fc.constantFrom(...formats), (at, format) => {
+        const [named, numeric] = [format.format(at), new Date(at).toISOString().slice(0, 19)];
+        expect(parseExpiry(named, "", { zone })).toEqual(parseExpiry(numeric, "", { zone }));
+        expect(parseTime(named, zone, undefined)).toEqual(parseTime(numeric, zone, undefined));
+        expect(read(named)).toBeMessage("expiry: no zone");
+      }),
+      RUNS,
+    );
+  });
+});
+
+describe("a spreadsheet's serial date", () => {
+  it.each(["47882", "47882.5", "47882,5"])("%s is refused with its cause", (text) => {
+    expect(read(text)).toBeMessage("expiry: serial date");
+    expect(parseTime(text, "UTC", undefined)).toMatchObject({ why: `"${text}" ${read(text)}` });
+  });
+
+  it("is a TTL if the column's name or --expires-format says so", () => {
+    expect([read("47882", {}, "ttl"), read("47882", { expiresFormat: "ttl" })]).toEqual(["47882s", "47882s"]);
   });
 });
 
