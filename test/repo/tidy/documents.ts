@@ -1,6 +1,7 @@
 /** Rules for documents: their titles, and that their links are valid. */
 
 import { posix } from "node:path";
+import { dedented } from "../docs/blocks.ts";
 import { type Rule, type Violation, violation } from "./rule.ts";
 import { exists, isScript, type SourceFile, type Tree, textAt } from "./tree.ts";
 
@@ -162,6 +163,40 @@ export const paths: Rule = {
     "docs/a.md": "# A\nIn `src/raft/` and `src/raft/log.ts`; `src/*/index.ts`.",
     "src/raft/log.ts": "",
   },
+};
+
+const EXCERPT = /^<!-- not run: excerpt of (\S+) -->\n```\w*\n([\s\S]*?)\n```$/gm;
+
+/** Whether the text is a run of whole lines of the source, apart from their common indentation. */
+function isExcerpt(text: string, source: string): boolean {
+  const lines = source.split("\n");
+  const count = text.split("\n").length;
+  return lines.some((_, at) => dedented({ text: lines.slice(at, at + count).join("\n") }) === text);
+}
+
+function sampleExcerpt(text: string): string {
+  return `# A\n\n<!-- not run: excerpt of examples/a.conf -->\n\`\`\`nginx\n${text}\n\`\`\`\n`;
+}
+
+const SAMPLE_SOURCE = { "examples/a.conf": "http {\n  server {\n    listen 80;\n\n    gzip on;\n  }\n}\n" };
+
+export const excerpts: Rule = {
+  holds: "a code block that is marked as an excerpt equals that part of its file",
+  check: (tree) =>
+    tree.files
+      .filter(({ path }) => isDocument(path))
+      .flatMap((file) =>
+        [...file.text.matchAll(EXCERPT)]
+          .filter(([, path = "", text = ""]) => !isExcerpt(text, textAt(tree, path) ?? ""))
+          .map((match) => violation(file, match.index, `has an excerpt that differs from ${match[1]}`)),
+      ),
+  offenders: {
+    "an excerpt with a changed line": { "docs/a.md": sampleExcerpt("listen 81;"), ...SAMPLE_SOURCE },
+    "an excerpt that omits a line": { "docs/a.md": sampleExcerpt("server {\n\n  gzip on;\n}"), ...SAMPLE_SOURCE },
+    "an excerpt that ends inside a line": { "docs/a.md": sampleExcerpt("listen 8"), ...SAMPLE_SOURCE },
+    "an excerpt of a missing file": { "docs/a.md": sampleExcerpt("listen 80;") },
+  },
+  clean: { "docs/a.md": sampleExcerpt("server {\n  listen 80;\n\n  gzip on;\n}"), ...SAMPLE_SOURCE },
 };
 
 const FILE_IN_WORDS = /(?<![\w./-])(?:[\w-]+\/)*([a-z][\w-]*(?:\.\w+)*\.ts)\b/g;
