@@ -192,7 +192,10 @@ export const excerpts: Rule = {
       ),
   offenders: {
     "an excerpt with a changed line": { "docs/a.md": sampleExcerpt("listen 81;"), ...SAMPLE_SOURCE },
-    "an excerpt that omits a line": { "docs/a.md": sampleExcerpt("server {\n\n  gzip on;\n}"), ...SAMPLE_SOURCE },
+    "an excerpt that omits a line": {
+      "docs/a.md": sampleExcerpt("server {\n\n  gzip on;\n}"),
+      ...SAMPLE_SOURCE,
+    },
     "an excerpt that ends inside a line": { "docs/a.md": sampleExcerpt("listen 8"), ...SAMPLE_SOURCE },
     "an excerpt of a missing file": { "docs/a.md": sampleExcerpt("listen 80;") },
   },
