@@ -41,11 +41,14 @@ it("the Python package passes its tests on the oldest supported Python", async (
 });
 
 it("the FastAPI example passes its tests, and the manual's Python code runs", async () => {
+  const app = readFileSync(join(python.example, "app.py"), "utf8").trim();
   const blocks = blocksOf("docs/how-to/python.md")
     .filter(({ language }) => language === "python")
     .map(({ text }) => text.trim());
-  const tests = blocks.filter((text) => text.includes("def test_"));
-  const script = blocks.filter((text) => !tests.includes(text)).join("\n");
+  expect(blocks).toContain(app);
+  const others = blocks.filter((text) => text !== app);
+  const tests = others.filter((text) => text.includes("def test_"));
+  const script = others.filter((text) => !tests.includes(text)).join("\n");
   const scriptTest = `def test_script(raftally_node):\n    exec(${JSON.stringify(script)}, {})`;
   writeFileSync(join(python.example, "test_manual.py"), [...tests, scriptTest].join("\n"));
   expect(await python.run(python.example, PYTEST)).toMatch(/^\d+ passed/m);
