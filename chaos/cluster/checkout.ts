@@ -37,5 +37,5 @@ export function checkOut(commit: string): string {
 export function buildDashboard(checkout: string = ROOT): void {
   if (existsSync(join(checkout, "dist/dashboard/index.html"))) return;
   const vite = join(ROOT, "node_modules/vite/bin/vite.js");
-  execFileSync(process.execPath, [vite, "build", "--logLevel", "error"], { cwd: checkout });
+  execFileSync(process.execPath, [vite, "build", "--bypass-lock", "--logLevel", "error"], { cwd: checkout });
 }

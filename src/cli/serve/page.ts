@@ -105,7 +105,8 @@ async function build(root: string): Promise<void> {
 }
 
 function runVite(root: string, outDir: string): Promise<void> {
-  const args = [vitePath(root), "build", "--logLevel", "error", "--outDir", outDir];
+  // Vite refuses concurrent builds of one project, but each of these has a folder of its own.
+  const args = [vitePath(root), "build", "--bypass-lock", "--logLevel", "error", "--outDir", outDir];
   const child = spawn(process.execPath, args, { cwd: root, stdio: ["ignore", "ignore", "pipe"] });
   let stderr = "";
   child.stderr.setEncoding("utf8").on("data", (text: string) => {
