@@ -14,6 +14,7 @@ const PROGRAMS = {
   "slow/slow-sync": ["-shared", "-fPIC"],
   "slow/far-link": [],
   "load/resp-load": [],
+  "load/open-load": [],
 } as const;
 
 type Program = keyof typeof PROGRAMS;
