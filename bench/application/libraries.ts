@@ -30,13 +30,8 @@ function requestSubject(request: Request): string {
   return String(request.params["subject"]);
 }
 
-/** Loads the client of any commit. */
-export async function importClient(path: string): Promise<typeof Client> {
-  return await import(path);
-}
-
 async function openRaftally({ call, clientModule, urls, name }: RaftallyBackend): Promise<Library> {
-  const { RaftallyClient, nodeRateLimit } = await importClient(clientModule);
+  const { RaftallyClient, nodeRateLimit }: typeof Client = await import(clientModule);
   const client = new RaftallyClient(call === "increment" ? { urls, exactlyOnce: "sessions" } : { urls });
   const calls: Record<typeof call, Library["call"]> = {
     limit: (subject) => client.limit({ policy: name, subject }),

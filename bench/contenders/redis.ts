@@ -41,7 +41,11 @@ export interface Redis {
   readonly port: number;
 }
 
-export async function startRedis({ directory, signal }: StartContext, replicas: number): Promise<Redis> {
+export async function startRedis(
+  { directory, signal }: StartContext,
+  replicas: number,
+  flags: readonly string[] = [],
+): Promise<Redis> {
   const ports = await freePorts(1 + replicas);
   const [primary = 0] = ports;
   const children: Child[] = [];
@@ -63,7 +67,7 @@ export async function startRedis({ directory, signal }: StartContext, replicas: 
       ];
       const follows = port === primary ? [] : ["--replicaof", "127.0.0.1", String(primary)];
       const sync = ["--appendfsync", "always", "--repl-diskless-sync-delay", "0"];
-      const child = new Child(program("redis-server"), [...files, ...sync, ...follows]);
+      const child = new Child(program("redis-server"), [...files, ...sync, ...follows, ...flags]);
       children.push(child);
       await child.until(
         "ready",

@@ -1,12 +1,12 @@
 /*
  * Open-loop load on a port of 127.0.0.1. See open-load.ts.
  *
- *     open-load PORT CONNECTIONS_MAX TIMEOUT_SECONDS REPLY_LINES MARK REQUEST SECONDS RATE...
+ *     open-load PORT CONNECTIONS_MAX TIMEOUT_SECONDS REPLY_LINES MARK REQUEST RATE:SECONDS...
  *
  * Calls arrive at each RATE for SECONDS, however long the earlier ones wait. A call takes an idle connection or opens
  * one, sends REQUEST with random digits in the place of MARK, and closes the connection at its timeout. Latencies and
- * timeouts count from the scheduled time. REPLY_LINES is the length of a Redis reply, or 0 for HTTP. At the end the
- * program prints a line of JSON for each rate.
+ * timeouts count from the scheduled time. REPLY_LINES is the number of lines in a Redis reply, or 0 for HTTP. At the
+ * end the program prints a line of JSON for each rate.
  */
 
 #define _GNU_SOURCE
@@ -21,7 +21,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define FIRST_RATE_ARGUMENT 8
+#define FIRST_RATE_ARGUMENT 7
 /* A generator that is behind its schedule starts this many calls, and then reads replies again. */
 #define STARTS_MAX 256
 #define EVENTS_MAX 1024
@@ -90,7 +90,6 @@ static void finish(struct connection *connection, enum outcome outcome, bool kee
 static void send_request(struct connection *connection) {
   for (size_t digit = 0; digit < mark_bytes; digit++) mark[digit] = '0' + random() % 10;
   connection->is_connecting = false;
-  connection->reply_bytes = 0;
   if (send(connection->socket, request, request_bytes, MSG_NOSIGNAL) != (ssize_t)request_bytes)
     finish(connection, FAILED, false);
 }
@@ -135,6 +134,7 @@ static void start(struct call *call) {
     return;
   }
   call->connection->call = call;
+  call->connection->reply_bytes = 0;
   if (!call->connection->is_connecting) send_request(call->connection);
 }
 
@@ -163,6 +163,12 @@ static enum outcome parse_redis(const char *reply) {
   return lines < reply_lines ? PENDING : SERVED;
 }
 
+static bool is_reusable(const char *reply, enum outcome outcome) {
+  if (reply_lines == 0) return strcasestr(reply, "\r\nconnection: close") == NULL;
+  /* After an error, the replies to the rest of a pipeline could be taken for those of the next call. */
+  return outcome == SERVED || (reply_lines == 1 && starts_with(reply, "-OVERLOADED"));
+}
+
 static void read_reply(struct connection *connection, bool is_closed) {
   char *reply = connection->reply;
   ssize_t length = read(connection->socket, reply + connection->reply_bytes, REPLY_BYTES_MAX - 1 - connection->reply_bytes);
@@ -170,9 +176,7 @@ static void read_reply(struct connection *connection, bool is_closed) {
   if (connection->reply_bytes == REPLY_BYTES_MAX - 1) fail("a reply is too long");
   reply[connection->reply_bytes] = '\0';
   enum outcome outcome = reply_lines == 0 ? parse_http(reply) : parse_redis(reply);
-  /* After an error, the replies to the rest of a Redis pipeline could be taken for those of the next call. */
-  bool is_reusable = reply_lines == 0 ? strcasestr(reply, "\r\nconnection: close") == NULL : reply_lines == 1 || outcome == SERVED;
-  if (outcome != PENDING) finish(connection, outcome, is_reusable && !is_closed);
+  if (outcome != PENDING) finish(connection, outcome, !is_closed && is_reusable(reply, outcome));
   else if (is_closed) finish(connection, FAILED, false);
 }
 
@@ -180,9 +184,8 @@ static void handle(struct connection *connection, uint32_t events) {
   bool is_closed = events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR);
   if (connection->call == NULL) {
     if (is_closed) close_socket(connection);
-  } else if (!connection->is_connecting) read_reply(connection, is_closed);
-  else if (is_closed) finish(connection, FAILED, false);
-  else send_request(connection);
+  } else if (connection->is_connecting && !is_closed) send_request(connection);
+  else read_reply(connection, is_closed);
 }
 
 static void run(struct call *calls, struct call *end) {
@@ -229,7 +232,7 @@ static void report(const struct call *calls, long length) {
 
 int main(int count, char **arguments) {
   if (count <= FIRST_RATE_ARGUMENT)
-    fail("usage: open-load PORT CONNECTIONS_MAX TIMEOUT_SECONDS REPLY_LINES MARK REQUEST SECONDS RATE...");
+    fail("usage: open-load PORT CONNECTIONS_MAX TIMEOUT_SECONDS REPLY_LINES MARK REQUEST RATE:SECONDS...");
   port = atoi(arguments[1]);
   connections_left = atoi(arguments[2]);
   timeout_seconds = atof(arguments[3]);
@@ -240,15 +243,19 @@ int main(int count, char **arguments) {
   mark_bytes = mark == NULL ? 0 : strlen(arguments[5]);
   poller = epoll_create1(0);
 
-  double seconds = atof(arguments[7]);
   int steps = count - FIRST_RATE_ARGUMENT;
   long lengths[steps], total = 0;
-  for (int step = 0; step < steps; step++) total += lengths[step] = atof(arguments[FIRST_RATE_ARGUMENT + step]) * seconds + 0.5;
+  double rate, seconds[steps];
+  for (int step = 0; step < steps; step++) {
+    if (sscanf(arguments[FIRST_RATE_ARGUMENT + step], "%lf:%lf", &rate, seconds + step) != 2) fail("expected RATE:SECONDS");
+    lengths[step] = rate * seconds[step] + 0.5;
+    total += lengths[step];
+  }
   struct call *calls = calloc(total, sizeof *calls), *end = calls;
   if (calls == NULL) fail("too many calls");
-  double began = seconds_now();
-  for (int step = 0; step < steps; step++)
-    for (long at = 0; at < lengths[step]; at++) end++->due = began + seconds * (step + (double)at / lengths[step]);
+  double from = seconds_now();
+  for (int step = 0; step < steps; from += seconds[step++])
+    for (long at = 0; at < lengths[step]; at++) end++->due = from + seconds[step] * at / lengths[step];
   run(calls, end);
   for (int step = 0; step < steps; calls += lengths[step++]) report(calls, lengths[step]);
   return 0;

@@ -15,15 +15,13 @@ export interface Target {
 }
 
 export interface Schedule {
-  /** Calls a second. Each rate follows the previous one without a pause. */
-  readonly rates: readonly number[];
-  /** The duration of each rate. */
-  readonly seconds: number;
+  /** Each load follows the previous one without a pause. Its rate is in calls a second. */
+  readonly loads: readonly { readonly rate: number; readonly seconds: number }[];
   readonly timeoutSeconds: number;
   readonly connectionsMax?: number;
 }
 
-/** The calls that were scheduled at one rate. A call that has timed out or failed may have been applied. */
+/** The calls that one load has scheduled. A call that has timed out or failed may have been applied. */
 export interface Step {
   readonly served: number;
   /** The server declined these calls because of its load, and changed nothing. */
@@ -40,12 +38,13 @@ export interface Step {
   readonly p99?: number;
 }
 
-/** Returns a step for each rate. */
+/** Returns a step for each load. */
 export async function openLoad(
   { port, request, replyLines = 0 }: Target,
-  { rates, seconds, timeoutSeconds, connectionsMax = UNLIMITED }: Schedule,
+  { loads, timeoutSeconds, connectionsMax = UNLIMITED }: Schedule,
 ): Promise<readonly Step[]> {
-  const args = [port, connectionsMax, timeoutSeconds, replyLines, DIGITS_MARK, request, seconds, ...rates];
+  const rates = loads.map(({ rate, seconds }) => `${rate}:${seconds}`);
+  const args = [port, connectionsMax, timeoutSeconds, replyLines, DIGITS_MARK, request, ...rates];
   const printed = await output(await compiledProgram("load/open-load"), args.map(String));
   return printed
     .trim()

@@ -10,7 +10,7 @@ import type { Row, System } from "./systems.ts";
 
 const TIMEOUT_SECONDS = 1;
 /** These callers keep a system busy, but are too few and too patient to overload it. */
-const WARMUP = { rates: [10_000], connectionsMax: 64, timeoutSeconds: 5 } as const;
+const WARMUP = { rate: 10_000, connectionsMax: 64, timeoutSeconds: 5 } as const;
 const SUM_RETRIES = { attempts: 60, intervalMs: 1_000 } as const;
 
 export interface Plan {
@@ -82,7 +82,7 @@ async function readSum(system: System): Promise<number> {
   }
 }
 
-/** @throws {Error} if the system has lost a served call, or applied more calls than can have reached it without a refusal */
+/** @throws {Error} if the system has lost a served call, or holds more than the served, timed-out and failed calls */
 export function checkSum(found: number, steps: readonly Step[]): void {
   const served = sum(steps.map((step) => step.served));
   const unknown = sum(steps.map(({ timedOut, failed }) => timedOut + failed));
@@ -90,21 +90,34 @@ export function checkSum(found: number, steps: readonly Step[]): void {
     throw new Error(`the sum is ${found}, after ${served} served calls and ${unknown} of unknown outcome`);
 }
 
+async function measureUsage(system: System, plan: Plan, delaySeconds: number): Promise<Usage> {
+  await sleep(1_000 * delaySeconds);
+  const [before] = await Promise.all([read(system, plan), sleep(1_000 * plan.seconds)]);
+  return findUsage(before, await read(system, plan));
+}
+
 async function offerLoads(system: System, plan: Plan): Promise<readonly MeasuredStep[]> {
-  const { rates, seconds } = plan;
+  const { rates, seconds, warmupSeconds } = plan;
   // The first scrape loads code, which belongs in the warm-up.
   await read(system, plan);
-  const warmup = await openLoad(system.target, { ...WARMUP, seconds: plan.warmupSeconds });
-  const first = await read(system, plan);
-  const [steps, readings] = await Promise.all([
-    openLoad(system.target, { rates, seconds, timeoutSeconds: TIMEOUT_SECONDS }),
-    Promise.all(rates.map((_, at) => sleep(1_000 * seconds * (at + 1)).then(() => read(system, plan)))),
+  const warmup = await openLoad(system.target, {
+    ...WARMUP,
+    loads: [{ rate: WARMUP.rate, seconds: warmupSeconds }],
+  });
+  // Each rate continues unmeasured until its measured calls have ended. Otherwise a flood's last calls would be served at the next, lower rate.
+  const loads = rates.flatMap((rate) => [
+    { rate, seconds },
+    { rate, seconds: TIMEOUT_SECONDS },
   ]);
+  const generator = openLoad(system.target, { loads, timeoutSeconds: TIMEOUT_SECONDS });
+  const usages = Promise.all(
+    rates.map((_, at) => measureUsage(system, plan, at * (seconds + TIMEOUT_SECONDS))),
+  );
+  // After a failed scrape, the generator must not run on into the next round.
+  await Promise.allSettled([generator, usages]);
+  const steps = await generator;
   checkSum(await readSum(system), [...warmup, ...steps]);
-  return steps.map((step, at) => ({
-    ...step,
-    ...findUsage(readings[at - 1] ?? first, readings[at] ?? first),
-  }));
+  return (await usages).map((usage, at) => ({ ...(steps[2 * at] as Step), ...usage }));
 }
 
 /** Returns a step for each rate. */

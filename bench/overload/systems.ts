@@ -9,9 +9,11 @@ import { DIGITS_MARK, type Target } from "../load/open-load.ts";
 import type { Contender, StartContext } from "../types.ts";
 
 const NODES = 3;
-/** Its length is a multiple of three, so that more digits of base64 can follow it. */
+/** etcd takes keys in base64, where digits can be appended only if the prefix's length is a multiple of three. */
 const PREFIX = "overload:";
 const INCR = `*2\r\n$4\r\nINCR\r\n$${(PREFIX + DIGITS_MARK).length}\r\n${PREFIX}${DIGITS_MARK}\r\n`;
+/** Like Raftally, Redis then queues 4,096 connections, and accepts as many as its limit on open files allows. */
+const REDIS_FLAGS = ["--tcp-backlog", "4096", "--maxclients", "65000"];
 
 export interface System {
   readonly pids: readonly number[];
@@ -73,7 +75,7 @@ async function startEtcdRow(context: StartContext): Promise<System> {
 }
 
 async function startRedisRow(context: StartContext): Promise<System> {
-  const { children, port } = await startRedis(context, NODES - 1);
+  const { children, port } = await startRedis(context, NODES - 1, REDIS_FLAGS);
   return {
     ...ofChildren(children),
     target: { port, request: `${INCR}WAITAOF 1 1 0\r\n`, replyLines: 4 },

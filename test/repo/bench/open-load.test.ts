@@ -4,7 +4,8 @@ import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { DIGITS_MARK, openLoad } from "../../../bench/load/open-load.ts";
 import { requires } from "../../support/capability.ts";
 
-const TEN_CALLS = { rates: [200], seconds: 0.05, timeoutSeconds: 3_600 };
+const LOAD = { rate: 200, seconds: 0.05 };
+const TEN_CALLS = { loads: [LOAD], timeoutSeconds: 3_600 };
 const NONE = { served: 0, refused: 0, timedOut: 0, failed: 0, unsent: 0 };
 const OK = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}";
 const UNAVAILABLE = "HTTP/1.1 503 Service Unavailable\r\n";
@@ -32,6 +33,16 @@ async function serve(respond: (socket: Socket, request: string) => void, replyLi
   return { port: (server.address() as AddressInfo).port, request: `key ${DIGITS_MARK}`, replyLines };
 }
 
+async function countConnections(reply: string, lines: number) {
+  const sockets = new Set<Socket>();
+  const target = await serve((socket) => {
+    sockets.add(socket);
+    socket.write(reply);
+  }, lines);
+  await openLoad(target, TEN_CALLS);
+  return sockets.size;
+}
+
 describe("the open-loop generator", () => {
   beforeEach((context) => requires(context, "compiler"));
 
@@ -43,37 +54,38 @@ describe("the open-loop generator", () => {
     expect(await openLoad(target, TEN_CALLS)).toMatchObject([{ ...NONE, [outcome]: 10 }]);
   });
 
-  it.each(REPLIES)("times out on %s without the last byte", async (_name, _outcome, reply, lines) => {
-    const target = await serve((socket) => socket.write(reply.slice(0, -1)), lines);
-    const [step] = await openLoad(target, { ...TEN_CALLS, timeoutSeconds: 0.05 });
-    expect(step).toEqual({ ...NONE, timedOut: 10, lagMs: expect.any(Number) });
-  });
+  it.each(REPLIES)(
+    "fails a call whose connection closes before the last byte of %s",
+    async (_name, _outcome, reply, lines) => {
+      const target = await serve((socket) => socket.end(reply.slice(0, -1)), lines);
+      const [step] = await openLoad(target, TEN_CALLS);
+      expect(step).toEqual({ ...NONE, failed: 10, lagMs: expect.any(Number) });
+    },
+  );
 
   it("keeps its schedule while earlier calls wait, and counts each call at the rate that scheduled it", async () => {
     const waiting = new Map<Socket, string>();
     const target = await serve((socket, request) => {
       if (waiting.set(socket, request).size === 30) for (const one of waiting.keys()) one.write(OK);
     });
-    const steps = await openLoad(target, { ...TEN_CALLS, rates: [200, 400] });
+    const steps = await openLoad(target, { ...TEN_CALLS, loads: [LOAD, { ...LOAD, rate: 400 }] });
     expect(steps).toMatchObject([{ served: 10 }, { served: 20 }]);
     expect(steps[0]?.p50).toBeGreaterThan(50);
     for (const request of waiting.values()) expect(request).toMatch(/^key \d{3}$/);
     expect(new Set(waiting.values()).size).toBeGreaterThan(20);
   });
 
-  it("fails a call whose connection closes in the middle of the response", async () => {
-    const target = await serve((socket) => socket.end(OK.slice(0, -1)));
-    expect(await openLoad(target, TEN_CALLS)).toMatchObject([{ ...NONE, failed: 10 }]);
+  it("reuses a connection after its response", async () => {
+    // On a busy machine, all calls of one run may start before the first response.
+    await expect.poll(() => countConnections(OK, 0)).toBeLessThan(10);
   });
 
-  it("does not reuse a connection after Connection: close", async () => {
-    const sockets = new Set<Socket>();
-    const target = await serve((socket) => {
-      sockets.add(socket);
-      socket.write(OK.replace("\r\n", "\r\nConnection: close\r\n"));
-    });
-    await openLoad(target, TEN_CALLS);
-    expect(sockets.size).toBe(10);
+  it.each([
+    ["Connection: close", OK.replace("\r\n", "\r\nConnection: close\r\n"), 0],
+    ["an error in a Redis pipeline", "-OVERLOADED retry\r\n", 4],
+    ["the Redis error for too many clients", "-ERR max number of clients reached\r\n", 1],
+  ])("opens a new connection after %s", async (_, reply, lines) => {
+    expect(await countConnections(reply, lines)).toBe(10);
   });
 
   it("does not blame the server for calls beyond its own limit of connections", async () => {
