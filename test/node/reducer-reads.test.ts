@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { NODE_SETTINGS } from "../../src/node/index.ts";
 import { index } from "../../src/raft/index.ts";
+import type { Query } from "../../src/store/index.ts";
 import { add, type Member, ReducerCluster } from "./cluster.ts";
 
 const GET = { kind: "get", key: "a" } as const;
@@ -349,6 +350,38 @@ describe("a read of named counters", () => {
     const ids = [large, large, large].map((query) => cluster.read(leader, query, "stale"));
     cluster.act(leader);
     expect(ids.map((id) => leader.answer(id))).toMatchObject([undefined, undefined, { code: "OVERLOADED" }]);
+  });
+
+  function selects(callers: number, keys: number): Query[] {
+    return Array(callers).fill({ ...select, keys: Array.from({ length: keys }, (_, at) => `k${at}`) });
+  }
+
+  /** Sends all groups before any read finishes, and returns how many reads of each group are not refused. */
+  function countAdmitted(groups: Query[][], pendingReadsMax = NODE_SETTINGS.pendingReadsMax): number[] {
+    const { cluster, leader } = led(1, { node: { pendingReadsMax } });
+    leader.holdMachine = true;
+    const sent = groups.map((queries) => queries.map((query) => cluster.read(leader, query)));
+    cluster.act(leader);
+    return sent.map((ids) => ids.filter((id) => leader.answer(id) === undefined).length);
+  }
+
+  it.each([
+    [20, 198],
+    [500, 150],
+    [1_000, 100],
+    [3_000, 100],
+  ])("is refused if it has %i keys, and %i of at most 200 reads are pending", (keys, pending) => {
+    expect(countAdmitted([Array(pending - 1).fill(GET), selects(1, keys)], 200)).toEqual([pending - 1, 1]);
+    expect(countAdmitted([Array(pending).fill(GET), selects(1, keys)], 200)).toEqual([pending, 0]);
+  });
+
+  it.each([
+    ["a single counter", Array(128).fill(GET)],
+    ["two keys", selects(128, 2)],
+    ["20 keys", selects(128, 20)],
+    ["1,000 combined single reads", Array(2).fill({ kind: "getMany", keys: Array(1_000).fill("a") })],
+  ])("leaves room for queries of %s when 256 callers read 1,000 keys each", (_, small) => {
+    expect(countAdmitted([selects(256, 1_000), small])).toEqual([100, small.length]);
   });
 });
 

@@ -74,6 +74,8 @@ const CLOCK_SKEW: NodeRefusal = {
   retryAfterMs: 1_000,
 };
 
+const HALF_SHARE_KEYS = 1_000;
+
 type LogPosition = Pick<Raft, "applied" | "committed">;
 
 export class ReadQueue {
@@ -315,7 +317,12 @@ function totalWeight(reads: readonly WaitingRead[]): number {
   return reads.reduce((sum, { query }) => sum + weigh(query), 0);
 }
 
-/** Ten named counters count as one read. At the default limit, 200 queries of 1,000 counters each may thus wait for the apply thread. */
+/** The share of `pendingReadsMax` at which a query is refused. A larger `select` is refused earlier, to leave room for smaller reads. */
+export function usableShare(query: Query): number {
+  return query.kind === "select" ? 1 - 0.5 * Math.min(1, query.keys.length / HALF_SHARE_KEYS) : 1;
+}
+
+/** Ten named counters count as one read. At the default limit, 100 queries of 1,000 counters each may thus wait for the apply thread. */
 function weigh(query: Query): number {
   return query.kind === "select" ? Math.max(1, Math.ceil(query.keys.length / 10)) : requestCount(query);
 }

@@ -52,7 +52,7 @@ import type { Effects, NodeEvent, NodeTrace, Origin, Response } from "./events.t
 import type { Fitness } from "./handover.ts";
 import { Health } from "./health.ts";
 import { Proposer } from "./proposer.ts";
-import { ReadQueue } from "./read-queue.ts";
+import { ReadQueue, usableShare } from "./read-queue.ts";
 import {
   ACCESS_CHANGED,
   ACCESS_UNAPPLIED,
@@ -619,7 +619,7 @@ export class NodeReducer {
   #read(event: NodeEvent & { kind: "read" }, nowMs: number): void {
     const { id, query, minIndex = 0, accessVersion } = event;
     if (this.#divergence.diverged) return this.#reads.refuse(id, query, diverged(this.alarm));
-    if (this.#reads.size >= this.#settings.pendingReadsMax)
+    if (this.#reads.size >= this.#settings.pendingReadsMax * usableShare(query))
       return this.#reads.refuse(id, query, overloaded("reads"));
     const read = { id, query, nowMs, minIndex, accessVersion };
     if (event.consistency === "linearizable") return this.#reads.addLinearizable(read);

@@ -15,7 +15,7 @@ export interface NodeSettings {
   readonly pendingBytesMax: number;
   /** The maximum size in bytes of the forwarded bundles that have no result yet. Further bundles wait. */
   readonly forwardedBytesMax: number;
-  /** New reads are refused while this many reads are pending. */
+  /** New reads are refused while this many reads are pending. A `select` is refused earlier (see `usableShare`). */
   readonly pendingReadsMax: number;
   /** New writes are refused while this many bytes of entries are waiting to be applied. */
   readonly unappliedBytesMax: number;
