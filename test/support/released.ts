@@ -20,6 +20,7 @@ export const FIFTH_RELEASE: Release = { version: "0.5.0", commit: "11a7aa34", cl
 export const SIXTH_RELEASE: Release = { version: "0.6.0", commit: "38bfc369", clusterVersion: 7 };
 export const SEVENTH_RELEASE: Release = { version: "0.7.0", commit: "0edfa11b", clusterVersion: 8 };
 export const EIGHTH_RELEASE: Release = { version: "0.8.0", commit: "51af0cf4", clusterVersion: 9 };
+export const NINTH_RELEASE: Release = { version: "0.9.0", commit: "caf414fa", clusterVersion: 9 };
 export const RELEASES: readonly Release[] = [
   FIRST_RELEASE,
   SECOND_RELEASE,
@@ -29,6 +30,7 @@ export const RELEASES: readonly Release[] = [
   SIXTH_RELEASE,
   SEVENTH_RELEASE,
   EIGHTH_RELEASE,
+  NINTH_RELEASE,
 ];
 
 /** `first` and all later releases. Tests use this instead of a list, which would leave out the next release. */
