@@ -195,7 +195,7 @@ describe("the npm tarball", () => {
     needInstall(context);
     const program = join(directory, "node_modules", "raftally", "bin", "raftally.js");
     const version = await run(process.execPath, [program, "--version"], directory);
-    expect(version.text).toMatch(/^raftally \d+\.\d+\.\d+ \(Node\.js /);
+    expect(version.text).toMatch(/^raftally \d+\.\d+\.\d+(?:-rc\.\d+)? \(Node\.js /);
     // This loads all of a node: the packed sources, and every package that they import.
     const serve = await run(process.execPath, [program, "serve", "--id", "n1"], directory);
     expect(serve).toMatchObject({ exitCode: 2 });

@@ -10,7 +10,7 @@ it("the list of releases for compatibility tests includes every earlier version 
   const changelog = readFileSync(join(ROOT, "CHANGELOG.md"), "utf8");
   // The newest section is the version of this clone, whose release commit does not exist yet.
   const earlier = changelog.slice(changelog.indexOf("\n## ") + 2);
-  const versions = [...earlier.matchAll(/^## (\d+\.\d+\.\d+) /gm)].map(([, version]) => version);
+  const versions = [...earlier.matchAll(/^## (\d+\.\d+\.\d+(?:-rc\.\d+)?) /gm)].map(([, version]) => version);
   expect(versions).toContain("0.1.0");
   expect(RELEASES.map(({ version }) => version)).toEqual(expect.arrayContaining(versions));
 });

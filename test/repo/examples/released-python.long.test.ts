@@ -16,7 +16,7 @@ it.for(releasesSince(SIXTH_RELEASE))(
     onTestFinished(() => python.remove());
     await python.install(OLDEST_PYTHON, join(checkOutRelease(commit), "clients/python"));
     const code = "from importlib.metadata import version; print(version('raftally'))";
-    expect(await python.run(python.tests, ["-c", code])).toBe(`${version}\n`);
+    expect(await python.run(python.tests, ["-c", code])).toBe(`${version.replace("-rc.", "rc")}\n`);
     expect(await python.run(python.tests, ["-m", "pytest", "-q", "--tb=short"])).toMatch(/^\d+ passed/m);
   },
 );
