@@ -368,6 +368,7 @@ export class LocalService implements NodeService, NodeView {
       leaderVersion: reducer.leaderVersion,
       dropsEntries: reducer.dropsEntries,
       isEvacuated: reducer.isEvacuated,
+      isSickFollower: !isLeader && reducer.health.verdict.sickParts.length > 0,
       configuration,
       clusterVersion,
       isNewCluster: reducer.isNewCluster,

@@ -47,6 +47,16 @@ const UNREAD_MS = 30_000;
  * How many ms the socket stays open after the server has ended its side, so that late input does not cause a TCP reset.
  */
 const LINGER_MS = 100;
+/**
+ * A client that is cut off may have megabytes of replies to read, and keeps sending meanwhile. A reset would discard those replies, and
+ * the client would resend commands that may have been applied. So its socket stays open for this long, unless the client closes it.
+ */
+export const CUT_OFF_LINGER_MS = 10_000;
+/**
+ * A sick follower cuts a connection off after this many timeouts, so that a load balancer gives the client another node. That fails all
+ * queued commands of a pipelining client, which would survive a pause that ends before the second timeout.
+ */
+const SICK_TIMEOUTS_MAX = { sequential: 1, pipelining: 2 } as const;
 
 const OVERLOADED = error("OVERLOADED Too many commands are waiting for a leader. Nothing was changed");
 const SHED = error("OVERLOADED This node has more requests than it can serve in time. Nothing was changed");
@@ -115,6 +125,7 @@ export class Connection {
   #drained: Promise<void> | undefined;
   /** Whether no more bytes are accepted. Requests that were received are still answered. */
   #isEnding = false;
+  #lingerMs = LINGER_MS;
   /** The error for a protocol violation, which is sent after all other replies. */
   #finalError: string | undefined;
   #out = "";
@@ -156,7 +167,7 @@ export class Connection {
     const { runner } = this.#parts;
     if (!runner.canFailOver()) return;
     runner.isSentAway = true;
-    setTimeout(() => this.end(), delayMs).unref();
+    setTimeout(() => this.end(this.#lingerMs), delayMs).unref();
   }
 
   /** Sends a message to a subscriber, after the pending replies. */
@@ -168,8 +179,9 @@ export class Connection {
   }
 
   /** Closes the connection once all pending replies are written. */
-  end(): void {
+  end(lingerMs: number = LINGER_MS): void {
     this.#isEnding = true;
+    this.#lingerMs = lingerMs;
     if (!this.#isBusy && !this.#isParsing) this.#finish();
   }
 
@@ -231,7 +243,7 @@ export class Connection {
       this.#isBacklogged = false;
       this.#resume();
     }
-    if (this.#isEnding || this.#isOver) this.end();
+    if (this.#isEnding || this.#isOver) this.end(this.#lingerMs);
   }
 
   #planBuffered(): readonly string[] | undefined {
@@ -388,6 +400,7 @@ export class Connection {
         else this.#out += await this.#runNext();
         this.#finishAdmission();
         this.#flush();
+        this.#cutOffIfSick();
         if (this.#isUnread && !this.#socket.destroyed)
           await new Promise<void>((resolve) => {
             this.#onDrain = resolve;
@@ -406,6 +419,14 @@ export class Connection {
     this.#flush();
     this.#isBusy = false;
     if (this.#isEnding && !this.#isParsing) this.#finish();
+  }
+
+  #cutOffIfSick(): void {
+    const { runner } = this.#parts;
+    const timeoutsMax = this.#isPipelining ? SICK_TIMEOUTS_MAX.pipelining : SICK_TIMEOUTS_MAX.sequential;
+    if (runner.sickTimeouts < timeoutsMax || runner.isCutOff) return;
+    runner.isCutOff = true;
+    this.end(CUT_OFF_LINGER_MS);
   }
 
   /**
@@ -521,7 +542,7 @@ export class Connection {
     // Destroy the socket shortly after half-closing it. A client with a connection pool may never close its own side,
     // and the open connection would keep the server from stopping.
     if (!this.#socket.destroyed)
-      this.#socket.end(() => setTimeout(() => this.#socket.destroy(), LINGER_MS).unref());
+      this.#socket.end(() => setTimeout(() => this.#socket.destroy(), this.#lingerMs).unref());
   }
 }
 

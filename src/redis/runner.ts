@@ -70,6 +70,7 @@ type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
 
 /** The error codes of temporary refusals. Such a refusal changes nothing, so a retry is safe. */
 const TRANSIENT: ReadonlySet<string> = new Set(["NO_LEADER", "OVERLOADED"]);
+const TIMEOUTS: ReadonlySet<string> = new Set(["READ_TIMEOUT", "OUTCOME_UNKNOWN"]);
 /** The pause before a command is retried on an overloaded node, ms. */
 const OVERLOAD_RETRY_MS = 20;
 
@@ -129,6 +130,10 @@ export class Runner {
   readonly canFailOver: () => boolean;
   /** Set once Sentinels may have switched the client, which then sends its queued commands to another node. */
   isSentAway = false;
+  /** How many batches have timed out while this node was a sick follower. Any result at a healthy node resets the count. */
+  sickTimeouts = 0;
+  /** If set, commands fail at once, as they do when the whole node is cut off. */
+  isCutOff = false;
   readonly #service: NodeService;
   readonly #forwardOverHttp: ForwardOverHttp;
   readonly #socket: ClientSocket | undefined;
@@ -521,7 +526,10 @@ export class Runner {
     const untilMs = performance.now() + LEADER_WAIT_MS;
     for (;;) {
       if (this.#leadership.isCutOff) throw toCommandError({ kind: "failed", code: "NO_LEADER", detail: "" });
+      if (this.isCutOff) throw new CommandError(`CLUSTERDOWN ${SICK.detail}`);
       const result = await attempt();
+      if (isRefusal(result) && TIMEOUTS.has(result.code)) this.sickTimeouts += 1;
+      if (this.#service.cluster.view.isSickFollower !== true) this.sickTimeouts = 0;
       if (!isRefusal(result)) return result;
       if (isAccessChanged(result)) throw new AccessChanged();
       if (result.code === "READ_TIMEOUT" && this.#service.cluster.view.leader !== undefined)

@@ -11,7 +11,7 @@ import {
 import { lazyRedisForwarder } from "../node/legacy-forwarding/index.ts";
 import { CallerTurns, type NodeService } from "../node/service/index.ts";
 import { findCommand } from "./commands.ts";
-import { AUTH_TIMEOUT_MS, Connection } from "./connection.ts";
+import { AUTH_TIMEOUT_MS, Connection, CUT_OFF_LINGER_MS } from "./connection.ts";
 import { ErrorStats } from "./error-stats.ts";
 import { Identity } from "./identity.ts";
 import { infoText, type PortUse, publicInfoText } from "./info.ts";
@@ -167,7 +167,7 @@ function closeWhileCutOff(
   { listener, leadership, open, secure }: Port,
   { cutOffMs = CUT_OFF_MS, writeMs, onCutOff }: RedisOptions,
 ): RedisServer["close"] {
-  const close = (graceMs: number): Promise<void> =>
+  const close = (graceMs: number, lingerMs?: number): Promise<void> =>
     new Promise((resolve) => {
       // The port may reopen during the grace period, so only the present connections are destroyed.
       const sockets = [...open.keys()];
@@ -178,11 +178,11 @@ function closeWhileCutOff(
         clearTimeout(cut);
         resolve();
       });
-      for (const connection of open.values()) connection.end();
+      for (const connection of open.values()) connection.end(lingerMs);
       secure?.dropWaiting();
     });
   const stopWatching = leadership.watch(cutOffMs, (isCutOff) => {
-    if (isCutOff) void close(writeMs + CUT_OFF_GRACE_MS);
+    if (isCutOff) void close(writeMs + CUT_OFF_GRACE_MS, CUT_OFF_LINGER_MS);
     else listener.reopen();
     onCutOff?.(isCutOff);
   });

@@ -1,5 +1,6 @@
 /** The Redis port of a sick follower. test/node/health.test.ts covers when the node refuses writes. */
 
+import { once } from "node:events";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
 import { SICK } from "../../src/base/index.ts";
@@ -127,4 +128,98 @@ it("a read that times out at a node with a leader does not blame a missing leade
   const { node, after } = await start();
   node.refuseReads = { kind: "failed", code: "READ_TIMEOUT", detail: "", retryAfterMs: 0 };
   expect(await after.ask("GET", "a")).toBeMessage("behind the leader", "-CLUSTERDOWN");
+});
+
+describe("a node whose commands time out", () => {
+  const UNKNOWN = expect.stringMatching(/^-UNKNOWNOUTCOME /);
+  const INCR = ["INCR", "a"];
+  const EVAL = ["EVAL", "return redis.call('INCR', 'a')", "0"];
+
+  async function startHung(isSickFollower: boolean) {
+    const node = new MemoryService();
+    const setSick = (isSick: boolean): void => {
+      node.about = Object.assign(node.status(), { role: "follower", isSickFollower: isSick });
+    };
+    setSick(isSickFollower);
+    const timeout = { kind: "failed", code: "OUTCOME_UNKNOWN", detail: "", retryAfterMs: 0 } as const;
+    const write = vi.spyOn(node, "writeNow").mockResolvedValue(timeout);
+    const run = vi.spyOn(node, "runScripts").mockResolvedValue(timeout);
+    const server = await serveMemory({ service: node });
+    onTestFinished(() => server.close(0));
+    const client = new RedisConnection(server.port);
+    await client.ask("PING");
+    const pipeline = async (...commands: string[][]): Promise<string[]> => {
+      client.send(...commands);
+      const replies = [];
+      for (const _ of commands) replies.push(await client.reply());
+      return replies;
+    };
+    return { node, server, client, write, run, setSick, pipeline };
+  }
+
+  it.each([
+    ["write", INCR, UNKNOWN],
+    ["script", EVAL, UNKNOWN],
+    ["read", ["GET", "a"], expect.stringMatching(/^-CLUSTERDOWN /)],
+  ])(
+    "closes the connection after one %s if it is a sick follower, and keeps its port open",
+    async (_, command, reply) => {
+      const { node, server, client } = await startHung(true);
+      if (command[0] === "GET")
+        node.refuseReads = { kind: "failed", code: "READ_TIMEOUT", detail: "", retryAfterMs: 0 };
+      expect([await client.ask(...command), await client.ask("PING")]).toEqual([reply, ""]);
+      expect(await new RedisConnection(server.port).ask("PING")).toBe("+PONG\r\n");
+    },
+  );
+
+  it("keeps the connection if it is not a sick follower", async () => {
+    const { client, pipeline } = await startHung(false);
+    expect(await pipeline(INCR, EVAL, INCR)).toEqual([UNKNOWN, UNKNOWN, UNKNOWN]);
+    expect(await client.ask("PING")).toBe("+PONG\r\n");
+  });
+
+  it("keeps the connection after a refusal that is not a timeout", async () => {
+    const { client, write } = await startHung(true);
+    write.mockResolvedValue(SICK);
+    expect([await client.ask(...INCR), await client.ask("PING")]).toEqual([REFUSED, "+PONG\r\n"]);
+  });
+
+  it("serves the rest of a pipeline after one timeout in each of two pauses", async () => {
+    const { write, setSick, pipeline } = await startHung(true);
+    write.mockRestore();
+    expect(await pipeline(EVAL, INCR)).toEqual([UNKNOWN, ":1\r\n"]);
+    setSick(false);
+    expect(await pipeline(INCR)).toEqual([":2\r\n"]);
+    setSick(true);
+    expect(await pipeline(EVAL, INCR)).toEqual([UNKNOWN, ":3\r\n"]);
+  });
+
+  it("refuses the rest of a pipeline after the second timeout without running it, and then closes the connection", async () => {
+    const { client, write, run, pipeline } = await startHung(true);
+    const replies = await pipeline(INCR, EVAL, INCR, EVAL, ["GET", "a"], ["MULTI"], INCR, ["EXEC"]);
+    expect(replies).toEqual([UNKNOWN, UNKNOWN, REFUSED, REFUSED, REFUSED, "+OK\r\n", "+QUEUED\r\n", REFUSED]);
+    expect([write.mock.calls.length, run.mock.calls.length, await client.ask("PING")]).toEqual([1, 1, ""]);
+  });
+
+  it("does not reset the connection of a client that keeps sending and reads its replies 5 s late", async () => {
+    const { server, client, run } = await startHung(true);
+    vi.useFakeTimers({ toFake: ["setTimeout"] });
+    onTestFinished(() => void vi.useRealTimers());
+    client.socket.pause();
+    client.send(INCR, EVAL, INCR);
+    await until(() => run.mock.calls.length > 0 && client.socket.readableLength > 0, "replies have arrived");
+    const other = new RedisConnection(server.port);
+    for (let second = 0; second < 5; second++) {
+      await other.ask("PING");
+      vi.advanceTimersByTime(1_000);
+      client.send(INCR);
+    }
+    const closed = once(client.socket.resume(), "close");
+    expect([await client.reply(), await client.reply(), await client.reply()]).toEqual([
+      UNKNOWN,
+      UNKNOWN,
+      REFUSED,
+    ]);
+    expect(await closed).toEqual([false]);
+  });
 });

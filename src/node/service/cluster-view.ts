@@ -21,6 +21,8 @@ export interface ClusterView {
   readonly dropsEntries?: boolean;
   /** Whether this sick follower sends away the clients that can fail over. Its Redis clients have no pending write, and may safely resend. */
   readonly isEvacuated?: boolean;
+  /** Load balancers give a sick follower no new connections, because it is not ready. */
+  readonly isSickFollower?: boolean;
   readonly configuration: Configuration;
   readonly clusterVersion: number;
   readonly upgradeAwaits: readonly NodeId[] | undefined;
@@ -93,6 +95,7 @@ function isSameView(a: ClusterView, b: ClusterView): boolean {
     a.leaderVersion === b.leaderVersion &&
     a.dropsEntries === b.dropsEntries &&
     a.isEvacuated === b.isEvacuated &&
+    a.isSickFollower === b.isSickFollower &&
     a.configuration === b.configuration &&
     a.clusterVersion === b.clusterVersion &&
     a.upgradeAwaits?.join() === b.upgradeAwaits?.join() &&
