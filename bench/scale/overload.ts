@@ -101,7 +101,8 @@ const plan: Plan = {
   readsMetrics: values.metrics,
 };
 const ids = ROWS.map(({ id }) => id);
-const selected = (values.only?.flatMap((list) => list.split(",")) ?? ids).map((id) => {
+const defaults = ROWS.filter(({ isOptional }) => !isOptional).map(({ id }) => id);
+const selected = (values.only?.flatMap((list) => list.split(",")) ?? defaults).map((id) => {
   const row = ROWS[ids.indexOf(id)];
   if (row === undefined) throw new Error(`there is no row ${id}; choose from ${ids.join(", ")}`);
   return row;

@@ -77,6 +77,7 @@ export interface ConnectionParts {
   readonly session: Session;
   readonly runner: Runner;
   readonly shedding: Shedding;
+  readonly scriptShedding: Shedding;
   readonly throttle: Pick<Throttle, "applies" | "admit">;
   /** Called with the name of each command, for the statistics. */
   readonly count: (name: string) => void;
@@ -114,6 +115,7 @@ export class Connection {
   #refused = 0;
   #isBusy = false;
   #admission: Admission | undefined;
+  #scriptAdmission: Admission | undefined;
   /**
    * Whether the client has ever begun to send a command before the reply to an earlier one. TCP may split a pipeline anywhere, so any
    * later command of this client may be the rest of one.
@@ -159,6 +161,7 @@ export class Connection {
     // Socket errors need no handling here, because a `close` event follows each of them.
     socket.on("error", () => undefined);
     parts.shedding.watch(socket, () => this.#admission);
+    parts.scriptShedding.watch(socket, () => this.#scriptAdmission);
     this.#startAuthTimer();
   }
 
@@ -447,7 +450,9 @@ export class Connection {
 
   #finishAdmission(): void {
     if (this.#admission !== undefined) this.#parts.shedding.finish(this.#admission);
+    if (this.#scriptAdmission !== undefined) this.#parts.scriptShedding.finish(this.#scriptAdmission);
     this.#admission = undefined;
+    this.#scriptAdmission = undefined;
   }
 
   /**
@@ -504,7 +509,10 @@ export class Connection {
   }
 
   async #runScripts(): Promise<string> {
-    const replies = await this.#parts.session.scripts.run(this.#plans);
+    const { session, scriptShedding } = this.#parts;
+    const kind = this.#isPipelining ? "required" : "usual";
+    this.#scriptAdmission = scriptShedding.admit({ caller: session.identity.fairnessKey, kind, weight: 1 });
+    const replies = this.#scriptAdmission === undefined ? [SHED] : await session.scripts.run(this.#plans);
     this.#plans = this.#plans.slice(replies.length);
     this.#waiting -= replies.length;
     return replies.join("");

@@ -3,6 +3,7 @@
 import { randomInt } from "node:crypto";
 import { defined } from "../base/index.ts";
 import { COUNT_ANY_KEY, unmet } from "../node/access/index.ts";
+import type { ScriptShedding } from "../node/connections/index.ts";
 import { SCRIPT_KEYS_MAX } from "../node/service/index.ts";
 import type { Restrictions } from "./identity.ts";
 import { parseKey } from "./keys.ts";
@@ -26,10 +27,12 @@ export class ScriptRunner {
   readonly texts: ScriptTexts;
   readonly #runner: Runner;
   readonly #onRefusal: OnRefusal;
+  readonly #shedding: ScriptShedding | undefined;
   /** The seed of the next call. It advances with each reply, so a call keeps its seed if it moves to a later job. */
   #seed = randomInt(2 ** 47);
 
-  constructor(texts: ScriptTexts, runner: Runner, onRefusal: OnRefusal) {
+  constructor(texts: ScriptTexts, runner: Runner, onRefusal: OnRefusal, shedding?: ScriptShedding) {
+    this.#shedding = shedding;
     this.#onRefusal = onRefusal;
     this.texts = texts;
     this.#runner = runner;
@@ -138,7 +141,8 @@ export class ScriptRunner {
       isReadOnly,
       mayAddEntry: mayWrite,
     });
-    const { replies, failures = [] } = decodeJob<ScriptResponse>(response);
+    const { replies, failures = [], isEngineBusy = false } = decodeJob<ScriptResponse>(response);
+    if (this.#shedding !== undefined) this.#shedding.isEngineBusy = isEngineBusy;
     // A script that fails as a whole is counted by its error reply, like any other command.
     for (const failure of failures)
       if (failure.kind === "command") this.#onRefusal(failure.name, failure.error);

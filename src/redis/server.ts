@@ -5,6 +5,7 @@ import {
   Listener,
   type ListenerOptions,
   type PortConnections,
+  ScriptShedding,
   SecurePort,
   Shedding,
 } from "../node/connections/index.ts";
@@ -38,6 +39,7 @@ export interface RedisOptions extends ListenerOptions {
   readonly turns?: CallerTurns;
   /** Shared with the HTTP port. */
   readonly shedding?: Shedding;
+  readonly scriptShedding?: ScriptShedding;
   readonly access: Pick<Authenticator, "identify" | "find" | "confirm" | "refusals" | "idempotencyKeys">;
   /** Returns the token with which this node forwards writes over HTTP; undefined in a cluster without a secret. */
   readonly token: (() => string) | undefined;
@@ -75,8 +77,8 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   let accepted = 0;
   const use = (): PortUse => ({ connections: open.size, connectionsAccepted: accepted, commands });
   const forwardOverHttp = lazyRedisForwarder(service, { timeoutMs: options.writeMs, token: options.token });
-  const { turns = new CallerTurns(() => service.cluster.view.load), shedding = new Shedding(() => true) } =
-    options;
+  const { turns = new CallerTurns(() => service.cluster.view.load) } = options;
+  const { shedding = new Shedding(() => true), scriptShedding = new ScriptShedding(() => true) } = options;
   const parts = { service, forwardOverHttp, turns, leadership: new Leadership(service) };
   const keyspace = new Keyspace(service);
   const texts = new ScriptTexts(service);
@@ -92,15 +94,14 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
       errors.report();
       return await infoText(service, { ...use(), errors, keyspace }, sections);
     };
-    const scripts = new ScriptRunner(texts, runner, (name, message) =>
-      errors.countInScript(name, message, describeClient(session, address)),
-    );
+    const onRefusal = (name: string, message: string): void =>
+      errors.countInScript(name, message, describeClient(session, address));
     const session: Session = new Session({
       id: accepted,
       findCommand,
       identity,
       runner,
-      scripts,
+      scripts: new ScriptRunner(texts, runner, onRefusal, scriptShedding),
       keyspace,
       info,
       sentinel,
@@ -110,6 +111,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
       session,
       runner,
       shedding,
+      scriptShedding,
       throttle: new Throttle(socket.remoteAddress, options.rateLimit, identity, options.access),
       count: (name) => commands.set(name, (commands.get(name) ?? 0) + 1),
       onErrorReply: (name, message, fault) =>

@@ -1,11 +1,19 @@
 /** Clusters in which nodes of this program work beside nodes of the releases. */
 
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { expect, it } from "vitest";
 import { type ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { startLoad } from "../redis/load.ts";
 import { requires } from "../support/capability.ts";
-import { FIRST_RELEASE, releasesSince, SECOND_RELEASE, THIRD_RELEASE } from "../support/released.ts";
+import {
+  FIRST_RELEASE,
+  NINTH_RELEASE,
+  releasesSince,
+  SECOND_RELEASE,
+  THIRD_RELEASE,
+} from "../support/released.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
 import {
@@ -236,6 +244,32 @@ it(
     expect(await operator(cluster).get("b")).toBeUndefined();
     for (const id of NODES)
       expect(await redis(cluster, id, poison)).toEqual(["-ERR invalid expire time in 'evalsha' command\r\n"]);
+    await expectEqualStates(cluster);
+  },
+);
+
+it(
+  "a follower of 0.9.0 returns and replays the responses that report a busy Lua engine",
+  LONG,
+  async (context) => {
+    requires(context, "history");
+    const cluster = await startMixed(new Map([["n3", programOf(NINTH_RELEASE)]]), LONG_TIMEOUTS);
+    await untilVersion(cluster, NINTH_RELEASE.clusterVersion);
+    await makeLeader(cluster, "n1");
+    const slow = ["EVAL", "for i = 1, 2e6 do end return redis.call('INCR', KEYS[1])", "1", "a"];
+    const log = join(cluster.directory, "n3", "log");
+    const replies: string[] = [];
+    await until(async () => {
+      replies.push(
+        ...(await Promise.all(Array.from({ length: 16 }, () => redis(cluster, "n3", slow)))).flat(),
+      );
+      return readdirSync(log).some((file) => readFileSync(join(log, file)).includes("isEngineBusy"));
+    }, "the follower's log has such a response");
+    expect(new Set(replies)).toEqual(new Set(replies.map((_, at) => `:${at + 1}\r\n`)));
+    await cluster.kill("n3");
+    await cluster.startNode("n3");
+    await makeLeader(cluster, "n3");
+    expect(await redis(cluster, "n1", slow)).toEqual([`:${replies.length + 1}\r\n`]);
     await expectEqualStates(cluster);
   },
 );

@@ -58,6 +58,7 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
       throttle: { applies: isCharged, admit: async (requests) => requests.map(() => undefined) },
     },
     shedding: new Shedding(() => true),
+    scriptShedding: new Shedding(() => true),
     onErrorReply: () => undefined,
     count: () => planned.commands++,
     onError: (error) => expect.fail(String(error)),

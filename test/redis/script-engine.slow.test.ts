@@ -247,3 +247,18 @@ it("stops a slow string.find at the time budget in a reused Lua thread, and runs
     replies.push(response((await run([job([source])], engine)).jobs[0])?.replies[0]);
   expect(replies).toEqual([":6\r\n", ":6\r\n", expect.stringMatching(/budget of 250 ms/), ":6\r\n"]);
 });
+
+it("reports a busy engine if a round runs out of time while a job waits, but not after a slow last job", async () => {
+  let nowMs = 0;
+  const spy = vi.spyOn(performance, "now").mockImplementation(() => (nowMs += 100));
+  onTestFinished(() => spy.mockRestore());
+  const { jobs } = await run([job([INCR]), job([INCR])]);
+  expect(jobs.map(response)).toEqual([{ replies: [":6\r\n"], isEngineBusy: true }, undefined]);
+  expect((await run([job([INCR])])).jobs.map(response)).toEqual([{ replies: [":6\r\n"] }]);
+});
+
+it("does not report a busy engine if it defers a job for another budget than time", async () => {
+  stopClock();
+  const { jobs } = await run([job([INCR]), job(["return string.rep('x', 600000)"]), job([INCR])]);
+  expect([response(jobs[0]), jobs[2]]).toEqual([{ replies: [":6\r\n"] }, { kind: "deferred" }]);
+});

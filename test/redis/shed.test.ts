@@ -1,5 +1,8 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
+import { ScriptShedding } from "../../src/node/connections/index.ts";
+import { encodeJob } from "../../src/redis/scripting/job.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { LOOPBACK, shedCallers, shedUsual } from "../support/shedding.ts";
 import { exchange } from "./restricted.ts";
 import { serveMemory } from "./service.ts";
@@ -66,5 +69,49 @@ describe("the Redis port of an overloaded node", () => {
     client.send(["INCR", "a"], ["INCR", "a"]);
     expect([await client.reply(), await client.reply()]).toEqual([":1\r\n", ":2\r\n"]);
     expect(await client.ask("INCR", "a")).toBe(":3\r\n");
+  });
+});
+
+describe("the Redis port in a flood of scripts", () => {
+  const EVAL = ["EVAL", "return redis.call('INCR', KEYS[1]) + 0", "1", "a"];
+
+  async function start(refused: readonly string[]) {
+    const [service, scriptShedding] = [new MemoryService(), new ScriptShedding(() => true)];
+    shedCallers(refused, 1e12, scriptShedding);
+    const server = await serveMemory({ service, scriptShedding });
+    onTestFinished(() => server.close(0));
+    return { service, scriptShedding, client: new RedisConnection(server.port) };
+  }
+
+  it("refuses a script without running it, and serves INCR", async () => {
+    const { client, scriptShedding } = await start([LOOPBACK]);
+    expect(await client.ask(...EVAL)).toMatch(/^-OVERLOADED /);
+    expect([await client.ask("INCR", "a"), scriptShedding.overload.refused]).toEqual([":1\r\n", 1]);
+  });
+
+  it("runs the scripts of a connection that pipelines", async () => {
+    const { client } = await start([LOOPBACK]);
+    client.send(EVAL, EVAL);
+    expect([await client.reply(), await client.reply(), await client.ask(...EVAL)]).toEqual([
+      ":1\r\n",
+      ":2\r\n",
+      ":3\r\n",
+    ]);
+  });
+
+  it("counts a script against the limit only until its reply", async () => {
+    const { client, scriptShedding } = await start([]);
+    const finish = vi.spyOn(scriptShedding, "finish");
+    await client.ask(...EVAL);
+    await client.ask("INCR", "a");
+    expect(finish).toHaveBeenCalledOnce();
+  });
+
+  it("takes the engine for busy until a response lacks the mark", async () => {
+    const { client, service, scriptShedding } = await start([]);
+    const response = encodeJob({ replies: [":7\r\n"], isEngineBusy: true });
+    vi.spyOn(service, "runScripts").mockResolvedValueOnce({ kind: "ran", response });
+    expect([await client.ask(...EVAL), scriptShedding.isEngineBusy]).toEqual([":7\r\n", true]);
+    expect([await client.ask(...EVAL), scriptShedding.isEngineBusy]).toEqual([":1\r\n", false]);
   });
 });

@@ -14,8 +14,11 @@ export function shedUsual(): Shedding {
 }
 
 /** Returns a `Shedding` that refuses these callers, because each has far too much work in progress. */
-export function shedCallers(callers: readonly string[], weight = 1e12): Shedding {
-  const shedding = new Shedding(() => true);
+export function shedCallers(
+  callers: readonly string[],
+  weight = 1e12,
+  shedding: Shedding = new Shedding(() => true),
+): Shedding {
   const { overload } = shedding;
   while (!overload.isShedding) {
     const admission = defined(overload.admit({ caller: "", kind: "usual", weight: 1 }), "test: admitted");

@@ -43,7 +43,7 @@ interface MetricsOptions {
   /** Returns when the TLS certificate expires, in Unix ms. */
   readonly certificateEndsMs?: () => number | undefined;
   readonly memoryLimitBytes?: number | undefined;
-  readonly overload?: Overload;
+  readonly overloads?: readonly Overload[];
   readonly connections?: () => readonly ConnectionUse[];
   /** Fetches the request counts and resource use of the other front-end threads. */
   readonly others?: () => Promise<readonly HttpUse[]>;
@@ -62,7 +62,7 @@ export class Metrics {
   readonly #elsewhere: MetricsOptions["elsewhere"];
   readonly #certificateEndsMs: () => number | undefined;
   readonly #memoryLimitBytes: number | undefined;
-  readonly #overload: Overload | undefined;
+  readonly #overloads: readonly Overload[] | undefined;
   readonly #connections: MetricsOptions["connections"];
   #onLeftOut: MetricsOptions["onLeftOut"];
   #redis: (() => RedisUse) | undefined;
@@ -77,7 +77,7 @@ export class Metrics {
       droppedLogLines = () => 0,
       certificateEndsMs = () => undefined,
       memoryLimitBytes,
-      overload,
+      overloads,
       connections,
       others = () => Promise.resolve([]),
       elsewhere,
@@ -89,7 +89,7 @@ export class Metrics {
     this.#droppedLogLines = droppedLogLines;
     this.#certificateEndsMs = certificateEndsMs;
     this.#memoryLimitBytes = memoryLimitBytes;
-    this.#overload = overload;
+    this.#overloads = overloads;
     this.#connections = connections;
     this.#others = others;
     this.#elsewhere = elsewhere;
@@ -128,7 +128,10 @@ export class Metrics {
       requests: [...this.#http.series()],
       recentKeys: this.#keyCounts?.recent(),
       bulkWaiting: this.#bulk?.size,
-      shed: this.#overload && { refused: this.#overload.refused, isShedding: this.#overload.isShedding },
+      shed: this.#overloads && {
+        refused: this.#overloads.reduce((sum, { refused }) => sum + refused, 0),
+        isShedding: this.#overloads.some(({ isShedding }) => isShedding),
+      },
       limits: this.limits.activity(),
       connections: this.#connections?.(),
     };

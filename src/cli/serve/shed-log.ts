@@ -5,22 +5,22 @@ import type { Logger } from "pino";
 /** Near its capacity, a node may start and stop shedding every few seconds. A shorter pause than this does not end an overload. */
 export const CALM_MS = 10_000;
 
-/** Returns the listener for each thread's changes. Its `refused` counts that thread's refusals since its previous call. */
+/** Returns the listener for the changes of every `Shedding`. `refused` counts the refusals since that one's previous change. */
 export function logShedding(
   log: Pick<Logger, "info" | "warn">,
 ): (isShedding: boolean, refused: number) => void {
-  let [threads, total] = [0, 0];
+  let [active, total] = [0, 0];
   let endTimer: NodeJS.Timeout | undefined;
   const end = (): void => {
     log.info({ event: "shedding-ended", refused: total }, "this node no longer sheds requests");
     [total, endTimer] = [0, undefined];
   };
   return (isShedding, refused) => {
-    if (threads === 0 && endTimer === undefined)
+    if (active === 0 && endTimer === undefined)
       log.warn({ event: "shedding" }, "this node is overloaded, and sheds the requests that it cannot serve");
-    threads += isShedding ? 1 : -1;
+    active += isShedding ? 1 : -1;
     total += refused;
     clearTimeout(endTimer);
-    endTimer = threads === 0 ? setTimeout(end, CALM_MS).unref() : undefined;
+    endTimer = active === 0 ? setTimeout(end, CALM_MS).unref() : undefined;
   };
 }

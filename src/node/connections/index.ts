@@ -5,4 +5,4 @@ export { Listener, type ListenerOptions } from "./listener.ts";
 export type { Admission, Overload, Work } from "./overload.ts";
 export { type ConnectionUse, PortConnections } from "./port-connections.ts";
 export { type Certificate, SecurePort } from "./secure-port.ts";
-export { Shedding } from "./shedding.ts";
+export { ScriptShedding, Shedding } from "./shedding.ts";

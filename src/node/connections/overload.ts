@@ -89,6 +89,7 @@ export class Overload {
   /** The number of requests refused so far. */
   refused = 0;
   readonly #now: () => number;
+  readonly #limitMin: number;
   /** The weight in progress of each caller that has any. */
   readonly #callers = new Map<string, number>();
   #pending = 0;
@@ -107,8 +108,9 @@ export class Overload {
   #acceptQueue: number = ACCEPT_QUEUE.min;
   #handshakesMax = HANDSHAKES_MIN;
 
-  constructor(now: () => number) {
+  constructor(now: () => number, limitMin: number = LIMIT_MIN) {
     this.#now = now;
+    this.#limitMin = limitMin;
     this.#window = this.#openWindow(now());
   }
 
@@ -259,7 +261,7 @@ export class Overload {
     const served = (finished * this.#targetMs) / (nowMs - startedMs);
     // The first limit is what the node has served within the target. A later one only corrects its predecessor.
     const limit = this.isShedding ? LOWERED_SHARE * Math.min(this.#limit, pendingMax) : served;
-    this.#limit = Math.max(LIMIT_MIN, limit);
+    this.#limit = Math.max(this.#limitMin, limit);
     this.#handshakesMax = HANDSHAKES_MIN;
     this.#acceptQueue = ACCEPT_QUEUE.min;
     this.#timeoutMs = 0;

@@ -1,7 +1,7 @@
 /** Connects {@link Overload} to the sockets and the event loop of a front-end thread. */
 
 import type { Socket } from "node:net";
-import { performance } from "node:perf_hooks";
+import { type EventLoopUtilization, performance } from "node:perf_hooks";
 import type { Listener } from "./listener.ts";
 import { type Admission, Overload, WINDOW_MS, type Work } from "./overload.ts";
 
@@ -15,6 +15,8 @@ const NOTHING = Buffer.alloc(0);
 const BUSY = { utilizationMin: 0.75, lateMsMin: 20, scoreMin: 2, scoreMax: 4 } as const;
 /** The callers in an accept queue that has stood for this many windows have left, or soon will. A pause is only one window. */
 const STALE_WINDOWS = 2;
+/** Scripts run one after another, so 64 scripts of 20 ms would already outlast a timeout of 1 s. */
+const SCRIPT_LIMIT_MIN = 8;
 
 export class Shedding {
   readonly overload: Overload = new Overload(() => performance.now());
@@ -53,12 +55,16 @@ export class Shedding {
     const dueMs = performance.now() + WINDOW_MS;
     const start = performance.eventLoopUtilization();
     this.#timer = setTimeout(() => {
-      // A thread that a CPU quota has stopped counts as waiting for events, but its timer is late.
-      const isLate = performance.now() - dueMs >= BUSY.lateMsMin;
-      const isShort = isLate || performance.eventLoopUtilization(start).utilization >= BUSY.utilizationMin;
+      const isShort = this.lacksCpuTime(dueMs, start);
       this.#busyScore = Math.min(BUSY.scoreMax, Math.max(0, this.#busyScore + (isShort ? 1 : -1)));
       this.#endWindow();
     }, WINDOW_MS).unref();
+  }
+
+  protected lacksCpuTime(dueMs: number, start: EventLoopUtilization): boolean {
+    // A thread that a CPU quota has stopped counts as waiting for events, but its timer is late.
+    const isLate = performance.now() - dueMs >= BUSY.lateMsMin;
+    return isLate || performance.eventLoopUtilization(start).utilization >= BUSY.utilizationMin;
   }
 
   #endWindow(): void {
@@ -119,6 +125,20 @@ export class Shedding {
     const startedMs = performance.now();
     return () => void (this.overload.isShedding || this.overload.abandon(startedMs, performance.now()));
   };
+}
+
+/**
+ * Lua scripts queue at the engine, which has another thread and may be on another node, while the front end is idle. They have a limit
+ * of their own, because a shared limit would also refuse the commands that do not need the engine.
+ */
+export class ScriptShedding extends Shedding {
+  override readonly overload: Overload = new Overload(() => performance.now(), SCRIPT_LIMIT_MIN);
+  /** As reported by the engine's latest response. */
+  isEngineBusy = false;
+
+  protected override lacksCpuTime(): boolean {
+    return this.isEngineBusy;
+  }
 }
 
 /** The sockets whose `end` is delayed. An empty write then fails if the client has reset the connection. */

@@ -14,7 +14,7 @@ import { REDIS_ERRORS } from "../redis-errors.ts";
 import { error } from "../replies.ts";
 import { callCommand, FAILURES_MAX, type JobContext } from "./calls.ts";
 import type { LuaResult, LuaTask } from "./interpreter.ts";
-import { decodeJob, encodeJob, type ScriptCall, type ScriptRequest } from "./job.ts";
+import { decodeJob, encodeJob, type ScriptCall, type ScriptRequest, type ScriptResponse } from "./job.ts";
 
 /** No further script begins once an attempt has taken this many ms. */
 const ROUND_MS = 50;
@@ -37,7 +37,7 @@ type Steps<Result> = Generator<LuaTask, Result, LuaResult>;
 
 export class Attempt {
   /** Complete once {@link tasks} has finished. */
-  readonly results: GroupResult[] = [];
+  results: GroupResult[] = [];
   /** The position in the round of the latest script that has begun. */
   position = -1;
   /** The thread's CPU time when that script began. */
@@ -59,6 +59,7 @@ export class Attempt {
   *tasks(): Steps<void> {
     const { groups, lacksSmallValues = false } = this.#round;
     this.#deadlineMs = performance.now() + ROUND_MS;
+    let isBusy = false;
     for (const { counters, requests, seeds, time = this.#round.time } of groups) {
       const view = new ScratchView(counters, time);
       this.#view = view;
@@ -66,8 +67,10 @@ export class Attempt {
       // After a missing key, the later jobs still run, on top of the guessed effects. Each then finds the keys that it
       // will need when its predecessors have run, so the next round can finish all of them.
       for (const [at, text] of requests.entries()) {
-        if (this.#isOver() || view.missing.size >= SCRIPT_KEYS_MAX) jobs.push({ kind: "deferred" });
-        else {
+        if (this.#isOver() || view.missing.size >= SCRIPT_KEYS_MAX) {
+          isBusy ||= this.#isLate();
+          jobs.push({ kind: "deferred" });
+        } else {
           const job = {
             view,
             time,
@@ -81,6 +84,7 @@ export class Attempt {
       }
       this.results.push({ changes: view.finish(), jobs });
     }
+    if (isBusy) this.results = this.results.map((group) => ({ ...group, jobs: group.jobs.map(markBusy) }));
   }
 
   #isOver(): boolean {
@@ -88,7 +92,11 @@ export class Attempt {
     const [next, cutoff] = [this.position + 1, this.#cutoff];
     if (cutoff !== undefined && next >= cutoff.scripts)
       return next > cutoff.scripts || cutoff.error === undefined;
-    return next > 0 && performance.now() > this.#deadlineMs;
+    return next > 0 && this.#isLate();
+  }
+
+  #isLate(): boolean {
+    return performance.now() > this.#deadlineMs;
   }
 
   *#runJob(job: JobContext, seed: number): Steps<JobResult> {
@@ -116,6 +124,11 @@ export class Attempt {
       };
     return { kind: "needsKeys", keys: this.used };
   }
+}
+
+function markBusy(job: JobResult): JobResult {
+  if (job.kind !== "ran") return job;
+  return { ...job, response: encodeJob({ ...decodeJob<ScriptResponse>(job.response), isEngineBusy: true }) };
 }
 
 /** A script that exceeded its budget on guessed values gets another chance with the real ones. */

@@ -30,6 +30,8 @@ export interface ScriptResponse {
   readonly replies: readonly string[];
   /** The errors that occurred, including those that a script caught with `pcall`. */
   readonly failures?: readonly ScriptFailure[];
+  /** Set if the engine deferred other jobs of the round for lack of time. Releases up to 0.9.0 neither set nor read this field. */
+  readonly isEngineBusy?: true;
 }
 
 export type ScriptFailure =

@@ -8,7 +8,8 @@ import { MemoryService } from "../../api/kits/memory-service.ts";
 import { shedCallers } from "../../support/shedding.ts";
 
 async function examine({ overload }: Shedding) {
-  const { api } = makeBench({ metrics: new Metrics(new MemoryService(), { overload }) });
+  const overloads = [new Shedding(() => true).overload, overload];
+  const { api } = makeBench({ metrics: new Metrics(new MemoryService(), { overloads }) });
   const client = new NodeClient("http://n1", { fetch: async (input, init) => api.request(input, init) });
   const poller: Poller = {
     timeoutMs: 60_000,

@@ -122,10 +122,12 @@ function answered(bytes: Buffer): Promise<string> {
       end: over,
       destroy: over,
     });
+    const shedding = Object.assign(new Shedding(() => true), { watch: () => undefined });
     const parts = {
       session,
       runner,
-      shedding: Object.assign(new Shedding(() => true), { watch: () => undefined }),
+      shedding,
+      scriptShedding: shedding,
       throttle: { applies: false, admit: async () => [] },
       count: () => undefined,
       onErrorReply: () => undefined,

@@ -1,6 +1,6 @@
 import { performance } from "node:perf_hooks";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { type Listener, Shedding } from "../../../src/node/connections/index.ts";
+import { type Listener, ScriptShedding, Shedding } from "../../../src/node/connections/index.ts";
 import { WINDOW_MS } from "../../../src/node/connections/overload.ts";
 import { shedCallers } from "../../support/shedding.ts";
 
@@ -70,4 +70,29 @@ it.each([
     vi.advanceTimersByTime(WINDOW_MS);
   }
   expect(endWindow.mock.calls.map(([{ isBusy }]) => (isBusy ? "B" : "-")).join("")).toBe(expected);
+});
+
+it.each([
+  ["starts if callers give up at a busy engine", true, true, true],
+  ["does not start if callers wait for a busy engine", true, false, false],
+  ["does not start if callers give up at a slow disk", false, true, false],
+])("the shedding of scripts %s", (_, isEngineBusy, isAbandoned, expected) => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "Date"] });
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => Date.now());
+  onTestFinished(() => {
+    vi.useRealTimers();
+    clock.mockRestore();
+  });
+  const shedding = Object.assign(new ScriptShedding(() => true), { isEngineBusy });
+  for (let window = 0; window < 8; window++) {
+    const admitted = Array.from({ length: 20 }).flatMap(
+      () => shedding.admit({ caller: "", kind: "usual", weight: 1 }) ?? [],
+    );
+    vi.advanceTimersByTime(WINDOW_MS);
+    for (const admission of admitted) {
+      if (isAbandoned) shedding.overload.abandon(admission.startedMs, Date.now());
+      shedding.finish(admission);
+    }
+  }
+  expect(shedding.overload.refused > 0).toBe(expected);
 });

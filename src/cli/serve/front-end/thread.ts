@@ -5,7 +5,7 @@ import { parentPort, workerData } from "node:worker_threads";
 import { type ApiServer, createApi, Metrics, serveApi, WebhookSender } from "../../../api/index.ts";
 import { defined, ListenError } from "../../../base/index.ts";
 import { Authenticator, memberToken } from "../../../node/access/index.ts";
-import { PortConnections, Shedding } from "../../../node/connections/index.ts";
+import { PortConnections, ScriptShedding, Shedding } from "../../../node/connections/index.ts";
 import { CallerTurns, OwnThrottling, type Throttling, trustOnly } from "../../../node/service/index.ts";
 import type { RedisServer } from "../../../redis/index.ts";
 import { followSharedClock, Link, toCloneableError } from "../../../threads/index.ts";
@@ -23,14 +23,18 @@ const { descriptors } = service;
 const httpConnections = descriptors && new PortConnections(descriptors, "http");
 const redisConnections = descriptors && settings.redis && new PortConnections(descriptors, "redis");
 let certificateEndsMs = settings.tls?.certificate.expiresMs;
-const shedding = new Shedding(() => service.cluster.view.leader !== undefined, settings.progress);
-let loggedRefusals = 0;
-shedding.onChange = (isShedding) => {
-  node.notify("logShedding", isShedding, shedding.overload.refused - loggedRefusals);
-  loggedRefusals = shedding.overload.refused;
-};
+const hasLeader = (): boolean => service.cluster.view.leader !== undefined;
+const shedding = new Shedding(hasLeader, settings.progress);
+const scriptShedding = new ScriptShedding(hasLeader);
+for (const source of [shedding, scriptShedding]) {
+  let loggedRefusals = 0;
+  source.onChange = (isShedding) => {
+    node.notify("logShedding", isShedding, source.overload.refused - loggedRefusals);
+    loggedRefusals = source.overload.refused;
+  };
+}
 const metrics = new Metrics(service, {
-  overload: shedding.overload,
+  overloads: [shedding.overload, scriptShedding.overload],
   certificateEndsMs: () => certificateEndsMs,
   memoryLimitBytes: settings.memoryLimitBytes,
   exportCounters: settings.api.exportCounters,
@@ -114,6 +118,7 @@ node.serve<FrontEndCalls>({
       writeMs: forwardAnswerMs,
       turns,
       shedding,
+      scriptShedding,
       access,
       token: operatorTokens.length === 0 ? undefined : () => memberToken(operatorTokens[0] ?? ""),
       rateLimit: { limit: rateLimit, throttling },
