@@ -1,7 +1,8 @@
-"""Finds a transport's connections of `http.client`, on which urllib3 and requests are built."""
+"""Finds a transport's connections of httpcore and of `http.client`, which urllib3 and requests use."""
 
 import gc
 import logging
+import os
 from collections import deque
 from collections.abc import Iterable
 from contextlib import suppress
@@ -11,6 +12,8 @@ from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 from urllib.parse import urlsplit
 from urllib.request import getproxies_environment
+
+import httpcore
 
 PROXY_SCHEMES = ("http", "https", "all")
 # A connection of a `requests.Session` behind a proxy is about 20 references away from the session.
@@ -35,6 +38,16 @@ def close_http_connections(objects: Iterable[Any], node_urls: Iterable[str]) -> 
         is_connected = issubclass(type(item), HTTPConnection) and getattr(item, "sock", None)
         if is_connected and (item.host.lower(), item.port) in addresses:
             item.close()
+
+
+def empty_httpcore_pools(objects: Iterable[Any]) -> None:
+    """The connections stay open and referenced: one may be in use, or a daemon may reuse its descriptor."""
+    for item in objects:
+        if issubclass(type(item), (httpcore.ConnectionPool, httpcore.AsyncConnectionPool)):
+            removed_by_pid: dict[int, list[Any]] = vars(item).setdefault("_raftally_removed", {})
+            if os.getpid() not in removed_by_pid:
+                # Taking the pool's lock could hang, because a fork copies a held lock.
+                removed_by_pid[os.getpid()], item._connections = item._connections, []
 
 
 def list_reachable(transport: object, ignored: type) -> list[Any]:

@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary, WeakSet
 import httpcore
 import httpx
 
-from ._references import close_http_connections, list_reachable
+from ._references import close_http_connections, empty_httpcore_pools, list_reachable
 from ._retries import Reply
 
 log = logging.getLogger("raftally")
@@ -30,8 +30,8 @@ USED_BEFORE_FORK = (
 # The blocking connections that httpx has revealed, with their inodes, by process. Transports can share them.
 _streams: dict[int, WeakKeyDictionary[Any, int | None]] = {}
 _async_streams: WeakSet[Any] = WeakSet()
-# This process and its ancestors, if they have had a client with a transport.
-_pids: set[int] = set()
+# This process and its ancestors, if they have imported this module or had a client with a transport.
+_pids: set[int] = {os.getpid()}
 # By process, because a fork copies a held lock.
 _locks: dict[int, threading.Lock] = {}
 
@@ -106,7 +106,7 @@ class Connections:
         self._node_urls.update(urls)
 
     def check_process(self) -> None:
-        """Closes inherited connections before the transport's first attempt in a child."""
+        """Drops inherited connections before the transport's first attempt in a child."""
         if self._is_local or self._pid == os.getpid():
             return
         with _locks.setdefault(os.getpid(), threading.Lock()):
@@ -115,7 +115,9 @@ class Connections:
             # A transport that a child has created can wrap an inherited pool.
             if _pids - {os.getpid()}:
                 close_inherited_streams()
-                close_http_connections(list_reachable(self._transport, ignored=Connections), self._node_urls)
+                reachable = list_reachable(self._transport, ignored=Connections)
+                empty_httpcore_pools(reachable)
+                close_http_connections(reachable, self._node_urls)
             is_suspect, self._pid = self._is_opaque, os.getpid()
         if is_suspect:
             log.warning(USED_BEFORE_FORK, type(self._transport).__name__)
