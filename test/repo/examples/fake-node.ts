@@ -9,10 +9,19 @@ export interface Came {
   readonly method: string;
   readonly target: string;
   readonly id: string;
+  readonly headers: IncomingMessage["headers"];
+  /** The load balancer's port, which identifies the connection. */
+  readonly remotePort: number | undefined;
 }
 
-/** What a node does with a request: answer it, read it and break the connection, never answer, fail it with a status, or redirect it. */
-export type Manner = "answer" | "break" | "hang" | 503 | 504 | `http://${string}`;
+/** What a node does with a request: answer it, read it and close or reset the connection, never answer, fail it with a status, or redirect it. */
+export type Manner = "answer" | "break" | "reset" | "hang" | 503 | 504 | `http://${string}`;
+
+/** The body for each status. */
+export const PROBLEMS: Readonly<Record<503 | 504, string>> = {
+  503: JSON.stringify({ status: 503, code: "NO_LEADER", outcome: "not-applied" }),
+  504: JSON.stringify({ status: 504, code: "OUTCOME_UNKNOWN", outcome: "unknown" }),
+};
 
 /** A fake node. It reports that it is ready, records requests, and behaves as the test says. */
 export class FakeNode {
@@ -37,7 +46,7 @@ export class FakeNode {
   }
 
   #serve(asked: IncomingMessage, answer: ServerResponse): void {
-    const { method = "", url: target = "" } = asked;
+    const { method = "", url: target = "", headers, socket } = asked;
     asked.resume().once("end", () => {
       const manner = this.manner(target);
       if (manner === "hang") return;
@@ -46,10 +55,13 @@ export class FakeNode {
         answer.writeHead(this.isReady && (this.leads || !target.includes("leader")) ? 200 : 503).end("");
         return;
       }
-      this.came.push({ method, target, id: asked.headers["x-request-id"]?.toString() ?? "" });
-      if (manner === "break") asked.socket.destroy();
+      const id = headers["x-request-id"]?.toString() ?? "";
+      this.came.push({ method, target, id, headers, remotePort: socket.remotePort });
+      if (manner === "break") socket.destroy();
+      else if (manner === "reset") socket.resetAndDestroy();
       else if (manner === "answer") answer.writeHead(200, { "Content-Type": "application/json" }).end("{}");
-      else if (typeof manner === "number") answer.writeHead(manner).end(`refused with ${manner}`);
+      else if (typeof manner === "number")
+        answer.writeHead(manner, { "Content-Type": "application/problem+json" }).end(PROBLEMS[manner]);
       else answer.writeHead(307, { Location: manner + target }).end("");
     });
   }

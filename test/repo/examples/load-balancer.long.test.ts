@@ -1,14 +1,19 @@
 /** Runs the configurations of examples/load-balancer in the real nginx and HAProxy. */
 
+import { execFile } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { Agent, type IncomingMessage, request } from "node:http";
+import { join } from "node:path";
+import { promisify } from "node:util";
 import { afterEach, describe, expect, it } from "vitest";
 import { Balancer, configuration, type Program } from "../../../chaos/cluster/balancer.ts";
 import { Load, ProcessCluster, type Target } from "../../../chaos/index.ts";
 import { HEARTBEAT_MS } from "../../../src/api/streams/sse.ts";
 import { RaftallyClient } from "../../../src/client/index.ts";
-import { requires } from "../../support/capability.ts";
+import { OLDEST_PYTHON, requires } from "../../support/capability.ts";
 import { until } from "../../support/until.ts";
-import { FakeNode, type Manner } from "./fake-node.ts";
+import { FakeNode, type Manner, PROBLEMS } from "./fake-node.ts";
 import { serveNames } from "./names.ts";
 
 interface Example {
@@ -84,8 +89,11 @@ const WRITES = [
   ["GET", "/v1/policies/api/gate?header=X-Real-IP"],
 ] as const;
 
+/** The two ways to send an idempotency key. */
+const KEYS = [{ "Idempotency-Key": "k" }, { "Raftally-Session": "id=1, seq=1, first=1" }] as const;
+
 describe.each(EXAMPLES)("the example load balancer $file", (example) => {
-  it("retries a request whose response was lost only if it is a read or has an idempotency key or a Raftally-Session header", async (context) => {
+  it("retries a request whose response was lost only if it is a read", async (context) => {
     requires(context, example.program);
     const nodes = await fakes();
     const balancer = await balance(
@@ -106,9 +114,6 @@ describe.each(EXAMPLES)("the example load balancer $file", (example) => {
     expect((await ask(balancer, "GET", "/v1/counters/a")).status).toBe(200);
     for (const [method, path] of WRITES) {
       expect(await lost(method, path), `${method} ${path}`).toEqual([502, 1]);
-      expect(await lost(method, path, { "Idempotency-Key": "k" }), `${method} with key`).toEqual([200, 2]);
-      const session = { "Raftally-Session": "id=1, seq=1, first=1" };
-      expect(await lost(method, path, session), `${method} in a session`).toEqual([200, 2]);
     }
     expect(await lost("GET", "/v1/counters/a")).toEqual([200, 2]);
   });
@@ -124,7 +129,8 @@ describe.each(EXAMPLES)("the example load balancer $file", (example) => {
     await nodes.at(-1)?.stop();
     for (let round = 0; round < 10; round++) {
       for (const [method, path] of [...WRITES, ["GET", "/v1/counters/a"]] as const) {
-        expect((await ask(balancer, method, path)).status, `${method} ${path}`).toBe(200);
+        for (const headers of [{}, ...KEYS])
+          expect((await ask(balancer, method, path, headers)).status, `${method} ${path}`).toBe(200);
       }
     }
   });
@@ -202,6 +208,23 @@ describe.each(EXAMPLES)("the example load balancer $file", (example) => {
 /** What a node does with an attempt. `redirect` points to the next node. */
 type Reaction = Manner | "redirect";
 
+/** Makes the nodes react to the next attempts in this order. The returned list grows by the node of each attempt. */
+function react(
+  nodes: readonly FakeNode[],
+  reactions: readonly Reaction[],
+  afterwards: Manner = "answer",
+): readonly FakeNode[] {
+  const reached: FakeNode[] = [];
+  for (const [at, node] of nodes.entries()) {
+    node.manner = (target) => {
+      if (target.startsWith("/readyz")) return "answer";
+      const reaction = reactions[reached.push(node) - 1] ?? afterwards;
+      return reaction === "redirect" ? `http://${nodes[(at + 1) % nodes.length]?.address}` : reaction;
+    };
+  }
+  return reached;
+}
+
 /** Sends a write without a key. The nodes react to its attempts in this order, and answer any further attempt. */
 async function attempt(
   balancer: Balancer,
@@ -209,14 +232,7 @@ async function attempt(
   [method, path]: (typeof WRITES)[number],
   reactions: readonly Reaction[],
 ): Promise<{ readonly status: number; readonly text: string; readonly reached: readonly FakeNode[] }> {
-  const reached: FakeNode[] = [];
-  for (const [at, node] of nodes.entries()) {
-    node.manner = (target) => {
-      if (target.startsWith("/readyz")) return "answer";
-      const reaction = reactions[reached.push(node) - 1] ?? "answer";
-      return reaction === "redirect" ? `http://${nodes[(at + 1) % nodes.length]?.address}` : reaction;
-    };
-  }
+  const reached = react(nodes, reactions);
   return { ...(await ask(balancer, method, path)), reached };
 }
 
@@ -224,6 +240,228 @@ async function attempt(
 function withoutMarking(text: string): string {
   return text.replaceAll("max_fails=1", "max_fails=0");
 }
+
+/** Increments once, and prints `ok` or the class of the error. The arguments are the URL and the timeout in ms. */
+const PYTHON_INCREMENT = `
+import sys, raftally
+try:
+    raftally.Client(sys.argv[1], timeout=int(sys.argv[2]) / 1000).increment("a")
+    print("ok")
+except raftally.RaftallyError as error:
+    print(type(error).__name__)
+`;
+
+/** Increments `a` from eight threads until the counter `stop` is 1, and prints the number of calls. Any error is fatal. */
+const PYTHON_LOAD = `
+import concurrent.futures, sys, raftally
+client = raftally.Client(sys.argv[1])
+def count(_):
+    calls = 0
+    while calls % 10 or client.get("stop")["value"] == 0:
+        client.increment("a")
+        calls += 1
+    return calls
+print(sum(concurrent.futures.ThreadPoolExecutor(8).map(count, range(8))))
+`;
+
+async function runPython(script: string, ...args: readonly string[]): Promise<string> {
+  const env = { ...process.env, PYTHONPATH: join(import.meta.dirname, "../../../clients/python/src") };
+  const running = promisify(execFile)(OLDEST_PYTHON, ["-B", "-c", script, ...args], { env });
+  cleanups.push(async () => void running.child.kill());
+  return (await running).stdout.trim();
+}
+
+/** Each client increments once, and resolves with `ok` or the class of its error. */
+const CLIENTS = {
+  TypeScript: (url: string, timeoutMs: number): Promise<string> =>
+    new RaftallyClient({ urls: [url], timeoutMs }).increment("a").then(
+      () => "ok",
+      (error: Error) => error.constructor.name,
+    ),
+  Python: (url: string, timeoutMs: number): Promise<string> =>
+    runPython(PYTHON_INCREMENT, url, String(timeoutMs)),
+} as const;
+
+/** Sends an increment with a key. Like httpx, it sends the headers first, and the body in a later packet. */
+async function incrementInTwoParts(
+  balancer: Balancer,
+  agent: Agent | false,
+): Promise<{ readonly status: number | undefined; readonly isReused: boolean }> {
+  const headers = { ...KEYS[0], "Content-Length": 2 };
+  const sent = request(`${balancer.url}/v1/counters/a/increment`, { method: "POST", headers, agent });
+  const responded = once(sent, "response");
+  sent.flushHeaders();
+  // The load balancer reads the headers during these round trips, which reach no node.
+  for (let trip = 0; trip < 3; trip++) await ask(balancer, "GET", "/v1/backup");
+  sent.end("{}");
+  const [response] = (await responded) as [IncomingMessage];
+  await once(response.resume(), "end");
+  return { status: response.statusCode, isReused: sent.reusedSocket };
+}
+
+/** The reactions after which a write may have been applied. */
+const UNKNOWN = ["break", "reset", 504] as const;
+
+describe.each(EXAMPLES)("a write with a key behind $file", (example) => {
+  async function start(edit = withoutMarking): Promise<readonly [Balancer, readonly FakeNode[]]> {
+    const nodes = await fakes();
+    return [
+      await balance(
+        example,
+        nodes.map(({ address }) => address),
+        edit,
+      ),
+      nodes,
+    ];
+  }
+
+  /** @param before the reactions to the attempts before the one with an unknown outcome. */
+  async function expectNoRepeat(
+    balancer: Balancer,
+    nodes: readonly FakeNode[],
+    before: readonly Reaction[] = [],
+  ): Promise<void> {
+    // HAProxy closes a reused client connection instead of responding.
+    const lost = example.program === "haproxy" ? [502, "closed"] : [502];
+    for (const reaction of UNKNOWN) {
+      for (const [method, path] of WRITES) {
+        for (const headers of KEYS) {
+          const reached = react(nodes, [...before, reaction], 503);
+          const { status } = await ask(balancer, method, path, headers).catch(() => ({ status: "closed" }));
+          const label = `${method} ${path} with ${Object.keys(headers)} after ${reaction}`;
+          expect(reached.length, label).toBe(before.length + 1);
+          expect(reaction === 504 ? [504] : lost, label).toContain(status);
+        }
+      }
+    }
+  }
+
+  it("is not repeated after an unknown outcome", async (context) => {
+    requires(context, example.program);
+    const [balancer, nodes] = await start();
+    await expectNoRepeat(balancer, nodes);
+    if (example.writesAnywhere) await expectNoRepeat(balancer, nodes, [503]);
+    if (example.file === "nginx-redirect.conf") await expectNoRepeat(balancer, nodes, ["redirect"]);
+  });
+
+  if (example.program === "haproxy") {
+    it("is not repeated when no response comes", async (context) => {
+      requires(context, "haproxy");
+      const [balancer, nodes] = await start((text) =>
+        text.replace("timeout server 15s", "timeout server 1s"),
+      );
+      const reached = react(nodes, ["hang"], 503);
+      expect([(await ask(balancer, ...WRITES[0], KEYS[0])).status, reached.length]).toEqual([504, 1]);
+    });
+
+    it("gets exactly one attempt while no node is ready", async (context) => {
+      requires(context, "haproxy");
+      const [balancer, nodes] = await start();
+      for (const node of nodes) Object.assign(node, { isReady: false, checks: 0 });
+      await until(() => nodes.every(({ checks }) => checks > 8), "all were asked for their health");
+      expect((await ask(balancer, ...WRITES[0], KEYS[0])).status).toBe(200);
+      await expectNoRepeat(balancer, nodes);
+      const reached = react(nodes, [503]);
+      expect([(await ask(balancer, ...WRITES[0], KEYS[0])).text, reached.length]).toEqual([PROBLEMS[503], 1]);
+    });
+  }
+
+  it.for(["TypeScript", "Python"] as const)(
+    "ends with OutcomeUnknown in the %s client if a node may have applied it, and with Unavailable otherwise",
+    async (language, context) => {
+      requires(context, example.program);
+      if (language === "Python") requires(context, "oldest-python");
+      const [balancer, nodes] = await start();
+      for (const [reaction, error] of [
+        ["break", "OutcomeUnknown"],
+        [504, "OutcomeUnknown"],
+        [503, "Unavailable"],
+      ] as const) {
+        let attempts = 0;
+        for (const node of nodes) {
+          node.came.length = 0;
+          node.manner = (target) => {
+            if (target.startsWith("/readyz")) return "answer";
+            return target.endsWith("/increment") && attempts++ === 0 ? reaction : 503;
+          };
+        }
+        expect(await CLIENTS[language](balancer.url, 1_500), `after ${reaction}`).toBe(error);
+        const writes = nodes
+          .flatMap(({ came }) => came)
+          .filter(({ target }) => target.endsWith("/increment"));
+        expect(new Set(writes.map(({ headers }) => headers["idempotency-key"])).size).toBe(1);
+        const retries = writes.filter(({ headers }) => headers["raftally-retry"] === "true");
+        if (reaction !== 503) expect(retries.length, `after ${reaction}`).toBe(writes.length - 1);
+      }
+    },
+  );
+
+  if (example.writesAnywhere) {
+    it("goes to another node after a slow follower's 503", async (context) => {
+      requires(context, example.program);
+      const [balancer, nodes] = await start();
+      for (const [method, path] of WRITES) {
+        for (const headers of KEYS) {
+          const reached = react(nodes, [503]);
+          const { status } = await ask(balancer, method, path, headers);
+          expect([status, new Set(reached).size], `${method} ${path}`).toEqual([200, 2]);
+        }
+      }
+    });
+
+    it("goes to another node after a 503 if its body arrives after its headers", async (context) => {
+      requires(context, example.program);
+      const [balancer, nodes] = await start();
+      for (let round = 0; round < 10; round++) {
+        const reached = react(nodes, [503]);
+        const { status } = await incrementInTwoParts(balancer, false);
+        expect([status, new Set(reached).size]).toEqual([200, 2]);
+      }
+    });
+  }
+
+  it("succeeds and counts once in the Python client when the leader is killed", async (context) => {
+    requires(context, example.program);
+    requires(context, "oldest-python");
+    const cluster = await ProcessCluster.start({ flags: example.flags });
+    cleanups.push(() => cluster.stop());
+    const balancer = await balance(
+      example,
+      cluster.nodes.map(({ url }) => new URL(url).host),
+    );
+    const client = cluster.client();
+    await client.set("stop", 0);
+    const read = async (): Promise<number> => Number((await client.get("a"))?.value ?? 0);
+    const served = async (): Promise<void> => {
+      const goal = (await read()) + 50;
+      await until(async () => (await read()) >= goal, "the load is served");
+    };
+    const crash = async (): Promise<void> => {
+      await served();
+      await cluster.kill(await cluster.leader());
+      await served();
+      await client.set("stop", 1);
+    };
+    const [calls] = await Promise.all([runPython(PYTHON_LOAD, balancer.url), crash()]);
+    expect(await read()).toBe(Number(calls));
+  });
+
+  it("reuses the connections to the load balancer and to the nodes", async (context) => {
+    requires(context, example.program);
+    // Each worker process of nginx has its own pool.
+    const [balancer, nodes] = await start((text) => text.replace("processes auto", "processes 1"));
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+    cleanups.push(async () => agent.destroy());
+    for (let round = 0; round < 30; round++)
+      expect(await incrementInTwoParts(balancer, agent)).toEqual({ status: 200, isReused: round > 0 });
+    // By default, HAProxy connects anew for the first request of each client connection.
+    for (let round = 0; round < 30; round++)
+      expect((await incrementInTwoParts(balancer, false)).status).toBe(200);
+    // HAProxy may close an idle connection now and then.
+    const connections = new Set(nodes.flatMap(({ came }) => came.map(({ remotePort }) => remotePort)));
+    expect(connections.size).toBeLessThanOrEqual(3 * nodes.length);
+  });
+});
 
 describe.each(EXAMPLES.filter(({ program }) => program === "nginx"))(
   "a write without a key behind $file",
@@ -244,14 +482,12 @@ describe.each(EXAMPLES.filter(({ program }) => program === "nginx"))(
       requires(context, example.program);
       const [balancer, nodes] = await start();
       for (const write of WRITES) {
-        const once = await attempt(balancer, nodes, write, [503]);
-        expect([once.status, once.reached.length, new Set(once.reached).size], write.join(" ")).toEqual([
-          200, 2, 2,
-        ]);
+        const { status, reached } = await attempt(balancer, nodes, write, [503]);
+        expect([status, reached.length, new Set(reached).size], write.join(" ")).toEqual([200, 2, 2]);
         const twice = await attempt(balancer, nodes, write, [503, 503]);
         expect([twice.status, twice.text, twice.reached.length], write.join(" ")).toEqual([
           503,
-          "refused with 503",
+          PROBLEMS[503],
           2,
         ]);
       }
@@ -407,7 +643,7 @@ describe("the example nginx load balancer, when followers redirect writes to the
     if (leader !== undefined) leader.manner = () => (lose-- > 0 ? "break" : "answer");
     for (const [headers, status, times] of [
       [{}, 502, 1] as const,
-      [{ "Idempotency-Key": "k" }, 200, 2] as const,
+      [{ "Idempotency-Key": "k" }, 502, 1] as const,
     ]) {
       for (const [method, path] of WRITES) {
         lose = 1;
