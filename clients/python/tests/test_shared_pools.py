@@ -13,11 +13,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
+import httpcore
 import httpx
 import pytest
 from test_transports import fork
 
 from raftally import AsyncClient, Client
+from raftally._references import empty_httpcore_pools
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
 
@@ -157,3 +159,10 @@ def test_a_daemon_keeps_the_file_that_has_replaced_a_connection_of_the_applicati
 
     descriptor = application.get("/readyz").extensions["network_stream"].get_extra_info("socket").fileno()
     fork(work)
+
+
+def test_a_pool_of_an_older_httpcore_is_emptied() -> None:
+    pool = httpcore.ConnectionPool.__new__(httpcore.ConnectionPool)
+    vars(pool)["_pool"] = [object()]
+    empty_httpcore_pools([pool])
+    assert vars(pool)["_pool"] == []

@@ -46,8 +46,10 @@ def empty_httpcore_pools(objects: Iterable[Any]) -> None:
         if issubclass(type(item), (httpcore.ConnectionPool, httpcore.AsyncConnectionPool)):
             removed_by_pid: dict[int, list[Any]] = vars(item).setdefault("_raftally_removed", {})
             if os.getpid() not in removed_by_pid:
+                # The first releases of httpcore 1.0 call the list `_pool`.
+                name = "_connections" if "_connections" in vars(item) else "_pool"
                 # Taking the pool's lock could hang, because a fork copies a held lock.
-                removed_by_pid[os.getpid()], item._connections = item._connections, []
+                removed_by_pid[os.getpid()], vars(item)[name] = vars(item)[name], []
 
 
 def list_reachable(transport: object, ignored: type) -> list[Any]:
