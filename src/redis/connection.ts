@@ -53,10 +53,10 @@ const LINGER_MS = 100;
  */
 export const CUT_OFF_LINGER_MS = 10_000;
 /**
- * A sick follower cuts a connection off after this many timeouts, so that a load balancer gives the client another node. That fails all
- * queued commands of a pipelining client, which would survive a pause that ends before the second timeout.
+ * A sick follower cuts a connection off after a timeout, so that a load balancer gives the client another node. That fails all queued
+ * commands, so a connection that pipelines is kept through a pause of this length: one write or two reads may time out.
  */
-const SICK_TIMEOUTS_MAX = { sequential: 1, pipelining: 2 } as const;
+const PIPELINE_PAUSE_SECONDS = 7;
 
 const OVERLOADED = error("OVERLOADED Too many commands are waiting for a leader. Nothing was changed");
 const SHED = error("OVERLOADED This node has more requests than it can serve in time. Nothing was changed");
@@ -426,8 +426,8 @@ export class Connection {
 
   #cutOffIfSick(): void {
     const { runner } = this.#parts;
-    const timeoutsMax = this.#isPipelining ? SICK_TIMEOUTS_MAX.pipelining : SICK_TIMEOUTS_MAX.sequential;
-    if (runner.sickTimeouts < timeoutsMax || runner.isCutOff) return;
+    const toleratedSeconds = this.#isPipelining ? PIPELINE_PAUSE_SECONDS : 0;
+    if (runner.sickSeconds <= toleratedSeconds || runner.isCutOff) return;
     runner.isCutOff = true;
     this.end(CUT_OFF_LINGER_MS);
   }

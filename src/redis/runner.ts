@@ -70,7 +70,8 @@ type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
 
 /** The error codes of temporary refusals. Such a refusal changes nothing, so a retry is safe. */
 const TRANSIENT: ReadonlySet<string> = new Set(["NO_LEADER", "OVERLOADED"]);
-const TIMEOUTS: ReadonlySet<string> = new Set(["READ_TIMEOUT", "OUTCOME_UNKNOWN"]);
+/** The wait that each kind of timeout stands for, with the default settings. */
+const TIMEOUT_SECONDS: Readonly<Record<string, number>> = { READ_TIMEOUT: 3, OUTCOME_UNKNOWN: 5 };
 /** The pause before a command is retried on an overloaded node, ms. */
 const OVERLOAD_RETRY_MS = 20;
 
@@ -130,8 +131,8 @@ export class Runner {
   readonly canFailOver: () => boolean;
   /** Set once Sentinels may have switched the client, which then sends its queued commands to another node. */
   isSentAway = false;
-  /** How many batches have timed out while this node was a sick follower. Any result at a healthy node resets the count. */
-  sickTimeouts = 0;
+  /** The sum of the timeouts since this node became a sick follower. Any result at a healthy node resets it. */
+  sickSeconds = 0;
   /** If set, commands fail at once, as they do when the whole node is cut off. */
   isCutOff = false;
   readonly #service: NodeService;
@@ -528,8 +529,8 @@ export class Runner {
       if (this.#leadership.isCutOff) throw toCommandError({ kind: "failed", code: "NO_LEADER", detail: "" });
       if (this.isCutOff) throw new CommandError(`CLUSTERDOWN ${SICK.detail}`);
       const result = await attempt();
-      if (isRefusal(result) && TIMEOUTS.has(result.code)) this.sickTimeouts += 1;
-      if (this.#service.cluster.view.isSickFollower !== true) this.sickTimeouts = 0;
+      if (isRefusal(result)) this.sickSeconds += TIMEOUT_SECONDS[result.code] ?? 0;
+      if (this.#service.cluster.view.isSickFollower !== true) this.sickSeconds = 0;
       if (!isRefusal(result)) return result;
       if (isAccessChanged(result)) throw new AccessChanged();
       if (result.code === "READ_TIMEOUT" && this.#service.cluster.view.leader !== undefined)

@@ -123,7 +123,6 @@ it.for<[string, string[]]>([
     const calls: Promise<readonly (string | null)[]>[] = [];
     /** Each call has its own key, and resolves with the values that its reply allows. */
     const call = (): void => {
-      if (calls.length % 1_500 === 1_499) client.dbsize().catch(() => undefined);
       const sent: Promise<unknown> = (kinds[Math.floor(calls.length / 500) % 3] as (typeof kinds)[0])(
         `k${calls.length}`,
       );

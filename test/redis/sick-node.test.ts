@@ -201,6 +201,15 @@ describe("a node whose commands time out", () => {
     expect([write.mock.calls.length, run.mock.calls.length, await client.ask("PING")]).toEqual([1, 1, ""]);
   });
 
+  it("closes a connection that pipelines only reads after the third timeout, because two take only 6 s", async () => {
+    const { node, client, pipeline } = await startHung(true);
+    node.refuseReads = { kind: "failed", code: "READ_TIMEOUT", detail: "", retryAfterMs: 0 };
+    for (const pong of ["+PONG\r\n", "+PONG\r\n", ""]) {
+      await pipeline(["GET", "a"], ["GET", "b"]);
+      expect(await client.ask("PING")).toBe(pong);
+    }
+  });
+
   it("does not reset the connection of a client that keeps sending and reads its replies 5 s late", async () => {
     const { server, client, run } = await startHung(true);
     vi.useFakeTimers({ toFake: ["setTimeout"] });
