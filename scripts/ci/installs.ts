@@ -89,7 +89,9 @@ export function listInstalls(jobs: readonly Job[], isLongRun: boolean): readonly
     has("test/e2e/oldest-node.") ? npm("test/e2e/oldest-node") : [],
     has("test/client/runtimes.") ? npm("test/client/runtimes") : [],
     has("test/repo/examples/gateways.") ? conda("traefik", "-c conda-forge traefik=3.7") : [],
-    has("test/repo/examples/fastapi.slow.")
+    ["fastapi.slow", "load-balancer.long", "released-python"].some((name) =>
+      has(`test/repo/examples/${name}.`),
+    )
       ? conda("oldest-python", `${PYTHON_TOOLS} ${PYTHON_LINTERS} python=3.10 fastapi-core=0.118`)
       : [],
     has("test/repo/examples/fastapi.long.") ? conda("recent-python", `${PYTHON_TOOLS} python=3.14`) : [],
