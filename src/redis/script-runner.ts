@@ -142,7 +142,7 @@ export class ScriptRunner {
       mayAddEntry: mayWrite,
     });
     const { replies, failures = [], isEngineBusy = false } = decodeJob<ScriptResponse>(response);
-    if (this.#shedding !== undefined) this.#shedding.isEngineBusy = isEngineBusy;
+    this.#shedding?.report(isEngineBusy);
     // A script that fails as a whole is counted by its error reply, like any other command.
     for (const failure of failures)
       if (failure.kind === "command") this.#onRefusal(failure.name, failure.error);

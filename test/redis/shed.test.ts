@@ -107,11 +107,12 @@ describe("the Redis port in a flood of scripts", () => {
     expect(finish).toHaveBeenCalledOnce();
   });
 
-  it("takes the engine for busy until a response lacks the mark", async () => {
+  it("reports for each response whether the engine was busy", async () => {
     const { client, service, scriptShedding } = await start([]);
     const response = encodeJob({ replies: [":7\r\n"], isEngineBusy: true });
     vi.spyOn(service, "runScripts").mockResolvedValueOnce({ kind: "ran", response });
-    expect([await client.ask(...EVAL), scriptShedding.isEngineBusy]).toEqual([":7\r\n", true]);
-    expect([await client.ask(...EVAL), scriptShedding.isEngineBusy]).toEqual([":1\r\n", false]);
+    const report = vi.spyOn(scriptShedding, "report");
+    expect([await client.ask(...EVAL), await client.ask(...EVAL)]).toEqual([":7\r\n", ":1\r\n"]);
+    expect(report.mock.calls).toEqual([[true], [false]]);
   });
 });

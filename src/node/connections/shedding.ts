@@ -61,6 +61,7 @@ export class Shedding {
     }, WINDOW_MS).unref();
   }
 
+  /** Called once, at the end of each window. */
   protected lacksCpuTime(dueMs: number, start: EventLoopUtilization): boolean {
     // A thread that a CPU quota has stopped counts as waiting for events, but its timer is late.
     const isLate = performance.now() - dueMs >= BUSY.lateMsMin;
@@ -133,11 +134,21 @@ export class Shedding {
  */
 export class ScriptShedding extends Shedding {
   override readonly overload: Overload = new Overload(() => performance.now(), SCRIPT_LIMIT_MIN);
-  /** As reported by the engine's latest response. */
-  isEngineBusy = false;
+  #isEngineBusy = false;
+  #hasReport = false;
+
+  /**
+   * Call this for each response of the engine. Even in a flood, many rounds serve one slow caller and defer no job, so one busy response
+   * decides its window. A window without a response is judged like the previous one.
+   */
+  report(isEngineBusy: boolean): void {
+    this.#isEngineBusy = isEngineBusy || (this.#hasReport && this.#isEngineBusy);
+    this.#hasReport = true;
+  }
 
   protected override lacksCpuTime(): boolean {
-    return this.isEngineBusy;
+    this.#hasReport = false;
+    return this.#isEngineBusy;
   }
 }
 

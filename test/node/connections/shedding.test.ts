@@ -73,9 +73,9 @@ it.each([
 });
 
 it.each([
-  ["starts if callers give up at a busy engine", true, true, true],
+  ["starts if callers give up, and one response in each window reports a busy engine", true, true, true],
   ["does not start if callers wait for a busy engine", true, false, false],
-  ["does not start if callers give up at a slow disk", false, true, false],
+  ["does not start if callers give up at a slow disk, after the engine was busy once", false, true, false],
 ])("the shedding of scripts %s", (_, isEngineBusy, isAbandoned, expected) => {
   vi.useFakeTimers({ toFake: ["setTimeout", "Date"] });
   const clock = vi.spyOn(performance, "now").mockImplementation(() => Date.now());
@@ -83,11 +83,12 @@ it.each([
     vi.useRealTimers();
     clock.mockRestore();
   });
-  const shedding = Object.assign(new ScriptShedding(() => true), { isEngineBusy });
+  const shedding = new ScriptShedding(() => true);
   for (let window = 0; window < 8; window++) {
     const admitted = Array.from({ length: 20 }).flatMap(
       () => shedding.admit({ caller: "", kind: "usual", weight: 1 }) ?? [],
     );
+    for (const isBusy of [false, isEngineBusy || window === 0, false]) shedding.report(isBusy);
     vi.advanceTimersByTime(WINDOW_MS);
     for (const admission of admitted) {
       if (isAbandoned) shedding.overload.abandon(admission.startedMs, Date.now());
