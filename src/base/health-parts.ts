@@ -75,3 +75,13 @@ export function findSlowNodes(statuses: readonly Reported[]): readonly SlowNode[
 export function describeSlowNode({ id, parts, isSick }: SlowNode): string {
   return `${id} is ${isSick ? "sick" : "slow"}: ${describeSlowParts(parts)}`;
 }
+
+/** The reason that the readiness check `leader` and the refusal give. The doctor looks for this text. */
+export const NO_CONNECTION_REASON = "has no request connection to its leader";
+
+export const NO_CONNECTION = {
+  kind: "failed",
+  code: "NO_LEADER",
+  detail: `This node ${NO_CONNECTION_REASON}. Nothing was applied; ask another node.` as string,
+  retryAfterMs: 1_000,
+} as const;

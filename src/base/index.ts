@@ -30,6 +30,8 @@ export {
   HEALTH_LEVELS,
   HEALTH_PARTS,
   type HealthPart,
+  NO_CONNECTION,
+  NO_CONNECTION_REASON,
   type PartReport,
   SICK,
   type SlowNode,

@@ -367,6 +367,7 @@ export class LocalService implements NodeService, NodeView {
       leader: leader === undefined ? undefined : { id: leader.id, url: leader.api },
       leaderVersion: reducer.leaderVersion,
       dropsEntries: reducer.dropsEntries,
+      isConnectionLost: reducer.leaderConnection.isLost,
       isEvacuated: reducer.isEvacuated,
       isSickFollower: !isLeader && reducer.health.verdict.sickParts.length > 0,
       configuration,

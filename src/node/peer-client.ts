@@ -3,6 +3,7 @@
  * peer-requests.ts. Writes are forwarded by the reducer instead (decide/forwarded-writes.ts).
  */
 
+import { NO_CONNECTION } from "../base/index.ts";
 import { memberOf, type NodeId } from "../raft/index.ts";
 import { hasRequestConnection, type Transport } from "../transport/index.ts";
 import { noLeader } from "./decide/refusals.ts";
@@ -79,7 +80,8 @@ export class PeerClient {
       const leftMs = (): number => beganMs + holdMs - performance.now();
       await this.#cluster.until(({ leader }) => leader?.id !== local.leader, Math.min(RETRY_MS, leftMs()));
       const { leader } = await this.#cluster.until((view) => view.leader !== undefined, leftMs());
-      if (leader === undefined || leftMs() <= 0) return noLeader(holdMs);
+      if (leader === undefined || leftMs() <= 0)
+        return response === "notSent" && leader?.id === local.leader ? NO_CONNECTION : noLeader(holdMs);
     }
   }
 

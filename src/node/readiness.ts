@@ -1,6 +1,6 @@
 /** The checks of `/readyz`. */
 
-import { describeSlowParts, formatBytes, HEALTH_VERSION } from "../base/index.ts";
+import { describeSlowParts, formatBytes, HEALTH_VERSION, NO_CONNECTION_REASON } from "../base/index.ts";
 import type { Lag, NodeReducer } from "./decide/reducer.ts";
 import type { NodeDriver } from "./driver.ts";
 import type { Check, DiskSpace } from "./service/index.ts";
@@ -14,13 +14,8 @@ export function checkReadiness(
   disk: Disk,
   nowMs: number,
 ): readonly Check[] {
-  const { leader, term } = reducer.status();
   return [
-    {
-      name: "leader",
-      ok: leader !== undefined,
-      detail: leader === undefined ? `no leader is known in term ${term}` : `${leader} leads term ${term}`,
-    },
+    leaderCheck(reducer),
     appliedCheck(reducer.lag(nowMs)),
     catchUpCheck(driver.catchUpProblem),
     diskCheck({ writeAgeMs: excusesLog(reducer) ? 0 : disk.writeAgeMs, diskSpace: disk.diskSpace }),
@@ -36,6 +31,14 @@ export function checkReadiness(
       detail: reducer.stopping ? "shutting down" : "not shutting down",
     },
   ];
+}
+
+function leaderCheck(reducer: NodeReducer): Check {
+  const name = "leader";
+  const { leader, term } = reducer.status();
+  if (leader === undefined) return { name, ok: false, detail: `no leader is known in term ${term}` };
+  if (!reducer.leaderConnection.isLost) return { name, ok: true, detail: `${leader} leads term ${term}` };
+  return { name, ok: false, detail: `this node ${NO_CONNECTION_REASON}, ${leader}` };
 }
 
 /**

@@ -58,7 +58,8 @@ export class Leadership {
       this.#isCutOff = isCutOff;
       onChange(isCutOff);
     };
-    const update = ({ leader, dropsEntries }: ClusterView): void => {
+    const update = ({ leader, dropsEntries, isConnectionLost }: ClusterView): void => {
+      if (isConnectionLost === true) return set(true);
       if (leader === undefined || dropsEntries === true) {
         timer ??= setTimeout(() => set(true), cutOffMs).unref();
         return;

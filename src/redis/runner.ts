@@ -15,6 +15,7 @@ import {
   DEFAULT_TENANTS_VERSION,
   defined,
   LEADER_WAIT_MS,
+  NO_CONNECTION,
   SCRIPTS_VERSION,
   SICK,
   SMALL_VALUES_VERSION,
@@ -526,6 +527,7 @@ export class Runner {
   ): Promise<R> {
     const untilMs = performance.now() + LEADER_WAIT_MS;
     for (;;) {
+      if (this.#service.cluster.view.isConnectionLost === true) throw toCommandError(NO_CONNECTION);
       if (this.#leadership.isCutOff) throw toCommandError({ kind: "failed", code: "NO_LEADER", detail: "" });
       if (this.isCutOff) throw new CommandError(`CLUSTERDOWN ${SICK.detail}`);
       const result = await attempt();
@@ -616,6 +618,7 @@ function toCommandError({ code, detail }: Failure): CommandError {
     return new CommandError("UNKNOWNOUTCOME The command may or may not have been applied.");
   if (code === "DISK_FULL") return new SelectiveRefusal(`DISKFULL ${detail}`, addsData);
   if (code === "SHUTTING_DOWN") return new SelectiveRefusal(`CLUSTERDOWN ${detail}`, isRefusedIfSick);
+  if (detail === NO_CONNECTION.detail) return new CommandError(`CLUSTERDOWN ${detail}`);
   if (code === "NO_LEADER" || code === "READ_TIMEOUT")
     return new CommandError("CLUSTERDOWN No leader, nothing was changed");
   return new CommandError(`${code.replaceAll("_", "")} ${detail}`);

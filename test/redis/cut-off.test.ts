@@ -5,6 +5,7 @@ import { connect, createServer } from "node:net";
 import { connect as connectSecurely } from "node:tls";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { freePorts, RedisConnection } from "../../chaos/index.ts";
+import { NO_CONNECTION } from "../../src/base/index.ts";
 import type { NodeRefusal } from "../../src/node/service/index.ts";
 import { Leadership } from "../../src/redis/leadership.ts";
 import { MemoryService } from "../api/kits/memory-service.ts";
@@ -174,4 +175,26 @@ it("a node counts as cut off from the cluster only after a full timeout without 
   node.about = { ...node.about, settingsChanged: 7 };
   vi.advanceTimersByTime(1);
   expect(leadership.isCutOff).toBe(true);
+});
+
+it("a follower that has lost its request connection gives that reason, and closes its port without a further wait until it has reconnected", async () => {
+  const { node, port, changes, client, reopened } = await start({ cutOffMs: 600_000 });
+  const setView = (view: object): void => {
+    node.about = { role: "follower", ...view };
+  };
+  const write = vi.spyOn(node, "writeNow").mockResolvedValue(NO_CONNECTION);
+  const waiting = client();
+  waiting.send(["INCR", "a"]);
+  await until(() => write.mock.calls.length > 0, "the command waits");
+  setView({ isConnectionLost: true });
+  expect([await waiting.reply(), await waiting.reply()]).toEqual([
+    `-CLUSTERDOWN ${NO_CONNECTION.detail}\r\n`,
+    "",
+  ]);
+  setView({ isConnectionLost: true, leader: undefined });
+  setView({ isConnectionLost: true });
+  await expectRefused(port);
+  setView({});
+  await reopened();
+  expect(changes).toEqual([true, false]);
 });

@@ -307,7 +307,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   ),
   NO_LEADER: explain(
     "The node waited 3 seconds and found no leader. Either an election is in progress, or too few nodes " +
-      "can reach each other to form a majority.",
+      "can reach each other to form a majority, or this follower cannot connect to its leader.",
     `${SAME_KEY} If the error persists, check \`/readyz?verbose\` on each node.`,
     "no leader is known; an election may be in progress",
   ),

@@ -1,6 +1,13 @@
 /** Turns the polled statuses of a cluster into the findings and the summary of `raftally doctor`. Does no I/O. */
 
-import { compareDigests, countOf, isLoopback, judgeHealth, type ObservedNode } from "../../base/index.ts";
+import {
+  compareDigests,
+  countOf,
+  isLoopback,
+  judgeHealth,
+  NO_CONNECTION_REASON,
+  type ObservedNode,
+} from "../../base/index.ts";
 import { backlogFindings } from "./backlog.ts";
 import { backupFindings } from "./backups.ts";
 import { cloneFindings } from "./clones.ts";
@@ -179,14 +186,17 @@ function readiness({ status, failing, url }: RespondingNode, voters: readonly st
     ];
   }
   if (failing.length === 0) return [];
+  const lacksConnection = failing.some((check) => check.includes(NO_CONNECTION_REASON));
   return [
     {
       code: "not-ready",
       severity: "warning",
       about: status.id,
       what: `${status.id} is not ready to serve: ${failing.join("; ")}.`,
-      todo: "Deal with the other findings first: they are usually the cause. Otherwise its log says why.",
-      section: "Look first",
+      todo: lacksConnection
+        ? "Check its name resolution, and the firewall and the MTU on its way to the leader's peer address."
+        : "Deal with the other findings first: they are usually the cause. Otherwise its log says why.",
+      section: lacksConnection ? "A follower cannot reach its leader" : "Look first",
     },
   ];
 }

@@ -9,6 +9,7 @@ type Severity = "fault" | "warning" | "note";
 type Section =
   | "Look first"
   | "A follower is behind"
+  | "A follower cannot reach its leader"
   | "A node is slow or sick"
   | "Background work is behind"
   | "Too many connections"

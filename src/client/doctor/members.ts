@@ -1,6 +1,12 @@
 /** The findings of `raftally doctor` about members and the links between them. Does no I/O. */
 
-import { areLinked, type ClusterHealth, type MemberFields, type ObservedNode } from "../../base/index.ts";
+import {
+  areLinked,
+  type ClusterHealth,
+  type MemberFields,
+  type ObservedNode,
+  reaches,
+} from "../../base/index.ts";
 import { type Finding, listed } from "./finding.ts";
 import type { NodePoll, PolledStatus } from "./poll.ts";
 
@@ -154,15 +160,18 @@ export function links(seen: readonly ObservedNode[], { members }: PolledStatus):
     running
       .slice(at + 1)
       .filter((other) => areLinked(one, other) === false)
-      .map((other) => [one.id, other.id] as const),
+      .map((other) => [one, other] as const),
   );
   return cut.map(([one, other]): Finding => {
-    const address = members.find(({ id }) => id === other)?.peer ?? "";
+    const unreached = [one, other].filter((to) => reaches(to === one ? other : one, to) === false);
+    const addresses = unreached.map(
+      (to) => `${to.id} is expected at ${members.find(({ id }) => id === to.id)?.peer ?? ""}`,
+    );
     return {
       code: "broken-link",
       severity: "fault",
-      about: other,
-      what: `${one} and ${other} both answer here, but have no link to each other (${other} is expected at ${address}).`,
+      about: unreached.includes(other) ? other.id : one.id,
+      what: `${one.id} and ${other.id} both answer here, but have no link to each other (${addresses.join(", and ")}).`,
       todo:
         "Check the peer addresses on both sides, the firewall, and whether both have the same secret. Their logs say why " +
         "a link is refused.",

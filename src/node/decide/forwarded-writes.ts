@@ -67,6 +67,10 @@ export class ForwardedWrites<Write extends { readonly bundle: Bundle }> {
     this.#isPaused = false;
   }
 
+  isConnected(peer: NodeId): boolean {
+    return this.#connected.has(peer);
+  }
+
   /** A new connection resends the peer's pending bundles, because the old one may have lost them. */
   connection(peer: NodeId, isUp: boolean): void {
     this.#outbox = this.#outbox.filter(({ to }) => to !== peer);

@@ -8,6 +8,7 @@ import {
   defined,
   FORWARDING_VERSION,
   joined,
+  NO_CONNECTION,
   SICK,
   TIMED_VERSION,
   takeAll,
@@ -51,6 +52,7 @@ import { Evacuation } from "./evacuation.ts";
 import type { Effects, NodeEvent, NodeTrace, Origin, Response } from "./events.ts";
 import type { Fitness } from "./handover.ts";
 import { Health } from "./health.ts";
+import { type ConnectionState, LeaderConnection } from "./leader-connection.ts";
 import { Proposer } from "./proposer.ts";
 import { ReadQueue, usableShare } from "./read-queue.ts";
 import {
@@ -103,6 +105,7 @@ export interface ReducerOptions {
 export class NodeReducer {
   readonly electionTicks: number;
   readonly health: Health;
+  readonly leaderConnection: LeaderConnection = new LeaderConnection();
   readonly #evacuation: Evacuation;
   readonly #raft: Raft;
   readonly #settings: NodeSettings;
@@ -253,6 +256,7 @@ export class NodeReducer {
    * round.
    */
   drain(nowMs: number): Effects {
+    this.leaderConnection.update(this.#connectionState, nowMs);
     this.#routeWaitingWrites(nowMs);
     this.#requestReadIndex(nowMs);
     const fitness = this.#fitness(nowMs);
@@ -306,12 +310,24 @@ export class NodeReducer {
     this.#applies.tick();
     const { isLeader, configuration } = this.#raft;
     this.health.judge(configuration.voters, isLeader, nowMs);
+    if (this.#connectionState === "missing")
+      this.#writes.respondToWaiting(
+        NO_CONNECTION,
+        (write) => nowMs - write.arrivedMs >= this.#settings.holdMs,
+      );
     this.#writes.expire(nowMs, this.#settings);
     const { sickParts } = this.health.verdict;
     this.#evacuation.advance({ sickParts, isLeader, hasWrites: this.#writes.delaysFailover }, nowMs);
     this.#reads.expire(nowMs, this.#settings, this.#raft);
     this.#clusterChanges.tick(nowMs);
     this.#mayRequestReadIndex = true;
+  }
+
+  get #connectionState(): ConnectionState {
+    const { leader, isLeader } = this.#raft;
+    if (leader === undefined) return "leaderless";
+    const isNeeded = !isLeader && this.clusterVersion >= FORWARDING_VERSION;
+    return isNeeded && !this.#writes.isConnected(leader) ? "missing" : "ok";
   }
 
   #takeSlowDown(nowMs: number): NodeId | undefined {

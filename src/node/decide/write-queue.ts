@@ -232,6 +232,10 @@ export class WriteQueue {
     this.#forwarded.connection(peer, isUp);
   }
 
+  isConnected(peer: NodeId): boolean {
+    return this.#forwarded.isConnected(peer);
+  }
+
   forwardResult(seq: number, result: BundleResult): void {
     const verdict = this.#forwarded.onResult(seq, result);
     if (verdict?.action === "retry") this.#requeue([verdict.write]);

@@ -19,6 +19,8 @@ export interface ClusterView {
   readonly leaderVersion?: number | undefined;
   /** Whether this follower falls behind because its disk is full. It then serves only stale reads. */
   readonly dropsEntries?: boolean;
+  /** Whether this follower has long had no request connection to its leader, and so cannot forward writes. */
+  readonly isConnectionLost?: boolean;
   /** Whether this sick follower sends away the clients that can fail over. Its Redis clients have no pending write, and may safely resend. */
   readonly isEvacuated?: boolean;
   /** Load balancers give a sick follower no new connections, because it is not ready. */
@@ -94,6 +96,7 @@ function isSameView(a: ClusterView, b: ClusterView): boolean {
     a.leader?.url === b.leader?.url &&
     a.leaderVersion === b.leaderVersion &&
     a.dropsEntries === b.dropsEntries &&
+    a.isConnectionLost === b.isConnectionLost &&
     a.isEvacuated === b.isEvacuated &&
     a.isSickFollower === b.isSickFollower &&
     a.configuration === b.configuration &&
