@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { type ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
+import { watchLostConnections } from "../redis/cluster.ts";
 import { startLoad } from "../redis/load.ts";
 import { requires } from "../support/capability.ts";
 import {
@@ -98,6 +99,7 @@ it.for(releasesSince(SECOND_RELEASE))(
     const cluster = await startMixed(programs);
     await untilVersion(cluster, release.clusterVersion);
     await operator(cluster).setAccess({});
+    const lost = watchLostConnections(cluster);
     const upgrade = async (id: string): Promise<void> => {
       expect(await cluster.terminate(id)).toBe(0);
       programs.delete(id);
@@ -120,7 +122,7 @@ it.for(releasesSince(SECOND_RELEASE))(
     await upgrade("n3");
     await untilVersion(cluster, NEWEST_VERSION);
     await useEverything(cluster, "upgraded");
-    expect(cluster.crashes).toEqual([]);
+    expect([cluster.crashes, [...lost]]).toEqual([[], []]);
 
     await cluster.terminate("n1");
     programs.set("n1", program);

@@ -1,7 +1,8 @@
 /** A cluster of real processes that can reach each other only at their peer addresses, as in containers. */
 
+import { onTestFinished } from "vitest";
 import { freePorts, type Launch, ProcessCluster } from "../../chaos/index.ts";
-import { NEWEST_VERSION } from "../../src/base/index.ts";
+import { NEWEST_VERSION, NO_CONNECTION_REASON } from "../../src/base/index.ts";
 import { until } from "../support/until.ts";
 
 /** Each node advertises an API URL on a port where nothing listens. */
@@ -54,4 +55,17 @@ export async function makeLeader(cluster: ProcessCluster, id: string, token?: st
     await client.transfer(id).catch(() => undefined);
     return false;
   }, `${id} leads`);
+}
+
+/** Collects, until the test ends, the nodes that are not ready for lack of a request connection. */
+export function watchLostConnections(cluster: ProcessCluster): ReadonlySet<string> {
+  const lost = new Set<string>();
+  const timer = setInterval(() => {
+    for (const { id, url } of cluster.nodes)
+      fetch(`${url}/readyz`)
+        .then(async (response) => (await response.text()).includes(NO_CONNECTION_REASON) && lost.add(id))
+        .catch(() => undefined);
+  }, 200);
+  onTestFinished(() => clearInterval(timer));
+  return lost;
 }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { type Launch, type ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
-import { findRoles, makeLeader, startWithDeadUrls } from "./cluster.ts";
+import { findRoles, makeLeader, startWithDeadUrls, watchLostConnections } from "./cluster.ts";
 import { type Load, startLoad } from "./load.ts";
 
 const LONG = { timeout: 300_000 };
@@ -78,6 +78,7 @@ it(
     const operator = cluster.clientOf(await cluster.leader(), { token: operatorToken(oldSecret) });
     const { token } = await operator.createToken("shop", { count: [""] });
     await operator.setAccess({});
+    const lost = watchLostConnections(cluster);
     let value = 0;
     for (const { id } of cluster.nodes) {
       await cluster.terminate(id);
@@ -92,5 +93,6 @@ it(
         client.socket.destroy();
       }
     }
+    expect([...lost]).toEqual([]);
   },
 );
