@@ -1,4 +1,4 @@
-import { createServer, type Socket } from "node:net";
+import { createServer, type ServerOpts, type Socket } from "node:net";
 import type { Authenticator } from "../node/access/index.ts";
 import {
   type Certificate,
@@ -66,6 +66,15 @@ const CUT_OFF_GRACE_MS = 5_000;
 /** Sentinels publish a switch within this many ms. A client that had moved before would be switched while it has commands in flight. */
 const SWITCH_MS = 1_000;
 
+const SOCKET_OPTIONS: ServerOpts = {
+  noDelay: true,
+  keepAlive: true,
+  // Firewalls forget idle connections long before the kernel's default of two hours.
+  keepAliveInitialDelay: 60_000,
+  // A client that has half-closed the connection may still read replies.
+  allowHalfOpen: true,
+};
+
 const HANDSHAKE_MS = 10_000;
 const TOO_MANY_CLIENTS = error("ERR max number of clients reached");
 
@@ -128,9 +137,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     socket.on("close", () => open.delete(socket)).on("close", () => sentinel.unsubscribe(connection));
   };
   const secure = options.tls && securePort(options.tls, shedding, serve, options.connections);
-  // `allowHalfOpen` is set, because a client that has half-closed the connection may still read replies.
-  const settings = { noDelay: true, keepAlive: true, allowHalfOpen: true };
-  const server = createServer(settings, secure?.accept ?? serve);
+  const server = createServer(SOCKET_OPTIONS, secure?.accept ?? serve);
   server.prependListener("connection", (socket) => options.connections?.admit(socket));
   if (secure !== undefined) server.on("connection", (socket) => closeIfSilent(socket, options));
   const listener = await Listener.open(server, options);

@@ -1,6 +1,7 @@
 /** TLS and plaintext Redis clients share one port. */
 
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { connect } from "node:net";
 import { connect as connectSecurely } from "node:tls";
 import { Redis } from "ioredis";
@@ -10,6 +11,7 @@ import { serveApi } from "../../src/api/index.ts";
 import type { RedisServer } from "../../src/redis/index.ts";
 import { makeBench } from "../api/kits/kit.ts";
 import { MemoryService } from "../api/kits/memory-service.ts";
+import { requires } from "../support/capability.ts";
 import { Authority } from "../support/certificates.ts";
 import { serveMemory } from "./service.ts";
 
@@ -43,6 +45,26 @@ it("serves redis:// and rediss:// on one port, and keeps connections open when t
   expect(await client.incr("a")).toBe(3);
   expect(await secureClient(server).incr("a")).toBe(4);
   expect(server.use().connections).toBe(3);
+});
+
+/** The seconds until the kernel sends a keepalive, for each idle connection that the server has accepted. */
+function readKeepaliveTimers({ port }: RedisServer): number[] {
+  const local = port.toString(16).padStart(4, "0");
+  // State 01 is "established". Timer 02 is the keepalive timer, in hundredths of a second.
+  const row = new RegExp(`: 0100007F:${local} \\S+ 01 \\S+ 02:(\\w+)`, "gi");
+  const rows = [...readFileSync("/proc/net/tcp", "utf8").matchAll(row)];
+  return rows.map(([, timer = ""]) => Number.parseInt(timer, 16) / 100);
+}
+
+it("schedules a TCP keepalive after a minute on plaintext and TLS connections", async (context) => {
+  requires(context, "linux-tcp");
+  const [server, withoutTls] = [await serve(), await serveMemory({})];
+  onTestFinished(() => withoutTls.close(0));
+  await secureClient(server).ping();
+  for (const one of [server, withoutTls]) await plainClient(one).ask("PING");
+  const minutes = (): number[] =>
+    [server, withoutTls].flatMap(readKeepaliveTimers).map((seconds) => Math.round(seconds / 60));
+  await expect.poll(minutes).toEqual([1, 1, 1]);
 });
 
 it("refuses plaintext clients in TLS-only mode", async () => {
