@@ -15,7 +15,7 @@ import {
 } from "../transport/index.ts";
 import { RefusedByPeer, RemovedFromCluster, removedMessage } from "./errors.ts";
 import type { MemberAddress } from "./node-info.ts";
-import type { NodeNotice } from "./notices.ts";
+import { type NodeNotice, transportNotice } from "./notices.ts";
 import type { JoinSettings } from "./options.ts";
 import type { MembershipRequest, MembershipResult } from "./service/index.ts";
 
@@ -83,6 +83,7 @@ async function requestRound({ directory, self, own, ...parts }: JoinParts): Prom
     secret,
     detours,
     signal,
+    onNotice: (notice) => parts.onNotice(transportNotice(notice)),
     request: {
       id: self,
       incarnation: directory.identity.incarnation,

@@ -57,8 +57,8 @@ export function redialDelayMs(
 
 /**
  * Dials a peer, trying each secret until the peer accepts one. Each
- * attempt ends within `handshakeMsMax`, plus the time to persist the peer's incarnation on first
- * contact.
+ * attempt ends within `handshakeMsMax`, plus the time to look up the host name and to persist the
+ * peer's incarnation on first contact.
  */
 export async function dialPeer(target: Target, context: Context, signal: AbortSignal): Promise<Dialled> {
   let outcome: Dialled = { kind: "failed", detail: STOPPED };
@@ -75,13 +75,11 @@ async function dialWith(
   context: Context,
   signal: AbortSignal,
 ): Promise<Dialled> {
-  const began = performance.now();
   const { handshakeMsMax } = context.settings;
   try {
-    const route = resolveDetour(target, context.detours);
-    const { socket, head } = await upgrade({ ...route, path: target.path }, handshakeMsMax, signal);
-    const left = Math.max(1, handshakeMsMax - (performance.now() - began));
-    const channel = new HandshakeChannel(socket, head, left);
+    const route = { ...resolveDetour(target, context.detours), path: target.path };
+    const { socket, head, leftMs } = await upgrade(route, handshakeMsMax, signal, context.handlers.onNotice);
+    const channel = new HandshakeChannel(socket, head, leftMs);
     const stop = (): void => channel.fail(STOPPED);
     signal.addEventListener("abort", stop, { once: true });
     try {

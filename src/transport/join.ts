@@ -69,7 +69,8 @@ type JoinAttempt = JoinReply | { readonly kind: "failed"; readonly detail: strin
 /**
  * Asks members, in the given order, to let a node join. Returns as soon as a member admits or refuses the node, or a
  * leader that was reached through a redirect asks the node to retry later. Otherwise returns the first reply of kind
- * `later`, if any. Each address takes at most 2 × `handshakeMsMax` + `joinMsMax`. Unauthenticated replies are ignored.
+ * `later`, if any. Each address takes at most 2 × `handshakeMsMax` + `joinMsMax` after its lookup.
+ * Unauthenticated replies are ignored.
  * @throws {TransportError} if the options are invalid, or a required secret is missing.
  */
 export async function askToJoin(options: AskToJoinOptions): Promise<JoinOutcome> {
@@ -137,7 +138,7 @@ async function ask(
 async function askWith(
   secret: string,
   address: string,
-  { request, detours }: AskToJoinOptions,
+  { request, detours, onNotice }: AskToJoinOptions,
   settings: TransportSettings,
   signal: AbortSignal,
 ): Promise<JoinAttempt> {
@@ -146,7 +147,7 @@ async function askWith(
   const { handshakeMsMax } = settings;
   try {
     const route = resolveDetour(target, detours);
-    const { socket, head } = await upgrade({ ...route, path: JOIN_PATH }, handshakeMsMax, signal);
+    const { socket, head } = await upgrade({ ...route, path: JOIN_PATH }, handshakeMsMax, signal, onNotice);
     const channel = new HandshakeChannel(socket, head, handshakeMsMax, JOIN_REPLY_BYTES_MAX);
     const stop = (): void => channel.fail(STOPPED);
     signal.addEventListener("abort", stop, { once: true });

@@ -9,6 +9,7 @@ import { get, type IncomingMessage, type ServerResponse } from "node:http";
 import { createConnection, type Socket } from "node:net";
 import { pipeline } from "node:stream/promises";
 import { parseAddress } from "./address.ts";
+import { type OnNotice, sharedLookup } from "./lookup.ts";
 import type { SnapshotOffer, SnapshotSink, TransportSettings } from "./types.ts";
 
 export const SNAPSHOT_PATH = "/raft/snapshots/";
@@ -123,6 +124,7 @@ interface Fetch {
   readonly offer: SnapshotOffer;
   readonly sink: SnapshotSink;
   readonly signal: AbortSignal;
+  readonly onNotice?: OnNotice;
 }
 
 /** Uses node:http, because undici and its WebAssembly parser would add 25 MiB to a node that is about to catch up. */
@@ -135,10 +137,10 @@ function requestRest({ address, offer, sink, signal }: Fetch, socket: Socket): P
   });
 }
 
-async function connectUnencrypted(address: string): Promise<Socket> {
+async function connectUnencrypted({ address, onNotice }: Fetch): Promise<Socket> {
   const target = parseAddress(address);
   if (target === undefined) throw new Error("its address is not host:port");
-  return createConnection(target);
+  return createConnection({ ...target, lookup: sharedLookup(onNotice) });
 }
 
 /**
@@ -151,7 +153,7 @@ export async function fetchSnapshot(
   settings: TransportSettings,
   connect: (() => Promise<Socket>) | undefined,
 ): Promise<string | undefined> {
-  const { address, offer, sink, signal } = fetch;
+  const { offer, sink, signal } = fetch;
   const start = sink.offset;
   if (start === offer.bytes) return undefined;
   if (start > offer.bytes)
@@ -159,7 +161,7 @@ export async function fetchSnapshot(
   let socket: Socket | undefined;
   let idle: string | undefined;
   try {
-    socket = await (connect?.() ?? connectUnencrypted(address));
+    socket = await (connect?.() ?? connectUnencrypted(fetch));
     socket.on("error", () => undefined);
     socket.setTimeout(settings.snapshotIdleMsMax, () => {
       idle = `nothing arrived for ${settings.snapshotIdleMsMax} ms`;

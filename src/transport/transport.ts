@@ -178,12 +178,13 @@ class PeerTransport implements ObservableTransport {
     const { address, version = versions.max } = this.#links.get(from) ?? {};
     if (address === undefined || this.#closed !== undefined || signal.aborted) return false;
     const stop = AbortSignal.any([signal, this.#closing.signal]);
-    const fetch = { address: detours?.get(address) ?? address, offer, sink, signal: stop };
+    const { onNotice } = handlers;
+    const fetch = { address: detours?.get(address) ?? address, offer, sink, signal: stop, onNotice };
     const connect = (): Promise<Socket> => this.#connect(from, address, stop);
     const failure = await fetchSnapshot(fetch, settings, isEncrypted(version) ? connect : undefined);
     if (failure !== undefined && !stop.aborted) {
       const detail = `Fetching a snapshot from ${from} ended early: ${failure}.`;
-      handlers.onNotice({ event: "snapshotFetchFailed", remote: address, detail });
+      onNotice({ event: "snapshotFetchFailed", remote: address, detail });
     }
     return failure === undefined;
   }

@@ -141,6 +141,7 @@ export interface AskToJoinOptions {
   readonly request: Omit<JoinRequest, "versions">;
   readonly detours?: Detours | undefined;
   readonly settings?: Partial<TransportSettings>;
+  readonly onNotice?: TransportHandlers["onNotice"];
   /** Cancels the attempt. The outcome is then `unreachable`. */
   readonly signal?: AbortSignal;
 }
@@ -239,7 +240,7 @@ export interface TransportSettings {
   readonly queueBytesMax: number;
   readonly reconnectMsMin: number;
   readonly reconnectMsMax: number;
-  /** The time limit for the whole handshake. */
+  /** The time limit for the whole handshake. It starts after the lookup of the host name. */
   readonly handshakeMsMax: number;
   /** The time limit for replying to a join request. The joining node waits a little longer. */
   readonly joinMsMax: number;
