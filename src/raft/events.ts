@@ -30,7 +30,7 @@ export type Event =
       readonly id: ProposalId;
       readonly change: ConfigurationChange;
     }
-  /** Request a read index. Each attempt needs a new `id`. */
+  /** Request a read index. Each attempt needs a higher `id` than the last. */
   | { readonly kind: "read"; readonly id: ReadId }
   /** Hand leadership to `to`, or to the most up-to-date voter. */
   | { readonly kind: "transfer"; readonly to: NodeId | undefined }

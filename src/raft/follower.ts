@@ -132,7 +132,7 @@ export function forwardRead(state: State, role: Follower, id: number): void {
 
 export function handleReadIndexResponse(state: State, message: MessageOf<"readIndexResponse">): void {
   const id = message.id - state.forwardedBase;
-  if (state.role.kind !== "follower" || !state.role.forwarded.take(id)) return;
+  if (state.role.kind !== "follower" || !state.role.forwarded.take(id, state.settings.electionTicks)) return;
   if (!message.ok) return void state.readsFailed.push(id);
   const { index, time } = message;
   state.reads.push(time === undefined ? { id, index } : { id, index, time });

@@ -346,7 +346,7 @@ export class Raft {
       role.kind === "candidate" || (role.kind === "follower" && role.hasVoted && role.leader === undefined);
     if (!waits || !isRecordingVote(state)) role.ticks++;
     if (role.kind === "follower") {
-      state.readsFailed.push(...role.forwarded.takeOverdue(2 * state.settings.electionTicks));
+      state.readsFailed.push(...role.forwarded.takeOverdue(state.settings.electionTicks));
     }
     if (role.ticks < role.timeout) return;
     if (role.kind === "candidate" && !isRecordingVote(state)) return retryCampaign(state);

@@ -74,23 +74,38 @@ export class ReadRounds {
   }
 }
 
-/** The reads that a follower has forwarded to the leader. */
+/** How long a follower waits for a read index, in election timeouts. */
+const READ_WAIT_TIMEOUTS = 2;
+const SLOW_READ_WAIT_TIMEOUTS = 8;
+
+/** The reads that a follower has forwarded to its current leader. */
 export class ForwardedReads {
   #ticks = new Map<ReadId, number>();
+  /** The ids above the highest answered one. No response in this range is a duplicate, or meant for an earlier process. */
+  #unanswered: { first: ReadId; last: ReadId } | undefined;
+  #waitTimeouts: number = READ_WAIT_TIMEOUTS;
 
   add(id: ReadId): void {
     this.#ticks.set(id, 0);
+    this.#unanswered ??= { first: id, last: id };
+    this.#unanswered.last = id;
   }
 
-  /**
-   * Removes a read when the leader has responded. Returns false if the read has already timed out.
-   */
-  take(id: ReadId): boolean {
+  /** Removes a read when the leader has responded, and adapts the wait. Returns false if the read is not pending. */
+  take(id: ReadId, electionTicks: number): boolean {
+    const ticks = this.#ticks.get(id);
+    const unanswered = this.#unanswered;
+    if (unanswered !== undefined && unanswered.first <= id && id <= unanswered.last) {
+      unanswered.first = id + 1;
+      if (ticks === undefined) this.#waitTimeouts = SLOW_READ_WAIT_TIMEOUTS;
+    }
+    if (ticks !== undefined && ticks < electionTicks) this.#waitTimeouts = READ_WAIT_TIMEOUTS;
     return this.#ticks.delete(id);
   }
 
   /** Counts a tick, and returns the reads that timed out. */
-  takeOverdue(ticksMax: number): readonly ReadId[] {
+  takeOverdue(electionTicks: number): readonly ReadId[] {
+    const ticksMax = this.#waitTimeouts * electionTicks;
     const overdue: ReadId[] = [];
     for (const [id, ticks] of this.#ticks) {
       if (ticks + 1 >= ticksMax) overdue.push(id);

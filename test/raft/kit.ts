@@ -388,6 +388,14 @@ export class RaftCluster {
     this.settle(except);
   }
 
+  /** Time passes for a follower, which keeps receiving its leader's heartbeats. */
+  wait(id: string, ticks: number): void {
+    for (let tick = 0; tick < ticks; tick++) {
+      this.tick(id);
+      this.heartbeat(this.status(id).leader ?? "");
+    }
+  }
+
   /** All other nodes, members or not. */
   peers(id: string): readonly NodeId[] {
     return [...this.nodes.values()].map((node) => node.id).filter((one) => one !== nodeId(id));

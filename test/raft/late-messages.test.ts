@@ -114,6 +114,75 @@ describe("a ReadIndex request that a follower has forwarded to the leader", () =
   });
 });
 
+describe("a follower's wait for a read index, with an election timeout of 10 ticks", () => {
+  /** Returns the id of a request of b that never arrives. */
+  function request(cluster: RaftCluster): number {
+    cluster.read("b");
+    const sent = cluster.drop({ kind: "readIndex" })[0]?.message;
+    if (sent?.kind !== "readIndex") throw new Error("b has sent no request");
+    return sent.id;
+  }
+
+  function respond(cluster: RaftCluster, id: number): void {
+    const { leader: from = "", term, committed: index } = cluster.status("b");
+    cluster.receive(message("readIndexResponse", { from, to: "b", term }, { id, ok: true, index }));
+  }
+
+  function respondAfter(cluster: RaftCluster, ticks: number): number {
+    const id = request(cluster);
+    cluster.wait("b", ticks);
+    respond(cluster, id);
+    return id;
+  }
+
+  function measureWait(cluster: RaftCluster): number {
+    const read = cluster.read("b");
+    cluster.drop({ kind: "readIndex" });
+    let ticks = 0;
+    for (; ticks < 200 && !cluster.node("b").readsFailed.includes(read); ticks++) cluster.wait("b", 1);
+    return ticks;
+  }
+
+  it.each([
+    [20, []],
+    [20, [19]],
+    [80, [20]],
+    [80, [100]],
+    [80, [20, 80, 80]],
+    [80, [20, 10]],
+    [20, [20, 9]],
+    [80, [20, 9, 20]],
+  ])("follows the delays of earlier responses: %i ticks after delays of %j", (expected, delays) => {
+    const cluster = again();
+    for (const ticks of delays) respondAfter(cluster, ticks);
+    expect([measureWait(cluster), measureWait(cluster)]).toEqual([expected, expected]);
+  });
+
+  it("is not extended by a duplicated response", () => {
+    const cluster = again();
+    for (const id of [respondAfter(cluster, 20), respondAfter(cluster, 0)]) respond(cluster, id);
+    expect(measureWait(cluster)).toBe(20);
+  });
+
+  it("is not extended by a response to a request that this process has not sent", () => {
+    const cluster = again();
+    const id = request(cluster);
+    cluster.wait("b", 20);
+    for (const other of [id - 1, id + 1]) respond(cluster, other);
+    expect(measureWait(cluster)).toBe(20);
+  });
+
+  it("is short under a new leader, even after a response to a request of the previous term", () => {
+    const cluster = again();
+    respondAfter(cluster, 20);
+    const id = request(cluster);
+    cluster.elect("c");
+    expect(measureWait(cluster)).toBe(20);
+    respond(cluster, id);
+    expect(measureWait(cluster)).toBe(20);
+  });
+});
+
 describe("a pending disk write of entries that a received snapshot has since replaced", () => {
   it("does not advance the durable index when it completes, even if it ends at the snapshot's index", () => {
     const cluster = new RaftCluster({ ...THREE, nodes: { a: { log: [2, 2] }, b: { log: [2, 2] } } });

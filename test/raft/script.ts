@@ -1,6 +1,6 @@
 /**
  * The language of the scenario files. test/raft/scenarios/README.md lists the commands. The answer of a block is what the
- * cores do. `quietly`, `settle`, `elect` and `heartbeat` omit messages and writes.
+ * cores do. `quietly`, `settle`, `elect`, `heartbeat` and `wait` omit messages and writes.
  */
 
 import {
@@ -21,7 +21,7 @@ import { type Filter, type Node, type NodeSetup, RaftCluster } from "./kit.ts";
 
 type Command = (words: readonly string[], script: Script) => void;
 
-const QUIET = new Set(["settle", "elect", "heartbeat", "quietly"]);
+const QUIET = new Set(["settle", "elect", "heartbeat", "wait", "quietly"]);
 
 function list(text: string): readonly string[] {
   return text === "" ? [] : text.split(",");
@@ -95,6 +95,8 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   propose: ([id = "", ...texts], { cluster }) => {
     for (const text of texts) cluster.propose(id, text);
   },
+  read: ([id = ""], { cluster }) => cluster.read(id),
+  wait: ([id = "", ticks = "1"], { cluster }) => cluster.wait(id, Number(ticks)),
   join: ([id = ""], { cluster }) => cluster.join(id),
   configure: ([id = "", ...parts], { cluster }) => {
     const options = optionsOf(parts);

@@ -40,7 +40,7 @@ interface ClusterOptions {
   /** The members that send no health reports, like those of older releases. */
   readonly withoutReports?: readonly NodeId[];
   /** The additional delay of a message that is sent now, ms. */
-  readonly delayMs?: () => number;
+  readonly delayMs?: (from: NodeId, to: NodeId) => number;
 }
 
 /** The nodes are not started yet. */
@@ -58,7 +58,7 @@ export function createHealthyCluster(options: ClusterOptions): readonly SimNode[
   const arrivals = new Map<string, number>();
   const deliver = (from: NodeId, to: NodeId, arrive: (node: SimNode) => void): void => {
     const link = `${from} ${to}`;
-    const delayMs = 0.05 + prng.real() * NETWORK_MS + (options.delayMs?.() ?? 0);
+    const delayMs = 0.05 + prng.real() * NETWORK_MS + (options.delayMs?.(from, to) ?? 0);
     const at = Math.max(queue.now + delayMs, arrivals.get(link) ?? 0);
     arrivals.set(link, at);
     for (const node of nodes) if (node.id === to) queue.after(at - queue.now, () => arrive(node));

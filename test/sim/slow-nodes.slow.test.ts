@@ -188,3 +188,12 @@ describe("callers that know one node and never retry", { timeout: 120_000 }, () 
       expect(result).toMatchObject({ failures: [], surplus: 0, everSick: [] });
   });
 });
+
+describe("a simulated cluster with a delay of 200 ms each way on the leader's links", {
+  timeout: 120_000,
+}, () => {
+  it("keeps its leader, and fails no read or write at any node", () => {
+    for (const result of simulate([], { leaderDelayMs: 200, hasPlainCallers: true }))
+      expect(result).toMatchObject({ elections: 0, failures: [], surplus: 0 });
+  });
+});

@@ -36,6 +36,8 @@ export interface SlowRun {
   readonly faults: readonly Slowdown[];
   readonly size?: number;
   readonly roundTripMs?: number;
+  /** The additional delay in each direction on the first leader's links. */
+  readonly leaderDelayMs?: number;
   /** The mean time between two checks; 20 ms by default. */
   readonly checkMs?: number;
   /** The followers are of a release that sends no health reports. */
@@ -65,6 +67,8 @@ const CHECK_TIMEOUT_MS = 250;
 const FAULT_MS = 3_000;
 /** A run is shorter than the time for which a former leader remembers its delay. */
 export const RUN_MS = 30_000;
+/** A delay builds up over this time, because a sudden one can cause an election. */
+const ONSET_MS = 2_000;
 const POLL_MS = 100;
 const PLAIN_MS = 100;
 /** The plain callers stop this long before the end of a run, so that all get their responses. */
@@ -108,7 +112,7 @@ class SlowNodes {
       sharesClocks: true,
       withoutReports: this.#silent,
       extraMs: (id, task) => this.#extraMs(id, task === "sync" ? "log" : task),
-      delayMs: () => roundTripMs / 2,
+      delayMs: (from, to) => roundTripMs / 2 + this.#leaderDelayMs(from, to),
     });
   }
 
@@ -193,6 +197,12 @@ class SlowNodes {
 
   get #term(): number {
     return Math.max(...this.#nodes.map(({ reducer }) => reducer?.status().term ?? 0));
+  }
+
+  #leaderDelayMs(from: NodeId, to: NodeId): number {
+    const leader = this.#roles[0]?.id;
+    if (from !== leader && to !== leader) return 0;
+    return (this.#run.leaderDelayMs ?? 0) * Math.min(1, (this.#queue.now - FAULT_MS) / ONSET_MS);
   }
 
   #extraMs(id: NodeId, part: Slowdown["part"]): number {
