@@ -45,7 +45,7 @@ export async function runCommandLine(
   } catch (error) {
     if (error instanceof StartRefusal) {
       terminal.error(`raftally: ${error.message}`);
-      return EXIT.refused;
+      return error.exitCode ?? EXIT.refused;
     }
     if (!(error instanceof UsageError)) throw error;
     // Passwords are masked by searching the output for their exact text, which fails if an error message truncates or

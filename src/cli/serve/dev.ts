@@ -70,8 +70,8 @@ function printAddresses(
 
 /** Runs the node in a child process, and the control port in this one. */
 async function runControlled(values: DevValues, terminal: Terminal): Promise<number> {
-  const refuse = ({ message }: Error): never => {
-    throw new StartRefusal(message);
+  const refuse = ({ message, exitCode }: Error & Pick<StartRefusal, "exitCode">): never => {
+    throw Object.assign(new StartRefusal(message), { exitCode });
   };
   const stopping = new Promise((resolve) => onStopSignal(resolve));
   // The addresses and the secret are chosen here, so that they stay the same after a reset.

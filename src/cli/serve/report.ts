@@ -1,6 +1,8 @@
 /** Messages from a `raftally serve` process to its launcher (`raftally cluster`), over the IPC channel of Node.js. */
 
-type Report = { readonly kind: "listening" } | { readonly kind: "stopping"; readonly sentence: string };
+type Report =
+  | { readonly kind: "listening" }
+  | { readonly kind: "stopping"; readonly sentence: string; readonly exitCode?: number };
 
 export function isSupervised(): boolean {
   return process.connected === true;

@@ -203,9 +203,10 @@ class Server {
       this.#limitStopTime();
       if (!isRefusal(error)) return await this.#crash(error, api);
       this.refusal = error.message;
-      sendReport({ kind: "stopping", sentence: error.message });
+      const exitCode = isAddressMissing(error) ? EXIT.failed : EXIT.refused;
+      sendReport({ kind: "stopping", sentence: error.message, exitCode });
       await api?.close(0);
-      return EXIT.refused;
+      return exitCode;
     } finally {
       removeListeners();
     }
@@ -533,6 +534,11 @@ const REFUSALS: ReadonlySet<string> = new Set([
   "RemovedFromCluster",
   "RevertedDirectory",
 ]);
+
+/** The address may appear later, as that of a VPN does, so a restart can succeed. */
+function isAddressMissing({ cause }: Error): boolean {
+  return cause instanceof Error && "code" in cause && cause.code === "EADDRNOTAVAIL";
+}
 
 function isRefusal(error: unknown): error is Error {
   return error instanceof Error && REFUSALS.has(error.name);

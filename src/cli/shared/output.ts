@@ -231,9 +231,11 @@ const ADVICE: Readonly<Record<string, string>> = {
   TRANSFER_FAILED: `again in a moment, or to another voter; ${SEE_MEMBERS}`,
 };
 
-/** The configuration or data directory prevents a start. The message is one sentence, and the exit code is 2. */
+/** The configuration or data directory prevents a start. The message is one sentence. */
 export class StartRefusal extends Error {
   override readonly name: string = "StartRefusal";
+  /** 2 by default. */
+  readonly exitCode?: number | undefined;
 }
 
 /** Translates the code of a system or TLS error into plain words. Falls back to the error's message. */

@@ -130,6 +130,30 @@ describe("raftally serve", () => {
     }
   });
 
+  it.each(["--listen", "--listen-peer", "--listen-redis", "--listen-probes"])(
+    "exits with 1 and a one-sentence error if the machine lacks the address of %s",
+    async (flag) => {
+      const missing = `192.0.2.1:${port + 1}`;
+      const others = founding().filter((word, at, words) => word !== flag && words[at - 1] !== flag);
+      const env = { RAFTALLY_SECRET: "a secret of this test alone" };
+      const { exitCode, error } = await run([...others, flag, missing], { env });
+      expect(error).toMatch(new RegExp(`^raftally: .*${missing}.*\n$`));
+      expect(exitCode).toBe(1);
+    },
+  );
+
+  it("under the supervisor of raftally dev, exits with 1 for a missing address and with 2 for a port in use", async () => {
+    const dev = ["dev", "--port", String(port), "--control-port", "0", "--listen-redis"];
+    for (const [address, exitCode] of [
+      [`192.0.2.1:${port}`, 1],
+      [`127.0.0.1:${port}`, 2],
+    ] as const)
+      expect(await run([...dev, address])).toMatchObject({
+        exitCode,
+        error: expect.stringContaining(address),
+      });
+  });
+
   it("exits with 0 when stopped, even if a health probe holds its connection open", async () => {
     const node = start([...founding(), "--listen-probes", `127.0.0.1:${port + 1}`]);
     await node.until(/"msg":"ready"/);

@@ -64,4 +64,5 @@ it("the example unit and its environment file give valid node settings, and a lo
   expect(data).toBe(`/var/lib/${setting("StateDirectory")}`);
   expect(Number(setting("TimeoutStopSec")) * 1_000).toBeGreaterThan(request.values.stopTimeout);
   expect(Number(setting("RestartPreventExitStatus"))).toBe(EXIT.refused);
+  expect([setting("RestartSec"), setting("StartLimitIntervalSec")]).toEqual(["1", "0"]);
 });

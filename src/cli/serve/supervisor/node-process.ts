@@ -20,6 +20,8 @@ export class NodeProcess {
   readonly #ended: Promise<string>;
   #onReply: (reply: Reply) => void = () => {};
   #directory: string | undefined;
+  /** Set if the node has refused to start. */
+  #exitCode: number | undefined;
 
   constructor() {
     this.#child = fork(ENTRY, {
@@ -30,7 +32,7 @@ export class NodeProcess {
     });
     let reason: string | undefined;
     this.#child.on("message", (reply: Reply) => {
-      if (reply.kind === "stopping") reason = reply.sentence;
+      if (reply.kind === "stopping") [reason, this.#exitCode] = [reply.sentence, reply.exitCode];
       else if (["state", "invalid", "refused"].includes(reply.kind)) this.#onReply(reply);
     });
     this.#ended = new Promise((resolve) => {
@@ -50,7 +52,8 @@ export class NodeProcess {
     });
     this.#keepAlive("unref");
     if (reply.kind === "invalid") throw new RangeError(`test node: ${reply.sentence}`);
-    if (reply.kind !== "state") throw new Error(`test node: ${reply.sentence}`);
+    if (reply.kind !== "state")
+      throw Object.assign(new Error(`test node: ${reply.sentence}`), { exitCode: this.#exitCode });
     this.#directory = reply.directory;
     return reply;
   }

@@ -30,7 +30,11 @@ export interface NodeState {
 /** A node also sends the reports of src/cli/serve/report.ts. Of these, only `stopping` matters here. */
 export type Reply =
   | NodeState
-  | { readonly kind: "invalid" | "refused" | "stopping"; readonly sentence: string };
+  | {
+      readonly kind: "invalid" | "refused" | "stopping";
+      readonly sentence: string;
+      readonly exitCode?: number;
+    };
 
 /** The latest time of a test node. Period names have four digits for the year. */
 export const TIME_MS_MAX: number = Date.UTC(9000, 0);
