@@ -23,6 +23,7 @@ import {
   type Address,
   COMPOSE_SECRET,
   EXIT,
+  exitProcess,
   makeDataDirectory,
   onStopSignal,
   readAuthorities,
@@ -38,7 +39,6 @@ import {
   readCertificate,
   watchCertificate,
 } from "./certificate.ts";
-import { exitProcess } from "./exit.ts";
 import { type FrontEnd, type FrontEndOptions, listenForProbes, startFrontEnd } from "./front-end/index.ts";
 import { type Log, openLog } from "./log.ts";
 import { type MemoryPlan, planMemory } from "./memory.ts";

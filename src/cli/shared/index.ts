@@ -43,6 +43,7 @@ export {
 export { accessAdvice, findSecret, withCredentials } from "./credentials.ts";
 export { makeDataDirectory } from "./data-directory.ts";
 export { discovery } from "./discovery.ts";
+export { exitProcess } from "./exit.ts";
 export {
   type ExportedCounter,
   FORMATS,
