@@ -1,10 +1,14 @@
 /** The entry point of the `raftally` command. */
 
-import { CONSOLE, keepHangupIgnored, runCommandLine } from "./cli/index.ts";
+import { CONSOLE, exitProcess, keepHangupIgnored, runCommandLine } from "./cli/index.ts";
+
+/** A DNS lookup cannot be canceled, and even `process.exit` would wait for it. */
+const isLookingUp = (): boolean => process.getActiveResourcesInfo().includes("GetAddrInfoReqWrap");
+const exit = (code: number): never => (isLookingUp() ? exitProcess(code) : process.exit(code));
 
 // It is not an error if the reader closes the pipe early, as in `raftally list | head`.
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
-  if (error.code === "EPIPE") process.exit(0);
+  if (error.code === "EPIPE") exit(0);
   throw error;
 });
 
@@ -18,6 +22,8 @@ process.exitCode = await runCommandLine(process.argv.slice(2), process.env, CONS
 
 // `fetch` cannot cancel a connection attempt. If the client probed an advertised URL whose packets are dropped, that
 // attempt would keep the process alive for ten seconds after the command has finished.
-if (process.getActiveResourcesInfo().includes("ConnectWrap")) {
-  process.stdout.write("", () => process.stderr.write("", () => process.exit()));
+if (isLookingUp() || process.getActiveResourcesInfo().includes("ConnectWrap")) {
+  for (const stream of [process.stdout, process.stderr])
+    if (stream.writableLength > 0) await new Promise((flushed) => stream.write("", flushed));
+  exit(process.exitCode);
 }
