@@ -175,7 +175,7 @@ async function backupNow(
     rmSync(part, { force: true });
   }
   for (const old of listBackups(folder).slice(0, -keep)) rmSync(join(folder, old));
-  if (command !== undefined) await runPostCommand(file, command, stop);
+  if (command !== undefined) await runPostCommand(file, command, terminal, stop);
   await announce(parsed, terminal);
   return EXIT.done;
 }
@@ -214,9 +214,16 @@ async function testRestore(part: string, folder: string): Promise<CheckedBackup>
 const POST_COMMAND_GRACE_MS = 8_000;
 
 /** Runs the --then command. The file name is passed as an argument, so the shell never interprets it as code. */
-function runPostCommand(file: string, command: string, signal: AbortSignal): Promise<void> {
+function runPostCommand(
+  file: string,
+  command: string,
+  terminal: Terminal,
+  signal: AbortSignal,
+): Promise<void> {
   return new Promise((done, reject) => {
-    const child = spawn("sh", ["-c", command, "sh", file], { stdio: ["ignore", "inherit", "inherit"] });
+    // SIGPIPE would kill a command that prints to a pipe without a reader.
+    const output = terminal.isClosed?.() ? "ignore" : "inherit";
+    const child = spawn("sh", ["-c", command, "sh", file], { stdio: ["ignore", output, output] });
     const killLater = (): void => void setTimeout(() => child.kill(), POST_COMMAND_GRACE_MS).unref();
     if (signal.aborted) killLater();
     else signal.addEventListener("abort", killLater);

@@ -28,6 +28,8 @@ export class LogWriter {
   #dropped = 0;
   /** The number of dropped lines that the output has not mentioned yet. */
   #unreported = 0;
+  /** Whether the last write failed because the pipe has no reader. */
+  isClosed = false;
 
   /** @param gap - returns the message that is written in place of the given number of dropped lines. */
   constructor(fd: 1 | 2, gap: (lines: number) => string) {
@@ -73,7 +75,9 @@ export class LogWriter {
       let written: number;
       try {
         written = writeSync(this.#fd, bytes);
-      } catch {
+        this.isClosed = false;
+      } catch (error) {
+        this.isClosed = (error as NodeJS.ErrnoException).code === "EPIPE";
         // Retry later after any error. A full pipe (EAGAIN) or disk (ENOSPC) may have room by then, and retrying a
         // closed pipe (EPIPE) costs little.
         return false;

@@ -16,7 +16,11 @@ export const CONSOLE: Terminal = {
     const gap = (lines: number): string =>
       `raftally: ${lines} lines were dropped here because the output was not being read\n`;
     const [out, error] = [new LogWriter(1, gap), new LogWriter(2, gap)];
-    return { out: (line) => out.write(`${line}\n`), error: (line) => error.write(`${line}\n`) };
+    return {
+      out: (line) => out.write(`${line}\n`),
+      error: (line) => error.write(`${line}\n`),
+      isClosed: () => out.isClosed || error.isClosed,
+    };
   },
   get screen() {
     return process.stdout.isTTY === true ? createScreen(process.stdout) : undefined;

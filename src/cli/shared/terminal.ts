@@ -7,6 +7,8 @@ export interface Terminal {
   ask?(question: string): Promise<string | undefined>;
   /** Returns a terminal for long-running commands, which does not block when the reader of the output stalls. */
   nonBlocking?(): Terminal;
+  /** Whether a non-blocking terminal has lost the reader of its output. */
+  isClosed?(): boolean;
   /** For output that is redrawn in place. Undefined if the output is not a TTY. */
   readonly screen?: Screen | undefined;
 }

@@ -115,7 +115,11 @@ const backupCommand = command({
       throw new UsageError("--end-schedule takes no FILE, --every, --keep or --then", "backup");
     if (endSchedule) return (await import("./backup.ts")).endSchedule(parsed, terminal);
     if (file === undefined) throw new UsageError("raftally backup needs a FILE", "backup");
-    if (isScheduled) return (await import("../serve/index.ts")).runScheduledBackups(parsed, terminal);
+    if (isScheduled)
+      return (await import("../serve/index.ts")).runScheduledBackups(
+        parsed,
+        terminal.nonBlocking?.() ?? terminal,
+      );
     return (await import("./backup.ts")).backup(parsed, terminal);
   },
 });
