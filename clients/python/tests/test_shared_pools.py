@@ -121,6 +121,24 @@ else:
     subprocess.run([sys.executable, "-c", script], check=True, timeout=60)
 
 
+def test_a_child_keeps_its_own_session_if_the_parent_only_imported_the_package(url: str) -> None:
+    script = f"""
+import os, httpx, raftally, requests
+class Wrapper(httpx.BaseTransport):
+    def __init__(self, session):
+        self.session = session
+    def handle_request(self, request):
+        return httpx.Response(200, content=self.session.get(str(request.url)).content)
+if os.fork():
+    assert os.wait()[1] == 0
+else:
+    session = requests.Session()
+    first, second = (raftally.Client({url!r}, transport=Wrapper(session), timeout=60) for _ in range(2))
+    assert first.request("GET", "/v1/top") == second.request("GET", "/v1/top")
+"""
+    subprocess.run([sys.executable, "-c", script], check=True, timeout=60)
+
+
 def test_each_child_empties_a_pool_once(
     url: str, transport: httpx.HTTPTransport, application: httpx.Client
 ) -> None:

@@ -30,8 +30,9 @@ USED_BEFORE_FORK = (
 # The blocking connections that httpx has revealed, with their inodes, by process. Transports can share them.
 _streams: dict[int, WeakKeyDictionary[Any, int | None]] = {}
 _async_streams: WeakSet[Any] = WeakSet()
-# This process and its ancestors, if they have imported this module or had a client with a transport.
-_pids: set[int] = {os.getpid()}
+# This process and its ancestors, if they have had a client with a transport.
+_pids: set[int] = set()
+_importing_pid: int = os.getpid()
 # By process, because a fork copies a held lock.
 _locks: dict[int, threading.Lock] = {}
 
@@ -113,11 +114,13 @@ class Connections:
             if self._pid == os.getpid():
                 return
             # A transport that a child has created can wrap an inherited pool.
-            if _pids - {os.getpid()}:
+            if os.getpid() != _importing_pid:
                 close_inherited_streams()
                 reachable = list_reachable(self._transport, ignored=Connections)
                 empty_httpcore_pools(reachable)
-                close_http_connections(reachable, self._node_urls)
+                # This step runs for each new transport, and so can also close the child's own connections.
+                if _pids - {os.getpid()}:
+                    close_http_connections(reachable, self._node_urls)
             is_suspect, self._pid = self._is_opaque, os.getpid()
         if is_suspect:
             log.warning(USED_BEFORE_FORK, type(self._transport).__name__)
