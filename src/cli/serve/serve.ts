@@ -323,7 +323,7 @@ class Server {
         },
         onLeftOut: (counters) => log.warn({ counters }, EXPORT_LIMIT_WARNING),
         onRedisCutOff: (isCutOff) => {
-          if (isCutOff) log.warn({}, "closed the Redis port until this node can follow a leader");
+          if (isCutOff) log.warn({}, "closed the Redis port until this node can reach and follow a leader");
           else log.info({}, "reopening the Redis port");
         },
         onShedding: logShedding(log),
