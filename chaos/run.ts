@@ -31,7 +31,7 @@ Options:
                 then run only if you name them.
   --short       Run the short form of the scenarios that have one.
   --release REV Run the nodes and load balancer examples of this Git commit or tag.
-                Only the maintenance and hiccups scenarios support this.
+                Only the maintenance, hiccups and bad-network scenarios support this.
   --seed N      Repeat the faults of an earlier run, but not their timing.
   --keep DIR    Write the results to a folder in DIR, and keep the nodes' data too.
   -h, --help    Print this help.
@@ -126,7 +126,7 @@ function parseCommand(argv: readonly string[]): Command | number | string {
   );
   const { release, keep } = values;
   if (release !== undefined && !scenarios.every(({ runsReleases }) => runsReleases))
-    return "--release works only with the maintenance and hiccups scenarios";
+    return "--release works only with the maintenance, hiccups and bad-network scenarios";
   if (release !== undefined && !hasCommit(release)) return `this clone has no commit ${release}`;
   const checkout = release === undefined ? undefined : checkOut(release);
   return {

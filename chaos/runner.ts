@@ -126,6 +126,7 @@ async function runUnderLoad(
     const violations = [
       ...(failure === undefined || failure.isEarlyTimeout ? [] : [failure.reason]),
       ...(cluster.crashes ?? []),
+      ...(setup.violations ?? []),
       ...result.problems,
       ...(failure?.isEarlyTimeout ? [] : unavailability),
       ...wrongTotals,

@@ -10,7 +10,13 @@ const EXCUSES = {
   startingOrStopping: "sent straight to a node that was starting or stopping",
   pausedRead: "a read at a node whose disk was paused",
   formerLeader: "a Redis connection of a former leader",
+  election: "an election during packet loss",
+  cutOff: "sent straight to a follower that could not reach its leader",
+  undetected: "sent to a load balancer just after a follower was cut off",
 } as const;
+
+/** The time that followers and load balancers have to find a new leader. */
+const AFTER_ELECTION_MS = 1_000;
 
 export type Excuse = keyof typeof EXCUSES;
 
@@ -44,7 +50,9 @@ export function findExcuse(
   const { command, node, redirectedTo, sentMs, endedMs, failure } = request;
   if (failure === undefined) return undefined;
   const during = states.filter(({ fromMs, toMs }) => fromMs <= endedMs && sentMs <= toMs);
+  if (isAroundLossyElection(request, states, losses)) return "election";
   if (node === undefined) {
+    if (during.some(({ state }) => state === "undetected")) return "undetected";
     // A load balancer reports a closed connection as 502, and does not name the node.
     return failure.code === "502" && during.some(({ state }) => state === "stopping")
       ? "closedByStop"
@@ -55,7 +63,21 @@ export function findExcuse(
   if (failure.kind === "connection" && wasIn("stopping")) return "closedByStop";
   if (redirectedTo === undefined && (wasIn("starting") || wasIn("stopping"))) return "startingOrStopping";
   if (command === "read" && wasIn("disk-paused")) return "pausedRead";
+  if (redirectedTo === undefined && wasIn("cut-off")) return "cutOff";
   return isEvacuated(request, losses) ? "formerLeader" : undefined;
+}
+
+function isAroundLossyElection(
+  { sentMs, endedMs }: PlainRequest,
+  states: readonly StateSpan[],
+  losses: readonly LeadershipLoss[],
+): boolean {
+  return losses.some(
+    ({ fromMs, toMs }) =>
+      fromMs <= endedMs &&
+      sentMs <= toMs + AFTER_ELECTION_MS &&
+      states.some((span) => span.state === "lossy" && span.fromMs <= toMs && fromMs <= span.toMs),
+  );
 }
 
 /** A node may refuse and close the connections that were open before it lost leadership, but must not refuse `EXPIRE`. */

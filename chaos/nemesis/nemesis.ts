@@ -135,18 +135,21 @@ export class Nemesis {
     });
   }
 
-  /** Makes links slow or narrow, or loses, duplicates or damages messages on them for a while. */
+  /**
+   * Makes links slow or narrow, or loses, duplicates or damages messages on them for a while.
+   * @param duration a time in ms, or an action to run during the fault.
+   */
   async degradeLinks(
     kind: string,
     pairs: readonly Pair[],
     linkFault: LinkFault,
-    forMs: number,
+    duration: number | (() => Promise<void>),
   ): Promise<void> {
     const nodes = [...new Set(pairs.flat())];
     const fault = this.#faults.begin(kind, nodes, { detail: JSON.stringify(linkFault) });
     const before = await this.#traffic(pairs);
     const heal = await this.#addLinkFault(pairs, linkFault);
-    await sleep(forMs);
+    await (typeof duration === "number" ? sleep(duration) : duration());
     const after = await this.#traffic(pairs);
     await heal();
     const seen: Partial<Record<keyof LinkTraffic, number>> = {};

@@ -6,8 +6,11 @@ export interface Step {
   readonly fromMs: number;
 }
 
-/** A node is `starting` from the exit of its previous process until it is ready. */
-export type NodeState = "starting" | "stopping" | "disk-paused";
+/**
+ * A node is `starting` from the exit of its previous process until it is ready. A follower is `cut-off` from the start of a fault
+ * that blocks its request connection until it is ready again, and also `undetected` while load balancers may still use it.
+ */
+export type NodeState = "starting" | "stopping" | "disk-paused" | "lossy" | "cut-off" | "undetected";
 
 export interface StateSpan {
   readonly node: string;

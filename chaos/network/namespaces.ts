@@ -84,6 +84,8 @@ export class NamespaceNetwork implements FaultableNetwork {
     await run("ip", ["link", "add", outside, "type", "veth", "peer", "name", "eth0", "netns", namespace]);
     await run("ip", ["link", "set", outside, "master", this.#bridge, "up"]);
     await run("ip", ["-n", namespace, "address", "add", `${this.#address(id)}/24`, "dev", "eth0"]);
+    // With segmentation offload, nftables would see up to 64 KB as one packet.
+    await run("ip", ["-n", namespace, "link", "set", "eth0", "gso_max_segs", "1"]);
     for (const device of ["lo", "eth0"]) await run("ip", ["-n", namespace, "link", "set", device, "up"]);
     await this.#filter(
       id,
@@ -124,12 +126,12 @@ export class NamespaceNetwork implements FaultableNetwork {
   }
 
   async #setFault(from: string, to: string, linkFault: LinkFault): Promise<void> {
-    const { cut, loss, ...others } = linkFault;
+    const { cut, loss, blocksDials, packetMaxBytes, ...others } = linkFault;
     if (Object.keys(others).length > 0)
       throw new Error("between namespaces ways are only cut, or lose packets");
     const linkFaults = this.#linkFaults.get(to) ?? new Map<string, LinkFault>();
     this.#linkFaults.set(to, linkFaults);
-    linkFaults.set(from, { ...(cut === undefined ? {} : { cut }), ...(loss === undefined ? {} : { loss }) });
+    linkFaults.set(from, linkFault);
     await this.#rule(to);
   }
 
@@ -140,11 +142,14 @@ export class NamespaceNetwork implements FaultableNetwork {
       if (from === to) continue;
       for (const count of ["passed", "held", "lost"])
         lines.unshift(`add counter inet chaos ${count}-${from}`);
-      const { cut, loss = 0 } = this.#linkFaults.get(to)?.get(from) ?? {};
+      const { cut, loss = 0, blocksDials, packetMaxBytes } = this.#linkFaults.get(to)?.get(from) ?? {};
       const rule = `add rule inet chaos incoming ip saddr ${this.#address(from)}`;
       if (cut === true) lines.push(`${rule} counter name "held-${from}" drop`);
+      const lose = `counter name "lost-${from}" drop`;
+      if (blocksDials === true) lines.push(`${rule} tcp dport ${PEER_PORT} ${lose}`);
+      if (packetMaxBytes !== undefined) lines.push(`${rule} meta length > ${packetMaxBytes} ${lose}`);
       const share = Math.round(loss * 1_000);
-      if (share > 0) lines.push(`${rule} numgen random mod 1000 < ${share} counter name "lost-${from}" drop`);
+      if (share > 0) lines.push(`${rule} numgen random mod 1000 < ${share} ${lose}`);
       lines.push(`${rule} counter name "passed-${from}" accept`);
     }
     await this.#filter(to, lines.join("\n"));

@@ -38,6 +38,10 @@ export interface LinkFault {
   readonly duplication?: number;
   /** The share of messages that arrive with one flipped bit, 0 to 1. */
   readonly damage?: number;
+  /** Namespaces only: connections that the sender dials lose every packet, even if they are already open. */
+  readonly blocksDials?: boolean;
+  /** Namespaces only: larger IP packets vanish without an ICMP error. */
+  readonly packetMaxBytes?: number;
 }
 
 /** The traffic from one node to another since the network was created. */

@@ -97,6 +97,8 @@ const FAULT_TEXTS: Readonly<Record<string, string>> = {
   "isolate-leader": "isolated the leader",
   "slow-link": "slowed links",
   "lossy-link": "made links unreliable",
+  firewall: "blocked outgoing connections",
+  "small-mtu": "dropped large packets",
   "damaged-link": "corrupted messages",
   reset: "reset connections",
   leak: "leaked connections",

@@ -3,6 +3,7 @@
 import { LocalCluster } from "../cluster/local-cluster.ts";
 import { ProcessCluster } from "../cluster/process-cluster.ts";
 import { backUp } from "./back-up.ts";
+import { BAD_NETWORK_SCENARIO } from "./bad-network.ts";
 import { changeMembers } from "./change-members.ts";
 import { CLOCK_SCENARIO } from "./clock-jump.ts";
 import { DEGRADED_NODE_SCENARIOS } from "./degraded-node.ts";
@@ -135,6 +136,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   ...MAINTENANCE_SCENARIOS,
   ...HICCUPS_SCENARIOS,
+  BAD_NETWORK_SCENARIO,
   MIXED_SCENARIO,
 ];
 

@@ -1,4 +1,4 @@
-/** The setup that `maintenance` and `hiccups` share: a cluster behind the example load balancers, with callers that never retry. */
+/** A cluster behind the example load balancers, with callers that never retry. */
 
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
@@ -23,6 +23,7 @@ const EXAMPLES: readonly { readonly file: string; readonly program: Program; rea
   { file: "haproxy-leader.cfg", program: "haproxy", needs: "forward" },
 ];
 
+const PROGRAMS: readonly Program[] = ["nginx", "haproxy"];
 const REQUEST_MS = 2_000;
 
 /** The retrying load only supplies the history here, and leaves most of the CPU to the nodes. */
@@ -33,8 +34,8 @@ export const BALANCED: Pick<Scenario, "expectsNoFailures" | "runsReleases" | "lo
 };
 
 /** For `Scenario.skipReason`. */
-export async function needsBalancers(): Promise<string | undefined> {
-  const missing = ["nginx", "haproxy"].filter((program) => spawnSync(program, ["-v"]).error !== undefined);
+export async function needsBalancers(programs: readonly Program[] = PROGRAMS): Promise<string | undefined> {
+  const missing = programs.filter((program) => spawnSync(program, ["-v"]).error !== undefined);
   return missing.length === 0 ? undefined : `needs ${missing.join(" and ")}`;
 }
 
@@ -72,11 +73,12 @@ export class Balancers {
     cluster: ScenarioCluster,
     writes: Writes,
     checkout: string | undefined,
+    programs: readonly Program[] = PROGRAMS,
   ): Promise<Balancers> {
     const all = new Balancers(cluster, writes);
     try {
       for (const { needs, ...example } of EXAMPLES.filter(
-        ({ needs }) => writes === "redirect" || needs === writes,
+        ({ program, needs }) => programs.includes(program) && (writes === "redirect" || needs === writes),
       )) {
         const balancer = await Balancer.start({ ...example, checkout }, all.#addresses());
         all.#balancers.push(balancer);

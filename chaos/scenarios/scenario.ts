@@ -46,6 +46,8 @@ export interface PreparedScenario {
   readonly cluster: ScenarioCluster;
   /** The callers that never retry, with `expectsNoFailures`. By default, those that use the nodes directly. */
   readonly callers?: readonly Caller[];
+  /** The failed checks of `run` that did not end it. */
+  readonly violations?: readonly string[];
   /** Leaves the cluster healthy: every node runs, and all links work. */
   readonly run: (harness: Harness) => Promise<void>;
 }

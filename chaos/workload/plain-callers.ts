@@ -194,7 +194,9 @@ export class PlainCallers {
   /** An application that gets an error for its `INCR` does not send the second command. */
   async #sendRedis({ name, pattern, waitMs }: Caller, node: Node | undefined, key: string): Promise<void> {
     if (node?.redisPort === undefined) return;
-    const pool = this.#pools.get(`${name} ${node.id}`) ?? new RedisPool(node.redisPort, this.#nowMs);
+    const pool =
+      this.#pools.get(`${name} ${node.id}`) ??
+      new RedisPool(node.redisPort, new URL(node.url).hostname, this.#nowMs);
     this.#pools.set(`${name} ${node.id}`, pool);
     for (const command of ["INCR", pattern === "ttl" ? "EXPIRE" : "DECR"] as const) {
       const sentMs = this.#nowMs();

@@ -121,11 +121,13 @@ interface PooledConnection {
 /** The connections to one node. Like the pool of redis-py, it replaces an idle connection that the node has closed. */
 export class RedisPool {
   readonly #port: number;
+  readonly #host: string;
   readonly #nowMs: () => number;
   #idle: PooledConnection[] = [];
 
-  constructor(port: number, nowMs: () => number) {
+  constructor(port: number, host: string, nowMs: () => number) {
     this.#port = port;
+    this.#host = host;
     this.#nowMs = nowMs;
   }
 
@@ -136,7 +138,7 @@ export class RedisPool {
   ): Promise<{ readonly connectedMs: number; readonly failure?: Failure }> {
     this.#idle = this.#idle.filter(({ connection }) => connection.socket.writable);
     const pooled = this.#idle.pop() ?? {
-      connection: new RedisConnection(this.#port),
+      connection: new RedisConnection(this.#port, this.#host),
       connectedMs: this.#nowMs(),
     };
     const { connection, connectedMs } = pooled;

@@ -19,6 +19,7 @@ const PROGRAMS = [
   "caddy",
   "nutcracker",
   "nft:nftables",
+  "ip:iproute2",
   "faketime",
   "chromium",
   "promtool:prometheus",
@@ -27,7 +28,7 @@ const PROGRAMS = [
   "php:php-cli",
   "ruby",
 ];
-const CONTAINER_PROGRAMS = ["buildah", "debootstrap", "ip:iproute2"];
+const CONTAINER_PROGRAMS = ["buildah", "debootstrap"];
 /** Debian packages without a command. */
 const LIBRARIES = [
   "libnginx-mod-stream",

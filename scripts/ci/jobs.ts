@@ -27,6 +27,9 @@ export const MORE_SEEDS: readonly Job[] = [301, 351, 401, 451].map(
   (from) => `npm run sim -- --from ${from} --seeds 50`,
 );
 
+/** As in the container test, a missing package is a failure, and a missing privilege is a reason to skip. */
+const BAD_NETWORK: Job = `if unshare --mount --net true; then ${chaos("bad-network")[0]}; else echo "SKIPPED: needs namespaces"; fi`;
+
 export const MORE_CHAOS: readonly Job[] = chaos(
   "isolate-leader",
   "kill-all",
@@ -47,7 +50,7 @@ export const MORE_CHAOS: readonly Job[] = chaos(
   "maintenance-forward",
   "hiccups",
   "hiccups-forward",
-);
+).concat(BAD_NETWORK);
 
 const MUTANT_SHARDS = 20;
 

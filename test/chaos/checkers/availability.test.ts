@@ -15,8 +15,14 @@ const STATES: readonly StateSpan[] = [
   { node: "n1", state: "stopping", fromMs: 1_000, toMs: 2_000 },
   { node: "n1", state: "starting", fromMs: 2_000, toMs: 3_000 },
   { node: "n1", state: "disk-paused", fromMs: 4_000, toMs: 5_000 },
+  { node: "n1", state: "cut-off", fromMs: 10_000, toMs: 14_000 },
+  { node: "n1", state: "undetected", fromMs: 10_000, toMs: 12_000 },
+  { node: "n3", state: "lossy", fromMs: 20_000, toMs: 30_000 },
 ];
-const LOSSES = [{ node: "n1", fromMs: 6_000, toMs: 6_200 }];
+const LOSSES = [
+  { node: "n1", fromMs: 6_000, toMs: 6_200 },
+  { node: "n3", fromMs: 25_000, toMs: 25_500 },
+];
 
 function failing(kind: Failure["kind"], code: string, isUnknown = false): Failure {
   return { kind, code, detail: "", isUnknown };
@@ -56,6 +62,10 @@ describe("a failed request", () => {
     ["it read at a paused node", request(4_500, REFUSED, { command: "read" }), "pausedRead"],
     ["a former leader refused it on an old connection", request(7_000, CLUSTERDOWN, OLD), "formerLeader"],
     ["a former leader closed its old connection", request(7_000, CLOSED, OLD), "formerLeader"],
+    ["it went straight to a cut-off follower", request(13_000, REFUSED), "cutOff"],
+    ["a load balancer could still use a cut-off follower", request(12_000, REFUSED, BALANCED), "undetected"],
+    ["packet loss caused an election while it waited", request(24_995, REFUSED), "election"],
+    ["packet loss had just caused an election", request(26_500, REFUSED, BALANCED), "election"],
   ])("is excused if %s", (_, failed, excuse) => {
     expect(findExcuse(failed, STATES, LOSSES)).toBe(excuse);
   });
@@ -81,6 +91,13 @@ describe("a failed request", () => {
     ["its outcome at a former leader is unknown", request(7_000, failing("response", "UNKNOWNOUTCOME"), OLD)],
     ["the node still led", request(5_500, CLUSTERDOWN, OLD)],
     ["the node never led", request(7_000, CLUSTERDOWN, { ...OLD, node: "n2" })],
+    ["another follower was cut off", request(11_000, REFUSED, { node: "n2" })],
+    ["a redirect led to a cut-off follower", request(11_000, REFUSED, REDIRECTED)],
+    ["a load balancer used a cut-off follower for too long", request(12_001, REFUSED, BALANCED)],
+    ["the cut-off follower was ready again", request(14_001, REFUSED)],
+    ["packet loss had not yet caused an election", request(24_000, REFUSED, { node: "n3" })],
+    ["packet loss continued after an election", request(26_501, REFUSED)],
+    ["an election happened without packet loss", request(6_100, REFUSED)],
   ])("is not excused if %s", (_, failed) => {
     expect(findExcuse(failed, STATES, LOSSES)).toBeUndefined();
   });
