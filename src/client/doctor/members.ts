@@ -162,6 +162,7 @@ export function links(seen: readonly ObservedNode[], { members }: PolledStatus):
       .filter((other) => areLinked(one, other) === false)
       .map((other) => [one, other] as const),
   );
+  const countBroken = (node: ObservedNode): number => cut.filter((pair) => pair.includes(node)).length;
   return cut.map(([one, other]): Finding => {
     const unreached = [one, other].filter((to) => reaches(to === one ? other : one, to) === false);
     const addresses = unreached.map(
@@ -170,7 +171,7 @@ export function links(seen: readonly ObservedNode[], { members }: PolledStatus):
     return {
       code: "broken-link",
       severity: "fault",
-      about: unreached.includes(other) ? other.id : one.id,
+      about: countBroken(one) > countBroken(other) ? one.id : other.id,
       what: `${one.id} and ${other.id} both answer here, but have no link to each other (${addresses.join(", and ")}).`,
       todo:
         "Check the peer addresses on both sides, the firewall, and whether both have the same secret. Their logs say why " +

@@ -50,15 +50,18 @@ describe("the fault that raftally doctor reports for a broken link between two n
       "n1 cannot connect",
       ["n1>n2", "n1>n3"],
       [
-        ["n2", "n2:4100"],
-        ["n3", "n3:4100"],
+        ["n1", "n2:4100"],
+        ["n1", "n3:4100"],
       ],
     ],
     ["both directions fail", ["n1>n2", "n2>n1"], [["n2", "n1:4100", "n2:4100"]]],
-  ])("names the addresses that cannot be reached if %s", (_, broken, expected) => {
-    const found = examine(broken).filter(({ code }) => code === "broken-link");
-    expect(found.map(({ about, what }) => [about, ...(what.match(/n\d:4100/g) ?? [])])).toEqual(expected);
-  });
+  ])(
+    "names the node with most broken links, and the addresses that cannot be reached if %s",
+    (_, broken, expected) => {
+      const found = examine(broken).filter(({ code }) => code === "broken-link");
+      expect(found.map(({ about, what }) => [about, ...(what.match(/n\d:4100/g) ?? [])])).toEqual(expected);
+    },
+  );
 });
 
 it("raftally doctor blames the network only for an unready node that lacks its request connection", () => {
