@@ -67,7 +67,7 @@ export { type ConfigurationFields, type MemberFields, readMember } from "./membe
 export { memoize } from "./memoize.ts";
 export { MEMORY_BYTES_MIN, MIB } from "./memory.ts";
 export { plainFault } from "./msgpack.ts";
-export { isWideNetwork, networkOf } from "./networks.ts";
+export { isWideNetwork, networkOf, withoutPort } from "./networks.ts";
 export { NODE_FLAGS } from "./node-flags.ts";
 export { formatNotice } from "./notice-text.ts";
 export {

@@ -5,6 +5,13 @@ const IPV4 = new RegExp(`^(?:${OCTET}\\.){3}${OCTET}$`);
 const GROUP = /^[0-9a-f]{1,4}$/i;
 /** An address, its zone, and the length of its prefix. */
 const PARTS = /^([0-9a-f:.]{2,45})(%[0-9a-z.:-]+)?(?:\/([0-9]{1,3}))?$/i;
+/** `a.b.c.d:port`, `[v6]:port` or `[v6]`. */
+const WITH_PORT = /^(?:(\d+(?:\.\d+){3}):\d+|\[([\da-f]*:[\w:.%-]+)\](?::\d+)?)$/i;
+
+/** Some proxies report a client's port, which differs with each connection. Returns any other text unchanged. */
+export function withoutPort(address: string): string {
+  return address.replace(WITH_PORT, "$1$2");
+}
 
 /**
  * Reduces an IPv6 address to its /64 network, because one machine can use every address in that network, and unmaps an

@@ -1,6 +1,6 @@
 import { BlockList, isIP } from "node:net";
 import { expect, it } from "vitest";
-import { isWideNetwork, networkOf, Prng } from "../../src/base/index.ts";
+import { isWideNetwork, networkOf, Prng, withoutPort } from "../../src/base/index.ts";
 import { cases } from "../support/cases.ts";
 
 /** An address in any of its spellings, sometimes with a typo. */
@@ -72,4 +72,13 @@ it.each([
   ],
 ])("the CIDR %s", (_, text, network, isWide) => {
   expect([networkOf(text), isWideNetwork(text)]).toEqual([network, isWide]);
+});
+
+it("removes the port of any address, and leaves bare addresses and host names unchanged", () => {
+  const prng = new Prng(2);
+  for (const text of Array.from({ length: 1_000 }, () => drawText(prng)).filter(isIP)) {
+    const host = isIP(text) === 4 ? text : `[${text}]`;
+    expect([withoutPort(text), withoutPort(`${host}:${prng.between(1, 65_535)}`)]).toEqual([text, text]);
+  }
+  for (const text of ["db:5432", "1.2:3", "10.0.0.1:a", "[a]:1"]) expect(withoutPort(text)).toBe(text);
 });

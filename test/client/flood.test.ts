@@ -366,6 +366,27 @@ it("500 concurrent requests from one IPv6 /64 that the policy counts as one subj
   expect(cluster.results).toHaveLength(1 + 32);
 });
 
+it.each([
+  [
+    "shares one local limit among the ports of an IPv4 address",
+    "203.0.113.7",
+    "203.0.113.7",
+    { 200: 4, 429: 6 },
+  ],
+  ["shares one local limit among the ports of an IPv6 address", "[::1]", "0:0:0:0::/64", { 200: 4, 429: 6 }],
+  ["keeps the ports apart if the policy does", "203.0.113.7", undefined, { 200: 10 }],
+])("in an outage, the middleware %s", async (_, address, network, expected) => {
+  const { cluster, send } = start(5n, { fail: "local" });
+  const count = cluster.count.bind(cluster);
+  cluster.count = (subject, cost) => ({ ...count(subject, cost), ...(network && { network }) });
+  send(`${address}:1`, 1);
+  await vi.advanceTimersByTimeAsync(1_000);
+  cluster.limit = () => Promise.reject(new Unavailable("NO_LEADER", "down", []));
+  const statuses = send(`${address}:2`, 10);
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(statuses).toEqual(expected);
+});
+
 it("enforces a subject's last known remaining quota locally while the cluster responds with TOO_MANY_REQUESTS", async () => {
   const { cluster, send } = start(5n);
   send("flood", 1);

@@ -98,3 +98,22 @@ describe("the checker of rate limits", () => {
     expect(events.filter((event) => coverage[event] === 0)).toEqual([]);
   });
 });
+
+it("only a policy for IP addresses ignores a subject's port, in a simulated run with crashes", () => {
+  const sizes = {
+    nodes: 3,
+    clients: 1,
+    thinkMs: 30,
+    faultyMs: 2_000,
+    operators: 0,
+    limiters: 3,
+    upgradeMs: 0,
+  };
+  const profile = {
+    ...calm(new World(1, { length: "short" }).profile),
+    ...sizes,
+    hasPorts: true,
+    crashEveryMs: 700,
+  };
+  expect(() => new World(1, { length: "short", profile }).run()).not.toThrow();
+});

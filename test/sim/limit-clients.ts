@@ -33,6 +33,7 @@ import type { EventQueue } from "./event-queue.ts";
 import type { Profile } from "./profile.ts";
 import type { Roster } from "./roster.ts";
 import type { SimNode } from "./sim-node.ts";
+import { Violation } from "./violation.ts";
 import { START_MS } from "./wall-clock.ts";
 
 const POLICIES: Readonly<Record<string, Shape>> = {
@@ -47,6 +48,8 @@ const ANCHORS = [
   undefined,
   ...[1, 2, 3, 4].map((seconds) => new Date(START_MS + 1_000 * seconds).toISOString()),
 ];
+
+const WITH_PORT = `${IPV4}%3A51001`;
 
 /* The maximum pauses of a client and of the operator, and the time after which a client retries, ms. */
 const PAUSE_MS = 30;
@@ -81,8 +84,11 @@ export class LimitClients {
   readonly #created: Set<string> = new Set();
   /** The policies for IP addresses. A deleted policy that returns as the other kind outdates the caches of front ends. */
   readonly #forAddresses: Set<string> = new Set();
+  /** The policies that have had both kinds. A lagging node may treat a port by either. */
+  readonly #changedKind: Set<string> = new Set();
   /** The operators and the usage clients prefer the node that has answered them last. */
   readonly #shared: Client = { session: undefined, node: undefined };
+  readonly #hasPorts: boolean;
   #keys = 0;
   #isStopped = false;
 
@@ -93,6 +99,8 @@ export class LimitClients {
     this.#rules = new RuleDrawer(prng, ANCHORS);
     const all = Object.entries(POLICIES);
     this.#policies = [all.filter(([, { unit }]) => unit), all, all].map((some) => prng.pick(some));
+    this.#hasPorts = profile.hasPorts && this.isUpgraded;
+    if (this.#hasPorts) this.#forAddresses.add(prng.pick(this.#policies)[0]);
     this.checker = new LimitsHold({
       limits: profile.limits,
       isTimeSteady: profile.freezeEveryMs === 0 && profile.resetEveryMs === 0,
@@ -147,6 +155,7 @@ export class LimitClients {
   #chooseNextKind(name: string): void {
     // Only a policy of the same kind can adopt the periods of the deleted one.
     if (POLICIES[name]?.unit !== undefined && this.#options.prng.chance(0.5)) return;
+    this.#changedKind.add(name);
     if (!this.#forAddresses.delete(name)) this.#forAddresses.add(name);
   }
 
@@ -194,7 +203,8 @@ export class LimitClients {
     const { prng } = this.#options;
     const limit = (): Limit => {
       const cost = prng.pick([1n, 1n, 1n, 1n, 2n, 2n, 4n, -1n]);
-      return { policy: prng.pick(this.#policies)[0], subject: this.#subject(), cost };
+      const hasPort = this.#hasPorts && prng.chance(0.3);
+      return { policy: prng.pick(this.#policies)[0], subject: hasPort ? WITH_PORT : this.#subject(), cost };
     };
     if (prng.chance(0.03)) return resetSubject(prng.pick(this.#policies)[0], this.#subject());
     return prng.chance(0.15) ? check(limit(), limit()) : check(limit());
@@ -260,6 +270,8 @@ export class LimitClients {
       if (next.done === true) {
         if (next.value.kind !== "applied") return end();
         this.checker.answered(call, next.value, source);
+        if (next.value.outcome.kind === "done" && !next.value.outcome.replayed)
+          this.#checkPorts(request.operation.limits, next.value.limits);
         return end(next.value.outcome);
       }
       const step = next.value;
@@ -273,6 +285,16 @@ export class LimitClients {
       );
     };
     advance(steps.next(), "read");
+  }
+
+  #checkPorts(given: readonly Limit[], counted: readonly Limit[] = given): void {
+    for (const [at, limit] of given.entries()) {
+      if (!("policy" in limit) || limit.subject !== WITH_PORT || this.#changedKind.has(limit.policy))
+        continue;
+      const { subject } = counted[at] as typeof limit;
+      if (subject !== (this.#forAddresses.has(limit.policy) ? IPV4 : WITH_PORT))
+        throw new Violation("limits match the model", `${limit.policy} counted ${WITH_PORT} as ${subject}`);
+    }
   }
 
   #limiter(node: SimNode): Limiter {

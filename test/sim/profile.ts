@@ -117,6 +117,8 @@ export interface Profile {
   readonly revokeEveryMs: number;
   /** The number of clients that check limits while an operator changes the policies (limit-clients.ts). */
   readonly limiters: number;
+  /** Whether some of their subjects are addresses with a port. */
+  readonly hasPorts: boolean;
   /** The number of clients that reserve and record usage while a job writes invoices (usage-clients.ts). */
   readonly billers: number;
   /** With `billers`, some voids take back what their grants have paid. */
@@ -208,6 +210,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     tenants: false,
     revokeEveryMs: 0,
     limiters: 0,
+    hasPorts: false,
     billers: 0,
     rebills: false,
     upgradeMs: 0,
@@ -359,7 +362,15 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
   const hasInvoices = profile.resetEveryMs === 0 && profile.syncMs === 0 && prng.chance(0.6);
   const upgradeMs = prng.chance(0.35) ? Math.round(profile.faultyMs / 2) : 0;
   const cluster = profile.syncMs === 0 && prng.chance(0.6) ? responsive(profile) : profile;
-  return { ...cluster, limiters, billers: hasInvoices ? 3 : 0, upgradeMs, rebills: seed > HUNTING_SEEDS };
+  const hasPorts = seed > HUNTING_SEEDS;
+  return {
+    ...cluster,
+    limiters,
+    hasPorts,
+    billers: hasInvoices ? 3 : 0,
+    upgradeMs,
+    rebills: seed > HUNTING_SEEDS,
+  };
 }
 
 /** A referral or an invoice needs a long chain of successful requests, which the usual rate of faults seldom allows. */

@@ -208,6 +208,14 @@ async def test_local_limits_count_networks(aclient: AsyncClient, network: Networ
     assert [(await site.get(f"2001:db8::{host}")).status_code for host in (2, 3)] == [200, 429]
 
 
+@pytest.mark.parametrize("address", ["203.0.113.7", "[2001:db8:7::1]"])
+async def test_local_limits_ignore_the_port(aclient: AsyncClient, network: Network, address: str) -> None:
+    site = Site(aclient, policy="sliding", fail="local", cost=10, timeout=0.02)
+    await site.get(f"{address}:1")
+    network.is_down = True
+    assert [(await site.get(f"{address}:{port}")).status_code for port in (2, 3)] == [200, 429]
+
+
 async def test_a_throttled_check_does_not_fail_open(
     aclient: AsyncClient, name: str, network: Network, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -2,6 +2,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
+import { withoutPort } from "../../base/index.ts";
 import type { Call } from "../http/call.ts";
 
 /** All requests without a usable header share this subject, so that omitting the header does not avoid the limit. */
@@ -9,8 +10,6 @@ const NO_SUBJECT = "-";
 /** Matches the names of headers whose values must not appear in keys, backups or the dashboard. */
 const CREDENTIAL = /authorization|auth$|cookie|credential|jwt|key|password|secret|session|token/;
 const AUTHORIZATION_SCHEME = /^\S+\s+/;
-/** `a.b.c.d:port`, `[v6]:port` or `[v6]`. A client gets another port with each connection. */
-const WITH_PORT = /^(?:(\d+(?:\.\d+){3}):\d+|\[([\da-f]*:[\w:.%-]+)\](?::\d+)?)$/i;
 
 /**
  * Returns the subject, not escaped.
@@ -29,11 +28,7 @@ export function parseSubjectHeader(call: Call, name: string, isSecret: boolean):
 function identifyingPart(call: Call, name: string): string {
   const value = call.header(name) ?? "";
   // Each proxy appends an address, so only the last address is not the end user's own claim.
-  if (name === "x-forwarded-for")
-    return value
-      .slice(value.lastIndexOf(",") + 1)
-      .trim()
-      .replace(WITH_PORT, "$1$2");
+  if (name === "x-forwarded-for") return withoutPort(value.slice(value.lastIndexOf(",") + 1).trim());
   // The application might read any of the values.
   if (call.isRepeated(name)) return "";
   return name.endsWith("authorization") ? value.replace(AUTHORIZATION_SCHEME, "") : value;

@@ -1,6 +1,6 @@
 /** Reads and formats the usage of a subject, with the settings that are its own. */
 
-import { assert, defined } from "../../base/index.ts";
+import { assert, defined, withoutPort } from "../../base/index.ts";
 import type { ResponseBody } from "../../node/schemas/index.ts";
 import { escapeSubject } from "../../node/service/index.ts";
 import { type CheckLimits, limitKey, type SubjectRules } from "../../state-machine/index.ts";
@@ -23,8 +23,10 @@ export function usageCheck({ policy, subject }: SubjectPath): CheckLimits {
 /** The route must have authorized the caller for the subject and its network. */
 export async function readUsage(call: Call, node: RouteServices, path: SubjectPath): Promise<Checked> {
   const check = node.limiter.check({ operation: usageCheck(path) }, true, (limits) => {
-    if (!limits.every((limit) => mayInspect(call, `${limitKey(limit)}:`)))
-      throw new ProblemError("POLICY_CHANGED", "the policy was replaced during the request");
+    if (limits.every((limit) => mayInspect(call, `${limitKey(limit)}:`))) return;
+    if (withoutPort(path.subject) !== path.subject)
+      throw new ProblemError("NOT_ALLOWED", "the permission must also cover this address without its port");
+    throw new ProblemError("POLICY_CHANGED", "the policy was replaced during the request");
   });
   const result = await runCheck(node.service, check);
   assert(result.kind !== "redirect", "limit: every node serves a dry run");

@@ -3,7 +3,7 @@
  * in flight. Its other requests wait in its own queue, and are never served merely because they have waited too long.
  */
 
-import { networkOf } from "../../base/index.ts";
+import { networkOf, withoutPort } from "../../base/index.ts";
 import type { RaftallyClient } from "../client.ts";
 import { ISOLATES_REQUESTS } from "../connection/runtime.ts";
 import { OutcomeUnknown } from "../errors.ts";
@@ -104,7 +104,9 @@ export class CheckQueue {
 
   #key(policies: readonly string[], subject: string): string {
     const names = policies.join("\n");
-    const counted = policies.every((policy) => this.#ipPolicies.has(policy)) ? networkOf(subject) : subject;
+    const counted = policies.every((policy) => this.#ipPolicies.has(policy))
+      ? networkOf(withoutPort(subject))
+      : subject;
     return `${policies.length} ${names.length} ${names}${counted}`;
   }
 
@@ -205,7 +207,7 @@ export class CheckQueue {
       const verdict = result.limits?.[at] ?? result;
       if (isConcurrent(verdict)) this.#concurrentPolicies.add(policy);
       if (verdict.network !== undefined) this.#ipPolicies.add(policy);
-      else if (this.#ipPolicies.has(policy) && networkOf(lane.subject) !== lane.subject)
+      else if (this.#ipPolicies.has(policy) && networkOf(withoutPort(lane.subject)) !== lane.subject)
         this.#ipPolicies.delete(policy);
     }
     const key = known === this.#ipPolicies.size ? lane.key : this.#key(lane.policies, lane.subject);

@@ -1,4 +1,4 @@
-import { beforeEach, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { OPERATOR } from "../kits/kit.ts";
 import { UsageBench } from "../kits/usage-kit.ts";
 
@@ -89,4 +89,82 @@ it("a token for one IPv6 address gets 403 if the policy counts that address's wh
     ] as const)
       expect((await api.send(method, path, body, headers)).status, path).toBe(policy === IP ? 403 : 200);
   }
+});
+
+describe.each([
+  ["203.0.113.7", "203.0.113.7"],
+  ["[::ffff:203.0.113.7]", "203.0.113.7"],
+  [`[${FIRST}]`, NETWORK],
+])("the subject %s with a port", (address, network) => {
+  const at = (port: number) => call(`${address}:${port}`);
+  const segment = `${address}:1`.replaceAll(":", "%3A");
+
+  it("shares the limit of its address, which is read and reset through any port", async () => {
+    expect(await api.limit(at(1))).toMatchObject({ used: 1, network });
+    expect([await api.admitted(call(network), 1), await api.admitted(at(2), 1)]).toEqual([1, 0]);
+    expect(await api.get(url(at(3).subject))).toMatchObject({ used: 2 });
+    await api.ok("POST", `${url(at(4).subject)}/reset`);
+    expect(await api.admitted(at(5), 3)).toBe(2);
+  });
+
+  it("counts by itself under a policy for text, and follows a policy that is re-created", async () => {
+    for (const policy of [TEXT, IP, TEXT]) {
+      await recreate(policy);
+      expect((await api.limit(at(1)))["network"]).toBe(policy === IP ? network : undefined);
+    }
+    expect(await api.counters()).toEqual({
+      [`p:${segment}:window`]: 2,
+      [`p:${network.replaceAll(":", "%3A")}:window`]: 1,
+    });
+  });
+
+  it("counts as its address at a starting node, whose state still lacks the policy", async () => {
+    const read = api.service.read.bind(api.service);
+    vi.spyOn(api.service, "read").mockImplementation((query, consistency) => {
+      const isBehind = query.kind === "rules" && consistency === "stale";
+      return read(isBehind ? { ...query, subjects: [{ policy: "missing" }] } : query, consistency);
+    });
+    expect(await api.limit(at(1))).toMatchObject({ used: 1, network });
+  });
+
+  it("counts a retry once, and settles a hold where it was made", async () => {
+    await recreate({ max: 9, per: "month", subjects: "ip" });
+    for (const port of [1, 2]) await api.limit(at(port), { "Idempotency-Key": "k" });
+    await api.limit({ ...at(1), cost: 5, event: "a", hold: "1m" });
+    expect(await api.get(url(network))).toMatchObject({ used: 1, held: 5 });
+    await api.ok("POST", "/v1/usage", { ...at(1), event: "a", by: 3 });
+    expect(await api.get(url(network))).toMatchObject({ used: 4, remaining: 5 });
+  });
+
+  it("keeps its stored usage and override readable and removable, and can get a plan", async () => {
+    await recreate({ max: 9, per: "month", subjects: "ip" });
+    const { subject } = at(1);
+    const key = `p:${segment}:${new Date(api.service.time).toISOString().slice(0, 7)}`;
+    await api.ok("POST", `/v1/counters/${encodeURIComponent(key)}/increment`, { by: 4 });
+    await api.ok("PUT", url(subject), { max: 7 });
+    await api.ok("PUT", "/v1/plans/pro", { limits: { p: { max: 20 } } });
+    await api.ok("PATCH", `/v1/subjects/${encodeURIComponent(subject)}`, { plan: "pro" });
+    expect(await api.get(`/v1/subjects/${encodeURIComponent(subject)}`)).toMatchObject({ plan: "pro" });
+    expect(await api.get(`/v1/usage?policy=p&subject=${encodeURIComponent(subject)}`)).toMatchObject({
+      usage: [{ subject, used: 4 }],
+    });
+    expect(await api.get(url(subject))).toMatchObject({ subject, override: { max: 7 } });
+    expect(await api.ok("DELETE", url(subject))).toEqual({ changed: true });
+    await api.ok("DELETE", `/v1/counters/${encodeURIComponent(key)}`);
+    expect(await api.counters()).toEqual({});
+  });
+
+  it("needs a permission for both spellings", async () => {
+    const prefixes = [`p:${segment}:`, `p:${network.replaceAll(":", "%3A")}:`];
+    await api.ok("PUT", "/v1/access", { anyone: {} }, AS_OPERATOR);
+    const statuses = [];
+    for (const [number, own] of [prefixes.slice(0, 1), prefixes.slice(1), prefixes].entries()) {
+      const body = { name: `t${number}`, may: { limit: own, policies: own } };
+      const created = await api.send("POST", "/v1/tokens", body, AS_OPERATOR);
+      const headers = { Authorization: `Bearer ${((await created.json()) as { token: string }).token}` };
+      statuses.push((await api.send("POST", "/v1/limit", at(1), headers)).status);
+      statuses.push((await api.send("GET", url(at(1).subject), undefined, headers)).status);
+    }
+    expect(statuses).toEqual([403, 403, 403, 403, 200, 200]);
+  });
 });

@@ -70,6 +70,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   tenants: { tenants: false },
   revokeEveryMs: { revokeEveryMs: 0 },
   limiters: { limiters: 0 },
+  hasPorts: { hasPorts: false },
   billers: { billers: 0 },
   rebills: { rebills: false },
   upgradeMs: { upgradeMs: 0 },

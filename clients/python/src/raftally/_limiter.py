@@ -10,6 +10,7 @@ import inspect
 import ipaddress
 import logging
 import math
+import re
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -28,6 +29,9 @@ from ._results import find_room, format_headers, is_concurrent, list_verdicts
 from .types import Limit, LimitResult
 
 R = TypeVar("R")
+
+# `a.b.c.d:port`, `[v6]:port` or `[v6]`, as the nodes match them.
+WITH_PORT = re.compile(r"(\d+(?:\.\d+){3}):\d+|\[([\da-fA-F]*:[\w:.%-]+)\](?::\d+)?", re.ASCII)
 T = TypeVar("T")
 FromRequest = Callable[[R], T | Awaitable[T]]
 Policies = str | Sequence[str]
@@ -98,6 +102,8 @@ def list_undecided(waiters: list[Waiter]) -> list[Waiter]:
 
 def find_network(subject: str) -> str:
     """Returns what a policy with `subjects="ip"` counts."""
+    if match := WITH_PORT.fullmatch(subject):
+        subject = match[1] or match[2]
     with suppress(ValueError):
         address = ipaddress.IPv6Address(subject)
         return str(address.ipv4_mapped or ipaddress.IPv6Network((int(address), 64), strict=False))

@@ -99,7 +99,7 @@ async function readLimit(
     const maxOverage = findMaxOverage(rules, stored);
     return [{ policy, source, ...describeSettings(span), ...usage, ...parts, maxOverage, grants }];
   } catch (error) {
-    if (error instanceof ProblemError && error.code === "POLICY_NOT_FOUND") return [];
+    if (error instanceof ProblemError && ["POLICY_NOT_FOUND", "NOT_ALLOWED"].includes(error.code)) return [];
     throw error;
   }
 }

@@ -3,7 +3,8 @@
  * generator of requests to the node, so that the simulator can run it without promises.
  *
  * Nothing here decides a result. The state machine refuses periods and networks that are out of date with POLICY_CHANGED, and the check
- * then reads the rules, the cluster time and the counters without a stored period, and tries again.
+ * then reads the rules, the cluster time and the counters without a stored period, and tries again. The exception is an address with
+ * a port, which the state machine takes for text. Only this file removes the port, so it verifies its cached policy first.
  */
 
 import { assert } from "../../../base/index.ts";
@@ -18,6 +19,7 @@ import {
   type PeriodProposal,
   type Policy,
   type ResolvedPeriods,
+  type SubjectRules,
   withNetwork,
 } from "../../../state-machine/index.ts";
 import { type ReadStep, readStep } from "../read-steps.ts";
@@ -26,6 +28,7 @@ import { resolveEventPeriods, resolvePeriods } from "./legacy/candidate-periods.
 import { inferPeriods, type SubjectCounter } from "./legacy/inferred-periods.ts";
 import { proposePeriod } from "./proposals.ts";
 import { fixedSchedule, type Schedule, subjectSchedule } from "./schedule.ts";
+import { findBareAddress } from "./subjects.ts";
 
 type LimiterStep = ReadStep | { readonly kind: "write"; readonly command: LimitCommand };
 
@@ -108,6 +111,9 @@ export class Limiter {
    */
   *check(request: LimitCommand, isDryRun: boolean, authorize?: Authorize): LimitCheck {
     const given = request.operation.limits;
+    const hasPorts = given.some(hasPort);
+    const unverified = hasPorts ? yield* this.#verifyPolicies(given) : undefined;
+    if (unverified !== undefined) return unverified;
     let limits = this.#withNetworks(given);
     const unknown = limits.filter((limit) => this.#cached(limit) === undefined);
     // A failure is no problem here, because the state machine checks the periods.
@@ -117,7 +123,7 @@ export class Limiter {
       try {
         if (limits !== given) authorize?.(limits);
       } catch (error) {
-        if (attempt > 1) throw error;
+        if (attempt > 1 || hasPorts) throw error;
         // The cached policy may be out of date. If it is not, the state machine refuses these subjects.
         limits = given;
       }
@@ -141,6 +147,7 @@ export class Limiter {
    */
   resolve(request: LimitCommand): LimitCommand | undefined {
     const { operation } = request;
+    if (operation.limits.some(hasPort)) return undefined;
     for (const limit of operation.limits)
       if (this.#cached(limit) === undefined || this.#expectsRefusal(limit, operation)) return undefined;
     if (this.#withNetworks(operation.limits) !== operation.limits) return undefined;
@@ -209,7 +216,10 @@ export class Limiter {
     for (const [at, limit] of given.entries()) {
       if (!("policy" in limit)) continue;
       const policy = this.#policies.get(limit.policy);
-      const counted = policy === undefined ? limit : withNetwork(policy.settings, limit);
+      if (policy?.settings.subjects === undefined) continue;
+      const address = findBareAddress(limit.subject);
+      const bare = address === undefined ? limit : { ...limit, subject: address, address };
+      const counted = withNetwork(policy.settings, bare);
       if (counted === limit) continue;
       limits ??= [...given];
       limits[at] = counted;
@@ -277,6 +287,18 @@ export class Limiter {
     return cached;
   }
 
+  /** Reloads the policies, unless the cache and this node's state agree on which of them count IP addresses. */
+  *#verifyPolicies(limits: readonly Limit[]): Steps<NodeRefusal | undefined> {
+    const names = [...new Set(limits.flatMap((limit) => ("policy" in limit ? limit.policy : [])))];
+    const read = yield* readStep({ kind: "rules", subjects: names.map((policy) => ({ policy })) }, "stale");
+    const isCurrent = ({ policy }: SubjectRules): boolean => {
+      const cached = policy && this.#policies.get(policy.name);
+      return cached !== undefined && cached.settings.subjects === policy?.settings.subjects;
+    };
+    if ("answer" in read && read.answer.rules.every(isCurrent)) return undefined;
+    return yield* this.#load(limits, "linearizable");
+  }
+
   *#load(limits: readonly Limit[], consistency: Consistency): Steps<NodeRefusal | undefined> {
     const named = limits.filter((limit) => "policy" in limit);
     const subjects = named.map(({ policy, subject }) => ({ policy, subject }));
@@ -301,6 +323,10 @@ export class Limiter {
     }
     return undefined;
   }
+}
+
+function hasPort(limit: Limit): boolean {
+  return "policy" in limit && findBareAddress(limit.subject) !== undefined;
 }
 
 function withLimits(request: LimitCommand, limits: readonly Limit[]): LimitCommand {

@@ -1,6 +1,7 @@
 /** Turns the subject of a policy, which is any text, into one segment of a key. Different subjects get different segments. */
 
 import { createHash } from "node:crypto";
+import { withoutPort } from "../../../base/index.ts";
 import { SUBJECT_BYTES_MAX, utf8Bytes } from "../../../state-machine/index.ts";
 
 /** With the flag `u`, `\p{Cs}` matches only a surrogate that lacks its other half. */
@@ -32,6 +33,14 @@ export function unescapeSubject(segment: string): string {
   return segment.replace(ESCAPE, (_, long?: string, short?: string) =>
     String.fromCharCode(Number.parseInt(long ?? short ?? "", 16)),
   );
+}
+
+/** Returns the segment of the address alone, or undefined unless the subject is an IP address with a port. */
+export function findBareAddress(segment: string): string | undefined {
+  if (!segment.includes("%3A") || !/^(?:\d+\.|\[)/.test(segment)) return undefined;
+  const subject = unescapeSubject(segment);
+  const address = withoutPort(subject);
+  return address === subject ? undefined : escapeSubject(address);
 }
 
 /** The subject of a segment, or the beginning that a shortened segment still contains. */
