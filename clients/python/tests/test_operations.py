@@ -203,6 +203,11 @@ def test_refuses_wrong_settings(options: Any) -> None:
         Client(**options)
 
 
+def test_trims_a_token_that_was_read_from_a_file(node: Node, name: str) -> None:
+    with Client(node.url, token=node.token + "\n", timeout=60) as client:
+        assert client.increment(name)["value"] == 1
+
+
 @pytest.mark.parametrize(
     "call",
     [

@@ -39,7 +39,9 @@ export function withToken(transport: Transport, token: ClientOptions["token"]): 
 }
 
 function checkToken(token: string): string {
-  if (BEARER_TOKEN.test(token)) return token;
+  // A token that was read from a file ends in a newline, and in JavaScript may be a Buffer.
+  const text = String(token).trim();
+  if (BEARER_TOKEN.test(text)) return text;
   throw new RangeError("token must be a bearer token: letters, digits and - . _ ~ + / =");
 }
 
