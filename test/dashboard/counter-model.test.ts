@@ -69,6 +69,14 @@ describe("the form that changes a counter", () => {
     expect(parseChange(kind, text, { before, guard: "revision", nowMs })).toMatch(message);
   });
 
+  it("accepts an expiry without seconds", () => {
+    const expires = "2030-12-31T23:30+01:00";
+    expect(parseChange("expire", expires, { before, guard: "revision", nowMs })).toEqual({
+      kind: "expire",
+      expires,
+    });
+  });
+
   it("parses a 64-bit value with thousands separators exactly", () => {
     const change = parseChange("set", "-9,223,372,036,854,775,807", { before, guard: "revision", nowMs });
     expect(change).toEqual({ kind: "set", value: 1n - 2n ** 63n });

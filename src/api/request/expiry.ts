@@ -24,8 +24,8 @@ export function parseExpiry(text: string): Expiry | undefined {
 
 /** A timestamp with more characters than this is rejected without being parsed. */
 const TIMESTAMP_CHARACTERS_MAX = 100;
-/** A date and a time as in RFC 3339, section 5.6, and the text that follows them. */
-const TIMESTAMP = /^((\d{4})-(\d\d)-(\d\d))[T ](\d\d:\d\d:\d\d(?:\.\d{1,9})?)(.*)$/;
+/** A date and a time as in RFC 3339, section 5.6, and the text that follows them. Java omits seconds that are 0. */
+const TIMESTAMP = /^((\d{4})-(\d\d)-(\d\d))[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?)(.*)$/;
 /** PostgreSQL omits minutes that are 0, and `%z` omits the colon. Python and PostgreSQL print an offset's seconds, if any. */
 const OFFSET = /^(?:Z|([+-])([01]\d|2[0-3])(?::?([0-5]\d)(?::([0-5]\d))?)?)$/;
 /** Go's `Time.String` adds the zone's name, and the reading of the monotonic clock. */

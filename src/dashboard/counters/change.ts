@@ -23,7 +23,7 @@ export interface Before extends Counter {
  */
 export type Guard = "revision" | "value" | "none";
 
-const TIMESTAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/;
+const TIMESTAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/;
 
 /** Returns the change, or a message that says what is wrong with the text. */
 export function parseChange(

@@ -109,3 +109,29 @@ it("refuses a timestamp without a UTC offset, and asks for the offset", async ()
     message("local time", at),
   );
 });
+
+it("accepts Java's timestamps without seconds in lists and queries, and stores an anchor with seconds", async () => {
+  const [at, utc] = ["2031-12-31T23:30+01:00", "2031-12-31T22:30:00.000Z"];
+  const events = [{ policy: "tokens", subject: "a", event: "e", at }];
+  expect(await (await api.send("POST", "/v1/usage", { events })).json()).toMatchObject({
+    results: [{ status: "counted", at: utc }],
+  });
+  for (const query of ["usage?policy=tokens&at", "counters/tokens:a?per=month&at"])
+    expect((await api.send("GET", `/v1/${query}=${encodeURIComponent(at)}`)).status).toBe(200);
+  const policy = await api.send("PUT", "/v1/policies/other", { max: 1, per: "month", anchor: at });
+  expect(await policy.json()).toMatchObject({ anchor: utc });
+});
+
+it.each(["at", "anchor", "expires", "hold"])(
+  "replays a retry that omits the seconds of %s",
+  async (field) => {
+    const send = (time: string) =>
+      post(api.bench, INCREMENT, {
+        body: JSON.stringify({ per: "month", event: "e", at: "2031-12-01T00:00:00Z", [field]: time }),
+        headers: { "Idempotency-Key": "k" },
+      });
+    await send("2031-12-31T23:30:00+01:00");
+    const retry = await send("2031-12-31T23:30+01:00");
+    expect([retry.status, retry.headers.get("idempotency-replayed")]).toEqual([200, "true"]);
+  },
+);

@@ -52,6 +52,8 @@ describe("parseTimestamp", () => {
 
   it.each([
     ["2024-02-29T00:00:00Z", 1_709_164_800_000],
+    ["2024-02-29T00:00Z", 1_709_164_800_000],
+    ["2024-02-29T01:30+01:30", 1_709_164_800_000],
     ["1970-01-01 00:00:00-00:44:30", 2_670_000],
     ["2024-02-29 00:00:00z", 1_709_164_800_000],
   ])("parses %s to the matching Unix time in ms", (text, ms) => {
@@ -64,6 +66,10 @@ describe("parseTimestamp", () => {
     ["month 13", "2024-13-01T00:00:00Z"],
     ["a time after 24:00", "2024-01-01T24:00:01Z"],
     ["a time without a UTC offset", "2024-01-01T00:00:00"],
+    ["a time without seconds or an offset", "2024-01-01T00:00"],
+    ["a time without minutes", "2024-01-01T00Z"],
+    ["a fraction of a minute", "2024-01-01T00:00.5Z"],
+    ["one-digit seconds", "2024-01-01T00:00:5Z"],
     ["a date without a time", "2024-01-01"],
     ["a time before 1970", "1969-12-31T23:59:59Z"],
     ["a zone name without an offset", "2024-01-01 00:00:00 CET"],
