@@ -5,7 +5,7 @@ import { InvalidWebhook, type RaftallyClient, verifyWebhook } from "../../src/cl
 
 /** Your model, your mailer and your payment provider. The last two must ignore a repeated `id`. */
 export interface Services {
-  complete(prompt: string): Promise<{ text: string; tokens: number; model: string }>;
+  complete(prompt: string): Promise<{ text: string; tokens?: number; model: string }>;
   sendEmail(id: string, customer: string, text: string): Promise<void>;
   sendInvoice(id: string, customer: string, cents: bigint): Promise<void>;
 }
@@ -29,10 +29,12 @@ export async function createApp(
 
   const app = new Hono();
   app.post("/complete/:customer", async (c) => {
-    const call = await client.reserve([{ policy: "tokens", subject: c.req.param("customer"), cost: 4_000 }]);
+    const cost = 4_000;
+    const call = await client.reserve([{ policy: "tokens", subject: c.req.param("customer"), cost }]);
     if (!call.allowed) return c.text("Your tokens are used up.", 429);
     const answer = await services.complete(await c.req.text()).catch(() => undefined);
-    await call.settle({ tokens: answer?.tokens ?? 0 }, { label: answer?.model });
+    // A failed call is free, and an answer without usage costs the estimate.
+    await call.settle({ tokens: answer ? (answer.tokens ?? cost) : 0 }, { label: answer?.model });
     return answer ? c.text(answer.text) : c.text("The model has failed.", 502);
   });
   app.post("/raftally", async (c) => {

@@ -8,6 +8,7 @@ import { anyObject, int64, list, object } from "../encoding/readers.ts";
 import * as wire from "../encoding/wire.ts";
 import { decoder, type Requests } from "../limiter/policies.ts";
 import type { CallOptions } from "../types.ts";
+import { warnOfMissingAmount } from "./missing-amount.ts";
 import type { UsageEvent, UsageListQuery, UsagePage, UsageQuery, UsageResult, UsageRow } from "./types.ts";
 
 const decodeResult = decoder(wire.UsageResult);
@@ -48,8 +49,16 @@ export class Usage {
     const isList = Array.isArray(given);
     const body = printExact(isList ? { events: given.map(eventBody) } : eventBody(given as UsageEvent));
     const request = { method: "POST", path: "/v1/usage", headers: {}, body, shareable: "always" } as const;
-    if (!isList) return this.#requests.write(request, options, decodeResult);
-    return (await this.#requests.write(request, options, decodeResults)).results;
+    // The caller may reuse its events while the request is in flight.
+    const missing = (isList ? given : [given]).map(
+      (event: UsageEvent) => event.by === undefined && "by" in event && event.policy,
+    );
+    const results = isList
+      ? (await this.#requests.write(request, options, decodeResults)).results
+      : [await this.#requests.write(request, options, decodeResult)];
+    for (const [position, policy] of missing.entries())
+      if (policy) warnOfMissingAmount("record()", policy, 1, results[position]);
+    return isList ? results : (results[0] as UsageResult);
   }
 
   /**

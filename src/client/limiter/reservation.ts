@@ -1,5 +1,6 @@
 /** `reserve()`: one limit check with a hold, and the requests that renew and settle it. */
 
+import { warnOfMissingAmount } from "../billing/missing-amount.ts";
 import type { Usage } from "../billing/usage.ts";
 import { randomId } from "../connection/random-id.ts";
 import { OPTIONS, RESERVED_LIMIT } from "../encoding/arguments.ts";
@@ -108,5 +109,8 @@ async function settle(
     ...(kind === "period" && { label, ifClosed }),
   }));
   const results = await client.usage.record(events, options);
+  for (const [position, { policy, by }] of events.entries())
+    if (amounts.has(policy) && amounts.get(policy) !== by)
+      warnOfMissingAmount("settle()", policy, by, results[position]);
   return results.map((result, position) => ({ ...owners[position], ...result }) as Settlement);
 }

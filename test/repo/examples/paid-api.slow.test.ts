@@ -22,7 +22,11 @@ it("the paid API example refuses a customer over quota with 429, and sends a war
     client,
     (await client.webhooks.add(`${url}/raftally`)).secret,
     {
-      complete: async (prompt) => ({ text: "ok", tokens: Number(BigInt(prompt)), model: "large" }),
+      complete: async (prompt) => ({
+        text: "ok",
+        ...(prompt !== "no usage" && { tokens: Number(BigInt(prompt)) }),
+        model: "large",
+      }),
       sendEmail: async (id, customer, text) => void sent.set(id, [customer, text]),
       sendInvoice: async (id, customer, cents) => void sent.set(id, [customer, cents]),
     },
@@ -42,4 +46,7 @@ it("the paid API example refuses a customer over quota with 429, and sends a war
     ["acme", "3000 tokens are left."],
     ["acme", 1_900n],
   ]);
+
+  expect([await ask("no usage"), await ask("fail"), await ask("0")]).toEqual([200, 502, 200]);
+  expect(await client.policies.subject("tokens", "acme")).toMatchObject({ used: 4_000n });
 });
