@@ -118,6 +118,7 @@ import type {
   ExpireOperation,
   ExpireOptions,
   GetOptions,
+  HoldChanged,
   Incremented,
   ListOptions,
   Membership,
@@ -312,7 +313,7 @@ export class RaftallyClient {
    * @throws {Refused} HOLD_NOT_FOUND if the hold has expired, and others | {Unavailable} | {OutcomeUnknown}, or the
    * signal's reason.
    */
-  async confirm(key: string, id: HoldId, options: ConfirmOptions = {}): Promise<Incremented> {
+  async confirm(key: string, id: HoldId, options: ConfirmOptions = {}): Promise<HoldChanged> {
     OPTIONS.confirm.check(options);
     return this.#write(holdRequest(key, "confirm", id, options), options, decodeIncremented);
   }
@@ -323,7 +324,7 @@ export class RaftallyClient {
    * @throws {Refused} HOLD_NOT_FOUND if the hold was confirmed, and others | {Unavailable} | {OutcomeUnknown}, or the
    * signal's reason.
    */
-  async release(key: string, id: HoldId, options: ReleaseOptions = {}): Promise<Incremented> {
+  async release(key: string, id: HoldId, options: ReleaseOptions = {}): Promise<HoldChanged> {
     OPTIONS.release.check(options);
     return this.#write(holdRequest(key, "release", id, options), options, decodeIncremented);
   }
@@ -332,7 +333,7 @@ export class RaftallyClient {
    * Changes the amount of a hold atomically. The counter changes by the difference, within `min` and `max`.
    * @throws {Refused} LIMIT_REACHED, HOLD_NOT_FOUND and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
-  async resize(key: string, id: HoldId, change: Resize, options: WriteOptions = {}): Promise<Incremented> {
+  async resize(key: string, id: HoldId, change: Resize, options: WriteOptions = {}): Promise<HoldChanged> {
     RESIZE_CHANGE.check(change);
     OPTIONS.write.check(options);
     return this.#write(holdRequest(key, "resize", id, change), options, decodeIncremented);

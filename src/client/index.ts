@@ -133,6 +133,7 @@ export type {
   Warning,
 } from "./limiter/policy-types.ts";
 export type {
+  Renewal,
   Reservation,
   ReservedLimit,
   ReserveOptions,
@@ -179,6 +180,7 @@ export type {
   FaultTolerance,
   GetOptions,
   GroupSum,
+  HoldChanged,
   Incremented,
   ListOptions,
   LogPosition,

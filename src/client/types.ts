@@ -144,10 +144,24 @@ export interface Incremented extends Changed, LogPosition {
   readonly replayed: boolean;
 }
 
+/** The result of a confirm, release or resize. */
+export interface HoldChanged extends Incremented {
+  /** @deprecated Never returned. Use the amount that you held or confirmed, or `hold.by` after a resize. */
+  readonly by?: bigint;
+  /** @deprecated Never returned. Use the `at` of the increment that made the hold. */
+  readonly at?: string;
+  /** @deprecated Never returned. A confirmed event is recorded, and a resized event is still held. */
+  readonly state?: "held" | "recorded";
+  /** @deprecated Never returned. Use `changed`, which is false for a repeat. */
+  readonly duplicate?: boolean;
+}
+
 /** A range of numbers reserved for the caller, from `from` to `to` inclusive. */
 export interface Allocation extends Counter, Omit<wire.Allocated, "count"> {
   /** The size of the range: to - from + 1. */
   readonly count: bigint;
+  /** @deprecated Never returned. Read the expiry with `get()`. */
+  readonly expiresAt?: string;
   readonly replayed: boolean;
 }
 

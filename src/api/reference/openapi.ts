@@ -83,7 +83,7 @@ an override or a subject removes the setting, and \`ifRevision\` must not be nul
 **Times.** A duration looks like \`90s\` or \`1h30m\`, and is at most 100 years. A timestamp looks like
 \`2030-01-31T00:00:00Z\`, and needs \`Z\` or a UTC offset. The default formats of Python (\`2030-01-31 01:00:00+01:00\`), Go
 (\`2030-01-31 01:00:00 +0100 CET\`) and PostgreSQL (\`2030-01-31 01:00:00+01\`) work too. Digits beyond milliseconds
-are dropped. A Unix time is refused, because its unit is ambiguous.
+are dropped, and the seconds are optional, as in Java's \`2030-01-31T01:00+01:00\`. A Unix time is refused, because its unit is ambiguous.
 
 **Keys.** A key is 1 to 512 bytes of UTF-8 without control characters. In a path, percent-encode the key as one
 segment, with a slash as \`%2F\`. In a query string, \`+\` means a space, so write a plus sign as \`%2B\`. Keys are

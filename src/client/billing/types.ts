@@ -14,7 +14,7 @@ export interface UsageEvent {
   readonly event: string;
   /** At most 64 bytes, such as a model's name. The default is the label of the reservation. */
   readonly label?: string | undefined;
-  /** When the event happened; now by default. To settle a reservation, pass the `at` of its result. */
+  /** When the event happened; now by default. To settle a reservation, pass the `at` of its result, or `limits[i].at` for a list. */
   readonly at?: string | Date | undefined;
   /** With `current`, an event whose period is closed, but has not expired, counts in the running period. */
   readonly ifClosed?: "current" | undefined;

@@ -627,11 +627,11 @@ class PendingSum {
     const result = results[at];
     // This cannot happen, because `batchDecoder` has checked the number of results.
     if (result === undefined) return;
-    const { value, held, revision } = result;
+    const { value, held, revision, expiresAt } = result;
     const { calls } = this;
     const key = this.#period === undefined ? this.key : result.key;
     const combined = { key, value, revision, by: BigInt(this.#total), calls, index, term, replayed };
-    this.#resolve(held === undefined ? combined : { ...combined, held });
+    this.#resolve({ ...combined, ...(held !== undefined && { held }), ...(expiresAt && { expiresAt }) });
   }
 
   fail(error: unknown): void {

@@ -89,11 +89,11 @@ export interface BatchResult {
   /** Only with `"onLimit":"saturate"`, and if a `once` ID makes its hold permanent: the amount that was counted */
   readonly applied?: bigint;
   readonly hold?: HeldAmount;
-  /** Only with `event`: the state of its ID */
+  /** Only with `event`: the state of its ID. Absent for a confirm, release, resize or renewal */
   readonly state?: "held" | "recorded";
-  /** Only with `event`: true if the ID had this state before, so that nothing was counted */
+  /** With `state`: true if the ID had this state before, so that nothing was counted */
   readonly duplicate?: boolean;
-  /** Only with `event`: the amount that is held or recorded. Absent if `once` has recorded the ID */
+  /** With `state`: the amount that is held or recorded. Absent if `once` has recorded the ID */
   readonly by?: bigint;
   /** With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period */
   readonly at?: string;
@@ -625,11 +625,11 @@ export interface LimitVerdict {
   readonly key?: string;
   /** 0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or absent if it never fits */
   readonly retryAfterMs?: number;
-  /** Only with `event`: the state of its ID */
+  /** Only with `event`: the state of its ID. Absent for a confirm, release, resize or renewal */
   readonly state?: "held" | "recorded";
-  /** Only with `event`: true if the ID had this state before, so that nothing was counted */
+  /** With `state`: true if the ID had this state before, so that nothing was counted */
   readonly duplicate?: boolean;
-  /** Only with `event`: the amount that is held or recorded. Absent if `once` has recorded the ID */
+  /** With `state`: the amount that is held or recorded. Absent if `once` has recorded the ID */
   readonly by?: bigint;
   /** With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period */
   readonly at?: string;
@@ -689,11 +689,11 @@ export interface LimitResult {
   readonly key?: string;
   /** 0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or absent if it never fits */
   readonly retryAfterMs?: number;
-  /** Only with `event`: the state of its ID */
+  /** Only with `event`: the state of its ID. Absent for a confirm, release, resize or renewal */
   readonly state?: "held" | "recorded";
-  /** Only with `event`: true if the ID had this state before, so that nothing was counted */
+  /** With `state`: true if the ID had this state before, so that nothing was counted */
   readonly duplicate?: boolean;
-  /** Only with `event`: the amount that is held or recorded. Absent if `once` has recorded the ID */
+  /** With `state`: the amount that is held or recorded. Absent if `once` has recorded the ID */
   readonly by?: bigint;
   /** With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period */
   readonly at?: string;
@@ -702,7 +702,7 @@ export interface LimitResult {
   readonly released?: boolean;
   /** Only with `limits`: the index of the limit that the other fields describe. That is the limit with the longest wait if the call is refused, and otherwise the enforced limit with the least left */
   readonly position?: number;
-  /** Only with `limits`: the result of each. Here, `allowed` says whether that limit had room */
+  /** Only with `limits`: the result of each. Here, `allowed` says whether that limit had room. Read `by`, `at` and `state` from `limits[i]`, because the top-level fields can be another limit's */
   readonly limits?: readonly LimitVerdict[];
 }
 export const LimitResult: Readers<LimitResult> = {

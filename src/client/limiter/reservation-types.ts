@@ -3,7 +3,7 @@
 import type { UsageEvent, UsageResult } from "../billing/types.ts";
 import type { Int64 } from "../encoding/checks.ts";
 import type { CallOptions, WriteOptions } from "../types.ts";
-import type { LimitOptions, LimitResult, PolicyLimit } from "./limit.ts";
+import type { LimitOptions, LimitResult, LimitVerdict, PolicyLimit } from "./limit.ts";
 
 export type ReservedLimit = Pick<PolicyLimit, "policy" | "subject" | "cost">;
 
@@ -18,13 +18,35 @@ export interface SettleOptions extends CallOptions, Pick<UsageEvent, "label" | "
 
 export interface Settlement extends UsageResult, Pick<UsageEvent, "policy" | "subject"> {}
 
+interface RenewedLimit extends LimitVerdict {
+  /** @deprecated Never returned. Use the reservation's `limits[i].by`. */
+  readonly by?: bigint;
+  /** @deprecated Never returned. Use the reservation's `limits[i].at`. */
+  readonly at?: string;
+  /** @deprecated Never returned. Use the reservation's `limits[i].state`. */
+  readonly state?: "held" | "recorded";
+  /** @deprecated Never returned. Use the reservation's `limits[i].duplicate`. */
+  readonly duplicate?: boolean;
+}
+
+export interface Renewal extends RenewedLimit, Omit<LimitResult, keyof LimitVerdict> {
+  /** The result of each limit that has a hold or a slot. */
+  readonly limits?: readonly RenewedLimit[];
+}
+
 export interface Reservation extends LimitResult {
   readonly event: string;
+  /** With several policies, this can belong to any of them. Use `limits[i].by`. */
+  readonly by?: bigint;
+  /** With several policies, this can belong to any of them. Use `limits[i].at`. */
+  readonly at?: string;
+  /** With several policies, this can belong to any of them. Use `limits[i].state`. */
+  readonly state?: "held" | "recorded";
   /**
    * Extends the holds and slots. The default is the `hold` of the reservation.
    * @throws {Refused} HOLD_NOT_FOUND and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
-  renew(hold?: string | Date, options?: CallOptions): Promise<LimitResult>;
+  renew(hold?: string | Date, options?: CallOptions): Promise<Renewal>;
   /**
    * Records the amounts and frees the slots, in one request that is safe to repeat. Returns a result for each limit that
    * needed a change, and so none if the reservation was refused.

@@ -114,7 +114,9 @@ export const LIMIT_SCHEMAS = {
       .optional(),
     limits: z
       .array(verdict)
-      .describe("Only with `limits`: the result of each. Here, `allowed` says whether that limit had room")
+      .describe(
+        "Only with `limits`: the result of each. Here, `allowed` says whether that limit had room. Read `by`, `at` and `state` from `limits[i]`, because the top-level fields can be another limit's",
+      )
       .optional(),
   }),
   Policy: policy,

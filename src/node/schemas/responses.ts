@@ -40,7 +40,7 @@ const hold = z
     expiresAt: z.iso.datetime().meta({ description: "When the hold expires" }),
   })
   .describe(
-    "Only for an increment with `hold` and for a resize: the current hold of the `once` ID. Absent if the ID " +
+    "Only for an increment with `hold` and for a resize: the current hold of the `once` or `event` ID. Absent if the ID " +
       "has no hold",
   )
   .optional();

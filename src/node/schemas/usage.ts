@@ -5,13 +5,16 @@ import { bigInteger, int64, whole } from "./fields.ts";
 
 /** The fields of a response to a request with `event`. */
 export const eventFields = {
-  state: z.enum(["held", "recorded"]).describe("Only with `event`: the state of its ID").optional(),
+  state: z
+    .enum(["held", "recorded"])
+    .describe("Only with `event`: the state of its ID. Absent for a confirm, release, resize or renewal")
+    .optional(),
   duplicate: z
     .boolean()
-    .describe("Only with `event`: true if the ID had this state before, so that nothing was counted")
+    .describe("With `state`: true if the ID had this state before, so that nothing was counted")
     .optional(),
   by: int64
-    .describe("Only with `event`: the amount that is held or recorded. Absent if `once` has recorded the ID")
+    .describe("With `state`: the amount that is held or recorded. Absent if `once` has recorded the ID")
     .optional(),
   at: z.iso
     .datetime()

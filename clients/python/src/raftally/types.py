@@ -70,13 +70,13 @@ class Incremented(TypedDict):
     applied: NotRequired[int]
     """Only with `\"onLimit\":\"saturate\"`, and if a `once` ID makes its hold permanent: the amount that was counted"""
     hold: NotRequired[IncrementedHold]
-    """Only for an increment with `hold` and for a resize: the current hold of the `once` ID. Absent if the ID has no hold"""
+    """Only for an increment with `hold` and for a resize: the current hold of the `once` or `event` ID. Absent if the ID has no hold"""
     state: NotRequired[Literal["held", "recorded"]]
-    """Only with `event`: the state of its ID"""
+    """Only with `event`: the state of its ID. Absent for a confirm, release, resize or renewal"""
     duplicate: NotRequired[bool]
-    """Only with `event`: true if the ID had this state before, so that nothing was counted"""
+    """With `state`: true if the ID had this state before, so that nothing was counted"""
     by: NotRequired[int]
-    """Only with `event`: the amount that is held or recorded. Absent if `once` has recorded the ID"""
+    """With `state`: the amount that is held or recorded. Absent if `once` has recorded the ID"""
     at: NotRequired[str]
     """With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period"""
     index: int
@@ -430,13 +430,13 @@ class BatchDoneResults(TypedDict):
     applied: NotRequired[int]
     """Only with `\"onLimit\":\"saturate\"`, and if a `once` ID makes its hold permanent: the amount that was counted"""
     hold: NotRequired[BatchDoneResultsHold]
-    """Only for an increment with `hold` and for a resize: the current hold of the `once` ID. Absent if the ID has no hold"""
+    """Only for an increment with `hold` and for a resize: the current hold of the `once` or `event` ID. Absent if the ID has no hold"""
     state: NotRequired[Literal["held", "recorded"]]
-    """Only with `event`: the state of its ID"""
+    """Only with `event`: the state of its ID. Absent for a confirm, release, resize or renewal"""
     duplicate: NotRequired[bool]
-    """Only with `event`: true if the ID had this state before, so that nothing was counted"""
+    """With `state`: true if the ID had this state before, so that nothing was counted"""
     by: NotRequired[int]
-    """Only with `event`: the amount that is held or recorded. Absent if `once` has recorded the ID"""
+    """With `state`: the amount that is held or recorded. Absent if `once` has recorded the ID"""
     at: NotRequired[str]
     """With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period"""
 
@@ -844,11 +844,11 @@ class LimitVerdict(TypedDict):
     retryAfterMs: int | None
     """0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or null if it never fits"""
     state: NotRequired[Literal["held", "recorded"]]
-    """Only with `event`: the state of its ID"""
+    """Only with `event`: the state of its ID. Absent for a confirm, release, resize or renewal"""
     duplicate: NotRequired[bool]
-    """Only with `event`: true if the ID had this state before, so that nothing was counted"""
+    """With `state`: true if the ID had this state before, so that nothing was counted"""
     by: NotRequired[int]
-    """Only with `event`: the amount that is held or recorded. Absent if `once` has recorded the ID"""
+    """With `state`: the amount that is held or recorded. Absent if `once` has recorded the ID"""
     at: NotRequired[str]
     """With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period"""
     slot: NotRequired[LimitVerdictSlot]
@@ -887,11 +887,11 @@ class LimitResult(TypedDict):
     retryAfterMs: int | None
     """0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or null if it never fits"""
     state: NotRequired[Literal["held", "recorded"]]
-    """Only with `event`: the state of its ID"""
+    """Only with `event`: the state of its ID. Absent for a confirm, release, resize or renewal"""
     duplicate: NotRequired[bool]
-    """Only with `event`: true if the ID had this state before, so that nothing was counted"""
+    """With `state`: true if the ID had this state before, so that nothing was counted"""
     by: NotRequired[int]
-    """Only with `event`: the amount that is held or recorded. Absent if `once` has recorded the ID"""
+    """With `state`: the amount that is held or recorded. Absent if `once` has recorded the ID"""
     at: NotRequired[str]
     """With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period"""
     slot: NotRequired[LimitResultSlot]
@@ -901,7 +901,7 @@ class LimitResult(TypedDict):
     position: NotRequired[int]
     """Only with `limits`: the index of the limit that the other fields describe. That is the limit with the longest wait if the call is refused, and otherwise the enforced limit with the least left"""
     limits: NotRequired[list[LimitVerdict]]
-    """Only with `limits`: the result of each. Here, `allowed` says whether that limit had room"""
+    """Only with `limits`: the result of each. Here, `allowed` says whether that limit had room. Read `by`, `at` and `state` from `limits[i]`, because the top-level fields can be another limit's"""
 
 
 class PutPolicyOptions(WriteOptions):

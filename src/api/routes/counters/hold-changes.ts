@@ -163,7 +163,7 @@ export const resizeHold = writeRoute({
     "old amount. If the adjustment would take the counter below `min` or above `max`, the request fails " +
     "with `LIMIT_REACHED` and the hold is unchanged. The hold keeps its expiry unless you send a new " +
     "expiry in `hold`. If the hold has expired or was confirmed, the request fails with `HOLD_NOT_FOUND`.\n\n" +
-    AS_CONFIRM,
+    `${AS_CONFIRM}\n\nThe response has the new amount in \`hold.by\`. It never has \`by\`, \`at\`, \`state\` or \`duplicate\`.`,
   help: false,
   param: KEY,
   headers: IDEMPOTENT,
