@@ -107,7 +107,7 @@ const FIELDS = {
   subjects: {
     kind: "choice",
     choices: ["ip"],
-    help: "With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. A port after an address is ignored. Other text stays as it is. It cannot be changed later",
+    help: "With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. Checks and usage events ignore a port after an address. Other text stays as it is. It cannot be changed later",
   },
   enforce: {
     kind: "boolean",

@@ -932,7 +932,7 @@ class PutPolicyOptions(WriteOptions):
     block_for: NotRequired[Time | None]
     """With `window`: once a subject exceeds the limit, it is refused for this long. Further refusals do not extend the block, and a reset lifts it"""
     subjects: NotRequired[Literal["ip"] | None]
-    """With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. A port after an address is ignored. Other text stays as it is. It cannot be changed later"""
+    """With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. Checks and usage events ignore a port after an address. Other text stays as it is. It cannot be changed later"""
     enforce: NotRequired[bool | None]
     """If false, every call is allowed and counted, and a call over the limit is reported as `exceeded`"""
     adopt: NotRequired[bool | None]
@@ -992,7 +992,7 @@ class PatchPolicyOptions(WriteOptions):
     block_for: NotRequired[Time | None]
     """With `window`: once a subject exceeds the limit, it is refused for this long. Further refusals do not extend the block, and a reset lifts it"""
     subjects: NotRequired[Literal["ip"] | None]
-    """With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. A port after an address is ignored. Other text stays as it is. It cannot be changed later"""
+    """With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. Checks and usage events ignore a port after an address. Other text stays as it is. It cannot be changed later"""
     enforce: NotRequired[bool | None]
     """If false, every call is allowed and counted, and a call over the limit is reported as `exceeded`"""
 
