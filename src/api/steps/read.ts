@@ -2,6 +2,7 @@ import { assert, type ErrorCode, KEY_BYTES_MAX } from "../../base/index.ts";
 import { fairnessKey, type Need, needsOfQuery } from "../../node/access/index.ts";
 import {
   type Consistency,
+  hasKind,
   isAccessChanged,
   type NodeService,
   type ReadResult,
@@ -150,13 +151,6 @@ function toStateRead<Kind extends StateQuery["kind"]>(
   }
   assert(hasKind<Kind>(answer, kind), "read: the result has the kind of its query");
   return { answer, index, term, age: consistency === "stale" ? (ageMs ?? "unknown") : undefined };
-}
-
-function hasKind<Kind extends QueryAnswer["kind"]>(
-  answer: QueryAnswer,
-  kind: Kind,
-): answer is Extract<QueryAnswer, { readonly kind: Kind }> {
-  return answer.kind === kind;
 }
 
 /** Returns the `ageMs` of the response body, which is left out if the age is unknown. */

@@ -19,6 +19,7 @@ export { type UsageRow, type UsageSelection, usagePage } from "./limiter/usage-r
 export { readList } from "./list-reads.ts";
 export { afterCallback } from "./microtask.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
+export { hasKind } from "./read-steps.ts";
 export {
   type GroupResult,
   type JobResult,

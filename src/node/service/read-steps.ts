@@ -33,8 +33,8 @@ export function* readStep<Kind extends Query["kind"]>(
   return { answer, index, term };
 }
 
-function hasKind<Kind>(
-  answer: { readonly kind: unknown },
+export function hasKind<Kind extends QueryAnswer["kind"]>(
+  answer: QueryAnswer,
   kind: Kind,
 ): answer is Extract<QueryAnswer, { kind: Kind }> {
   return answer.kind === kind;
