@@ -71,6 +71,7 @@ export { isWideNetwork, networkOf, withoutPort } from "./networks.ts";
 export { NODE_FLAGS } from "./node-flags.ts";
 export { formatNotice } from "./notice-text.ts";
 export { isObject } from "./objects.ts";
+export { PERMISSIONS } from "./permissions.ts";
 export {
   type FieldName,
   type FieldScope,

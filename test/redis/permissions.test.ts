@@ -3,7 +3,8 @@
 import { connect } from "node:net";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
-import { Authenticator, hashOfToken, PERMISSIONS, type Permission } from "../../src/node/access/index.ts";
+import { PERMISSIONS } from "../../src/base/index.ts";
+import { Authenticator, hashOfToken, type Permission } from "../../src/node/access/index.ts";
 import { COMMANDS } from "../../src/redis/commands.ts";
 import type { RedisServer } from "../../src/redis/index.ts";
 import { MemoryService } from "../api/kits/memory-service.ts";

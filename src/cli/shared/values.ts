@@ -9,6 +9,7 @@ import {
   INT64_MIN,
   isRateLimit,
   NODE_ID,
+  PERMISSIONS,
   RATE_REQUESTS_MAX,
   type RateLimit,
   suggest,
@@ -129,17 +130,6 @@ export interface Grant {
   readonly right: Right;
   readonly prefix: string | undefined;
 }
-
-const PERMISSIONS: readonly Right[] = [
-  "read",
-  "increment",
-  "limit",
-  "count",
-  "write",
-  "customers",
-  "policies",
-  "operate",
-];
 
 /**
  * Parses a list of permissions such as `read,count=stock:`. Spaces do not separate items, because a key prefix that was

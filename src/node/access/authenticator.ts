@@ -6,11 +6,17 @@
  * Revocations rely on `Caller.accessVersion` and on `confirm`.
  */
 
-import { assert, DEFAULT_TENANTS_VERSION, FIRST_VERSION, type RateLimit } from "../../base/index.ts";
+import {
+  assert,
+  DEFAULT_TENANTS_VERSION,
+  FIRST_VERSION,
+  PERMISSIONS,
+  type RateLimit,
+} from "../../base/index.ts";
 import { INCREMENT_TENANT, LIMIT_TENANT } from "../../state-machine/index.ts";
 import type { AccessVersion, NodeRefusal, NodeService } from "../service/index.ts";
 import { IdempotencyKeyCounts } from "./idempotency-key-counts.ts";
-import { COUNT_ANY_KEY, EVERYTHING, PERMISSIONS, type Permissions, unmet } from "./permissions.ts";
+import { COUNT_ANY_KEY, EVERYTHING, type Permissions, unmet } from "./permissions.ts";
 import { type RefusalCounts, Refusals } from "./refusals.ts";
 import { type AccessList, accessOf, hashOfToken, MEMBER_NAME, memberToken, OPERATOR_NAME } from "./tokens.ts";
 

@@ -23,7 +23,6 @@ export {
   needsOfListed,
   needsOfOperation,
   needsOfQuery,
-  PERMISSIONS,
   type Permission,
   type Permissions,
   refusalText,

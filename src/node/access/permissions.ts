@@ -1,6 +1,6 @@
 /** Defines the permissions, and which of them each command and query needs. */
 
-import { compileGlob, INCREMENT_MAX } from "../../base/index.ts";
+import { compileGlob, INCREMENT_MAX, type PERMISSIONS } from "../../base/index.ts";
 import {
   type Change,
   definitionOf,
@@ -16,26 +16,7 @@ import type { NodeService } from "../service/index.ts";
  * and resets. `policies` also allows changing policies and plans.
  * `write` allows every change to counters. `operate` allows membership changes, leadership transfers and backups.
  */
-export type Permission =
-  | "read"
-  | "increment"
-  | "limit"
-  | "count"
-  | "write"
-  | "customers"
-  | "policies"
-  | "operate";
-
-export const PERMISSIONS: readonly Permission[] = [
-  "read",
-  "increment",
-  "limit",
-  "count",
-  "write",
-  "customers",
-  "policies",
-  "operate",
-];
+export type Permission = (typeof PERMISSIONS)[number];
 
 /** The key prefixes that each permission is granted for; "" matches all keys. `operate` applies to the whole cluster. */
 export type Permissions = Readonly<Partial<Record<Permission, readonly string[]>>>;

@@ -1,9 +1,9 @@
 /** API tokens and the permissions of anonymous clients, and their encoding as cluster settings. */
 
 import { createHash, createHmac, randomBytes } from "node:crypto";
-import { isRateLimit, type RateLimit, TOKEN_NAME } from "../../base/index.ts";
+import { isRateLimit, PERMISSIONS, type RateLimit, TOKEN_NAME } from "../../base/index.ts";
 import { ACCESS_SETTING, TOKEN_SETTING } from "../../state-machine/index.ts";
-import { PERMISSIONS, type Permissions } from "./permissions.ts";
+import type { Permissions } from "./permissions.ts";
 
 export interface Token {
   readonly name: string;

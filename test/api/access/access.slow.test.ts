@@ -1,7 +1,8 @@
 import { describe, expect, it, vi } from "vitest";
 import type { RoutePermission } from "../../../src/api/http/call.ts";
 import { createApi } from "../../../src/api/index.ts";
-import { Authenticator, hashOfToken, PERMISSIONS, type Permission } from "../../../src/node/access/index.ts";
+import { PERMISSIONS } from "../../../src/base/index.ts";
+import { Authenticator, hashOfToken, type Permission } from "../../../src/node/access/index.ts";
 import { nodeId } from "../../../src/raft/index.ts";
 import { type Operation, packOperation } from "../../../src/state-machine/index.ts";
 import { bodyOf, expectRefusal, get, INCREMENT, makeBench, message, OPERATOR, post } from "../kits/kit.ts";

@@ -1,7 +1,8 @@
 import { createHash } from "node:crypto";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { type ApiOptions, serveApi } from "../../../src/api/index.ts";
-import { hashOfToken, PERMISSIONS } from "../../../src/node/access/index.ts";
+import { PERMISSIONS } from "../../../src/base/index.ts";
+import { hashOfToken } from "../../../src/node/access/index.ts";
 import { nodeId } from "../../../src/raft/index.ts";
 import { type Bench, expectRefusal, type Headers, makeBench, OPERATOR, RawConnection } from "../kits/kit.ts";
 

@@ -1,0 +1,10 @@
+export const PERMISSIONS = [
+  "read",
+  "increment",
+  "limit",
+  "count",
+  "write",
+  "customers",
+  "policies",
+  "operate",
+] as const;
