@@ -93,7 +93,7 @@ spec:
       containers:
         - name: raftally
           # Build this image from the Dockerfile in this repository, and push it to your registry.
-          image: raftally:1.0.0-rc.1
+          image: raftally:1.0.0
           command:
             - /bin/sh
             - -c
