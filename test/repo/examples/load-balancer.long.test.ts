@@ -552,6 +552,65 @@ describe.each(EXAMPLES.filter(({ program }) => program === "nginx"))(
   },
 );
 
+/** What happens to an attempt. `dead` is a refused connection. */
+type Step = Reaction | "dead";
+
+describe.each(EXAMPLES.filter(({ program }) => program === "nginx"))(
+  "a write that meets a dead node behind $file",
+  (example) => {
+    /** Sends a write whose attempts take these steps, and expects no further attempt, which would succeed. */
+    async function expectEnd(steps: readonly Step[], expected: number): Promise<void> {
+      const [live, dead] = await Promise.all([FakeNode.start(), FakeNode.start()]);
+      cleanups.push(...[live, dead].map((node) => () => node.stop()));
+      const addresses = [...steps, "answer"].map((step) => (step === "dead" ? dead : live).address);
+      // nginx takes its servers in order, unless it follows a redirect. The probe of `balance` takes the first.
+      const servers = addresses.filter((_, at) => steps[at - 1] !== "redirect");
+      const balancer = await balance(example, [live.address, ...servers], withoutMarking);
+      await dead.stop();
+      const reactions = steps
+        .map((step, at) => (step === "redirect" ? (`http://${addresses[at + 1]}` as const) : step))
+        .filter((step) => step !== "dead");
+      const reached = react([live], reactions);
+      const { status } = await ask(balancer, ...WRITES[0], KEYS[0]);
+      expect([status, reached.length], steps.join(" ")).toEqual([expected, reactions.length]);
+    }
+
+    const fast: readonly Step[] = ["dead", "dead", "dead", "dead"];
+    const slow: readonly Step[] = [503, "dead", 503, "dead", "dead", "dead"];
+    /** Four failed rounds, and the steps up to the last attempt that nginx allows. */
+    const longest: (readonly Step[])[] = [fast, slow, [...slow, 503]];
+    if (example.file === "nginx-redirect.conf") {
+      longest.push(
+        [...slow, "redirect"],
+        [...fast, "redirect", 503, "redirect"],
+        [503, "redirect", "dead", "redirect", "dead", "redirect"],
+      );
+    }
+
+    it("succeeds in the fifth round", async (context) => {
+      requires(context, "nginx");
+      for (const steps of longest) await expectEnd([...steps, "answer"], 200);
+    });
+
+    it("ends with 502 after five rounds", async (context) => {
+      requires(context, "nginx");
+      for (const steps of longest) await expectEnd([...steps, "dead"], 502);
+    });
+
+    it("ends with 502 after three rounds that waited for a 503", async (context) => {
+      requires(context, "nginx");
+      await expectEnd([503, "dead", 503, "dead", 503, "dead"], 502);
+    });
+
+    it.for(UNKNOWN)("is not repeated in any round after the reaction %s", async (reaction, context) => {
+      requires(context, "nginx");
+      const shorter = [1, 2, 3, 4, 5].map((length) => slow.slice(0, length));
+      for (const steps of [...shorter, ...longest])
+        await expectEnd([...steps, reaction], reaction === 504 ? 504 : 502);
+    });
+  },
+);
+
 describe.each(EXAMPLES.filter(({ program }) => program === "haproxy"))(
   "the health checks of the example load balancer $file",
   (example) => {
