@@ -57,6 +57,7 @@ spec:
   serviceName: raftally-peers
   # Additional pods join the cluster automatically and become voters once they have caught up. Before you scale down,
   # remove the nodes from the cluster. See "Remove nodes" in docs/operations/kubernetes.md.
+  # Change the number here, because applying this file undoes a `kubectl scale`.
   replicas: 3
   # The first three nodes form the cluster together, so all of them must start at once.
   podManagementPolicy: Parallel

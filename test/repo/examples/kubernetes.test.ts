@@ -298,6 +298,14 @@ describe("the lifecycle of a pod", () => {
 describe("docs/operations/kubernetes.md", () => {
   const text = readFileSync(`${ROOT}/docs/operations/kubernetes.md`, "utf8");
 
+  it("adds and removes nodes through the manifest, and uses kubectl scale only to stop all pods", () => {
+    for (const title of ["Add nodes", "Remove nodes"]) {
+      const section = text.split("\n## ").find((each) => each.startsWith(title));
+      expect(section).toContain("\nkubectl apply -f examples/kubernetes/raftally.yaml\n");
+    }
+    expect(text.match(/--replicas \d+/g)).toEqual(["--replicas 0"]);
+  });
+
   it("shows only kubectl exec commands that the CLI accepts, in pods that the manifests define", () => {
     const lines = [...text.replaceAll(/ \\\n +/g, " ").matchAll(/^kubectl exec (?:-it )?(\S+) -- (.+)$/gm)];
     expect(lines.length).toBeGreaterThan(6);
