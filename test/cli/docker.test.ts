@@ -1,5 +1,6 @@
 /** Checks the Dockerfile and docker-compose.yml against the program's options, without a container engine. */
 
+import { spawnSync } from "node:child_process";
 import { existsSync, globSync, readFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { fileURLToPath } from "node:url";
@@ -141,9 +142,10 @@ describe("docker-compose.yml", () => {
     }
   });
 
-  it("builds the image only for n1, and never pulls it for the other services", () => {
+  it("builds the image only for n1, and never pulls it", () => {
     const { n1, ...others } = compose.services;
     expect(existsSync(`${ROOT}/${n1?.build}/Dockerfile`)).toBe(true);
+    expect(n1?.pull_policy).toBe("never");
     for (const { image, build, pull_policy } of Object.values(others))
       expect([image, build, pull_policy]).toEqual([n1?.image, undefined, "never"]);
   });
@@ -238,5 +240,33 @@ describe("docker-compose.yml", () => {
       const graceMs = Number(/^(\d+)s$/.exec(service.stop_grace_period ?? "")?.[1]) * 1_000;
       expect(graceMs).toBeGreaterThan(parsedOf(service).values.stopTimeout);
     }
+  });
+});
+
+describe("the manual's upgrade with Compose", () => {
+  const [, recipe] =
+    /### Upgrade with Compose.*?```sh\n(.*?)```/s.exec(read("docs/operations/install.md")) ?? [];
+
+  /** Returns the recipe's calls. A node is ready at its second check, and the Docker command `failing` fails. */
+  function upgrade(failing = ""): readonly string[] {
+    const standIns = `
+      docker() { echo "$*"; checks=0; [ "$*" != "${failing}" ]; }
+      curl() { for url; do :; done; echo "$url"; [ $((checks += 1)) = 2 ] || [ "$1" != --fail ]; }
+      sleep() { :; }`;
+    return spawnSync("sh", ["-c", `${standIns}\n${recipe}`], { encoding: "utf8" })
+      .stdout.trim()
+      .split("\n");
+  }
+
+  it("builds, and replaces each node once the previous node is ready", () => {
+    const calls = services.flatMap(([name, { ports }]) => {
+      const check = `http://${ports?.[0]?.replace(/:4000$/, "")}/readyz`;
+      return [`compose up --detach --no-deps ${name}`, check, check];
+    });
+    expect(upgrade()).toEqual(["compose build", ...calls]);
+  });
+
+  it.each(["compose build", "compose up --detach --no-deps n2"])("stops if docker %s fails", (failing) => {
+    expect(upgrade(failing).at(-1)).toBe(failing);
   });
 });
