@@ -113,5 +113,5 @@ export interface FrontEndCalls {
   readonly metrics: (withCounters: boolean) => Promise<string>;
   readonly writeResult: (id: number, result: BundleResult) => void;
   readonly telemetryUpdate: (id: number, update: MemberUpdate) => void;
-  readonly close: (graceMs: number) => Promise<void>;
+  readonly close: (graceMs: number, stepMs: number) => Promise<void>;
 }
