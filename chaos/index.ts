@@ -2,6 +2,7 @@
  * Fault injection with real processes. `npm run chaos` runs the scenarios. Tests, benchmarks and examples import their
  * clusters from here. README.md describes the folders.
  */
+export { Balancer } from "./cluster/balancer.ts";
 export { DEGRADATIONS, DegradableMachines, type Degradation } from "./cluster/degradable-machines.ts";
 export { LocalCluster } from "./cluster/local-cluster.ts";
 export type { Launch } from "./cluster/node-process.ts";
@@ -27,4 +28,5 @@ export type { Network, NodeAddresses } from "./network/types.ts";
 export type { ScenarioRun } from "./runner.ts";
 export { clocksIn } from "./scenarios/clock-jump.ts";
 export { Load } from "./workload/load.ts";
+export { type HttpCall, HttpSender } from "./workload/plain-requests.ts";
 export { RedisConnection } from "./workload/redis-connection.ts";
