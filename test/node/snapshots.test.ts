@@ -348,3 +348,24 @@ it("on a full disk, a scheduled snapshot waits for free space, but a backup fail
   await hopeless;
   expect(taken).toEqual([9]);
 });
+
+it("calls during a snapshot share the next snapshot, and never get the running one", async () => {
+  const running: ((manifest: SnapshotManifest) => void)[] = [];
+  const takeSnapshot = () => new Promise<SnapshotManifest>((resolve) => running.push(resolve));
+  const onTaken = vi.fn();
+  const keeper = new SnapshotKeeper({
+    store: { takeSnapshot } as NodeStore,
+    onTaken,
+    onAlarm: vi.fn(),
+    mayTake: () => true,
+  });
+  const calls = [keeper.take()];
+  const finishFirst = await until(() => running[0], "the first snapshot runs");
+  for (let call = 0; call < 6; call++) calls.push(keeper.take());
+  finishFirst(manifestAt(1));
+  await until(() => running.length > 1 || !keeper.isTaking, "the first snapshot has ended");
+  running[1]?.(manifestAt(2));
+  expect((await Promise.all(calls)).map(({ meta }) => meta.index)).toEqual([1, 2, 2, 2, 2, 2, 2]);
+  expect(running).toHaveLength(2);
+  expect(onTaken).toHaveBeenCalledTimes(2);
+});
