@@ -115,25 +115,25 @@ describe("a node's announcement of its addresses", () => {
 
   it("is sent to the leader only while the configuration has other addresses for the node", () => {
     const world = new World(moved);
-    world.subject.announce(LEADER);
+    world.subject.announce(LEADER, false);
     world.subject.follow({ configuration: known, committedConfiguration: known });
-    world.subject.announce(undefined);
+    world.subject.announce(undefined, false);
     expect(world.sent).toEqual([]);
-    world.subject.announce(LEADER);
+    world.subject.announce(LEADER, false);
     expect(world.sent).toEqual([
       { to: LEADER, packet: { kind: "announce", member: moved, wantsVote: false } },
     ]);
     const members = known.members.map((member) => (member.id === OWN.id ? moved : member));
     const told = { ...known, members };
     world.subject.follow({ configuration: told, committedConfiguration: known });
-    world.subject.announce(LEADER);
+    world.subject.announce(LEADER, false);
     expect(world.sent).toHaveLength(1);
   });
 
   it("is handled locally if the node is the leader", () => {
     const world = new World(moved);
     world.subject.follow({ configuration: known, committedConfiguration: known });
-    world.subject.announce(OWN.id);
+    world.subject.announce(OWN.id, false);
     expect([world.sent, world.own]).toEqual([[], [moved]]);
   });
 
@@ -141,14 +141,23 @@ describe("a node's announcement of its addresses", () => {
     const learner = configuration(["n2"], ["n1"]);
     const content = new World(OWN, false);
     content.subject.follow({ configuration: learner, committedConfiguration: learner });
-    content.subject.announce(LEADER);
+    content.subject.announce(LEADER, false);
     expect(content.sent).toEqual([]);
     const world = new World(OWN, true);
     world.subject.follow({ configuration: learner, committedConfiguration: learner });
-    world.subject.announce(LEADER);
+    world.subject.announce(LEADER, false);
     expect(world.sent).toMatchObject([{ packet: { kind: "announce", wantsVote: true } }]);
     world.subject.follow({ configuration: known, committedConfiguration: known });
-    world.subject.announce(LEADER);
+    world.subject.announce(LEADER, false);
     expect(world.sent).toHaveLength(1);
+  });
+
+  it("announces a new address while the node restores a snapshot, and requests a promotion only afterwards", () => {
+    const learner = configuration(["n2"], ["n1"]);
+    const world = new World({ ...OWN, api: "http://127.0.0.1:9" }, true);
+    world.subject.follow({ configuration: learner, committedConfiguration: learner });
+    world.subject.announce(LEADER, true);
+    world.subject.announce(LEADER, false);
+    expect(world.sent).toMatchObject([{ packet: { wantsVote: false } }, { packet: { wantsVote: true } }]);
   });
 });

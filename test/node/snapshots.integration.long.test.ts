@@ -1,9 +1,11 @@
-import { readdirSync, rmSync, statSync, truncateSync } from "node:fs";
+import { readdirSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterEach, describe, expect, it } from "vitest";
+import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { freePortRange } from "../../chaos/index.ts";
 import { type NodeSettings, REAL_PARTS } from "../../src/node/index.ts";
+import { Peers } from "../../src/node/peers.ts";
 import type { Batch } from "../../src/state-machine/index.ts";
+import { readBackup } from "../../src/store/index.ts";
 import { until } from "../support/until.ts";
 import { Brake } from "./brake.ts";
 import { ask, InProcessCluster, type Machine, PATIENT_MS, probe } from "./machines.ts";
@@ -334,5 +336,89 @@ describe("a lagging follower", { timeout: PATIENT_MS }, () => {
     expect(back.notices.filter(({ event }) => event === "snapshotFetchFailed")).toEqual([]);
     await cluster.start(old.id);
     await expectEqualStates();
+  });
+});
+
+/** Parts whose store reports the result of `method` only after `finish` has been called. */
+function delaying(method: "restore" | "takeSnapshot") {
+  const { promise, resolve: finish } = Promise.withResolvers<void>();
+  const onResult = vi.fn(() => promise);
+  const parts: typeof REAL_PARTS = {
+    ...REAL_PARTS,
+    openStore: async (...args) => {
+      const store = await REAL_PARTS.openStore(...args);
+      const [call, apply] = [store[method].bind(store), store.apply.bind(store)];
+      // Entries are applied only after a restore.
+      if (method === "restore") store.apply = (...entries) => promise.then(() => apply(...entries));
+      return Object.assign(store, { [method]: (meta: never) => call(meta).finally(onResult) });
+    },
+  };
+  return { parts, onResult, finish };
+}
+
+describe("a node that joins a single node as a voter", { timeout: PATIENT_MS }, () => {
+  it("stays a learner until it has restored its snapshot", async () => {
+    cluster = await InProcessCluster.plan({
+      initial: 1,
+      spare: 1,
+      settings: { node: EAGER, raft: SHORT_LOG },
+    });
+    await cluster.startAll();
+    await grow(20, 1);
+    await compactedBeyond(5);
+    const { parts, onResult, finish } = delaying("restore");
+    const joiner = await cluster.join("n2", "voter", { parts });
+    await until(() => onResult.mock.calls.length > 0, "the restore has begun");
+    const announce = vi.spyOn(Peers.prototype, "announce");
+    onTestFinished(() => announce.mockRestore());
+    await until(
+      () => announce.mock.calls.length >= 6,
+      "both nodes have had three turns to announce themselves",
+    );
+    expect(cluster.machine("n1").service.status().configuration).toMatchObject({
+      voters: ["n1"],
+      learners: ["n2"],
+    });
+    expect((await probe(joiner.url, "readyz")).status).toBe(503);
+    finish();
+    await cluster.voters("n1", "n2");
+    await expectEqualStates();
+  });
+});
+
+describe("backups that are requested during a snapshot", { timeout: PATIENT_MS }, () => {
+  it("share the next snapshot, which has all earlier writes and outlasts the other downloads", async () => {
+    cluster = await InProcessCluster.lay(undefined, 1);
+    const { parts, onResult, finish } = delaying("takeSnapshot");
+    const { url, service } = await cluster.start("n1", { parts });
+    const requests = vi.spyOn(service, "backup");
+    const abandon = new AbortController();
+    const abandoned: Promise<unknown>[] = [];
+    for (let count = 1; count <= 6; count++) {
+      await grow(1, 1);
+      abandoned.push(fetch(`${url}/v1/backup`, { signal: abandon.signal }).catch(() => undefined));
+      await until(
+        () => requests.mock.calls.length === count && onResult.mock.calls.length === 1,
+        "the request waits",
+      );
+    }
+    await grow(1, 1);
+    const [downloaded, held] = [fetch(`${url}/v1/backup`), service.backup()];
+    await until(() => requests.mock.calls.length === 8, "all requests wait");
+    abandon.abort();
+    await Promise.all(abandoned);
+    finish();
+    const file = join(cluster.directory, "shared.backup");
+    writeFileSync(file, Buffer.from(await (await downloaded).arrayBuffer()));
+    expect(await readBackup(file)).toMatchObject({ counters: 7 });
+    expect(onResult).toHaveBeenCalledTimes(2);
+
+    await grow(1, 1);
+    expect(await service.backup()).toMatchObject({ manifest: { meta: { index: service.status().applied } } });
+    const backup = await held;
+    if (backup.kind !== "backup") throw new Error(backup.detail);
+    expect(statSync(backup.path).size).toBe(backup.manifest.bytes);
+    backup.release();
+    await until(() => !statSync(backup.path, { throwIfNoEntry: false }), "the replaced snapshot is deleted");
   });
 });
