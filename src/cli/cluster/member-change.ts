@@ -271,7 +271,7 @@ export class MemberChange {
         throw this.#timeoutError(
           `${id} has not joined the cluster`,
           "nothing has changed",
-          "start it, then try again",
+          "start it, then run the same command again",
         );
       }
       this.#reportOnce(line);
@@ -305,7 +305,8 @@ export class MemberChange {
       if (line !== undefined && !linking) this.#reportOnce(line);
       if (this.#isPastDeadline()) {
         const why = `it is a member and continues to catch up in the background (${line ?? "no leader has reported its progress"})`;
-        throw this.#timeoutError(`${id} has not caught up`, why, "raftally member list shows its progress");
+        const advice = `the same command again to finish the change, once /readyz of ${id} returns 200; raftally member list shows its progress`;
+        throw this.#timeoutError(`${id} has not caught up`, why, advice);
       }
       await this.#pause();
     }

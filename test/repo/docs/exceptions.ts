@@ -21,7 +21,7 @@ export const PLAYED: readonly string[] = [
   "raftally: log/00000000000000000001.wal",
   "\nraftally serve --id n6",
   "raftally member replace n2 n6",
-  "waiting for n6 to join",
+  "replacing n2 with n6",
   "raftally: /var/lib/raftally was wiped",
   "raftally: the data directory /var/lib/raftally holds no node",
   "raftally serve --id n3 --cluster-id shop",

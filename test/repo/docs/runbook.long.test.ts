@@ -162,11 +162,10 @@ describe("the runbook's commands on several machines", { timeout: PATIENT_MS }, 
     expect(await damaged.ended).toBeGreaterThan(0);
     heard("raftally: log/00000000000000000001.wal", damaged);
 
-    const replacing = machines.boot(block("raftally member replace n2 n6"), "operator");
-    await until(() => replacing.text().includes("waiting for n6"), "it waits for n6");
     await machines.bootUntil(block("\nraftally serve --id n6"), "n6", /ready/);
+    const replacing = machines.boot(block("raftally member replace n2 n6"), "operator");
     expect(await replacing.ended).toBe(0);
-    expect(difference(block("waiting for n6 to join"), withoutProgress(replacing.text()))).toBeUndefined();
+    expect(difference(block("replacing n2 with n6"), withoutProgress(replacing.text()))).toBeUndefined();
 
     await machines.end("n1", "SIGKILL");
     renameSync(machines.data("n1"), `${machines.data("n1")}-kept`);
