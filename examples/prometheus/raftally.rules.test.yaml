@@ -47,6 +47,8 @@ tests:
         values: '2e9x240'
       - series: 'raftally_certificate_expiry_timestamp_seconds{job="raftally", instance="127.0.0.1:4000"}'
         values: '2e9x240'
+      - series: 'raftally_token_expiry_timestamp_seconds{job="raftally", instance="127.0.0.1:4000"}'
+        values: '2e9x240'
       - series: 'raftally_proposals_failed_total{job="raftally", instance="127.0.0.1:4000"}'
         values: '0x240'
       - series: 'raftally_snapshots_failed_total{job="raftally", instance="127.0.0.1:4000"}'
@@ -307,6 +309,9 @@ tests:
         exp_alerts: []
       - eval_time: 20m
         alertname: RaftallyCertificateEnds
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: RaftallyTokenExpires
         exp_alerts: []
       - eval_time: 20m
         alertname: RaftallyClusterTimeAhead
@@ -939,6 +944,34 @@ tests:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
               summary: "The certificate of 127.0.0.1:4000 expires in 13d 23h 56m 40s."
+
+  # RaftallyTokenExpires
+  - interval: 5s
+    input_series:
+      - series: 'raftally_token_expiry_timestamp_seconds{job="raftally", instance="127.0.0.1:4000"}'
+        values: '1.21e6x240'
+      - series: 'raftally_token_expiry_timestamp_seconds{job="raftally", instance="127.0.0.1:4001"}'
+        values: '1.21e6x240'
+      # A node that is behind still reports the revoked token.
+      - series: 'raftally_token_expiry_timestamp_seconds{job="rotated", instance="127.0.0.1:4002"}'
+        values: '1e6x240'
+      - series: 'raftally_token_expiry_timestamp_seconds{job="rotated", instance="127.0.0.1:4003"}'
+        values: '9e6x240'
+      - series: 'raftally_token_expiry_timestamp_seconds{job="expired", instance="127.0.0.1:4004"}'
+        values: '_x100 60x140'
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: RaftallyTokenExpires
+        exp_alerts: []
+      - eval_time: 10m
+        alertname: RaftallyTokenExpires
+        exp_alerts:
+          - exp_labels: { severity: "warning", job: "raftally" }
+            exp_annotations:
+              summary: "An API token of raftally is valid only until 1970-01-15 00:06:40 +0000 UTC."
+          - exp_labels: { severity: "warning", job: "expired" }
+            exp_annotations:
+              summary: "An API token of expired is valid only until 1970-01-01 00:01:00 +0000 UTC."
 
   # RaftallyClusterTimeAhead
   - interval: 5s

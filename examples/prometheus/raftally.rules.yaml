@@ -238,6 +238,12 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
 
+      - alert: RaftallyTokenExpires
+        expr: max by (job) (raftally_token_expiry_timestamp_seconds) < time() + 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "An API token of {{ $labels.job }} is valid only until {{ $value | humanizeTimestamp }}."
+
       - alert: RaftallyClusterTimeAhead
         expr: -quantile by (job) (0.5, raftally_clock_ahead_seconds) > 10
         for: 2m

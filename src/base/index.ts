@@ -96,6 +96,7 @@ export {
   IDEMPOTENCY_WINDOW_MS,
   LEADER_WAIT_MS,
 } from "./timing.ts";
+export { isTokenExpiryReported } from "./token-expiry.ts";
 export {
   ACCESS_GUARD_VERSION,
   BUDGET_VERSION,

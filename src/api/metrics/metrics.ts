@@ -4,19 +4,13 @@
  * names of policies and webhooks, the few tokens that send the most idempotency keys, and the address with the most connections.
  */
 
-import { assert, Buckets, ERRORS, sumCounts } from "../../base/index.ts";
-import type { IdempotencyKeyCounts } from "../../node/access/index.ts";
+import { assert, Buckets, ERRORS, isTokenExpiryReported, sumCounts } from "../../base/index.ts";
+import { accessOf, type IdempotencyKeyCounts } from "../../node/access/index.ts";
 import type { ConnectionUse, Overload } from "../../node/connections/index.ts";
-import {
-  type LimitActivity,
-  type NodeService,
-  parseWebhooks,
-  type StoredWebhook,
-  threadUse,
-} from "../../node/service/index.ts";
+import { type LimitActivity, type NodeService, parseWebhooks, threadUse } from "../../node/service/index.ts";
 import type { ApiContext, ApiHandler, Route } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
-import { readSchedule } from "../streams/backup.ts";
+import { BACKUP_SETTING, parseSchedule } from "../streams/backup.ts";
 import { sumConnections } from "./connection-metrics.ts";
 import { INLINE_RULE, LimitCounts, sumChecks } from "./limit-counts.ts";
 import {
@@ -164,6 +158,7 @@ export class Metrics {
     const label = (policy: string): string =>
       withCounters || policy === INLINE_RULE ? policy : HIDDEN_POLICY;
     const policies = http.flatMap(({ limits }) => limits.policies);
+    const settings = await this.#readSettings();
     const text = await registry.text({
       ...{ ...measures, droppedLogLines, certificateEndsMs, http },
       memoryLimitBytes: this.#memoryLimitBytes,
@@ -173,19 +168,19 @@ export class Metrics {
       ),
       recentKeys: sumCounts(withCounters ? http.flatMap(({ recentKeys }) => recentKeys ?? []) : []),
       limitChecks: sumChecks(policies.map(({ policy, total }) => [label(policy), total])),
-      backupSchedule: await readSchedule(this.#service),
-      webhooks: await this.#readWebhooks(),
+      backupSchedule: parseSchedule(settings.get(BACKUP_SETTING)),
+      webhooks: this.#service.cluster.view.isLeader ? parseWebhooks(settings) : [],
+      tokenExpiriesMs: [...accessOf(settings).tokens.values()].flatMap(({ createdMs, expiresMs }) =>
+        expiresMs !== undefined && isTokenExpiryReported(createdMs, expiresMs, Date.now()) ? expiresMs : [],
+      ),
     });
     return text + counters;
   }
 
-  async #readWebhooks(): Promise<readonly StoredWebhook[]> {
-    const { isLeader, settingsChanged } = this.#service.cluster.view;
-    const read =
-      isLeader && settingsChanged > 0 ? await this.#service.read({ kind: "settings" }, "stale") : undefined;
-    return read?.kind === "answer" && read.answer.kind === "settings"
-      ? parseWebhooks(read.answer.settings)
-      : [];
+  /** The read is stale, so that a scrape needs no leader. */
+  async #readSettings(): Promise<ReadonlyMap<string, string>> {
+    const read = await this.#service.read({ kind: "settings" }, "stale");
+    return read.kind === "answer" && read.answer.kind === "settings" ? read.answer.settings : new Map();
   }
 
   /**

@@ -21,6 +21,8 @@ export interface Scrape extends NodeMeasures {
   readonly backupSchedule: BackupSchedule | undefined;
   /** When the TLS certificate expires, in Unix ms. */
   readonly certificateEndsMs: number | undefined;
+  /** The reported expiries of API tokens, in Unix ms. */
+  readonly tokenExpiriesMs: readonly number[];
   readonly memoryLimitBytes: number | undefined;
   /** Empty unless this node leads. */
   readonly webhooks: readonly StoredWebhook[];
@@ -421,6 +423,11 @@ const HEALTH: readonly NodeMetric[] = [
     "The Unix time at which the TLS certificate expires. Absent if the node runs without --tls-cert.",
     ({ certificateEndsMs }) =>
       certificateEndsMs === undefined ? [] : [{ labels: {}, value: certificateEndsMs / 1_000 }],
+  ),
+  gauge(
+    "token_expiry_timestamp_seconds",
+    "The Unix time of the earliest expiry among the API tokens that were created for at least 30 days. A token counts until it is revoked or has been expired for 7 days. Absent if there is none.",
+    ({ tokenExpiriesMs }) => (tokenExpiriesMs.length === 0 ? [] : Math.min(...tokenExpiriesMs) / 1_000),
   ),
   gauge(
     "memory_limit_bytes",

@@ -1,7 +1,7 @@
 /** Streams a backup, which is a consistent copy of this node's state, and reads the settings about backups. */
 
 import type { BackupStream } from "../../node/index.ts";
-import type { Backup, NodeService } from "../../node/service/index.ts";
+import type { Backup } from "../../node/service/index.ts";
 import { ownProperty } from "../request/json.ts";
 
 /** Writes a backup file. Tests pass their own writer so that they need no store. */
@@ -22,12 +22,6 @@ export interface BackupSchedule {
   readonly due: number;
   /** When the last one-off backup after `due` was reported. */
   readonly oneOff?: number | undefined;
-}
-
-export async function readSchedule(service: Pick<NodeService, "read">): Promise<BackupSchedule | undefined> {
-  const result = await service.read({ kind: "settings" }, "stale");
-  if (result.kind === "failed" || result.answer.kind !== "settings") return undefined;
-  return parseSchedule(result.answer.settings.get(BACKUP_SETTING));
 }
 
 export function parseSchedule(text: string = "{}"): BackupSchedule | undefined {

@@ -18,7 +18,9 @@ export async function doctor(parsed: ParsedBy<typeof DOCTOR_OPTIONS>, terminal: 
   const cluster = hasUrl ? await examineCluster(nodes, url, timeout) : NOTHING;
   const directory = hasData ? await examineDirectory(data, nodes) : NOTHING;
   const settings = await operatorFindings(nodes, timeout, token);
-  const findings = [...cluster.findings, ...settings, ...directory.findings];
+  // An operator's findings name the tokens that expire, so they replace the finding from the metrics.
+  const general = cluster.findings.filter(({ code }) => settings.every((named) => named.code !== code));
+  const findings = [...general, ...settings, ...directory.findings];
   const unchecked = [...cluster.unchecked, ...directory.unchecked];
   const wrong = findings.filter(({ severity }) => severity !== "note");
   const isInconclusive = unchecked.length > 0 && wrong.length === 0;

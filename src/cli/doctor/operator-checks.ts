@@ -1,8 +1,8 @@
 /** The checks of `raftally doctor` that read what only operators may read. Other callers get no findings. */
 
-import { countOf, formatTimeSpan } from "../../base/index.ts";
-import { type Finding, judgeAnonymous, type NodePoll } from "../../client/doctor/index.ts";
-import { RaftallyClient, RaftallyError, type Webhook } from "../../client/index.ts";
+import { countOf, formatTimeSpan, isTokenExpiryReported } from "../../base/index.ts";
+import { type Finding, judgeAnonymous, judgeTokenExpiry, type NodePoll } from "../../client/doctor/index.ts";
+import { RaftallyClient, RaftallyError, type TokenView, type Webhook } from "../../client/index.ts";
 
 /** A webhook that lags less than this is only a note. The alert RaftallyWebhookBehind has the same threshold. */
 const LAG_MS_MAX = 900_000;
@@ -21,10 +21,25 @@ export async function operatorFindings(
   };
   const isRequired = polls.some(({ status }) => status?.accessRequired === true);
   const findings = await Promise.all([
-    isRequired ? client.tokens().then(({ anyone }) => judgeAnonymous(anyone), ignoreRefusal) : [],
+    client
+      .tokens()
+      .then(
+        ({ anyone, tokens }) => [
+          ...(isRequired ? judgeAnonymous(anyone) : []),
+          ...tokens.flatMap(judgeToken),
+        ],
+        ignoreRefusal,
+      ),
     client.webhooks.list().then((webhooks) => webhooks.flatMap(judgeWebhook), ignoreRefusal),
   ]);
   return findings.flat();
+}
+
+function judgeToken({ name, created, expiresAt }: TokenView): readonly Finding[] {
+  if (expiresAt === undefined) return [];
+  const [expiresMs, nowMs] = [Date.parse(expiresAt), Date.now()];
+  const isReported = isTokenExpiryReported(Date.parse(created), expiresMs, nowMs);
+  return isReported ? judgeTokenExpiry(expiresMs - nowMs, name) : [];
 }
 
 function judgeWebhook({ name, state, lagMs, parked, lastError, lastErrorAt }: Webhook): Finding[] {

@@ -23,6 +23,7 @@ import { bestInformed, type NodePoll, observe, type PolledStatus, type Respondin
 import { redisFindings } from "./redis.ts";
 import { roundTrips } from "./round-trips.ts";
 import { explainSlowNodes } from "./slow-nodes.ts";
+import { judgeTokenExpiry } from "./token-expiry.ts";
 import { urlFindings } from "./urls.ts";
 
 /**
@@ -69,6 +70,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...backlogFindings(own),
     ...backupFindings(own),
     ...own.flatMap(certificates),
+    ...judgeTokenExpiry(own.find(({ status }) => status === reference)?.tokenLeftMs),
     ...own.flatMap(redisFindings),
     ...defaultSecret(own),
     ...openAccess(own),

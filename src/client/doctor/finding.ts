@@ -27,6 +27,7 @@ type Section =
   | "Shrink the data directory"
   | "A webhook is behind"
   | "HTTPS"
+  | "Rotate a token"
   | "Ask the doctor";
 
 export interface Finding {

@@ -26,4 +26,5 @@ export {
   type StatusResult,
 } from "./poll.ts";
 export { sleep } from "./sleep.ts";
+export { judgeTokenExpiry } from "./token-expiry.ts";
 export { describeUrlProblems } from "./urls.ts";

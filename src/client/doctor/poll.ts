@@ -50,6 +50,8 @@ export interface NodePoll {
   readonly statePages?: StatePages;
   /** The remaining validity of the node's TLS certificate, in ms. Undefined if it has no certificate. */
   readonly certificateMs: number | undefined;
+  /** The time until the first reported expiry of an API token, by the local clock. Negative if it has passed. */
+  readonly tokenLeftMs?: number;
   /** Missing if the metrics could not be read. */
   readonly hasBackupSchedule?: boolean;
   /** The time until the next scheduled backup is due, by the local clock. Negative if the backup is overdue. */
@@ -291,6 +293,7 @@ type Measured = Pick<
   | "diskSpace"
   | "statePages"
   | "certificateMs"
+  | "tokenLeftMs"
   | "memory"
   | "ports"
   | "isShedding"
@@ -313,6 +316,7 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
   const [reserveBytes, level] = [value("disk_reserve_bytes"), value("disk_level")];
   const reserve = Number.isNaN(reserveBytes + level) ? {} : { reserveBytes, level };
   const expirySeconds = value("certificate_expiry_timestamp_seconds");
+  const tokenLeftMs = value("token_expiry_timestamp_seconds") * 1_000 - Date.now();
   const backupDueInMs = value("backup_due_timestamp_seconds") * 1_000 - Date.now();
   const oneOffBackupAgeMs = Date.now() - value("backup_one_off_timestamp_seconds") * 1_000;
   const keyCounts = metrics.matchAll(/^raftally_idempotency_keys_recent\{token="([^"]*)"\} (\d+)$/gm);
@@ -322,6 +326,7 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
   return {
     ...(!Number.isNaN(statePages.usedBytes + statePages.freeBytes) && { statePages }),
     ...(!Number.isNaN(usedBytes + limitBytes) && { memory: { usedBytes, limitBytes } }),
+    ...(!Number.isNaN(tokenLeftMs) && { tokenLeftMs }),
     ports: parsePortLoads(metrics),
     isShedding: value("shedding") === 1,
     hasBackupSchedule: !Number.isNaN(backupDueInMs),
