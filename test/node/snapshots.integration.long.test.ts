@@ -341,7 +341,10 @@ describe("a lagging follower", { timeout: PATIENT_MS }, () => {
 
 /** Parts whose store reports the result of `method` only after `finish` has been called. */
 function delaying(method: "restore" | "takeSnapshot") {
-  const { promise, resolve: finish } = Promise.withResolvers<void>();
+  let finish = (): void => undefined;
+  const promise = new Promise<void>((resolve) => {
+    finish = resolve;
+  });
   const onResult = vi.fn(() => promise);
   const parts: typeof REAL_PARTS = {
     ...REAL_PARTS,
