@@ -1,0 +1,54 @@
+/**
+ * Scheduled backups beside a node's data would fill its disk until the node refuses writes, so they stop at its reserve.
+ * Paths and devices differ between containers, so a shared disk is recognized by its size and its free space.
+ */
+
+import { statfs } from "node:fs/promises";
+import { setTimeout as sleep } from "node:timers/promises";
+import { formatBytes } from "../../base/index.ts";
+import type { NodeClient } from "../../client/index.ts";
+import { diskBytes } from "../../node/index.ts";
+import { commandFailure } from "../shared/index.ts";
+
+/** The backup, and the database and the snapshot of its test restore. */
+const COPIES = 3;
+const METRICS_TIMEOUT_MS = 3_000;
+/** A node measures its disk every second, so its latest result lies within the range of 2 s of samples. */
+const SAMPLING = { count: 40, intervalMs: 50, toleranceBytes: 1_048_576 } as const;
+
+/**
+ * An unknown figure is NaN, which fails every comparison and thus allows the backup.
+ * @throws {CommandFailure} if `folder` is on the disk of `node`, and a backup would use that node's reserve.
+ */
+export async function checkBackupSpace(node: NodeClient, folder: string, stop: AbortSignal): Promise<void> {
+  const metrics = await fetchMetrics(node, stop);
+  const neededBytes = COPIES * metrics("state_used_bytes") + metrics("disk_reserve_bytes");
+  const { totalBytes, freeBytes } = await measureDisk(folder);
+  const isAtRisk = totalBytes === metrics("disk_size_bytes") && freeBytes < neededBytes;
+  if (!isAtRisk || !(await hasSameFreeSpace(node, folder, stop))) return;
+  throw commandFailure(
+    `No backup was made, because ${folder} is on the disk of ${node.url}, which would refuse writes.`,
+    `the backup, its test and the node's reserve need ${formatBytes(neededBytes)}, and ${formatBytes(freeBytes)} are free`,
+    "move the backups to another volume, or delete some and lower --keep",
+  );
+}
+
+async function hasSameFreeSpace(node: NodeClient, folder: string, stop: AbortSignal): Promise<boolean> {
+  const { count, intervalMs, toleranceBytes } = SAMPLING;
+  const samples: number[] = [];
+  while (samples.length < count && !stop.aborted) {
+    await sleep(intervalMs);
+    samples.push((await measureDisk(folder)).freeBytes);
+  }
+  const reported = (await fetchMetrics(node, stop))("disk_free_bytes");
+  return Math.max(Math.min(...samples) - reported, reported - Math.max(...samples)) <= toleranceBytes;
+}
+
+async function fetchMetrics(node: NodeClient, signal: AbortSignal): Promise<(name: string) => number> {
+  const text = await node.metrics({ signal, timeoutMs: METRICS_TIMEOUT_MS }).catch(() => "");
+  return (name) => Number(new RegExp(`^raftally_${name} (\\S+)`, "m").exec(text)?.[1]);
+}
+
+function measureDisk(folder: string): Promise<ReturnType<typeof diskBytes>> {
+  return statfs(folder).then(diskBytes, () => ({ freeBytes: Number.NaN, totalBytes: Number.NaN }));
+}

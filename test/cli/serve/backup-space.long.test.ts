@@ -1,0 +1,132 @@
+/** Scheduled backups of a real node whose data is on a small file system. */
+
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { readdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, it, onTestFinished, type TestContext } from "vitest";
+import { EXECUTABLE, ProcessCluster } from "../../../chaos/index.ts";
+import { checkBackupSpace } from "../../../src/cli/serve/backup-space.ts";
+import { NodeClient } from "../../../src/client/index.ts";
+import { temporaryDirectory } from "../../store/real-log.ts";
+import { requires } from "../../support/capability.ts";
+import { until } from "../../support/until.ts";
+import { raftally } from "../terminal.ts";
+
+const MIB = 1_048_576;
+const DISK_MIB = 64;
+const RESERVE_MIB = 24;
+
+function mountDisk(context: TestContext, sizeMib: number = DISK_MIB): string {
+  requires(context, "tmpfs");
+  const directory = temporaryDirectory();
+  execFileSync("mount", ["-t", "tmpfs", "-o", `size=${sizeMib}m`, "tmpfs", directory.path]);
+  onTestFinished(() => {
+    execFileSync("umount", ["--lazy", directory.path]);
+    directory.remove();
+  });
+  return directory.path;
+}
+
+function fill(disk: string, freeMib: number): void {
+  const { bavail, bsize } = statfsSync(disk);
+  writeFileSync(join(disk, "ballast"), Buffer.alloc(bavail * bsize - freeMib * MIB));
+}
+
+async function startNode(disk: string): Promise<string> {
+  const flags = ["--new-cluster", "--disk-reserve-mb", `${RESERVE_MIB}`];
+  const cluster = await ProcessCluster.start({
+    size: 1,
+    flags,
+    launch: () => ({ data: join(disk, "data") }),
+  });
+  onTestFinished(() => cluster.stop());
+  return cluster.node("n1").url;
+}
+
+function startSchedule(folder: string, url: string) {
+  const child = spawn(process.execPath, [
+    EXECUTABLE,
+    "backup",
+    folder,
+    "--every",
+    "1s",
+    "--keep",
+    "1",
+    "--url",
+    url,
+  ]);
+  const run = { child, out: "", error: "" };
+  child.stdout.on("data", (chunk) => {
+    run.out += chunk;
+  });
+  child.stderr.on("data", (chunk) => {
+    run.error += chunk;
+  });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  return run;
+}
+
+it("a schedule on the node's disk pauses at the reserve without deleting a backup, and resumes when there is room", async (context) => {
+  const disk = mountDisk(context);
+  const url = await startNode(disk);
+  const kept = ["raftally-2020-01-01T00-00-00Z.backup", "raftally-2020-01-02T00-00-00Z.backup"];
+  for (const name of kept) writeFileSync(join(disk, name), "");
+  fill(disk, RESERVE_MIB - 1);
+  const run = startSchedule(disk, url);
+  await until(() => run.error + run.out !== "", "the first attempt");
+  expect(run.error.split("\n")[0]).toBeMessage("backup: shared disk", disk, url);
+  expect(readdirSync(disk).filter((name) => name.includes(".backup"))).toEqual(kept);
+  rmSync(join(disk, "ballast"));
+  await until(() => run.out !== "", "a backup");
+});
+
+it("a schedule that is stopped during the disk check exits with 0, and reports no other failure", async (context) => {
+  const disk = mountDisk(context);
+  const url = await startNode(disk);
+  fill(disk, RESERVE_MIB - 1);
+  const run = startSchedule(disk, url);
+  // A check takes longer than --every, so the next one begins at once.
+  await until(() => run.error.split("try:").length > 2, "two refusals");
+  run.child.kill("SIGTERM");
+  expect(await once(run.child, "close")).toEqual([0, null]);
+  expect(new Set(run.error.match(/^\S.*/gm)).size).toBe(1);
+});
+
+it("a one-off backup may use the node's reserve", async (context) => {
+  const disk = mountDisk(context);
+  const url = await startNode(disk);
+  fill(disk, RESERVE_MIB - 1);
+  expect(await raftally(["backup", join(disk, "one.backup"), "--url", url])).toMatchObject({ exitCode: 0 });
+});
+
+it.for([
+  ["a smaller size", 32],
+  ["the size of the node's disk", DISK_MIB],
+] as const)("a schedule uses a tight dedicated volume with %s", async ([, sizeMib], context) => {
+  const url = await startNode(mountDisk(context));
+  const volume = mountDisk(context, sizeMib);
+  fill(volume, RESERVE_MIB - 1);
+  const run = startSchedule(volume, url);
+  await until(() => run.error + run.out !== "", "the first attempt");
+  expect(run.error).toBe("");
+});
+
+it.for([
+  ["refuses three copies that exceed the room above the reserve", {}, 200, false],
+  ["allows three copies that fit exactly", { disk_reserve: 34 }, 200, true],
+  ["allows a disk of another size with the same free space", { disk_size: 65 }, 200, true],
+  ["allows a backup if an older node lacks a metric", { state_used: undefined }, 200, true],
+  ["allows a backup if the token may not read the metrics", {}, 403, true],
+] as const)("the disk check %s", async ([, changed, status, isAllowed], context) => {
+  const mib = { disk_size: DISK_MIB, disk_free: DISK_MIB, disk_reserve: 35, state_used: 10, ...changed };
+  const lines = Object.entries(mib).map(([name, size]) =>
+    size ? `raftally_${name}_bytes ${size * MIB}` : "",
+  );
+  const node = new NodeClient("http://127.0.0.1", {
+    fetch: async () => new Response(lines.join("\n"), { status }),
+  });
+  const check = checkBackupSpace(node, mountDisk(context), context.signal);
+  if (isAllowed) await expect(check).resolves.toBeUndefined();
+  else await expect(check).rejects.toMatchObject({ name: "CommandFailure" });
+});
