@@ -623,7 +623,8 @@ export class RaftallyClient {
 
   /**
    * Downloads a backup of all counters from the first node that responds. `timeoutMs` (120,000 by default) limits only
-   * the wait for the download to start. After that, only the signal can stop it.
+   * the wait for the download to start. After that, only the signal can stop it. The default suffices for about 2 GB of
+   * data. Use the command `raftally backup` for more.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async backup(options: CallOptions = {}): Promise<BackupDownload> {

@@ -306,13 +306,20 @@ describe("docs/operations/kubernetes.md", () => {
     expect(text.match(/--replicas \d+/g)).toEqual(["--replicas 0"]);
   });
 
+  it("backs up through a port that is forwarded to a pod", () => {
+    const [, name, port] = /^kubectl port-forward pod\/(\S+) (\d+):4000$/m.exec(text) ?? [];
+    const argv = /^ +raftally (backup .+)$/m.exec(text)?.[1]?.split(" ") ?? [];
+    expect([name, argv.at(-1)]).toEqual([podName(0), `http://127.0.0.1:${port}`]);
+    expect(parseCommandLine(argv, {}).kind).toBe("run");
+  });
+
   it("shows only kubectl exec commands that the CLI accepts, in pods that the manifests define", () => {
     const lines = [...text.replaceAll(/ \\\n +/g, " ").matchAll(/^kubectl exec (?:-it )?(\S+) -- (.+)$/gm)];
-    expect(lines.length).toBeGreaterThan(6);
+    expect(lines.length).toBe(text.match(/^kubectl exec /gm)?.length);
     for (const [, name = "", line = ""] of lines) {
       expect([podName(0), manifestsOf("repair.yaml")[0]?.metadata.name]).toContain(name);
       const [program, script = "", ...argv] = line.split(" ");
-      if (program === "rm" || program === "sh") continue;
+      if (program === "sh") continue;
       expect([program, existsSync(`${ROOT}/${script}`)]).toEqual(["node", true]);
       expect(parseCommandLine(argv, {}).kind).toBe("run");
     }
