@@ -83,5 +83,6 @@ export const NO_CONNECTION = {
   kind: "failed",
   code: "NO_LEADER",
   detail: `This node ${NO_CONNECTION_REASON}. Nothing was applied; ask another node.` as string,
+  lacksConnection: true,
   retryAfterMs: 1_000,
 } as const;

@@ -52,13 +52,6 @@ const LINGER_MS = 100;
  * the client would resend commands that may have been applied. So its socket stays open for this long, unless the client closes it.
  */
 export const CUT_OFF_LINGER_MS = 10_000;
-/**
- * A sick follower cuts a connection off after a timeout, so that a load balancer gives the client another node. That fails all queued
- * commands, so a busy connection is kept through a pause of this length: one write or two reads may time out.
- */
-const PIPELINE_PAUSE_SECONDS = 7;
-/** A connection is busy if it pipelines, or sends this soon after a timeout. node-redis fails a command that crosses the close. */
-const CUT_OFF_IDLE_MS = 75;
 
 const OVERLOADED = error("OVERLOADED Too many commands are waiting for a leader. Nothing was changed");
 const SHED = error("OVERLOADED This node has more requests than it can serve in time. Nothing was changed");
@@ -112,7 +105,6 @@ export class Connection {
   /** Whether the remaining input is ignored, after QUIT or a protocol error. */
   #isOver = false;
   #authTimer: NodeJS.Timeout | undefined;
-  #cutOffTimer: NodeJS.Timeout | undefined;
   #plans: Plan[] = [];
   #waiting = 0;
   #refused = 0;
@@ -208,7 +200,7 @@ export class Connection {
 
   #receive(chunk: Buffer): void {
     if (this.#isEnding || this.#isOver) return;
-    clearTimeout(this.#cutOffTimer);
+    this.#parts.runner.sickCutOff.recordInput();
     this.#isPipelining ||= this.#isBusy || this.#isParsing;
     this.#parser.feed(chunk);
     this.#hasInput = true;
@@ -395,10 +387,11 @@ export class Connection {
   }
 
   async #work(): Promise<void> {
+    const { sickCutOff } = this.#parts.runner;
     this.#isBusy = true;
     try {
       while (this.#plans.length > 0 && !this.#socket.destroyed) {
-        const { sickSeconds } = this.#parts.runner;
+        sickCutOff.beginBatch();
         this.#admit();
         const group = this.#takeBatch();
         const idempotent = group.length === 0 ? this.#takeIdempotent() : [];
@@ -408,7 +401,7 @@ export class Connection {
         else this.#out += await this.#runNext();
         this.#finishAdmission();
         this.#flush();
-        this.#cutOffIfSick(sickSeconds);
+        sickCutOff.endBatch(this.#isPipelining, () => this.end(CUT_OFF_LINGER_MS));
         if (this.#isUnread && !this.#socket.destroyed)
           await new Promise<void>((resolve) => {
             this.#onDrain = resolve;
@@ -427,19 +420,6 @@ export class Connection {
     this.#flush();
     this.#isBusy = false;
     if (this.#isEnding && !this.#isParsing) this.#finish();
-  }
-
-  #cutOffIfSick(secondsBefore: number): void {
-    const { sickSeconds, isCutOff } = this.#parts.runner;
-    if (isCutOff) return;
-    if (sickSeconds > PIPELINE_PAUSE_SECONDS) this.#cutOff();
-    else if (sickSeconds > secondsBefore && !this.#isPipelining)
-      this.#cutOffTimer = setTimeout(() => this.#cutOff(), CUT_OFF_IDLE_MS).unref();
-  }
-
-  #cutOff(): void {
-    this.#parts.runner.isCutOff = true;
-    this.end(CUT_OFF_LINGER_MS);
   }
 
   /**

@@ -65,14 +65,13 @@ import {
   TOO_MANY_READS,
 } from "./plan.ts";
 import { error } from "./replies.ts";
+import { SickCutOff } from "./sick-cut-off.ts";
 
 type Query = Parameters<NodeService["read"]>[0];
 type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
 
 /** The error codes of temporary refusals. Such a refusal changes nothing, so a retry is safe. */
 const TRANSIENT: ReadonlySet<string> = new Set(["NO_LEADER", "OVERLOADED"]);
-/** The wait that each kind of timeout stands for, with the default settings. */
-const TIMEOUT_SECONDS: Readonly<Record<string, number>> = { READ_TIMEOUT: 3, OUTCOME_UNKNOWN: 5 };
 /** The pause before a command is retried on an overloaded node, ms. */
 const OVERLOAD_RETRY_MS = 20;
 
@@ -109,7 +108,7 @@ interface ListDone {
 }
 
 /** A write that failed before it reached the state machine, or whose outcome is unknown. */
-interface Failure {
+interface Failure extends Pick<NodeRefusal, "lacksConnection"> {
   readonly kind: "failed";
   readonly code: string;
   readonly detail: string;
@@ -132,10 +131,7 @@ export class Runner {
   readonly canFailOver: () => boolean;
   /** Set once Sentinels may have switched the client, which then sends its queued commands to another node. */
   isSentAway = false;
-  /** The sum of the timeouts since this node became a sick follower. Any result at a healthy node resets it. */
-  sickSeconds = 0;
-  /** If set, commands fail at once, as they do when the whole node is cut off. */
-  isCutOff = false;
+  readonly sickCutOff: SickCutOff = new SickCutOff();
   readonly #service: NodeService;
   readonly #forwardOverHttp: ForwardOverHttp;
   readonly #socket: ClientSocket | undefined;
@@ -529,10 +525,10 @@ export class Runner {
     for (;;) {
       if (this.#service.cluster.view.isConnectionLost === true) throw toCommandError(NO_CONNECTION);
       if (this.#leadership.isCutOff) throw toCommandError({ kind: "failed", code: "NO_LEADER", detail: "" });
-      if (this.isCutOff) throw new CommandError(`CLUSTERDOWN ${SICK.detail}`);
+      if (this.sickCutOff.isCutOff) throw new CommandError(`CLUSTERDOWN ${SICK.detail}`);
       const result = await attempt();
-      if (isRefusal(result)) this.sickSeconds += TIMEOUT_SECONDS[result.code] ?? 0;
-      if (this.#service.cluster.view.isSickFollower !== true) this.sickSeconds = 0;
+      const { isSickFollower = false } = this.#service.cluster.view;
+      this.sickCutOff.recordResult(isRefusal(result) ? result.code : "", isSickFollower);
       if (!isRefusal(result)) return result;
       if (isAccessChanged(result)) throw new AccessChanged();
       if (result.code === "READ_TIMEOUT" && this.#service.cluster.view.leader !== undefined)
@@ -613,12 +609,12 @@ function listResult(outcome: Outcome): ListDone {
  * Converts a refusal to a Redis error. Some clients retry automatically on CLUSTERDOWN, so that code is used only if nothing was
  * changed. No client retries the other codes by itself.
  */
-function toCommandError({ code, detail }: Failure): CommandError {
+function toCommandError({ code, detail, lacksConnection }: Failure): CommandError {
   if (code === "OUTCOME_UNKNOWN")
     return new CommandError("UNKNOWNOUTCOME The command may or may not have been applied.");
   if (code === "DISK_FULL") return new SelectiveRefusal(`DISKFULL ${detail}`, addsData);
   if (code === "SHUTTING_DOWN") return new SelectiveRefusal(`CLUSTERDOWN ${detail}`, isRefusedIfSick);
-  if (detail === NO_CONNECTION.detail) return new CommandError(`CLUSTERDOWN ${detail}`);
+  if (lacksConnection) return new CommandError(`CLUSTERDOWN ${detail}`);
   if (code === "NO_LEADER" || code === "READ_TIMEOUT")
     return new CommandError("CLUSTERDOWN No leader, nothing was changed");
   return new CommandError(`${code.replaceAll("_", "")} ${detail}`);

@@ -163,6 +163,8 @@ export interface NodeRefusal {
   readonly isAccessChanged?: true;
   /** The node has a state, but may have enforced stricter access rules than those of that state before it restarted. */
   readonly isAccessUnapplied?: true;
+  /** This follower knows its leader, but has no request connection to it. */
+  readonly lacksConnection?: true;
 }
 
 export function isAccessChanged(result: { readonly kind: string }): boolean {
