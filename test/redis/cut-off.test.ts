@@ -198,3 +198,11 @@ it("a follower that has lost its request connection gives that reason, and close
   await reopened();
   expect(changes).toEqual([true, false]);
 });
+
+it("a follower closes and reopens its port when only the state of its request connection changes", async () => {
+  const { node, changes } = await start({ cutOffMs: 600_000 });
+  const { configuration } = node.cluster.view;
+  for (const view of [false, true, false].map((isConnectionLost) => ({ isConnectionLost })))
+    node.about = { role: "follower", configuration, ...view };
+  expect(changes).toEqual([true, false]);
+});

@@ -118,6 +118,16 @@ describe.each([
     });
   });
 
+  it("counts as its address in /v1/calls, right after its policy for text was re-created for IP addresses", async () => {
+    await recreate(TEXT);
+    await api.limit(at(1));
+    await recreate(IP);
+    const calls = [{ path: "/v1/limit", body: at(1) }];
+    expect(await api.ok("POST", "/v1/calls", { calls })).toMatchObject({
+      results: [{ body: { used: 1, network } }],
+    });
+  });
+
   it("counts as its address at a starting node, whose state still lacks the policy", async () => {
     const read = api.service.read.bind(api.service);
     vi.spyOn(api.service, "read").mockImplementation((query, consistency) => {
