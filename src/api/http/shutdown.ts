@@ -24,7 +24,7 @@ const IDLE_CHECK_MS = 20;
 
 export interface Traffic {
   readonly slices: Slices;
-  /** When an application last sent a request. Probes and the requests of operators do not count. */
+  /** When an application last sent a request. Routes that are never shed do not count, such as probes and administration. */
   lastRequestMs: number;
 }
 

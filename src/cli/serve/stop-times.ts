@@ -1,17 +1,21 @@
-/** Divides --stop-timeout among the phases of a graceful stop. At least an eighth remains for closing files. */
+/**
+ * Divides --stop-timeout among the phases of a graceful stop. The leadership transfer and the two steps before the HTTP port closes
+ * share half of it. A quarter is for the last responses, and the rest for closing files.
+ */
 
 /** The example configuration of HAProxy needs up to 400 ms to notice that /readyz fails. */
 const STEP_MS_MAX = 500;
 
-interface StopTimes {
-  readonly transferMs: number;
-  /** For each of the two steps in which callers move to other nodes, before the HTTP port closes. */
-  readonly stepMs: number;
-  readonly lastResponsesMs: number;
+interface Phases {
+  drain(graceMs: number): Promise<void>;
+  close(graceMs: number, stepMs: number): Promise<void>;
 }
 
-export function divideStopTimeout(timeoutMs: number, memberCount: number): StopTimes {
+export async function stopServing(phases: Phases, timeoutMs: number, memberCount: number): Promise<void> {
+  const halfTimeMs = performance.now() + timeoutMs / 2;
+  await phases.drain(timeoutMs / 2);
+  const leftMs = Math.max(0, halfTimeMs - performance.now());
   // The callers of a single node have nowhere else to go.
-  const stepMs = memberCount > 1 ? Math.min(timeoutMs / 16, STEP_MS_MAX) : 0;
-  return { transferMs: timeoutMs / 2, stepMs, lastResponsesMs: timeoutMs / 4 };
+  const stepMs = memberCount > 1 ? Math.min(leftMs / 2, timeoutMs / 16, STEP_MS_MAX) : 0;
+  await phases.close(timeoutMs / 4, stepMs);
 }

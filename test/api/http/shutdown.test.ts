@@ -106,6 +106,21 @@ describe.each(["HTTP", "HTTPS"])("an %s server that shuts down", (scheme) => {
     expect(bench.service.counter("hits")?.value).toBe(32n);
   });
 
+  it("closes its port only after a short turn of the event loop, because connections arrive during a long one", async () => {
+    const closed = server.close(GRACE_MS, Number.POSITIVE_INFINITY);
+    let wasListening: boolean | undefined;
+    for (let turn = 0; wasListening === undefined; turn++) {
+      if (turn === 20)
+        void isListening().then((is) => {
+          wasListening = is;
+        });
+      vi.advanceTimersByTime(1);
+      await nextTurn();
+    }
+    expect(wasListening).toBe(true);
+    await closed;
+  });
+
   it("keeps idle connections after its port has closed, until no request has come for 250 ms", async () => {
     const [first, second, unused] = [await openUsed(), await openUsed(), await openUsed()];
     await closePortUnderLoad();

@@ -1,18 +1,21 @@
-import { describe, expect, it } from "vitest";
-import { divideStopTimeout } from "../../../src/cli/serve/stop-times.ts";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { stopServing } from "../../../src/cli/serve/stop-times.ts";
 
-describe("the stop timeout", () => {
-  it.each([8_000, 300_000])("of %i ms gives each step before the port closes 500 ms", (timeoutMs) => {
-    expect(divideStopTimeout(timeoutMs, 2).stepMs).toBe(500);
-  });
-
-  it("gives a single node no time for those steps", () => {
-    expect(divideStopTimeout(8_000, 1)).toEqual({ transferMs: 4_000, stepMs: 0, lastResponsesMs: 2_000 });
-  });
-
-  it.each([500, 2_000, 8_000])("of %i ms leaves an eighth if every phase reaches its limit", (timeoutMs) => {
-    const { transferMs, stepMs, lastResponsesMs } = divideStopTimeout(timeoutMs, 3);
-    expect(timeoutMs - transferMs - 2 * stepMs - lastResponsesMs).toBe(timeoutMs / 8);
-    expect(lastResponsesMs).toBeGreaterThanOrEqual(4 * stepMs);
-  });
-});
+it.each([
+  { timeoutMs: 8_000, members: 2, transferMs: 100, stepMs: 500 },
+  { timeoutMs: 300_000, members: 3, transferMs: 100, stepMs: 500 },
+  { timeoutMs: 2_000, members: 3, transferMs: 100, stepMs: 125 },
+  { timeoutMs: 2_000, members: 3, transferMs: 900, stepMs: 50 },
+  { timeoutMs: 2_000, members: 3, transferMs: 1_010, stepMs: 0 },
+  { timeoutMs: 8_000, members: 1, transferMs: 0, stepMs: 0 },
+])(
+  "one of $members members with a stop timeout of $timeoutMs ms gives each step $stepMs ms after a transfer of $transferMs ms",
+  async ({ timeoutMs, members, transferMs, stepMs }) => {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    const [drain, close] = [vi.fn(async () => void vi.advanceTimersByTime(transferMs)), vi.fn()];
+    await stopServing({ drain, close }, timeoutMs, members);
+    expect(drain.mock.calls).toEqual([[timeoutMs / 2]]);
+    expect(close.mock.calls).toEqual([[timeoutMs / 4, stepMs]]);
+  },
+);
