@@ -23,7 +23,8 @@ export async function writeLines(lines: AsyncIterable<string>, file: string, isG
   };
   try {
     const compression = isGzip ? [createGzip()] : [];
-    await pipeline([Readable.from(withBreaks()), ...compression, createWriteStream(part, { flags: "wx" })]);
+    const output = createWriteStream(part, { flags: "wx", flush: true });
+    await pipeline([Readable.from(withBreaks()), ...compression, output]);
     publishFile(part, file);
   } catch (error) {
     if (!(error instanceof Error) || !("syscall" in error)) throw error;

@@ -9,6 +9,7 @@ import { encodingOf, parseJson } from "../../base/index.ts";
 import type { MemberAddress } from "../../node/index.ts";
 import { makeDataDirectory } from "./data-directory.ts";
 import { StartRefusal, systemReason } from "./output.ts";
+import { syncFolder } from "./sync-folder.ts";
 import { formatMembers, id, members } from "./values.ts";
 
 export interface ClusterPlan {
@@ -56,6 +57,7 @@ export function savePlan(data: string, plan: ClusterPlan): void {
     fsyncSync(file);
     closeSync(file);
     renameSync(`${path}.new`, path);
+    syncFolder(data);
   } catch (error) {
     throw new StartRefusal(`the data directory ${data} cannot be written: ${systemReason(error)}.`);
   }
