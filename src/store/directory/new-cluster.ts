@@ -109,6 +109,7 @@ export async function createStoreFromState(
   const hardState: HardState = { term: latest, vote: undefined, commit: base.index };
   await createLog(disk, directory, { owner: identity, base, hardState });
   const totals = await verify(disk, directory, identity, base);
+  // Both syncs are covered: SQLite syncs the file when it closes, and writing identity.json syncs the directory.
   syncNow(path);
   await disk.syncDirectory(directory);
   return totals;

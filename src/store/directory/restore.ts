@@ -106,6 +106,7 @@ async function clear(disk: Disk, directory: string): Promise<void> {
   const wasInterrupted = existsSync(join(directory, RESTORING_FILE));
   await refuseData(disk, directory, wasInterrupted ? [RESTORING_FILE, ...RESTORED_PARTS] : []);
   removeParts(directory);
+  // Writing restoring.json covers this sync, but not that of the parent.
   await disk.syncDirectory(directory);
   await syncParent(disk, directory);
 }
@@ -137,6 +138,7 @@ async function restoreInto(disk: Disk, options: RestoreOptions): Promise<Restore
   assert(!isWhole || digest === backup.digest, "restore: the state has the digest of the backup");
   await replaceIdentity(disk, directory, identity);
   await disk.remove(join(directory, RESTORING_FILE));
+  // The first start covers this sync: it removes a marker that a power failure has brought back.
   await disk.syncDirectory(directory);
   // Count the counters that have already expired. The new cluster removes them as soon as it starts serving.
   const ended = withStateDatabase(path, (database) => countExpired(database, Math.max(time, Date.now())));

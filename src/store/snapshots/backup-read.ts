@@ -172,6 +172,7 @@ async function startWriting(
   const file = await orNoRoom(disk.create(target));
   return {
     chunk: (bytes, at) => orNoRoom(file.write(bytes, at)),
+    // A restore syncs the file again. This sync reports a full disk that the writes have not noticed.
     end: () => orNoRoom(file.sync().then(() => file.close())),
   };
 }

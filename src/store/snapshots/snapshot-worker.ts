@@ -46,6 +46,7 @@ function copy(source: string, target: string, givenSpareBytes: number | undefine
     state.close();
   }
   lowerPriority();
+  // VACUUM INTO covers this sync, unless SQLite's `synchronous` is OFF.
   syncNow(target);
   // Read the manifest's fields from the copy, because the live state has moved on in the meantime.
   const { clusterId, position, totals } = inspect(target, source);

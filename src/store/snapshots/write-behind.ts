@@ -23,6 +23,7 @@ export async function syncWhileGrowing<T>(
     const size = (await fileSize(path)) ?? 0;
     if (size < synced + STEP_BYTES) continue;
     const file = await disk.open(path);
+    // This sync only paces the writes.
     await file.sync().finally(() => file.close());
     synced = size;
   }

@@ -89,7 +89,7 @@ export class Flusher {
     if (!this.isDue(isDeferred)) return;
     const isDone = this.checkpoint("RESTART");
     // A blocked checkpoint may not sync the WAL. One fsync of all its growth during a snapshot would delay the log's
-    // writes. SQLite holds no lock on this file that closing it could drop.
+    // writes, so this sync only paces the disk. SQLite holds no lock on this file that closing it could drop.
     if (!isDone) syncNow(`${this.#database.name}-wal`);
     this.#checkpointAt = this.#walBytesMax + (isDone ? 0 : this.#walBytes());
   }

@@ -384,6 +384,7 @@ export function swapIn(path: string): void {
   // file.
   syncNow(dirname(path));
   renameSync(`${path}.new`, path);
+  // SQLite covers this sync when it creates a journal to switch the new file to WAL mode.
   syncNow(dirname(path));
 }
 
