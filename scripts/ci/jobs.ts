@@ -51,10 +51,12 @@ export const MORE_CHAOS: readonly Job[] = chaos(
   "hiccups-forward",
 ).concat(BAD_NETWORK);
 
+export const SEEDS_OF_EVERY_RUN = { from: 251, seeds: 50 } as const;
+
 export const COMMANDS_OF_EVERY_RUN: readonly Job[] = [
   // With that variable, vitest.config.ts has no global setup, and knip would report it as unused.
   "env -u TEST_PROGRAM npm run check",
-  "npm run sim -- --from 251 --seeds 50",
+  `npm run sim -- --from ${SEEDS_OF_EVERY_RUN.from} --seeds ${SEEDS_OF_EVERY_RUN.seeds}`,
   ...chaos("kill-leader", "power-loss --short", "maintenance --short", "hiccups --short"),
 ];
 

@@ -22,6 +22,8 @@ export interface Mutant {
   readonly tests: readonly string[];
   /** Takes more than 20 s, so `--quick` skips it. */
   readonly slow: boolean;
+  /** Why a mutant of Raft or the store risks no data, so that only a full run has to catch it. */
+  readonly exemption: string | undefined;
   /** Why the change has no effect, for an equivalent mutant. */
   readonly proof: string | undefined;
   readonly changes: readonly Change[];
@@ -60,21 +62,24 @@ function parseMutant(name: string, text: string): Mutant {
   const simulator: string[] = [];
   const tests: string[] = [];
   let slow = false;
+  let exemption: string | undefined;
   let proof: string | undefined;
   for (const line of others.flatMap((paragraph) =>
     /^- /.test(paragraph) ? paragraph.split("\n") : [paragraph],
   )) {
-    const [, kind, rest = ""] = /^(- simulator: |- slow$|- (?=test\/)|Proof: )(.*)$/s.exec(line) ?? [];
+    const [, kind, rest = ""] =
+      /^(- simulator: |- slow$|- risks no data: (?=\S)|- (?=test\/)|Proof: )(.*)$/s.exec(line) ?? [];
     if (kind === "- simulator: ") simulator.push(rest);
     else if (kind === "- ") tests.push(rest);
     else if (kind === "- slow") slow = true;
+    else if (kind === "- risks no data: ") exemption = rest;
     else if (kind === "Proof: ") proof = rest.replace(/\s+/g, " ");
     else throw new CatalogueError(`${name}: this line says nothing that is known: ${line}`);
   }
   if (stands === "" || /^- /.test(stands))
     throw new CatalogueError(`${name} does not say what it stands for`);
   if (changes.length === 0) throw new CatalogueError(`${name} plants nothing`);
-  return { name, stands: stands.replace(/\s+/g, " "), simulator, tests, slow, proof, changes };
+  return { name, stands: stands.replace(/\s+/g, " "), simulator, tests, slow, exemption, proof, changes };
 }
 
 function parseChange(name: string, diff: string): Change {
@@ -209,11 +214,15 @@ export function isDeclared(found: string, declared: string): boolean {
   return !/\d$/.test(declared) || !/^\d/.test(next);
 }
 
+export function readDocument(name: string): readonly Mutant[] {
+  return parseCatalogue(readFileSync(new URL(name, FOLDER), "utf8"));
+}
+
 /** All mutants, including equivalent ones. */
 export const CATALOGUE: readonly Mutant[] = readdirSync(FOLDER)
   .filter((name) => name.endsWith(".md"))
   .sort()
-  .flatMap((name) => parseCatalogue(readFileSync(new URL(name, FOLDER), "utf8")));
+  .flatMap(readDocument);
 
 export const MUTANTS: readonly Mutant[] = CATALOGUE.filter(({ proof }) => proof === undefined);
 

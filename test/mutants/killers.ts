@@ -132,6 +132,8 @@ export interface TestRequest {
   readonly files: readonly string[];
   /** A regular expression for the titles. */
   readonly pattern: string;
+  /** Whether to set `TEST_FULL`. */
+  readonly isFull: boolean;
 }
 
 /** What became of a test file. */
@@ -155,7 +157,6 @@ function runnerIn(cwd: string): ChildProcess {
       ...process.env,
       CI: "true",
       FORCE_COLOR: "0",
-      TEST_FULL: "1",
       TEST_PROGRAM: join(cwd, "bin/raftally.js"),
       TEST_SEED: "",
       TEST_SHRINK: "off",
@@ -196,12 +197,13 @@ async function outcomesOf(cwd: string, request: TestRequest): Promise<readonly T
 export async function runTests(
   cwd: string,
   declared: readonly string[],
+  isFull: boolean,
 ): Promise<Finding & { readonly ran: number }> {
   const tests = declared.map((one) => ({ declared: one, ...testOf(one) }));
   const files = [...new Set(tests.map(({ file }) => file))];
   const pattern = tests.map(({ title }) => title.replace(/[.*+?^${}()|[\]\\]/g, "\\$&")).join("|");
   const beganMs = performance.now();
-  const outcomes = await outcomesOf(cwd, { files, pattern });
+  const outcomes = await outcomesOf(cwd, { files, pattern, isFull });
   const nothing = { seed: undefined, seeds: undefined, ms: performance.now() - beganMs, ran: 0 };
   if (typeof outcomes === "string") return { by: [], strays: [outcomes], ...nothing };
   const by = new Set<string>();

@@ -12,6 +12,8 @@ import {
   sourcesOf,
   testOf,
 } from "./catalogue.ts";
+import { isDataMutant, isSeedOfEveryRun, isTestOfEveryRun } from "./data-mutants.ts";
+import { KILLING_SEEDS } from "./seeds.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 
@@ -83,6 +85,13 @@ describe("the catalogue of mutants", () => {
     expect(missing).toEqual([]);
   });
 
+  it("names a test or a seed of plain .ci/run for each mutant of Raft and the store that risks data", () => {
+    const unguarded = MUTANTS.filter((mutant) => isDataMutant(mutant, filesWith(mutant)))
+      .filter(({ tests }) => !tests.some(isTestOfEveryRun))
+      .filter(({ name, simulator }) => simulator.length === 0 || !isSeedOfEveryRun(KILLING_SEEDS[name]));
+    expect(unguarded.map(({ name }) => name)).toEqual([]);
+  });
+
   it("gives a written proof for each equivalent mutant", () => {
     for (const { proof } of EQUIVALENTS) expect(proof?.length).toBeGreaterThan(80);
   });
@@ -150,6 +159,15 @@ one too high
     expect([...plant(mutant, sources)]).toEqual([
       ["src/a.ts", "const one = add(1, 0);\nconst two = add(1, 2);\nconst three = 3;\n"],
     ]);
+  });
+
+  it("is a data mutant if it changes Raft or the store, unless it gives a reason why it risks no data", () => {
+    const isData = (text: string, path: string): boolean => isDataMutant(read(text), new Map([[path, ""]]));
+    expect(isData(section, "src/raft/a.ts")).toBe(true);
+    expect(isData(section, "src/store/a.ts")).toBe(true);
+    expect(isData(section, "src/api/a.ts")).toBe(false);
+    expect(isData(section.replace("- slow", "- risks no data: it only reads"), "src/store/a.ts")).toBe(false);
+    expect(() => read(section.replace("- slow", "- risks no data: "))).toThrow("risks no data");
   });
 
   it("still applies after its code was moved to another file and reformatted", () => {

@@ -6,7 +6,15 @@ const TEST = "test/raft/log.test.ts > counts";
 
 function verdict(name: string, changes: Partial<Verdict>): Verdict {
   const killers = { simulator: ["I13"], tests: [TEST] };
-  const mutant = { name, stands: "Reads are local", ...killers, slow: false, proof: undefined, changes: [] };
+  const mutant = {
+    name,
+    stands: "Reads are local",
+    ...killers,
+    slow: false,
+    exemption: undefined,
+    proof: undefined,
+    changes: [],
+  };
   return { mutant, by: [], strays: [], failed: [], seed: undefined, seeds: undefined, ms: 1, ...changes };
 }
 

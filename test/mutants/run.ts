@@ -9,6 +9,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { EQUIVALENTS, MUTANTS, type Mutant, plant, sourcesOf, testOf } from "./catalogue.ts";
+import { isDataMutant } from "./data-mutants.ts";
 import { endAll, runSimulator, runTests } from "./killers.ts";
 import { Progress } from "./progress.ts";
 import { formatResult, formatSummary } from "./report.ts";
@@ -20,18 +21,21 @@ const HELP = `Usage: npm run mutants -- [options]
 
 Plants one bug (a mutant) at a time in a temporary copy of the source. Then checks that one
 of the mutant's killers, the tests and simulator checks declared for it, catches the bug.
+A data mutant, which may lose stored data or a vote, gets only the tests and seeds of plain
+.ci/run, without TEST_FULL.
 
 Select mutants (default: all):
   --only NAME     Run this mutant. The option can be repeated.
   --folder NAME   Run the mutants that change this folder of src.
+  --data          Run the data mutants.
   --quick         Skip the mutants that take more than 20 s.
   --shard I/N     Run every Nth selected mutant, starting with number I.
 
 Options:
   --list          List all mutants and their killers, and run nothing.
-  --all           Require every killer to catch the bug, not only one.
+  --all           Require every killer to catch the bug, not only one. All run at full size.
   --simulator     Run only the simulator, even if it is not a declared killer.
-  --seconds N     Limit the search for a failing seed to N seconds (default: try 250 seeds).
+  --seconds N     Limit the search for a failing seed to N seconds (default: up to 250 seeds).
   --save-seeds    Store each failing seed, so that later runs try it first.
   --jobs N        Run N mutants in parallel (default: the number of cores, at most 4).
   --trusted       Skip the control run, which checks that the killers pass without a bug.
@@ -49,7 +53,7 @@ const PACKAGES = join(ROOT, "node_modules");
 /** Seeds that must pass without a mutant, besides each seed that catches one. `--only` skips them. */
 const CONTROL_SEEDS = 40;
 
-interface Chosen extends Plan {
+interface Chosen extends Omit<Plan, "restricted"> {
   readonly mutants: readonly Mutant[];
   readonly jobs: number;
   readonly list: boolean;
@@ -66,6 +70,7 @@ function choose(args: readonly string[]): Chosen {
       only: { type: "string", multiple: true },
       folder: { type: "string" },
       "save-seeds": { type: "boolean", default: false },
+      data: { type: "boolean", default: false },
       quick: { type: "boolean", default: false },
       shard: { type: "string", default: "1/1" },
       all: { type: "boolean", default: false },
@@ -84,7 +89,8 @@ function choose(args: readonly string[]): Chosen {
   for (const name of values.only ?? []) {
     if (!MUTANTS.some((mutant) => mutant.name === name)) throw new Error(`there is no mutant ${name}`);
   }
-  const named = (values.folder === undefined ? MUTANTS : findMutantsInFolder(values.folder)).filter(
+  const inFolder = values.folder === undefined ? MUTANTS : findMutantsInFolder(values.folder);
+  const named = (values.data ? findDataMutants(inFolder) : inFolder).filter(
     ({ name }) => values.only?.includes(name) ?? true,
   );
   const seconds = values.seconds === undefined ? undefined : Number(values.seconds);
@@ -115,6 +121,11 @@ function findMutantsInFolder(folder: string): readonly Mutant[] {
   );
 }
 
+function findDataMutants(mutants: readonly Mutant[]): readonly Mutant[] {
+  const sources = sourcesOf(ROOT);
+  return mutants.filter((mutant) => isDataMutant(mutant, plant(mutant, sources)));
+}
+
 function list(): void {
   for (const { name, stands, simulator, tests } of MUTANTS) {
     process.stdout.write(`${name}\n    ${stands}\n`);
@@ -141,7 +152,7 @@ async function control(
     for (const file of new Set(tests.map((test) => testOf(test).file))) {
       const declared = tests.filter((test) => testOf(test).file === file);
       progress.status = `control run: ${file}`;
-      const finding = await runTests(workspace.path, declared);
+      const finding = await runTests(workspace.path, declared, true);
       const failed = [...finding.by, ...finding.strays];
       if (failed.length > 0) return `${file} fails without a planted bug: ${failed.join(", ")}`;
       ran += finding.ran;
@@ -175,6 +186,7 @@ async function runTrials(
   progress: Progress,
 ): Promise<readonly Verdict[]> {
   const { mutants, jobs } = chosen;
+  const restricted = new Set(chosen.everyKiller ? [] : findDataMutants(mutants));
   const queue = [...mutants];
   const verdicts: Verdict[] = [];
   const running = new Set<string>();
@@ -184,7 +196,7 @@ async function runTrials(
   const work = async (): Promise<void> => {
     const workspace = new Workspace(sound.path, PACKAGES);
     workspaces.push(workspace);
-    const trials = new Trials(workspace, sound, chosen);
+    const trials = new Trials(workspace, sound, { ...chosen, restricted });
     for (let mutant = queue.shift(); mutant !== undefined; mutant = queue.shift()) {
       running.add(mutant.name);
       updateStatus();

@@ -6,7 +6,8 @@
 import { createVitest } from "vitest/node";
 import type { TestOutcome, TestRequest } from "./killers.ts";
 
-async function run({ files, pattern }: TestRequest): Promise<readonly TestOutcome[]> {
+async function run({ files, pattern, isFull }: TestRequest): Promise<readonly TestOutcome[]> {
+  process.env["TEST_FULL"] = isFull ? "1" : "";
   const options = { watch: false, reporters: [{}], maxWorkers: 1, testNamePattern: pattern };
   const vitest = await createVitest("test", options);
   try {

@@ -1,6 +1,8 @@
 /** Runs the killers of one mutant, the cheapest first, until one notices it. */
 
+import { SEEDS_OF_EVERY_RUN } from "../../scripts/ci/jobs.ts";
 import { type Mutant, testOf } from "./catalogue.ts";
+import { isSeedOfEveryRun, isTestOfEveryRun } from "./data-mutants.ts";
 import { type Finding, runSimulator, runTests } from "./killers.ts";
 import { KILLING_SEEDS } from "./seeds.ts";
 import type { Workspace } from "./workspace.ts";
@@ -10,6 +12,8 @@ export interface Plan {
   readonly everyKiller: boolean;
   /** Run only the simulator. Any failure counts. */
   readonly simulatorOnly: boolean;
+  /** The mutants that get only the tests, sizes and seeds of plain `.ci/run`. */
+  readonly restricted: ReadonlySet<Mutant>;
   /** A time limit for the search of a killing seed. Without one, the result does not depend on the machine's speed. */
   readonly seconds: number | undefined;
 }
@@ -27,8 +31,8 @@ export function isKilled({ by, failed }: Verdict): boolean {
 /** Tests without processes and disks: they end before the simulator has begun. */
 const PURE = /^test\/(?:(?:raft|counter|base|paper|api)\/|node\/[^.]+(?:\.slow)?\.test\.ts$)/;
 
-/** A mutant survives the simulator if this many seeds miss it. */
-const SEARCHED_SEEDS = 250;
+/** A mutant survives the simulator if these seeds miss it. */
+const SEARCHED_SEEDS = { from: 1, seeds: 250 };
 
 export class Trials {
   readonly #workspace: Workspace;
@@ -68,40 +72,44 @@ export class Trials {
   }
 
   /** Cheapest first. */
-  #killersOf({ name, simulator, tests }: Mutant): readonly Killer[] {
-    if (this.#plan.simulatorOnly) return [this.#simulator(name, [""])];
+  #killersOf(mutant: Mutant): readonly Killer[] {
+    const { name, simulator } = mutant;
+    const isFull = !this.#plan.restricted.has(mutant);
+    const tests = isFull ? mutant.tests : mutant.tests.filter(isTestOfEveryRun);
+    if (this.#plan.simulatorOnly) return [this.#simulator(name, [""], isFull)];
     const pure = tests.filter((test) => PURE.test(testOf(test).file));
     const other = tests.filter((test) => !pure.includes(test));
     return [
-      ...(pure.length === 0 ? [] : [this.#tests(pure)]),
-      ...(simulator.length === 0 ? [] : [this.#simulator(name, simulator)]),
-      ...(other.length === 0 ? [] : [this.#tests(other)]),
+      ...(pure.length === 0 ? [] : [this.#tests(pure, isFull)]),
+      ...(simulator.length === 0 ? [] : [this.#simulator(name, simulator, isFull)]),
+      ...(other.length === 0 ? [] : [this.#tests(other, isFull)]),
     ];
   }
 
-  #tests(declared: readonly string[]): Killer {
+  #tests(declared: readonly string[], isFull: boolean): Killer {
     return {
-      look: () => runTests(this.#workspace.path, declared),
+      look: () => runTests(this.#workspace.path, declared, isFull),
       missedBy: ({ by }) => declared.filter((one) => !by.includes(one)),
     };
   }
 
-  #simulator(name: string, until: readonly string[]): Killer {
+  #simulator(name: string, until: readonly string[], isFull: boolean): Killer {
+    const stored = KILLING_SEEDS[name];
+    const known = isFull || isSeedOfEveryRun(stored) ? stored : undefined;
     return {
-      look: () => this.#simulate(KILLING_SEEDS[name], until),
+      look: () => this.#simulate(known, until, isFull),
       missedBy: ({ by }) => (by.length > 0 ? [] : ["the simulator"]),
     };
   }
 
   /** A seed that also fails without the mutant does not count. */
-  async #simulate(known: number | undefined, until: readonly string[]): Promise<Finding> {
+  async #simulate(known: number | undefined, until: readonly string[], isFull: boolean): Promise<Finding> {
     const { path } = this.#workspace;
     let finding =
       known === undefined ? undefined : await runSimulator(path, { from: known, seeds: 1, until });
     if (finding === undefined || finding.by.length === 0)
       finding = await runSimulator(path, {
-        from: 1,
-        seeds: SEARCHED_SEEDS,
+        ...(isFull ? SEARCHED_SEEDS : SEEDS_OF_EVERY_RUN),
         seconds: this.#plan.seconds,
         until,
       });

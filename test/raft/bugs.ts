@@ -101,7 +101,7 @@ export const BUGS: readonly Bug[] = [
   bug("T46", "a second snapshot while the first is on its way to the disk", SNAPSHOTS),
   bug("T47", "a node campaigns during a snapshot install; a snapshot transfer never times out", SNAPSHOTS),
   bug("T48", "the log is compacted although the snapshot failed", {
-    elsewhere: "store/open.long.test.ts",
+    elsewhere: "store/open.slow.test.ts",
     title: "refuses to compact beyond the snapshot",
   }),
   bug("T49", "a snapshot of another incarnation of the cluster", SNAPSHOTS),
@@ -115,7 +115,7 @@ export const BUGS: readonly Bug[] = [
     title: "reopens at an apply boundary at or after the last flush, and replaying the log restores the rest",
   }),
   bug("T53", "a gap between the state and the log's first entry is silently skipped", {
-    elsewhere: "store/open.long.test.ts",
+    elsewhere: "store/open.slow.test.ts",
     title:
       "retakes a lost snapshot from state.db, and refuses to open a compacted log if state.db is lost too",
   }),

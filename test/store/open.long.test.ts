@@ -5,17 +5,15 @@ import {
   readFileSync,
   rmSync,
   statSync,
-  truncateSync,
   writeFileSync,
 } from "node:fs";
-import { basename, join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { judgeDirectory } from "../../src/cli/doctor/directory.ts";
-import { type Entry, index, nodeId, term } from "../../src/raft/index.ts";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { index, nodeId, term } from "../../src/raft/index.ts";
 import { lockDirectory } from "../../src/store/directory/lock.ts";
 import { openStore } from "../../src/store/directory/open.ts";
 import { realDisk } from "../../src/store/disk.ts";
-import { CorruptionError, IdentityError } from "../../src/store/errors.ts";
+import { IdentityError } from "../../src/store/errors.ts";
 import {
   inspectDirectory,
   type NodeStore,
@@ -24,51 +22,23 @@ import {
   StorageFailure,
 } from "../../src/store/index.ts";
 import { segmentName } from "../../src/store/log/wal-format.ts";
-import type { Identity } from "../../src/store/types.ts";
 import { form, hits, increments, positionOf } from "./formed-directory.ts";
-import { flip, temporaryDirectory } from "./real-log.ts";
+import {
+  data,
+  directory,
+  fill,
+  grow,
+  identity,
+  open,
+  openCounting,
+  opened,
+  prepareStoreHome,
+  refusal,
+  SEGMENT_BYTES,
+  segments,
+} from "./store-home.ts";
 
-const SEGMENT_BYTES = 2_000;
-
-let directory: ReturnType<typeof temporaryDirectory>;
-let data: string;
-let identity: Identity;
-const opened: NodeStore[] = [];
-
-beforeEach(async () => {
-  directory = temporaryDirectory();
-  data = join(directory.path, "n1");
-  identity = await form(data, "n1");
-});
-afterEach(async () => {
-  for (const store of opened.splice(0)) await store.close().catch(() => undefined);
-  directory.remove();
-});
-
-async function open(path = data, of = identity, logBytesMax = Number.POSITIVE_INFINITY): Promise<NodeStore> {
-  const store = await openStore({ directory: path, identity: of, segmentBytes: SEGMENT_BYTES, logBytesMax });
-  opened.push(store);
-  return store;
-}
-
-/** Appends and applies `count` increments; returns the position of the last. */
-async function grow(store: NodeStore, from: { index: number; chain: number }, count: number): Promise<Entry> {
-  const entries = increments(from, count);
-  const last = entries.at(-1) as Entry;
-  const hardState = { term: term(1), vote: nodeId("n1"), commit: last.index };
-  await store.write({ seq: 0, hardState: { ...hardState, commit: index(from.index) }, append: [] });
-  for (let at = 0; at < count; at += 10) await store.write({ seq: at, append: entries.slice(at, at + 10) });
-  await store.write({ seq: count, hardState, append: [] });
-  await store.apply(entries, false);
-  return last;
-}
-
-async function refusal(promise: Promise<unknown>): Promise<unknown> {
-  return promise.then(
-    () => undefined,
-    (error: unknown) => error,
-  );
-}
+prepareStoreHome();
 
 /** Another node's directory whose snapshot stands at `count`. */
 interface Sent {
@@ -153,19 +123,6 @@ describe("a node's store (log, snapshots and state.db)", { timeout: 180_000 }, (
     expect(third.recovered.entries).toEqual(increments(applied, 60));
   });
 
-  it("replays a log larger than the memory limit at startup, up to the commit index", async () => {
-    const store = await open();
-    const committed = await grow(store, store.recovered.base, 200);
-    await store.write({ seq: 1, append: increments(committed, 60) });
-    await store.close();
-    rmSync(join(data, "state.db"));
-    const again = await open(data, identity, 500);
-    expect(again.recovered).toMatchObject({ applied: 200, unloaded: { index: 200 } });
-    expect(again.recovered.entries).toEqual(increments(committed, 60));
-    expect(again.recovered.grownBytes).toBeGreaterThan(2 * SEGMENT_BYTES);
-    expect(await hits(again)).toBe(200n);
-  });
-
   it("discards a snapshot whose file is damaged, and can take a new snapshot at the same index", async () => {
     const store = await open();
     await grow(store, store.recovered.base, 20);
@@ -180,53 +137,6 @@ describe("a node's store (log, snapshots and state.db)", { timeout: 180_000 }, (
     expect(store.latestSnapshot()).toBeUndefined();
     expect((await store.takeSnapshot()).meta).toEqual(meta);
     expect(await store.verifySnapshot(meta)).toBe(true);
-  });
-
-  it("refuses to compact beyond the snapshot", async () => {
-    const store = await open();
-    const base = store.recovered.base;
-    const last = await grow(store, base, 5);
-    await expect(store.write({ seq: 9, append: [], compact: positionOf(last, base) })).rejects.toThrow(
-      expect.toBeMessage("compaction without snapshot"),
-    );
-  });
-
-  it("retakes a lost snapshot from state.db, and refuses to open a compacted log if state.db is lost too", async () => {
-    const store = await open();
-    const base = store.recovered.base;
-    const last = await grow(store, base, 20);
-    await store.takeSnapshot();
-    await store.write({ seq: 100, append: [], compact: positionOf(last, base) });
-    await store.close();
-    rmSync(join(data, "snapshots"), { recursive: true });
-    const again = await open();
-    expect(again.recovered.snapshot?.index).toBe(20);
-    expect(again.latestSnapshot()?.meta.chain).toBe(last.chain);
-    await again.close();
-    rmSync(join(data, "snapshots"), { recursive: true });
-    for (const name of ["state.db", "state.db-wal", "state.db-shm"])
-      rmSync(join(data, name), { force: true });
-    const error = await refusal(open());
-    expect(error).toBeInstanceOf(CorruptionError);
-    expect(String(error)).toBeMessage("gap before log", 0, 20);
-  });
-
-  it("refuses to open if the log ends before the last entry applied to state.db, and leaves the log file unchanged", async () => {
-    const store = await open();
-    await grow(store, store.recovered.base, 12);
-    await store.close();
-    const newest = readdirSync(join(data, "log")).sort().at(-1) ?? "";
-    const path = join(data, "log", newest);
-    const bytes = readFileSync(path);
-    // The last append with entries, the commit index behind it, and the closing mark are gone or torn. (Zeros follow.)
-    const cut = bytes.findLastIndex((byte) => byte !== 0) - 150;
-    truncateSync(path, cut);
-    const error = await refusal(open());
-    expect(error).toBeInstanceOf(CorruptionError);
-    expect(String(error)).toBeMessage("log ends before state", 12, /(?<=ends at entry )\d+/);
-    expect(readFileSync(path)).toEqual(bytes.subarray(0, cut));
-    writeFileSync(path, bytes);
-    expect(await hits(await open())).toBe(12n);
   });
 
   it("rejects a second open while in use, and releases the lock after a close or a failed open", async () => {
@@ -283,48 +193,6 @@ describe("a node's store (log, snapshots and state.db)", { timeout: 180_000 }, (
 });
 
 describe("a store with a long log", { timeout: 180_000 }, () => {
-  const segments = (): string[] => readdirSync(join(data, "log")).sort();
-
-  /** Leaves a snapshot at 20, state.db at 400, and a copy of state.db at 300. */
-  async function fill(): Promise<Entry[]> {
-    let store = await open();
-    const { base } = store.recovered;
-    const first = await grow(store, base, 20);
-    await store.write({ seq: 1, append: [], compact: (await store.takeSnapshot()).meta });
-    const second = await grow(store, first, 280);
-    await store.close();
-    copyFileSync(join(data, "state.db"), join(directory.path, "older.db"));
-    store = await open();
-    await grow(store, second, 100);
-    await store.close();
-    return increments(base, 400);
-  }
-
-  async function openCounting(): Promise<{ store: NodeStore; read: Set<string> }> {
-    const read = new Set<string>();
-    const disk = {
-      ...realDisk,
-      read: (path: string) => {
-        if (path.endsWith(".wal")) read.add(basename(path));
-        return realDisk.read(path);
-      },
-    };
-    const store = await openStore({
-      directory: data,
-      identity,
-      disk,
-      segmentBytes: SEGMENT_BYTES,
-      logBytesMax: 500,
-    });
-    opened.push(store);
-    return { store, read };
-  }
-
-  function damageSecondSegment(): void {
-    const path = join(data, "log", segments()[1] ?? "");
-    writeFileSync(path, flip(readFileSync(path), 900));
-  }
-
   it("reads only the last two log segments at startup, and older segments when a follower needs their entries", async () => {
     const entries = await fill();
     const { store, read } = await openCounting();
@@ -335,19 +203,6 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     expect(await store.checkLog()).toBeUndefined();
   });
 
-  it("reads more than the usual last two log segments at startup if state.db is an older copy, but not the whole log", async () => {
-    await fill();
-    copyFileSync(join(directory.path, "older.db"), join(data, "state.db"));
-    const { store, read } = await openCounting();
-    expect(read.size).toBeGreaterThan(2);
-    expect(read.size).toBeLessThan(segments().length);
-    await store.apply(
-      store.recovered.entries.filter((entry) => entry.index > store.recovered.applied),
-      false,
-    );
-    expect(await hits(store)).toBe(400n);
-  });
-
   it("rebuilds a missing state.db from the log, and keeps only the latest entries in memory", async () => {
     await fill();
     rmSync(join(data, "state.db"));
@@ -355,21 +210,6 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     expect(store.recovered.entries.length).toBeLessThan(10);
     await store.apply(store.recovered.entries, false);
     expect(await hits(store)).toBe(400n);
-  });
-
-  it("opens despite a damaged old segment and reports it, but refuses to open if it must replay that segment", async () => {
-    await fill();
-    damageSecondSegment();
-    const findings = judgeDirectory({ report: await inspectDirectory(data), syncs: undefined });
-    expect(findings).toContainEqual(expect.objectContaining({ code: "older-log-damaged" }));
-    expect(findings).not.toContainEqual(expect.objectContaining({ code: "corruption" }));
-    const { store } = await openCounting();
-    expect(await store.checkLog()).toContain(segments()[1]);
-    expect(await store.loadEntries(index(21), index(23))).toEqual([]);
-    expect(await hits(store)).toBe(400n);
-    await store.close();
-    rmSync(join(data, "state.db"));
-    expect(await refusal(openCounting())).toBeInstanceOf(CorruptionError);
   });
 
   it("opens and serves reads although an old segment fails with EIO, and the later log check names that segment", async () => {
@@ -392,16 +232,6 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     await fill();
     for (const name of segments().slice(0, 2)) rmSync(join(data, "log", name));
     expect(await (await openCounting()).store.checkLog()).toBeDefined();
-  });
-
-  it("refuses to open with a state.db from a different log, even if its index is in an unread segment", async () => {
-    await fill();
-    const path = join(directory.path, "n2");
-    const other = await open(path, await form(path, "n2"));
-    await other.apply(increments(other.recovered.base, 300, 2), false);
-    await other.close();
-    copyFileSync(join(path, "state.db"), join(data, "state.db"));
-    expect(await refusal(openCounting())).toMatchObject({ name: "CorruptionError", file: "state.db" });
   });
 
   it("counts the entries of old segments, which startup skips, in an offline inspection, and applies them in a disaster recovery", async () => {
@@ -428,8 +258,8 @@ describe("a snapshot from another node", { timeout: 180_000 }, () => {
     const hardState = { term: term(1), vote: undefined, commit: meta.index };
     for (const step of ["received", "recorded", "restored"]) {
       rmSync(data, { recursive: true, force: true });
-      identity = await form(data, "n1");
-      const store = await open();
+      const formed = await form(data, "n1");
+      const store = await open(data, formed);
       await store.write({
         seq: 1,
         hardState: { ...hardState, commit: index(0) },
@@ -439,7 +269,7 @@ describe("a snapshot from another node", { timeout: 180_000 }, () => {
       if (step !== "received") await store.write({ seq: 2, hardState, append: [], install: meta });
       if (step === "restored") await store.restore(meta);
       await store.close();
-      const again = await open();
+      const again = await open(data, formed);
       expect(again.recovered, step).toMatchObject({
         base: meta,
         snapshot: meta,

@@ -6,7 +6,6 @@ import { describe, expect, it } from "vitest";
 import type { Entry } from "../../src/raft/index.ts";
 import { type Disk, realDisk } from "../../src/store/disk.ts";
 import { SnapshotStore } from "../../src/store/snapshots/snapshot-store.ts";
-import type { SnapshotManifest } from "../../src/store/types.ts";
 import { flip } from "./real-log.ts";
 import {
   directory,
@@ -145,35 +144,6 @@ describe("taking a snapshot", () => {
     expect([...(seen.get("raftally-snapsh") ?? [])]).toContain(Math.min(own + 10, 19));
     seen.delete("raftally-snapsh");
     expect(new Set([...seen.values()].flatMap((values) => [...values]))).toEqual(new Set([own]));
-  });
-
-  it("keeps the older snapshot until the newer snapshot is durable, and for as long as it is pinned", async () => {
-    const state = await openState();
-    const snapshots = await openSnapshots();
-    const log = new LogMaker(32);
-    const takeNext = async (): Promise<SnapshotManifest> => {
-      await state.apply([log.adds("a", 0, 2)], false);
-      return snapshots.take(state);
-    };
-    const first = await takeNext();
-    expect(await snapshots.take(state)).toEqual(first);
-    expect(filesOf()).toEqual([`${nameAt(1)}.db`, `${nameAt(1)}.json`]);
-    const path = snapshots.hold(first.meta) ?? "";
-    expect(snapshots.hold(first.meta)).toBe(path);
-    const second = await takeNext();
-    expect(snapshots.latest()).toEqual({ manifest: second, origin: "taken" });
-    expect(snapshots.all()).toHaveLength(1);
-    expect(snapshots.find(first.meta)?.manifest).toEqual(first);
-    expect(existsSync(path)).toBe(true);
-    snapshots.release(first.meta);
-    expect(existsSync(path)).toBe(true);
-    snapshots.release(first.meta);
-    expect(snapshots.hold(second.meta)).toBeDefined();
-    snapshots.release(second.meta);
-    await takeNext();
-    expect(filesOf()).toEqual([`${nameAt(3)}.db`, `${nameAt(3)}.json`]);
-    expect(snapshots.hold(first.meta)).toBeUndefined();
-    expect(await snapshots.bytes()).toBeGreaterThan(4_096);
   });
 
   it("that crashes leaves temporary files, which the next start deletes while it keeps complete and partly received snapshots", async () => {

@@ -1,75 +1,18 @@
-/** Applied entries reach state.db atomically, in the background, soon after the response. */
-
-import { spawnSync } from "node:child_process";
-import { rmSync, statfsSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { StorageFailure } from "../../src/store/errors.ts";
 import { type FlushRequest, FlushThread } from "../../src/store/state/flush-thread.ts";
 import { Flusher } from "../../src/store/state/flusher.ts";
-import { openToRead, openToWrite, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
+import { openToWrite } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
-import { StateStore, type StateStoreOptions } from "../../src/store/state/state-store.ts";
 import { requires } from "../support/capability.ts";
-import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory, replay } from "./state-log.ts";
+import { flushed, open, openToFail, path, prepareFlushHome, smallDisk } from "./flush-home.ts";
+import { CLUSTER, INITIAL, LogMaker, replay } from "./state-log.ts";
+
+prepareFlushHome();
 
 const WAL_BYTES_MAX = 16_777_216;
 
-let directory = "";
-let path = "";
-let mounted = false;
-const opened: StateStore[] = [];
-
-beforeEach(() => {
-  directory = makeDirectory();
-  path = join(directory, "state.db");
-});
-
-afterEach(async () => {
-  for (const state of opened.splice(0)) await state.close().catch(() => undefined);
-  if (mounted) spawnSync("umount", [directory]);
-  mounted = false;
-  removeDirectory(directory);
-});
-
-async function open(more: Partial<StateStoreOptions> = {}): Promise<StateStore> {
-  const state = await StateStore.open({ path, clusterId: CLUSTER, initial: INITIAL, ...more });
-  opened.push(state);
-  return state;
-}
-
-/** The applied index as somebody else reads it, who also adds up the rows that belong to it. */
-function flushed(): number {
-  const reader = openToRead(path);
-  try {
-    reader.exec("BEGIN");
-    const { position, totals } = readMeta(reader, CLUSTER);
-    verifyRows(reader, totals);
-    return position.index;
-  } finally {
-    reader.close();
-  }
-}
-
-/** Opens a state, and resolves `failed` with what it tells when it fails. */
-async function openToFail(): Promise<{ readonly state: StateStore; readonly failed: Promise<Error> }> {
-  let tell: (failure: Error) => void = () => undefined;
-  const failed = new Promise<Error>((resolve) => {
-    tell = resolve;
-  });
-  return { state: await open({ onFailure: (failure) => tell(failure) }), failed };
-}
-
 describe("applied state, which is kept in memory until a flush writes it to state.db", () => {
-  it("is flushed to state.db in the background, without a further request", async () => {
-    const state = await open();
-    const log = new LogMaker(21);
-    for (const count of [1, 30]) {
-      const { index } = await state.apply(log.many(count), false);
-      await expect.poll(flushed, { interval: 2, timeout: 10_000 }).toBe(index);
-    }
-  });
-
   it("is flushed even if only the applied index changes, as after a leader change", async () => {
     const state = await open();
     await state.apply([new LogMaker(22).commands([], 0)], false);
@@ -146,24 +89,6 @@ describe("applied state, which is kept in memory until a flush writes it to stat
     await state.close();
     const again = await open();
     expect(again.opened).toEqual(log.position);
-  });
-
-  it("is in state.db when the file is handed out for a snapshot, and when flush() or close() completes", async () => {
-    const state = await open();
-    const log = new LogMaker(24);
-    for (let round = 0; round < 5; round++) {
-      void state.apply(log.many(2), false);
-      expect(await state.shareFile(async () => flushed())).toBe(log.position.index);
-      void state.apply(log.many(2), false);
-      await state.flush();
-      expect(flushed()).toBe(log.position.index);
-    }
-    const last = state.apply(log.many(3), false);
-    await state.close();
-    await expect(last).resolves.toMatchObject({ index: log.position.index });
-    const again = await open();
-    expect(again.opened).toEqual(log.position);
-    expect(await again.totals()).toEqual(replay(new LogMaker(24).many(log.position.index)).table.totals());
   });
 
   it("is included in every later sum query, even before the scheduled flush", async () => {
@@ -244,43 +169,6 @@ describe("a list of counters", () => {
     state.close();
   });
 });
-
-describe("a background flush to state.db that fails because the WAL file was deleted", () => {
-  it("is reported to the failure callback, and every later apply, flush or snapshot is rejected with the same error", {
-    timeout: 20_000,
-  }, async () => {
-    const { state, failed } = await openToFail();
-    const log = new LogMaker(26);
-    await state.apply(log.many(3), false);
-    await state.flush();
-    // A file that the state needs is taken away from under it.
-    rmSync(`${path}-wal`);
-    await expect(state.apply(log.many(1), false)).resolves.toMatchObject({ index: 4 });
-    const failure = await failed;
-    expect(failure).toBeInstanceOf(StorageFailure);
-    expect(failure.message).toMatch(/flush in .*state\.db.*ENOENT/);
-    expect(state.failure).toBe(failure);
-    await expect(state.apply(log.many(1), false)).rejects.toBe(failure);
-    await expect(state.flush()).rejects.toBe(failure);
-    await expect(state.shareFile(() => Promise.resolve())).rejects.toBe(failure);
-  });
-});
-
-/** Puts a disk of 2 MB where the state will be, and gives what fills it to the last byte. */
-function smallDisk(): { fill(): void; empty(): void } {
-  const { status, stderr } = spawnSync("mount", ["-t", "tmpfs", "-o", "size=2m", "tmpfs", directory]);
-  expect(status, String(stderr)).toBe(0);
-  const [disk, ballast] = [directory, join(directory, "ballast")];
-  mounted = true;
-  return {
-    fill: () => {
-      const { bavail, bsize } = statfsSync(disk);
-      writeFileSync(ballast, Buffer.alloc(bavail * bsize));
-      expect(statfsSync(disk).bavail).toBe(0);
-    },
-    empty: () => rmSync(ballast),
-  };
-}
 
 describe("a full disk during a flush of applied entries to state.db", () => {
   it("fails the state store and loses the unflushed applies atomically, and replaying the log restores them", async (context) => {

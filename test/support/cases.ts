@@ -2,7 +2,7 @@
 
 export const IS_QUICK: boolean = process.env["RAFTALLY_TEST_QUICK"] === "1";
 
-/** `.ci/run --all`, `.ci/run --since` and the mutant runner set this. */
+/** `.ci/run --all`, `.ci/run --since` and the mutant runner (except for data mutants) set this. */
 const IS_FULL: boolean = process.env["TEST_FULL"] === "1";
 
 /** The seed of the property tests. Only the nightly run sets another, so that a commit always gives the same result. */
