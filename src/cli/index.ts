@@ -8,4 +8,12 @@
 export { COMMANDS, GROUPS, OPTIONS } from "./commands.ts";
 export { parseCommandLine } from "./parse.ts";
 export { runCommandLine } from "./run.ts";
-export { type Adapt, CONSOLE, EXIT, exitProcess, keepHangupIgnored, UsageError } from "./shared/index.ts";
+export {
+  type Adapt,
+  CONSOLE,
+  EXIT,
+  exitProcess,
+  keepHangupIgnored,
+  restrictUmask,
+  UsageError,
+} from "./shared/index.ts";

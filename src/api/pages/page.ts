@@ -13,7 +13,7 @@ export interface PageOptions {
    * The directory with the built `index.html` and `assets/`. If either is missing, `GET /` always returns the
    * plain-text help.
    */
-  readonly directory: string;
+  readonly directory: string | undefined;
   /** The control server of a local cluster. Its URL and token are revealed only to requests from this machine. */
   readonly control?: PageControl;
   /** Whether other machines may reach the node. */
@@ -45,6 +45,7 @@ interface Dashboard {
 }
 
 export function loadDashboard({ directory }: PageOptions): Dashboard | undefined {
+  if (directory === undefined) return undefined;
   const html = readIfExists(join(directory, "index.html"));
   const assets = readAssets(join(directory, "assets"));
   return html === undefined || assets === undefined

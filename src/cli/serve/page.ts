@@ -1,12 +1,13 @@
 /** Locates the built dashboard, and builds it if it is missing or outdated. */
 
 import { spawn } from "node:child_process";
-import { existsSync, readdirSync, statSync } from "node:fs";
-import { mkdir, mkdtemp, rename, rm } from "node:fs/promises";
-import { join } from "node:path";
+import { accessSync, constants, existsSync, readdirSync, statSync } from "node:fs";
+import { chmod, mkdir, mkdtemp, rename, rm } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { PageControl, PageOptions } from "../../api/index.ts";
 import { isLoopback } from "../../base/index.ts";
+import { unrestrictedMode } from "../shared/index.ts";
 
 /** The package root. It is two folders above this file, both in the sources and in the built package. */
 const ROOT: string = fileURLToPath(new URL("../../..", import.meta.url));
@@ -22,17 +23,34 @@ function vitePath(root: string): string {
   return join(root, "node_modules", "vite", "bin", "vite.js");
 }
 
+type Warn = (message: string) => void;
+
+/** Another user's build may be unreadable. A missing build is no error. */
+function checkReadable(directory: string, warn: Warn): boolean {
+  try {
+    for (const name of readdirSync(directory, { recursive: true, encoding: "utf8" }))
+      accessSync(join(directory, name), constants.R_OK);
+    return true;
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code === "ENOENT") return true;
+    warn(`the dashboard is unavailable: its build cannot be read (${message}).`);
+    return false;
+  }
+}
+
 /**
  * Returns the options with which the HTTP API serves the dashboard.
  * @param environment - the process environment, in which `raftally cluster --chaos` passes the URL and token of its
  * control server.
  * @param host - the host on which the node listens for clients.
  */
-export function pageOptions(environment: NodeJS.ProcessEnv, host: string): PageOptions {
+export function pageOptions(environment: NodeJS.ProcessEnv, host: string, warn: Warn): PageOptions {
+  const directory = dashboardDirectory(ROOT);
   const control = readControlVariables(environment);
   const beyondLoopback = !isLoopback(host);
   return {
-    directory: dashboardDirectory(ROOT),
+    directory: checkReadable(directory, warn) ? directory : undefined,
     beyondLoopback,
     ...(control === undefined ? {} : { control }),
   };
@@ -65,13 +83,10 @@ function isPageCurrent(root: string): boolean {
  * @param warn - receives a message if the dashboard cannot be built.
  * @param root - the root of the repository or of the installed package.
  */
-export async function buildPageIfOutdated(
-  warn: (message: string) => void,
-  root: string = ROOT,
-): Promise<void> {
+export async function buildPageIfOutdated(warn: Warn, root: string = ROOT): Promise<void> {
   // Only a clone of the repository has the build tools.
   const isClone = existsSync(join(root, "vite.config.ts"));
-  if (!isClone || isPageCurrent(root)) return;
+  if (!isClone || !checkReadable(dashboardDirectory(root), warn) || isPageCurrent(root)) return;
   const problem = `the dashboard is ${hasPage(root) ? "outdated" : "unavailable"}`;
   if (!existsSync(vitePath(root))) {
     return warn(`${problem}: it is built with vite, which is not installed (run npm install).`);
@@ -94,6 +109,7 @@ async function build(root: string): Promise<void> {
   const hadPage = hasPage(root);
   try {
     await runVite(root, scratch);
+    await shareBuild(scratch);
     // Another process may have replaced the outdated build in the meantime.
     if (hadPage && !isPageCurrent(root)) await rm(dashboardDirectory(root), { recursive: true, force: true });
     await rename(scratch, dashboardDirectory(root)).catch((error: NodeJS.ErrnoException) => {
@@ -102,6 +118,15 @@ async function build(root: string): Promise<void> {
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }
+}
+
+/** The build holds no data, and other users may run the same clone. */
+async function shareBuild(folder: string): Promise<void> {
+  for (const entry of readdirSync(folder, { recursive: true, withFileTypes: true }))
+    await chmod(join(entry.parentPath, entry.name), unrestrictedMode(entry.isFile() ? "file" : "directory"));
+  await chmod(folder, unrestrictedMode("directory"));
+  // Another user may own `dist`.
+  await chmod(dirname(folder), unrestrictedMode("directory")).catch(() => undefined);
 }
 
 function runVite(root: string, outDir: string): Promise<void> {

@@ -96,20 +96,20 @@ describe("the dashboard build at startup", () => {
 
 describe("the settings with which a node serves the dashboard", () => {
   it("name dist/dashboard as the directory of the dashboard's files", () => {
-    expect(pageOptions({}, "127.0.0.1")).toEqual({
+    expect(pageOptions({}, "127.0.0.1", expect.unreachable)).toEqual({
       directory: join(REPOSITORY, "dist/dashboard"),
       beyondLoopback: false,
     });
   });
 
   it("mark the node as reachable beyond loopback if it listens on 0.0.0.0, but not on localhost", () => {
-    expect(pageOptions({}, "0.0.0.0").beyondLoopback).toBe(true);
-    expect(pageOptions({}, "localhost").beyondLoopback).toBe(false);
+    expect(pageOptions({}, "0.0.0.0", expect.unreachable).beyondLoopback).toBe(true);
+    expect(pageOptions({}, "localhost", expect.unreachable).beyondLoopback).toBe(false);
   });
 
   it("include the URL and token of the local cluster's fault injection server if both environment variables are set", () => {
     const environment = { RAFTALLY_CONTROL_URL: "http://127.0.0.1:4200", RAFTALLY_CONTROL_TOKEN: "secret" };
-    expect(pageOptions(environment, "127.0.0.1").control).toEqual({
+    expect(pageOptions(environment, "127.0.0.1", expect.unreachable).control).toEqual({
       url: "http://127.0.0.1:4200",
       token: "secret",
     });
@@ -122,7 +122,7 @@ describe("the settings with which a node serves the dashboard", () => {
   ])(
     "omit the local cluster's fault injection server if its environment variables have %s",
     (_, environment) => {
-      expect(pageOptions(environment, "127.0.0.1").control).toBeUndefined();
+      expect(pageOptions(environment, "127.0.0.1", expect.unreachable).control).toBeUndefined();
     },
   );
 });

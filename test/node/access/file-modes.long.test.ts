@@ -1,11 +1,23 @@
 /** Other users of the machine cannot read counters or secrets, whatever the umask of the process. */
 
-import { chmodSync, lstatSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import {
+  chmodSync,
+  cpSync,
+  lstatSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { freePortRange, type StartOptions } from "../../../chaos/index.ts";
 import { run, start } from "../../cli/processes.ts";
+import { ROOT } from "../../support/build-once.ts";
+import { requires } from "../../support/capability.ts";
 
 const underUmask = (mask: string): StartOptions => ({
   under: ["sh", "-c", `umask ${mask}; exec "$@"`, "sh"],
@@ -87,4 +99,45 @@ describe("the file permissions that a node and the CLI set", { timeout: 180_000 
     ).kill();
     expect(namesWith(folder, 0o077)).toEqual([]);
   });
+});
+
+describe("the dashboard that one user has built in a clone", { timeout: 300_000 }, () => {
+  /** Without its capabilities, root has only the permissions of other users on files that it does not own. */
+  const AS_ANOTHER_USER = { under: ["setpriv", "--inh-caps=-all", "--bounding-set=-all"] };
+
+  async function openPage(clone: string, options: StartOptions) {
+    const port = await freePortRange(1);
+    const executable = join(clone, "bin/raftally.js");
+    const node = start(["dev", "--port", String(port)], { ...options, executable });
+    await node.until(new RegExp(`http://127.0.0.1:${port}`));
+    const response = await fetch(`http://127.0.0.1:${port}`, { headers: { Accept: "text/html" } });
+    const hasPage = (await response.text()).includes("<title>");
+    node.child.kill();
+    await node.ended;
+    return { status: response.status, hasPage, hasWarned: node.text().includes("EACCES") };
+  }
+
+  it.for([
+    { mask: "022", modes: [0o755, 0o644], hasPage: true, result: "serves it" },
+    { mask: "077", modes: [0o700, 0o600], hasPage: false, result: "starts with a warning" },
+  ])(
+    "follows the umask $mask, and another user's node $result",
+    async ({ mask, modes, hasPage }, context) => {
+      requires(context, "root");
+      const clone = makeFolder();
+      for (const name of ["bin", "src", "package.json", "vite.config.ts", "tsconfig.base.json"])
+        cpSync(join(ROOT, name), join(clone, name), { recursive: true });
+      symlinkSync(join(ROOT, "node_modules"), join(clone, "node_modules"));
+      expect(await openPage(clone, underUmask(mask))).toEqual({
+        status: 200,
+        hasPage: true,
+        hasWarned: false,
+      });
+      const dist = join(clone, "dist");
+      const found = ["", ...namesWith(dist, 0o777)].map((name) => lstatSync(join(dist, name)).mode & 0o777);
+      expect(new Set(found)).toEqual(new Set(modes));
+      execFileSync("chown", ["-R", "1000:1000", dist]);
+      expect(await openPage(clone, AS_ANOTHER_USER)).toEqual({ status: 200, hasPage, hasWarned: !hasPage });
+    },
+  );
 });
