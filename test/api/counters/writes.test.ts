@@ -43,6 +43,20 @@ describe("an increment", () => {
     expect(response.status).toBe(200);
   });
 
+  it.each([
+    ["[]", "{}"],
+    ["{}", " [ ]\n"],
+  ])(
+    "with the body %j counts once if it is retried with %j, as PHP encodes empty options",
+    async (first, retry) => {
+      const headers = { "Idempotency-Key": "k" };
+      expect((await post(bench, INCREMENT, { body: first, headers })).status).toBe(200);
+      const response = await post(bench, INCREMENT, { body: retry, headers });
+      expect(response.headers.get("idempotency-replayed")).toBe("true");
+      expect(await bodyOf(response)).toMatchObject({ value: 1 });
+    },
+  );
+
   it("with an empty body succeeds even if its Content-Type is text/csv", async () => {
     const response = await post(bench, INCREMENT, { body: "", headers: { "Content-Type": "text/csv" } });
     expect(response.status).toBe(200);

@@ -82,7 +82,7 @@ describe("an increment", () => {
       "INVALID_JSON",
       message("repeated field", '"__proto__"'),
     ],
-    ["an array instead of an object", "[]", "INVALID_BODY", message("array as body")],
+    ["an array instead of an object", "[1]", "INVALID_BODY", message("array as body")],
     ["a number instead of an object", "5", "INVALID_BODY", message("scalar as body", "5")],
     ["a string instead of an object", '"x"', "INVALID_BODY", message("string as body", '"x"')],
     ["null instead of an object", "null", "INVALID_BODY", message("scalar as body", "null")],

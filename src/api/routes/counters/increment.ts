@@ -99,7 +99,9 @@ function parseIncrement(text: string): IncrementBody {
   if (common !== null) return { by: BigInt(common[1] ?? "1") };
   const cached = cachedBodies.get(text);
   if (cached !== undefined) return cached;
-  const body = check(incrementBody, parseJson(text));
+  const json = parseJson(text);
+  // PHP encodes empty options as `[]`.
+  const body = check(incrementBody, Array.isArray(json) && json.length === 0 ? {} : json);
   // A body with an ID or a timestamp is rarely repeated, and would displace the other bodies.
   if ((body.once ?? body.event ?? body.at) === undefined && text.length <= CACHED_CHARACTERS_MAX) {
     if (cachedBodies.size >= CACHED_BODIES_MAX) cachedBodies.clear();
@@ -119,7 +121,7 @@ export const incrementCounter = writeRoute({
   description:
     "Adds the amount in `by` to the counter. The default amount is 1, and a negative amount decrements the " +
     "counter. A counter that does not exist starts at 0. The response contains the value right after this " +
-    "increment.\n\n" +
+    "increment. The body `[]`, which PHP sends for empty options, means `{}`.\n\n" +
     "**Limits.** An increment that would take the value below `min` or above `max` fails with " +
     "`LIMIT_REACHED`. If the value is already past a limit, an increment that moves the value back toward " +
     'that limit succeeds. With `"onLimit":"saturate"`, the increment does not fail, but adds as much as ' +
