@@ -111,6 +111,17 @@ export function assignRoles(all: readonly Column[], options: LayoutOptions, noun
   return { key: keys[0], keyRest, value: values[0], expires, isByOrder: false };
 }
 
+/** For a map of objects, whose keys are in no column. @throws {ImportError} if no field or several fields fit. */
+export function findValue(all: readonly Column[], options: LayoutOptions): Column {
+  if (all.length > COLUMNS_MAX) throw tooWide("The file", "field");
+  if (all.length === 0)
+    throw new ImportError("The objects have no values.", "check that it is the right file");
+  const chosen = findChosen(all, options.valueColumn, "--value-column");
+  const values = chosen === undefined ? valueCandidates(all, [], options) : [chosen];
+  if (values[0] === undefined || values.length > 1) throw unclear(all, { value: values }, "field");
+  return values[0];
+}
+
 export function tooWide(subject: string, noun: string): ImportError {
   return new ImportError(`${subject} has more than ${COLUMNS_MAX} ${noun}s.`, "one counter on each line");
 }
@@ -260,7 +271,7 @@ function assignPair(first: Column, second: Column): Omit<Roles, "expires"> {
 
 function unclear(
   all: readonly Column[],
-  candidates: Readonly<Record<"key" | "value", readonly Column[]>>,
+  candidates: Readonly<Partial<Record<"key" | "value", readonly Column[]>>>,
   noun: string,
 ): ImportError {
   const open = Object.entries(candidates).filter(([, columns]) => columns.length !== 1);

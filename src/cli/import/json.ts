@@ -1,4 +1,4 @@
-/** Reads the rows of JSON Lines, and of a JSON document: a list of objects, or one object that maps keys to values. */
+/** Reads the rows of JSON Lines, and of a JSON document: a list of objects, or a map from keys to values or objects. */
 
 import { isObject } from "../../base/index.ts";
 import { type Json, printExact } from "../../client/index.ts";
@@ -9,6 +9,7 @@ import {
   describeDoubts,
   describeKey,
   findExpiry,
+  findValue,
   isChosen,
   isKeyName,
   isSameName,
@@ -30,9 +31,15 @@ export const JSON_START = /^\s*(?:\{\s*["}]|\[\s*["[{\]0-9])/;
 /** The rows of a document are parsed in chunks of about this size. */
 const CHUNK_CHARACTERS = 262_144;
 
-interface Items extends Pick<Layout, "name" | "unit" | "notes"> {
+/** Stands for the key column of a map in the summary. */
+const MAP_KEYS = "field names";
+
+/** The text of an item, or the name and the text of an object in a map. */
+type Member = string | readonly [string, string];
+
+interface Items<Item extends Member = string> extends Pick<Layout, "name" | "unit" | "notes"> {
   /** Yields the text of each line, or of each item of a list. */
-  readonly chunks: () => AsyncIterable<readonly string[]> | Iterable<readonly string[]>;
+  readonly chunks: () => AsyncIterable<readonly Item[]> | Iterable<readonly Item[]>;
   /** Set if the only item is the whole document, which may instead map keys to values. */
   readonly single?: {
     readonly text: string;
@@ -46,13 +53,15 @@ interface Items extends Pick<Layout, "name" | "unit" | "notes"> {
 export async function jsonLayout(source: Source, beginning: string, options: LayoutOptions): Promise<Layout> {
   const items = await splitItems(source, beginning, options);
   const { single } = items;
+  const map = findObjectMap(items, options);
+  if (map !== undefined) return itemsLayout(map, new ObjectReader(options, [...map.notes], true));
   if (single === undefined || (!single.hasLists && isOneCounter(single.document, options)))
     return itemsLayout(items, new ObjectReader(options, [...items.notes]));
   if (options.format !== "json") refuseRecord(single.document, source, options);
   if (single.nested.length === 0) return mapLayout(single.text);
   throw new ImportError(
     `These fields have a list or an object instead of a number: ${formatList(single.nested.map(quote))}.`,
-    `one list of ${EXAMPLE}`,
+    `one list of ${EXAMPLE}, or a map such as {"visits":{"count":5}}`,
   );
 }
 
@@ -87,6 +96,36 @@ export async function splitItems(source: Source, beginning: string, options: Lay
   if (first !== undefined && second === undefined) return list(first[1], describeWrapper(document, first[0]));
   const single = { text, document, nested: nested.map(([name]) => name), hasLists: first !== undefined };
   return { ...list(`[${text}]`), single };
+}
+
+/** Finds a map such as `{"a":{"count":1}}`, which is the whole document or its only nested field. */
+function findObjectMap({ single, ...items }: Items, options: LayoutOptions): Items<Member> | undefined {
+  if (single === undefined || single.nested.length === 0) return undefined;
+  const { text, document } = single;
+  // `{"name":"a","total":3,"days":{…}}` is one counter, but an object named `name` or `total` is neither its key nor its value.
+  const scalars = Object.fromEntries(Object.entries(document).filter(([, value]) => value !== null));
+  if (isOneCounter(document, options) && isOneCounter(scalars, options)) return undefined;
+  const map = (of: string, notes: string[]) => ({ ...items, notes, chunks: () => inChunks(splitFields(of)) });
+  const outer = countFields(text);
+  const [field, content] = outer.lastObject;
+  const inner = countFields(outer.objects === 1 && outer.lists === 0 ? content : "{}");
+  if (inner.objects > 0 && inner.objects === inner.all) return map(content, describeWrapper(document, field));
+  if (outer.objects < outer.all) return undefined;
+  if (inner.objects === 0 || options.valueColumn !== undefined) return map(text, []);
+  throw new ImportError(
+    `${quote(field)} has both objects and other values, so it could be a wrapper or a counter.`,
+    "--value-column NAME if it is one counter, or a file with only the map of counters",
+  );
+}
+
+function countFields(text: string) {
+  const found = { all: 0, objects: 0, lists: 0, lastObject: ["", ""] as readonly [string, string] };
+  for (const field of splitFields(text)) {
+    found.all += 1;
+    if (field[1].startsWith("[")) found.lists += 1;
+    if (field[1].startsWith("{")) [found.objects, found.lastObject] = [found.objects + 1, field];
+  }
+  return found;
 }
 
 function* inChunks<T>(items: Iterable<T>): Generator<readonly T[], void, void> {
@@ -150,7 +189,7 @@ function refuseRecord(fields: Fields, source: Source, { keyColumn, valueColumn }
   );
 }
 
-/** Reports what surrounds the list in a document such as the response of `GET /v1/counters`. */
+/** Reports what surrounds the list or the map in a document such as the response of `GET /v1/counters`. */
 function describeWrapper(document: Fields, list: string): string[] {
   const others = Object.keys(document).filter((name) => name !== list);
   const notes =
@@ -159,15 +198,18 @@ function describeWrapper(document: Fields, list: string): string[] {
   return isPage ? [...notes, 'The file has a "next" field, so it is only one page of a longer list.'] : notes;
 }
 
-function itemsLayout({ chunks, name, unit }: Items, reader: ObjectReader): Layout {
+function itemsLayout({ chunks, name, unit }: Items<Member>, reader: ObjectReader): Layout {
   async function* rows(): AsyncGenerator<readonly Row[], void, void> {
     let line = 0;
-    for await (const texts of chunks()) {
+    for await (const members of chunks()) {
+      const texts = members.map((member) => (typeof member === "string" ? member : member[1]));
       const items = texts.map((text) => (text.trim() === "" ? undefined : nameCells(parseMember(text))));
       reader.chooseNames(items);
       yield items.flatMap((item, index): Row | [] => {
         line += 1;
-        if (item !== undefined) return reader.read(item, line);
+        const member = members[index];
+        if (item !== undefined)
+          return reader.read(item, line, typeof member === "object" ? member[0] : undefined);
         if (unit === "Line" && texts[index]?.trim() === "") return [];
         return {
           kind: "invalid",
@@ -199,7 +241,7 @@ function mapLayout(text: string): Layout {
       });
     }
   }
-  const columns = { key: "field names", value: "field values", expires: [], ignored: [] };
+  const columns = { key: MAP_KEYS, value: "field values", expires: [], ignored: [] };
   return { name: "JSON", unit: "Item", origin: "json", columns: () => columns, notes: [], rows };
 }
 
@@ -210,6 +252,8 @@ const FIELD_NAMES_MAX = 10_000;
 class ObjectReader {
   readonly notes: string[];
   readonly #options: LayoutOptions;
+  /** Whether each object's key is its name in a map, instead of one of its fields. */
+  readonly #isKeyedByName: boolean;
   #names: Readonly<Record<"key" | "value", string>> | undefined;
   #keyRest: readonly string[] = [];
   #key: ReturnType<typeof describeKey> | undefined;
@@ -218,8 +262,9 @@ class ObjectReader {
   /** For each expiry field, whether its objects take their expiry from it or from another field. */
   readonly #isExpiryUsed = new Map<string, boolean>();
 
-  constructor(options: LayoutOptions, notes: string[]) {
+  constructor(options: LayoutOptions, notes: string[], isMap: boolean = false) {
     this.#options = options;
+    this.#isKeyedByName = isMap && options.keyColumn === undefined;
     this.notes = notes;
   }
 
@@ -238,7 +283,7 @@ class ObjectReader {
     return { key: "key", value: "value", ...this.#names, ...this.#key, expires, ignored };
   }
 
-  read(item: Json, line: number): Row {
+  read(item: Json, line: number, nameInMap: string | undefined): Row {
     const names = this.#names;
     if (!isObject(item) || names === undefined)
       return { kind: "invalid", line, why: "this is not a JSON object", advice: EXAMPLE };
@@ -246,7 +291,8 @@ class ObjectReader {
       Object.hasOwn(item, name)
         ? item[name]
         : item[Object.keys(item).find((own) => this.#role(own) === role) ?? name];
-    const parts = [field(names.key, "key"), ...this.#keyRest.map((name) => item[name])];
+    const first = this.#isKeyedByName ? nameInMap : field(names.key, "key");
+    const parts = [first, ...this.#keyRest.map((name) => item[name])];
     if (parts.some((part) => typeof part === "object" && part !== null))
       return { kind: "invalid", line, why: "the key is a list or an object", advice: EXAMPLE };
     const expiries = Object.keys(item).filter((name) => this.#role(name) === "expires");
@@ -285,6 +331,10 @@ class ObjectReader {
       });
     // The expiry is looked up in each object, because an object without one may leave out the field.
     const others = columns.filter(({ name }) => !this.#isExpiry(name));
+    if (this.#isKeyedByName) {
+      this.#names = { key: MAP_KEYS, value: findValue(others, this.#options).name };
+      return;
+    }
     const roles = assignRoles(
       others,
       { ...this.#options, expiresColumn: undefined, noExpiry: true },

@@ -1,0 +1,107 @@
+/** Imports JSON such as `{"a":{"count":1}}`. */
+
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import fc from "fast-check";
+import { afterAll, describe, expect, it } from "vitest";
+import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
+import { type CheckOptions, check } from "../../../src/cli/import/check.ts";
+import { COLUMNS_MAX } from "../../../src/cli/import/columns.ts";
+import { ImportError } from "../../../src/cli/import/findings.ts";
+import type { LayoutOptions } from "../../../src/cli/import/layout.ts";
+import { detectLayout } from "../../../src/cli/import/read.ts";
+import { openSource } from "../../../src/cli/import/source.ts";
+import { temporaryDirectory } from "../../store/real-log.ts";
+import { cases, ownSeed } from "../../support/cases.ts";
+
+const directory = temporaryDirectory();
+afterAll(() => directory.remove());
+
+async function read(text: string, options: LayoutOptions & CheckOptions = {}) {
+  const file = join(directory.path, "counts.json");
+  writeFileSync(file, text);
+  const layout = await detectLayout(await openSource(file), options);
+  const rows: string[] = [];
+  for await (const entries of (await check(layout, options)).entries())
+    for (const { key, value, expires } of entries)
+      rows.push(`${key}=${value}${expires ? ` ${expires}` : ""}`);
+  return { rows, notes: layout.notes, ignored: layout.columns().ignored };
+}
+
+describe("the import of a JSON map of objects", () => {
+  it("reads each name and 64-bit value in the file's order, with any spacing, and with or without a wrapper", async () => {
+    const name = fc.oneof(
+      fc.constantFrom("__proto__", "constructor", "key", "id", "name", "value", "count", "7", "007", 'é"},{'),
+      fc.stringMatching(/^[a-z0-9/:]{1,8}$/),
+    );
+    const file = fc.record({
+      counters: fc.array(fc.tuple(name, fc.bigInt({ min: INT64_MIN, max: INT64_MAX })), { minLength: 1 }),
+      field: fc.constantFrom("count", "value", "views", "__proto__"),
+      other: fc.constantFrom("", '"id":7,', '"key":"x",', '"updated":"2026-01-02",', '"tags":[{}],'),
+      space: fc.constantFrom("", " ", "\n", "\r\n\t"),
+      wrapper: fc.constantFrom("", '"packages"', '"total":3,"counter"', '"at":"noon","packages"'),
+    });
+    await fc.assert(
+      fc.asyncProperty(file, async ({ counters, field, other, space, wrapper }) => {
+        const members = counters.map(
+          ([key, value]) => `${JSON.stringify(key)}:${space}{${other}"${field}":${value}${space}}`,
+        );
+        const map = `{${space}${members.join(`,${space}`)}${space}}`;
+        const { rows } = await read(wrapper ? `{${wrapper}:${space}${map}}` : map, {
+          add: true,
+          totals: "keep",
+        });
+        expect(rows).toEqual(counters.map(([key, value]) => `${key}=${value}`));
+      }),
+      { seed: ownSeed(52_361), numRuns: cases(100) },
+    );
+  });
+
+  it("reports the ignored fields of the objects and of the wrapper", async () => {
+    expect(await read('{"total":3,"packages":{"a":{"id":"x","count":1},"b":{"count":2}}}')).toEqual({
+      rows: ["a=1", "b=2"],
+      ignored: ["id"],
+      notes: [expect.stringMatching(/"packages".*"total"/)],
+    });
+  });
+
+  it.each([
+    ["two fields fit", '{"a":{"views":1,"likes":2}}', "likes"],
+    ["two fields fit inside a wrapper", '{"total":3,"pages":{"a":{"count":1,"total":2}}}', "total"],
+    ["the only object could be a wrapper", '{"a":{"n":2,"by":{}}}', "n"],
+    ["no field fits", '{"a":{"year":2}}', "year"],
+  ])("asks for --value-column if %s, and then reads that field", async (_, text, valueColumn) => {
+    await expect(read(text)).rejects.toMatchObject({ advice: expect.stringMatching(/^--value-column/) });
+    expect((await read(text, { valueColumn })).rows).toEqual(["a=2"]);
+  });
+
+  it.each([
+    ["reads an expiry", '{"a":{"n":1,"ttl":"90s"},"b":{"n":2}}', {}, ["a=1 90s", "b=2"]],
+    ["accepts the names key and value", '{"key":{"n":1},"value":{"n":2}}', {}, ["key=1", "value=2"]],
+    ["ignores deeper objects", '{"a":{"n":1,"by":{}},"b":{"n":2}}', {}, ["a=1", "b=2"]],
+    ["obeys --key-column", '{"a":{"id":"x","n":1}}', { keyColumn: "id" }, ["x=1"]],
+    ["does not apply inside one counter", '{"name":"x","total":3,"days":{"a":{"n":1}}}', {}, ["x=3"]],
+    ["does not apply beside a list", '{"all":[{"key":"x","n":3}],"days":{"a":{"n":1}}}', {}, ["x=3"]],
+  ])("%s", async (_, text, options, rows) => {
+    expect((await read(text, options)).rows).toEqual(rows);
+  });
+
+  it("asks for --duplicates if a name repeats", async () => {
+    await expect(read('{"a":{"n":1},"a":{"n":2}}')).rejects.toMatchObject({
+      advice: expect.stringContaining("--duplicates"),
+    });
+  });
+
+  it.each([
+    ["numbers in a wrapper", '{"total":3,"packages":{"a":1}}'],
+    ["a number among the objects", '{"a":{"n":1},"b":2}'],
+    ["a number after very many objects", `{${'"a":{"n":1},'.repeat(COLUMNS_MAX + 2)}"b":2}`],
+    ["a null among wrapped objects", '{"total":3,"packages":{"a":{"n":1},"b":null}}'],
+    ["a wrapper with two nested fields", '{"packages":{"a":{"n":1}},"tags":[]}'],
+    ["two wrappers", '{"data":{"total":3,"packages":{"a":{"n":1}}}}'],
+    ["empty objects", '{"a":{},"b":{}}'],
+    ["an empty map in a wrapper", '{"total":3,"packages":{}}'],
+  ])("refuses %s, even with --skip-bad-rows", async (_, text) => {
+    await expect(read(text, { add: true, onBadRow: () => undefined })).rejects.toThrow(ImportError);
+  });
+});
