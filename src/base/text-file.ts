@@ -27,18 +27,32 @@ export function parseJson(text: string): JsonText {
   try {
     return { ok: true, value: JSON.parse(text) as unknown };
   } catch (error) {
-    return { ok: false, fault: `it is not JSON${placeOf(String(error))}` };
+    return { ok: false, fault: `it is not JSON${locateError(text, String(error))}` };
   }
 }
 
-/**
- * Describes where a JSON syntax error is, based on the message of `JSON.parse`. Only V8's wording is recognised; other
- * messages give an empty string.
- */
-function placeOf(message: string): string {
-  const [, line, column] = /\(line ([0-9]+) column ([0-9]+)\)/.exec(message) ?? [];
+/** Describes where a syntax error is, based on V8's message, which has no position for an unexpected character. */
+function locateError(text: string, message: string): string {
+  const [, line, column] = /\(line ([0-9]+) column ([0-9]+)\)$/.exec(message) ?? [];
   if (line !== undefined) return ` from line ${line}, column ${column} on`;
-  if (message.includes("end of JSON")) return ", or cut off at its end";
-  const [, character] = /Unexpected token '(.)'/su.exec(message) ?? [];
-  return character === undefined ? "" : `: unexpected "${character}"`;
+  const countLines = (start: string): number => start.split(/\r\n?|\n/).length;
+  if (message.endsWith("end of JSON input")) return `, or cut off after line ${countLines(text.trimEnd())}`;
+  // A binary search finds the longest prefix without the unexpected character.
+  let [good, bad] = [0, text.length];
+  while (bad - good > 1) {
+    const middle = Math.floor((good + bad) / 2);
+    if (hasUnexpectedCharacter(text.slice(0, middle))) bad = middle;
+    else good = middle;
+  }
+  const [character] = text.slice(good);
+  return `: unexpected ${JSON.stringify(character)} in line ${countLines(text.slice(0, good))}`;
+}
+
+function hasUnexpectedCharacter(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return false;
+  } catch (error) {
+    return String(error).endsWith("is not valid JSON");
+  }
 }

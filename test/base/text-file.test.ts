@@ -42,10 +42,22 @@ describe("parseJson", () => {
     [
       "an unquoted value, and quotes only its first character in the error",
       '{"secret": hush}',
-      expect.toBeMessage("character", '"h"'),
+      expect.toBeMessage("character", '"h"', 1),
     ],
-    ["an unfinished array, and reports it as truncated", "[1,", expect.toBeMessage("cut off")],
+    ["an unfinished array, and reports it as truncated", "[1,\n2,\n", expect.toBeMessage("cut off", 2)],
   ])("rejects %s", (_, text, fault) => {
     expect(parseJson(text)).toEqual({ ok: false, fault });
   });
+
+  it.each(["'1m'", "True", "tru", "[80,]", "“day”", "// none", ".5", "NaN", "1m", "", '"\\é"', "😀"])(
+    "names the line of the invalid value <%s>, in any line and with any line ending",
+    (value) => {
+      for (const ending of ["\n", "\r\n", "\r"])
+        for (let at = 0; at < 9; at += 1) {
+          const lines = Array<string>(8).fill(`"a": [true, -1.5e3, ${JSON.stringify(value)}],`);
+          const text = ["{", ...lines.toSpliced(at, 0, `"b": ${value},`), '"c": 1}'].join(ending);
+          expect(parseJson(text)).toEqual({ ok: false, fault: expect.stringMatching(`line ${at + 2}\\b`) });
+        }
+    },
+  );
 });

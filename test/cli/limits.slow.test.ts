@@ -333,6 +333,18 @@ describe("raftally policy apply", () => {
     expect(cluster.sent).toEqual([]);
   });
 
+  it.each([
+    ["no max", '{"a":{"per":"day"}}'],
+    ["a quoted max", '{"a":{"max":"5","per":"day"}}'],
+    ["a fraction in an override", '{"a":{"max":5,"per":"day","overrides":{"b":{"max":1.5}}}}'],
+    ["a 64-bit period", '{"a":{"max":5,"per":9223372036854775807}}'],
+    ["a 64-bit number as a plan", '{},"plans":{"pro":9223372036854775807}'],
+  ])("refuses a file with %s in the terms of JSON, not of JavaScript", async (name, policies) => {
+    const { exitCode, error } = await run(`policy apply ${file(`{"policies":${policies}}`)} --json`);
+    expect(error).not.toMatch(/bigint|undefined/);
+    expect([exitCode, JSON.parse(error).detail]).toEqual([1, expect.toBeMessage(`policy apply: ${name}`)]);
+  });
+
   it.each(["utf8", "utf16le"] as const)(
     "reads the limit 2^63 - 1 exactly from a file in %s with a byte order mark",
     async (encoding) => {

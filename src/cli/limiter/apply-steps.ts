@@ -68,7 +68,13 @@ export async function naming<T>(
     return await check;
   } catch (error) {
     if (!(error instanceof Refused)) throw error;
-    const { code, message, attempts, prefixes } = error;
+    const { code, attempts, prefixes } = error;
+    // The client names JavaScript's types, which a JSON file does not have.
+    const message = error.message
+      .replace(/must be a bigint or a number, not undefined$/, "is required")
+      .replace("must be a bigint or a number", "must be a whole number")
+      .replace(/; beyond 2\^53 give a bigint$/, ", written in digits only")
+      .replace(/(, not|; got) bigint$/, "$1 number");
     throw new Refused(code, `${formatTarget(target)}: ${message}`, attempts, undefined, undefined, prefixes);
   }
 }
