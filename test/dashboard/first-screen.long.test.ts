@@ -51,9 +51,11 @@ it(
       await (fault.startsWith("Kill") ? cluster.heal() : press(page, "Heal everything"));
       await verdict(page, HEALTHY);
     }
-    await page.locator(".counter-mine", { hasText: / 0 lost/ }).waitFor();
+    await page.locator(".counter-mine", { hasText: / 0\slost/ }).waitFor();
     await cluster.control("PUT", "/v1/local/links", { groups: [["n1"], ["n2"], ["n3"]] });
     await verdict(page, /No majority/);
+    await page.keyboard.press("i");
+    await page.locator(".counter-result", { hasText: /waiting/i }).waitFor();
     await page.getByRole("cell", { name: "no leader", exact: true }).nth(2).waitFor();
     await page.locator(".nodes a", { hasText: "no leader" }).nth(2).waitFor();
     await expectOneScreen(page);

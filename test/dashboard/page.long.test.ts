@@ -113,7 +113,7 @@ it("the load generator keeps counting through a leader kill, and stops when the 
   const clicks = page.locator(".promise", { hasText: "own clicks", hasNotText: "under way" });
   const counted = Number((await clicks.locator(".promise-figure").textContent())?.replaceAll(",", ""));
   await sees(page, before + counted);
-  await page.locator("#promises", { hasText: "0 lost" }).waitFor();
+  await page.locator(".promise", { hasText: "No count is lost" }).getByText("0", { exact: true }).waitFor();
   await expect.poll(() => page.title()).toMatch(/of 3 nodes/);
   await cluster.heal();
   expect([await cluster.value(DEMO_KEY), await cluster.value("visits")]).toEqual([before + counted, 1]);

@@ -63,7 +63,7 @@ describe("a click on the increment button", () => {
     const result = await writer.increment("visits", 1n);
     expect(result).toMatchObject({ kind: "counted", value: 42n, retries: 0, replayed: false, node: "n2" });
     expect(sent.map(({ url }) => url)).toEqual([`${urlOf("n2")}/v1/counters/visits/increment`]);
-    expect(writer.totals).toMatchObject({ sent: 1, counted: 1, retried: 0, replayed: 0, unknown: 0 });
+    expect(writer.totals).toMatchObject({ sent: 1, counted: 1, retried: 0, unknown: 0 });
   });
 
   it("is retried with the same idempotency key after lost responses, and counts once", async () => {
@@ -71,7 +71,7 @@ describe("a click on the increment button", () => {
     const result = await writer.increment("visits", 1n);
     expect(result).toMatchObject({ kind: "counted", retries: 2, replayed: true });
     expect(new Set(sent.map(({ key }) => key)).size).toBe(1);
-    expect(writer.totals).toMatchObject({ sent: 1, counted: 1, retried: 1, replayed: 1 });
+    expect(writer.totals).toMatchObject({ sent: 1, counted: 1, retried: 1 });
   });
 
   it("gets a new idempotency key each time", async () => {

@@ -54,7 +54,7 @@ export function ShortcutsButton(): VNode {
   return (
     <>
       <button class="button quiet small" type="button" id="keys-button" aria-haspopup="dialog" onClick={open}>
-        Keys <kbd>?</kbd>
+        Shortcuts <kbd>?</kbd>
       </button>
       <dialog class="keys" aria-labelledby="keys-heading" ref={dialog}>
         <h2 id="keys-heading">Keyboard shortcuts</h2>

@@ -9,7 +9,7 @@ export const DEMO_KEY = "raftally:dashboard-demo";
  * The number of concurrent writes in "Hammer" mode. A browser opens at most six connections to a node, and the page's
  * event streams use up to three, which leaves three for writes.
  */
-export const HAMMERS = 3;
+const HAMMERS = 3;
 /** The pause after a failed write, ms. Without it, an immediate error would be retried thousands of times a second. */
 const FAILURE_PAUSE_MS = 500;
 

@@ -31,8 +31,6 @@ export interface ClickTotals {
   readonly unknown: number;
   /** Clicks that were sent more than once and counted once. */
   readonly retried: number;
-  /** Retried clicks whose first attempt had counted. Without an idempotency key they would have counted twice. */
-  readonly replayed: number;
   /**
    * The number of responses that had the same revision as an earlier response. Every applied increment gets its own
    * revision, so a duplicate would mean a lost increment. This must stay 0.
@@ -89,7 +87,6 @@ export class Writer {
     refused: 0,
     unknown: 0,
     retried: 0,
-    replayed: 0,
     sameRevision: 0,
     countedTwice: 0,
   };
@@ -220,12 +217,11 @@ export class Writer {
   ): ClickResult {
     // A node that forwards the write to the leader may have retried it too. Only `replayed` reveals such a retry.
     const retries = Math.max(attempts.count - 1, done.replayed ? 1 : 0);
-    const { counted, retried, replayed } = this.#totals;
+    const { counted, retried } = this.#totals;
     this.#totals = {
       ...this.#totals,
       counted: counted + 1,
       retried: retried + (retries > 0 ? 1 : 0),
-      replayed: replayed + (done.replayed ? 1 : 0),
     };
     const { nodes } = this.#store.get();
     const node = nodes.find(({ url, route }) => route === "advertised" && url === attempts.responderUrl)?.id;

@@ -2,7 +2,6 @@ import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { useCluster, useServices } from "../app/services.ts";
 import { formatDuration, formatInteger } from "../format.ts";
-import { HAMMERS } from "../live/demo.ts";
 import type { ClickResult, ClickTotals, Writer } from "../live/writer.ts";
 import { isLeaderless, type Tone } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
@@ -29,16 +28,15 @@ interface Clicks {
   readonly totals: ClickTotals;
 }
 
-export function CounterClicks({ isHammering }: { readonly isHammering: boolean }): VNode {
+export function CounterClicks(): VNode {
   const { store, writer } = useServices();
   const source = useMemo(() => recordClicks(store, writer), [store, writer]);
   const { bars, newestBar, last, waiting, leaderless, totals } = useSampled(source);
   const lost = useCluster(({ promises }) => (promises.perNode.length === 0 ? undefined : promises.lost));
-  // "Hammer" always has writes in progress, so they are not worth a mention.
-  const pending =
-    waiting > (isHammering ? HAMMERS : 0) && last?.tone !== "bad"
-      ? `${formatInteger(waiting)} ${leaderless ? "waiting for a leader" : "under way"}`
-      : undefined;
+  const result: Clicks["last"] =
+    leaderless && waiting > 0 && last?.tone !== "bad"
+      ? { tone: "busy", text: "Waiting for a leader …" }
+      : last;
   return (
     <>
       <p class="clicks-caption faint">
@@ -56,10 +54,10 @@ export function CounterClicks({ isHammering }: { readonly isHammering: boolean }
           />
         ))}
       </div>
-      <p class="counter-result" data-tone={last?.tone}>
-        {[last?.text, pending].filter((part) => part !== undefined).join(" · ")}
+      <p class="counter-result" data-tone={result?.tone}>
+        {result?.text}
       </p>
-      <p class="counter-mine">{formatTotals(totals, lost)}</p>
+      <p class="counter-mine">{formatTotals(totals, waiting, lost)}</p>
     </>
   );
 }
@@ -103,19 +101,22 @@ function describeResult(result: ClickResult): Clicks["last"] {
   const text = `+${by} → ${formatInteger(value)} · in ${formatDuration(ms)}${node === undefined ? "" : ` by ${node}`}`;
   if (retries === 0) return { tone: "good", text };
   const times = retries === 1 ? "once" : retries === 2 ? "twice" : `${retries} times`;
-  return { tone: "busy", text: `${text} · retried ${times}, counted once` };
+  return { tone: "busy", text: `${text} · retried ${times}` };
 }
 
+/** The counter can include a click before its response arrives, so the clicks under way explain the difference. */
 function formatTotals(
-  { counted, retried, replayed, unknown }: ClickTotals,
+  { counted, retried, unknown }: ClickTotals,
+  waiting: number,
   lost: number | undefined,
 ): string {
-  if (counted + unknown === 0) return "Each click counts exactly once, even if it has to be retried.";
+  if (counted + waiting + unknown === 0)
+    return "Each click counts exactly once, even if it has to be retried.";
   return [
-    `${formatInteger(counted)} counted from this page`,
-    ...(lost === undefined ? [] : [`${formatInteger(lost)} lost`]),
+    `${formatInteger(counted)} counted in this tab`,
+    `${formatInteger(waiting)}\u00a0under\u00a0way`,
+    ...(lost === undefined ? [] : [`${formatInteger(lost)}\u00a0lost`]),
     ...(retried === 0 ? [] : [`${formatInteger(retried)}\u00a0retried, each counted once`]),
-    ...(replayed === 0 ? [] : [`${formatInteger(replayed)} recognised as already counted`]),
     ...(unknown === 0 ? [] : [`${formatInteger(unknown)} with unknown outcome`]),
   ].join(" · ");
 }

@@ -72,6 +72,7 @@ function formatReading(
   const waiting = denied || (leaderless ? "last known value: no node leads" : "waiting for a node …");
   if (value === undefined) return { ...UNKNOWN, caption: waiting };
   const state = isStale ? waiting : `revision ${formatInteger(revision)}`;
-  const caption = rate === 0 ? state : `${state} · ${rate > 0 ? "+" : ""}${formatInteger(rate)} a second`;
+  const caption =
+    isStale || rate === 0 ? state : `${state} · ${rate > 0 ? "+" : ""}${formatInteger(rate)} a second`;
   return { digits: formatInteger(value), spoken: String(value), isStale, caption };
 }

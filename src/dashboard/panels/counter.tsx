@@ -75,7 +75,7 @@ export function CounterPanel(): VNode {
                 </button>
               )}
             </div>
-            <CounterClicks isHammering={isHammering} />
+            <CounterClicks />
           </>
         )}
       </div>

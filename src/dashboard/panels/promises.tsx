@@ -64,24 +64,24 @@ function Tile({ title, check }: TileProps): VNode {
   );
 }
 
+/** Shows no total of acknowledged changes: the page misses some of a killed node, so the total would look like a loss. */
 function checkLostCounts({ promises }: ClusterView): Finding {
-  const { perNode, acknowledged, lost } = promises;
+  const { perNode, lost } = promises;
   if (perNode.length === 0) return NO_DATA;
   const shortfalls = perNode
     .filter(({ settled, applied }) => settled > applied)
     .map(
       ({ id, settled, applied }) =>
-        `${id} acknowledged ${formatInteger(settled)}, but applied only ${formatInteger(applied)}`,
+        `${id} lacks ${formatInteger(settled - applied)} of the changes that it acknowledged`,
     );
   const summary =
     lost > 0
       ? "The leader has applied fewer changes than the nodes acknowledged"
       : "A change counts as lost if a node has applied its log, and still lacks the change after 3 s";
-  const caption = lost > 0 ? `acknowledged changes were not applied` : "acknowledged, and 0 lost";
   return {
     tone: lost > 0 ? "bad" : "good",
-    figure: formatInteger(lost > 0 ? lost : acknowledged),
-    caption,
+    figure: formatInteger(lost),
+    caption: lost === 1 ? "acknowledged change was lost" : "acknowledged changes were lost",
     evidence: shortfalls.join(" · ") || summary,
   };
 }
