@@ -50,7 +50,9 @@ describe("the CLI's help", () => {
     "has only examples that the argument parser accepts: `%s`",
     (example) => {
       const environment: Record<string, string> = {};
-      const lines = example.replaceAll("\\\n", "").split("\n");
+      // help-recipes.slow.test.ts runs the shell code around such a command.
+      const commands = /^\{ (.+) 2>&1/.exec(example)?.[1] ?? example;
+      const lines = commands.replaceAll("\\\n", "").split("\n");
       for (const line of lines) {
         const [program, ...argv] = line.split(/ +/);
         if (program === "export") {

@@ -110,6 +110,11 @@ const incr = command({
       description: "reserve two apples for 15 minutes",
       line: "raftally incr stock:apples --by -2 --min 0 --once order-17 --hold 15m",
     },
+    {
+      description: "a refusal and an outage can both exit with 1, so a script checks the error's code",
+      line: `{ raftally incr stock:apples --by -2 --min 0 --json 2>&1 || true; } |
+  jq -r 'if .code == "LIMIT_REACHED" then "sold out" elif .code then halt_error else .value end'`,
+    },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
@@ -180,6 +185,11 @@ const get = command({
     {
       description: "read from one node, even if the cluster has no majority",
       line: "raftally get visits --consistency stale",
+    },
+    {
+      description: "print 0 for a missing counter, but fail in an outage, which also exits with 1",
+      line: `{ raftally get visits --json 2>&1 || true; } |
+  jq 'if .code == "COUNTER_NOT_FOUND" then 0 elif .code then halt_error else .value end'`,
     },
   ],
   exits: USUAL_EXITS,
