@@ -1,4 +1,4 @@
-/** A flood through the default Express middleware. The visitors share the application's event loop, which stalls it further. */
+/** A flood through Express middleware that fails open. The visitors share the application's event loop, which stalls it further. */
 
 import { once } from "node:events";
 import { Agent, get } from "node:http";
@@ -10,6 +10,8 @@ import { nodeRateLimit, RaftallyClient } from "../../src/client/index.ts";
 
 const CONNECTIONS = 2_000;
 const REQUESTS_PER_CONNECTION = 5;
+/** A busy machine can stall a node for seconds. A check that times out fails open, which lets requests pass the limit. */
+const TIMEOUT_MS = 10_000;
 
 it("the middleware serves at most 100 of 10,000 requests from one subject with a limit of 100, and still checks other subjects meanwhile", async () => {
   const cluster = await ProcessCluster.start({ flags: ["--election-timeout", "3s"] });
@@ -22,7 +24,11 @@ it("the middleware serves at most 100 of 10,000 requests from one subject with a
   const client = new RaftallyClient({ urls: cluster.urls });
   const server = express()
     .use(
-      nodeRateLimit(client, { policy: "api", subject: (request: express.Request) => request.path.slice(1) }),
+      nodeRateLimit(client, {
+        policy: "api",
+        timeoutMs: TIMEOUT_MS,
+        subject: (request: express.Request) => request.path.slice(1),
+      }),
     )
     .use((_, response) => void response.end())
     .listen(0, "127.0.0.1", 2 * CONNECTIONS);
