@@ -111,17 +111,25 @@ function findObjectMap({ single, ...items }: Items, options: LayoutOptions): Ite
   const inner = countFields(outer.objects === 1 && outer.lists === 0 ? content : "{}");
   if (inner.objects > 0 && inner.objects === inner.all) return map(content, describeWrapper(document, field));
   if (outer.objects < outer.all) return undefined;
-  if (inner.objects === 0 || options.valueColumn !== undefined) return map(text, []);
+  // The only member of `{"views":{"home":10}}` is more likely a wrapper than the counter `views`.
+  const isClear = outer.all > 1 || (inner.objects === 0 && inner.hasCount);
+  if (isClear || options.valueColumn !== undefined) return map(text, []);
   throw new ImportError(
-    `${quote(field)} has both objects and other values, so it could be a wrapper or a counter.`,
+    `${quote(field)} could be a wrapper or a counter.`,
     "--value-column NAME if it is one counter, or a file with only the map of counters",
   );
 }
 
-function countFields(text: string) {
-  const found = { all: 0, objects: 0, lists: 0, lastObject: ["", ""] as readonly [string, string] };
+interface FieldCounts extends Record<"all" | "objects" | "lists", number> {
+  hasCount: boolean;
+  lastObject: readonly [name: string, text: string];
+}
+
+function countFields(text: string): FieldCounts {
+  const found: FieldCounts = { all: 0, objects: 0, lists: 0, hasCount: false, lastObject: ["", ""] };
   for (const field of splitFields(text)) {
     found.all += 1;
+    found.hasCount ||= /^(?:count|value)$/i.test(field[0]);
     if (field[1].startsWith("[")) found.lists += 1;
     if (field[1].startsWith("{")) [found.objects, found.lastObject] = [found.objects + 1, field];
   }
@@ -323,8 +331,10 @@ class ObjectReader {
     const fields = new Map<string, (Json | undefined)[]>();
     for (const [name, value] of objects.flatMap((object) => Object.entries(object)))
       if (fields.get(name)?.push(value) === undefined) fields.set(name, [value]);
+    // In a map, the fields may be data, such as days, so even a rare one could be the value.
+    const rareMax = this.#isKeyedByName ? 0 : objects.length / 2;
     const columns = [...fields]
-      .filter(([name, values]) => Object.hasOwn(first, name) || values.length * 2 > objects.length)
+      .filter(([name, values]) => Object.hasOwn(first, name) || values.length > rareMax)
       .map(([name, values], index) => {
         const cells = values.flatMap((value) => (typeof value === "object" ? [] : (valueText(value) ?? [])));
         return { index, name, ...describeContent(cells) };

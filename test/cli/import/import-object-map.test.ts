@@ -43,6 +43,7 @@ describe("the import of a JSON map of objects", () => {
     });
     await fc.assert(
       fc.asyncProperty(file, async ({ counters, field, other, space, wrapper }) => {
+        fc.pre(counters.length > 1 || wrapper !== "" || field === "count" || field === "value");
         const members = counters.map(
           ([key, value]) => `${JSON.stringify(key)}:${space}{${other}"${field}":${value}${space}}`,
         );
@@ -66,10 +67,11 @@ describe("the import of a JSON map of objects", () => {
   });
 
   it.each([
-    ["two fields fit", '{"a":{"views":1,"likes":2}}', "likes"],
+    ["two fields fit", '{"a":{"count":1,"total":2}}', "total"],
     ["two fields fit inside a wrapper", '{"total":3,"pages":{"a":{"count":1,"total":2}}}', "total"],
     ["the only object could be a wrapper", '{"a":{"n":2,"by":{}}}', "n"],
-    ["no field fits", '{"a":{"year":2}}', "year"],
+    ["the only object could be a map of numbers", '{"a":{"visits":2}}', "visits"],
+    ["no field fits", '{"all":{"a":{"year":2}}}', "year"],
   ])("asks for --value-column if %s, and then reads that field", async (_, text, valueColumn) => {
     await expect(read(text)).rejects.toMatchObject({ advice: expect.stringMatching(/^--value-column/) });
     expect((await read(text, { valueColumn })).rows).toEqual(["a=2"]);
@@ -79,7 +81,7 @@ describe("the import of a JSON map of objects", () => {
     ["reads an expiry", '{"a":{"n":1,"ttl":"90s"},"b":{"n":2}}', {}, ["a=1 90s", "b=2"]],
     ["accepts the names key and value", '{"key":{"n":1},"value":{"n":2}}', {}, ["key=1", "value=2"]],
     ["ignores deeper objects", '{"a":{"n":1,"by":{}},"b":{"n":2}}', {}, ["a=1", "b=2"]],
-    ["obeys --key-column", '{"a":{"id":"x","n":1}}', { keyColumn: "id" }, ["x=1"]],
+    ["obeys --key-column", '{"a":{"id":"x","count":1}}', { keyColumn: "id" }, ["x=1"]],
     ["does not apply inside one counter", '{"name":"x","total":3,"days":{"a":{"n":1}}}', {}, ["x=3"]],
     ["does not apply beside a list", '{"all":[{"key":"x","n":3}],"days":{"a":{"n":1}}}', {}, ["x=3"]],
   ])("%s", async (_, text, options, rows) => {
@@ -94,6 +96,8 @@ describe("the import of a JSON map of objects", () => {
 
   it.each([
     ["numbers in a wrapper", '{"total":3,"packages":{"a":1}}'],
+    ["numbers in a wrapper without other fields", '{"views":{"home":10,"stock":5}}'],
+    ["sparse counts by day", '{"a":{"2026-01-01":4},"b":{"2026-01-01":1,"2026-01-02":9}}'],
     ["a number among the objects", '{"a":{"n":1},"b":2}'],
     ["a number after very many objects", `{${'"a":{"n":1},'.repeat(COLUMNS_MAX + 2)}"b":2}`],
     ["a null among wrapped objects", '{"total":3,"packages":{"a":{"n":1},"b":null}}'],
