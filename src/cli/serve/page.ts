@@ -34,7 +34,7 @@ function checkReadable(directory: string, warn: Warn): boolean {
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === "ENOENT") return true;
-    warn(`the dashboard is unavailable: its build cannot be read (${message}).`);
+    warn(`the dashboard is unavailable: its build cannot be read (${message}). Run chmod -R a+rX on dist.`);
     return false;
   }
 }
@@ -125,8 +125,9 @@ async function shareBuild(folder: string): Promise<void> {
   for (const entry of readdirSync(folder, { recursive: true, withFileTypes: true }))
     await chmod(join(entry.parentPath, entry.name), unrestrictedMode(entry.isFile() ? "file" : "directory"));
   await chmod(folder, unrestrictedMode("directory"));
-  // Another user may own `dist`.
-  await chmod(dirname(folder), unrestrictedMode("directory")).catch(() => undefined);
+  // `dist` may belong to another user, or be shared with a group on purpose.
+  const dist = dirname(folder);
+  await chmod(dist, statSync(dist).mode | unrestrictedMode("directory")).catch(() => undefined);
 }
 
 function runVite(root: string, outDir: string): Promise<void> {

@@ -1,10 +1,12 @@
 import {
+  chmodSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   symlinkSync,
   utimesSync,
   writeFileSync,
@@ -59,13 +61,15 @@ describe("the dashboard build at startup", () => {
     expect(readFileSync(join(root, "dist/dashboard/index.html"), "utf8")).toBe("of before");
   });
 
-  it("is rebuilt if it is older than its sources, as after a git pull", async () => {
+  it("is rebuilt if it is older than its sources, as after a git pull, and dist keeps its permissions", async () => {
     clone();
     const index = join(root, "dist/dashboard/index.html");
     mkdirSync(join(root, "dist/dashboard"), { recursive: true });
     writeFileSync(index, "of before");
     utimesSync(index, new Date(0), new Date(0));
+    chmodSync(join(root, "dist"), 0o2775);
     await build();
+    expect(statSync(join(root, "dist")).mode & 0o7777).toBe(0o2775);
     expect(said).toEqual([]);
     expect(readFileSync(index, "utf8")).toContain("<title>Raftally</title>");
     expect(readdirSync(join(root, "dist"))).toEqual(["dashboard"]);
