@@ -113,7 +113,7 @@ const incr = command({
     {
       description: "a refusal and an outage can both exit with 1, so a script checks the error's code",
       line: `{ raftally incr stock:apples --by -2 --min 0 --json 2>&1 || true; } |
-  jq -r 'if .code == "LIMIT_REACHED" then "sold out" elif .code then halt_error else .value end'`,
+  jq -rn 'input | if .code == "LIMIT_REACHED" then "sold out" elif .code then halt_error else .value end'`,
     },
   ],
   exits: WRITE_EXITS,
@@ -189,7 +189,7 @@ const get = command({
     {
       description: "print 0 for a missing counter, but fail in an outage, which also exits with 1",
       line: `{ raftally get visits --json 2>&1 || true; } |
-  jq 'if .code == "COUNTER_NOT_FOUND" then 0 elif .code then halt_error else .value end'`,
+  jq -n 'input | if .code == "COUNTER_NOT_FOUND" then 0 elif .code then halt_error else .value end'`,
     },
   ],
   exits: USUAL_EXITS,

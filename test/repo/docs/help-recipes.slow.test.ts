@@ -26,5 +26,8 @@ it.for([
     );
     expect(outage).toMatchObject({ exitCode: 5, out: "" });
     expect(JSON.parse(outage.error)).toHaveProperty("code");
+
+    const killed = await scene.shell(recipe.replace("raftally", "false"));
+    expect(killed).toMatchObject({ exitCode: 5, out: "" });
   },
 );
