@@ -1,6 +1,6 @@
 /** The numbers that a reader compares with the demo counter, in a real browser. */
 
-import type { Page } from "playwright-core";
+import type { Page, Route } from "playwright-core";
 import { afterAll, afterEach, expect, it } from "vitest";
 import { DEMO_KEY } from "../../src/dashboard/live/demo.ts";
 import { LAPTOP, verdict } from "./browser.ts";
@@ -64,18 +64,20 @@ it.for([LAPTOP, { width: 390, height: 844 }, { width: 320, height: 640 }])(
     const { page } = await stage.open(cluster.home, size);
     await verdict(page, HEALTHY);
     await awaitValue(page, before);
+    const hammer = page.getByRole("switch", { name: "Hammer" });
+    await hammer.waitFor();
     const layouts = await recordLayouts(page);
 
     // The first three clicks count, but their responses are held back, and then lost with the leader.
-    const killed = Promise.withResolvers<void>();
+    const held: Route[] = [];
     let isHolding = true;
     await page.route(INCREMENTS, async (route) => {
       if (!isHolding) return route.continue();
-      await route.fetch();
-      await killed.promise;
-      return route.abort();
+      held.push(route);
+      // A retry may go to the killed leader.
+      await route.fetch().catch(() => undefined);
     });
-    await page.keyboard.press("h");
+    await hammer.press("Enter");
     await awaitValue(page, before + 3);
     await awaitTotals(page, /^0 counted.* 3\sunder\sway/);
     await Promise.all([
@@ -83,9 +85,9 @@ it.for([LAPTOP, { width: 390, height: 844 }, { width: 320, height: 640 }])(
       page.getByRole("button", { name: "Kill the leader" }).press("Enter"),
     ]);
     isHolding = false;
-    killed.resolve();
+    await Promise.all(held.map((route) => route.abort()));
     await awaitTotals(page, /^[\d,]{2,} counted.* 3\sunder\sway.*retried/);
-    await page.keyboard.press("h");
+    await hammer.press("Enter");
 
     const { counted } = await awaitTotals(page, / 0\sunder\sway.* 0\slost/);
     await awaitValue(page, before + counted);
