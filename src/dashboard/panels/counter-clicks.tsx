@@ -118,5 +118,5 @@ function formatTotals(
     ...(lost === undefined ? [] : [`${formatInteger(lost)}\u00a0lost`]),
     ...(retried === 0 ? [] : [`${formatInteger(retried)}\u00a0retried, each counted once`]),
     ...(unknown === 0 ? [] : [`${formatInteger(unknown)} with unknown outcome`]),
-  ].join(" · ");
+  ].join("\u00a0· ");
 }
