@@ -1,7 +1,7 @@
 name: release
 
 # Publishes raftally and raftally-client to npm, raftally to PyPI, and the image to GitHub's registry.
-# See "Releases" in CONTRIBUTING.md.
+# See docs/internals/releases.md.
 on:
   push:
     tags: ["v[0-9]+.[0-9]+.[0-9]+*"]
