@@ -175,7 +175,7 @@ it("the install page's first calls count at every node, with the token and the C
   await installCluster(findBlock("install", "RAFTALLY_TLS_ONLY"));
   shell(findBlock("install", "token create").replace("raftally doctor", "cp /etc/raftally/ca.pem ."), 1);
   for (const machine of INITIAL) {
-    const call = findBlock("install", "curl").replace("10.0.0.1", `10.0.0.${machine}`);
+    const call = findBlock("install", "curl -L --cacert").replace("10.0.0.1", `10.0.0.${machine}`);
     expect(JSON.parse(shell(call, 1))).toMatchObject({ key: "visits", value: machine });
   }
   const patient = `timeoutMs: ${PATIENT_MS}, urls:`;
