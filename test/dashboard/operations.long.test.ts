@@ -102,6 +102,8 @@ it("shows doctor findings, backups, tokens and refused Redis commands to operato
   const nodes = await startHiddenNodes({ size: 3, advertised: "closed", writes: "redirect", redis: true });
   const balancer = await startBalancer(nodes.map(({ url }) => url));
   const { url } = balancer;
+  // A node's first scrape loads a library, which on a busy machine can outlast the page's timeout.
+  for (const node of nodes) await (await fetch(`${node.url}/metrics`)).text();
   for (const node of nodes.slice(1)) await sendUnsupportedCommand(node);
   const admin = JSON.parse(await operate(url, "token create admin --may read,operate --json")).token;
   await operate(url, "access require --anyone-may count=views:");
