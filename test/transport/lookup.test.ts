@@ -26,8 +26,8 @@ beforeEach(async () => {
 });
 afterEach(() => {
   answer(new Error("the test has ended"));
-  vi.useRealTimers();
   vi.restoreAllMocks();
+  vi.useRealTimers();
   onNotice.mockClear();
   server.close();
 });
@@ -61,6 +61,7 @@ it.each([
 });
 
 it("shares a name's lookup, even if the dial that started it was canceled", async () => {
+  const [set, clear] = [vi.spyOn(globalThis, "setTimeout"), vi.spyOn(globalThis, "clearTimeout")];
   const stop = new AbortController();
   const canceled = dial("shared.test", stop.signal);
   stop.abort();
@@ -68,8 +69,11 @@ it("shares a name's lookup, even if the dial that started it was canceled", asyn
   const dials = [dial("shared.test"), dial("shared.test"), dial("other.test")];
   expect(lookups).toHaveLength(2);
   answer();
+  // While the dials connect, code from an earlier test file may set timers too.
+  const timers = set.mock.results.map(({ value }) => value);
+  expect(timers).toHaveLength(2 + dials.length);
   expect(await Promise.all(dials)).toEqual([3_000, 3_000, 3_000]);
-  expect(vi.getTimerCount()).toBe(0);
+  expect(timers.filter((timer) => !clear.mock.calls.flat().includes(timer))).toEqual([]);
 });
 
 it("caches neither an address nor a failure", async () => {
