@@ -75,6 +75,8 @@ it(
     await expectText(totals, ["8", "5", "0"]);
     for (const name of ["ArrowLeft", "ArrowLeft", "Enter"]) await page.getByRole("slider").press(name);
     await expectText(page.locator("#one-key"), [`${key}:2020-03-01`]);
+    // The dates start as those of the chart, or as today while the chart loads.
+    await expectText(totals, ["8", "5", "0"]);
     await page.getByRole("combobox", { name: "Range" }).selectOption("dates");
     await page.getByLabel("From", { exact: true }).fill("2020-03-02");
     await expectText(totals, ["3", "3", "0"]);
