@@ -576,7 +576,9 @@ describe.each(EXAMPLES.filter(({ program }) => program === "nginx"))(
     }
 
     const fast: readonly Step[] = ["dead", "dead", "dead", "dead"];
-    const slow: readonly Step[] = [503, "dead", 503, "dead", "dead", "dead"];
+    const slowRoundsMax = example.file === "nginx-redirect.conf" ? 4 : 3;
+    const slowRounds = (count: number) => Array.from({ length: count }, (): Step[] => [503, "dead"]).flat();
+    const slow = [...slowRounds(slowRoundsMax - 1), ...fast.slice(slowRoundsMax - 1)];
     /** Four failed rounds, and the steps up to the last attempt that nginx allows. */
     const longest: (readonly Step[])[] = [fast, slow, [...slow, 503]];
     if (example.file === "nginx-redirect.conf") {
@@ -597,14 +599,14 @@ describe.each(EXAMPLES.filter(({ program }) => program === "nginx"))(
       for (const steps of longest) await expectEnd([...steps, "dead"], 502);
     });
 
-    it("ends with 502 after three rounds that waited for a 503", async (context) => {
+    it(`ends with 502 after ${slowRoundsMax} rounds that waited for a 503`, async (context) => {
       requires(context, "nginx");
-      await expectEnd([503, "dead", 503, "dead", 503, "dead"], 502);
+      await expectEnd(slowRounds(slowRoundsMax), 502);
     });
 
     it.for(UNKNOWN)("is not repeated in any round after the reaction %s", async (reaction, context) => {
       requires(context, "nginx");
-      const shorter = [1, 2, 3, 4, 5].map((length) => slow.slice(0, length));
+      const shorter = slow.slice(1).map((_, at) => slow.slice(0, at + 1));
       for (const steps of [...shorter, ...longest])
         await expectEnd([...steps, reaction], reaction === 504 ? 504 : 502);
     });
