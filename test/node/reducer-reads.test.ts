@@ -309,6 +309,49 @@ describe("a read with a minimum index", () => {
   });
 });
 
+describe("a stopping node", () => {
+  const SUM = { kind: "sum", prefix: "", depth: 0, limit: 10 } as const;
+
+  it.each([
+    { name: "follower", size: 3, at: 2 },
+    { name: "sole voter", size: 1, at: 1 },
+  ])(
+    "that is a $name does not wait for a read that arrives after the stop began, but serves it",
+    ({ size, at }) => {
+      const { cluster } = led(size);
+      const node = cluster.at(at);
+      cluster.step(node, { kind: "stop" });
+      cluster.tick(1);
+      node.holdMachine = true;
+      const read = cluster.read(node, GET);
+      cluster.step(node, { kind: "stop" });
+      cluster.settle();
+      expect([node.answer(read), node.reducer.isDrained]).toEqual([undefined, true]);
+      node.holdMachine = false;
+      cluster.settle();
+      expect(node.answer(read)).toMatchObject({ answer: { row: { value: 1n } } });
+    },
+  );
+
+  it.each([
+    { name: "follower", size: 3, at: 2, query: GET },
+    { name: "follower", size: 3, at: 2, query: SUM },
+    { name: "sole voter", size: 1, at: 1, query: SUM },
+  ])("that is a $name waits for a $query.kind that had arrived before the stop", ({ size, at, query }) => {
+    const { cluster } = led(size);
+    const node = cluster.at(at);
+    node.holdMachine = true;
+    const read = cluster.read(node, query);
+    cluster.step(node, { kind: "stop" });
+    expect(node.reducer.isDrained).toBe(false);
+    cluster.tick(5);
+    expect(node.reducer.isDrained).toBe(false);
+    node.holdMachine = false;
+    cluster.settle();
+    expect([node.answer(read)?.kind, node.reducer.isDrained]).toEqual(["answer", true]);
+  });
+});
+
 describe("a read that scans many keys, such as a sum by prefix,", () => {
   it("runs as a separate job, so that it does not delay reads of single keys", () => {
     const { cluster, leader } = led(1);

@@ -126,7 +126,8 @@ export class NodeReducer {
   readonly #pace = new BackgroundPace();
   #leader: NodeId | undefined;
   #leaderSinceMs = 0;
-  #stopping = false;
+  /** Infinite while the node is not stopping. */
+  #stopBeganMs = Number.POSITIVE_INFINITY;
   /** False after a read index request has failed, so that it is retried at the next tick instead of immediately. */
   #mayRequestReadIndex = true;
   readonly #trace: NodeTrace[] = [];
@@ -246,7 +247,7 @@ export class NodeReducer {
         if (event.id !== undefined) return this.#clusterChanges.transfer(event.id, event, nowMs);
         return this.#raft.step({ kind: "transfer", to: event.to });
       case "stop":
-        this.#stopping = true;
+        this.#stopBeganMs = Math.min(this.#stopBeganMs, nowMs);
         return this.#clusterChanges.stop();
     }
   }
@@ -262,7 +263,7 @@ export class NodeReducer {
     const fitness = this.#fitness(nowMs);
     this.#clusterChanges.advance(fitness, nowMs);
     this.#pace.committed(this.#raft.committed, nowMs);
-    const proposed = !this.#stopping && this.#proposer.maybePropose(fitness, nowMs);
+    const proposed = !this.stopping && this.#proposer.maybePropose(fitness, nowMs);
     const applyBytesMax = this.#applies.hasRoom(this.#ticksBetweenApplies) ? this.#settings.applyBytesMax : 0;
     const ready = this.#raft.ready(
       Math.min(applyBytesMax, this.#disk.applyBytesMax(this.#applies.handedOut)),
@@ -495,7 +496,7 @@ export class NodeReducer {
   }
 
   get stopping(): boolean {
-    return this.#stopping;
+    return Number.isFinite(this.#stopBeganMs);
   }
 
   /** See `ClusterView.isEvacuated`. */
@@ -514,10 +515,12 @@ export class NodeReducer {
 
   /**
    * Whether this node can stop without disturbing clients: it is idle, and is not the leader unless it is the only
-   * voter. Forwarded writes do not count, because a stopping node keeps forwarding until its clients have disconnected.
+   * voter. Forwarded writes and the reads that arrived after the stop began do not count. A stopping node serves both
+   * until its clients have disconnected, and behind a load balancer they never cease.
    */
   get isDrained(): boolean {
-    const isIdle = !this.#writes.hasLocal && this.#reads.isEmpty && this.#clusterChanges.isEmpty;
+    const hasEarlierReads = this.#reads.hasPendingFrom(this.#stopBeganMs);
+    const isIdle = !this.#writes.hasLocal && !hasEarlierReads && this.#clusterChanges.isEmpty;
     return isIdle && (!this.#raft.isLeader || !this.#hasSuccessor);
   }
 
@@ -577,7 +580,7 @@ export class NodeReducer {
   }
 
   #fitness(nowMs: number): Fitness {
-    const mustLeave = this.#stopping || this.#divergence.diverged;
+    const mustLeave = this.stopping || this.#divergence.diverged;
     return {
       mustLeave,
       applyWaitMs: this.#applies.waitingMs(nowMs),
@@ -673,7 +676,7 @@ export class NodeReducer {
       this.isAccessOutdated(bundle.accessVersion),
     );
     // This leader is stopping, and there is no successor to redirect the writes to.
-    if (this.#stopping && !this.#hasSuccessor) this.#writes.respondToWaiting(stopping());
+    if (this.stopping && !this.#hasSuccessor) this.#writes.respondToWaiting(stopping());
   }
 
   #routeWithoutLeader(): void {
