@@ -1,7 +1,8 @@
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { type AddressInfo, createServer, Server, type Socket } from "node:net";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
-import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { InvariantViolation } from "../../src/base/index.ts";
 import {
   connectThread,
@@ -12,6 +13,8 @@ import {
 import { listenForProbes } from "../../src/front-end/index.ts";
 import { LocalService } from "../../src/node/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
+import { Link } from "../../src/threads/index.ts";
+import { requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
 
 const MEMBER = { id: "n1", peer: "127.0.0.1:4100", api: "http://127.0.0.1:4000" };
@@ -167,6 +170,59 @@ describe("the thread that serves HTTP", () => {
     await isCut;
     for (const socket of sockets) socket.destroy();
     leader.close();
+  });
+});
+
+describe("two threads that serve HTTP", () => {
+  beforeEach((context) => requires(context, "linux-tcp"));
+
+  it("complete a scrape of /metrics during a stop, although one thread has no caller", async () => {
+    const service = openService();
+    const gate = new EventEmitter();
+    const [isScraping, mayRespond] = [once(gate, "scrape"), once(gate, "respond")];
+    const measures = service.telemetry.measures.bind(service.telemetry);
+    service.telemetry.measures = async () => {
+      gate.emit("scrape");
+      await mayRespond;
+      return measures();
+    };
+    const terminate = vi.spyOn(Worker.prototype, "terminate");
+    const call = vi.spyOn(Link.prototype, "call");
+    onTestFinished(() => void vi.restoreAllMocks());
+    const frontEnd = await startFrontEnd(service, { ...optionsFor(0), threads: 2 });
+    const scrape = textOf(frontEnd.port, "/metrics");
+    await isScraping;
+    call.mockClear();
+    const closed = frontEnd.close(3_600_000);
+    await Promise.race(call.mock.results.map(({ value }) => value));
+    await nextTurn();
+    expect(terminate).not.toHaveBeenCalled();
+    gate.emit("respond");
+    expect(await scrape).toMatch(/^200 .*^raftally_log_lines_dropped_total 7$/ms);
+    await closed;
+    expect(terminate).toHaveBeenCalledTimes(2);
+  });
+
+  it("both end without a grace period, although a request never completes", async () => {
+    const service = openService();
+    const hasArrived = new Promise((resolve) => {
+      service.writeBundle = resolve;
+    });
+    const frontEnd = await startFrontEnd(service, { ...optionsFor(0), threads: 2 });
+    const write = textOf(frontEnd.port, "/v1/counters/a/increment", { method: "POST" });
+    const isCut = expect(write).rejects.toThrow();
+    await hasArrived;
+    await frontEnd.close(0);
+    await isCut;
+  });
+
+  it("fail to start with EADDRINUSE if their port is in use", async () => {
+    const { port } = await opened();
+    await expect(startFrontEnd(startingService(), { ...optionsFor(port), threads: 2 })).rejects.toMatchObject(
+      {
+        code: "EADDRINUSE",
+      },
+    );
   });
 });
 
