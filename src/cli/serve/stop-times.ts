@@ -11,11 +11,21 @@ interface Phases {
   close(graceMs: number, stepMs: number): Promise<void>;
 }
 
-export async function stopServing(phases: Phases, timeoutMs: number, memberCount: number): Promise<void> {
+interface StoppingNode {
+  readonly id: string;
+  readonly voters: readonly string[];
+}
+
+export async function stopServing(
+  phases: Phases,
+  timeoutMs: number,
+  { id, voters }: StoppingNode,
+): Promise<void> {
   const halfTimeMs = performance.now() + timeoutMs / 2;
   await phases.drain(timeoutMs / 2);
   const leftMs = Math.max(0, halfTimeMs - performance.now());
-  // The callers of a single node have nowhere else to go.
-  const stepMs = memberCount > 1 ? Math.min(leftMs / 2, timeoutMs / 16, STEP_MS_MAX) : 0;
+  // Without another voter, no node can take over, so waiting would only refuse the callers' writes for longer.
+  const hasOtherVoter = voters.some((voter) => voter !== id);
+  const stepMs = hasOtherVoter ? Math.min(leftMs / 2, timeoutMs / 16, STEP_MS_MAX) : 0;
   await phases.close(timeoutMs / 4, stepMs);
 }
