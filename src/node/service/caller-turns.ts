@@ -17,6 +17,8 @@ export interface TurnCaller {
   /** The client's `fairnessKey`. */
   readonly key: string;
   readonly tenant: string | undefined;
+  /** Replaces `STALL_MS` for a caller whose work can keep the CPU busy for longer than that. */
+  readonly stallMs?: number;
 }
 
 interface Share {
@@ -94,6 +96,6 @@ export class CallerTurns {
     share.stallTimer ??= setTimeout(() => {
       share.running = { weight: 0 };
       this.#admit(share);
-    }, STALL_MS);
+    }, share.caller.stallMs ?? STALL_MS);
   }
 }

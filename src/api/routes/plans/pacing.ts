@@ -3,11 +3,15 @@
  * can reach 64 policies, or read 40,000 events. A limit for each entry would make invoices depend on how requests are grouped.
  */
 
-import { CallerTurns, TURN_WEIGHT } from "../../../node/service/index.ts";
+import { CallerTurns, TURN_WEIGHT, type TurnCaller } from "../../../node/service/index.ts";
 import { perNode, type RouteServices } from "../../route.ts";
 
 /** Reading this many events takes as long as checking one limit, or as changing a subject in one policy. */
 const EVENTS_PER_WEIGHT = 20;
+
+const LIGHT: TurnCaller = { key: "light", tenant: undefined };
+/** One heavy change can take 150 ms on a slow machine. If that counted as a stall, the changes would pile up ahead of the checks. */
+const HEAVY: TurnCaller = { key: "heavy", tenant: undefined, stallMs: 1_000 };
 
 /** These changes would delay their own caller's checks too. */
 class SharedTurns extends CallerTurns {
@@ -25,6 +29,5 @@ export function paceChange<T>(
 ): T | Promise<T> {
   const weight = policies + Math.floor(events / EVENTS_PER_WEIGHT);
   // A new customer does not wait behind the renewals of busy ones.
-  const key = weight < TURN_WEIGHT ? "light" : "heavy";
-  return findTurns(node).run({ key, tenant: undefined }, () => weight, write);
+  return findTurns(node).run(weight < TURN_WEIGHT ? LIGHT : HEAVY, () => weight, write);
 }
