@@ -17,7 +17,7 @@ import {
   unknownSubcommand,
 } from "./plan.ts";
 import { REDIS_ERRORS } from "./redis-errors.ts";
-import { array, bulk, bytesOf, integer, map, type Protocol, simple } from "./replies.ts";
+import { array, bulk, bytesOf, integer, map, OK, type Protocol, simple } from "./replies.ts";
 import * as scripts from "./script-commands.ts";
 import type { Session } from "./session.ts";
 import { findDataType, ONLY_COUNTERS } from "./unsupported.ts";
@@ -262,6 +262,8 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
     row("punsubscribe", -1, free, "Unsubscribes from channel patterns.", (input, { channels }) =>
       channels.remove("patterns", input),
     ),
+    row("readonly", 1, free, "Does nothing. Reads stay linearizable.", () => OK),
+    row("readwrite", 1, free, "Does nothing.", () => OK),
     row("reset", 1, free, "Resets the connection to its initial state.", (_, session) => session.reset()),
     row("quit", -1, free, "Closes the connection.", (_, session) => session.quit()),
   ],

@@ -31,10 +31,7 @@ const OTHERS: ReadonlySet<string> = new Set(
 
 /** Commands about the server, which clients and monitoring tools try and can do without. */
 const PROBES: ReadonlySet<string> = new Set(
-  (
-    "acl client cluster command config debug function lastsave latency memory module object readonly readwrite " +
-    "slowlog"
-  ).split(" "),
+  "acl client cluster command config debug function lastsave latency memory module object slowlog".split(" "),
 );
 
 export const ONLY_COUNTERS = "only counters, short strings and small hashes are stored";
