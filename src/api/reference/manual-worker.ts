@@ -12,12 +12,14 @@ import { DOCUMENT_PATH, type ManualCalls, SEARCH_PATH } from "./manual-thread.ts
 import { openApiDocument } from "./openapi.ts";
 
 const document = openApiDocument(workerData as string, ROUTES);
+// Redocly's linter rejects a path with a trailing slash, so only the manual lists this route.
+const { "/docs/": _, ...paths } = document.paths;
 let pages: ManualPages | undefined;
 
 const port = defined(parentPort ?? undefined, "manual: this module runs in a thread of its own");
 new Link(port, queueMicrotask).serve<ManualCalls>({
   async render(path) {
-    if (path === DOCUMENT_PATH) return Buffer.from(JSON.stringify(document));
+    if (path === DOCUMENT_PATH) return Buffer.from(JSON.stringify({ ...document, paths }));
     pages ??= new ManualPages(document);
     return path === SEARCH_PATH ? gzipSync(JSON.stringify(await pages.searchEntries())) : pages.read(path);
   },

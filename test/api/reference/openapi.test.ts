@@ -225,10 +225,18 @@ describe("the OpenAPI document", () => {
     }
   });
 
-  it("is served at GET /openapi.json", async () => {
+  it("is served at GET /openapi.json, with every path except /docs/", async () => {
     const response = await makeBench().api.request("/openapi.json");
     expect(response.headers.get("content-type")).toBe("application/json");
-    expect(await response.json()).toEqual(JSON.parse(JSON.stringify(DOCUMENT)));
+    const { "/docs/": _, ...paths } = DOCUMENT.paths;
+    expect(await response.json()).toEqual(JSON.parse(JSON.stringify({ ...DOCUMENT, paths })));
+  });
+
+  it("is served without a path that has a trailing slash, which linters reject, although /docs/ responds", async () => {
+    const { api } = makeBench();
+    const { paths } = (await (await api.request("/openapi.json")).json()) as typeof DOCUMENT;
+    expect(Object.keys(paths).filter((path) => path.endsWith("/"))).toEqual(["/"]);
+    expect((await api.request("/docs/")).status).toBe(200);
   });
 });
 
