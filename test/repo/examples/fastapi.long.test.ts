@@ -57,6 +57,10 @@ it("the Python package and the FastAPI example pass their tests on a recent Pyth
     expect(await python.run(folder, ["-m", "pytest", "-q", "--tb=short"])).toMatch(/^\d+ passed/m);
 });
 
+it("the manual's streamed response settles its reservation on a recent FastAPI", async () => {
+  expect(await python.testStreamRecipe()).toMatch(/^\d+ passed/m);
+});
+
 it("the FastAPI example bills every call once although the leader is killed", async () => {
   const cluster = await ProcessCluster.start({ flags: ["--secret", SECRET, "--election-timeout", "2s"] });
   onTestFinished(() => cluster.stop());

@@ -59,6 +59,10 @@ it("the FastAPI example passes its tests, and the manual's Python code runs", as
   expect(await python.run(python.example, PYTEST)).toMatch(/^\d+ passed/m);
 });
 
+it("the manual's streamed response settles its reservation, whether the visitor stays or leaves", async () => {
+  expect(await python.testStreamRecipe()).toMatch(/^\d+ passed/m);
+});
+
 it("the manual's middleware examples for FastAPI, Django and Flask run and pass their pytest checks", async () => {
   const blocks = blocksOf("docs/how-to/python-middleware.md").filter(({ language }) => language === "python");
   expect(blocks).toHaveLength(4);

@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { EXECUTABLE } from "../../../chaos/index.ts";
 import { ROOT } from "../../support/build-once.ts";
+import { blocksOf } from "../docs/blocks.ts";
 
 export const PACKAGE: string = join(ROOT, "clients/python");
 
@@ -41,6 +42,16 @@ export class Installation {
         error === null ? resolve(output) : reject(new Error(error.message + output)),
       );
     });
+  }
+
+  /** Runs python-stream.py against the manual's recipe for streamed responses, and returns the output of pytest. */
+  testStreamRecipe(): Promise<string> {
+    const recipe = blocksOf("docs/how-to/python.md").find(({ text }) => text.includes("StreamingResponse"));
+    const folder = join(this.directory, "stream");
+    cpSync(join(this.example, "services.py"), join(folder, "services.py"));
+    cpSync(join(import.meta.dirname, "python-stream.py"), join(folder, "test_stream.py"));
+    writeFileSync(join(folder, "recipe.py"), recipe?.text ?? "");
+    return this.run(folder, ["-m", "pytest", "-q", "--tb=short"]);
   }
 
   remove(): void {
