@@ -171,6 +171,25 @@ describe("the rate limit algorithms", () => {
   });
 });
 
+describe("a caller who has used 500 when a request's rule changes from 2,000 in a day to 100 in an hour", () => {
+  const HOURLY = { key: "search:acme", max: 100, window: "1h" };
+  const FRESH = { allowed: true, used: 1, resetAfterMs: 3_600_000 };
+  beforeEach(async () => void (await api.limit({ ...HOURLY, max: 2_000, window: "1d", cost: 500 })));
+
+  it("waits for the end of the running fixed window", async () => {
+    expect(await api.limit(HOURLY)).toMatchObject({ allowed: false, retryAfterMs: 86_400_000 });
+  });
+
+  it("starts an hour's window if the rule has a new key", async () => {
+    expect(await api.limit({ ...HOURLY, key: "hourly-search:acme" })).toMatchObject(FRESH);
+  });
+
+  it("starts an hour's window after the old counter is deleted", async () => {
+    await api.ok("DELETE", "/v1/counters/search:acme");
+    expect(await api.limit(HOURLY)).toMatchObject(FRESH);
+  });
+});
+
 describe("several limits in one check", () => {
   const BOTH = { subject: "acme", limits: [{ policy: "second" }, { policy: "month", cost: 4 }] };
   beforeEach(async () => {
