@@ -34,6 +34,9 @@ export const TIMER_MS_MAX = 2_147_483_647;
 export const TOKEN_NAME: RegExp = /^[a-z0-9][a-z0-9._-]{0,63}$/;
 /** The syntax of a bearer token (RFC 6750, section 2.1). */
 export const BEARER_TOKEN: RegExp = /^[A-Za-z0-9._~+/-]+=*$/;
+/** Completes the sentence "The token must be …". */
+export const BEARER_TOKEN_RULE =
+  'letters, digits and - . _ ~ + / =, without "Bearer " before it or a # comment after it';
 
 /** An import from Redis takes expiries this close as equal, because it computes them from the remaining TTL. */
 export const REDIS_EXPIRY_TOLERANCE_MS = 2_000;

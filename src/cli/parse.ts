@@ -48,8 +48,11 @@ export function parseCommandLine(argv: readonly string[], environment: Environme
   if (first === "help") return { kind: "help", about: findCommand(others)?.found };
   if (first !== undefined && VERSION.includes(first)) return { kind: "version" };
   const named = findCommand(words);
-  if (named === undefined)
-    throw new UsageError(`the first argument must be a command, but it is ${first ?? argv[0]}`);
+  if (named === undefined) {
+    // The flag's value is left out, because it may be a secret.
+    const flag = (first ?? argv[0])?.split("=", 1)[0];
+    throw new UsageError(`the first argument must be a command, but it is ${flag}`);
+  }
   if (named.kind === "group") return { kind: "help", about: named.found };
   const { found: command, rest } = named;
   const line = readLine(command, [...leading, ...rest]);

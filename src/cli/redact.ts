@@ -1,5 +1,5 @@
 /**
- * Keeps the credentials of URLs out of error messages. A password with an unescaped `#`, `/` or `@` makes its URL invalid or
+ * Keeps tokens, secrets and passwords out of error messages. A password with an unescaped `#`, `/` or `@` makes its URL invalid or
  * changes its meaning, so the URL parser is of no use here: everything between `://` and the last `@` counts as secret.
  */
 
@@ -9,7 +9,7 @@ import type { Terminal } from "./shared/index.ts";
 /** Matches a comma that separates two items of a list of URLs or of members (`n2=host:4100@…`). */
 const LIST_SEPARATOR = /,(?=\s*(?:[\w+]+:\/\/|[\w.-]+=[^,@]*:\d+@))/;
 
-/** Pairs of a pattern and its replacement. Each pattern matches a secret with its delimiter (`password=` or `@`). */
+/** Pairs of a pattern and its replacement. A secret that may be short is matched with its delimiter, such as `@`. */
 const SECRETS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   [/(?<=[?&])password=[^&]+/, "password=***"],
   // Credentials before an @ in a URL. The pattern skips an @ that is followed by a scheme (as in --members), and an @
@@ -17,7 +17,17 @@ const SECRETS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   [/(?<=:\/\/)(?:[^/]*:.*|[^/]+)@(?![\w+]+:\/\/)/s, "***@"],
   // Credentials without a scheme, as in user:password@host:port.
   [/(?<=^(?:--[a-z-]+=)?)[^:=]*:(?!\/\/).+@(?=[^@/]+:\d+$)/s, "***@"],
+  // An API token in any position, as in `--token Bearer TOKEN`. A capital letter distinguishes it from a long name. The
+  // replacement is a valid token, because the masked arguments are parsed again.
+  [/raftally_(?=[\w-]*[A-Z])[\w-]{43,}/, "raftally_..."],
+  // The flag and its value in one argument, as in the `args` of a container.
+  [/^--secret .+/s, "--secret ***"],
+  // A private key in place of the name of its file.
+  [/(?<=PRIVATE KEY-----).+-----END/s, "***-----END"],
 ];
+
+/** Matches --token or --secret with any kind of dash, up to where a value in the same argument starts. */
+const SECRET_FLAG = /^[\p{Pd}\u2212]+(?:token|secret)(?:=|$)/u;
 
 type Secret = readonly [text: string, replacement: string];
 
@@ -42,9 +52,18 @@ function replaceSecrets(text: string, secrets: readonly Secret[]): string {
   return secrets.reduce((rest, [secret, replacement]) => rest.replaceAll(secret, replacement), text);
 }
 
-/** Masks the credentials of the URLs in an argument or in the value of a variable. */
+/** Masks the credentials in an argument or in the value of a variable. */
 export function redact(argument: string): string {
   return replaceSecrets(argument, findSecrets(argument));
+}
+
+/** Masks the values of --token and --secret in a valid command line. */
+export function redactFlags(line: readonly string[]): readonly string[] {
+  const flags = line.map((word) => SECRET_FLAG.exec(word)?.[0]);
+  return line.map((word, at) => {
+    if (flags[at]?.endsWith("=") === true) return `${flags[at]}***`;
+    return flags[at - 1]?.endsWith("=") === false ? "***" : word;
+  });
 }
 
 /** Returns a terminal whose error output masks the credentials that occur in `given`. */

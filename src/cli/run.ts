@@ -5,7 +5,7 @@ import { trustOnly } from "../node/service/index.ts";
 import { OPTIONS } from "./commands.ts";
 import { commandHelp, generalHelp, groupHelp } from "./help.ts";
 import { type Environment, parseCommandLine, suggestedLine } from "./parse.ts";
-import { redact, redactErrors } from "./redact.ts";
+import { redact, redactErrors, redactFlags } from "./redact.ts";
 import {
   type Adapt,
   type Command,
@@ -54,7 +54,8 @@ export async function runCommandLine(
     const shown = findUsageError(argv.map(redact), { ...environment, ...redacted }) ?? error;
     terminal.error(`raftally: ${shown.message}`);
     const help = shown.command === undefined ? ["--help"] : [shown.command, "--help"];
-    const line = suggestedLine(shown, environment)?.map(shellWord) ?? help;
+    const suggested = suggestedLine(shown, environment);
+    const line = suggested === undefined ? help : redactFlags(suggested).map(shellWord);
     terminal.error(`  try: raftally ${line.join(" ")}`);
     return EXIT.refused;
   }

@@ -3,6 +3,7 @@
 import { existsSync } from "node:fs";
 import {
   BEARER_TOKEN,
+  BEARER_TOKEN_RULE,
   durationMs,
   formatAddress,
   INT64_MAX,
@@ -26,6 +27,8 @@ interface InvalidValue {
   readonly expected: string;
   /** The value that the user probably meant, in valid form. */
   readonly suggestion: string | undefined;
+  /** True if the error must not quote the value. */
+  readonly isSecret?: true;
 }
 
 export function valid<T>(value: T): ValueResult<T> {
@@ -67,8 +70,9 @@ export function readValue<T>(read: (text: string) => ValueResult<T>, text: strin
 export function describeInvalid(
   called: string,
   text: string,
-  { expected, suggestion }: InvalidValue,
+  { expected, suggestion, isSecret }: InvalidValue,
 ): string {
+  if (isSecret === true && text !== "") return `${called} must be ${expected}`;
   const found = text === "" ? "it is empty" : `it is "${visible(text)}"`;
   return `${called} must be ${expected}; ${found}${suggestion === undefined ? "" : `; did you mean ${suggestion}?`}`;
 }
@@ -122,7 +126,7 @@ export function path(given: string): ValueResult<string> {
 
 /** Accepts the characters that are valid in an `Authorization: Bearer` header. */
 export function bearerToken(given: string): ValueResult<string> {
-  return BEARER_TOKEN.test(given) ? valid(given) : invalid("letters, digits and - . _ ~ + / =");
+  return BEARER_TOKEN.test(given) ? valid(given) : { ...invalid(BEARER_TOKEN_RULE), isSecret: true };
 }
 
 /** A permission, optionally limited to keys that start with `prefix`. */
