@@ -1,5 +1,6 @@
 /** Tests the client for one node: it makes one request, and reports what happened to it. */
 
+import { inspect } from "node:util";
 import { describe, expect, it } from "vitest";
 import { BadResponse, NodeClient, NoResponse } from "../../src/client/index.ts";
 import { deadUrl, fakeNode, json, problem, redirect, silence } from "./fake-node.ts";
@@ -82,6 +83,17 @@ describe("NodeClient, the client for a single node,", () => {
       earlier = undefined;
       expect(await Promise.all([first, second])).toEqual(["{}", "{}"]);
     });
+  });
+
+  it.each([
+    ["a token with a line break", "", "hunter\n# production"],
+    ["a URL with a password", "ann:hunter@", undefined],
+    ["a URL that its password makes invalid", "ann:hunter/hunter@", undefined],
+  ])("keeps the secret out of its error and the cause for %s", async (_, credentials, token) => {
+    const url = (await deadUrl()).replace("//", `//${credentials}`);
+    const error = await new NodeClient(url, { token }).status().catch((thrown: unknown) => thrown);
+    expect(error).toBeInstanceOf(NoResponse);
+    expect(inspect(error)).not.toContain("hunter");
   });
 
   it("sets timedOut on its error if the node is silent, but not if the connection is refused", async () => {

@@ -15,3 +15,9 @@ it.each(["\n", "\r\n"])("trims %j from a token that was read from a file", async
 it.each(["\n", "a\nb"])("refuses the token %j", (token) => {
   expect(() => memoryCluster().connect({ token })).toThrow(RangeError);
 });
+
+it.each(["Bearer hunter", "hunter # production"])("names the usual slips, but not the token %j", (token) => {
+  const connect = (): unknown => memoryCluster().connect({ token });
+  expect(connect).toThrow(/"Bearer ".*# comment/);
+  expect(connect).not.toThrow(/hunter/);
+});

@@ -69,6 +69,26 @@ def test_refuses_a_ca_that_the_transport_would_ignore() -> None:
         Client(ca="ca.pem", transport=httpx.MockTransport(lambda _: httpx.Response(500)))
 
 
+@pytest.mark.parametrize(
+    ("url", "token"),
+    [
+        ("http://127.0.0.1:1", "Bearer hunter"),
+        ("http://127.0.0.1:1", "hunter # production"),
+        ("http://ann:hunter@127.0.0.1:1", ""),
+        ("http://ann:hunter/hunter@127.0.0.1:1", ""),
+    ],
+)
+def test_refuses_invalid_credentials_without_quoting_them(url: str, token: str) -> None:
+    with pytest.raises(ValueError, match="token") as refusal:
+        Client(url, token=token)
+    assert "hunter" not in str(refusal.value)
+
+
+@pytest.mark.parametrize("url", ["http://127.0.0.1:1/a:b@c", "http://[::1]:1/@c"])
+def test_accepts_an_at_sign_in_the_path_of_a_url(url: str) -> None:
+    Client(url).close()
+
+
 EXITING = """
 import atexit, gc, sys, raftally
 

@@ -21,7 +21,7 @@ export class NoResponse extends Error {
 
   constructor(url: string, error: unknown) {
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
-    super(`${url} did not answer`, { cause });
+    super(`${url.replace(/\/\/.*:.*@/s, "//***@")} did not answer`, { cause });
     this.timedOut = error instanceof Error && error.name === "TimeoutError";
   }
 }
@@ -211,7 +211,10 @@ export class NodeClient {
       await response.body?.cancel();
       throw new Error("unexpected redirect");
     } catch (error) {
-      throw new NoResponse(this.url, error);
+      // `fetch` quotes an invalid header, and a URL with a password, in its error.
+      const hasSecret = error instanceof TypeError && /Bearer |:.*@/s.test(error.message);
+      const why = "the token has an invalid character, or the URL has credentials";
+      throw new NoResponse(this.url, hasSecret ? new TypeError(why) : error);
     }
   }
 

@@ -1,4 +1,4 @@
-import { BEARER_TOKEN } from "../../base/index.ts";
+import { BEARER_TOKEN, BEARER_TOKEN_RULE } from "../../base/index.ts";
 import type { ClientOptions } from "../types.ts";
 import { ISOLATES_REQUESTS } from "./runtime.ts";
 import { type Abort, type HttpRequest, NotSent, type Reply, type Transport } from "./transport.ts";
@@ -42,7 +42,7 @@ function checkToken(token: string): string {
   // A token that was read from a file ends in a newline, and in JavaScript may be a Buffer.
   const text = String(token).trim();
   if (BEARER_TOKEN.test(text)) return text;
-  throw new RangeError("token must be a bearer token: letters, digits and - . _ ~ + / =");
+  throw new RangeError(`token must be ${BEARER_TOKEN_RULE}`);
 }
 
 /** Calls the program's token provider, and caches the result for all requests. */

@@ -51,11 +51,14 @@ class BaseClient(Operations):
         bases = [url.strip().rstrip("/") for url in (urls.split(",") if isinstance(urls, str) else urls)]
         if not bases or not all(re.fullmatch(r"https?://[^\s/?#@]+[^\s?#]*", url) for url in bases):
             raise ValueError("urls must be http or https URLs without a query")
-        if any(httpx.URL(url).userinfo for url in bases):
+        # With a slash in a password, httpx would quote the part before it as an invalid port.
+        if any(re.match(r"https?://[^/\[]*:(?!\d*/).*@", url) or httpx.URL(url).userinfo for url in bases):
             raise ValueError("urls must not contain credentials; pass a token instead")
         token = (os.environ.get("RAFTALLY_TOKEN", "") if token is None else token).strip()
         if not re.fullmatch("[!-~]*", token):
-            raise ValueError("a token consists of printable ASCII characters, without spaces")
+            raise ValueError(
+                'token must be printable ASCII, without spaces, "Bearer " before it or a # comment after it'
+            )
         if not (timeout > 0 and attempt_timeout > 0):
             raise ValueError("timeouts must be positive")
         if ca is not None and transport is not None:
