@@ -36,6 +36,8 @@ const AMOUNT = /^(?:value|total|amount|number)$/;
 /** Numeric columns that nobody would import as the value. */
 const NEVER_A_VALUE =
   /(?:^| )(?:id|sku|no|nr|code|zip|row|index|rank|year|month|week|day|date|time|timestamp|at|revision|version|term)$/;
+/** Names that may mean a time or a count, so the cells decide. */
+const MAYBE_TIME = /updated|created|modified|seen/;
 /** Columns that are the key only if the user chooses them. */
 const NEVER_A_KEY = /(?:^| )(?:at|timestamp|created|updated|modified|notes?|comments?|remarks?|description)$/;
 /** The names under which pandas, R, SQL and spreadsheets number the rows. */
@@ -132,6 +134,13 @@ export function describeDoubts({ key, isByOrder }: Roles, { keyColumn }: LayoutO
   if (keyColumn === undefined && key.isRowNumber === true)
     return [`The keys look like row numbers. ${advice}`];
   return isByOrder ? [`Both columns have numbers. ${advice}`] : [];
+}
+
+/** pandas and TinyDB name the objects of a map by their row numbers. This is only a warning, because the names may be IDs. */
+export function describeMapDoubts({ isRowNumber }: Content, columns: readonly Column[]): readonly string[] {
+  const texts = columns.filter(({ kind, name }) => kind === "text" && !NEVER_A_KEY.test(words(name)));
+  if (!isRowNumber || texts.length === 0) return [];
+  return [`The keys look like row numbers. If they are not IDs, use ${suggest("--key-column", texts)}.`];
 }
 
 export function describeKey({ key, keyRest = [], value, expires }: Roles, all: readonly Column[]) {
@@ -247,6 +256,7 @@ function valueCandidates(
   const fits = (column: Column): boolean =>
     (scale === undefined ? column.kind === "integer" : isNumeric(column)) &&
     !NEVER_A_VALUE.test(words(column.name)) &&
+    !(column.isUnixTime === true && MAYBE_TIME.test(words(column.name))) &&
     !isIndex(column, columns);
   return columns.filter((column) => column === only || (fits(column) && !keys.includes(column)));
 }

@@ -7,6 +7,8 @@ export const PLACEHOLDER =
   /^(?:n\/?a|n\.a\.|k\.a\.|null|nil|none|nan|undefined|unknown|missing|tbd|\\N|[-\u2013\u2014?.]+|#[a-z/0]{3,}[!?]?)$/i;
 /** Matches a flag, or a number with a unit, such as `$40`, `5%` or `12 pcs`. */
 const MEASURE = /^(?:true|false|-?\p{Sc} ?-?[0-9.,]+|-?[0-9.,]+(?: ?[\p{Sc}%]| \p{L}{1,5}\.?))$/iu;
+/** Matches a Unix time from 2001 to 2096, in seconds, ms, µs or ns. */
+const UNIX_TIME = /^[1-3](?:[0-9]{3}){3,6}(?:\.[0-9]+)?$/;
 
 export interface Content {
   /** The kind of most cells. `other` fits neither a key nor a value. */
@@ -14,6 +16,7 @@ export interface Content {
   readonly isDistinct: boolean;
   /** Whether the cells count up from 0 or 1. */
   readonly isRowNumber: boolean;
+  readonly isUnixTime: boolean;
 }
 
 /** @param cells - the cells that are not empty. */
@@ -27,6 +30,7 @@ export function describeContent(cells: readonly string[]): Content {
     kind: isMost("integer", "fraction") ? numeric : isMost("text") ? "text" : "other",
     isDistinct: new Set(cells).size === cells.length,
     isRowNumber: cells.length > 1 && cells.every((cell, index) => cell === String(first + index)),
+    isUnixTime: kinds.length > 0 && cells.every((cell) => UNIX_TIME.test(cell) || PLACEHOLDER.test(cell)),
   };
 }
 

@@ -8,6 +8,7 @@ import {
   type Column,
   describeDoubts,
   describeKey,
+  describeMapDoubts,
   findExpiry,
   findValue,
   isChosen,
@@ -212,7 +213,7 @@ function itemsLayout({ chunks, name, unit }: Items<Member>, reader: ObjectReader
     for await (const members of chunks()) {
       const texts = members.map((member) => (typeof member === "string" ? member : member[1]));
       const items = texts.map((text) => (text.trim() === "" ? undefined : nameCells(parseMember(text))));
-      reader.chooseNames(items);
+      reader.chooseNames(items, members);
       yield items.flatMap((item, index): Row | [] => {
         line += 1;
         const member = members[index];
@@ -324,7 +325,7 @@ class ObjectReader {
   }
 
   /** Chooses among the fields of the first object and, because it may be incomplete, those that most objects have. */
-  chooseNames(items: readonly (Json | undefined)[]): void {
+  chooseNames(items: readonly (Json | undefined)[], members: readonly Member[]): void {
     const objects = this.#names === undefined ? items.filter((item) => isObject(item)) : [];
     const [first] = objects;
     if (first === undefined) return;
@@ -343,6 +344,8 @@ class ObjectReader {
     const others = columns.filter(({ name }) => !this.#isExpiry(name));
     if (this.#isKeyedByName) {
       this.#names = { key: MAP_KEYS, value: findValue(others, this.#options).name };
+      const keys = members.flatMap((member) => (typeof member === "string" ? [] : member[0]));
+      this.notes.push(...describeMapDoubts(describeContent(keys), others));
       return;
     }
     const roles = assignRoles(

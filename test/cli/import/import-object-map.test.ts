@@ -109,3 +109,71 @@ describe("the import of a JSON map of objects", () => {
     await expect(read(text, { add: true, onBadRow: () => undefined })).rejects.toThrow(ImportError);
   });
 });
+
+describe("the import of a column whose name may mean a time", () => {
+  const files = (name: string, first: unknown, second: unknown): readonly string[] => {
+    const [a, b] = [first, second].map((value) => ({ likedBy: ["x"], [name]: value }));
+    const list = [
+      { page: "a", ...a },
+      { page: "b", ...b },
+    ];
+    const table = `page,notes,${name}\na,x,${first}\nb,x,${second}\n`;
+    return [JSON.stringify({ a, b }), JSON.stringify(list), table];
+  };
+
+  it.each([
+    ["lastUpdated", 1_717_249_655_000],
+    ["created", 1_717_249_655],
+    ["modified_us", 1_717_249_655_000_000],
+    ["lastseen", 1_717_249_655],
+  ])("reads Unix times under %s only with --value-column", async (valueColumn, time) => {
+    for (const text of files(valueColumn, time, time)) {
+      await expect(read(text)).rejects.toMatchObject({ advice: expect.stringMatching(/^--value-column/) });
+      expect((await read(text, { valueColumn })).rows).toEqual([`a=${time}`, `b=${time}`]);
+    }
+  });
+
+  it.each([
+    ["small numbers", "created", 12, 13],
+    ["numbers of which only one could be a time", "seen", 1_717_249_655, 12],
+    ["numbers between Unix seconds and ms", "updated", 17_172_496_550, 17_172_496_551],
+    ["numbers beyond this century", "updated", 9_717_249_655, 9_717_249_656],
+    ["Unix times under another name", "bytes", 1_717_249_655, 1_717_249_656],
+  ])("counts %s", async (_, name, first, second) => {
+    for (const text of files(name, first, second))
+      expect((await read(text)).rows).toEqual([`a=${first}`, `b=${second}`]);
+  });
+
+  it.each([
+    ["the count beside Unix times", "page,views,seen\na,1,1717249655\nb,2,NULL\n", ["a=1", "b=2"]],
+    ["the second of two columns, even with Unix times", "user,seen\na,1717249655\n", ["a=1717249655"]],
+    ["a map of numbers", '{"created":12}', ["created=12"]],
+  ])("reads %s", async (_, text, rows) => {
+    expect((await read(text)).rows).toEqual(rows);
+  });
+});
+
+describe("the import of a JSON map with numbers as names", () => {
+  const pages = (first: number, second: number, field = "page"): string =>
+    `{"${first}":{"${field}":"home","views":10},"${second}":{"${field}":"about","views":5}}`;
+
+  it.each([
+    ["pandas", pages(0, 1), ["0=10", "1=5"]],
+    ["TinyDB", `{"_default":${pages(1, 2)}}`, ["1=10", "2=5"]],
+  ])("keeps the row numbers of %s as keys, and suggests a --key-column that works", async (_, text, rows) => {
+    expect(await read(text)).toMatchObject({ rows, notes: [expect.stringContaining("--key-column page")] });
+    expect(await read(text, { keyColumn: "page" })).toMatchObject({
+      rows: ["home=10", "about=5"],
+      notes: [],
+    });
+  });
+
+  it.each([
+    ["the names start at 2", pages(2, 3)],
+    ["the names have a gap", pages(1, 3)],
+    ["no field has text", '{"0":{"views":10},"1":{"views":5}}'],
+    ["the only text is a description", pages(0, 1, "description")],
+  ])("does not warn if %s", async (_, text) => {
+    expect((await read(text)).notes).toEqual([]);
+  });
+});
