@@ -1,7 +1,8 @@
 /**
- * Counts the writes that fail behind the example load balancers while nodes stop gracefully. The callers never retry.
+ * Counts the requests that fail behind the example load balancers while nodes stop gracefully. The callers never retry.
  *
  *     node bench/scale/stops.ts --baseline 863b2522
+ *     node bench/scale/stops.ts --baseline a6e4d072 --round-trip 60 --reads 150
  */
 
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -14,12 +15,15 @@ import { Balancer, type HttpCall, HttpSender, ProcessCluster } from "../../chaos
 import { checkOut, installMissingPackages, installProgram, nodeFlags } from "../contenders/installed.ts";
 import { numberText } from "../report/format.ts";
 import { median } from "../rows/numbers.ts";
+import { FarNetwork } from "../slow/far-network.ts";
 
 const { values } = parseArgs({
   options: {
     baseline: { type: "string" },
     stops: { type: "string", default: "30" },
     rate: { type: "string", default: "200" },
+    reads: { type: "string", default: "0" },
+    "round-trip": { type: "string", default: "0" },
     "http-threads": { type: "string", default: "1" },
   },
 });
@@ -40,7 +44,7 @@ const CALL: HttpCall = {
   followsRedirects: false,
 };
 
-interface Writes {
+interface Requests {
   readonly waitsMs: number[];
   readonly failures: string[];
 }
@@ -48,28 +52,37 @@ interface Writes {
 const interrupted = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => interrupted.abort());
 
-/** Starts writes at random intervals until `until` aborts. Every second write has an idempotency key. */
-async function write(url: string, until: AbortSignal): Promise<Writes> {
-  const writes: Writes = { waitsMs: [], failures: [] };
+/** Starts `rate` requests a second at random intervals, until `until` aborts. */
+async function request(
+  url: string,
+  rate: number,
+  createCall: (number: number) => HttpCall,
+  until: AbortSignal,
+): Promise<Requests> {
+  const requests: Requests = { waitsMs: [], failures: [] };
   const sender = new HttpSender();
   const send = async (number: number): Promise<void> => {
     const beganMs = performance.now();
-    const headers = number % 2 === 0 ? {} : { "Idempotency-Key": `write-${number}` };
-    const { failure } = await sender.send(`${url}/v1/counters/visits/increment`, { ...CALL, headers });
-    writes.waitsMs.push(performance.now() - beganMs);
-    if (failure !== undefined) writes.failures.push(failure.code);
+    const { failure } = await sender.send(url, createCall(number));
+    requests.waitsMs.push(performance.now() - beganMs);
+    if (failure !== undefined) requests.failures.push(failure.code);
   };
   const sent: Promise<void>[] = [];
   let dueMs = performance.now();
-  while (!until.aborted) {
-    dueMs -= (Math.log(1 - Math.random()) * 1_000) / Number(values.rate);
+  while (rate > 0 && !until.aborted) {
+    dueMs -= (Math.log(1 - Math.random()) * 1_000) / rate;
     const waitMs = dueMs - performance.now();
     if (waitMs > 0) await sleep(waitMs);
     sent.push(send(sent.length));
   }
   await Promise.all(sent);
   sender.close();
-  return writes;
+  return requests;
+}
+
+/** Every second write has an idempotency key. */
+function createWrite(number: number): HttpCall {
+  return { ...CALL, headers: number % 2 === 0 ? {} : { "Idempotency-Key": `write-${number}` } };
 }
 
 /** Restarts the leader and a follower in turn, and returns how many ms each stop took. */
@@ -90,10 +103,12 @@ async function restartNodes(cluster: ProcessCluster): Promise<number[]> {
 async function measure(
   program: string,
   example: (typeof EXAMPLES)[number],
-): Promise<Writes & { stopsMs: number[] }> {
+): Promise<{ writes: Requests; reads: Requests; stopsMs: number[] }> {
   const flags = ["--writes", "forward", "--http-threads", values["http-threads"]];
+  const roundTripMs = Number(values["round-trip"]);
   const cluster = await ProcessCluster.start({
     launch: () => ({ program, node: nodeFlags(program), flags }),
+    ...(roundTripMs > 0 && { network: await FarNetwork.open(roundTripMs) }),
   });
   let balancer: Balancer | undefined;
   try {
@@ -102,13 +117,16 @@ async function measure(
       cluster.urls.map((url) => new URL(url).host),
     );
     const done = new AbortController();
-    const [writes, stopsMs] = await Promise.all([
-      write(balancer.url, done.signal),
+    const counters = `${balancer.url}/v1/counters`;
+    await cluster.client().increment("reads");
+    const [writes, reads, stopsMs] = await Promise.all([
+      request(`${counters}/visits/increment`, Number(values.rate), createWrite, done.signal),
+      request(`${counters}/reads`, Number(values.reads), () => ({ ...CALL, method: "GET" }), done.signal),
       restartNodes(cluster).finally(() => done.abort()),
     ]);
     const missing = writes.waitsMs.length - Number((await cluster.client().get("visits"))?.value ?? 0);
     if (missing < 0 || missing > writes.failures.length) throw new Error(`the count is off by ${-missing}`);
-    return { ...writes, stopsMs };
+    return { writes, reads, stopsMs };
   } finally {
     await balancer?.stop();
     await cluster.stop();
@@ -131,14 +149,26 @@ const root = mkdtempSync(join(tmpdir(), "raftally-stops-"));
 try {
   const commits = values.baseline === undefined ? [undefined] : [values.baseline, undefined];
   const builds = commits.map((commit, at) => ({ commit, program: install(join(root, String(at)), commit) }));
-  print(["load balancer", "nodes", "writes", "failed", "longest wait, ms", "median stop, ms", "errors"]);
-  print(["---", "---", "---:", "---:", "---:", "---:", "---"]);
+  print([
+    "load balancer",
+    "nodes",
+    "writes",
+    "reads",
+    "failed",
+    "longest wait, ms",
+    "median stop, ms",
+    "errors",
+  ]);
+  print(["---", "---", "---:", "---:", "---:", "---:", "---:", "---"]);
   for (const example of EXAMPLES)
     for (const { commit, program } of builds) {
-      const { waitsMs, failures, stopsMs } = await measure(program, example);
+      const { writes, reads, stopsMs } = await measure(program, example);
+      const waitsMs = writes.waitsMs.concat(reads.waitsMs);
+      const failures = writes.failures.concat(reads.failures);
+      const counts = [writes.waitsMs.length, reads.waitsMs.length, failures.length];
       const times = [waitsMs.reduce((a, b) => Math.max(a, b)), median(stopsMs)].map(numberText);
       const errors = [...new Set(failures)].join(", ");
-      print([example.file, commit ?? "working tree", waitsMs.length, failures.length, ...times, errors]);
+      print([example.file, commit ?? "working tree", ...counts, ...times, errors]);
       if (commit === undefined && failures.length * STOPS_PER_FAILURE_MIN > stopsMs.length)
         process.exitCode = 1;
     }

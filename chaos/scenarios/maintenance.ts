@@ -3,13 +3,17 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { buildDashboard } from "../cluster/checkout.ts";
 import { ProcessCluster } from "../cluster/process-cluster.ts";
-import type { Writes } from "../workload/plain-callers.ts";
+import { DistantNetwork } from "../network/distant.ts";
+import type { Caller, Writes } from "../workload/plain-callers.ts";
 import { BALANCED, Balancers, launchOptions, needsBalancers, waitForHealth } from "./balanced.ts";
 import { addLearner, replaceMember } from "./change-members.ts";
 import type { Harness, Scenario } from "./scenario.ts";
 
 /** Longer than the 1 s for which nginx avoids a failed node. */
 const SETTLE_MS = 1_500;
+const DISTANT_ROUND_TRIP_MS = 60;
+/** Each of three nodes gets 50 reads and 10 writes a second, so a distant node always has some in flight. */
+const OVERLAPPING_EVERY_MS = { read: 7, write: 33 };
 const PAGES = [
   "/",
   "/v1/cluster",
@@ -119,7 +123,19 @@ async function download(url: string): Promise<string> {
   return await response.text();
 }
 
-function maintenance(name: string, about: string, writes: Writes, rounds: number): Scenario {
+/** Speeds up the callers behind nginx, which keeps sending to a stopping node until its port closes. */
+function overlapRequests(caller: Caller): Caller {
+  if (!caller.name.endsWith("behind nginx.conf")) return caller;
+  return { ...caller, everyMs: OVERLAPPING_EVERY_MS[caller.pattern === "read" ? "read" : "write"] };
+}
+
+interface Form {
+  readonly writes: Writes;
+  readonly isDistant?: boolean;
+}
+
+function maintenance(name: string, about: string, form: Form, rounds: number): Scenario {
+  const { writes, isDistant = false } = form;
   return {
     ...BALANCED,
     name,
@@ -131,18 +147,21 @@ function maintenance(name: string, about: string, writes: Writes, rounds: number
       download: rounds,
       browse: rounds,
     },
-    skipReason: needsBalancers,
+    skipReason: async () => (isDistant ? DistantNetwork.skipReason() : undefined) ?? (await needsBalancers()),
     setup: async ({ checkout }) => {
       buildDashboard(checkout);
-      const cluster = await ProcessCluster.start({ launch: () => launchOptions(writes, checkout) });
+      const cluster = await ProcessCluster.start({
+        launch: () => launchOptions(writes, checkout),
+        ...(isDistant && { network: new DistantNetwork(DISTANT_ROUND_TRIP_MS) }),
+      });
       const balancers = await Balancers.start(cluster, writes, checkout);
       return {
         cluster: balancers.scenarioCluster,
-        callers: balancers.callers,
+        callers: isDistant ? balancers.callers.map(overlapRequests) : balancers.callers,
         run: (harness) => new Maintenance(cluster, balancers, harness).run(rounds),
       };
     },
-    ...(rounds > 1 && { short: maintenance(name, about, writes, 1) }),
+    ...(rounds > 1 && { short: maintenance(name, about, form, 1) }),
   };
 }
 
@@ -150,8 +169,19 @@ export const MAINTENANCE_SCENARIOS: readonly Scenario[] = [
   maintenance(
     "maintenance",
     "transfers leadership, restarts each node, replaces a member, takes a backup, and opens the dashboard and the manual; no request may fail",
-    "redirect",
+    { writes: "redirect" },
     3,
   ),
-  maintenance("maintenance-forward", "runs maintenance on nodes with --writes forward", "forward", 3),
+  maintenance(
+    "maintenance-forward",
+    "runs maintenance on nodes with --writes forward",
+    { writes: "forward" },
+    3,
+  ),
+  maintenance(
+    "maintenance-distant",
+    "runs maintenance-forward with 60 ms between the nodes, and with reads that overlap at each node",
+    { writes: "forward", isDistant: true },
+    3,
+  ),
 ];

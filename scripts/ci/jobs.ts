@@ -47,6 +47,7 @@ export const MORE_CHAOS: readonly Job[] = chaos(
   "all-disks-slow",
   "maintenance",
   "maintenance-forward",
+  "maintenance-distant",
   "hiccups",
   "hiccups-forward",
 ).concat(BAD_NETWORK);
