@@ -61,7 +61,9 @@ spec:
   replicas: 3
   # The first three nodes form the cluster together, so all of them must start at once.
   podManagementPolicy: Parallel
-  # Restarts one pod at a time, and waits until that pod has caught up and is ready.
+  # Replaces the pods from the highest number down, and waits until each new pod is ready. With Parallel, it ignores an
+  # unready pod with a lower number, and can then stop a majority. Apply this file only after `kubectl rollout status`
+  # has succeeded. See "Restart and upgrade" in docs/operations/kubernetes.md.
   updateStrategy:
     type: RollingUpdate
   minReadySeconds: 5
@@ -84,13 +86,22 @@ spec:
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
-      # Prefer different machines, so that one failure does not stop two nodes.
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: { app: raftally }
+      # Prefer different machines and zones, so that one failure does not stop two nodes. Do not use
+      # topologySpreadConstraints: they replace the scheduler's defaults, and one for zones turns spreading off on
+      # machines without a zone label.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: { app: raftally }
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels: { app: raftally }
       containers:
         - name: raftally
           # Build this image from the Dockerfile in this repository, and push it to your registry.

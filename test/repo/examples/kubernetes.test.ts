@@ -21,6 +21,7 @@ import { LocalService } from "../../../src/node/index.ts";
 import { get, makeBench } from "../../api/kits/kit.ts";
 import { parseAs } from "../../cli/arguments.ts";
 import { parseDockerfile, textsOf } from "../../cli/dockerfile.ts";
+import { blocksOf, documents } from "../docs/blocks.ts";
 import {
   type ConfigMap,
   expand,
@@ -199,6 +200,19 @@ describe("the objects of examples/kubernetes", () => {
     expect(parsedOf(podName(0)).values.writes).toBe("forward");
   });
 
+  it("prefer a different host and zone for each pod, and leave the scheduler's default spread constraints in force", () => {
+    const labelSelector = { matchLabels: set.spec.template.metadata.labels };
+    expect(pod.affinity).toEqual({
+      podAntiAffinity: {
+        preferredDuringSchedulingIgnoredDuringExecution: [
+          { weight: 100, podAffinityTerm: { topologyKey: "kubernetes.io/hostname", labelSelector } },
+          { weight: 100, podAffinityTerm: { topologyKey: "topology.kubernetes.io/zone", labelSelector } },
+        ],
+      },
+    });
+    expect(pod).not.toHaveProperty("topologySpreadConstraints");
+  });
+
   it("mount a volume claim at the data directory, and the ConfigMap where the node ID is read", () => {
     const mounts = Object.fromEntries(container.volumeMounts.map(({ name, mountPath }) => [name, mountPath]));
     const claims = set.spec.volumeClaimTemplates.map(({ metadata }) => metadata.name);
@@ -301,7 +315,7 @@ describe("docs/operations/kubernetes.md", () => {
   it("adds and removes nodes through the manifest, and uses kubectl scale only to stop all pods", () => {
     for (const title of ["Add nodes", "Remove nodes"]) {
       const section = text.split("\n## ").find((each) => each.startsWith(title));
-      expect(section).toContain("\nkubectl apply -f examples/kubernetes/raftally.yaml\n");
+      expect(section).toContain(" &&\n  kubectl apply -f examples/kubernetes/raftally.yaml");
     }
     expect(text.match(/--replicas \d+/g)).toEqual(["--replicas 0"]);
   });
@@ -314,8 +328,9 @@ describe("docs/operations/kubernetes.md", () => {
   });
 
   it("shows only kubectl exec commands that the CLI accepts, in pods that the manifests define", () => {
-    const lines = [...text.replaceAll(/ \\\n +/g, " ").matchAll(/^kubectl exec (?:-it )?(\S+) -- (.+)$/gm)];
-    expect(lines.length).toBe(text.match(/^kubectl exec /gm)?.length);
+    const commands = text.replaceAll(/ \\\n +/g, " ").replaceAll(/ &&\n +/g, "\n");
+    const lines = [...commands.matchAll(/^kubectl exec (?:-it )?(\S+) -- (.+)$/gm)];
+    expect(lines.length).toBe(text.match(/kubectl exec /g)?.length);
     for (const [, name = "", line = ""] of lines) {
       expect([podName(0), manifestsOf("repair.yaml")[0]?.metadata.name]).toContain(name);
       const [program, script = "", ...argv] = line.split(" ");
@@ -323,5 +338,29 @@ describe("docs/operations/kubernetes.md", () => {
       expect([program, existsSync(`${ROOT}/${script}`)]).toEqual(["node", true]);
       expect(parseCommandLine(argv, {}).kind).toBe("run");
     }
+  });
+});
+
+describe("a recipe of the manual or the examples that can replace running pods", () => {
+  const ROLLOUT =
+    /kubectl (?:apply .*raftally\.yaml|rollout (?:restart|undo)|set |(?:edit|patch) (?:statefulset|sts))/;
+  // The recipe that creates the Secret starts a new cluster, which has no pods yet.
+  const recipes = documents()
+    .flatMap((file) => blocksOf(file))
+    .filter(({ text }) => ROLLOUT.test(text) && !text.startsWith("kubectl create secret "));
+
+  it("exists for adding nodes, removing nodes, restarting and upgrading", () => {
+    expect(recipes.length).toBeGreaterThanOrEqual(4);
+  });
+
+  it.for(recipes)("runs kubectl rollout status first, and stops if it fails: $file:$line", ({ text }) => {
+    // Without a timeout, the command would wait forever instead of failing.
+    const check = ["kubectl", "rollout", "status", "statefulset", set.metadata.name, "--timeout", "1m"];
+    const unready = runShell(["/bin/sh", "-c", text], { answers: { kubectl: [1] } });
+    expect(unready).toEqual({ exitCode: 1, error: "", calls: [check] });
+
+    const ready = runShell(["/bin/sh", "-c", text]);
+    expect(ready).toMatchObject({ exitCode: 0, error: "" });
+    expect(ready.calls.some((call) => ROLLOUT.test(call.join(" ")))).toBe(true);
   });
 });

@@ -84,9 +84,7 @@ export interface StatefulSet extends Manifest {
         readonly enableServiceLinks: boolean;
         readonly securityContext: Readonly<Record<string, unknown>>;
         readonly terminationGracePeriodSeconds: number;
-        readonly topologySpreadConstraints: readonly {
-          readonly labelSelector: { readonly matchLabels: Labels };
-        }[];
+        readonly affinity: unknown;
         readonly containers: readonly Container[];
         readonly volumes: readonly {
           readonly name: string;
@@ -151,14 +149,14 @@ export interface ShellOptions {
   readonly ids?: Readonly<Record<string, string>>;
 }
 
-/** Runs shell commands in a real shell. It has only `cat` and replacements for `node` and `sleep`. */
+/** Runs shell commands in a real shell. It has only `cat` and replacements for `node`, `sleep` and `kubectl`. */
 export function runShell(command: readonly string[], options: ShellOptions = {}): ShellRun {
   const { environment = {}, answers = {}, ids = {} } = options;
   const directory = mkdtempSync(join(tmpdir(), "raftally-shell-"));
   try {
     const bin = join(directory, "bin");
     for (const folder of [bin, join(directory, "ids")]) mkdirSync(folder);
-    for (const name of ["node", "sleep"]) {
+    for (const name of ["node", "sleep", "kubectl"]) {
       const codes = (answers[name] ?? []).map((code, at) => `[ "$n" = ${at} ] && exit ${code}`);
       const lines = [
         "#!/bin/sh",
