@@ -22,12 +22,15 @@ const SECRETS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   [/raftally_(?=[\w-]*[A-Z])[\w-]{43,}/, "raftally_..."],
   // The flag and its value in one argument, as in the `args` of a container.
   [/^--secret .+/s, "--secret ***"],
+  // A variable that follows the command's name instead of preceding it.
+  [/^RAFTALLY_(?:SECRET|TOKEN)=.+/s, "RAFTALLY_***"],
   // A private key in place of the name of its file.
   [/(?<=PRIVATE KEY-----).+-----END/s, "***-----END"],
 ];
 
 /** Matches --token or --secret with any kind of dash, up to where a value in the same argument starts. */
 const SECRET_FLAG = /^[\p{Pd}\u2212]+(?:token|secret)(?:=|$)/u;
+const SEPARATED_FLAG = /(?:^| )--(?:token|secret)(?:=|[= ]Bearer)$/;
 
 type Secret = readonly [text: string, replacement: string];
 
@@ -55,6 +58,13 @@ function replaceSecrets(text: string, secrets: readonly Secret[]): string {
 /** Masks the credentials in an argument or in the value of a variable. */
 export function redact(argument: string): string {
   return replaceSecrets(argument, findSecrets(argument));
+}
+
+/** Also masks a secret that a space has separated from its flag, as in `--secret= SECRET` and `--secret Bearer SECRET`. */
+export function redactArguments(argv: readonly string[]): readonly string[] {
+  return argv.map((word, at) =>
+    SEPARATED_FLAG.test(`${argv[at - 2]} ${argv[at - 1]}`) ? "***" : redact(word),
+  );
 }
 
 /** Masks the values of --token and --secret in a valid command line. */

@@ -1,6 +1,6 @@
 /** Reads the cluster secret from the options of a node or a command. */
 
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { encodingOf, visible } from "../../base/index.ts";
 import { UsageError } from "./command.ts";
 import { SECRET_CHARACTERS_MIN } from "./options.ts";
@@ -72,7 +72,7 @@ export function resolveNextSecret(
     found = read(path).toString("utf8").trim();
   } catch (error) {
     if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
-    throw new UsageError(`the --next-secret-file ${path} cannot be read: ${systemReason(error)}`, "serve");
+    throw unreadable("--next-secret-file", path, error);
   }
   if (found === "") return undefined;
   if (found.length >= SECRET_CHARACTERS_MIN) return found;
@@ -88,6 +88,15 @@ function readSecret(path: string, read: ReadFile): Buffer {
   try {
     return read(path);
   } catch (error) {
-    throw new UsageError(`the --secret-file ${path} cannot be read: ${systemReason(error)}`, "serve");
+    throw unreadable("--secret-file", path, error);
   }
+}
+
+/** A missing path that is relative and has no dot is left out, because it may be the secret itself. */
+function unreadable(flag: string, path: string, error: unknown): UsageError {
+  const isPath = existsSync(path) || /^\/|\./.test(path);
+  return new UsageError(
+    `the ${flag}${isPath ? ` ${path}` : ""} cannot be read: ${systemReason(error)}`,
+    "serve",
+  );
 }

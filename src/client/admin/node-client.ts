@@ -21,7 +21,7 @@ export class NoResponse extends Error {
 
   constructor(url: string, error: unknown) {
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
-    super(`${url.replace(/\/\/.*:.*@/s, "//***@")} did not answer`, { cause });
+    super(`${url.replace(/\/\/[^/]*:(?!\d*\/).*@/s, "//***@")} did not answer`, { cause });
     this.timedOut = error instanceof Error && error.name === "TimeoutError";
   }
 }
