@@ -128,15 +128,21 @@ export function tooWide(subject: string, noun: string): ImportError {
   return new ImportError(`${subject} has more than ${COLUMNS_MAX} ${noun}s.`, "one counter on each line");
 }
 
-/** Warns about a key column that may have been chosen wrongly. */
-export function describeDoubts({ key, isByOrder }: Roles, { keyColumn }: LayoutOptions): readonly string[] {
+/** Warns about a column that may have been chosen wrongly. */
+export function describeDoubts(
+  { key, value, isByOrder }: Roles,
+  { keyColumn, valueColumn }: LayoutOptions,
+): readonly string[] {
+  // The only column beside the key is the value whatever it holds, because scripts import timestamps that way on purpose.
+  if (valueColumn === undefined && hasTimes(value))
+    return [`The values in ${quote(label(value))} look like Unix times. Confirm them with --value-column.`];
   const advice = `If the keys are not in ${quote(label(key))}, use --key-column.`;
   if (keyColumn === undefined && key.isRowNumber === true)
     return [`The keys look like row numbers. ${advice}`];
   return isByOrder ? [`Both columns have numbers. ${advice}`] : [];
 }
 
-/** pandas and TinyDB name the objects of a map by their row numbers. This is only a warning, because the names may be IDs. */
+/** pandas and TinyDB name the objects of a map by their row numbers. The import only warns, because the names may be IDs. */
 export function describeMapDoubts({ isRowNumber }: Content, columns: readonly Column[]): readonly string[] {
   const texts = columns.filter(({ kind, name }) => kind === "text" && !NEVER_A_KEY.test(words(name)));
   if (!isRowNumber || texts.length === 0) return [];
@@ -241,6 +247,10 @@ function keyCandidates(columns: readonly Column[]): readonly Column[] {
   return [...new Set([...texts, ...named(possible, / (?:id|key|sku)$/), ...(hasRivals ? numbers : [])])];
 }
 
+function hasTimes({ name, isUnixTime }: Column): boolean {
+  return isUnixTime === true && MAYBE_TIME.test(words(name));
+}
+
 function valueCandidates(
   columns: readonly Column[],
   keys: readonly Column[],
@@ -256,7 +266,7 @@ function valueCandidates(
   const fits = (column: Column): boolean =>
     (scale === undefined ? column.kind === "integer" : isNumeric(column)) &&
     !NEVER_A_VALUE.test(words(column.name)) &&
-    !(column.isUnixTime === true && MAYBE_TIME.test(words(column.name))) &&
+    !hasTimes(column) &&
     !isIndex(column, columns);
   return columns.filter((column) => column === only || (fits(column) && !keys.includes(column)));
 }

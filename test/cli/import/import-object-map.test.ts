@@ -146,11 +146,25 @@ describe("the import of a column whose name may mean a time", () => {
 
   it.each([
     ["the count beside Unix times", "page,views,seen\na,1,1717249655\nb,2,NULL\n", ["a=1", "b=2"]],
-    ["the second of two columns, even with Unix times", "user,seen\na,1717249655\n", ["a=1717249655"]],
     ["a map of numbers", '{"created":12}', ["created=12"]],
   ])("reads %s", async (_, text, rows) => {
     expect((await read(text)).rows).toEqual(rows);
   });
+
+  it.each([
+    ["two columns", "user,seen\na,1717249655\n", { headerLine: 1 }],
+    ["a list with --key-column", '[{"user":"a","seen":1717249655}]', { keyColumn: "user" }],
+  ])(
+    "reads Unix times as the only choice in %s, and warns unless they were chosen",
+    async (_, text, options) => {
+      const rows = ["a=1717249655"];
+      expect(await read(text, options)).toMatchObject({
+        rows,
+        notes: [expect.stringContaining("--value-column")],
+      });
+      expect(await read(text, { ...options, valueColumn: "seen" })).toMatchObject({ rows, notes: [] });
+    },
+  );
 });
 
 describe("the import of a JSON map with numbers as names", () => {
