@@ -115,7 +115,7 @@ export class ReadQueue {
   }
 
   /** Whether a read that arrived at or before `timeMs` still waits for its response. */
-  hasPendingFrom(timeMs: number): boolean {
+  hasPendingUpTo(timeMs: number): boolean {
     return this.#all().some((reads) => reads.some((read) => read.arrivedMs <= timeMs && !read.hasResponse));
   }
 

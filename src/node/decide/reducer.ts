@@ -519,7 +519,7 @@ export class NodeReducer {
    * until its clients have disconnected, and behind a load balancer they never cease.
    */
   get isDrained(): boolean {
-    const hasEarlierReads = this.#reads.hasPendingFrom(this.#stopBeganMs);
+    const hasEarlierReads = this.#reads.hasPendingUpTo(this.#stopBeganMs);
     const isIdle = !this.#writes.hasLocal && !hasEarlierReads && this.#clusterChanges.isEmpty;
     return isIdle && (!this.#raft.isLeader || !this.#hasSuccessor);
   }
