@@ -16,7 +16,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: raftally
-      image: raftally:1.0.0
+      image: raftally:1.0.1
       command: [sleep, infinity]
       securityContext:
         allowPrivilegeEscalation: false
