@@ -20,16 +20,9 @@ export function packagesOf(contenders: readonly Contender[]): readonly string[] 
  */
 export function install(packages: readonly string[]): string | undefined {
   if (process.getuid?.() !== 0) return `only root can install: apt-get install ${packages.join(" ")}`;
-  // In runlevel 1 Debian's packages start no services: the benchmark starts its own.
-  const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive", RUNLEVEL: "1" };
-  for (const args of [
-    ["update", "-qq"],
-    ["install", "-qq", "-y", "--no-install-recommends", ...packages],
-  ]) {
-    const { error, status } = spawnSync("apt-get", args, { env, stdio: ["ignore", "inherit", "inherit"] });
-    if (error !== undefined) return `apt-get cannot be run: ${error.message}`;
-    if (status !== 0) return `apt-get ${args[0]} ended with exit code ${status}`;
-  }
+  const script = join(import.meta.dirname, "../scripts/apt-install");
+  const { status } = spawnSync(script, packages, { stdio: ["ignore", "inherit", "inherit"] });
+  if (status !== 0) return `scripts/apt-install ended with exit code ${status}`;
   return packages.includes("redis-server") ? installRedis() : undefined;
 }
 

@@ -69,9 +69,7 @@ function apt(programs: readonly string[]): readonly Job[] {
     console.log(`Not root on Debian, so not installing: ${missing}. Tests that need them are skipped.`);
     return [];
   }
-  // In runlevel 1, the services of these packages are not started.
-  const install = "DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -qq -y --no-install-recommends";
-  return [`apt-get update -qq && ${install} ${missing}`];
+  return [`scripts/apt-install ${missing}`];
 }
 
 function npm(folder: string): readonly Job[] {
