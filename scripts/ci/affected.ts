@@ -136,7 +136,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
   Dockerfile: { commands: [CONTAINERS] },
   "docker-compose.yml": { commands: [CONTAINERS] },
   "package.json": { tests: PACKAGES },
-  "package-lock.json": { tests: [...PACKAGES, "redis/*clients"] },
+  "package-lock.json": { tests: [...PACKAGES, "redis/*clients", "e2e/locked-releases"] },
   "README.md": { tests: ["repo/docs/code-blocks"] },
   "rolldown.client.config.ts": { tests: PACKAGES },
   "rolldown.config.ts": { tests: PACKAGES },

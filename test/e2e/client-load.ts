@@ -6,7 +6,7 @@ import type { RaftallyClient } from "../../src/client/index.ts";
 import { until } from "../support/until.ts";
 import { OPERATOR } from "./mixed-cluster.ts";
 
-/** Each step adds 1 to the counters under its prefix, with requests that every release from 0.2.0 on understands. */
+/** Each step adds 1 to the counters under its prefix, with requests that every release from 0.2.0 on understands. `plain` suits 0.1.0 too. */
 const STEPS: Readonly<Record<string, (client: RaftallyClient, key: string, id: string) => Promise<unknown>>> =
   {
     plain: (client, key) => client.increment(key),
@@ -23,9 +23,11 @@ const STEPS: Readonly<Record<string, (client: RaftallyClient, key: string, id: s
 export function startClientLoad(
   cluster: ProcessCluster,
   token: string = OPERATOR,
+  stepNames: readonly string[] = Object.keys(STEPS),
 ): { advance(): Promise<void>; stop(): Promise<void> } {
+  const steps = Object.entries(STEPS).filter(([name]) => stepNames.includes(name));
   const writers = (["keys", "sessions"] as const).flatMap((exactlyOnce) =>
-    Object.entries(STEPS).map(([name, step], at) => {
+    steps.map(([name, step], at) => {
       const client = cluster.client(at, { token, timeoutMs: 60_000, exactlyOnce });
       return { client, step, key: `load:${exactlyOnce}:${name}`, steps: 0 };
     }),
