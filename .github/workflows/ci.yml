@@ -19,7 +19,11 @@ jobs:
   check:
     if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ubuntu-24.04
-    timeout-minutes: 40
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v6
         with:
@@ -34,7 +38,9 @@ jobs:
         with:
           init-shell: none
       # As root, for the tests that trace, mount or install. sudo keeps the PATH that setup-node has set.
-      - run: sudo env "PATH=$PATH" .ci/run
+      - run: sudo env "PATH=$PATH" .ci/run --shard "$SHARD"
+        env:
+          SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
 
   # Node.js 20 only has to run npm, which installs the locked Node.js.
   node-20:

@@ -1,6 +1,7 @@
-import { existsSync, globSync, readdirSync } from "node:fs";
+import { existsSync, globSync, readdirSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { describe, expect, it } from "vitest";
+import { parse } from "yaml";
 import { AFFECTED, findAffectedJobs, matchLongTests } from "../../../scripts/ci/affected.ts";
 import { chaos, mutants, NPM_TEST } from "../../../scripts/ci/jobs.ts";
 import { parseOptions } from "../../../scripts/ci/options.ts";
@@ -37,6 +38,17 @@ describe("the CI plan", () => {
   it("puts every job into exactly one shard when the jobs are split into three shards", () => {
     const all = planAll();
     expect([1, 2, 3].flatMap((shard) => selectShare(all, shard, 3)).sort()).toEqual(all.toSorted());
+  });
+
+  it("puts every job of a push into exactly one of the workflow's four shards", () => {
+    const { strategy, steps } = parse(readFileSync(".github/workflows/ci.yml", "utf8")).jobs.check;
+    const shards: number[] = strategy.matrix.shard;
+    const jobs = planChange([]);
+    expect(steps.at(-1).run).toContain(".ci/run --shard");
+    expect(shards.flatMap((shard) => selectShare(jobs, shard, shards.length)).sort()).toEqual(
+      jobs.toSorted(),
+    );
+    expect(shards).toHaveLength(4);
   });
 
   it("splits jobs into parts of equal total duration, with the same result for any input order", () => {
