@@ -13,7 +13,7 @@ import { unrestrictedMode } from "../shared/index.ts";
 const ROOT: string = fileURLToPath(new URL("../../..", import.meta.url));
 
 /** The folders under `src` from which the dashboard is built. */
-const SOURCE_FOLDERS: readonly string[] = ["base", "client", "dashboard", "doctor"];
+const SOURCE_FOLDERS: readonly string[] = ["base", "client", "dashboard"];
 
 function dashboardDirectory(root: string): string {
   return join(root, "dist", "dashboard");
