@@ -4,7 +4,7 @@ import { ClusterModel } from "../../src/dashboard/model/cluster.ts";
 import { History, SAMPLES_MAX } from "../../src/dashboard/model/history.ts";
 import { PromiseTracker } from "../../src/dashboard/model/promises.ts";
 import type { ClusterView } from "../../src/dashboard/model/view.ts";
-import { configurationOf, pictureOf, START, urlOf } from "./status-snapshots.ts";
+import { configurationOf, pictureOf, START, sceneView, urlOf } from "./status-snapshots.ts";
 
 const THREE = configurationOf(["n1", "n2", "n3"]);
 
@@ -167,6 +167,15 @@ describe("the time series behind the charts", () => {
       history.sample({ ...view, nowMs: view.nowMs + at * 1_000 });
     }
     expect(history.series(60).commitP50).toEqual([2, null]);
+  });
+
+  it("includes the lag of a dead node, as the table of nodes does", () => {
+    const history = new History();
+    const nodes = { n1: { role: "leader", commit: 130 }, n2: { commit: 130 } } as const;
+    const view = sceneView({ configuration: THREE, nodes, gone: { n3: 9_000 } });
+    history.sample(view);
+    expect(view.nodes[2]).toMatchObject({ fresh: false, lag: 40 });
+    expect(Object.fromEntries(history.series(60).lag)).toEqual({ n1: [0], n2: [0], n3: [40] });
   });
 
   it("keeps at most 15 minutes of samples", () => {

@@ -130,12 +130,20 @@ describe("the cluster view", { timeout: 180_000 }, () => {
     await lines.nth(2).waitFor();
     await page.getByRole("link", { name: "Counters", exact: true }).click();
     await page.locator("#charts").waitFor({ state: "detached" });
+    // The last status of n3 is that of a starting node, whose lag is unknown.
+    await new Promise<void>((resolve) =>
+      cluster.set("n3", () => {
+        resolve();
+        return STARTING;
+      }),
+    );
     cluster.silence("n3");
     await page.locator("#foot", { hasText: "2 of 3" }).waitFor();
     await page.goBack();
     await page.locator("#charts canvas").nth(3).waitFor();
     // Only the samples from before the visit have a line for n3.
     expect(await lines.count()).toBe(3);
+    await lines.filter({ hasText: "n3 –" }).waitFor();
     await expect.poll(() => showsDots(page)).toBe(true);
     expect(complaints).toEqual([]);
   });

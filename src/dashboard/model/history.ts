@@ -92,7 +92,7 @@ export class History {
       commitP50: this.#p50 ?? null,
       commitP99: this.#p99 ?? null,
       fsync: new Map(this.#fsync),
-      lag: new Map(fresh.flatMap(({ id, lag }) => (lag === undefined ? [] : [[id, lag] as const]))),
+      lag: new Map(nodes.flatMap(({ id, lag }) => (lag === undefined ? [] : [[id, lag] as const]))),
     });
     if (this.#samples.length > SAMPLES_MAX) this.#samples.splice(0, this.#samples.length - SAMPLES_MAX);
     const oldest = this.#samples[0]?.time ?? 0;
