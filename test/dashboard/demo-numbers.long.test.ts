@@ -118,3 +118,16 @@ it(
     expect(new Set(await readLossCard(page, "bad"))).toEqual(new Set([7]));
   },
 );
+
+it(
+  "says that the recognised retries are those of all clients, and include the demo's own repeats",
+  LONG,
+  async (context) => {
+    const cluster = await stage.recorded(context, 1);
+    cluster.set("n1", ({ tally }) => ({ picture: { tally: { ...tally, replays: 21, unknown: 0 } } }));
+    const { page } = await stage.open(cluster.url);
+    const lines = page.locator(".promise", { hasText: "counts once" }).locator("p");
+    await lines.getByText("21", { exact: true }).waitFor();
+    expect((await lines.allTextContents()).join("\n")).toBeMessage("recognised retries", 21);
+  },
+);

@@ -52,6 +52,10 @@ it(
     for (const key of ["h", "i", "I", "c", "Enter"]) await page.keyboard.press(key);
     await page.locator(".counter-value .sr", { hasText: /^12$/ }).waitFor({ state: "attached" });
     await page.locator(".counter-mine", { hasText: /^3 counted/ }).waitFor();
+    expect(await page.locator(".clicks-scale span").allTextContents()).toEqual([
+      expect.stringMatching(/^[\d.]+ m?s$/),
+      "0",
+    ]);
     const path = `/v1/counters/${DEMO_KEY}/increment`;
     expect([...writes.values()]).toEqual([1, 10, 1].map((by) => `${path} {"by":${by}}`));
     await page.locator(".spark").first().waitFor({ state: "detached" });

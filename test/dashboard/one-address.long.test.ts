@@ -51,7 +51,7 @@ it(
     }
     for (const tab of [page, second]) await tab.goBack();
     await count(second, 2);
-    expect(await second.locator(".counter-result").textContent()).not.toContain(" by ");
+    expect(await second.locator(".counter-result").textContent()).not.toMatch(/ by |raftally-/);
     await second.close();
 
     const footer = await page.locator("#foot").textContent();

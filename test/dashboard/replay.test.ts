@@ -320,7 +320,6 @@ describe("the last step of the election replay", () => {
     ms: 80,
     retries: 0,
     replayed: false,
-    node: "n2",
   } as const;
   const failed = { kind: "failed", key: "k", text: "", unknown: false } as const;
 

@@ -58,10 +58,10 @@ function counted(revision: number, { replayed = false }: { readonly replayed?: b
 const lost: Answer = () => new TypeError("Failed to fetch");
 
 describe("a click on the increment button", () => {
-  it("is sent once to the leader, and its result names the node that responded", async () => {
+  it("is sent once to the leader, and its result has the new value", async () => {
     const { writer, sent } = writerFor(counted(2));
     const result = await writer.increment("visits", 1n);
-    expect(result).toMatchObject({ kind: "counted", value: 42n, retries: 0, replayed: false, node: "n2" });
+    expect(result).toMatchObject({ kind: "counted", value: 42n, retries: 0, replayed: false });
     expect(sent.map(({ url }) => url)).toEqual([`${urlOf("n2")}/v1/counters/visits/increment`]);
     expect(writer.totals).toMatchObject({ sent: 1, counted: 1, retried: 0, unknown: 0 });
   });

@@ -18,8 +18,6 @@ export type ClickResult =
       readonly retries: number;
       /** Whether an earlier attempt had already counted. */
       readonly replayed: boolean;
-      /** The ID of the node that responded, if the request went to the URL that it advertises. */
-      readonly node: string | undefined;
     }
   | { readonly kind: "failed"; readonly key: string; readonly text: string; readonly unknown: boolean };
 
@@ -64,7 +62,6 @@ interface Click {
 interface Attempts {
   /** The number of requests sent, not counting redirected requests. */
   count: number;
-  responderUrl: string | undefined;
 }
 
 /** Called when a click is sent. The returned function is called with the click's result. */
@@ -132,7 +129,7 @@ export class Writer {
 
   async increment(key: string, by: bigint): Promise<ClickResult> {
     const idempotencyKey = randomKey();
-    const attempts: Attempts = { count: 0, responderUrl: undefined };
+    const attempts: Attempts = { count: 0 };
     this.#attempts.set(idempotencyKey, attempts);
     this.#waiting += 1;
     this.#totals = { ...this.#totals, sent: this.#totals.sent + 1 };
@@ -223,10 +220,8 @@ export class Writer {
       counted: counted + 1,
       retried: retried + (retries > 0 ? 1 : 0),
     };
-    const { nodes } = this.#store.get();
-    const node = nodes.find(({ url, route }) => route === "advertised" && url === attempts.responderUrl)?.id;
     const { value, revision, term } = done;
-    return { kind: "counted", key, by, value, revision, term, ms, retries, replayed: done.replayed, node };
+    return { kind: "counted", key, by, value, revision, term, ms, retries, replayed: done.replayed };
   }
 
   #recordFailure(error: unknown, key: string): ClickResult {
@@ -238,16 +233,13 @@ export class Writer {
     return { kind: "failed", key, text, unknown };
   }
 
-  /** Sends a request, and records the attempt and the responding node for the click that it belongs to. */
+  /** Sends a request, and counts the attempt for the click that it belongs to. */
   async #fetch(input: RequestInfo | URL, init?: RequestInit): Promise<Response> {
     const header = new Headers(init?.headers).get("idempotency-key");
     const attempts = header === null ? undefined : this.#attempts.get(header.replace(/^"|"$/g, ""));
     if (attempts !== undefined) attempts.count += 1;
     const response = await this.access.fetch(input, init);
-    if (attempts !== undefined) {
-      if (response.type === "opaqueredirect") attempts.count -= 1;
-      else if (response.url !== "") attempts.responderUrl = new URL(response.url).origin;
-    }
+    if (attempts !== undefined && response.type === "opaqueredirect") attempts.count -= 1;
     return response;
   }
 }

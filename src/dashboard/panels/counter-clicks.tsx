@@ -3,26 +3,23 @@ import { useMemo } from "preact/hooks";
 import { useCluster, useServices } from "../app/services.ts";
 import { formatDuration, formatInteger } from "../format.ts";
 import type { ClickResult, ClickTotals, Writer } from "../live/writer.ts";
-import { isLeaderless, type Tone } from "../model/view.ts";
+import { isLeaderless } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
+import { describeResult, type ResultLine, scaleBars } from "./click-results.ts";
 import { type Source, useSampled } from "./use-sampled.ts";
 
 /** The number of bars in the chart. When it is full, new bars replace the oldest ones from the left. */
 const BARS = 48;
-/** The latencies that the shortest and the tallest bar represent, ms. The scale between them is logarithmic. */
-const BAR_MS_MIN = 0.5;
-const BAR_MS_MAX = 5_000;
 
 interface Bar {
-  /** In percent of the chart's height. */
-  readonly height: number;
+  readonly ms: number;
   readonly isRetried: boolean;
 }
 
 interface Clicks {
   readonly bars: readonly Bar[];
   readonly newestBar: number;
-  readonly last: { readonly tone: Tone; readonly text: string } | undefined;
+  readonly last: ResultLine | undefined;
   readonly waiting: number;
   readonly leaderless: boolean;
   readonly totals: ClickTotals;
@@ -37,6 +34,8 @@ export function CounterClicks(): VNode {
     leaderless && waiting > 0 && last?.tone !== "bad"
       ? { tone: "busy", text: "Waiting for a leader …" }
       : last;
+  const { topMs, heights } = scaleBars(bars.map(({ ms }) => ms));
+  const top = formatDuration(topMs);
   return (
     <>
       <p class="clicks-caption faint">
@@ -44,11 +43,15 @@ export function CounterClicks(): VNode {
         <i />
         retried
       </p>
-      <div class="clicks" role="img" aria-label="How long each of the last clicks took">
-        {bars.map(({ height, isRetried }, position) => (
+      <div class="clicks" role="img" aria-label={`How long each of the last clicks took, from 0 to ${top}`}>
+        <p class="clicks-scale faint">
+          <span>{top}</span>
+          <span>0</span>
+        </p>
+        {bars.map(({ isRetried }, position) => (
           <i
             key={position}
-            style={{ "--height": `${height}%` }}
+            style={{ "--height": `${heights[position]}%` }}
             data-retried={isRetried || undefined}
             data-newest={position === newestBar || undefined}
           />
@@ -80,28 +83,11 @@ function recordClicks(store: ClusterStore, writer: Writer): Source<Clicks> {
         last = result;
         if (result.kind === "counted") {
           newestBar = (newestBar + 1) % BARS;
-          bars = bars.toSpliced(newestBar, 1, {
-            height: barHeight(result.ms),
-            isRetried: result.retries > 0,
-          });
+          bars = bars.toSpliced(newestBar, 1, { ms: result.ms, isRetried: result.retries > 0 });
         }
         onChange();
       }),
   };
-}
-
-function barHeight(ms: number): number {
-  const clamped = Math.min(Math.max(ms, BAR_MS_MIN), BAR_MS_MAX);
-  return Math.round(8 + (92 * Math.log(clamped / BAR_MS_MIN)) / Math.log(BAR_MS_MAX / BAR_MS_MIN));
-}
-
-function describeResult(result: ClickResult): Clicks["last"] {
-  if (result.kind === "failed") return { tone: "bad", text: result.text };
-  const { by, value, ms, node, retries } = result;
-  const text = `+${by} → ${formatInteger(value)} · in ${formatDuration(ms)}${node === undefined ? "" : ` by ${node}`}`;
-  if (retries === 0) return { tone: "good", text };
-  const times = retries === 1 ? "once" : retries === 2 ? "twice" : `${retries} times`;
-  return { tone: "busy", text: `${text} · retried ${times}` };
 }
 
 /** The counter can include a click before its response arrives, so the clicks under way explain the difference. */

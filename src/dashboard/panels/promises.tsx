@@ -126,14 +126,15 @@ function checkRetries({ promises }: ClusterView, { countedTwice }: ClickTotals):
   if (perNode.length === 0) return NO_DATA;
   const caption =
     replays === 1
-      ? "retry was recognised and not counted again"
-      : "retries were recognised and not counted again";
-  const evidence =
+      ? "retry among all clients was recognised and not counted again"
+      : "retries from all clients were recognised and not counted again";
+  const outcomes =
     unknown === 0
       ? "Every write got an answer"
       : unknown === 1
         ? "1 write ended as unknown: its client may safely retry"
         : `${formatInteger(unknown)} writes ended as unknown: their clients may safely retry`;
+  const evidence = `Includes requests that the demo repeats on purpose. ${outcomes}`;
   return { tone: "good", figure: formatInteger(replays), caption, evidence };
 }
 
