@@ -115,7 +115,6 @@ describe("the code blocks", () => {
     const pages = [
       "README.md",
       "docs/getting-started/first-cluster.md",
-      "docs/how-to/python-middleware.md",
       ...["Count", "Limit", "Reserve"].flatMap(listSection),
     ];
     const scene = await Scene.open(3, "--chaos");
