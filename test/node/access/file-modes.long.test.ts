@@ -8,11 +8,12 @@ import {
   mkdtempSync,
   readdirSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { freePortRange, type StartOptions } from "../../../chaos/index.ts";
 import { run, start } from "../../cli/processes.ts";
@@ -102,8 +103,15 @@ describe("the file permissions that a node and the CLI set", { timeout: 180_000 
 });
 
 describe("the dashboard that one user has built in a clone", { timeout: 300_000 }, () => {
-  /** Without its capabilities, root has only the permissions of other users on files that it does not own. */
-  const AS_ANOTHER_USER = { under: ["setpriv", "--inh-caps=-all", "--bounding-set=-all"] };
+  /** The user whose folder contains `path`, or root. Only that user is sure to reach the packages, because a home may be private. */
+  function findOwner(path: string): number {
+    return statSync(path).uid || (path === "/" ? 0 : findOwner(dirname(path)));
+  }
+
+  /** Without its capabilities, root too has only the permissions of other users on files that it does not own. */
+  function asUser(uid: number): StartOptions {
+    return { under: ["setpriv", `--reuid=${uid}`, "--inh-caps=-all", "--bounding-set=-all"] };
+  }
 
   async function openPage(clone: string, options: StartOptions) {
     const port = await freePortRange(1);
@@ -136,8 +144,10 @@ describe("the dashboard that one user has built in a clone", { timeout: 300_000 
       const dist = join(clone, "dist");
       const found = ["", ...namesWith(dist, 0o777)].map((name) => lstatSync(join(dist, name)).mode & 0o777);
       expect(new Set(found)).toEqual(new Set(modes));
-      execFileSync("chown", ["-R", "1000:1000", dist]);
-      expect(await openPage(clone, AS_ANOTHER_USER)).toEqual({ status: 200, hasPage, hasWarned: !hasPage });
+      const reader = findOwner(ROOT);
+      execFileSync("chown", ["-R", `${reader}`, clone]);
+      execFileSync("chown", ["-R", `${reader + 1}:${reader + 1}`, dist]);
+      expect(await openPage(clone, asUser(reader))).toEqual({ status: 200, hasPage, hasWarned: !hasPage });
     },
   );
 });
