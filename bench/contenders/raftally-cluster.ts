@@ -76,6 +76,9 @@ export async function leaderUrl({ cluster }: Raftally): Promise<string> {
   return cluster.node(await cluster.leader()).url;
 }
 
+/** Begins the message of each error that reports a leader change. Tests retry only these errors. */
+export const LEADER_CHANGED = "nothing was measured, because the leader changed";
+
 /** The leader and its term. */
 async function officeOf({ cluster }: Raftally): Promise<string> {
   const id = await cluster.leader();
@@ -94,7 +97,7 @@ export async function whileOneLeads<Result>(
   const before = await officeOf(raftally);
   const result = await work();
   const after = await officeOf(raftally);
-  if (after !== before) throw new Error(`the leader was ${before} and then ${after}: nothing was measured`);
+  if (after !== before) throw new Error(`${LEADER_CHANGED} from ${before} to ${after}`);
   return result;
 }
 

@@ -1,7 +1,7 @@
 /** Measures from outside what an increment costs the nodes while they are under load. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Raftally } from "../contenders/raftally-cluster.ts";
+import { LEADER_CHANGED, type Raftally } from "../contenders/raftally-cluster.ts";
 import type { Figures, Sample, Timing } from "../types.ts";
 import { boundBetween, growth, type Metrics, sampleOf, scrape } from "./metrics.ts";
 import { megabytes } from "./numbers.ts";
@@ -84,8 +84,7 @@ export async function withCosts(
   try {
     const { figures, check } = await work();
     const told = { figures: { ...figures, ...(await looked) }, check };
-    if ((await raftally.cluster.leader()) !== leader)
-      throw new Error(`${leader} has lost leadership meanwhile`);
+    if ((await raftally.cluster.leader()) !== leader) throw new Error(`${LEADER_CHANGED} from ${leader}`);
     return told;
   } finally {
     ended.abort();

@@ -8,6 +8,7 @@ import { raftallyApplication } from "../../../bench/application/rows.ts";
 import { applyCost } from "../../../bench/apply/apply-cost.ts";
 import { withBaseline } from "../../../bench/baseline.ts";
 import { CONTENDERS } from "../../../bench/contenders/all.ts";
+import { LEADER_CHANGED } from "../../../bench/contenders/raftally-cluster.ts";
 import { limiterRows } from "../../../bench/rows/limiter.ts";
 import { mainRows, scriptRows } from "../../../bench/rows/main.ts";
 import { manyKeys, manyKeysAlone } from "../../../bench/rows/many-keys.ts";
@@ -59,7 +60,10 @@ describe("the benchmark's workloads", () => {
   });
 });
 
-/** Runs every workload once, or those that are named, as short as can be, and gives the samples by their ids. */
+/**
+ * Briefly runs every workload, or those that are named, and returns the samples by their IDs. Each count is checked at
+ * once, because a leader change in a later workload would retry the test and hide a loss.
+ */
 async function perform(
   contender: Contender,
   world = FAST_WORLD,
@@ -77,8 +81,11 @@ async function perform(
     rmSync(directory, { recursive: true, force: true });
   });
   const samples = new Map<string, Sample>();
-  for (const id of only ?? contender.workloads.map((workload) => workload.id))
-    samples.set(id, await system.run(id, timing));
+  for (const id of only ?? contender.workloads.map((workload) => workload.id)) {
+    const sample = await system.run(id, timing);
+    expectCounted(id, sample);
+    samples.set(id, sample);
+  }
   return samples;
 }
 
@@ -88,20 +95,17 @@ function rowOf(id: string): Contender {
   return found;
 }
 
-function expectCounted(samples: ReadonlyMap<string, Sample>): void {
-  for (const [id, { check, figures }] of samples) {
-    expect(check.found, id).toBeGreaterThanOrEqual(check.acknowledged);
-    expect(check.found, id).toBeLessThanOrEqual(check.acknowledged + BigInt(check.underway));
-    for (const [name, value] of Object.entries(figures))
-      expect(value, `${id} ${name}`).toBeGreaterThanOrEqual(0);
-  }
+function expectCounted(id: string, { check, figures }: Sample): void {
+  expect(check.found, id).toBeGreaterThanOrEqual(check.acknowledged);
+  expect(check.found, id).toBeLessThanOrEqual(check.acknowledged + BigInt(check.underway));
+  for (const [name, value] of Object.entries(figures))
+    expect(value, `${id} ${name}`).toBeGreaterThanOrEqual(0);
 }
 
 describe("the application benchmark", { timeout: 120_000 }, () => {
   it("ends a short run with counters that match its acknowledged calls, and reports the CPU time of the application and the servers", async (context) => {
     requires(context, "compiler");
     const samples = await perform(raftallyApplication(1_000));
-    expectCounted(samples);
     for (const [id, { figures }] of samples) {
       expect(figures.appCost, id).toBeGreaterThan(0);
       expect(figures.clusterCost, id).toBeGreaterThan(0);
@@ -112,7 +116,6 @@ describe("the application benchmark", { timeout: 120_000 }, () => {
 describe("the state machine benchmark", { timeout: 60_000 }, () => {
   it("ends a short run of each kind of increment with counters that match the writes, and reports the CPU time of applying and saving them", async () => {
     const samples = await perform(applyCost(1_000));
-    expectCounted(samples);
     expect([...samples.keys()]).toEqual(["plain", "limit-ttl", "keyed", "event", "hold", "usage"]);
     for (const { check, figures } of samples.values()) {
       expect(check.acknowledged).toBe(37_000n);
@@ -121,11 +124,13 @@ describe("the state machine benchmark", { timeout: 60_000 }, () => {
   });
 });
 
-// Where leadership changes under a load, on a busy machine, nothing is measured, and it has to be done again.
-describe("short benchmark runs on real nodes", { timeout: 180_000, retry: 2 }, () => {
+// On a busy machine the leader may change under load, and then nothing is measured. Any other failure is final.
+// The condition must be a RegExp, because Vitest 4.1 drops a function and then retries every failure.
+const retry = { count: 2, condition: new RegExp(`^${LEADER_CHANGED}`) };
+
+describe("short benchmark runs on real nodes", { timeout: 180_000, retry }, () => {
   it("measure the write stall after a leader kill and after a leadership transfer, and lose no count", async () => {
     const samples = await perform(rowOf("raftally-failover"));
-    expectCounted(samples);
     const { p50 = 0, max = 0 } = samples.get("leader-killed")?.figures ?? {};
     expect(p50).toBeGreaterThan(0);
     expect(max).toBeGreaterThanOrEqual(p50);
@@ -136,7 +141,6 @@ describe("short benchmark runs on real nodes", { timeout: 180_000, retry: 2 }, (
   it("measure the restart time of a single node and of a cluster, and lose no count", async () => {
     for (const id of ["raftally-start", "raftally-start-alone"]) {
       const samples = await perform(rowOf(id));
-      expectCounted(samples);
       expect(samples.get("restart")?.figures.ready).toBeGreaterThan(50);
     }
   });
@@ -144,20 +148,18 @@ describe("short benchmark runs on real nodes", { timeout: 180_000, retry: 2 }, (
   it("find every acknowledged increment of random keys in the counters, for each kind of increment and after a SIGKILL", async (context) => {
     requires(context, "redis-tools", "compiler");
     const samples = await perform(mainRows(1_000));
-    expectCounted(samples);
     for (const [id, { check }] of samples) expect(check.acknowledged, id).toBeGreaterThan(0n);
     expect(samples.get("restart")?.figures.ready).toBeGreaterThan(0);
   });
 
   it("still get a correct count for the first workload if a slow disk leaves warm-up increments unfinished", async (context) => {
     requires(context, "redis-tools", "compiler");
-    expectCounted(await perform(mainRows(1_000), { fsyncMs: 200, rttMs: 0 }, ["incr-pipelined"]));
+    await perform(mainRows(1_000), { fsyncMs: 200, rttMs: 0 }, ["incr-pipelined"]);
   });
 
   it("find every acknowledged run of the Lua rate limiter script in the counters, for random keys and for one hot key", async (context) => {
     requires(context, "redis-tools", "compiler");
     const samples = await perform(scriptRows(1_000), FAST_WORLD, ["random-keys", "hot-key"]);
-    expectCounted(samples);
     for (const [id, { check }] of samples) expect(check.acknowledged, id).toBeGreaterThan(0n);
   });
 
@@ -173,21 +175,18 @@ describe("short benchmark runs on real nodes", { timeout: 180_000, retry: 2 }, (
       ])),
       ...(await perform(scanRows("scans", 5_000), FAST_WORLD, ["sum", "top-loaded"])),
     ]);
-    expectCounted(samples);
     for (const [id, { check }] of samples) expect(check.acknowledged, id).toBeGreaterThan(0n);
   });
 
   it("find every acknowledged increment of 10,000 keys in the counters, even after a kill and a restart", async () => {
     for (const contender of [manyKeys, manyKeysAlone]) {
       const samples = await perform(contender({ many: 10_000, restarts: 1 }));
-      expectCounted(samples);
       expect(samples.get("restart-killed")?.check.acknowledged).toBeGreaterThanOrEqual(10_000n);
     }
   });
 
   it("report plausible memory use, disk use, and log and network bytes per increment for the endurance workload", async () => {
     const samples = await perform(rowOf("raftally-endurance"));
-    expectCounted(samples);
     expect(samples.get("idle")?.figures.memoryIdle).toBeGreaterThan(30);
     const { figures = {} } = samples.get("loaded") ?? {};
     const { batch = 0, written = 0, wire = 0, syncs = 0, nodeCpu = 0, loopDelay = 0 } = figures;
@@ -210,7 +209,6 @@ describe("short benchmark runs on real nodes", { timeout: 180_000, retry: 2 }, (
       "hot-key-64",
       "sessions-64",
     ]);
-    expectCounted(samples);
     expect(samples.get("hot-key-1")?.figures.p50).toBeGreaterThanOrEqual(6);
   });
 });
