@@ -5,10 +5,12 @@
 
 import { statfs } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import { formatBytes } from "../../base/index.ts";
+import { formatBytes, MetricsText } from "../../base/index.ts";
 import type { NodeClient } from "../../client/index.ts";
 import { diskBytes } from "../../node/index.ts";
 import { commandFailure } from "../shared/index.ts";
+
+type NodeDisk = Readonly<Record<"neededBytes" | "totalBytes" | "freeBytes", number>>;
 
 /** The backup, and the database and the snapshot of its test restore. */
 const COPIES = 3;
@@ -21,10 +23,10 @@ const SAMPLING = { count: 40, intervalMs: 50, toleranceBytes: 1_048_576 } as con
  * @throws {CommandFailure} if `folder` is on the disk of `node`, and a backup would use that node's reserve.
  */
 export async function checkBackupSpace(node: NodeClient, folder: string, stop: AbortSignal): Promise<void> {
-  const metrics = await fetchMetrics(node, stop);
-  const neededBytes = COPIES * metrics("state_used_bytes") + metrics("disk_reserve_bytes");
+  const nodeDisk = await fetchDisk(node, stop);
+  const { neededBytes } = nodeDisk;
   const { totalBytes, freeBytes } = await measureDisk(folder);
-  const isAtRisk = totalBytes === metrics("disk_size_bytes") && freeBytes < neededBytes;
+  const isAtRisk = totalBytes === nodeDisk.totalBytes && freeBytes < neededBytes;
   if (!isAtRisk || !(await hasSameFreeSpace(node, folder, stop))) return;
   throw commandFailure(
     `No backup was made, because ${folder} is on the disk of ${node.url}, which would refuse writes.`,
@@ -40,13 +42,16 @@ async function hasSameFreeSpace(node: NodeClient, folder: string, stop: AbortSig
     await sleep(intervalMs);
     samples.push((await measureDisk(folder)).freeBytes);
   }
-  const reported = (await fetchMetrics(node, stop))("disk_free_bytes");
+  const reported = (await fetchDisk(node, stop)).freeBytes;
   return Math.max(Math.min(...samples) - reported, reported - Math.max(...samples)) <= toleranceBytes;
 }
 
-async function fetchMetrics(node: NodeClient, signal: AbortSignal): Promise<(name: string) => number> {
+async function fetchDisk(node: NodeClient, signal: AbortSignal): Promise<NodeDisk> {
   const text = await node.metrics({ signal, timeoutMs: METRICS_TIMEOUT_MS }).catch(() => "");
-  return (name) => Number(new RegExp(`^raftally_${name} (\\S+)`, "m").exec(text)?.[1]);
+  const metrics = new MetricsText(text);
+  const bytes = (name: string): number => metrics.value(`raftally_${name}_bytes`);
+  const neededBytes = COPIES * bytes("state_used") + bytes("disk_reserve");
+  return { neededBytes, totalBytes: bytes("disk_size"), freeBytes: bytes("disk_free") };
 }
 
 function measureDisk(folder: string): Promise<ReturnType<typeof diskBytes>> {

@@ -1,3 +1,4 @@
+import type { MetricsText } from "../../base/index.ts";
 import type { Finding } from "./finding.ts";
 
 /** The client connections of one port of a node. */
@@ -12,16 +13,13 @@ export interface PortLoad {
 /** The alert RaftallyConnectionsNearLimit has the same threshold. */
 const USED_SHARE_MAX = 0.8;
 
-export function parsePortLoads(metrics: string): readonly PortLoad[] {
+export function parsePortLoads(metrics: MetricsText): readonly PortLoad[] {
   return ["http", "redis"].flatMap((port) => {
-    const find = (suffix: string): readonly (string | undefined)[] =>
-      new RegExp(
-        `^raftally_client_connections${suffix}\\{port="${port}"(?:,address="([^"]*)")?\\} (\\d+)$`,
-        "m",
-      ).exec(metrics) ?? [];
-    const [[, , open], [, , limit], [, address, most]] = [find(""), find("_limit"), find("_top")];
-    const top = address === undefined ? undefined : { address, open: Number(most) };
-    return limit === undefined ? [] : { port, open: Number(open), limit: Number(limit), top };
+    const [open, limit, most] = ["", "_limit", "_top"].map((suffix) =>
+      metrics.samples(`raftally_client_connections${suffix}`).find(({ labels }) => labels["port"] === port),
+    );
+    const top = most && { address: most.labels["address"] ?? "", open: most.value };
+    return open && limit ? { port, open: open.value, limit: limit.value, top } : [];
   });
 }
 

@@ -1,7 +1,7 @@
 /** Polls every node of a cluster for the data that `raftally doctor` needs. All requests are read-only. */
 
 import type { ConfigurationFields, MemberFields, ObservedNode } from "../../base/index.ts";
-import { FORWARDING_VERSION, LEADER_WAIT_MS } from "../../base/index.ts";
+import { FORWARDING_VERSION, LEADER_WAIT_MS, MetricsText } from "../../base/index.ts";
 import { BadResponse, type NodeClient, type NodePicture, NoResponse, type StatusReport } from "../index.ts";
 import { type PortLoad, parsePortLoads } from "./connections.ts";
 import type { DiskReport, StatePages } from "./finding.ts";
@@ -306,11 +306,11 @@ type Measured = Pick<
 const UNMEASURED: Measured = { diskSpace: undefined, certificateMs: undefined };
 
 /** Reads the figures that the status lacks from the node's metrics. */
-async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Measured> {
-  const metrics = await client.metrics({ timeoutMs }).catch(ignoreFailure);
-  if (metrics === undefined) return UNMEASURED;
-  const value = (name: string, prefix: string = "raftally"): number =>
-    Number(new RegExp(`^${prefix}_${name}(?:\\{[^}]*\\})? ([0-9.e+]+)$`, "m").exec(metrics)?.[1]);
+export async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Measured> {
+  const text = await client.metrics({ timeoutMs }).catch(ignoreFailure);
+  if (text === undefined) return UNMEASURED;
+  const metrics = new MetricsText(text);
+  const value = (name: string, prefix: string = "raftally"): number => metrics.value(`${prefix}_${name}`);
   const freeBytes = value("disk_free_bytes");
   const totalBytes = value("disk_size_bytes");
   const [reserveBytes, level] = [value("disk_reserve_bytes"), value("disk_level")];
@@ -319,8 +319,8 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
   const tokenLeftMs = value("token_expiry_timestamp_seconds") * 1_000 - Date.now();
   const backupDueInMs = value("backup_due_timestamp_seconds") * 1_000 - Date.now();
   const oneOffBackupAgeMs = Date.now() - value("backup_one_off_timestamp_seconds") * 1_000;
-  const keyCounts = metrics.matchAll(/^raftally_idempotency_keys_recent\{token="([^"]*)"\} (\d+)$/gm);
-  const ages = metrics.matchAll(/^raftally_backlog_kind_age_seconds\{kind="(\w+)"\} ([\d.]+)$/gm);
+  const byLabel = (name: string, label: string): Map<string, number> =>
+    new Map(metrics.samples(`raftally_${name}`).map(({ labels, value }) => [labels[label] ?? "", value]));
   const [usedBytes, limitBytes] = [value("resident_memory_bytes", "process"), value("memory_limit_bytes")];
   const statePages = { usedBytes: value("state_used_bytes"), freeBytes: value("state_free_bytes") };
   return {
@@ -332,8 +332,8 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
     hasBackupSchedule: !Number.isNaN(backupDueInMs),
     ...(!Number.isNaN(backupDueInMs) && { backupDueInMs }),
     ...(!Number.isNaN(oneOffBackupAgeMs) && { oneOffBackupAgeMs }),
-    backlogSeconds: new Map(Array.from(ages, ([, kind = "", seconds]) => [kind, Number(seconds)])),
-    recentKeys: new Map(Array.from(keyCounts, ([, token = "", keys]) => [token, Number(keys)])),
+    backlogSeconds: byLabel("backlog_kind_age_seconds", "kind"),
+    recentKeys: byLabel("idempotency_keys_recent", "token"),
     diskSpace:
       Number.isNaN(freeBytes) || Number.isNaN(totalBytes) ? undefined : { freeBytes, totalBytes, ...reserve },
     certificateMs: Number.isNaN(expirySeconds) ? undefined : expirySeconds * 1_000 - Date.now(),

@@ -6,6 +6,7 @@ import { connect as connectSecurely } from "node:tls";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { RedisConnection } from "../../../chaos/index.ts";
 import { createApi, Metrics, serveApi } from "../../../src/api/index.ts";
+import { MetricsText } from "../../../src/base/index.ts";
 import { connectionFindings, parsePortLoads } from "../../../src/client/doctor/connections.ts";
 import { Authenticator } from "../../../src/node/access/index.ts";
 import { createPools, DescriptorBudget, PortConnections } from "../../../src/node/connections/index.ts";
@@ -167,7 +168,7 @@ it("refuses a backup with 503 if no file descriptor is left for its file", async
 it("at the connection limit, raftally doctor reports a fault, and names the client address only if its token may read every counter", async () => {
   const { metrics, fill } = await serve();
   const diagnose = async (mayReadAll: boolean) =>
-    connectionFindings("n1", parsePortLoads(await metrics.text(mayReadAll)));
+    connectionFindings("n1", parsePortLoads(new MetricsText(await metrics.text(mayReadAll))));
   expect(await diagnose(true)).toEqual([]);
   await fill("redis");
   const finding = { code: "connections-near-limit", severity: "fault" };
