@@ -1,5 +1,5 @@
 /**
- * Test files share a process, so a timer of an earlier file may fire and set its successor on this file's fake clock. The asynchronous
+ * Test files share a process, so a socket or a package that an earlier file used may set a timer on this file's fake clock. The asynchronous
  * methods of `vi` allow that, because they yield to the event loop. A test that counts fake timers must use `advanceFakeTime` instead.
  */
 

@@ -7,6 +7,7 @@ import { unknownKeys } from "../../src/client/connection/unknown-keys.ts";
 import { cases, SEED } from "./cases.ts";
 import { cpuSeconds } from "./cpu-time.ts";
 import { endFile } from "./file-end.ts";
+import { endTimers } from "./file-timers.ts";
 import { toBeMessage } from "./messages.ts";
 
 expect.extend({ toBeMessage });
@@ -20,6 +21,7 @@ const cpuBefore = cpuSeconds();
 const { file } = TestRunner.getCurrentSuite();
 afterAll(async () => {
   await endFile();
+  endTimers();
   Object.assign(file.meta, { cpuSeconds: cpuSeconds() - cpuBefore });
 });
 
