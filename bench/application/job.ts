@@ -13,7 +13,7 @@ export interface Job {
 export type Task = "limit" | "usage" | "reserve";
 
 export interface RaftallyBackend {
-  readonly call: Task | "increment";
+  readonly call: Task | "increment" | "lists";
   /** The file URL of the packed client, which may belong to an earlier commit. */
   readonly clientModule: string;
   readonly urls: readonly string[];
@@ -44,3 +44,5 @@ export interface Callers {
 export const AMPLE = 1_000_000_000;
 export const WINDOW_SECONDS = 3_600;
 export const HOLD_SECONDS = 900;
+export const SUBJECTS = 10_000;
+export const LIST_EVENTS = 1_000;

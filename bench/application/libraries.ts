@@ -7,9 +7,11 @@ import {
   AMPLE,
   HOLD_SECONDS,
   type Job,
+  LIST_EVENTS,
   type PostgresBackend,
   type RaftallyBackend,
   type RedisBackend,
+  SUBJECTS,
   type Task,
   WINDOW_SECONDS,
 } from "./job.ts";
@@ -37,6 +39,15 @@ async function openRaftally({ call, clientModule, urls, name }: RaftallyBackend)
     limit: (subject) => client.limit({ policy: name, subject }),
     increment: (subject) => client.increment(`${name}:${subject}`),
     usage: (subject) => client.usage.record({ policy: name, subject, event: crypto.randomUUID() }),
+    // A list chooses its own subjects.
+    lists: () =>
+      client.usage.record(
+        Array.from({ length: LIST_EVENTS }, () => ({
+          policy: name,
+          subject: String(Math.floor(Math.random() * SUBJECTS)),
+          event: crypto.randomUUID(),
+        })),
+      ),
     reserve: async (subject) => {
       const [key, event] = [`${name}:${subject}`, crypto.randomUUID()];
       await client.increment(key, { max: AMPLE, event, hold: `${HOLD_SECONDS}s` });

@@ -6,6 +6,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { GCProfiler, getHeapStatistics } from "node:v8";
 import { parentPort, workerData } from "node:worker_threads";
 import type { Entry } from "../../src/raft/index.ts";
 
@@ -14,20 +15,26 @@ export interface ThreadOptions {
   readonly source: string;
   /** The path of state.db. */
   readonly path: string;
+  /** A follower needs no outcomes. */
+  readonly isFollower: boolean;
 }
 
-/** Entries to apply and then flush, or a request to close state.db and exit. */
-export type ThreadRequest = readonly Entry[] | "close";
+/** Entries to apply, or a request to close state.db and exit. */
+export type ThreadRequest = { readonly entries: readonly Entry[]; readonly flushes: boolean } | "close";
 
-/** The CPU time of one request, µs. */
+/** The cost of one request, with its CPU time in µs, and the state's digest afterwards. */
 export interface ThreadCost {
   readonly applyUs: number;
   readonly flushUs: number;
+  /** The JavaScript objects that the applies have created. */
+  readonly allocatedBytes: number;
+  readonly digest: number;
 }
 
 /** The part of `StateDatabase` that all measured commits have in common. */
 interface State {
   apply(entries: readonly Entry[], wantOutcomes: boolean): { readonly outcomes: readonly unknown[] };
+  totals(): { readonly digest: number };
   flush?(): void;
   /** The name of `flush` in older commits. */
   commit?(): void;
@@ -39,7 +46,7 @@ interface OutcomeCodec {
   readonly unpackOutcomes: (...args: readonly unknown[]) => unknown;
 }
 
-const { source, path } = workerData as ThreadOptions;
+const { source, path, isFollower } = workerData as ThreadOptions;
 
 async function load<Module>(file: string): Promise<Module> {
   return (await import(pathToFileURL(join(source, "src", file)).href)) as Module;
@@ -50,6 +57,22 @@ function cpuUs(work: () => void): number {
   work();
   const { user, system } = process.threadCpuUsage(before);
   return user + system;
+}
+
+/** The growth of the heap, plus the bytes that collections have freed meanwhile. */
+function countAllocated(work: () => void): number {
+  const profiler = new GCProfiler();
+  profiler.start();
+  const before = getHeapStatistics().used_heap_size;
+  work();
+  const grown = getHeapStatistics().used_heap_size - before;
+  return profiler
+    .stop()
+    .statistics.reduce(
+      (sum, { beforeGC, afterGC }) =>
+        sum + beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize,
+      grown,
+    );
 }
 
 const { StateDatabase } = await load<{ StateDatabase: new (options: object) => State }>(
@@ -77,11 +100,17 @@ parentPort?.on("message", (request: ThreadRequest) => {
     parentPort?.close();
     return;
   }
-  const applyUs = cpuUs(() => {
-    for (const entry of request) pack(state.apply([entry], true).outcomes);
+  let applyUs = 0;
+  const allocatedBytes = countAllocated(() => {
+    applyUs = cpuUs(() => {
+      for (const entry of request.entries) pack(state.apply([entry], !isFollower).outcomes);
+    });
   });
+  const flushUs = request.flushes ? cpuUs(() => (state.flush ?? state.commit)?.call(state)) : 0;
   parentPort?.postMessage({
     applyUs,
-    flushUs: cpuUs(() => (state.flush ?? state.commit)?.call(state)),
+    flushUs,
+    allocatedBytes,
+    digest: state.totals().digest,
   } satisfies ThreadCost);
 });

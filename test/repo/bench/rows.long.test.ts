@@ -116,7 +116,17 @@ describe("the application benchmark", { timeout: 120_000 }, () => {
 describe("the state machine benchmark", { timeout: 60_000 }, () => {
   it("ends a short run of each kind of increment with counters that match the writes, and reports the CPU time of applying and saving them", async () => {
     const samples = await perform(applyCost(1_000));
-    expect([...samples.keys()]).toEqual(["plain", "limit-ttl", "keyed", "event", "hold", "usage"]);
+    expect([...samples.keys()]).toEqual([
+      "plain",
+      "limit-ttl",
+      "keyed",
+      "event",
+      "hold",
+      "usage",
+      "limit",
+      "reserve",
+      "lists",
+    ]);
     for (const { check, figures } of samples.values()) {
       expect(check.acknowledged).toBe(37_000n);
       expect(Object.keys(figures)).toEqual(["applyCost", "flushCost"]);

@@ -1,0 +1,108 @@
+/** One side of a pair: a single node, and an application process that loads it with the client of the same commit. */
+
+import { type ChildProcess, fork } from "node:child_process";
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { SUBJECTS } from "../application/job.ts";
+import { tracked } from "../child.ts";
+import { patientClient, type Raftally, startRaftally, sumBelow } from "../contenders/raftally-cluster.ts";
+import { markDigits } from "../load/http-work.ts";
+import type { StartContext } from "../types.ts";
+import { LOADS, type LoadName, type PairJob } from "./loads.ts";
+
+export const NODE_COLUMNS = ["HTTP thread, µs", "apply thread, µs", "client, µs", "whole node, µs"] as const;
+
+const BATCH_KEYS = 1_000;
+
+export type CpuTimes = Readonly<Record<(typeof NODE_COLUMNS)[number], number>>;
+
+/** The CPU time of each live thread, in µs. Unlike `stat`, `schedstat` is not rounded to ticks. */
+function readThreads(pid: number | undefined): { readonly name: string; readonly us: number }[] {
+  return readdirSync(`/proc/${pid}/task`).flatMap((thread) => {
+    const read = (file: string): string => readFileSync(`/proc/${pid}/task/${thread}/${file}`, "utf8");
+    try {
+      return { name: read("comm"), us: Number.parseInt(read("schedstat"), 10) / 1_000 };
+    } catch {
+      // The thread has just ended.
+      return [];
+    }
+  });
+}
+
+function sumThreads(threads: ReturnType<typeof readThreads>, namePart: string = ""): number {
+  return threads.reduce((sum, { name, us }) => (name.includes(namePart) ? sum + us : sum), 0);
+}
+
+export class Side {
+  readonly #raftally: Raftally;
+  readonly #name: LoadName;
+  readonly #application: ChildProcess;
+  #rounds = 0;
+
+  static async start(context: StartContext, name: LoadName): Promise<Side> {
+    const raftally = await startRaftally(context, 1, { flags: ["--new-cluster"] });
+    const [client, { policy, isRead }] = [patientClient(raftally), LOADS[name]];
+    if (policy !== undefined) await client.policies.put(name, policy);
+    for (let first = 0; isRead && first < SUBJECTS; first += BATCH_KEYS)
+      await client.batch(
+        Array.from({ length: BATCH_KEYS }, (_, at) => ({ key: `${name}:${markDigits(first + at)}` })),
+      );
+    const side = new Side(raftally, name);
+    await side.#reply();
+    return side;
+  }
+
+  private constructor(raftally: Raftally, name: LoadName) {
+    const { url, redisPort } = raftally.cluster.node("n1");
+    const clientModule = pathToFileURL(join(raftally.directory, "program/dist/client/index.js")).href;
+    const job: PairJob = { name, clientModule, url, redisPort };
+    this.#raftally = raftally;
+    this.#name = name;
+    this.#application = fork(join(import.meta.dirname, "application.ts"), [JSON.stringify(job)]);
+    tracked(this.#application);
+  }
+
+  /** Runs the rounds without a pause. */
+  run(rounds: number): Promise<void> {
+    this.#rounds += rounds;
+    this.#application.send(rounds);
+    return this.#reply();
+  }
+
+  /** The CPU time since the start. */
+  cpuTimes(): CpuTimes {
+    const node = readThreads(this.#raftally.cluster.pid("n1"));
+    const application = readThreads(this.#application.pid);
+    return {
+      "HTTP thread, µs": sumThreads(node, "-http"),
+      "apply thread, µs": sumThreads(node, "-state"),
+      "client, µs": sumThreads(application),
+      "whole node, µs": sumThreads(node),
+    };
+  }
+
+  /** @throws {Error} if the counters do not add up to the acknowledged operations. */
+  async checkCount(): Promise<void> {
+    const { callers, weight = 1, isRead } = LOADS[this.#name];
+    const expected = BigInt(isRead ? SUBJECTS : this.#rounds * callers * weight);
+    const found = await sumBelow(this.#raftally, `${this.#name}:`);
+    if (found !== expected)
+      throw new Error(`${this.#name}: the counters add up to ${found} instead of ${expected}`);
+  }
+
+  async stop(): Promise<void> {
+    this.#application.kill();
+    await this.#raftally.cluster.stop();
+  }
+
+  #reply(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const onExit = (): void => reject(new Error(`${this.#name}: the application has failed`));
+      this.#application.once("exit", onExit).once("message", () => {
+        this.#application.off("exit", onExit);
+        resolve();
+      });
+    });
+  }
+}
