@@ -14,7 +14,7 @@
 
 import { flushCompileCache } from "node:module";
 import { parentPort, Worker, type WorkerOptions } from "node:worker_threads";
-import { defined, InvariantViolation } from "../base/index.ts";
+import { defined, heapLimits, InvariantViolation } from "../base/index.ts";
 import { type Calls, type Handlers, Link } from "../threads/index.ts";
 import { EntryFailure, type EntryFailureDetails } from "./entry-failure.ts";
 import { CorruptionError, IdentityError, NewerFormatError, StorageFailure } from "./errors.ts";
@@ -45,6 +45,8 @@ interface WorkerClientOptions {
   /** The file or object that the worker operates on, for error messages. */
   readonly subject: string;
   readonly workerData: unknown;
+  /** See {@link heapLimits}. */
+  readonly semiSpaceMb?: number | undefined;
   /** Called once when the worker fails, even if no call is pending. */
   readonly onFailure?: (failure: Error) => void;
 }
@@ -53,7 +55,8 @@ interface WorkerClientOptions {
 export function startThread(module: string, options: WorkerOptions): Worker {
   // The module is a `.ts` file in the repository, and a `.js` file in an installed package.
   const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
-  return new Worker(new URL(`./${module}.${extension}`, import.meta.url), options);
+  const url = new URL(`./${module}.${extension}`, import.meta.url);
+  return new Worker(url, { resourceLimits: heapLimits(), ...options });
 }
 
 /** The parent thread's handle to a worker thread. */
@@ -71,10 +74,10 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
   #failure: Error | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor({ module, name, subject, workerData, onFailure }: WorkerClientOptions) {
+  constructor({ module, name, subject, workerData, semiSpaceMb, onFailure }: WorkerClientOptions) {
     this.#subject = subject;
     this.#onFailure = onFailure;
-    const worker = startThread(module, { workerData, name });
+    const worker = startThread(module, { workerData, name, resourceLimits: heapLimits(semiSpaceMb) });
     const link = new Link<WorkerCalls & Closable>(worker, sendAtOnce);
     this.#link = link;
     this.#closable = link;

@@ -1,6 +1,7 @@
 /** Gets the manual and the OpenAPI document from a worker thread, because rendering one page can take a second. */
 
 import { Worker } from "node:worker_threads";
+import { heapLimits } from "../../base/index.ts";
 import { Link } from "../../threads/index.ts";
 
 /** The thread ends after this time without a call, to free its memory. */
@@ -39,7 +40,8 @@ export class ManualThread {
   #start(): ManualCalls["render"] {
     const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
     const module = new URL(`./manual-worker.${extension}`, import.meta.url);
-    const worker = new Worker(module, { name: "raftally-manual", workerData: this.#version });
+    const options = { name: "raftally-manual", workerData: this.#version, resourceLimits: heapLimits() };
+    const worker = new Worker(module, options);
     const link = new Link<ManualCalls>(worker, queueMicrotask);
     let pending = 0;
     const stop = (error?: Error): void => {

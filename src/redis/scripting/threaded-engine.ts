@@ -7,6 +7,7 @@
  */
 
 import { Worker } from "node:worker_threads";
+import { heapLimits } from "../../base/index.ts";
 import type { GroupResult, ScriptEngine, ScriptRound } from "../../node/service/index.ts";
 import { failRound } from "./failed-round.ts";
 
@@ -65,7 +66,8 @@ export class ThreadedScriptEngine implements ScriptEngine {
   #start(): Worker {
     // The entry module is a .ts file in the repository, and a .js file in an installed package.
     const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
-    const worker = new Worker(new URL(`./worker.${extension}`, import.meta.url), { name: "raftally-lua" });
+    const module = new URL(`./worker.${extension}`, import.meta.url);
+    const worker = new Worker(module, { name: "raftally-lua", resourceLimits: heapLimits() });
     let cause: unknown = "its thread has ended";
     worker.on("message", (results: readonly GroupResult[]) => {
       if (worker === this.#worker) this.#finish(results);

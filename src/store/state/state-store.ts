@@ -3,7 +3,7 @@
  * are flushed, which other threads read state.db, and what a crash leaves behind.
  */
 
-import { defined } from "../../base/index.ts";
+import { AMPLE_MEMORY_BYTES, defined } from "../../base/index.ts";
 import type { Configuration, Entry, SnapshotMeta } from "../../raft/index.ts";
 import type { Totals } from "../../state-machine/index.ts";
 import { fileSize } from "../disk.ts";
@@ -29,6 +29,12 @@ export const WAL_BYTES_MAX = 16_777_216;
 
 /** Copying a smaller buffer to the worker is cheaper than transferring it. */
 const TRANSFER_BYTES_MIN = 16_384;
+
+/**
+ * The objects of an entry live until the entry ends, so each collection within it copies them. A list of 1,000 events allocates
+ * about 8 MB.
+ */
+const APPLY_SEMI_SPACE_MB = 16;
 
 export interface StateLimits {
   /** The memory for cached and unflushed rows; 128 MiB by default. */
@@ -91,6 +97,8 @@ export class StateStore {
       name: "raftally-state",
       subject: "state.db",
       workerData: { path, clusterId, initial, ...limits, load } satisfies StateWorkerOptions,
+      semiSpaceMb:
+        memoryBytes === undefined || memoryBytes >= AMPLE_MEMORY_BYTES ? APPLY_SEMI_SPACE_MB : undefined,
       onFailure: (failure) => {
         if (store !== undefined) void store.#scans.close(failure);
         options.onFailure?.(failure);

@@ -1,12 +1,13 @@
 import { execFileSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
-import { NODE_FLAGS } from "../../../src/base/index.ts";
+import { heapLimits, NODE_FLAGS } from "../../../src/base/index.ts";
 import { memoryArgs } from "../../../src/cli/local/nodes.ts";
 import { planMemory } from "../../../src/cli/serve/memory.ts";
 
 const MIB = 2 ** 20;
 const DEFAULTS = { memoryMb: undefined, cacheMb: undefined, httpThreads: 1 };
 const AMPLE = planMemory(DEFAULTS, 4_096 * MIB);
+const LATER_FLAGS = [...AMPLE.frontEndFlags, ...AMPLE.workerFlags];
 
 /**
  * Makes objects that live on until the space for young ones has grown as far as it may; its size in MiB, the median of
@@ -27,13 +28,16 @@ const FILL = `
   };`;
 
 /** The sizes of the space for young objects, in MiB: the main thread's and that of a thread that begins later. */
-function youngSpaces(flags: readonly string[]): { readonly main: number; readonly thread: number } {
+function youngSpaces(
+  flags: readonly string[],
+  resourceLimits = {},
+): { readonly main: number; readonly thread: number } {
   const program = `
     const { Worker } = require("node:worker_threads");
     ${FILL}
     const source = ${JSON.stringify(`${FILL} require("node:worker_threads").parentPort.postMessage(fill());`)};
     const run = () => {
-      const worker = new Worker(source, { eval: true });
+      const worker = new Worker(source, { eval: true, resourceLimits: ${JSON.stringify(resourceLimits)} });
       worker.once("message", (thread) => console.log(JSON.stringify({ main: fill(), thread })));
     };
     for (const flag of ${JSON.stringify(flags)}) require("node:v8").setFlagsFromString(flag);
@@ -52,7 +56,13 @@ describe("the V8 heap of a node", () => {
     expect(frontEnd.thread).toBeGreaterThan(16);
     expect(frontEnd.thread).toBeLessThanOrEqual(64);
     expect(frontEnd.main).toBeLessThanOrEqual(16);
-    expect(youngSpaces([...AMPLE.frontEndFlags, ...AMPLE.workerFlags]).thread).toBeLessThanOrEqual(8);
+    expect(youngSpaces(LATER_FLAGS, heapLimits()).thread).toBeLessThanOrEqual(8);
+  });
+
+  it("lets a later thread ask for a larger young generation", () => {
+    const { thread } = youngSpaces(LATER_FLAGS, heapLimits(16));
+    expect(thread).toBeGreaterThan(8);
+    expect(thread).toBeLessThanOrEqual(32);
   });
 });
 
