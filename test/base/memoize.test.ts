@@ -1,5 +1,5 @@
 import { expect, it, vi } from "vitest";
-import { memoize } from "../../src/base/index.ts";
+import { memoize, memoizeLatest } from "../../src/base/index.ts";
 
 it("memoize computes a result once, and again only after many other keys have evicted it", () => {
   const compute = vi.fn((key: number) => 2 * key);
@@ -9,4 +9,17 @@ it("memoize computes a result once, and again only after many other keys have ev
   for (let key = 2; key < 1_000; key++) double(key);
   expect(double(1)).toBe(2);
   expect(compute).toHaveBeenLastCalledWith(1);
+});
+
+it("memoizeLatest reuses a result only for the same object as in the previous successful call", () => {
+  const measure = memoizeLatest((list: readonly number[]) => {
+    if (list.length === 0) throw new Error("empty");
+    return { length: list.length };
+  });
+  const [list, empty] = [[1], []];
+  const first = measure(list);
+  expect(() => measure(empty)).toThrow("empty");
+  expect(() => measure(empty)).toThrow("empty");
+  expect(measure(list)).toBe(first);
+  expect(measure([1])).not.toBe(first);
 });
