@@ -4,6 +4,7 @@ import { existsSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { extractCommit } from "../../chaos/cluster/checkout.ts";
+import { defined } from "../../src/base/index.ts";
 import { buildOnce } from "./build-once.ts";
 
 export interface Release {
@@ -36,6 +37,8 @@ export const RELEASES: readonly Release[] = [
   RELEASE_1_0_RC_1,
   RELEASE_1_0,
 ];
+
+export const LATEST_RELEASE: Release = defined(RELEASES.at(-1), "test: there is a release");
 
 /** `first` and all later releases. Tests use this instead of a list, which would leave out the next release. */
 export function releasesSince(first: Release): readonly Release[] {

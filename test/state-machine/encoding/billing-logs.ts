@@ -6,6 +6,7 @@ import { LATE_RAISE_STORIES, runStory } from "../../api/billing/late-raise-stori
 import { LATE_WEBHOOK_STORIES } from "../../api/billing/late-webhook-stories.ts";
 import { runCreditJourneys } from "../../api/journeys/credit-journey.ts";
 import { runJourneys } from "../../api/journeys/journey.ts";
+import { CreditBench } from "../../api/kits/credit-kit.ts";
 import { MemoryService } from "../../api/kits/memory-service.ts";
 
 /** The entries of one node, from its empty state on. */
@@ -60,6 +61,32 @@ export function recordLateWebhooks(): Promise<Log[]> {
     ...LATE_RAISE_STORIES.map(([, story]): Source => [story, () => runStory(story, "late")]),
   ]);
   return lateWebhooks;
+}
+
+/**
+ * A subject records `events` events, and then gets an upgrade that has begun a new period near its first event.
+ * @param others - how many events of other subjects follow each of these events.
+ */
+export async function recordBusySubject(events: number, others: number): Promise<Payload[]> {
+  const api = new CreditBench();
+  const payloads: Payload[] = [];
+  api.service.onEntry = (data) => payloads.push(decodePayload(data.slice()) as Payload);
+  await api.put("tokens", { max: 100, per: "month" });
+  for (const [name, max] of Object.entries({ small: 100, large: 2 * events }))
+    await api.ok("PUT", `/v1/plans/${name}`, { limits: { tokens: { max } } });
+  await api.ok("PATCH", "/v1/subjects/acme", { plan: "small" });
+  await api.grant("order", events);
+  const asOf = new Date(api.service.time + 2_500).toISOString();
+  for (let serial = 0; serial < events * (1 + others); ) {
+    api.service.time += 1_000;
+    const list = Array.from({ length: 170 }, () => {
+      const subject = serial % (1 + others) === 0 ? "acme" : `other-${serial % 97}`;
+      return { policy: "tokens", subject, by: 1 + (serial % 7), event: `${serial++}`.padStart(36, "0") };
+    });
+    await api.ok("POST", "/v1/usage", { events: list });
+  }
+  await api.ok("PATCH", "/v1/subjects/acme", { plan: "large", anchor: asOf, newPeriod: true, asOf });
+  return payloads;
 }
 
 /** Drops the options that came with subscriptions, so that an earlier release gets the rest of the command. */
