@@ -26,6 +26,13 @@ function reopen(): Database {
   return database;
 }
 
+function allowAnyType(): Database {
+  database.unsafeMode();
+  database.pragma("writable_schema = ON");
+  database.exec("UPDATE sqlite_schema SET sql = replace(sql, 'STRICT', '') WHERE name = 'outcomes'");
+  return reopen();
+}
+
 function openWorkingSet(totals: Totals): WorkingSet {
   const stored = new StoredState(database, totals);
   const table = new WorkingSet(stored, totals, { bytesMax: 1_000_000, seed: 1 });
@@ -58,11 +65,11 @@ afterEach(() => {
 describe("reading a whole table of state.db in pages", () => {
   it("returns the same rows as a single SELECT", () => {
     const counters = database.prepare("SELECT * FROM counters ORDER BY key").raw().safeIntegers().all();
-    const outcomes = database
-      .prepare<[], unknown[]>("SELECT *, hex(outcome) FROM outcomes ORDER BY serial")
-      .raw()
-      .all()
-      .map((row) => row.slice(0, -1).with(4, row.at(-1)));
+    // A join could lose an empty blob, or end at a zero byte.
+    database.exec(
+      "UPDATE outcomes SET outcome = iif(serial % 200 < 2, x'', x'00ff00') WHERE serial % 10 < 2",
+    );
+    const outcomes = database.prepare("SELECT * FROM outcomes ORDER BY serial").raw().all();
     expect(counters).toHaveLength(ROWS);
     expect(outcomes).toHaveLength(ROWS);
     expect([...readTable(database, COUNTERS, ROWS)]).toEqual(counters);
@@ -100,11 +107,19 @@ describe("reading a whole table of state.db in pages", () => {
     expect(() => verifyRows(database, totals)).toThrow(found);
   });
 
+  it.each([
+    ["is longer", "CAST(outcome || x'00' AS BLOB)"],
+    ["is empty", "x''"],
+    ["is a number", "5"],
+    ["is text", "hex(outcome)"],
+  ])("names the damaged row if an outcome in the middle of a page %s", (_name, value) => {
+    allowAnyType().exec(`UPDATE outcomes SET outcome = ${value} WHERE serial = 300`);
+    const key = database.prepare("SELECT key FROM outcomes WHERE serial = 300").pluck().get();
+    expect(() => verifyRows(database, readMeta(database).totals)).toThrow(`outcomes ("${key}")`);
+  });
+
   it("fails the integrity check if an idempotency key's outcome is stored as text instead of a blob with the same bytes", () => {
-    database.unsafeMode();
-    database.pragma("writable_schema = ON");
-    database.exec("UPDATE sqlite_schema SET sql = replace(sql, 'STRICT', '') WHERE name = 'outcomes'");
-    reopen().exec(
+    allowAnyType().exec(
       "UPDATE outcomes SET outcome = CAST(outcome AS TEXT) WHERE serial = (SELECT max(serial) FROM outcomes)",
     );
     const { totals } = readMeta(database);

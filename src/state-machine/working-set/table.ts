@@ -27,7 +27,7 @@ export interface Table<
   readonly keyColumns: number;
   /** Whether integers are read as bigints, because a column needs all 64 bits. */
   readonly hasBigints?: true;
-  /** A column of small blobs, which is read as hex digits. That is faster than allocating a buffer for each row. */
+  /** A column of small blobs, which is read as hex digits, or joined for a page. Both are faster than allocating a buffer for each row. */
   readonly hexColumn?: string;
   /** Whether the whole table is read in pages, which is twice as fast. This needs `count`, and rows of at most 20 KiB. */
   readonly isPaged?: true;

@@ -42,11 +42,19 @@ export function describeRow({ name }: Table, key: unknown): string {
   return `a row of ${name} (${JSON.stringify(String(key))})`;
 }
 
-/** Prepares a query for the columns and the hash of a table. */
-export function selectRows(database: Database, table: Table, clauses: string): RowQuery {
+/**
+ * Prepares a query for the columns and the hash of a table.
+ * @param blobAs - the SQL function through which `Table.hexColumn` is read.
+ */
+export function selectRows(
+  database: Database,
+  table: Table,
+  clauses: string,
+  blobAs: "hex" | "length" = "hex",
+): RowQuery {
   // hex() alone would hide that a blob has turned into text, because it returns the same digits for both.
   const columns = table.columns.map((name) =>
-    name === table.hexColumn ? `iif(typeof(${name}) = 'blob', hex(${name}), NULL)` : name,
+    name === table.hexColumn ? `iif(typeof(${name}) = 'blob', ${blobAs}(${name}), NULL)` : name,
   );
   return database
     .prepare<unknown[], Columns>(`SELECT ${columns.join(", ")}, hash FROM ${table.name} ${clauses}`)
@@ -57,7 +65,31 @@ export function selectRows(database: Database, table: Table, clauses: string): R
 function withBytes({ columns: names, hexColumn = "" }: Table, columns: Columns): Columns {
   const at = names.indexOf(hexColumn);
   const digits = columns[at];
-  return columns.with(at, typeof digits === "string" ? Buffer.from(digits, "hex") : null);
+  return typeof digits === "string" ? columns.with(at, Buffer.from(digits, "hex")) : columns;
+}
+
+/**
+ * Like {@link selectRows}, for a page of sorted rows. A second query joins the page's small blobs into one, which is faster than
+ * decoding the hex digits of each.
+ */
+function selectPage(database: Database, table: Table, clauses: string): (values: Columns) => Columns[] {
+  const { name, columns, hexColumn } = table;
+  const rows = selectRows(database, table, clauses, "length");
+  if (hexColumn === undefined) return (values) => rows.all(values);
+  // SQLite does not flatten a sorted subquery into an aggregate, so the blobs stay in order (optoverview.html, rule 16).
+  const sql = `SELECT CAST(group_concat(${hexColumn}, '') AS BLOB) FROM (SELECT ${hexColumn} FROM ${name} ${clauses})`;
+  const blobs = database.prepare<unknown[], Uint8Array | null>(sql).pluck();
+  const at = columns.indexOf(hexColumn);
+  return (values) => {
+    const bytes = blobs.get(values) ?? new Uint8Array();
+    let end = 0;
+    return rows.all(values).map((row) => {
+      if (row[at] === null) return row;
+      const start = end;
+      end += Number(row[at]);
+      return row.with(at, bytes.subarray(start, end));
+    });
+  };
 }
 
 export function primaryKey({ columns, keyColumns }: Table): readonly string[] {
@@ -91,10 +123,10 @@ export function* readTable(
   const order = `ORDER BY ${key.join(", ")}`;
   let left = expected === undefined ? -1 : expected + 1;
   if (!table.isPaged) return yield* selectRows(database, table, `${order} LIMIT ?`).iterate(left);
-  const next = selectRows(database, table, `WHERE ${sortsAfter(key)} ${order} LIMIT ${PAGE_ROWS}`);
+  const next = selectPage(database, table, `WHERE ${sortsAfter(key)} ${order} LIMIT ${PAGE_ROWS}`);
   // The first page has no lower bound, because a damaged file may have rows below the lowest valid key.
-  let rows = selectRows(database, table, `${order} LIMIT ${PAGE_ROWS}`).all();
-  for (; left > 0 && rows.length > 0; rows = next.all(rows.at(-1)?.slice(0, key.length))) {
+  let rows = selectPage(database, table, `${order} LIMIT ${PAGE_ROWS}`)([]);
+  for (; left > 0 && rows.length > 0; rows = next(rows.at(-1)?.slice(0, key.length) ?? [])) {
     yield* rows.slice(0, left);
     left -= rows.length;
   }
