@@ -35,6 +35,7 @@ export function packedTable<Rows extends PackedRows>(
       valueBytes: ([bytes]) => ARRAY_BYTES + bytes.length,
       hash: ({ set, id, values: [bytes] }) => hash52([name, set, id, bytes.length, crc32c(bytes)]),
     }),
+    hexColumn: column,
     open: (stored: StoredRows, _: Totals, options: WorkingSetOptions): Rows => open(table, stored, options),
   };
   return table;
