@@ -12,16 +12,20 @@ import { EntryState } from "../limiter/entry-state.ts";
 import { RULES } from "../limiter/rule-rows.ts";
 import type { Balance, Spending } from "./balance.ts";
 import { updateClaims } from "./claims.ts";
-import { EventReader, openBalance, storeSubjectFragments, type Usage } from "./stored-balances.ts";
+import { type EventReader, openBalance, storeSubjectFragments, type Usage } from "./stored-balances.ts";
 
 /** A period's end and its latest reset cut its usage into four parts, each with its own allowance. This is their order in the draws. */
 const PARTS = [false, true].flatMap((isSpilled) =>
   [true, false].map((isBeforeReset) => ({ isSpilled, isBeforeReset })),
 );
 
-/** Call this before a change that applies from `since` on, and the returned function after the change has covered overage. */
+/**
+ * Call this before a change that applies from `since` on, and the returned function after the change has covered overage.
+ * @param reader - the returned function resets its limit.
+ */
 export function prepareCreditReturn(
   transaction: Transaction,
+  reader: EventReader,
   policies: readonly string[],
   subject: string,
   since: number,
@@ -45,7 +49,7 @@ export function prepareCreditReturn(
   for (const { owner, period, key } of listOpen())
     earlier.set(key, openBalance(workingSet, state, owner, period).describeSpending());
   return () => {
-    const reader = new EventReader(transaction);
+    reader.resetLimit();
     for (const { owner, period, key } of listOpen()) {
       const balance = openBalance(workingSet, state, owner, period);
       const [before, after] = [earlier.get(key), balance.describeSpending()];

@@ -67,9 +67,9 @@ export class Backdating {
   readonly #transaction: Transaction;
   readonly #reader: EventReader;
 
-  constructor(transaction: Transaction) {
+  constructor(transaction: Transaction, reader: EventReader) {
     this.#transaction = transaction;
-    this.#reader = new EventReader(transaction);
+    this.#reader = reader;
   }
 
   /**
@@ -109,12 +109,25 @@ export interface Usage {
   readonly by: bigint;
 }
 
+interface UsagePage {
+  readonly events: readonly Usage[];
+  /** The serial at which the next page begins. */
+  readonly next?: number | undefined;
+}
+
+/** Reads events for one change of a subject. It caches them, because the change needs them for each boundary, and again for credit. */
 export class EventReader {
   readonly #transaction: Transaction;
+  readonly #pages = new Map<number, UsagePage>();
+  /** Cached events count too, because the limit affects the result. */
   #eventsLeft = EVENTS_READ_MAX;
 
   constructor(transaction: Transaction) {
     this.#transaction = transaction;
+  }
+
+  resetLimit(): void {
+    this.#eventsLeft = EVENTS_READ_MAX;
   }
 
   /** The events that were recorded from `time` on, newest first. `unknown` is the usage without an event, or beyond the limit. */
@@ -130,15 +143,27 @@ export class EventReader {
       later.push({ at: event.at, time: state.time, by: event.record.by });
       undated -= event.record.by;
     }
-    for (let high = chain?.count ?? 0; chain !== undefined && this.#eventsLeft > 0; high -= PAGE_EVENTS) {
-      const events = high > 0 ? eventLog.read(chain, high, Math.max(1, high - PAGE_EVENTS + 1)) : [];
+    for (let serial = chain?.links[0]; chain !== undefined && this.#eventsLeft > 0; ) {
+      const { events, next } = this.#readPage(serial);
       this.#eventsLeft -= events.length;
-      for (const { at, record } of events) {
-        if (record.time >= time) later.push({ at, time: record.time, by: record.by });
-        unread -= record.by;
+      for (const event of events) {
+        if (event.time >= time) later.push(event);
+        unread -= event.by;
       }
-      if ((events.at(-1)?.record.time ?? -1) < time) return { events: later, unknown: undated };
+      if ((events.at(-1)?.time ?? -1) < time) return { events: later, unknown: undated };
+      serial = next;
     }
     return { events: later, unknown: undated + unread };
+  }
+
+  #readPage(serial: number | undefined): UsagePage {
+    if (serial === undefined) return { events: [] };
+    const cached = this.#pages.get(serial);
+    if (cached !== undefined) return cached;
+    const logged = this.#transaction.workingSet.eventLog.readFrom(serial, PAGE_EVENTS);
+    const events = logged.map(({ at, record: { time, by } }) => ({ at, time, by }));
+    const page = { events, next: logged.at(-1)?.links[0] };
+    this.#pages.set(serial, page);
+    return page;
   }
 }

@@ -10,7 +10,7 @@ import { withMaxChange } from "../billing/past.ts";
 import { endPeriodAt, endRunningPeriod, fitPeriods, keepsRunningPeriod } from "../billing/period-writes.ts";
 import type { MaxChange, ResolvedAnchor } from "../billing/types.ts";
 import { prepareCreditReturn } from "../credits/late-raises.ts";
-import { Backdating, storeSubjectFragments } from "../credits/stored-balances.ts";
+import { Backdating, EventReader, storeSubjectFragments } from "../credits/stored-balances.ts";
 import { type Decided, keepsPast, nextStamp } from "../limiter/rule-changes.ts";
 import { RULES } from "../limiter/rule-rows.ts";
 import { POLICY_CHANGED } from "../limiter/rules.ts";
@@ -134,9 +134,11 @@ export function decideAssignment(
   const calendars = decideCalendars(workingSet, stamp, change);
   for (const decision of calendars) if ("code" in decision) return decision;
   const store = (transaction: Transaction): void => {
-    const mayReturnCredit = since < now && behavior.returnsCreditAfterRaise;
-    const returnCredit = prepareCreditReturn(transaction, mayReturnCredit ? concerned : [], subject, since);
-    if (since < now || (asOf !== undefined && newPeriod !== undefined)) prepareLedgers(transaction, change);
+    const reader = new EventReader(transaction);
+    const credited = since < now && behavior.returnsCreditAfterRaise ? concerned : [];
+    const returnCredit = prepareCreditReturn(transaction, reader, credited, subject, since);
+    if (since < now || (asOf !== undefined && newPeriod !== undefined))
+      prepareLedgers(transaction, reader, change);
     for (const decision of calendars) if ("store" in decision) decision.store(transaction);
     storeChange(transaction, change, stamp);
     for (const policy of sharesAllowances ? listAnchoredPolicies(workingSet, concerned) : [])
@@ -193,10 +195,10 @@ function findMove(
   };
 }
 
-function prepareLedgers(transaction: Transaction, change: Change): void {
+function prepareLedgers(transaction: Transaction, reader: EventReader, change: Change): void {
   const { operation, described, subject, since, concerned, reached } = change;
   const { workingSet, totals } = transaction;
-  const backdating = new Backdating(transaction);
+  const backdating = new Backdating(transaction, reader);
   const { next } = described;
   const ends = [
     new PlanHistory(workingSet, subject).nextRequest(since, totals.time),
