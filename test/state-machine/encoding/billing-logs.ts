@@ -72,7 +72,7 @@ export async function recordBusySubject(events: number, others: number): Promise
   const payloads: Payload[] = [];
   api.service.onEntry = (data) => payloads.push(decodePayload(data.slice()) as Payload);
   await api.put("tokens", { max: 100, per: "month" });
-  for (const [name, max] of Object.entries({ small: 100, large: 2 * events }))
+  for (const [name, max] of Object.entries({ small: 100, large: 10 * events }))
     await api.ok("PUT", `/v1/plans/${name}`, { limits: { tokens: { max } } });
   await api.ok("PATCH", "/v1/subjects/acme", { plan: "small" });
   await api.grant("order", events);
