@@ -53,10 +53,10 @@ const UNENCODED = /[^!-~]|[#\\]/;
 export function decodeStrictly(text: string): string | { readonly problem: string } {
   if (PLAIN.test(text)) return text;
   if (UNENCODED.test(text)) return { problem: "contains a character that has to be percent-encoded" };
-  if (BROKEN_ESCAPE.test(text)) return { problem: "contains a % that is not followed by two hex digits" };
   try {
     return decodeURIComponent(text);
   } catch {
+    if (BROKEN_ESCAPE.test(text)) return { problem: "contains a % that is not followed by two hex digits" };
     return { problem: "is not valid UTF-8 after percent-decoding" };
   }
 }
