@@ -110,7 +110,7 @@ export function sortsAfter(columns: readonly string[]): string {
 }
 
 /**
- * Yields the undecoded rows of a table, sorted by primary key.
+ * Yields the undecoded rows of a table, sorted by primary key. A paged table must not change meanwhile, or it seems damaged.
  * @param expected - the expected number of rows. At most one more is returned, because a damaged file could yield rows
  * forever.
  */

@@ -39,7 +39,7 @@ const APPLY_SEMI_SPACE_MB = 16;
 export interface StateLimits {
   /** The memory for cached and unflushed rows; 128 MiB by default. */
   readonly cacheBytes?: number | undefined;
-  /** The memory limit; that of the container or the machine by default. */
+  /** The memory limit. By default, the apply thread gets a full heap, and spare memory follows the container or the machine. */
   readonly memoryBytes?: number | undefined;
   /** The time limit for one scan; `SCAN_MS` by default. */
   readonly scanMs?: number | undefined;

@@ -10,7 +10,7 @@ import { perNode, type RouteServices } from "../../route.ts";
 const EVENTS_PER_WEIGHT = 20;
 
 const LIGHT: TurnCaller = { key: "light", tenant: undefined };
-/** One heavy change can take 150 ms on a slow machine. If that counted as a stall, the changes would pile up ahead of the checks. */
+/** One heavy change can take over 100 ms on a slow machine. If that counted as a stall, the changes would pile up ahead of the checks. */
 const HEAVY: TurnCaller = { key: "heavy", tenant: undefined, stallMs: 1_000 };
 
 /** These changes would delay their own caller's checks too. */
