@@ -67,7 +67,7 @@ describe("the SQL queries of the state machine", () => {
     workingSet.rows(LIMIT_STATES).upTo(1, 1);
   }
 
-  it("use an index, except for eight known queries, and never sort", () => {
+  it("use an index, except for nine known queries, and never sort", () => {
     const { database } = state;
     const add = { kind: "add", key: "k", by: 1n, once: "id" } as const;
     apply([{ operation: { kind: "openSession" } }]);
@@ -96,11 +96,14 @@ describe("the SQL queries of the state machine", () => {
         .all(...Array.from(sql.matchAll(/\?/g), () => 1))
         .map(({ detail }) => detail);
     expect([...queries].flatMap(plan).join("\n")).not.toMatch(/TEMP B-TREE|AUTOMATIC/);
-    const slow = [...queries].filter((sql) => plan(sql).some((step) => !step.startsWith("SEARCH")));
-    // Six queries stop at their first row. The other two begin to read a whole table.
+    // A subquery has its own steps in the plan, which show how it reads the table.
+    const isFast = (step: string): boolean => /^SEARCH |^(CO-ROUTINE|SCAN) \(subquery-\d+\)$/.test(step);
+    const slow = [...queries].filter((sql) => !plan(sql).every(isFast));
+    // Six queries stop at their first row. The other three begin to read a whole table.
     expect(slow).toEqual([
       "SELECT 1 FROM members LIMIT 1",
-      expect.stringMatching(/FROM outcomes +ORDER BY serial LIMIT/),
+      expect.stringMatching(/hash FROM outcomes ORDER BY serial LIMIT 200$/),
+      expect.stringMatching(/\(SELECT outcome FROM outcomes ORDER BY serial LIMIT 200\)$/),
       "SELECT 1 FROM rules LIMIT 1",
       "SELECT 1 FROM limit_states LIMIT 1",
       "SELECT 1 FROM events LIMIT 1",
