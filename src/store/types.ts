@@ -245,7 +245,7 @@ export interface StateLoad {
   readonly checkedAtMs: Float64Array;
   /** 1 while applies are close to waiting for the running flush. */
   readonly isFlushBehind: Int32Array;
-  /** What the thread is doing: see `runTask`. */
+  /** What the thread is doing: see `runTask`. The first element is 0 while the thread is idle. */
   readonly task: Int32Array;
   /** The flush thread's latest task: see `runFlushTask`. */
   readonly flushTask: Int32Array;

@@ -12,13 +12,16 @@ export const TURN_WEIGHT = 256;
 const ACTIVE_MS = 3_000;
 /** Work that stalls for this long no longer counts, because it waits for a leader or a link rather than for the CPU. */
 const STALL_MS = 100;
+/** Work that may still be using the CPU is checked again at this interval, and stalls after `BUSY_MS_MAX` in any case. */
+const BUSY_CHECK_MS = 5;
+const BUSY_MS_MAX = 1_000;
 
 export interface TurnCaller {
   /** The client's `fairnessKey`. */
   readonly key: string;
   readonly tenant: string | undefined;
-  /** Replaces `STALL_MS` for a caller whose work can keep the CPU busy for longer than that. */
-  readonly stallMs?: number;
+  /** For a caller whose work can use the CPU for longer than `STALL_MS`: whether it may be doing so now. */
+  readonly isBusy?: () => boolean;
 }
 
 interface Share {
@@ -27,6 +30,7 @@ interface Share {
   /** Replaced after a stall. */
   running: { weight: number };
   stallTimer?: NodeJS.Timeout | undefined;
+  busyTimer?: NodeJS.Timeout;
 }
 
 export class CallerTurns {
@@ -85,6 +89,7 @@ export class CallerTurns {
   }
 
   #admit(share: Share): void {
+    clearTimeout(share.busyTimer);
     while (share.waiting.length > 0 && this.#hasRoom(share)) share.waiting.shift()?.();
     if (share.waiting.length > 0) return void share.stallTimer?.refresh();
     clearTimeout(share.stallTimer);
@@ -93,9 +98,18 @@ export class CallerTurns {
   }
 
   #watchForStall(share: Share): void {
-    share.stallTimer ??= setTimeout(() => {
-      share.running = { weight: 0 };
-      this.#admit(share);
-    }, share.caller.stallMs ?? STALL_MS);
+    share.stallTimer ??= setTimeout(() => this.#stallUnlessBusy(share, STALL_MS), STALL_MS);
+  }
+
+  #stallUnlessBusy(share: Share, waitedMs: number): void {
+    if (waitedMs < BUSY_MS_MAX && share.caller.isBusy?.()) {
+      share.busyTimer = setTimeout(
+        () => this.#stallUnlessBusy(share, waitedMs + BUSY_CHECK_MS),
+        BUSY_CHECK_MS,
+      );
+      return;
+    }
+    share.running = { weight: 0 };
+    this.#admit(share);
   }
 }

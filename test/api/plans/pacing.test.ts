@@ -12,9 +12,13 @@ const LIGHT = { policies: 64, events: 0 };
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-/** Sends ten changes. Each adds its start time to `startsMs`, and runs until its function in `finish` is called. */
+/**
+ * Sends ten changes. Each adds its start time to `startsMs`, and runs until its function in `finish` is called. The state machine is
+ * busy until `task` is filled with 0.
+ */
 function send(change: typeof HEAVY) {
-  const [node, beganMs] = [{} as RouteServices, Date.now()];
+  const [task, beganMs] = [Int32Array.of(1, 0), Date.now()];
+  const node = { service: { cluster: { view: { load: { task } } } } } as unknown as RouteServices;
   const [startsMs, finish] = [[] as number[], [] as (() => void)[]];
   const write = () =>
     new Promise<void>((resolve) => {
@@ -22,7 +26,7 @@ function send(change: typeof HEAVY) {
       finish.push(resolve);
     });
   for (let at = 0; at < 10; at++) void paceChange(node, change, write);
-  return { startsMs, finish };
+  return { startsMs, finish, task };
 }
 
 it("runs heavy changes one at a time, even if each takes 900 ms", async () => {
@@ -39,6 +43,30 @@ it("starts the next heavy change after a second if the running one never complet
   const { startsMs } = send(HEAVY);
   await advanceFakeTime(2_000);
   expect(startsMs).toEqual([0, 1_000, 2_000]);
+});
+
+it("starts a heavy change every 100 ms while the running ones wait for distant nodes", async () => {
+  const { startsMs, task } = send(HEAVY);
+  task.fill(0);
+  await advanceFakeTime(300);
+  expect(startsMs).toEqual([0, 100, 200, 300]);
+});
+
+it("starts the next heavy change as soon as the state machine is idle, once 100 ms have passed", async () => {
+  const { startsMs, task } = send(HEAVY);
+  await advanceFakeTime(148);
+  task.fill(0);
+  await advanceFakeTime(150);
+  expect(startsMs).toEqual([0, 150, 250]);
+});
+
+it("starts only one heavy change if the state machine becomes idle as the running one completes", async () => {
+  const { startsMs, finish, task } = send(HEAVY);
+  await advanceFakeTime(148);
+  task.fill(0);
+  finish[0]?.();
+  await advanceFakeTime(100);
+  expect(startsMs).toEqual([0, 148, 248]);
 });
 
 it("starts the next light changes after 100 ms if the running ones never complete", async () => {

@@ -10,8 +10,6 @@ import { perNode, type RouteServices } from "../../route.ts";
 const EVENTS_PER_WEIGHT = 20;
 
 const LIGHT: TurnCaller = { key: "light", tenant: undefined };
-/** One heavy change can take over 100 ms on a slow machine. If that counted as a stall, the changes would pile up ahead of the checks. */
-const HEAVY: TurnCaller = { key: "heavy", tenant: undefined, stallMs: 1_000 };
 
 /** These changes would delay their own caller's checks too. */
 class SharedTurns extends CallerTurns {
@@ -22,6 +20,14 @@ class SharedTurns extends CallerTurns {
 
 const findTurns = perNode(() => new SharedTurns(() => undefined));
 
+/**
+ * One heavy change can keep the state machine busy for over 100 ms. If that counted as a stall, the changes would pile up ahead of the
+ * checks. While the state machine is idle, the change waits for distant nodes, and the next one can start.
+ */
+function heavyCaller({ service }: RouteServices): TurnCaller {
+  return { key: "heavy", tenant: undefined, isBusy: () => (service.cluster.view.load?.task[0] ?? 0) !== 0 };
+}
+
 export function paceChange<T>(
   node: RouteServices,
   { policies, events }: { readonly policies: number; readonly events: number },
@@ -29,5 +35,5 @@ export function paceChange<T>(
 ): T | Promise<T> {
   const weight = policies + Math.floor(events / EVENTS_PER_WEIGHT);
   // A new customer does not wait behind the renewals of busy ones.
-  return findTurns(node).run(weight < TURN_WEIGHT ? LIGHT : HEAVY, () => weight, write);
+  return findTurns(node).run(weight < TURN_WEIGHT ? LIGHT : heavyCaller(node), () => weight, write);
 }
