@@ -1,17 +1,32 @@
 /**
- * The cluster version determines what the log, snapshots and messages between nodes may contain. The leader raises it once
- * all members support the next version (`src/node/decide/versions.ts`), so nodes can be upgraded one at a time.
+ * The cluster version determines what the log, snapshots and messages between nodes may contain. The leader
+ * raises it once all members support the next version (`src/node/decide/versions.ts`), so nodes can be
+ * upgraded one at a time. Each version is listed with its first release, and with what it adds:
  *
- * | version | since | adds |
- * |---|---|---|
- * | 2 | 0.1.0 | |
- * | 3 | 0.2.0 | `min` applies only to decrements and `max` only to increments; entries have a time; TTLs and holds; settings; encrypted links |
- * | 4 | 0.3.0 | a limit on the bytes of the responses that a session remembers; request connections between nodes; forwarded writes; Lua scripts; Redis databases; tenants; more periods, anchors and event timestamps; resized and partly confirmed holds; rate limits of tokens; the `increment` permission |
- * | 5 | 0.4.0 | forwarded writes carry the version of the access rules; nodes report their disk level; clock resets; forwarded scripts carry their random seed and their caller; policies and limit checks; periods for set, expire and delete; a hold that sets its counter's expiry; events, usage and closed periods; sums of holds; anchors for weeks and years; Redis strings and hashes |
- * | 6 | 0.5.0 | stored periods and the history of limits; patches and results of policy changes; `newPeriod` and `ifClosed`; the times of calls in sliding windows; raised rates of buckets; holds and missing TTLs in fixed windows; refunds ignore holds; policies for IP addresses; plans, grants, slots, labels and notices |
- * | 7 | 0.6.0 | a batch is refused if it gives one `once` ID of a counter two amounts; an event's ID is searched in both neighbouring periods; `asOf`, and the allowance of late usage; anchors on a boundary, in `next` and of gained quotas; the permission `customers`; `blockFor`; seats; `maxOverage` and `notifyBelow`; every settlement of a hold spends grants; claims follow allowances and closing; a limit on the grants that a refund revives; chains have the subtotals of their first labels; the log grows to a quarter of a large snapshot; fragments of a period share its allowance; webhooks |
- * | 8 | 0.7.0 | entries carry the budget of their background work; compare-and-set of settings |
- * | 9 | 0.8.0 | an expired hold does not change the value of a later set; nodes report their health |
+ * - **2** (0.1.0): the first version.
+ * - **3** (0.2.0): `min` applies only to decrements and `max` only to increments; entries have a time;
+ *   TTLs and holds; settings; encrypted links.
+ * - **4** (0.3.0): a limit on the bytes of the responses that a session remembers;
+ *   request connections between nodes; forwarded writes; Lua scripts; Redis databases; tenants;
+ *   more periods, anchors and event timestamps; resized and partly confirmed holds; rate limits of tokens;
+ *   the `increment` permission.
+ * - **5** (0.4.0): forwarded writes carry the version of the access rules; nodes report their disk level;
+ *   clock resets; forwarded scripts carry their random seed and their caller; policies and limit checks;
+ *   periods for set, expire and delete; a hold that sets its counter's expiry;
+ *   events, usage and closed periods; sums of holds; anchors for weeks and years; Redis strings and hashes.
+ * - **6** (0.5.0): stored periods and the history of limits; patches and results of policy changes;
+ *   `newPeriod` and `ifClosed`; the times of calls in sliding windows; raised rates of buckets;
+ *   holds and missing TTLs in fixed windows; refunds ignore holds; policies for IP addresses;
+ *   plans, grants, slots, labels and notices.
+ * - **7** (0.6.0): a batch is refused if it gives one `once` ID of a counter two amounts;
+ *   an event's ID is searched in both neighbouring periods; `asOf`, and the allowance of late usage;
+ *   anchors on a boundary, in `next` and of gained quotas; the permission `customers`; `blockFor`; seats;
+ *   `maxOverage` and `notifyBelow`; every settlement of a hold spends grants;
+ *   claims follow allowances and closing; a limit on the grants that a refund revives;
+ *   chains have the subtotals of their first labels; the log grows to a quarter of a large snapshot;
+ *   fragments of a period share its allowance; webhooks.
+ * - **8** (0.7.0): entries carry the budget of their background work; compare-and-set of settings.
+ * - **9** (0.8.0): an expired hold does not change the value of a later set; nodes report their health.
  */
 
 import { defined } from "./assert.ts";
