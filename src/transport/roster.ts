@@ -45,10 +45,6 @@ export class Roster {
     return this.#peers.size;
   }
 
-  isPeer(node: NodeId): boolean {
-    return this.#peers.has(node);
-  }
-
   isUnknownPeer(node: NodeId): boolean {
     return this.#unknownPeers.has(node);
   }
