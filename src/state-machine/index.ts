@@ -98,7 +98,7 @@ export {
   splitOutcomes,
   unpackOutcomes,
 } from "./encoding/outcome-columns.ts";
-export { MalformedBytes } from "./encoding/wire.ts";
+export { type Draft, MalformedBytes } from "./encoding/wire.ts";
 export { CHAINS } from "./event-log/chains.ts";
 export { type Grouping, LABEL_BYTES_MAX, LABELS_MAX } from "./event-log/subtotals.ts";
 export type { EventResult } from "./events/event-result.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { Add } from "../../../state-machine/index.ts";
+import type { Add, Draft } from "../../../state-machine/index.ts";
 import { check, customBody } from "../../request/body.ts";
 import { eventId, expiry, int64, onceId, oneOf } from "../../request/fields.ts";
 import { parseJson } from "../../request/json.ts";
@@ -79,8 +79,6 @@ export function toAdd(key: string, body: IncrementBody, details?: { readonly pos
   } else if (body.per !== undefined) Object.assign(add, toPeriodChoice(key, body, details));
   return add;
 }
-
-type Draft<T> = { -readonly [Field in keyof T]: T[Field] };
 
 /** Matches `{}` and `{"by":N}`, the bodies of most increments. */
 const COMMON_BODY =
