@@ -41,6 +41,7 @@ describe.concurrent("an increment", () => {
     await client.increment("k");
     const [first, second] = keysOf(node);
     expect(first).toMatch(/^"[0-9a-f-]{36}"$/);
+    expect(second).toMatch(/^"[0-9a-f-]{36}"$/);
     expect(second).not.toBe(first);
   });
 
