@@ -262,11 +262,11 @@ export class ReducerCluster {
   }
 
   /**
-   * Drains one member, carries out its effects, and lets its disk and state machine work. Returns whether anything
+   * Carries out the effects of one member, and lets its disk and state machine work. Returns whether anything
    * happened.
    */
   act(member: Member): boolean {
-    const effects = member.reducer.drain(this.nowMs);
+    const effects = member.reducer.takeEffects(this.nowMs);
     this.#carryOut(member, effects);
     let busy = effects.send.length > 0 || effects.responses.length > 0;
     if (!member.holdDisk && member.writing.length > 0) {

@@ -44,7 +44,7 @@ export function metaAt(position: number): SnapshotMeta {
 }
 
 export interface Script {
-  /** The effects that the reducer returns, one element for each drain. */
+  /** The effects that the reducer returns, one element for each batch of events. */
   readonly wants: readonly Partial<Effects>[];
   /** Needs only the methods that the script makes the driver call. */
   readonly store: Partial<NodeStore>;
@@ -75,7 +75,7 @@ export function scriptedDriver(script: Script): NodeDriver {
     step: onStep,
     health: new Health(NODE_SETTINGS.applyStallMs),
     clusterVersion: 0,
-    drain: () => ({ ...NONE, ...left.shift() }),
+    takeEffects: () => ({ ...NONE, ...left.shift() }),
     abandon: () => [],
     lag: () => ({ entries: 0, ageMs: 0, isBehind: false }),
     clusterTimeAheadMs: () => 0,

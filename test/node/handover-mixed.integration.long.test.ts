@@ -7,6 +7,7 @@ import { defined } from "../../src/base/index.ts";
 import { type Effects, NODE_SETTINGS, type NodeEvent, type NodeReducer } from "../../src/node/index.ts";
 import { periodAt } from "../../src/node/service/index.ts";
 import { decodePayload, joinBundles } from "../../src/state-machine/index.ts";
+import type { ReleasedReducer } from "../sim/released.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease, RELEASE_0_2 } from "../support/released.ts";
 import { add, RAFT, ReducerCluster, TICK_MS } from "./cluster.ts";
@@ -20,11 +21,11 @@ beforeEach(async (context) => {
   if (Released !== undefined) return;
   const folder = checkOutRelease(RELEASE_0_2.commit);
   const module: unknown = await import(pathToFileURL(join(folder, "src/node/decide/reducer.ts")).href);
-  Released = withDecodedBundles((module as { readonly NodeReducer: typeof NodeReducer }).NodeReducer);
+  Released = withDecodedBundles((module as { readonly NodeReducer: ReleasedReducer }).NodeReducer);
 }, 120_000);
 
 /** The release takes the items of a bundle as objects instead of bytes. */
-function withDecodedBundles(released: typeof NodeReducer): typeof NodeReducer {
+function withDecodedBundles(released: ReleasedReducer): typeof NodeReducer {
   return class extends released {
     override step(event: NodeEvent, nowMs: number): void {
       if (event.kind !== "write") return super.step(event, nowMs);
@@ -37,8 +38,8 @@ function withDecodedBundles(released: typeof NodeReducer): typeof NodeReducer {
       super.step({ ...event, bundle } as unknown as NodeEvent, nowMs);
     }
 
-    override drain(nowMs: number): Effects {
-      return { ...super.drain(nowMs), forward: [] };
+    override takeEffects(nowMs: number): Effects {
+      return { ...this.drain(nowMs), forward: [] };
     }
   };
 }

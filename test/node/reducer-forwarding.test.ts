@@ -283,10 +283,10 @@ describe("a write that a follower forwards to the leader", () => {
       snapshot: { ...n3.position, index: index(9), term: next, chain: 99 },
     });
     cluster.act(n2);
-    const { restore, responses } = n2.reducer.drain(cluster.nowMs);
+    const { restore, responses } = n2.reducer.takeEffects(cluster.nowMs);
     expect([restore, responses]).toMatchObject([{ index: 9 }, [{ id, result: { code: "OUTCOME_UNKNOWN" } }]]);
     cluster.write(n2, add("a"), FORWARD);
-    expect(n2.reducer.drain(cluster.nowMs).forward).toMatchObject([{ to: n3.id }]);
+    expect(n2.reducer.takeEffects(cluster.nowMs).forward).toMatchObject([{ to: n3.id }]);
   });
 
   it.each([3, 5])(

@@ -209,7 +209,7 @@ describe("a write", () => {
     cluster.settle();
     expect(leader.answer(id)).toBeUndefined();
     for (const { seq } of leader.writing.splice(0)) cluster.step(leader, { kind: "persisted", seq });
-    const effects = leader.reducer.drain(cluster.nowMs);
+    const effects = leader.reducer.takeEffects(cluster.nowMs);
     expect(effects.restore).toMatchObject({ index: 9 });
     expect(effects.responses).toMatchObject([{ kind: "write", id, result: { code: "OUTCOME_UNKNOWN" } }]);
   });

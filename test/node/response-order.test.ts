@@ -21,7 +21,7 @@ it("sends a write's response before it passes the entry to the state machine, if
       const result = { kind: "applied", outcomes: packOutcomes([]), index: 1, term: 1 } as const;
       responses.push({ kind: "write", id: event.id, commands: 1, result });
     },
-    drain: (): Partial<Effects> => ({
+    takeEffects: (): Partial<Effects> => ({
       ...{
         send: [],
         forward: [],

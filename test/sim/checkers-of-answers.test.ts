@@ -164,22 +164,22 @@ describe("the checkers of availability", () => {
   it("detect a leader that does not step down although its disk hangs", () => {
     let now = 0;
     const checker = stalledLeaderYields(PROFILE, () => now);
-    const drained = hook(checker, "drained");
+    const acted = hook(checker, "acted");
     const node = fake(1, { role: "leader" });
-    drained(node, effects({ write: { seq: 1, append: [] } }));
+    acted(node, effects({ write: { seq: 1, append: [] } }));
     now = 10_000;
-    expect(() => drained(node, effects({}))).toThrow("a stalled leader yields");
+    expect(() => acted(node, effects({}))).toThrow("a stalled leader yields");
     expect(() => hook(checker, "idled")(node)).toThrow("a stalled leader yields");
   });
 
   it("detect a leadership transfer that never ends", () => {
     let now = 0;
     const checker = transfersEnd(PROFILE, () => now);
-    const drained = hook(checker, "drained");
+    const acted = hook(checker, "acted");
     const node = fake(1);
-    drained(node, effects({ trace: [{ kind: "transfer", to: nodeId("n2"), ended: false }] }));
+    acted(node, effects({ trace: [{ kind: "transfer", to: nodeId("n2"), ended: false }] }));
     now = 10_000;
-    expect(() => drained(node, effects({}))).toThrow("transfers end");
+    expect(() => acted(node, effects({}))).toThrow("transfers end");
     expect(() => hook(checker, "idled")(node)).toThrow("transfers end");
   });
 
@@ -197,17 +197,17 @@ describe("the checkers of availability", () => {
       ok: true,
     } as const;
     hook(checker, "received")(node, { ...answer, match: index(6) });
-    hook(checker, "drained")(node, effects({}));
+    hook(checker, "acted")(node, effects({}));
     hook(checker, "received")(node, { ...answer, match: index(7) });
-    expect(() => hook(checker, "drained")(node, sends)).not.toThrow();
-    expect(() => hook(checker, "drained")(node, sends)).toThrow("I20");
+    expect(() => hook(checker, "acted")(node, sends)).not.toThrow();
+    expect(() => hook(checker, "acted")(node, sends)).toThrow("I20");
     const after = {
       ...sends,
       sendSnapshot: [{ to: nodeId("n2"), snapshot: { ...INITIAL, index: index(8) } }],
     };
     hook(checker, "received")(node, { ...answer, match: index(8) });
     hook(checker, "idled")(node);
-    expect(() => hook(checker, "drained")(node, after)).toThrow("I20");
+    expect(() => hook(checker, "acted")(node, after)).toThrow("I20");
   });
 
   it("detect a partitioned node that raises the term, a lost leader that nobody replaces, and an isolated leader that keeps leading (I16, I20)", () => {

@@ -30,7 +30,7 @@ describe("the checker of forwarded writes in the log", () => {
     const see = forwardedOnceInOrder(log, reference) as Observer;
     const node = fake(2);
     for (const number of [1, 2]) see.asked(node, attempt(pipelined(number)));
-    see.drained(node, effects({}));
+    see.acted(node, effects({}));
     see.answered(node, attempt(pipelined(1)), answer);
   }
 
@@ -61,7 +61,7 @@ describe("the checker of the writes that a follower forwards to the leader", () 
         bundle: { ...BUNDLE },
       };
       see.forwarding(node, { kind: "write", id: seq, bundle: forward.bundle });
-      see.drained(node, effects({ forward: [forward] }));
+      see.acted(node, effects({ forward: [forward] }));
     };
     send(1);
     see.forwarding(node, { kind: "forwardResult", seq: 1, result: refusal("OVERLOADED") });
@@ -77,7 +77,7 @@ describe("the checker that forwarded writes complete", () => {
     const node = fake(2);
     see.forwarding(node, { kind: "write", id: 1, bundle: BUNDLE });
     nowMs = afterMs;
-    see.drained(
+    see.acted(
       node,
       effects({ restore, responses: [{ kind: "write", id: 1, commands: 1, result: refusal(code) }] }),
     );

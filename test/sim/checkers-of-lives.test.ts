@@ -26,7 +26,7 @@ describe("the checker of failed disks", () => {
     const node = fake(1);
     const message = { kind: "timeoutNow", from: node.id, to: nodeId("n2"), term: LEADS.term } as const;
     const deeds = [
-      () => see.drained(node, effects({})),
+      () => see.acted(node, effects({})),
       () => see.idled(node),
       () => see.sent(node, message),
       () => see.synced(node),
@@ -85,12 +85,12 @@ describe("the checkers of member removal", () => {
 
   it("detect a leader that keeps leading after its own removal is committed (I12)", () => {
     const before = leaver(false);
-    expect(() => hook(before.checker, "drained")(before.node, effects({ trace: [LEADS] }))).not.toThrow();
+    expect(() => hook(before.checker, "acted")(before.node, effects({ trace: [LEADS] }))).not.toThrow();
     const after = leaver(true);
-    expect(() => hook(after.checker, "drained")(after.node, effects({ trace: [LEADS] }))).toThrow("R6");
+    expect(() => hook(after.checker, "acted")(after.node, effects({ trace: [LEADS] }))).toThrow("R6");
     expect(() => hook(after.checker, "idled")(after.node)).toThrow("R6");
     const follower = leaver(true);
-    expect(() => hook(follower.checker, "drained")(follower.node, effects({}))).not.toThrow();
+    expect(() => hook(follower.checker, "acted")(follower.node, effects({}))).not.toThrow();
   });
 
   /** Appends a configuration behind the initial one, as a leader would. */
@@ -99,7 +99,7 @@ describe("the checkers of member removal", () => {
     node.disk.latest.base = { ...INITIAL, configuration: OLD };
     const append = [entry(undefined, 1, { kind: "configuration", configuration: after })];
     const write = store(node, { append });
-    return () => hook(removedStayRemoved(), "drained")(node, effects({ write }));
+    return () => hook(removedStayRemoved(), "acted")(node, effects({ write }));
   }
 
   it("detect a member dropped without a removal record, and a removed ID that is used again (I12)", () => {
@@ -121,8 +121,6 @@ describe("the checkers of member removal", () => {
     const write = store(node, {
       append: [entry(undefined, 1, { kind: "configuration", configuration: OLD })],
     });
-    expect(() => hook(removedStayRemoved(), "drained")(node, effects({ write }))).toThrow(
-      "that is forgotten",
-    );
+    expect(() => hook(removedStayRemoved(), "acted")(node, effects({ write }))).toThrow("that is forgotten");
   });
 });

@@ -35,9 +35,9 @@ import {
 
 describe("the checkers of Raft's safety properties", () => {
   it("detect two leaders in one term (I1)", () => {
-    const drained = hook(oneLeaderPerTerm(), "drained");
-    drained(fake(1), effects({ trace: [LEADS] }));
-    expect(() => drained(fake(2), effects({ trace: [LEADS] }))).toThrow("I1");
+    const acted = hook(oneLeaderPerTerm(), "acted");
+    acted(fake(1), effects({ trace: [LEADS] }));
+    expect(() => acted(fake(2), effects({ trace: [LEADS] }))).toThrow("I1");
   });
 
   it("detect a follower that acknowledges entries which are not in the leader's log (I11)", () => {
@@ -49,13 +49,13 @@ describe("the checkers of Raft's safety properties", () => {
     const [leader, follower] = [fake(1), fake(2)];
     store(leader, { append: [first, own] });
     store(follower, { append: [first, other] });
-    const drained = hook(acceptancesAgree(), "drained");
-    drained(leader, effects({ trace: [LEADS] }));
-    drained(follower, effects({ trace: [{ ...LEADS, role: "follower" }] }));
+    const acted = hook(acceptancesAgree(), "acted");
+    acted(leader, effects({ trace: [LEADS] }));
+    acted(follower, effects({ trace: [{ ...LEADS, role: "follower" }] }));
     const accept = (match: number): (() => void) => {
       const to = { from: follower.id, to: leader.id, term: LEADS.term };
       const message: Message = { ...to, kind: "appendResponse", ok: true, match: index(match) };
-      return () => drained(follower, effects({ send: [message] }));
+      return () => acted(follower, effects({ send: [message] }));
     };
     expect(accept(1)).not.toThrow();
     expect(accept(2)).toThrow("I11 only what was compared");
@@ -126,47 +126,43 @@ describe("the checkers of Raft's safety properties", () => {
 
   it("detect a leader that truncates its own log (I4)", () => {
     const write = { seq: 1, append: [], truncateFrom: index(2) };
-    expect(() =>
-      hook(leaderAppendsOnly(), "drained")(fake(1, { role: "leader" }), effects({ write })),
-    ).toThrow("I4");
+    expect(() => hook(leaderAppendsOnly(), "acted")(fake(1, { role: "leader" }), effects({ write }))).toThrow(
+      "I4",
+    );
   });
 
   it("detect two logs that share an index and a term but differ before that entry (I5)", () => {
-    const drained = hook(logMatching(), "drained");
+    const acted = hook(logMatching(), "acted");
     const one = entry(entry(undefined, 1), 2);
     const other = entry(entry(undefined, 1, payload([])), 2);
-    drained(fake(1), effects({ write: { seq: 1, append: [one] } }));
-    expect(() => drained(fake(2), effects({ write: { seq: 1, append: [other] } }))).toThrow("I5");
+    acted(fake(1), effects({ write: { seq: 1, append: [one] } }));
+    expect(() => acted(fake(2), effects({ write: { seq: 1, append: [other] } }))).toThrow("I5");
   });
 
   it("detect two different entries with the same chain hash (I5)", () => {
     const checker = logMatching();
     const one = entry(undefined, 1, payload([command(PLAIN)]));
-    hook(checker, "drained")(fake(1), effects({ write: { seq: 1, append: [one] } }));
+    hook(checker, "acted")(fake(1), effects({ write: { seq: 1, append: [one] } }));
     const same = { ...one, data: (one as Entry & { kind: "command" }).data.slice() } as Entry;
     const node = fake(2);
     store(node, { append: [same] });
     expect(() => hook(checker, "started")(node)).not.toThrow();
     const other = { ...entry(undefined, 1, payload([command(KEYED)])), chain: one.chain };
-    expect(() => hook(checker, "drained")(node, effects({ write: { seq: 1, append: [other] } }))).toThrow(
-      "I5",
-    );
+    expect(() => hook(checker, "acted")(node, effects({ write: { seq: 1, append: [other] } }))).toThrow("I5");
   });
 
   it("detect a new leader that lacks an entry committed in an earlier term (I6)", () => {
     const { log } = history({ kind: "noop" });
-    expect(() => hook(leaderCompleteness(log), "drained")(fake(1), effects({ trace: [LEADS] }))).toThrow(
-      "I6",
-    );
+    expect(() => hook(leaderCompleteness(log), "acted")(fake(1), effects({ trace: [LEADS] }))).toThrow("I6");
   });
 
   it("detect a different entry committed at the same index, and a commit of a missing entry (I7)", () => {
     const { log } = history({ kind: "noop" });
-    const drained = hook(committedStays(log), "drained");
+    const acted = hook(committedStays(log), "acted");
     const node = fake(1);
     store(node, { append: [entry(undefined, 2)] });
-    expect(() => drained(node, effects(commits(1, 2)))).toThrow("I7");
-    expect(() => drained(fake(2), effects(commits(2, 2)))).toThrow("I7");
+    expect(() => acted(node, effects(commits(1, 2)))).toThrow("I7");
+    expect(() => acted(fake(2), effects(commits(2, 2)))).toThrow("I7");
   });
 
   it("detect a node that truncates a committed entry, or restarts with a different one (I7)", () => {
@@ -174,9 +170,7 @@ describe("the checkers of Raft's safety properties", () => {
     const node = fake(1);
     store(node, { append: entries });
     const write = { seq: 9, append: [], truncateFrom: index(1) };
-    expect(() => hook(committedStays(log), "drained")(node, effects({ write }))).toThrow(
-      "drops the committed",
-    );
+    expect(() => hook(committedStays(log), "acted")(node, effects({ write }))).toThrow("drops the committed");
     const other = fake(2);
     store(other, { append: [entry(undefined, 2)], ...hard(2, undefined, 1) });
     expect(() => hook(committedStays(log), "started")(other)).toThrow("I7");
@@ -184,16 +178,16 @@ describe("the checkers of Raft's safety properties", () => {
 
   it("detect a commit without a majority of disks, and a direct commit of an earlier term's entry (I8)", () => {
     const nodes = [fake(1), fake(2), fake(3)] as const;
-    const drained = hook(
+    const acted = hook(
       commitOnMajority(new CommittedLog(), () => nodes),
-      "drained",
+      "acted",
     );
     const first = entry(undefined, 1);
     store(nodes[0], { append: [first] });
-    expect(() => drained(nodes[0], effects(commits(1, 1)))).toThrow("I8 committed is on a majority");
+    expect(() => acted(nodes[0], effects(commits(1, 1)))).toThrow("I8 committed is on a majority");
     store(nodes[1], { append: [first] });
-    expect(() => drained(nodes[0], effects(commits(1, 1)))).not.toThrow();
-    expect(() => drained(nodes[0], effects(commits(1, 2)))).toThrow("I8 commit by own term");
+    expect(() => acted(nodes[0], effects(commits(1, 1)))).not.toThrow();
+    expect(() => acted(nodes[0], effects(commits(1, 2)))).toThrow("I8 commit by own term");
   });
 
   it("detect a log compacted beyond its snapshot, and an applied entry that is not durable (I10)", () => {
@@ -215,7 +209,7 @@ describe("the checkers of Raft's safety properties", () => {
   });
 
   it("detect a message whose term, vote or log position is not yet durable (I11)", () => {
-    const drained = hook(messagesAreDurable(), "drained");
+    const acted = hook(messagesAreDurable(), "acted");
     const node = fake(1, { role: "candidate" });
     store(node, hard(2, 3));
     const to = nodeId("n2");
@@ -228,7 +222,7 @@ describe("the checkers of Raft's safety properties", () => {
       { ...envelope, kind: "appendResponse", ok: true, match: index(1) },
     ];
     for (const message of too)
-      expect(() => drained(node, effects({ send: [message] })), message.kind).toThrow("I11");
+      expect(() => acted(node, effects({ send: [message] })), message.kind).toThrow("I11");
     store(node, hard(3, 1));
     const ahead = {
       ...envelope,
@@ -236,7 +230,7 @@ describe("the checkers of Raft's safety properties", () => {
       kind: "requestVote",
       last: { ...last, index: index(9) },
     } as const;
-    expect(() => drained(node, effects({ send: [{ ...ahead, transfer: false }] }))).toThrow("P3");
+    expect(() => acted(node, effects({ send: [{ ...ahead, transfer: false }] }))).toThrow("P3");
   });
 });
 
@@ -249,7 +243,7 @@ describe("the checkers of the state machine", () => {
     node.disk.state = { ...node.disk.state, position: { ...INITIAL, index: index(1) } };
     expect(() => hook(checker, "started")(node)).toThrow("I9");
     const trace = [{ kind: "alarm", text: "differs" }] as const;
-    expect(() => hook(checker, "drained")(node, effects({ trace }))).toThrow("I9");
+    expect(() => hook(checker, "acted")(node, effects({ trace }))).toThrow("I9");
   });
 
   it("detect an idempotency key that is executed twice, or replayed with a different result", () => {
@@ -292,16 +286,16 @@ describe("the checkers of the state machine", () => {
   it("detect log entries whose time since the previous entry differs from the simulated clock, or is not 0 in the first entry", () => {
     const run = (...steps: readonly (readonly [ms: number, elapsed: number])[]): void => {
       let now = 0;
-      const drained = hook(
+      const acted = hook(
         logTime(() => now),
-        "drained",
+        "acted",
       );
       const node = fake(1);
       let last: Entry | undefined;
       for (const [ms, elapsed] of steps) {
         now = ms;
         last = entry(last, 1, payload([], elapsed));
-        drained(
+        acted(
           node,
           effects({ write: { seq: 1, append: [last] }, trace: [{ kind: "entry", commands: 1, bytes: 1 }] }),
         );

@@ -87,15 +87,15 @@ describe("the checkers of membership changes", () => {
   it("detect a commit by only one half of a joint configuration, or one that counts a wiped disk (I8)", () => {
     const entries = chain(WITH_LEARNER, JOINT);
     const nodes = [holding(1, entries), fake(2), holding(3, entries), fourth()] as const;
-    const drained = hook(
+    const acted = hook(
       commitOnMajority(committed(entries.slice(0, 1)), () => nodes),
-      "drained",
+      "acted",
     );
-    expect(() => drained(nodes[0], effects(commits(2, 1)))).toThrow("I8");
+    expect(() => acted(nodes[0], effects(commits(2, 1)))).toThrow("I8");
     store(nodes[3], { append: entries });
-    expect(() => drained(nodes[0], effects(commits(2, 1)))).not.toThrow();
+    expect(() => acted(nodes[0], effects(commits(2, 1)))).not.toThrow();
     Object.assign(nodes[3], { incarnation: "5".repeat(32) });
-    expect(() => drained(nodes[0], effects(commits(2, 1)))).toThrow("I8");
+    expect(() => acted(nodes[0], effects(commits(2, 1)))).toThrow("I8");
   });
 
   it("detect a leader elected by only one half of a joint configuration, and a leader that is no voter (I1)", () => {
@@ -106,7 +106,7 @@ describe("the checkers of membership changes", () => {
         store(node, hard(2, IDS.indexOf(leader.id) + 1));
         hook(checker, "synced")(node);
       }
-      hook(checker, "drained")(leader, effects({ trace: [LEADS] }));
+      hook(checker, "acted")(leader, effects({ trace: [LEADS] }));
     };
     const leader = holding(1, entries);
     expect(() => elect([leader, fake(3)], leader)).toThrow("without a majority");
@@ -121,7 +121,7 @@ describe("the checkers of membership changes", () => {
     const entries = chain(WITH_LEARNER, JOINT);
     const append = (log: CommittedLog, all: readonly Entry[]): void => {
       const node = holding(1, all);
-      hook(oneChangeAtATime(log), "drained")(node, effects({ write: { seq: 1, append: all.slice(-1) } }));
+      hook(oneChangeAtATime(log), "acted")(node, effects({ write: { seq: 1, append: all.slice(-1) } }));
     };
     expect(() => append(committed(entries.slice(0, 1)), entries)).not.toThrow();
     expect(() => append(new CommittedLog(OLD), entries)).toThrow("is not committed");
@@ -135,12 +135,12 @@ describe("the checkers of membership changes", () => {
     const entries = chain(WITH_LEARNER);
     const forgets = holding(1, entries, OLD);
     const trace = [{ kind: "truncate", from: index(1) }] as const;
-    const drained = hook(oneChangeAtATime(committed(entries)), "drained");
-    expect(() => drained(forgets, effects({ trace }))).toThrow("its disk says");
+    const acted = hook(oneChangeAtATime(committed(entries)), "acted");
+    expect(() => acted(forgets, effects({ trace }))).toThrow("its disk says");
     expect(() => hook(oneChangeAtATime(committed(entries)), "started")(forgets)).toThrow("its disk says");
     const install = { ...INITIAL, ...(entries[0] as Entry) };
     const write = { seq: 1, append: [], install };
-    expect(() => drained(fake(2), effects({ write }))).toThrow("with another configuration");
+    expect(() => acted(fake(2), effects({ write }))).toThrow("with another configuration");
   });
 
   it("detect the promotion of a learner that has not caught up (R7)", () => {
@@ -151,9 +151,9 @@ describe("the checkers of membership changes", () => {
     const promote = (): void => {
       const checker = promotedKeepUp(PROFILE, { now: () => now, nodes: () => [leader, learner] });
       now = 0;
-      hook(checker, "drained")(leader, effects(commits(1, 1)));
+      hook(checker, "acted")(leader, effects(commits(1, 1)));
       now = 10_000;
-      hook(checker, "drained")(leader, effects({ write: { seq: 1, append: entries.slice(1) } }));
+      hook(checker, "acted")(leader, effects({ write: { seq: 1, append: entries.slice(1) } }));
     };
     expect(promote).toThrow("R7");
     store(learner, { append: entries.slice(0, 1) });
@@ -167,13 +167,13 @@ describe("the checkers of membership changes", () => {
     const campaign = (configuration: Configuration, ...wanted: readonly string[]): (() => void) => {
       const checker = isolatedKeepsItsTerm(viewing(configuration));
       const node = fake(1);
-      hook(checker, "drained")(node, role("preCandidate"));
+      hook(checker, "acted")(node, role("preCandidate"));
       for (const from of wanted) {
         const yes = { kind: "preVoteResponse", from: nodeId(from), to: node.id, granted: true } as const;
         hook(checker, "received")(node, { ...yes, term: term(LEADS.term + 1) });
       }
       return () =>
-        hook(checker, "drained")(node, effects({ trace: [{ ...LEADS, role: "candidate", term: term(3) }] }));
+        hook(checker, "acted")(node, effects({ trace: [{ ...LEADS, role: "candidate", term: term(3) }] }));
     };
     expect(campaign(OLD)).toThrow("nobody wants it");
     expect(campaign(OLD, "n2")).not.toThrow();
@@ -196,7 +196,7 @@ describe("the checkers of membership changes", () => {
     const order = { ...answer, kind: "timeoutNow" } as const;
     const heard = (...messages: readonly Message[]): (() => void) => {
       for (const message of messages) hook(checker, "received")(node, message);
-      return () => hook(checker, "drained")(node, effects(turn));
+      return () => hook(checker, "acted")(node, effects(turn));
     };
     expect(heard({ ...answer, granted: true })).not.toThrow();
     expect(heard({ ...order, term: term(2) })).not.toThrow();

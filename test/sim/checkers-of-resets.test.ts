@@ -29,7 +29,7 @@ function check(
     for (const [position, from] of IDS.entries())
       hook(checker, "clockReported")(node, { kind: "clock", from, clockMs: clocks[position] ?? 0 });
     const write = { seq: at, append: entries.slice(at, at + 1) };
-    hook(checker, "drained")(node, effects({ write, trace: [{ kind: "entry", commands: 0, bytes: 0 }] }));
+    hook(checker, "acted")(node, effects({ write, trace: [{ kind: "entry", commands: 0, bytes: 0 }] }));
   }
   hook(checker, "ended")([node]);
 }

@@ -26,7 +26,7 @@ function watched(): {
   const node = Object.assign(fake(1), { ticks: 0 });
   hook(checker, "started")(node);
   return {
-    act: (some) => hook(checker, "drained")(node, effects(some)),
+    act: (some) => hook(checker, "acted")(node, effects(some)),
     hear: (message, from = "n2", inTerm = LEADS.term) =>
       hook(checker, "received")(node, {
         ...message,
@@ -119,7 +119,7 @@ describe("the checker of expiries", () => {
       look();
       const append = [entry(undefined, 1, payload([], 0, START_MS + time))];
       const trace = [{ kind: "entry", commands: 0, bytes: 9 }] as const;
-      hook(checker, "drained")(nodes[0] as SimNode, effects({ trace, write: { seq: 1, append } }));
+      hook(checker, "acted")(nodes[0] as SimNode, effects({ trace, write: { seq: 1, append } }));
     };
     return { checker, reference, pass, write, useVoters, now: () => nowMs };
   }

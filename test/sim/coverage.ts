@@ -220,7 +220,7 @@ export function counting(coverage: Coverage, standing: Standing): Partial<Observ
   let asked = 0;
   let answered = 0;
   return {
-    drained(node, { trace, write }) {
+    acted(node, { trace, write }) {
       for (const event of trace) countTrace(coverage, node, event);
       if (write?.install === undefined) return;
       // The synced log is the one before the install. It may end with entries that conflict with the snapshot.
@@ -373,9 +373,9 @@ export function countingChanges(log: CommittedLog, coverage: Coverage): Partial<
         coverage.count("configurations in flight when their leader died");
       }
     },
-    drained(node, { trace, write }) {
+    acted(node, { trace, write }) {
       const before = inForce.get(node);
-      // Most drains change nothing.
+      // Most turns change nothing.
       if (before !== undefined && write === undefined && trace.length === 0) return;
       const now = configurationIn(node.disk.latest);
       inForce.set(node, now);

@@ -35,7 +35,7 @@ export interface Hurt {
   readonly burst: (node: SimNode, fault: Fault) => void;
   /** Whether all faults have ended for good. Later consequences are cancelled. */
   readonly isOver: () => boolean;
-  /** The process dies during a later drain with effects: 0 for the next one, 1 for the one after it. */
+  /** The process dies during a later turn with effects: 0 for the next one, 1 for the one after it. */
   readonly doom: (node: SimNode, fault: Fault, after: number) => void;
 }
 
@@ -122,7 +122,7 @@ export function strikeInstall(hurt: Hurt, fault: Fault, node: SimNode): void {
   });
 }
 
-/** Kills a process between two effects of a later drain. */
+/** Kills a process between two effects of a later turn. */
 export function doomSome(hurt: Hurt, fault: Fault): void {
   hurt.doom(leaderOrAny(hurt, fault, 0.4), fault, fault.prng.between(0, 12));
 }

@@ -30,7 +30,7 @@ describe("the checker of the disk reserve (free space in which a leader may only
     });
     const write = { seq: 1, append: [entry(undefined, 1, payload([command(written)]))] };
     const trace = leads ? [{ kind: "entry", commands: 1, bytes: 1 } as const] : [];
-    const check = (): void => hook(checker, "drained")(fake(1), effects({ write, trace }));
+    const check = (): void => hook(checker, "acted")(fake(1), effects({ write, trace }));
     if (fires) expect(check).toThrow("disks keep their reserve");
     else expect(check).not.toThrow();
   });

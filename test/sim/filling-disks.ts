@@ -43,7 +43,7 @@ export function simulateFillingDisks(seed: number, coverage: DiskCoverage): void
       disks.started(node);
       poll(node);
     },
-    drained: poll,
+    acted: poll,
     idled: poll,
   };
   const node = { ...new World(seed).profile.node, diskReserveBytes: RESERVE_BYTES };
@@ -66,7 +66,7 @@ class FillingDisks {
   }
 
   readonly charging: Partial<Observer> = {
-    drained: (node, { write }) => {
+    acted: (node, { write }) => {
       const bytes = write?.append.reduce((sum, entry) => sum + entryBytes(entry), 0) ?? 0;
       this.#free.set(node, this.free(node) - COST * bytes);
     },
@@ -120,7 +120,7 @@ class FillingDisks {
 function counting(coverage: DiskCoverage): Partial<Observer> {
   const levelOf = (node: SimNode): string => node.reducer?.diskSpace?.level ?? "ok";
   return {
-    drained(node, { responses, trace }) {
+    acted(node, { responses, trace }) {
       for (const { kind, result } of responses) {
         if (result.kind === "failed" && result.code === "DISK_FULL") coverage.refusals++;
         if (kind === "write" && result.kind === "applied" && levelOf(node) === "low")

@@ -38,7 +38,7 @@ interface Tracked {
 interface Process {
   /** The pending bundles of the node's own clients. */
   own: Tracked[];
-  /** The request ids of the bundles that followers have sent since the last drain. */
+  /** The request ids of the bundles that followers have sent since the last turn. */
   readonly received: Set<number>;
   /** The request ids of all pending bundles from followers. */
   readonly foreign: Set<number>;
@@ -62,7 +62,7 @@ export function countingForwards(count: Count): Partial<Observer> {
       } else if (event.origin === undefined) process.own.push({ id: event.id, bundle: event.bundle });
       else for (const ids of [process.received, process.foreign]) ids.add(event.id);
     },
-    drained(node, effects) {
+    acted(node, effects) {
       const process = processes.get(node);
       if (process === undefined) return;
       if (effects.trace.some((event) => event.kind === "role" && event.role === "leader") && hasSent(process))

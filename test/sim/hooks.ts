@@ -40,10 +40,10 @@ export interface Hooks<Node> {
   started(node: Node): void;
   /** A process is about to die. Its disk is still complete. */
   crashing(node: Node): void;
-  /** The reducer was drained. Its write was started, its other effects were not. */
-  drained(node: Node, effects: Effects): void;
+  /** The reducer has returned the effects of a turn. The write was started, the other effects were not. */
+  acted(node: Node, effects: Effects): void;
   /**
-   * Called instead of {@link drained} if there are no effects, as after most ticks of a calm run. Checkers of time or
+   * Called instead of {@link acted} if there are no effects, as after most ticks of a calm run. Checkers of time or
    * of earlier events need both.
    */
   idled(node: Node): void;

@@ -239,7 +239,7 @@ export class Nemesis {
   }
 
   readonly observer: Partial<Observer> = {
-    drained: (node, { write }) => {
+    acted: (node, { write }) => {
       const { faults, profile, standing } = this.#options;
       if (!this.#faulty || profile.interrupt === 0 || !standing.leads(node)) return;
       for (const entry of write?.append ?? []) {

@@ -22,7 +22,7 @@ export function all(observers: readonly Partial<Observer>[]): Observer {
     recovering: each("recovering"),
     started: each("started"),
     crashing: each("crashing"),
-    drained: each("drained"),
+    acted: each("acted"),
     idled: each("idled"),
     sent: each("sent"),
     received: each("received"),

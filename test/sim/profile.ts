@@ -62,7 +62,7 @@ export interface Profile {
   readonly pauseEveryMs: number;
   readonly transferEveryMs: number;
   readonly stopEveryMs: number;
-  /** Mean ms between two processes that die between two effects of a drain. */
+  /** Mean ms between two processes that die between two effects of a turn. */
   readonly dieEveryMs: number;
   /** Chance that a process dies during recovery. */
   readonly dieRecovering: number;

@@ -17,6 +17,11 @@ import {
 import { decodeValid } from "../state-machine/generators/commands.ts";
 import { checkOutRelease } from "../support/released.ts";
 
+/** Up to release 1.0.1, `takeEffects` has the name `drain`. */
+export type ReleasedReducer = new (
+  ...options: ConstructorParameters<typeof NodeReducer>
+) => NodeReducer & { drain(nowMs: number): Effects };
+
 /**
  * Returns the reducer of the release.
  * @throws {Error} if this clone does not contain the release.
@@ -24,14 +29,14 @@ import { checkOutRelease } from "../support/released.ts";
 export async function releasedReducer(): Promise<typeof NodeReducer> {
   const folder = checkOutRelease();
   const module: unknown = await import(pathToFileURL(join(folder, "src/node/reducer.ts")).href);
-  return bundled((module as { readonly NodeReducer: typeof NodeReducer }).NodeReducer);
+  return bundled((module as { readonly NodeReducer: ReleasedReducer }).NodeReducer);
 }
 
 /**
  * The release takes commands instead of bundles, and unpacked outcomes. This adapter is for runs with one client, whose
  * bundles have one command each.
  */
-function bundled(released: typeof NodeReducer): typeof NodeReducer {
+function bundled(released: ReleasedReducer): typeof NodeReducer {
   return class extends released {
     /** The items of each entry whose outcomes have been requested and have not arrived yet, oldest first. */
     readonly #awaited: (readonly Item[])[] = [];
@@ -51,8 +56,8 @@ function bundled(released: typeof NodeReducer): typeof NodeReducer {
       super.step({ kind: "write", id, command: onlyCommand(bundle) } as unknown as NodeEvent, nowMs);
     }
 
-    override drain(nowMs: number): Effects {
-      const effects = super.drain(nowMs);
+    override takeEffects(nowMs: number): Effects {
+      const effects = this.drain(nowMs);
       for (const entry of effects.apply?.wantOutcomes ? effects.apply.entries : [])
         if (entry.kind === "command") this.#awaited.push(decodeValid(entry.data).items);
       return { ...effects, forward: [], loadEntries: [], responses: effects.responses.map(bundledResponse) };

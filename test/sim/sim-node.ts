@@ -143,9 +143,9 @@ export class SimNode {
   boot = 0;
   /** All ticks of its processes. */
   ticks = 0;
-  #drainScheduled = false;
-  /** Drains the reducer, if the current process is still running. */
-  #drainDue: () => void = () => undefined;
+  #isTurnScheduled = false;
+  /** Takes the reducer's effects and carries them out, if the current process is still running. */
+  #turnDue: () => void = () => undefined;
   /** Events that wait because the process is paused. */
   #paused: (() => void)[] | undefined;
   #pausedSince = 0;
@@ -236,8 +236,8 @@ export class SimNode {
   start(): void {
     this.boot++;
     const { prng, observer, perils } = this.#options;
-    this.#drainScheduled = false;
-    this.#drainDue = this.#drainsOf(this.boot);
+    this.#isTurnScheduled = false;
+    this.#turnDue = this.#turnsOf(this.boot);
     this.#pausedMs = 0;
     this.#missedTicks = 0;
     observer.recovering(this);
@@ -484,12 +484,12 @@ export class SimNode {
     this.#options.queue.after(this.clock.virtual(CLOCK_MS), () => this.#tellClock(boot));
   }
 
-  #drainsOf(boot: number): () => void {
-    const drain = (): void => {
-      this.#drainScheduled = false;
-      this.#drain();
+  #turnsOf(boot: number): () => void {
+    const turn = (): void => {
+      this.#isTurnScheduled = false;
+      this.#act();
     };
-    return () => this.#when(boot, drain);
+    return () => this.#when(boot, turn);
   }
 
   #step(event: NodeEvent): void {
@@ -500,22 +500,22 @@ export class SimNode {
     if (event.kind === "forwardResult" || (event.kind === "write" && (event.bundle.forward || event.origin)))
       this.#options.observer.forwarding(this, event);
     defined(this.reducer, "sim: only a living process takes events").step(event, this.clock.ms);
-    if (this.#drainScheduled) return;
-    this.#drainScheduled = true;
-    // Events at about the same time are drained together, as in one turn of the event loop.
-    this.#options.queue.after(this.#options.prng.real() * 0.3, this.#drainDue);
+    if (this.#isTurnScheduled) return;
+    this.#isTurnScheduled = true;
+    // Events at about the same time share one turn, as in the event loop.
+    this.#options.queue.after(this.#options.prng.real() * 0.3, this.#turnDue);
   }
 
-  #drain(): void {
+  #act(): void {
     const { observer, perils } = this.#options;
     actBy(this.clock);
-    const effects = defined(this.reducer, "sim: only a living process acts").drain(this.clock.ms);
+    const effects = defined(this.reducer, "sim: only a living process acts").takeEffects(this.clock.ms);
     this.disk.retain(this.reducer?.retention);
     const count = countOf(effects);
     if (count === 0 && effects.write === undefined && effects.trace.length === 0) observer.idled(this);
     else {
       this.#write(effects);
-      observer.drained(this, effects);
+      observer.acted(this, effects);
     }
     const dies = perils.diesAfter(this, count);
     // If the process dies first, nobody has seen the remaining effects.
@@ -525,7 +525,7 @@ export class SimNode {
     perils.onDeath(this, dies.fault);
   }
 
-  /** Carries out the first `most` effects of a drain, without its write, in the order of the driver. */
+  /** Carries out the first `most` effects of a turn, without its write, in the order of the driver. */
   #carryOut(effects: Effects, most: number): void {
     const { restore, apply, slowDown } = effects;
     const machine = this.#machine;
@@ -633,7 +633,7 @@ export class SimNode {
   }
 }
 
-/** The number of effects of a drain, without its write. */
+/** The number of effects of a turn, without its write. */
 function countOf({
   send,
   forward,

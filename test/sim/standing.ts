@@ -14,7 +14,7 @@ export class Standing {
 
   readonly observer: Partial<Observer> = {
     crashing: (node) => this.#reigns.delete(node),
-    drained: (node, { trace }) => {
+    acted: (node, { trace }) => {
       for (const event of trace) {
         if (event.kind !== "role") continue;
         const leads = event.role === "leader";

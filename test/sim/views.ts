@@ -27,7 +27,7 @@ export class Views {
       const { synced, state } = node.disk;
       this.#look(node, Math.max(synced.hardState.commit, state.position.index, synced.base.index));
     },
-    drained: (node, { trace, write }) => {
+    acted: (node, { trace, write }) => {
       const before = this.#known.get(node);
       let commit = before?.commit ?? 0;
       let changed = write?.append.some(({ kind }) => kind === "configuration") === true;

@@ -258,7 +258,7 @@ export class World {
       ...extra,
       this.#standing.observer,
       this.#views.observer,
-      { drained: (node, effects) => this.#clients.lookFor(node, effects) },
+      { acted: (node, effects) => this.#clients.lookFor(node, effects) },
       this.#nemesis.observer,
       this.#announcer.observer,
       this.#scripts.observer,
@@ -276,7 +276,7 @@ export class World {
         standing: this.#standing,
       }),
       { ended: () => this.#checkBilling(reference) },
-      { drained: (node, effects) => this.#hash(node, effects) },
+      { acted: (node, effects) => this.#hash(node, effects) },
     ]);
   }
 
@@ -507,7 +507,7 @@ export class World {
     tryForwarding(trial, (_follower, leader) => leader.crash(prng));
   }
 
-  #hash({ id }: SimNode, { write, send, apply, responses }: Parameters<Observer["drained"]>[1]): void {
+  #hash({ id }: SimNode, { write, send, apply, responses }: Parameters<Observer["acted"]>[1]): void {
     if (write === undefined && apply === undefined && send.length + responses.length === 0) return;
     this.#traceHash = hash52([
       this.#traceHash,

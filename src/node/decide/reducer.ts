@@ -1,6 +1,6 @@
 /**
  * One cluster member as a synchronous reducer: Raft, the requests that wait for it, and the snapshot schedule. `step`
- * takes events and `drain` returns effects. The class uses no clock and no I/O, so the simulator runs it unchanged.
+ * takes events and `takeEffects` returns effects. The class uses no clock and no I/O, so the simulator runs it unchanged.
  */
 
 import {
@@ -256,7 +256,7 @@ export class NodeReducer {
    * Returns the pending effects. All events since the last call share one entry, one disk write and one heartbeat
    * round.
    */
-  drain(nowMs: number): Effects {
+  takeEffects(nowMs: number): Effects {
     this.leaderConnection.update(this.#connectionState, nowMs);
     this.#routeWaitingWrites(nowMs);
     this.#requestReadIndex(nowMs);

@@ -20,7 +20,7 @@ export function acceptancesAgree(): Partial<Observer> {
   return {
     started: (node) => terms.set(node, node.disk.synced.hardState.term),
     crashing: stepsDown,
-    drained(node, { trace, send }) {
+    acted(node, { trace, send }) {
       for (const event of trace) {
         if (event.kind !== "role") continue;
         stepsDown(node);

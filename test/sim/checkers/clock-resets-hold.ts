@@ -64,7 +64,7 @@ export function clockResetsHold(world: World): Partial<Observer> {
     started: (node) => void readings.set(node, { latest: new Map(), reached: [], notPassed: 0 }),
     clockReported: (node, { from, clockMs }) => void readings.get(node)?.latest.set(from, clockMs),
     idled: compare,
-    drained(node, { trace, write }) {
+    acted(node, { trace, write }) {
       const own = compare(node);
       if (own === undefined || !trace.some(({ kind }) => kind === "entry")) return;
       const proposal = { atMs: virtualMs(), notPassed: own.notPassed, reached: own.reached.slice() };

@@ -29,7 +29,7 @@ export function commitOnMajority(log: CommittedLog, nodes: () => readonly SimNod
   }
 
   return {
-    drained(node, { trace, write }) {
+    acted(node, { trace, write }) {
       const commits = trace.filter((event) => event.kind === "commit" && event.index > log.last);
       if (commits.length === 0) return;
       const { latest } = node.disk;

@@ -34,7 +34,7 @@ export function committedStays(log: CommittedLog): Partial<Observer> {
   }
 
   return {
-    drained(node, { trace, write }) {
+    acted(node, { trace, write }) {
       for (const event of trace) if (event.kind === "commit") commit(node, event.index, event.term);
       if (write?.truncateFrom !== undefined) checkDropped(node, write.truncateFrom);
       const begins = write?.install ?? write?.compact;

@@ -29,7 +29,7 @@ export function disksKeepTheirReserve({ reserveBytes, freeBytes }: Disks): Parti
   }
 
   return {
-    drained(node, { write, trace }) {
+    acted(node, { write, trace }) {
       const last = write?.append.findLast((entry) => entry.kind === "command");
       if (last === undefined) return;
       if (!trace.some(({ kind }) => kind === "entry")) {

@@ -127,7 +127,7 @@ export function expiresInTime({ profile, views, log, reference, virtualMs }: Wor
       const last = clocks.get(from)?.at(-1);
       if (last !== undefined) last.most = Math.max(last.most, clockMs - START_MS - virtualMs());
     },
-    drained(node, { trace, write }) {
+    acted(node, { trace, write }) {
       pass(node);
       if (!trace.some(({ kind }) => kind === "entry")) return;
       for (const entry of write?.append ?? []) {

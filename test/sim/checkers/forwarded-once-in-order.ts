@@ -59,7 +59,7 @@ export function forwardedOnceInOrder(log: CommittedLog, reference: Reference): P
 
   return {
     crashing: (node) => processes.delete(node),
-    drained: scan,
+    acted: scan,
     asked(node, { event }) {
       const number = event.kind === "write" ? pipelinedNumber(event.command) : undefined;
       if (number === undefined) return;

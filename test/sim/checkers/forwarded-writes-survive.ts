@@ -23,7 +23,7 @@ interface Pending {
   maybeHidden: boolean;
 }
 
-/** The responses of a process that is exiting are not effects of a drain, so this checker does not see them. */
+/** The responses of a process that is exiting are not effects of a turn, so this checker does not see them. */
 export function forwardedWritesSurvive(
   deadlines: Deadlines,
   now: (node: SimNode) => number,
@@ -36,7 +36,7 @@ export function forwardedWritesSurvive(
       const write = { arrivedMs: now(node), isFailFast: event.bundle.failFast === true, maybeHidden: false };
       pending.set(node, (pending.get(node) ?? new Map()).set(event.id, write));
     },
-    drained(node, { write: logWrite, restore, responses }) {
+    acted(node, { write: logWrite, restore, responses }) {
       const writes = pending.get(node);
       if (writes === undefined) return;
       if (logWrite?.install !== undefined || restore !== undefined)

@@ -26,7 +26,7 @@ export function forwardingIsBounded({
       if (event.kind === "forwardResult") sender.inFlight.delete(event.seq);
       else if (event.origin === undefined) sender.bundles.set(event.id, event.bundle);
     },
-    drained(node, effects) {
+    acted(node, effects) {
       const sender = senders.get(node);
       if (sender === undefined) return;
       const { inFlight } = sender;

@@ -61,7 +61,7 @@ export function isolatedKeepsItsTerm(views: Views): Partial<Observer> {
       const open = asking.get(node);
       if (isYes && message.term === open?.term) open.yes.add(message.from);
     },
-    drained(node, { trace }) {
+    acted(node, { trace }) {
       for (const event of trace) {
         if (event.kind !== "role") continue;
         if (event.role === "candidate") campaigns(node, event.term);

@@ -5,9 +5,9 @@ import { Violation } from "../violation.ts";
 
 export function leaderAppendsOnly(): Partial<Observer> {
   return {
-    drained(node, { write, trace }) {
+    acted(node, { write, trace }) {
       if (write?.truncateFrom === undefined && write?.install === undefined) return;
-      // Check only nodes that led all the time. The truncation of a follower may be drained after its election.
+      // Check only nodes that led all the time. The truncation of a follower may be written after its election.
       const becameLeader = trace.some((event) => event.kind === "role");
       if (node.reducer?.status().role === "leader" && !becameLeader) {
         throw new Violation(

@@ -7,7 +7,7 @@ import type { CommittedLog } from "./committed-log.ts";
 
 export function leaderCompleteness(log: CommittedLog): Partial<Observer> {
   return {
-    drained(node, { trace }) {
+    acted(node, { trace }) {
       for (const event of trace) {
         if (event.kind === "role" && event.role === "leader") checkComplete(log, node, event.term);
       }

@@ -34,7 +34,7 @@ export function leadersAreElected(): Partial<Observer> {
   return {
     synced: note,
     started: note,
-    drained(node, { trace }) {
+    acted(node, { trace }) {
       for (const event of trace) {
         if (event.kind === "role" && event.role === "leader") checkElected(node, event.term);
       }

@@ -22,7 +22,7 @@ export function leaversStepDown(views: Views): Partial<Observer> {
 
   return {
     crashing: (node) => leading.delete(node),
-    drained(node, { trace }) {
+    acted(node, { trace }) {
       for (const event of trace) {
         if (event.kind !== "role") continue;
         if (event.role === "leader") leading.add(node);

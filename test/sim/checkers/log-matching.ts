@@ -28,7 +28,7 @@ export function logMatching(): Partial<Observer> {
     started(node) {
       for (const entry of node.disk.synced.entries) check(node, entry);
     },
-    drained(node, { write }) {
+    acted(node, { write }) {
       for (const entry of write?.append ?? []) check(node, entry);
     },
   };

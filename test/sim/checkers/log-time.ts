@@ -31,7 +31,7 @@ export function logTime(now: (node: SimNode) => number): Partial<Observer> {
 
   return {
     crashing: (node) => reigns.delete(node),
-    drained(node, { trace, write }) {
+    acted(node, { trace, write }) {
       const made = trace.filter((event) => event.kind === "entry").length;
       if (made === 0) return;
       const entry = write?.append.at(-1);

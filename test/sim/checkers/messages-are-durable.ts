@@ -7,7 +7,7 @@ import { Violation } from "../violation.ts";
 
 export function messagesAreDurable(): Partial<Observer> {
   return {
-    drained(node, { send }) {
+    acted(node, { send }) {
       for (const message of send) {
         const problem = problemOf(node, message);
         if (problem !== undefined)

@@ -66,7 +66,7 @@ export function oneChangeAtATime(log: CommittedLog): Partial<Observer> {
   return {
     started: checkInForce,
     synced: checkSnapshot,
-    drained(node, { trace, write }) {
+    acted(node, { trace, write }) {
       const base = write?.install ?? write?.compact;
       if (base !== undefined) checkBase(node, base);
       for (const entry of write?.append ?? []) {

@@ -6,7 +6,7 @@ import { Violation } from "../violation.ts";
 export function oneLeaderPerTerm(): Partial<Observer> {
   const leaders = new Map<number, string>();
   return {
-    drained(node, { trace }) {
+    acted(node, { trace }) {
       for (const event of trace) {
         if (event.kind !== "role" || event.role !== "leader") continue;
         const name = `${node.id} (start ${node.boot} of ${node.incarnation})`;

@@ -41,7 +41,7 @@ export function promotedKeepUp(
 
   return {
     crashing: (node) => steps.delete(node),
-    drained(node, { trace, write }) {
+    acted(node, { trace, write }) {
       const commit = trace.findLast((event) => event.kind === "commit");
       if (commit?.kind === "commit") {
         const known = steps.get(node) ?? [];

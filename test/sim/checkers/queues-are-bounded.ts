@@ -14,7 +14,7 @@ import type { CommittedLog } from "./committed-log.ts";
 const COMMAND_BYTES = 4_000;
 /** A full queue still accepts one more bundle. */
 const BUNDLE_BYTES = BUNDLE_COMMANDS_MAX * COMMAND_BYTES;
-/** A check costs more than a drain, so check only sometimes. */
+/** A check costs more than a turn, so check only sometimes. */
 const LOOK_EVERY = 32;
 
 /**
@@ -27,7 +27,7 @@ export function queuesAreBounded(
   { raft, node: settings, tickMs, cachedEntries }: Profile,
   { log, now }: { readonly log: CommittedLog; readonly now: (node: SimNode) => number },
 ): Partial<Observer> {
-  let drains = 0;
+  let turns = 0;
   let sent = 0;
   let causes = 0;
   /** The time on the fastest clock, because some clocks may stand still. */
@@ -80,7 +80,7 @@ export function queuesAreBounded(
 
   function look(node: SimNode): void {
     passedMs = Math.max(passedMs, now(node));
-    if (++drains % LOOK_EVERY !== 0) return;
+    if (++turns % LOOK_EVERY !== 0) return;
     checkQueues(node);
     if (cachedEntries > 0) checkApplied(node);
     const most = MESSAGES.each * nodes.size * (passedMs / tickMs + causes) + MESSAGES.allowance;
@@ -95,7 +95,7 @@ export function queuesAreBounded(
     asked() {
       causes++;
     },
-    drained(node, { write }) {
+    acted(node, { write }) {
       causes += write?.append.length ?? 0;
       look(node);
     },

@@ -11,7 +11,7 @@ import { configurationIn, hasRemoved, memberOf } from "./configurations.ts";
 
 export function removedStayRemoved(): Partial<Observer> {
   return {
-    drained({ disk }, { write }) {
+    acted({ disk }, { write }) {
       for (const entry of write?.append ?? []) {
         if (entry.kind !== "configuration") continue;
         check(configurationIn(disk.latest, entry.index - 1).configuration, entry.configuration);

@@ -9,7 +9,7 @@ import type { Profile } from "../profile.ts";
 import type { SimNode } from "../sim-node.ts";
 import { Violation } from "../violation.ts";
 
-/** Deadlines are checked at each tick, and answers leave with the next drain. */
+/** Deadlines are checked at each tick, and answers leave in the next turn. */
 const SLACK = { ticks: 2, ms: 5 } as const;
 /** A confirmed read also waits for the state machine, which has no deadline of its own. */
 const MACHINE_MS = 3_000;

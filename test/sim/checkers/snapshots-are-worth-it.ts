@@ -55,7 +55,7 @@ export function snapshotsAreWorthIt(): Partial<Observer> {
       reign.peers.set(message.from, known);
       reign.told = true;
     },
-    drained(node, { sendSnapshot }) {
+    acted(node, { sendSnapshot }) {
       const reign = reigns.get(node);
       if (reign === undefined || (sendSnapshot.length === 0 && !reign.told) || isOver(reign, node)) return;
       const { peers } = reign;

@@ -89,7 +89,7 @@ export function stalledLeaderYields(
     crashing(node) {
       for (const map of [writing, told, behind, yielded]) map.delete(node);
     },
-    drained(node, { write, trace }) {
+    acted(node, { write, trace }) {
       if (trace.some((event) => event.kind === "role" && event.why === "its own disk has stalled"))
         yielded.set(node, { ...momentOf(node), times: recentYields(node) + 1 });
       const open = writing.get(node) ?? [];

@@ -23,7 +23,7 @@ export function statesAgree(reference: Reference): Partial<Observer> {
       // The digests were computed incrementally, so compare them with the rows.
       for (const { disk } of nodes) disk.state.rows.check(disk.state.totals);
     },
-    drained(node, { trace }) {
+    acted(node, { trace }) {
       for (const event of trace) {
         if (event.kind === "alarm") throw new Violation("I9 states agree", `${node.id} says: ${event.text}`);
       }

@@ -96,7 +96,7 @@ export function timersRunOut(
       if (kind === "append" || kind === "heartbeat") own.since = node.ticks;
       if (kind === "appendResponse" || kind === "heartbeatResponse") own.heard.set(from, node.ticks);
     },
-    drained(node, { trace, send }) {
+    acted(node, { trace, send }) {
       const own = clocks.get(node);
       if (own === undefined) return;
       for (const event of trace) {

@@ -26,7 +26,7 @@ export function transfersEnd({ raft, tickMs }: Timing, now: (node: SimNode) => n
 
   return {
     crashing: (node) => begun.delete(node),
-    drained(node, { trace }) {
+    acted(node, { trace }) {
       for (const event of trace) {
         if (event.kind !== "transfer") continue;
         if (event.ended) begun.delete(node);

@@ -21,7 +21,7 @@ function heartbeat(to: (typeof IDS)[number]): Parameters<Observer["sent"]>[1] {
 describe("the simulator's sequence diagram", () => {
   it("has a column for each node, a number for each sent message, and an arrow for each delivery", () => {
     const { recorder, see } = recording(10);
-    see.drained(fake(1), effects({ trace: [{ ...LEADS, why: "won" }] }));
+    see.acted(fake(1), effects({ trace: [{ ...LEADS, why: "won" }] }));
     const far = heartbeat(N3);
     see.sent(fake(1), far);
     see.sent(fake(1), heartbeat(N2));
@@ -66,7 +66,7 @@ describe("the simulator's sequence diagram", () => {
 
   it("truncates text that is too long for its column, and keeps a minimum column width", () => {
     const { recorder, see } = recording(2);
-    see.drained(
+    see.acted(
       fake(1),
       effects({ trace: [{ ...LEADS, why: "it was asked to take over, and everybody agrees" }] }),
     );

@@ -61,7 +61,7 @@ export class Recorder {
       );
     },
     crashing: (node) => this.#mark(node, "dies"),
-    drained: (node, { trace, write, forward, apply, restore }) => {
+    acted: (node, { trace, write, forward, apply, restore }) => {
       for (const event of trace) {
         if (event.kind === "role")
           this.#mark(node, `${event.role.toUpperCase()} of term ${event.term}: ${event.why}`);
