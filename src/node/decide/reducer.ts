@@ -254,7 +254,14 @@ export class NodeReducer {
 
   /**
    * Returns the pending effects. All events since the last call share one entry, one disk write and one heartbeat
-   * round.
+   * round. These steps depend on their order:
+   * 1. Routing precedes the proposal, which must not take a write with an outdated term or outdated access rules. It also
+   *    notes a new leader for `#requestReadIndex`.
+   * 2. `advance` and `#pace.committed` precede the proposal, which waits during a transfer and is paced by commit latencies.
+   * 3. `ready` follows these steps, or their entries and messages would wait for the next event.
+   * 4. `settle` precedes `#handOut`, which asks for an entry's outcomes only if a write is known to await them.
+   * 5. `#handOut` precedes `#takeQueries`, because it confirms reads and advances the index that they wait for.
+   * 6. The responses, the trace and the decision to take a snapshot come last, because the earlier steps contribute to them.
    */
   takeEffects(nowMs: number): Effects {
     this.leaderConnection.update(this.#connectionState, nowMs);
