@@ -1,7 +1,14 @@
 /**
- * Divides one period's recorded usage: the allowance pays first, then grants by expiry and age, and the rest is overage. Refunds
- * undo that in reverse. Usage has the highest allowance from its timestamp to the end of the period, so a raise pays earlier
- * overage. So does a new grant in the running period. Only late-raises.ts and rebill.ts reallocate draws.
+ * Divides one period's recorded usage, which is its counter's value without holds. The terms are those of ../billing/DESIGN.md.
+ *
+ *     recorded = included + granted + overage             the allowance pays first, then grants by expiry and age
+ *     charged  = included - spilled - resetIncluded       `reset…` is the part from before the latest reset
+ *     debt     = overage - resetOverage
+ *     room     = max(0, allowance - charged - carried)
+ *
+ * The ledger stores `granted` and `overage`, so `included` is the remainder. A refund undoes overage first, then draws, then included
+ * usage. Usage has the highest allowance from its timestamp to the end of the period, so a raise pays earlier overage. So does a new
+ * grant in the running period. Only late-raises.ts, rebill.ts and a refund in another fragment move usage off its grant.
  */
 
 import { greater, lesser } from "../../base/index.ts";
@@ -41,7 +48,7 @@ export interface Fragments {
   readonly isComplete: boolean;
 }
 
-/** Absent for a closed period, whose ledger keeps what it has carried. */
+/** The fragments that share an allowance with this period. Absent for a closed period, whose ledger has its carried usage. */
 export interface Sharing {
   readonly own?: Fragments | undefined;
   /** The fragments of the paid period into which this period has spilled. */
@@ -81,8 +88,8 @@ export interface Spending
 export class Balance {
   readonly #history: LimitHistory;
   readonly #period: PaidPeriod;
-  readonly #max: bigint;
-  readonly #offset: bigint;
+  readonly #allowance: bigint;
+  readonly #usageAtReset: bigint;
   readonly #carriedAfter: bigint;
   readonly #sharing: Sharing | undefined;
   readonly #open: OpenLedger;
@@ -94,7 +101,7 @@ export class Balance {
   /** Reads the ledger, and applies the direct writes and the raises that have happened since it was stored. */
   static read(history: LimitHistory, period: PaidPeriod, amounts: Amounts): Balance {
     const balance = new Balance(history, period, amounts);
-    balance.#limitResets();
+    balance.#clampResetAmounts();
     balance.#applyRaises();
     return balance;
   }
@@ -106,10 +113,10 @@ export class Balance {
   ) {
     this.#history = history;
     this.#period = period;
-    this.#max = max;
-    this.#offset = offset;
+    this.#allowance = max;
+    this.#usageAtReset = offset;
     this.#recorded = recorded;
-    // A counter that is older than its stored period starts as overage, of which `read` covers what the highest allowance can.
+    // A counter that predates its stored period and exceeds the allowance starts as overage. `read` covers what the highest allowance can.
     const overage = period.isInferred && recorded - offset > max ? recorded : 0n;
     this.#open = new OpenLedger(history, period, overage, offset);
     this.#ledger = this.#open.ledger;
@@ -139,7 +146,7 @@ export class Balance {
     return this.#ledger.overage;
   }
 
-  /** After a refund: the part that has undone neither overage nor a draw. */
+  /** The part of the latest refund that has undone neither overage nor a draw. */
   get refundRest(): bigint | undefined {
     return this.#refundRest;
   }
@@ -178,8 +185,8 @@ export class Balance {
 
   /** The credit that has been spent since the latest reset. */
   get grantedSinceReset(): bigint {
-    const beyond = this.#recorded - this.#offset - this.charged - this.spilled - this.debt;
-    return greater(0n, lesser(beyond, this.granted));
+    const drawn = this.#recorded - this.#usageAtReset - this.charged - this.spilled - this.debt;
+    return greater(0n, lesser(drawn, this.granted));
   }
 
   /** The overage of the other fragments, unless this fragment has been reset. */
@@ -208,12 +215,12 @@ export class Balance {
 
   /** The overage of the usage from after the period's end. */
   get spilledOverage(): bigint {
-    return sumOverages(this.#overages().filter(({ last }) => last >= this.#period.until));
+    return sumOverages(this.#debtSpans().filter(({ last }) => last >= this.#period.until));
   }
 
   /** The unused part of the allowance. */
   get room(): bigint {
-    return this.#roomUnder(this.#max);
+    return this.#roomUnder(this.#allowance);
   }
 
   /** The unused allowance for usage with this timestamp, whose allowance may have been higher than the latest. */
@@ -240,7 +247,7 @@ export class Balance {
   /** The unspent part of the grants that can pay for usage with this timestamp. */
   credit(at: number): bigint {
     let credit = 0n;
-    for (const grant of this.#grants) if (this.#qualifies(grant, at)) credit += grant.left;
+    for (const grant of this.#grants) if (this.#canPay(grant, at)) credit += grant.left;
     return credit;
   }
 
@@ -257,7 +264,7 @@ export class Balance {
     const amounts = this.#noticeAmounts(by, usedAt);
     const others = amounts.isNext ? this.#sharing?.next : this.#sharing?.own;
     notifyThresholds(this.#open, amounts, others?.notified);
-    const unpaid = this.#divide(by, at, reserved, amounts);
+    const unpaid = this.#payUsage(by, at, reserved, amounts);
     if (unpaid < by) notifyIfLow(this.#open, amounts, this, this.granted > granted);
   }
 
@@ -266,14 +273,14 @@ export class Balance {
     const isNext = this.isAfterEnd(usedAt);
     const max = isNext
       ? history.maxBefore(Math.min(findHorizons(this.#history, this.#period)[1], history.view.time + 1))
-      : this.#max;
+      : this.#allowance;
     const own = isNext ? this.spilled + this.spilledOverage : this.#recorded;
     const used = own + (isNext ? this.#carriedAfter : this.#carried);
     return { max, before: lesser(own, used), used: used + by, usedAt, isNext };
   }
 
   /** Returns the part that an allowance covers. */
-  #include(by: bigint, usedAt: number, reserved: bigint): bigint {
+  #coverByAllowance(by: bigint, usedAt: number, reserved: bigint): bigint {
     if (!this.isAfterEnd(usedAt)) return by > this.room ? lesser(by, this.roomAt(usedAt)) : by;
     // A reservation between an anchor and its late request was checked against this period's allowance. That allowance therefore
     // pays for the settlement if other calls have used or reserved the next allowance.
@@ -281,27 +288,27 @@ export class Balance {
     const covered = lesser(by, greater(own, next));
     const unheld = greater(0n, next - this.heldElsewhere(usedAt));
     // After a refund of another fragment's usage, the included usage can be negative. Nothing spills then, as `spilled` is a part of it.
-    if (this.#included >= 0n) this.#spill(greater(covered - own, lesser(covered, unheld)));
+    if (this.#included >= 0n) this.#addSpilled(greater(covered - own, lesser(covered, unheld)));
     return covered;
   }
 
-  /** Returns the new overage. */
-  #divide(by: bigint, at: number, reserved: bigint | undefined, amounts: NoticeAmounts): bigint {
+  /** Pays from the allowance, and then from grants. Returns the rest, which has become overage. */
+  #payUsage(by: bigint, at: number, reserved: bigint | undefined, amounts: NoticeAmounts): bigint {
     const { usedAt } = amounts;
-    const covered = this.#include(by, usedAt, greater(0n, reserved ?? 0n));
+    const covered = this.#coverByAllowance(by, usedAt, greater(0n, reserved ?? 0n));
     this.#recorded += by;
     if (covered === by) return 0n;
     const ledger = this.#open.edit();
     const unpaid = draw(
       this.#open,
       by - covered,
-      this.#grants.filter((grant) => this.#qualifies(grant, at, reserved !== undefined)),
+      this.#grants.filter((grant) => this.#canPay(grant, at, reserved !== undefined)),
       amounts,
     );
-    if (amounts.isNext) this.#spillGranted(by - covered - unpaid);
+    if (amounts.isNext) this.#addSpilledGranted(by - covered - unpaid);
     if (unpaid > 0n && this.#datesOverage)
       ledger.overages = addOverage(
-        this.#overages(),
+        this.#debtSpans(),
         Math.max(usedAt, this.#period.from),
         unpaid,
         this.#history.view.time,
@@ -310,9 +317,9 @@ export class Balance {
     return unpaid;
   }
 
-  /** Prepares for a change that applies from `time` on. @param usedSince - the usage with this timestamp or a later one. */
+  /** Splits the spans of overage at the `time` of a dated change. @param usedSince - the usage with this timestamp or a later one. */
   splitOverage(time: number, usedSince: () => bigint): void {
-    const [overages, { beforeReset }] = [this.#overages(), this.#ledger];
+    const [overages, { beforeReset }] = [this.#debtSpans(), this.#ledger];
     if (![...overages, ...(beforeReset?.overages ?? [])].some((overage) => spansTime(overage, time))) return;
     const used = usedSince();
     const ledger = this.#open.edit();
@@ -323,20 +330,20 @@ export class Balance {
 
   /** Prepares for the period's end at `time`: the usage since then gives its share of the allowance back. Follows {@link splitOverage}. */
   spillSince(time: number, usedSince: bigint): void {
-    const unpaid = sumOverages(this.#overages().filter(({ first }) => first >= time));
+    const unpaid = sumOverages(this.#debtSpans().filter(({ first }) => first >= time));
     // If the period has spent credit, the draws count as its latest usage. That usage is paid, so it takes none of the next allowance.
     const amount = lesser(usedSince - unpaid - this.granted - this.spilled, this.charged);
-    if (amount > 0n) this.#spill(amount);
-    this.#spillGranted(greater(0n, lesser(this.granted, usedSince - unpaid) - this.spilledGranted));
+    if (amount > 0n) this.#addSpilled(amount);
+    this.#addSpilledGranted(greater(0n, lesser(this.granted, usedSince - unpaid) - this.spilledGranted));
   }
 
   /** @param amount - pays the latest overage, up to this much. */
   payOverage(grant: Grant, amount: bigint = this.#ledger.overage): void {
     if (amount === 0n) return;
     const unpaid = draw(this.#open, amount, [grant], this.#noticeAmounts(0n, this.#period.from));
-    this.#spillGranted(lesser(amount - unpaid, this.spilledOverage));
+    this.#addSpilledGranted(lesser(amount - unpaid, this.spilledOverage));
     this.#open.edit().overage -= amount - unpaid;
-    this.#limitResets();
+    this.#clampResetAmounts();
   }
 
   /** Undefined if the period has spent no credit. */
@@ -351,7 +358,7 @@ export class Balance {
       spilledGranted,
       carried,
       recorded: this.#recorded,
-      offset: this.#offset,
+      offset: this.#usageAtReset,
       resetGranted: granted - this.grantedSinceReset,
       resetCarried: this.#ledger.resetCarried ?? 0n,
       own: listChanges(history, from, ownEnd),
@@ -371,9 +378,9 @@ export class Balance {
     if (amount === 0n) return 0n;
     undoDraws(this.#open, amount);
     if (isBeforeReset) this.#open.edit().resetIncluded += amount;
-    else if (isAfterEnd) this.#spill(amount);
-    if (isAfterEnd) this.#spillGranted(-amount);
-    this.#limitSpill();
+    else if (isAfterEnd) this.#addSpilled(amount);
+    if (isAfterEnd) this.#addSpilledGranted(-amount);
+    this.#clampSpilled();
     return amount;
   }
 
@@ -384,14 +391,14 @@ export class Balance {
     popDraw(this.#open, amount);
     if (isBeforeReset) ledger.resetOverage += unpaid;
     else if (unpaid > 0n)
-      ledger.overages = addSpan(this.#overages(), { first, last, amount: unpaid }, this.#history.view.time);
+      ledger.overages = addSpan(this.#debtSpans(), { first, last, amount: unpaid }, this.#history.view.time);
     ledger.granted -= amount;
     ledger.overage += unpaid;
     if (last >= this.#period.until) {
-      this.#spill(covered);
-      this.#spillGranted(-amount);
+      this.#addSpilled(covered);
+      this.#addSpilledGranted(-amount);
     }
-    this.#limitSpill();
+    this.#clampSpilled();
     return unpaid;
   }
 
@@ -408,7 +415,7 @@ export class Balance {
         at: this.#history.view.time,
         included: this.charged + this.#carried,
         spilled: this.spilled + this.#carriedAfter,
-        overages: this.#overages(),
+        overages: this.#debtSpans(),
       };
     if (isUsed && this.#period.paidFrom !== undefined) {
       // If this fragment has refunded another fragment's usage, that allowance is back already, and the reset clears only the rest.
@@ -427,7 +434,7 @@ export class Balance {
     if (carried !== this.#ledger.carried) open.edit().carried = carried;
     if (carriedAfter !== this.#ledger.carriedAfter) open.edit().carriedAfter = carriedAfter;
     if (open.isEdited && this.#datesOverage)
-      open.edit().overages = this.debt > 0n ? this.#overages() : undefined;
+      open.edit().overages = this.debt > 0n ? this.#debtSpans() : undefined;
     open.store(writer, period);
   }
 
@@ -436,7 +443,7 @@ export class Balance {
   }
 
   /** An event that `ifClosed` has moved here cannot use a grant that expired before this period. */
-  #qualifies(grant: Grant, at: number, mayBeLater = false): boolean {
+  #canPay(grant: Grant, at: number, mayBeLater = false): boolean {
     const { from, until, paidUntil = until } = this.#period;
     const end = Math.max(until, paidUntil);
     return (
@@ -449,7 +456,7 @@ export class Balance {
    * The debt as spans of time. A refund, a grant or a reset lowers only the total, so the stored spans are cut to it here. Cluster
    * version 6 has stored no spans, and its overage gets the time of the ledger's last change.
    */
-  #overages(): readonly Overage[] {
+  #debtSpans(): readonly Overage[] {
     const { overages = [], updatedAt } = this.#ledger;
     const undated = this.debt - sumOverages(overages);
     if (undated <= 0n) return undated === 0n ? overages : limitOverages(overages, this.debt);
@@ -468,20 +475,20 @@ export class Balance {
       : greater(0n, highest - this.spilled - this.#carriedAfter);
   }
 
-  #spill(amount: bigint): void {
+  #addSpilled(amount: bigint): void {
     this.#open.edit().spilled = this.spilled + amount;
   }
 
-  #spillGranted(amount: bigint): void {
+  #addSpilledGranted(amount: bigint): void {
     if (amount !== 0n)
       this.#open.edit().spilledGranted = greater(0n, this.spilledGranted + amount) || undefined;
   }
 
-  #limitSpill(): void {
+  #clampSpilled(): void {
     this.#open.adjust().spilled &&= lesser(this.spilled, greater(0n, this.#included));
   }
 
-  /** One write can raise the allowance of a million subjects, so each ledger learns of that from the history. */
+  /** One write can raise the allowance of a million subjects, so it changes no ledger. Each read finds the raises in the history. */
   #applyRaises(): void {
     if (this.#ledger.overage === 0n) return;
     if (!this.#datesOverage) return this.#coverUndatedOverage();
@@ -490,18 +497,18 @@ export class Balance {
   }
 
   #coverOverages(): void {
-    const overages = this.#overages();
+    const overages = this.#debtSpans();
     if (overages[0] === undefined) return;
     const allowances = listAllowances(this.#history, this.#period, overages[0].first);
     this.#open.adjust().overages = overages.flatMap((overage) => {
       const covered = lesser(overage.amount, this.#roomFor(overage, allowances));
       if (covered === 0n) return [overage];
       this.#open.edit().overage -= covered;
-      if (overage.last >= this.#period.until) this.#spill(covered);
+      if (overage.last >= this.#period.until) this.#addSpilled(covered);
       return covered < overage.amount ? [{ ...overage, amount: overage.amount - covered }] : [];
     });
-    // After a refund, covering can spill more than is included. The next read would cut that, and find another room than this one.
-    this.#limitSpill();
+    // After a refund, `spilled` can now exceed `included`. The next read would clamp it, and then disagree with this read about the room.
+    this.#clampSpilled();
   }
 
   /** A reset leaves overage due, unless a late request raises the allowance that it had before the reset. */
@@ -524,7 +531,7 @@ export class Balance {
       return covered < overage.amount ? [{ ...overage, amount: overage.amount - covered }] : [];
     });
     this.#open.adjust().beforeReset = overages.length > 0 ? { ...reset, overages } : undefined;
-    this.#limitResets();
+    this.#clampResetAmounts();
   }
 
   /** Like {@link #coverOverages}, by the rules of cluster version 6. */
@@ -532,7 +539,7 @@ export class Balance {
     const [ledger, history] = [this.#ledger, this.#history];
     const until = Math.min(this.#period.until, history.view.time + 1);
     const since = Math.min(ledger.updatedAt, until - 1);
-    // In the last instant of a period that `newPeriod` has ended, `#max` is already the next period's allowance.
+    // In the last instant of a period that `newPeriod` has ended, `#allowance` is already the next period's allowance.
     const highest = history.allowances(since, until).reduce((most, { max }) => greater(most, max), 0n);
     const beyond = this.#recorded - ledger.granted - ledger.resetIncluded - highest;
     const overage = lesser(ledger.overage, greater(ledger.resetOverage, beyond));
@@ -544,12 +551,12 @@ export class Balance {
     const needsLedger = this.#period.hasLedger || this.#period.paidFrom !== undefined;
     const ledger = needsLedger ? this.#open.edit() : this.#open.adjust();
     // If usage has spilled, a refund that is dated before the period's end leaves the overage and the draws of the spilled usage.
-    const [overages, { until }] = [this.#datesOverage ? this.#overages() : [], this.#period];
+    const [overages, { until }] = [this.#datesOverage ? this.#debtSpans() : [], this.#period];
     const isOwn = usedAt < until && amount <= this.#recorded - this.spilledOverage - this.spilledGranted;
     const kept = overages.filter(({ last }) => isOwn && last >= until);
     const overage = lesser(amount, ledger.overage - sumOverages(kept));
     const drawn = lesser(ledger.granted - (isOwn ? this.spilledGranted : 0n), amount - overage);
-    if (!isOwn) this.#spillGranted(-drawn);
+    if (!isOwn) this.#addSpilledGranted(-drawn);
     this.#recorded -= amount;
     this.#refundRest = amount - overage - drawn;
     ledger.overage -= overage;
@@ -559,13 +566,13 @@ export class Balance {
       ledger.overages = [...limitOverages(own, this.debt - sumOverages(kept)), ...kept];
     }
     undoDraws(this.#open, drawn);
-    this.#limitResets();
+    this.#clampResetAmounts();
   }
 
-  /** Lowers the amounts from before a reset if a refund, a new grant or a direct write has left the period with less than them. */
-  #limitResets(): void {
+  /** Lowers the amounts from before a reset if a refund, a new grant or a direct write has left smaller totals. */
+  #clampResetAmounts(): void {
     const ledger = this.#ledger;
-    this.#limitSpill();
+    this.#clampSpilled();
     if (!this.#period.hasLedger || (ledger.resetIncluded === 0n && ledger.resetOverage === 0n)) return;
     // A fragment can have more overage than usage, if it has the refund for another fragment.
     const most = this.#period.paidFrom === undefined ? greater(0n, this.#recorded) : ledger.overage;
