@@ -38,6 +38,12 @@ const NEVER_A_VALUE =
   /(?:^| )(?:id|sku|no|nr|code|zip|row|index|rank|year|month|week|day|date|time|timestamp|at|revision|version|term)$/;
 /** Names that may mean a time or a count, so the cells decide. */
 const MAYBE_TIME = /updated|created|modified|seen/;
+/** Names that mean only a time, such as `lastUpdated`. In `bytes_seen`, the name also says what is counted. */
+const ONLY_TIME =
+  /(?:^(?!seen$)|(?:^| )(?:last|first|date|time) ?)(?:updated|created|modified|seen)(?: ?(?:at|on|date|time|timestamp|ts|utc|unix|epoch|[mun]?s))*$/;
+export const UNITS: readonly string[] = ["units", "tokens", "requests", "calls", "credits", "bytes"];
+/** Names that mention a unit, but mean no amount of it, such as `tokens_per_second`. */
+const NO_AMOUNT = /(?:^| )(?:per|price|cost)(?: |$)| (?:id|at|time|rank)$/;
 /** Columns that are the key only if the user chooses them. */
 const NEVER_A_KEY = /(?:^| )(?:at|timestamp|created|updated|modified|notes?|comments?|remarks?|description)$/;
 /** The names under which pandas, R, SQL and spreadsheets number the rows. */
@@ -128,14 +134,36 @@ export function tooWide(subject: string, noun: string): ImportError {
   return new ImportError(`${subject} has more than ${COLUMNS_MAX} ${noun}s.`, "one counter on each line");
 }
 
-/** Warns about a column that may have been chosen wrongly. */
-export function describeDoubts(
-  { key, value, isByOrder }: Roles,
-  { keyColumn, valueColumn }: LayoutOptions,
+/** Whether `other` has numbers in a unit that the name of `value` has too, such as tokens. */
+export function hasSameUnit(value: Column, other: Column): boolean {
+  const terms = ({ name }: Column): string[] => words(name.replace(/s?[ _]?count$/i, "s")).split(" ");
+  const isShared = UNITS.some((unit) => terms(value).includes(unit) && terms(other).includes(unit));
+  return isShared && isNumeric(other) && !NO_AMOUNT.test(words(other.name));
+}
+
+/** Warns if the value looks like a time, or has a *rival*: an ignored column that could be the value just as well. */
+export function describeValueDoubts(
+  { key, keyRest = [], value, expires }: Partial<Roles> & Pick<Roles, "value">,
+  all: readonly Column[],
+  options: LayoutOptions,
 ): readonly string[] {
+  if (options.valueColumn !== undefined) return [];
   // The only column beside the key is the value whatever it holds, because scripts import timestamps that way on purpose.
-  if (valueColumn === undefined && hasTimes(value))
+  if (hasTimes(value))
     return [`The values in ${quote(label(value))} look like Unix times. Confirm them with --value-column.`];
+  const ignored = all.filter((column) => ![key, ...keyRest, value, expires].includes(column));
+  const isOnlyTime = ({ name }: Column): boolean => ONLY_TIME.test(words(name));
+  const fitting = valueCandidates([value, ...ignored], key ? [key] : [], options, isOnlyTime);
+  const rivals = ignored.filter((one) => (fitting.includes(one) && hasTimes(one)) || hasSameUnit(value, one));
+  if (rivals.length === 0) return [];
+  const advice = suggest("--value-column", [value, ...rivals]);
+  return [`Warning: the values could also be in ${listNames(rivals)}. Choose with ${advice}.`];
+}
+
+export function describeKeyDoubts(
+  { key, isByOrder }: Roles,
+  { keyColumn }: LayoutOptions,
+): readonly string[] {
   const advice = `If the keys are not in ${quote(label(key))}, use --key-column.`;
   if (keyColumn === undefined && key.isRowNumber === true)
     return [`The keys look like row numbers. ${advice}`];
@@ -255,6 +283,7 @@ function valueCandidates(
   columns: readonly Column[],
   keys: readonly Column[],
   { scale }: LayoutOptions,
+  isTime: (column: Column) => boolean = hasTimes,
 ): readonly Column[] {
   const usual = columns.filter(({ name }) => isValueName(name));
   const candidates = keys.some(({ name }) => words(name) === "key") ? preferring("value", usual) : usual;
@@ -266,7 +295,7 @@ function valueCandidates(
   const fits = (column: Column): boolean =>
     (scale === undefined ? column.kind === "integer" : isNumeric(column)) &&
     !NEVER_A_VALUE.test(words(column.name)) &&
-    !hasTimes(column) &&
+    !isTime(column) &&
     !isIndex(column, columns);
   return columns.filter((column) => column === only || (fits(column) && !keys.includes(column)));
 }

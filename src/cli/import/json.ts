@@ -6,9 +6,10 @@ import {
   assignRoles,
   COLUMNS_MAX,
   type Column,
-  describeDoubts,
   describeKey,
+  describeKeyDoubts,
   describeMapDoubts,
+  describeValueDoubts,
   findExpiry,
   findValue,
   isChosen,
@@ -334,18 +335,20 @@ class ObjectReader {
       if (fields.get(name)?.push(value) === undefined) fields.set(name, [value]);
     // In a map, the fields may be data, such as days, so even a rare one could be the value.
     const rareMax = this.#isKeyedByName ? 0 : objects.length / 2;
-    const columns = [...fields]
-      .filter(([name, values]) => Object.hasOwn(first, name) || values.length > rareMax)
-      .map(([name, values], index) => {
-        const cells = values.flatMap((value) => (typeof value === "object" ? [] : (valueText(value) ?? [])));
-        return { index, name, ...describeContent(cells) };
-      });
+    const all = [...fields].map(([name, values]) => {
+      const cells = values.flatMap((value) => (typeof value === "object" ? [] : (valueText(value) ?? [])));
+      const isRare = !Object.hasOwn(first, name) && values.length <= rareMax;
+      return { index: -1, name, isRare, ...describeContent(cells) };
+    });
+    const columns = all.filter(({ isRare }) => !isRare).map((column, index) => ({ ...column, index }));
     // The expiry is looked up in each object, because an object without one may leave out the field.
     const others = columns.filter(({ name }) => !this.#isExpiry(name));
     if (this.#isKeyedByName) {
-      this.#names = { key: MAP_KEYS, value: findValue(others, this.#options).name };
+      const value = findValue(others, this.#options);
+      this.#names = { key: MAP_KEYS, value: value.name };
       const keys = members.flatMap((member) => (typeof member === "string" ? [] : member[0]));
       this.notes.push(...describeMapDoubts(describeContent(keys), others));
+      this.notes.push(...describeValueDoubts({ value }, others, this.#options));
       return;
     }
     const roles = assignRoles(
@@ -357,7 +360,9 @@ class ObjectReader {
     this.#key = describeKey(roles, others);
     this.#keyRest = roles.keyRest?.map(({ name }) => name) ?? [];
     for (const name of this.#keyRest) this.#roles.set(name, "keyRest");
-    if (roles.key.name !== "key") this.notes.push(...describeDoubts(roles, this.#options));
+    if (roles.key.name !== "key") this.notes.push(...describeKeyDoubts(roles, this.#options));
+    const rare = all.filter(({ isRare }) => isRare);
+    this.notes.push(...describeValueDoubts(roles, [...others, ...rare], this.#options));
   }
 
   #isExpiry(name: string): boolean {

@@ -1,6 +1,6 @@
 /** Finds the columns of usage events and subjects by the names that billing systems and databases give them. */
 
-import { type Column, findParts, isChosen, listNames, suggest, words } from "./columns.ts";
+import { type Column, findParts, isChosen, listNames, suggest, UNITS, words } from "./columns.ts";
 import { type DateOrder, SHORT_DATE } from "./expiries.ts";
 import { ImportError } from "./findings.ts";
 import type { RecordRow, Records } from "./records.ts";
@@ -19,9 +19,7 @@ export const NAMES = {
     /^(?:(?:event|usage) ?)?(?:time ?stamp|time|date|date ?time|day|ts|at|occurred at)(?: utc| ms)?$/,
     /^(?:created(?: ?at)?|start ?(?:time|date))(?: utc)?$/,
   ],
-  value: [
-    /^(?:by|value|amount|quantity|qty|count|usage|used)$|(?:^| )(?:units|tokens|requests|calls|credits|bytes)$/,
-  ],
+  value: [new RegExp(`^(?:by|value|amount|quantity|qty|count|usage|used)$|(?:^| )(?:${UNITS.join("|")})$`)],
   id: [/^(?:event ?id|identifier|idempotency ?key|transaction ?id)$/, /^(?:id|uuid|request ?id|event)$/],
   label: [/^label$/, /^model(?: name| id)?$/],
   plan: [/^(?:plan|tier)(?: ?(?:name|code|id))?$/],

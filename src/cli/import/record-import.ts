@@ -32,7 +32,7 @@ export interface RecordKind<T extends Item> {
   readonly repeats: Invalid | ((item: T, occurrence: number) => T);
   readonly batchRows: number;
   /** The last lines of the preview. */
-  readonly describe: () => readonly string[];
+  readonly describe: (ignored: readonly Column[]) => readonly string[];
   readonly write: (batch: readonly T[]) => Promise<readonly Written[]>;
 }
 
@@ -213,7 +213,7 @@ export class RecordImport<T extends Item> {
     if (ignored.length > 0) this.#report(`Ignored columns: ${listNames(ignored)}.`);
     if (this.#skipped.unselected > 0)
       this.#report(`Not selected: ${countOf(this.#skipped.unselected, "row")}.`);
-    for (const line of [...notes, ...this.#notes.lines(), ...describe()]) this.#report(line);
+    for (const line of [...notes, ...this.#notes.lines(), ...describe(ignored)]) this.#report(line);
   }
 
   async #write(total: number, onDone: (rows: number) => void): Promise<number> {

@@ -14,8 +14,9 @@ import {
 import {
   assignRoles,
   type Column,
-  describeDoubts,
   describeKey,
+  describeKeyDoubts,
+  describeValueDoubts,
   isSameName,
   isValueName,
   joinKey,
@@ -79,6 +80,7 @@ export async function tableLayout(
     }
   }
   const format = describeTable(start, separator);
+  const doubts = [...describeKeyDoubts(roles, options), ...describeValueDoubts(roles, used, options)];
   return {
     ...format,
     origin: exported === null ? "table" : "export",
@@ -89,7 +91,7 @@ export async function tableLayout(
       expires: expires === undefined ? [] : [label(expires)],
       ignored: [...ignored].map(label),
     }),
-    notes: [...format.notes, ...(exported === null && !isCounted ? describeDoubts(roles, options) : [])],
+    notes: [...format.notes, ...(exported === null && !isCounted ? doubts : [])],
     rows,
   };
 }

@@ -3,7 +3,7 @@
 import { CALLS_MAX, countOf, DAY_MS } from "../../base/index.ts";
 import { type RaftallyClient, Refused } from "../../client/index.ts";
 import { reached } from "./before-writing.ts";
-import { type Column, listNames, suggest } from "./columns.ts";
+import { type Column, hasSameUnit, listNames, suggest } from "./columns.ts";
 import { chosenMark, describeAssumption, findMark, suggestScale } from "./decimal-mark.ts";
 import { FIX } from "./entries.ts";
 import { ImportError, quote } from "./findings.ts";
@@ -70,9 +70,10 @@ export async function importUsage(run: Run): Promise<number> {
     ],
     repeats: columns.ID.length === 0 ? deriveId : SAME_ID,
     batchRows: BATCH_ROWS,
-    describe: () => [
+    describe: (ignored) => [
       ...(assumed === undefined ? [] : [describeAssumption(assumed, mark)]),
       ...describeIds(all, possibleIds),
+      ...(values.valueColumn === undefined ? describeRivals(all, ignored) : []),
       ...(hasZones
         ? []
         : [`Dates and times without a zone are read in ${zone}. If that is wrong, use --zone.`]),
@@ -115,6 +116,15 @@ function describeIds(columns: EventColumns, possibleIds: readonly Column[]): rea
   return [
     `${source}, and equal rows are numbered. A changed row counts again.`,
     `Warning: the events' IDs could be in ${listNames(possibleIds)}. Use ${suggest("--id-column", possibleIds)} only for rows that are not imported yet, or they count twice. To rerun this import, add --id-column none.`,
+  ];
+}
+
+function describeRivals({ value: [value] }: EventColumns, ignored: readonly Column[]): readonly string[] {
+  const rivals = ignored.filter((column) => value !== undefined && hasSameUnit(value, column));
+  if (value === undefined || rivals.length === 0) return [];
+  const sum = { index: -1, name: [value, ...rivals].map(({ name }) => name).join("+") };
+  return [
+    `Warning: the usage in ${listNames(rivals)} is not recorded. Choose with ${suggest("--value-column", [value, sum])}. Use the sum only for rows that are not imported yet.`,
   ];
 }
 

@@ -56,6 +56,35 @@ const CLOUD_EVENT = {
   data: { id: "x", tokens: 6 },
 };
 
+describe("raftally import --usage with several columns of numbers", () => {
+  const NAMES = ["usage_output_tokens", "usage_input_tokens_no_cache", "usage_input_tokens_cache_read"];
+  const TOKENS = `tenant,date,${NAMES}\nada,2030-01-05,2,3,5`;
+
+  it.each([
+    [TOKENS, NAMES.join("+")],
+    [lines({ user: "ada", date: "2030-01-05", tokens: 2, data: { tokens_in: 8 } }), "tokens+data.tokens_in"],
+    ["user,date,tokens,inputTokenCount\nada,2030-01-05,2,8", "tokens+inputTokenCount"],
+  ])("warns of ignored columns in the same unit in %j", async (content, sum) => {
+    const { exitCode, error } = await usage(content);
+    expect(error).toContain(`--value-column ${sum}`);
+    expect([exitCode, await counters()]).toEqual([0, { [JANUARY]: 2 }]);
+  });
+
+  it.each([
+    ["their sum is chosen", TOKENS, `--value-column ${NAMES.join("+")}`, 10],
+    ["one is chosen", TOKENS, `--value-column ${NAMES[1]}`, 3],
+    [
+      "the others are no tokens",
+      "user,date,tokens,tokens_per_second,token_id,ms\nada,2030-01-05,2,3,4,5",
+      "",
+      2,
+    ],
+  ])("does not warn if %s", async (_, content, flags, used) => {
+    expect((await usage(content, flags)).error).not.toContain("--value-column");
+    expect(await counters()).toEqual({ [JANUARY]: used });
+  });
+});
+
 describe("raftally import --usage", () => {
   it.each([
     [

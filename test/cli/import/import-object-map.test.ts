@@ -167,6 +167,66 @@ describe("the import of a column whose name may mean a time", () => {
   );
 });
 
+describe("the warning about a rival of the value column", () => {
+  /** The same two rows as a map, a list and a table. */
+  const files = (fields: Readonly<Record<string, unknown>>): readonly string[] => [
+    JSON.stringify({ a: fields, b: fields }),
+    JSON.stringify(["a", "b"].map((name) => ({ sku: name, ...fields }))),
+    `sku,${Object.keys(fields)}\na,${Object.values(fields)}\nb,${Object.values(fields)}\n`,
+  ];
+  const readRows: typeof read = (text, options) =>
+    read(text, text.startsWith("sku") ? { ...options, headerLine: 1 } : options);
+  const BIG = 1_717_249_655;
+
+  it.each([
+    ["bytes_seen", { bytes_seen: BIG, port: 443 }, "port"],
+    ["rowsUpdated", { rowsUpdated: BIG, amount: 443 }, "amount"],
+    ["seen", { seen: BIG, port: 443 }, "port"],
+    ["tokens_this_month", { tokens_this_month: 9, tokens: 443 }, "tokens"],
+    ["credits_used", { credits_used: 0.5, credits: 443 }, "credits"],
+  ])("names %s, unless --value-column has chosen", async (rival, fields, valueColumn) => {
+    const [rows, notes] = [["a=443", "b=443"], [expect.stringContaining(`--value-column ${rival}`)]];
+    for (const text of files(fields)) {
+      expect(await readRows(text)).toMatchObject({ rows, notes });
+      expect(await readRows(text, { valueColumn })).toMatchObject({ rows, notes: [] });
+    }
+    for (const text of files(fields).slice(1))
+      expect(await readRows(text, { keyColumn: "sku" })).toMatchObject({ rows, notes });
+  });
+
+  it.each([
+    { views: 443, lastUpdated: BIG },
+    { views: 443, created: BIG, user_last_seen_ms: BIG * 1_000, updatedat: BIG },
+    { count: 443, bytes_seen: BIG },
+    { value_bytes: 443, bytes_per_second: 0.5, bytes_note: true, tokens: 0.5 },
+  ])("is absent for %j", async (fields) => {
+    for (const text of files(fields))
+      expect(await readRows(text)).toMatchObject({ rows: ["a=443", "b=443"], notes: [] });
+  });
+
+  it("names a field that few objects have", async () => {
+    const text = '[{"id":"a","bytes":1},{"id":"b","bytes":2},{"id":"c","bytes":3,"bytes_out":4}]';
+    expect((await readRows(text)).notes).toEqual([expect.stringContaining("--value-column bytes_out")]);
+  });
+});
+
+describe("the warning that the values are Unix times", () => {
+  it("accompanies the warning about row numbers", async () => {
+    expect((await read("id,seen\n1,1717249655\n2,1717249656\n", { headerLine: 1 })).notes).toEqual([
+      expect.stringContaining("--key-column"),
+      expect.stringContaining("--value-column"),
+    ]);
+  });
+
+  it("appears if the key field is named key, whose numbers get no warning", async () => {
+    const text = '[{"key":1,"seen":1717249655},{"key":2,"seen":1717249656}]';
+    expect((await read(text, { keyColumn: "key" })).notes).toEqual([
+      expect.stringContaining("--value-column"),
+    ]);
+    expect((await read(text, { valueColumn: "seen" })).notes).toEqual([]);
+  });
+});
+
 describe("the import of a JSON map with numbers as names", () => {
   const pages = (first: number, second: number, field = "page"): string =>
     `{"${first}":{"${field}":"home","views":10},"${second}":{"${field}":"about","views":5}}`;
