@@ -11,6 +11,7 @@ import {
   unknownFlag,
   unknownSubcommand,
 } from "./corrections.ts";
+import { SECRET_FLAG } from "./redact.ts";
 import {
   type Command,
   type CommandGroup,
@@ -58,7 +59,21 @@ export function parseCommandLine(argv: readonly string[], environment: Environme
   const line = readLine(command, [...leading, ...rest]);
   if (line.flags.has("help")) return { kind: "help", about: command };
   if (line.flags.has("version")) return { kind: "version" };
+  const empty = findEmptyCredential(argv, command.name);
+  if (empty !== undefined) throw empty;
   return { kind: "run", parsed: evaluate(command, assignPositionals(command, line), environment) };
+}
+
+/** Finds a --token or --secret without a value. This error precedes all others, because they could quote the secret. */
+export function findEmptyCredential(argv: readonly string[], command?: string): UsageError | undefined {
+  for (const [at, word] of argv.entries()) {
+    if (word === "--") break;
+    const [start, flag] = SECRET_FLAG.exec(word) ?? [];
+    const value = start === word && (word.endsWith("=") ? "" : argv[at + 1]);
+    if (value === "=") return new UsageError(`--${flag} must have no spaces around its =`, command);
+    if (value === "") return new UsageError(`--${flag} needs a value; it is empty`, command);
+  }
+  return undefined;
 }
 
 /** Suggests --url for `-h HOST`, as in redis-cli, if the line would then be valid. Otherwise `-h` shows the help. */
@@ -110,7 +125,9 @@ function leadingFlags(argv: readonly string[]): readonly string[] {
       (each) => (each.placeholder === undefined) === (option?.placeholder === undefined),
     );
     if (option === undefined || !isClear || flag === "help" || flag === "version") break;
-    end += option.placeholder === undefined || value !== undefined ? 1 : 2;
+    // If an unset variable has dropped this flag's value, the secret must not end up as the command's name.
+    const isAlone = value !== undefined || SECRET_FLAG.test(argv[end + 1] ?? "");
+    end += option.placeholder === undefined || isAlone ? 1 : 2;
   }
   return argv.slice(0, end);
 }

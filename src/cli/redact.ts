@@ -17,9 +17,11 @@ const SECRETS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   [/(?<=:\/\/)(?:[^/]*:.*|[^/]+)@(?![\w+]+:\/\/)/s, "***@"],
   // Credentials without a scheme, as in user:password@host:port.
   [/(?<=^(?:--[a-z-]+=)?)[^:=]*:(?!\/\/).+@(?=[^@/]+:\d+$)/s, "***@"],
-  // An API token in any position, as in `--token Bearer TOKEN`. A capital letter distinguishes it from a long name. The
-  // replacement is a valid token, because the masked arguments are parsed again.
-  [/raftally_(?=[\w-]*[A-Z])[\w-]{43,}/, "raftally_..."],
+  // A token with stray characters. Unlike the name of a file, random text keeps changing case inside a word.
+  [/raftally_(?=(?:[\w-]*?(?:[a-z]\d*[A-Z]|[A-Z\d][A-Z]\d*[a-z])){2})[\w-]{43,}/, "raftally_..."],
+  // An API token in any position, as in `--token Bearer TOKEN`. A capital letter distinguishes it from a name of the same
+  // length. The replacement is a valid token, because the masked arguments are parsed again.
+  [/raftally_(?=[\w-]*[A-Z])(?:operator_|member_)?[\w-]{43}(?![\w-])/, "raftally_..."],
   // The flag and its value in one argument, as in the `args` of a container.
   [/^--secret .+/s, "--secret ***"],
   // A variable that follows the command's name instead of preceding it.
@@ -29,7 +31,7 @@ const SECRETS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
 ];
 
 /** Matches --token or --secret with any kind of dash, up to where a value in the same argument starts. */
-const SECRET_FLAG = /^[\p{Pd}\u2212]+(?:token|secret)(?:=|$)/u;
+export const SECRET_FLAG = /^[\p{Pd}\u2212]+(token|secret)(?:=|$)/u;
 const SEPARATED_FLAG = /(?:^| )--(?:token|secret)(?:=|[= ]Bearer)$/;
 
 type Secret = readonly [text: string, replacement: string];
@@ -60,10 +62,10 @@ export function redact(argument: string): string {
   return replaceSecrets(argument, findSecrets(argument));
 }
 
-/** Also masks a secret that a space has separated from its flag, as in `--secret= SECRET` and `--secret Bearer SECRET`. */
+/** Also masks a secret that a space has separated from its flag, as in `--secret Bearer SECRET`. */
 export function redactArguments(argv: readonly string[]): readonly string[] {
   return argv.map((word, at) =>
-    SEPARATED_FLAG.test(`${argv[at - 2]} ${argv[at - 1]}`) ? "***" : redact(word),
+    SEPARATED_FLAG.test(`${argv[at - 2]} ${argv[at - 1]}`) && !SECRET_FLAG.test(word) ? "***" : redact(word),
   );
 }
 

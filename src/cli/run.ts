@@ -4,7 +4,7 @@ import { suggest } from "../base/index.ts";
 import { trustOnly } from "../node/service/index.ts";
 import { OPTIONS } from "./commands.ts";
 import { commandHelp, generalHelp, groupHelp } from "./help.ts";
-import { type Environment, parseCommandLine, suggestedLine } from "./parse.ts";
+import { type Environment, findEmptyCredential, parseCommandLine, suggestedLine } from "./parse.ts";
 import { redact, redactArguments, redactErrors, redactFlags } from "./redact.ts";
 import {
   type Adapt,
@@ -51,7 +51,10 @@ export async function runCommandLine(
     // Passwords are masked by searching the output for their exact text, which fails if an error message truncates or
     // requotes an argument. So mask the arguments first, parse them again, and print the resulting error instead.
     const redacted = Object.fromEntries(variables.map(([name, text]) => [name, redact(text)]));
-    const shown = findUsageError(redactArguments(argv), { ...environment, ...redacted }) ?? error;
+    const shown =
+      findEmptyCredential(argv, error.command) ??
+      findUsageError(redactArguments(argv), { ...environment, ...redacted }) ??
+      error;
     terminal.error(`raftally: ${shown.message}`);
     const help = shown.command === undefined ? ["--help"] : [shown.command, "--help"];
     const suggested = suggestedLine(shown, environment);

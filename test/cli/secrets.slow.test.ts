@@ -98,6 +98,11 @@ describe("an error of the command line", () => {
     ["a secret after an equals sign and a space", ["serve", "--secret=", SECRET]],
     ["a secret in place of a file", ["get", "a", "--secret-file", SECRET]],
     ["a secret with a slash in place of a file", [...SERVE, "--secret-file", `${WORD}/${SECRET}`]],
+    ["a secret after a mistyped flag and spaces around =", ["get", "--secrte", "=", SECRET]],
+    ["a secret after a flag without its value", ["--token", "--secret", SECRET, "get", "a"]],
+    ["a secret after a Bearer without its token", ["get", "--token", "Bearer", "--secret", SECRET, "a", "b"]],
+    ["a secret that starts with $ in place of a file", ["get", "a", "--secret-file", `$${SECRET}`]],
+    ["a secret that starts with ~ in place of a file", ["get", "a", "--secret-file", `~${WORD}/${SECRET}`]],
     ["a variable in place of the command", [`RAFTALLY_SECRET=${SECRET}`, "get", "a"]],
     ["a secret in one argument with its flag", ["serve", `--secret ${SECRET}`]],
     ["a secret after a flag with one dash", ["gett", "a", "-secret", SECRET]],
@@ -111,6 +116,60 @@ describe("an error of the command line", () => {
     async (text) => {
       const { error } = await raftally(["get", "a"], { RAFTALLY_TOKEN: text });
       expect(error).toMatch(/RAFTALLY_TOKEN .*"Bearer ".*# comment/);
+    },
+  );
+
+  it.each([
+    ["token", `get --token= --secret ${SECRET} views`],
+    ["token", "--token= get views"],
+    ["token", `gett --token  --secret ${SECRET} views`],
+    ["secret", `-secret= ${SECRET} get views`],
+    ["secret", `get --secret= --token ${TOKEN} views --jsno`],
+  ])("reports the empty --%s first in %s", async (flag, line) => {
+    const { exitCode, error } = await raftally(line.split(" "));
+    expect(exitCode).toBe(2);
+    expect(error.split("\n")[0]).toBeMessage("empty credential", flag);
+    expect(error).not.toContain(WORD);
+  });
+
+  it.each([
+    `serve --secret = ${SECRET}`,
+    `--secret = ${SECRET} get a`,
+    `import --token t --secret = ${SECRET}`,
+  ])("reports the spaces in %s", async (line) => {
+    const { exitCode, error } = await raftally(line.split(" "));
+    expect(exitCode).toBe(2);
+    expect(error.split("\n")[0]).toBeMessage("spaces around a credential");
+    expect(error).not.toContain(WORD);
+  });
+
+  it("does not mind an empty --token in a request for help, or as a key", async () => {
+    expect((await raftally(["get", "--token=", "--help"])).exitCode).toBe(0);
+    expect((await raftally(["get", "--timeout", "soon", "--", "--token="])).error).toContain('"soon"');
+  });
+
+  it.each(["~/secret", "~ada/secret", "$CREDENTIALS_DIRECTORY/secret", "$(dir)/secret", "$SECRET_FILE"])(
+    "shows the unexpanded path %s",
+    async (path) => {
+      expect((await raftally(["get", "a", "--secret-file", path])).error).toContain(path);
+    },
+  );
+
+  it.each([
+    "raftally_export_production_eu-west-1_2027-01-04T12-00-00Z.csv",
+    "raftally_Backup_Production_EU-West-1_2027-01-04T12-00-00Z",
+  ])("shows the file %s, even in a suggested line", async (file) => {
+    expect((await raftally(["import", file])).error).toContain(file);
+    expect((await raftally(["imprt", file])).error).toContain(`raftally import ${file}`);
+  });
+
+  it.each(["raftally_", "raftally_operator_", "raftally_member_"])(
+    "hides a token that starts with %s, even with stray characters",
+    async (prefix) => {
+      const token = `${prefix}q7${WORD}-Zk_3vPa9XwLm0bTe5RyUc8NdGh2sJfA4oiQ`;
+      const withoutCaseChanges = `${prefix}${WORD}${"0".repeat(37)}`;
+      for (const text of [token, `${token}x`, `${token}_old.csv`, `x${token}${token}`, withoutCaseChanges])
+        await expectHidden(["imprt", text]);
     },
   );
 

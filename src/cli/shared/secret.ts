@@ -92,9 +92,12 @@ function readSecret(path: string, read: ReadFile): Buffer {
   }
 }
 
-/** A missing path that is relative and has no dot is left out, because it may be the secret itself. */
+/** Matches a path that no shell has expanded, such as `~/secret` or `$DIR/secret`, but not a secret such as `$x7Kp…`. */
+const UNEXPANDED = /^[~$](?:[A-Z_][A-Z\d_]*|[a-z_][a-z\d_-]*(?=\/)|[{(]\w+[})])?(?:[/\\]|$)/;
+
+/** Any other missing path that is relative and has no dot is left out, because it may be the secret itself. */
 function unreadable(flag: string, path: string, error: unknown): UsageError {
-  const isPath = existsSync(path) || /^\/|\./.test(path);
+  const isPath = existsSync(path) || /^\/|\./.test(path) || UNEXPANDED.test(path);
   return new UsageError(
     `the ${flag}${isPath ? ` ${path}` : ""} cannot be read: ${systemReason(error)}`,
     "serve",
