@@ -3,6 +3,7 @@
 import type { Page, Route } from "playwright-core";
 import { afterAll, afterEach, expect, it } from "vitest";
 import { DEMO_KEY } from "../../src/dashboard/live/demo.ts";
+import { startHiddenNodes } from "../support/one-address.ts";
 import { LAPTOP, verdict } from "./browser.ts";
 import { Stage } from "./stage.ts";
 
@@ -126,8 +127,21 @@ it(
     const cluster = await stage.recorded(context, 1);
     cluster.set("n1", ({ tally }) => ({ picture: { tally: { ...tally, replays: 21, unknown: 0 } } }));
     const { page } = await stage.open(cluster.url);
+    // A control server makes the cluster a demo.
+    const json = { local: { url: cluster.url, token: "control" } };
+    await page.route("**/v1/control", (route) => route.fulfill({ json }));
+    await page.reload();
+    await page.locator(".demo").waitFor();
     const lines = page.locator(".promise", { hasText: "counts once" }).locator("p");
     await lines.getByText("21", { exact: true }).waitFor();
     expect((await lines.allTextContents()).join("\n")).toBeMessage("recognised retries", 21);
   },
 );
+
+it("does not mention the demo's repeats on a production node", LONG, async (context) => {
+  await stage.begin(context);
+  const [node] = await startHiddenNodes({ size: 1, advertised: "own", writes: "forward" });
+  const { page } = await stage.open(node?.url ?? "");
+  const tile = page.locator('.promise[data-tone="good"]', { hasText: "counts once" });
+  expect(await tile.innerText()).not.toContain("demo");
+});

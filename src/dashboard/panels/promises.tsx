@@ -28,14 +28,14 @@ const MARKS: Readonly<Record<Tone, string>> = {
   none: "not checked",
 };
 
-export function PromisesPanel(): VNode {
+export function PromisesPanel({ isDemo = false }: { readonly isDemo?: boolean }): VNode {
   const { writer } = useServices();
   return (
     <Card name="promises" title="What we promised">
       <div id="promises" class="promises">
         <Tile title="No count is lost" check={checkLostCounts} />
         <Tile title="All replicas are equal" check={checkReplicas} />
-        <Tile title="Each write counts once" check={(view) => checkRetries(view, writer.totals)} />
+        <Tile title="Each write counts once" check={(view) => checkRetries(view, writer.totals, isDemo)} />
         <Tile title="This page's own clicks" check={() => checkClicks(writer.totals)} />
       </div>
     </Card>
@@ -112,7 +112,7 @@ function checkReplicas({ nodes }: ClusterView): Finding {
   };
 }
 
-function checkRetries({ promises }: ClusterView, { countedTwice }: ClickTotals): Finding {
+function checkRetries({ promises }: ClusterView, { countedTwice }: ClickTotals, isDemo: boolean): Finding {
   const { replays, unknown, perNode } = promises;
   if (countedTwice > 0) {
     const evidence = "The cluster did not recognise a repeated idempotency key";
@@ -134,7 +134,7 @@ function checkRetries({ promises }: ClusterView, { countedTwice }: ClickTotals):
       : unknown === 1
         ? "1 write ended as unknown: its client may safely retry"
         : `${formatInteger(unknown)} writes ended as unknown: their clients may safely retry`;
-  const evidence = `Includes requests that the demo repeats on purpose. ${outcomes}`;
+  const evidence = isDemo ? `Includes requests that the demo repeats on purpose. ${outcomes}` : outcomes;
   return { tone: "good", figure: formatInteger(replays), caption, evidence };
 }
 

@@ -49,7 +49,7 @@ function Demo({ control }: { readonly control: ControlAddress }): VNode {
         <LogPanel />
       </div>
       {selected !== undefined && <NodeFaults chaos={chaos} id={selected} onClose={() => select(undefined)} />}
-      <PromisesPanel />
+      <PromisesPanel isDemo />
       <ChaosPanel chaos={chaos} />
       <ChartsPanel />
       <NodesPanel />
