@@ -90,7 +90,7 @@ export class SimMachine {
         if (!state.hasRoom(() => this.#work())) return false;
         const entry = entries[done++] as Entry;
         const { touchedRows } = state;
-        const returned = state.apply(entry, wantOutcomes);
+        const returned = state.apply(entry);
         const { digest } = state.totals();
         applied(entry, digest);
         if (wantOutcomes && returned !== undefined) outcomes.push(packOutcomes(returned));

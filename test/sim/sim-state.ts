@@ -117,18 +117,17 @@ export class SimState {
   }
 
   /** Returns undefined if the entry has no commands. Call {@link schedule} after the last entry of a batch. */
-  apply(entry: Entry, wantOutcomes = true): ItemOutcome[] | undefined {
+  apply(entry: Entry): ItemOutcome[] | undefined {
     const { limits, count } = this.#options;
     this.#position = positionAfter(this.#position, entry);
     if (entry.kind !== "command") return undefined;
     if (this.#running !== undefined)
       count(`entries applied ${this.#running.isWritten ? "after" : "before"} a write-back reached the disk`);
     const [{ dirtyRows }, rows] = [this.#table, countRows(this.totals())];
-    const payload = decodePayload(entry.data);
-    const outcomes = applyPayload(this.#table, payload, limits, wantOutcomes);
+    const outcomes = applyPayload(this.#table, decodePayload(entry.data), limits);
     // The removal of an unflushed row shows only in the totals.
     this.touchedRows +=
-      payload.items.length + Math.max(0, this.#table.dirtyRows - dirtyRows, rows - countRows(this.totals()));
+      outcomes.length + Math.max(0, this.#table.dirtyRows - dirtyRows, rows - countRows(this.totals()));
     return outcomes;
   }
 

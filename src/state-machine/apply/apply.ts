@@ -16,29 +16,24 @@ import type { WorkingSet } from "../working-set/working-set.ts";
 import { withBackgroundWork } from "./background.ts";
 import { removeExpired } from "./expiry.ts";
 import { overflow, unchanged, withHeld } from "./results.ts";
-import { applyEach, beginTransaction, refused, type Transaction } from "./transaction.ts";
+import { beginTransaction, refused, type Transaction } from "./transaction.ts";
 
 /**
  * Applies one log entry: advances the state machine's clocks, removes expired rows, and applies the entry's items in
- * order. Returns the outcome of each item, or none without `keepsOutcomes`.
+ * order. Returns the outcome of each item.
  *
  * If this throws, the working set is incomplete: the caller must discard it, and never flush it.
  * @throws {InvariantViolation} if the state or the payload is not what this program writes.
  * @throws {MalformedBytes} if an outcome that was stored for retries cannot be read.
  */
-export function applyPayload(
-  workingSet: WorkingSet,
-  payload: DecodedPayload,
-  limits: Limits,
-  keepsOutcomes: boolean = true,
-): ItemOutcome[] {
-  const transaction = beginTransaction(workingSet, payload, limits, keepsOutcomes);
+export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, limits: Limits): ItemOutcome[] {
+  const transaction = beginTransaction(workingSet, payload, limits);
   const { budget, resetTo } = payload;
   workingSet.expiryRows.sortBy(budget === undefined ? "hash" : "key");
   workingSet.newHolds.storeDue(transaction.totals.time);
   sumEarlierHolds(transaction);
   const runCommands = (): ItemOutcome[] => {
-    const made = applyEach(transaction, payload.items, (item) => applyItem(transaction, item));
+    const made = payload.items.map((item) => applyItem(transaction, item));
     transaction.writeSet.finish();
     return made;
   };

@@ -126,7 +126,7 @@ export class StateDatabase {
     const digests: StateDigest[] = [];
     for (const entry of entries) {
       if (this.#opened.workingSet.isFull) this.#makeRoom();
-      const made = this.#applyEntry(entry, entry.index === skip, wantOutcomes);
+      const made = this.#applyEntry(entry, entry.index === skip);
       // A read transaction that spanned many entries would outlast the wait of every checkpoint.
       this.#opened.stored.endReading();
       if (wantOutcomes && made !== undefined) outcomes.push(made);
@@ -216,7 +216,7 @@ export class StateDatabase {
     this.#flushed = meta.position.index;
   }
 
-  #applyEntry(entry: Entry, isSkipped: boolean, wantOutcomes: boolean): ItemOutcome[] | undefined {
+  #applyEntry(entry: Entry, isSkipped: boolean): ItemOutcome[] | undefined {
     const last = this.#position;
     assert(entry.index === last.index + 1, "state: an entry follows the last applied one");
     assert(entry.term >= last.term, "state: terms never go back");
@@ -238,7 +238,7 @@ export class StateDatabase {
     try {
       const payload = decodeEntry(entry, entry.data);
       if (this.#options.load !== undefined) recordChecks(this.#options.load, payload.items);
-      return applyPayload(this.#opened.workingSet, payload, LIMITS, wantOutcomes);
+      return applyPayload(this.#opened.workingSet, payload, LIMITS);
     } catch (error) {
       throw blameEntry(error, entry);
     }

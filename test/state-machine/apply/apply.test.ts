@@ -5,7 +5,6 @@ import {
   apply,
   batch,
   item,
-  keyed,
   OPEN,
   place,
   remove,
@@ -88,18 +87,6 @@ describe("applying a log entry", () => {
     expect(table.counter("a")).toEqual({ key: "a", value: 7n, revision: 3 });
     expect([table.hasId("a", "old"), table.hasId("a", "new")]).toEqual([false, true]);
     expect(table.totals()).toMatchObject({ counters: 1, digest: table.digestOfRows() });
-  });
-
-  it("reaches the same state without outcomes, as on a follower, and still remembers them for retries", () => {
-    const [leader, follower] = [new MemoryTable(), new MemoryTable()];
-    const first = { elapsed: 0, items: [item(add("a")), item(add("a", 2n), keyed("k"))] };
-    expect(applyPayload(leader, first, SMALL)).toHaveLength(2);
-    expect(applyPayload(follower, first, SMALL, false)).toEqual([]);
-    expect(follower.totals()).toEqual(leader.totals());
-    const retry = { elapsed: 0, items: first.items.slice(1) };
-    expect(applyPayload(follower, retry, SMALL)).toMatchObject([
-      { outcome: { replayed: true, results: [{ value: 3n }] } },
-    ]);
   });
 
   it("adds the entry's elapsed time to the state machine's clock, even if the entry has no commands", () => {
