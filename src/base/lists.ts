@@ -12,17 +12,6 @@ export function joined<T>(first: readonly T[], second: readonly T[]): readonly T
   return second.length === 0 ? first : [...first, ...second];
 }
 
-/**
- * Adds `value` to a list that usually stays short, and returns the list to use from now on. The first `push` to an empty list would
- * reserve room for 17 elements.
- */
-export function pushShort<T>(list: T[], value: T): T[] {
-  if (list.length === 0) return [value];
-  if (list.length === 1) return [list[0] as T, value];
-  list.push(value);
-  return list;
-}
-
 /** Inserts `value` into a list that is in ascending order. */
 export function insertSorted<T extends number>(list: T[], value: T): void {
   let at = list.length;

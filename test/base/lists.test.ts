@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { insertSorted, joined, pushShort, takeAll } from "../../src/base/index.ts";
+import { insertSorted, joined, takeAll } from "../../src/base/index.ts";
 import { ownSeed } from "../support/cases.ts";
 
 const numbers = fc.array(fc.integer({ min: -5, max: 5 }), { maxLength: 7 });
@@ -18,14 +18,5 @@ it("on random arrays, insertSorted equals a sort, joined equals a concatenation,
       expect([taken, list]).toEqual([first, [9]]);
     }),
     { seed: ownSeed(1) },
-  );
-});
-
-it("pushShort builds the same list as push", () => {
-  fc.assert(
-    fc.property(numbers, (values) => {
-      expect(values.reduce<number[]>(pushShort, [])).toEqual(values);
-    }),
-    { seed: ownSeed(2) },
   );
 });

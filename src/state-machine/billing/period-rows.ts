@@ -1,6 +1,5 @@
 /** The table `periods`, with caches of the stored periods and of series. row-ids.ts lists its rows. Every lookup is by ID. */
 
-import { pushShort } from "../../base/index.ts";
 import { lineageSet, longestPeriodMs, readPast } from "../billing/past.ts";
 import type { CachedSeries, MaxChange, Referral, StoredPeriod } from "../billing/types.ts";
 import * as wire from "../encoding/wire.ts";
@@ -98,11 +97,11 @@ export class PeriodRows extends PackedRows {
     const { policy } = owner;
     const first = time - 2 * longestPeriodMs(policy);
     const last = time + longestPeriodMs(policy);
-    let periods: StoredPeriod[] = [];
+    const periods: StoredPeriod[] = [];
     for (let number = pageNumber(policy, first); number <= pageNumber(policy, last); number++)
       for (const [from, name] of this.#page(owner, number)) {
         const period = from >= first && from <= last ? this.period(owner, name) : undefined;
-        if (period !== undefined) periods = pushShort(periods, period);
+        if (period !== undefined) periods.push(period);
       }
     return periods;
   }

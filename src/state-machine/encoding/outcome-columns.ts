@@ -23,7 +23,7 @@
  * so they must stay compatible between releases.
  */
 
-import { assert, defined, pushShort } from "../../base/index.ts";
+import { assert, defined } from "../../base/index.ts";
 import type { Item } from "../commands.ts";
 import type { Verdict } from "../limiter/verdict.ts";
 import { changesOf } from "../operations/all.ts";
@@ -344,23 +344,22 @@ class Unpacker {
   #outcome(flags: number): Outcome {
     const replayed = (flags & REPLAYED) !== 0;
     if ((flags & KIND_MASK) === REFUSED) return this.#refused(flags, replayed);
-    let results: Changed[] = [];
-    for (let left = this.#number(); left > 0; left--)
-      results = pushShort(results, this.#result(this.#string()));
+    const results: Changed[] = [];
+    for (let left = this.#number(); left > 0; left--) results.push(this.#result(this.#string()));
     const outcome: Draft<Done> = { kind: "done", results, replayed };
     if ((flags & HAS_SESSION) !== 0) outcome.session = this.#number();
     if ((flags & HAS_TIME) !== 0) outcome.time = this.#number();
     if ((flags & HAS_RESET) !== 0) outcome.reset = { byMs: this.#number(), expiries: this.#number() };
     if ((flags & HAS_VERDICTS) !== 0) {
-      let verdicts: Verdict[] = [];
-      for (let left = this.#number(); left > 0; left--) verdicts = pushShort(verdicts, this.#verdict());
+      const verdicts: Verdict[] = [];
+      for (let left = this.#number(); left > 0; left--) verdicts.push(this.#verdict());
       outcome.verdicts = verdicts;
     }
     if ((flags & HAS_ENCODED) !== 0)
       outcome.encoded = Uint8Array.from(this.#string(), (byte) => byte.charCodeAt(0));
     if ((flags & HAS_PARTS) === 0) return outcome;
-    let parts: Outcome[] = [];
-    for (let left = this.#number(); left > 0; left--) parts = pushShort(parts, this.#outcome(this.#number()));
+    const parts: Outcome[] = [];
+    for (let left = this.#number(); left > 0; left--) parts.push(this.#outcome(this.#number()));
     outcome.parts = parts;
     return outcome;
   }

@@ -1,6 +1,5 @@
 /** The state as one check of a log entry reads and changes it. */
 
-import { pushShort } from "../../base/index.ts";
 import { NEVER } from "../apply/expiry.ts";
 import type { OpenCounter } from "../apply/open-counters.ts";
 import { changedTo, nextRevision } from "../apply/results.ts";
@@ -26,7 +25,7 @@ export class EntryState implements LimitView, LimitWriter {
   readonly clockResets: number;
   readonly periods: PeriodRows;
   readonly #transaction: Transaction;
-  #results: Changed[] = [];
+  readonly #results: Changed[] = [];
   /** The latest revision before the check's changes. */
   #base = 0;
   /** A check asks for its counter several times, and each lookup would hash the key. */
@@ -84,7 +83,7 @@ export class EntryState implements LimitView, LimitWriter {
     const counter = this.#open(key);
     writeSet.write(counter, value, nextRevision(this.#transaction, counter, this.#base));
     if (counter.expiry !== expiresAt) writeSet.setExpiry(counter, expiresAt);
-    this.#results = pushShort(this.#results, changedTo(this.#transaction, counter));
+    this.#results.push(changedTo(this.#transaction, counter));
   }
 
   putEvent(key: string, { id, at, label, requested, heldUntil }: NewEvent, by: bigint): void {
