@@ -37,7 +37,8 @@ export type { Command, DecodedPayload, IdempotencyToken, Item, Payload } from ".
 export type { CounterChange } from "./counters/change-history.ts";
 export { COUNTERS } from "./counters/counter-rows.ts";
 export { EXPIRIES, GENERATION } from "./counters/expiry-rows.ts";
-export { type Add, isPlain, parseExceededLimit } from "./counters/operations/add.ts";
+export { parseExceededLimit } from "./counters/operations/add.ts";
+export { type Add, isPlain } from "./counters/operations/add-options.ts";
 export type { Batch } from "./counters/operations/batch.ts";
 export type { Change } from "./counters/operations/changes.ts";
 export type { Delete } from "./counters/operations/delete.ts";

@@ -1,7 +1,7 @@
 /** Refuses a batch in which deduplication would skip a part of an event or of an order. */
 
 import type { CommandRefusal, CounterTransaction } from "../apply/transaction.ts";
-import type { Add } from "../counters/operations/add.ts";
+import type { Add } from "../counters/operations/add-options.ts";
 import type { Change } from "../counters/operations/changes.ts";
 import { findTarget } from "../counters/operations/period-change.ts";
 import type { Changed } from "../types.ts";

@@ -11,7 +11,7 @@
 
 import { assert, defined, USAGE_MAX } from "../../base/index.ts";
 import type { Command, Item } from "../commands.ts";
-import { isPlain } from "../counters/operations/add.ts";
+import { isPlain } from "../counters/operations/add-options.ts";
 import { periodsNeeded } from "../counters/operations/changes.ts";
 import { isExtendedCheck } from "../limiter/operations/limit.ts";
 import type { Limit } from "../limiter/types.ts";

@@ -17,7 +17,7 @@ import { firstProblem, sumBytes, writeGroup } from "../../operations/definition.
 import { ITEM_BYTES, valueBytesProblem } from "../../operations/fields.ts";
 import { candidateKeys } from "../../periods/period-choice.ts";
 import type { Changed, Outcome } from "../../types.ts";
-import { isPlain } from "./add.ts";
+import { isPlain } from "./add-options.ts";
 import { CHANGES, type Change, changeDefinition } from "./changes.ts";
 
 /** 1 to 1,000 changes that are applied in order, all or none. */

@@ -3,7 +3,8 @@
 import type { ChangeDefinition } from "../../operations/definition.ts";
 import { PREVIOUS_PREFIX } from "../../periods/period-choice.ts";
 import type { KeyedChange } from "../../types.ts";
-import { ADD, type Add } from "./add.ts";
+import { ADD } from "./add.ts";
+import type { Add } from "./add-options.ts";
 import { DELETE, type Delete } from "./delete.ts";
 import { EXPIRE, type SetExpiry } from "./expire.ts";
 import { RESIZE_HOLD, type ResizeHold } from "./resize-hold.ts";

@@ -19,7 +19,8 @@ import { CLOCK_SKEW } from "../../periods/period-choice.ts";
 import { decodePeriodChoice, encodePeriodChoice } from "../../periods/period-codec.ts";
 import type { Changed, Expiry, PeriodChoice } from "../../types.ts";
 import { refuseType } from "../small-value.ts";
-import { type Add, limitReached, resolve } from "./add.ts";
+import { limitReached, resolve } from "./add.ts";
+import type { Add } from "./add-options.ts";
 import { findCounter, HOLD_RULES, heldAmount, NO_HOLD, periodParts } from "./holds.ts";
 
 /** The difference between the new and the old amount is added to the counter, within `min` and `max`. */
