@@ -76,7 +76,7 @@ describe("the catalogue of mutants", () => {
 
   it("names only simulator checks and assertions that exist as the checks that must catch a mutant", () => {
     const checkers = codeUnder("test/sim") + textOf("test/state-machine/model/credit-invariants.ts");
-    const assertions = codeUnder("src") + checkers;
+    const assertions = codeUnder("src") + checkers + textOf("test/state-machine/kits/contracts.ts");
     const missing = MUTANTS.flatMap(({ simulator }) => simulator).filter((declared) => {
       if (declared === "hang") return false;
       const rule = /^(?:assert|error): (.*)$/.exec(declared)?.[1];

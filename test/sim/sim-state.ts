@@ -22,6 +22,7 @@ import {
   WorkingSet,
 } from "../../src/state-machine/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
+import { checkContracts } from "../state-machine/kits/contracts.ts";
 import type { Profile } from "./profile.ts";
 import type { SimDisk } from "./sim-disk.ts";
 import type { StateMeta } from "./state-file.ts";
@@ -125,6 +126,7 @@ export class SimState {
       count(`entries applied ${this.#running.isWritten ? "after" : "before"} a write-back reached the disk`);
     const [{ dirtyRows }, rows] = [this.#table, countRows(this.totals())];
     const outcomes = applyPayload(this.#table, decodePayload(entry.data), limits);
+    checkContracts(this.#table);
     // The removal of an unflushed row shows only in the totals.
     this.touchedRows +=
       outcomes.length + Math.max(0, this.#table.dirtyRows - dirtyRows, rows - countRows(this.totals()));
@@ -213,6 +215,7 @@ export class SimState {
   #end({ position, totals }: WriteBack): void {
     this.#options.disk.state.rows.committed(totals);
     this.#table.endFlush();
+    checkContracts(this.#table);
     this.#running = undefined;
     this.#flushed = position.index;
     const ready = this.#waiters.filter(({ index }) => index <= position.index);

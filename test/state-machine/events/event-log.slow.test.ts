@@ -22,6 +22,7 @@ import {
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
 import { add, item, remove } from "../generators/commands.ts";
+import { checkContracts } from "../kits/contracts.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 
 const event = (key: string, once: string, by = 1n) => add(key, by, { once, event: {} });
@@ -40,7 +41,9 @@ class Node {
 
   apply(operations: readonly Operation[], format: 4 | 5 = 5) {
     const entry = encodePayload({ format, elapsed: 0, time: 1, items: operations.map((one) => item(one)) });
-    return applyPayload(this.table, decodePayload(entry), LIMITS);
+    const outcomes = applyPayload(this.table, decodePayload(entry), LIMITS);
+    checkContracts(this.table);
+    return outcomes;
   }
 
   stepFlush(): void {

@@ -18,6 +18,7 @@ import {
 import { expectEqual } from "../../support/equal.ts";
 import { item } from "../generators/commands.ts";
 import { drawLimits, mixedHistory } from "../generators/mixed-commands.ts";
+import { checkContracts } from "../kits/contracts.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 import { Coverage } from "./coverage.ts";
@@ -117,7 +118,9 @@ function compare(seed: number, coverage: Coverage): void {
     for (const replica of replicas) {
       expectEqual(replica.apply(entry), outcomes, where);
       expectEqual(replica.table.totals(), reference.totals(), where);
+      checkContracts(replica.table);
       replica.idle();
+      checkContracts(replica.table);
     }
   };
   let at = 0;

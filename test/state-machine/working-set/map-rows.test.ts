@@ -53,6 +53,7 @@ it.each([0, 700, 1e6])(
         running = undefined;
         expect(rows.unflushedBytes === 0).toBe(rows.dirtyRows === 0);
       }
+      rows.verify();
       expect(rows.bytes - rows.unflushedBytes).toBeGreaterThanOrEqual(0);
       expect(rows.bytes - rows.unflushedBytes).toBeLessThanOrEqual(cacheBytes);
     }
