@@ -56,6 +56,7 @@ export type ErrorCode =
   | "POLICY_CONFLICT"
   | "PLAN_NOT_FOUND"
   | "PLAN_CONFLICT"
+  | "SUBJECT_ACTIVE"
   | "GRANT_NOT_FOUND"
   | "GRANT_CONFLICT"
   | "POLICY_CHANGED"
@@ -132,6 +133,7 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorInfo>> = {
   POLICY_CONFLICT: decided(409, "The policy cannot be changed in this way."),
   PLAN_NOT_FOUND: refused(404, "There is no such plan."),
   PLAN_CONFLICT: decided(409, "The plan cannot be changed or assigned in this way."),
+  SUBJECT_ACTIVE: decided(409, "The subject has a plan, credit, or usage that may be unbilled."),
   GRANT_NOT_FOUND: decided(404, "There is no such grant."),
   GRANT_CONFLICT: decided(409, "The credit cannot be granted."),
   POLICY_CHANGED: later(503, "The policy kept changing during the request."),

@@ -27,6 +27,7 @@
  *   fragments of a period share its allowance; webhooks.
  * - **8** (0.7.0): entries carry the budget of their background work; compare-and-set of settings.
  * - **9** (0.8.0): an expired hold does not change the value of a later set; nodes report their health.
+ * - **10** (1.1.0): erasing a subject; giving stored periods their policy's current expiry.
  */
 
 import { defined } from "./assert.ts";
@@ -87,7 +88,9 @@ export const PASS_LAG_VERSION = 8;
 export const REBILL_VERSION = 8;
 /** The first cluster version in which nodes report their health to each other. */
 export const HEALTH_VERSION = 9;
-export const NEWEST_VERSION = 9;
+/** The first cluster version in which a subject can be erased, and stored periods can get another expiry. */
+export const ERASURE_VERSION = 10;
+export const NEWEST_VERSION = 10;
 
 /** The formats that the nodes of a cluster version write. */
 const FORMATS = {
@@ -99,6 +102,7 @@ const FORMATS = {
   7: { payload: 6, identity: 6 },
   8: { payload: 7, identity: 7 },
   9: { payload: 8, identity: 8 },
+  10: { payload: 9, identity: 9 },
 } as const;
 
 type Formats = (typeof FORMATS)[keyof typeof FORMATS];

@@ -29,9 +29,17 @@ export { applyPayload } from "./apply/apply.ts";
 export { type Background, type BackgroundKind, findBackground } from "./apply/background.ts";
 export { isExpiredPeriod } from "./apply/results.ts";
 export { ScratchView } from "./apply/scratch.ts";
+export {
+  applyExpiryNeeds,
+  decodeExpiryChanges,
+  EXPIRY_PERIODS_MAX,
+  type ExpiryChanges,
+  type NamedPeriod,
+} from "./billing/apply-expiry.ts";
 export type { TimerPosition } from "./billing/expired-periods.ts";
-export { changeTime, readPast } from "./billing/past.ts";
+export { changeTime, periodExpiry, readPast } from "./billing/past.ts";
 export type { ListedPeriod, PeriodAmounts } from "./billing/queries.ts";
+export { NOTICE_SET } from "./billing/row-ids.ts";
 export type { InferredPeriod, PeriodProposal, ResolvedAnchor } from "./billing/types.ts";
 export type { Command, DecodedPayload, IdempotencyToken, Item, Payload } from "./commands.ts";
 export type { CounterChange } from "./counters/change-history.ts";
@@ -77,7 +85,7 @@ export {
 export { SUMS } from "./counters/sum-rows.ts";
 export { isLive } from "./credits/account.ts";
 export type { GrantResult, PutGrant } from "./credits/grant-changes.ts";
-export { NOTICE_KEPT_MS, NOTICES_KEPT } from "./credits/notices.ts";
+export { isBlank, NOTICE_KEPT_MS, NOTICES_KEPT } from "./credits/notices.ts";
 export { decodeGrantResult } from "./credits/operations.ts";
 export { type Grant, LIVE_GRANTS_MAX, type Notice } from "./credits/types.ts";
 export { type Bundle, countGrowingItems, encodeBundle, joinBundles, mayChange } from "./encoding/bundle.ts";
@@ -100,6 +108,9 @@ export {
   unpackOutcomes,
 } from "./encoding/outcome-columns.ts";
 export { type Draft, MalformedBytes } from "./encoding/wire.ts";
+export { type Inventory, type InventoryQuery, readInventory } from "./erasure/inventory.ts";
+export { decodeStepResult, ERASE_NEEDS } from "./erasure/operation.ts";
+export { ERASED_ITEMS_MAX, type SubjectPart } from "./erasure/step.ts";
 export { CHAINS } from "./event-log/chains.ts";
 export { type Grouping, LABEL_BYTES_MAX, LABELS_MAX } from "./event-log/subtotals.ts";
 export type { EventResult } from "./events/event-result.ts";

@@ -6,6 +6,7 @@ import {
   type PeriodCountersQuery,
 } from "./billing/period-counters.ts";
 import {
+  listOutdatedPeriods,
   type PeriodAnswer,
   type PeriodQuery,
   readPeriodAmounts,
@@ -92,6 +93,7 @@ const QUERIES: { readonly [Kind in StateQuery["kind"]]: Row<Kind> } = {
   limits: { needsTime: true, run: previewChecks },
   periodCounters: { needsTime: false, run: listPeriodCounters },
   storedPeriods: { needsTime: true, run: readStoredPeriods },
+  outdatedPeriods: { needsTime: false, run: listOutdatedPeriods },
   periodLimits: { needsTime: true, run: readPeriodAmounts },
   plans: { needsTime: true, run: readPlans },
   planChange: { needsTime: true, run: previewPlanChange },

@@ -18,6 +18,8 @@ import type {
   FoundSubjects,
   HoldsPage,
   HoldsRequest,
+  Inventory,
+  InventoryQuery,
   ItemOutcome,
   Outcome,
   PackedOutcomes,
@@ -150,6 +152,7 @@ type Scan =
       readonly limit: number;
     }
   | SubjectSearch
+  | InventoryQuery
   | PlanListing;
 
 /** The sum of a key's counters in several periods. It is exact and may exceed the 64-bit range. */
@@ -196,6 +199,7 @@ export type QueryAnswer =
   | { readonly kind: "scanHolds"; readonly page: HoldsPage }
   | StateAnswer
   | FoundSubjects
+  | Inventory
   /**
    * The scan took too long and was aborted. If `busy` is set, the scan never ran because too many others were queued,
    * and the client can retry it shortly.

@@ -111,6 +111,10 @@ export class RefusalLog {
     return { since: this.#since, logs: isSearch ? found.slice(-REPORTED_SUBJECTS_MAX) : found };
   }
 
+  forget(subject: string): void {
+    for (const logs of this.#policies.values()) if (logs.delete(subject)) this.#size--;
+  }
+
   #create(subject: string): SubjectLog {
     if (this.#size++ === LOGGED_SUBJECTS_MAX) {
       const [policy, logs] = [...this.#policies].reduce((a, b) => (b[1].size > a[1].size ? b : a));

@@ -221,6 +221,11 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "Correct the request as `detail` says.",
     "Subjects have this plan, or are scheduled to. Give them another plan first.",
   ),
+  SUBJECT_ACTIVE: explain(
+    "Erasing the subject would lose a plan, live credit, or a period that is open or may be unbilled. Or the subject was used during its erasure, which is then incomplete.",
+    "Do what `detail` says, or add `force=true` to discard the data.",
+    "The subject has the plan pro. Cancel it. To discard all this instead, add force.",
+  ),
   GRANT_NOT_FOUND: explain(
     "The subject has never had a grant with this ID in this policy.",
     "List the subject's grants, and correct the ID.",

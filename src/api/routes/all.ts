@@ -25,6 +25,8 @@ import { watchCounters } from "./counters/watch.ts";
 import { WRITE_ROUTES } from "./counters/writes.ts";
 import { GRANT_ROUTES } from "./credits/grants.ts";
 import { listNotices } from "./credits/notices.ts";
+import { eraseSubject } from "./erasure/erase-subject.ts";
+import { applyPolicyExpiry } from "./limiter/apply-expiry.ts";
 import { gateRequest } from "./limiter/forward-auth.ts";
 import { checkLimit } from "./limiter/limit.ts";
 import { readLimitActivity } from "./limiter/limit-activity.ts";
@@ -50,12 +52,14 @@ export const ROUTES: readonly RouteDeclaration[] = [
   checkLimit,
   gateRequest,
   ...POLICY_ROUTES,
+  applyPolicyExpiry,
   ...SUBJECT_ROUTES,
   ...PLAN_ROUTES,
   assignPlan,
   readSubjectLimits,
   findSubjects,
   listRefusals,
+  eraseSubject,
   readLimitActivity,
   recordUsage,
   listUsage,

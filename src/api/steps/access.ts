@@ -53,6 +53,9 @@ export interface OperatorRequest {
   readonly reset?: true;
   /** A grant that was made or voided. Amounts are strings. */
   readonly grant?: object;
+  readonly erasure?: { readonly forced: boolean };
+  /** A policy's stored periods have got its current expiry. */
+  readonly appliedExpiry?: true;
   readonly replayed?: boolean;
   /** The number of changed counters that `counters` leaves out. */
   readonly moreCounters?: number;

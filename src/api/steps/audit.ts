@@ -1,4 +1,4 @@
-/** Reports the changes that no event explains to the audit log: overwritten counters, resets, grants, and changes of rules. */
+/** Reports the changes that no event explains to the audit log: overwritten counters, resets, grants, erasures, and changes of rules. */
 
 import { changesOf, type Operation } from "../../state-machine/index.ts";
 import type { Call } from "../http/call.ts";
@@ -11,7 +11,10 @@ const LINES_PER_SECOND = 20;
 /** A line names at most this many counters of a batch. */
 const COUNTERS_MAX = 10;
 
-export type AuditedChange = Pick<OperatorRequest, "counters" | "rule" | "reset" | "grant">;
+export type AuditedChange = Pick<
+  OperatorRequest,
+  "counters" | "rule" | "reset" | "grant" | "erasure" | "appliedExpiry"
+>;
 
 export class AuditLog {
   readonly #log: ((request: OperatorRequest) => void) | undefined;
@@ -40,7 +43,7 @@ export class AuditLog {
         moreCounters: counters.length - COUNTERS_MAX,
       }),
     };
-    if (change.rule !== undefined || change.grant !== undefined) return this.#log(line);
+    if (change.counters === undefined && change.reset === undefined) return this.#log(line);
     if (this.#lines === 0) setTimeout(() => this.#endSecond(), 1_000).unref();
     if (++this.#lines < LINES_PER_SECOND) return this.#log(line);
     if (this.#waiting !== undefined) this.#omitted++;

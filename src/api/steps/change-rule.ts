@@ -90,6 +90,7 @@ export async function changeRule(
       ...(isIgnored ? [NEW_PERIOD_IGNORED] : []),
       ...(operation.patch === undefined ? warnOfDrops(result) : []),
       ...warnOfExpiry(result.after),
+      ...(operation.kind === "policy" ? warnOfKeptExpiries(operation.name, result) : []),
     ];
     const body = {
       ...describe?.(result),
@@ -152,4 +153,15 @@ function warnOfExpiry({
   const [left, needed] = [keepMs - lateMs, lateMs + PERIOD_MS[unit]].map(formatExactDuration);
   const detail = `An invoice job has only ${left} to read a period before it expires. If you invoice each ${unit}, set expires to at least ${needed}.`;
   return [{ code: "EXPIRES_TOO_SOON", detail }];
+}
+
+function warnOfKeptExpiries(name: string, { before, after }: RuleResult): ResponseBody<"Warning">[] {
+  const [old, current] = [before, after] as (PolicySettings | undefined)[];
+  if (old === undefined || current === undefined || old.keepMs === current.keepMs) return [];
+  const kept =
+    old.keepMs === undefined ? "stay forever" : `still expire after ${formatExactDuration(old.keepMs)}`;
+  const detail =
+    `Only new periods get this expiry. The periods that were stored under the previous one, including the running ones, ${kept}. ` +
+    `To change them, run "raftally policy apply-expiry ${name}", or POST /v1/policies/${name}/apply-expiry.`;
+  return [{ code: "EXPIRES_CHANGED", detail }];
 }

@@ -16,7 +16,7 @@ export function explainRefusal(
   if (code === "EVENT_CONFLICT") return explainRepeatedLine(changesOf(operation), position) ?? detail;
   if (detail === NOT_RELEASABLE.detail)
     return "This ID was confirmed, or was counted without a hold, so it cannot be released.";
-  if (code !== "POLICY_NOT_FOUND") return detail;
+  if (code !== "POLICY_NOT_FOUND" || operation.kind === "erase") return detail;
   if (operation.kind === "policy") return noPolicyText(operation.name);
   const refused = operation.kind === "limit" ? operation.limits[position] : operation;
   return refused !== undefined && "policy" in refused ? noPolicyText(refused.policy) : detail;

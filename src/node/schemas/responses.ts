@@ -6,6 +6,7 @@
 
 import { z } from "zod";
 import { ERRORS, HEALTH_PARTS } from "../../base/index.ts";
+import { ERASURE_SCHEMAS } from "./erasure.ts";
 import { bigInteger, int64, ms, nodeId, whole } from "./fields.ts";
 import { GRANT_SCHEMAS } from "./grants.ts";
 import { LIMIT_SCHEMAS } from "./limits.ts";
@@ -662,6 +663,7 @@ export const RESPONSE_SCHEMAS = {
   ...USAGE_SCHEMAS,
   ...GRANT_SCHEMAS,
   ...WEBHOOK_SCHEMAS,
+  ...ERASURE_SCHEMAS,
   Leader: leader,
   Member: member,
   Configuration: configuration,

@@ -12,6 +12,9 @@ export { describeClockReset } from "./clock-reset.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export { DATABASES_SETTING, readDatabasesEnabled } from "./databases.ts";
 export { type ClientSocket, readWhileConnected, watchDisconnect } from "./disconnect.ts";
+export { type Erasure, eraseSubject } from "./erasure/erase.ts";
+export type { Obstacle } from "./erasure/obstacles.ts";
+export { applyExpiry, type ExpiryPosition } from "./limiter/apply-expiry.ts";
 export { type CheckResult, type LimitCheck, Limiter } from "./limiter/limiter.ts";
 export { anchorTime, resolveAnchor } from "./limiter/schedule.ts";
 export { describeSubject, escapeSubject, isShortened, unescapeSubject } from "./limiter/subjects.ts";
@@ -19,7 +22,7 @@ export { type UsageRow, type UsageSelection, usagePage } from "./limiter/usage-r
 export { readList } from "./list-reads.ts";
 export { afterCallback } from "./microtask.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
-export { hasKind } from "./read-steps.ts";
+export { hasKind, Interrupted, type Steps } from "./read-steps.ts";
 export {
   type GroupResult,
   type JobResult,
@@ -108,7 +111,7 @@ export { FORWARDED_METHODS, isAccessChanged } from "./types.ts";
 export { checkClusterVersion, withUpgradeGate } from "./upgrade-gate.ts";
 export { replaceWebhook, withRetry, withRotation } from "./webhooks/changes.ts";
 export { Delivery, type DeliveryStep, type PostFailure } from "./webhooks/delivery.ts";
-export { Interrupted, type Message } from "./webhooks/messages.ts";
+export type { Message } from "./webhooks/messages.ts";
 export {
   findLagMs,
   listOrphans,

@@ -392,6 +392,8 @@ export interface RefusalQuery {
   readonly prefixes: readonly string[];
   /** Escaped subjects. A text instead selects the subjects that contain it, without their refusals. */
   readonly wanted: readonly string[] | string;
+  /** First removes all that the threads remember about the wanted subjects, from cluster version 10. */
+  readonly forgets?: true;
 }
 
 /** Equal calls that a policy has refused. Amounts are decimal, and times are ms since 1970 by the node's clock. */

@@ -26,6 +26,11 @@ export function longestPeriodMs({ settings: { unit = "minute" } }: Policy): numb
   return LONGEST_PERIOD_MS[unit];
 }
 
+/** When a period expires by the policy's current `expires`; undefined for never. */
+export function periodExpiry({ settings: { keepMs } }: Policy, nominalUntil: number): number | undefined {
+  return keepMs === undefined ? undefined : nominalUntil + keepMs;
+}
+
 /** Returns the time of a change to a policy or an override, which a wrong clock may have dated too late. */
 export function changeTime(
   { past }: Policy,

@@ -74,6 +74,11 @@ export class PeriodRows extends PackedRows {
     return cached;
   }
 
+  /** Must follow a change of the series' rows that `Series` has not made. */
+  forgetSeries(set: string, name: string): void {
+    this.#series.delete(`${set}\0${name}`);
+  }
+
   cacheChange({ changes }: CachedSeries, number: number, change: MaxChange): void {
     changes.set(number, change);
     this.#seriesCached++;

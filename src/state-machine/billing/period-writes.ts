@@ -188,7 +188,7 @@ export function resumePeriod({ workingSet, totals }: Transaction, owner: PolicyS
 const ROWS_REMOVED = 16;
 
 /** @param timer - a timer that is due, and has been removed. */
-export function expirePeriod(transaction: Transaction, timer: LimitState): void {
+export function expirePeriod(transaction: Transaction, timer: Pick<LimitState, "key">): void {
   const { workingSet, totals, writeSet } = transaction;
   const [rules, rows] = [workingSet.rows(RULES), workingSet.rows(PERIODS)];
   const set = timer.key.slice(PERIOD_TIMER.length);
@@ -219,10 +219,23 @@ export function expirePeriod(transaction: Transaction, timer: LimitState): void 
     rows.put(totals, owner, { ...period, hasExpired: true });
     return setTimer(transaction, owner, name, removalAt);
   }
-  rows.remove(totals, owner, period);
+  removePeriod(transaction, owner, period);
   if (period.hasReferrals || period.hasLedger) removeSet();
-  const account = period.hasLedger ? new OpenAccount(rows, owner) : undefined;
-  if (account?.ledger?.name === name) account.ledger = undefined;
-  account?.store({ putRow: (...row) => rows.replace(totals, ...row) });
   if (searchUntil > removedUntil) changePast(transaction, policy, { removedUntil: searchUntil });
+}
+
+/** Runs the timer of a stored period, even if it is not due. */
+export function expirePeriodNow(transaction: Transaction, owner: PolicySubject, name: string): void {
+  setTimer(transaction, owner, name, 0);
+  expirePeriod(transaction, { key: PERIOD_TIMER + periodSet(owner, name) });
+}
+
+/** Removes a period with its timer, and with the account's copy of its ledger. The caller removes its counter and its set. */
+export function removePeriod(transaction: Transaction, owner: PolicySubject, period: StoredPeriod): void {
+  const [{ totals }, rows] = [transaction, transaction.workingSet.rows(PERIODS)];
+  setTimer(transaction, owner, period.name, 0);
+  rows.remove(totals, owner, period);
+  const account = period.hasLedger ? new OpenAccount(rows, owner) : undefined;
+  if (account?.ledger?.name === period.name) account.ledger = undefined;
+  account?.store({ putRow: (...row) => rows.replace(totals, ...row) });
 }

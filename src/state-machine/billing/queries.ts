@@ -13,11 +13,19 @@ import type { AsEntry } from "../types.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import { type ExpiryResult, type ExpirySearch, findExpiredPeriod } from "./expired-periods.ts";
 import { LimitHistory, type PlanPhase } from "./limit-history.ts";
-import { readPast } from "./past.ts";
+import { lineageSet, periodExpiry, readPast } from "./past.ts";
 import { PERIODS } from "./period-rows.ts";
+import { periodId } from "./row-ids.ts";
 import type { PeriodBounds } from "./types.ts";
 
 export type PeriodQuery =
+  /** Examines `limit` rows after the ID `after`, and returns the periods whose expiry is not that of the policy's `expires`. */
+  | {
+      readonly kind: "outdatedPeriods";
+      readonly policy: Policy;
+      readonly after: string;
+      readonly limit: number;
+    }
   | {
       readonly kind: "storedPeriods";
       readonly policy: Policy;
@@ -62,6 +70,12 @@ export interface ListedPeriod extends PeriodBounds {
 }
 
 export type PeriodAnswer =
+  | {
+      readonly kind: "outdatedPeriods";
+      readonly periods: readonly { readonly subject: string; readonly name: string }[];
+      /** The `after` of the next query. */
+      readonly next: string | undefined;
+    }
   | { readonly kind: "storedPeriods"; readonly periods: readonly (ListedPeriod | undefined)[] }
   | ({
       readonly kind: "periodLimits";
@@ -88,6 +102,26 @@ export function readStoredPeriods(
     return { ...period, next: later.sort((a, b) => a.from - b.from)[0] };
   });
   return { kind: query.kind, periods };
+}
+
+export function listOutdatedPeriods(
+  workingSet: WorkingSet,
+  query: Query<"outdatedPeriods">,
+): Answer<"outdatedPeriods"> {
+  const [policy, rows] = [findLatest(workingSet, query.policy), workingSet.rows(PERIODS)];
+  const page = rows.page(lineageSet(policy), query.after, query.limit);
+  const periods = page.flatMap(({ id }) => {
+    const subject = id.slice(0, id.indexOf(":"));
+    const prefix = periodId(subject, "");
+    const period = id.startsWith(prefix)
+      ? rows.period({ policy, subject }, id.slice(prefix.length))
+      : undefined;
+    if (period === undefined || period.hasExpired) return [];
+    return period.expiresAt === periodExpiry(policy, period.nominalUntil)
+      ? []
+      : { subject, name: period.name };
+  });
+  return { kind: query.kind, periods, next: page[query.limit - 1]?.id };
 }
 
 export function readView(

@@ -90,7 +90,7 @@ export class SubjectPeriods {
   }
 
   /** Gives periods to the proposal's counters that have none. Returns false if the proposal lacks their bounds. */
-  adopt({ name: own, nearby, inferred }: PeriodProposal): boolean {
+  adopt({ name: own, nearby, inferred }: Pick<PeriodProposal, "name" | "nearby" | "inferred">): boolean {
     const isStored = this.#named(own) !== undefined;
     for (const name of isStored ? nearby : [own, ...nearby]) {
       const counter = this.#view.counter(periodKey(this.#owner, name));

@@ -119,6 +119,12 @@ export class OpenAccount implements Draft<Account> {
     this.grants = this.grants.slice(dropped.length);
   }
 
+  /** Empties the account. The rows of its grants go too, because they are stale, and would read as unspent. */
+  clear(): void {
+    for (const { id } of this.grants) this.#writes.push([this.#set, this.#grantRow(id), undefined]);
+    Object.assign(this, EMPTY);
+  }
+
   /** Only for a period that has a ledger. */
   readLedger(name: string): Ledger {
     return this.ledger?.name === name

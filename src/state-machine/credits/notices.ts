@@ -25,6 +25,30 @@ export function putNotice(transaction: Target, notice: Notice): void {
   if (totals.notices - (totals.noticesRemoved ?? 0) > NOTICES_KEPT) removeOldest(transaction);
 }
 
+/** An erasure leaves a *blank* in place of a notice, because cursors and the expiry need each serial and its time. */
+export function isBlank({ policy }: Notice): boolean {
+  return policy === "";
+}
+
+/** Returns false unless the notice exists, and is about this subject. */
+export function blankNotice({ workingSet, totals }: Target, serial: number, subject: string): boolean {
+  const rows = workingSet.rows(PERIODS);
+  const isKept = serial > (totals.noticesRemoved ?? 0) && serial <= (totals.notices ?? 0);
+  const notice = isKept ? readNotice(rows, serial) : undefined;
+  if (notice?.subject !== subject) return false;
+  const blank = {
+    time: notice.time,
+    policy: "",
+    subject: "",
+    name: "",
+    used: 0n,
+    max: 0n,
+    percent: undefined,
+  };
+  rows.replace(totals, NOTICE_SET, noticeId(serial), NOTICE.encode(blank));
+  return true;
+}
+
 export function expireNotices(transaction: Target, budget: number): void {
   const { totals } = transaction;
   for (let left = budget; left > 0 && totals.noticeExpiry && totals.noticeExpiry <= totals.time; left--)

@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes the payloads of log entries, as MessagePack arrays.
  *
- *     payload   [format, elapsed, [item ...], time?, periods?]        format 1 to 8: see `PayloadHead`
+ *     payload   [format, elapsed, [item ...], time?, periods?]        format 1 to 9: see `PayloadHead`
  *               [format, elapsed, [item ...], time, periods?, tags, size]   with forwarded bundles: see bundle-tags.ts
  *     elapsed   ms, or [ms, resetTo] in an entry that resets the clock
  *     time      ms since 1970, or [ms, budget] from format 7 on

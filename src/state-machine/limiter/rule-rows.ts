@@ -2,7 +2,7 @@
  * Policies and overrides, as MessagePack. The policies form one set, and are all in memory from their first use. The
  * overrides of each lineage form another.
  *
- *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?, plans?, hasGrants?, replanned?]   see limiter/codec.ts for the settings
+ *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?, plans?, hasGrants?, replanned?, erased?]   see limiter/codec.ts for the settings
  *     override  [[calendar ...], settings?, newPeriod?, policy?, assignedZone?, assignedAnchor?]   the ID of the policy, unless it is the lineage
  */
 
@@ -162,6 +162,7 @@ function encodePolicy(policy: Policy): wire.Wire {
     policy.plans,
     policy.hasGrants,
     policy.replanned && STAMP.encode(policy.replanned),
+    policy.erased,
   ]);
   return [id, encodePolicySettings(settings), calendars, overrides, hasSubjectCalendars, closings, ...rest];
 }
@@ -178,6 +179,7 @@ function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
     plans,
     hasGrants,
     replanned,
+    erased,
   ] = wire.unpackArray(bytes);
   return {
     name,
@@ -191,6 +193,7 @@ function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
     ...(wire.isSet(plans) && { plans: wire.decodeCount(plans) }),
     ...(hasGrants === true && { hasGrants }),
     ...(wire.isSet(replanned) && { replanned: STAMP.decode(replanned) }),
+    ...(wire.isSet(erased) && { erased: wire.decodeCount(erased) }),
   };
 }
 

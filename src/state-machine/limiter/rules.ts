@@ -142,7 +142,7 @@ export function withCalendar(
   return conflict(`The anchor or zone has changed ${CALENDARS_MAX} times in 800 days, the most possible.`);
 }
 
-/** Identifies the calendars of a subject. Every change to them, and every clock reset, raises this number. */
+/** Identifies the calendars of a subject. Every change to them, every clock reset and the subject's erasure change this number. */
 export function calendarSerial(policy: Policy, override: Override | undefined): number {
   return Math.max(
     policy.id,
@@ -150,6 +150,7 @@ export function calendarSerial(policy: Policy, override: Override | undefined): 
     override?.calendars.at(-1)?.serial ?? 0,
     override?.scheduled?.serial ?? 0,
     policy.replanned?.serial ?? 0,
+    override?.calendars.length || override?.scheduled ? 0 : (policy.erased ?? 0),
     policy.past?.resets.at(-1)?.serial ?? 0,
   );
 }

@@ -36,8 +36,10 @@ export interface FoundSubjects {
 
 export interface SubjectKeys {
   /** The first few keys from `from` on that begin with `prefix`. */
-  page(range: SubjectRange, prefix: string, from: string): readonly string[];
+  page(range: Pick<SubjectRange, "table" | "set">, prefix: string, from: string): readonly string[];
   assignment(range: SubjectRange, id: string): Uint8Array;
+  /** At least the notices about this subject. */
+  notices(subject: string): readonly (readonly [id: string, bytes: Uint8Array])[];
 }
 
 const SUBJECT_END = /[:\p{Cc}]|$/u;

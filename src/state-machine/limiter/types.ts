@@ -77,6 +77,11 @@ export interface Policy {
   readonly hasGrants?: boolean;
   /** When a plan that had subjects last gained or lost this policy, from cluster version 7. */
   readonly replanned?: Stamp;
+  /**
+   * A serial that only subjects without a calendar of their own have, from cluster version 10. An erased subject could otherwise
+   * keep its `calendarSerial`, and a front end would keep proposing periods by the erased calendar.
+   */
+  readonly erased?: number;
 }
 
 /** The fields to change, by their names in the API and with their stored values. Null removes a field. */

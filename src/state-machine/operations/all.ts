@@ -2,11 +2,14 @@
 
 import { type Hash52, hash52 } from "../../base/index.ts";
 import type { Transaction } from "../apply/transaction.ts";
+import { APPLY_EXPIRY, type ApplyExpiry } from "../billing/apply-expiry.ts";
 import type { Change } from "../counters/operations/changes.ts";
 import { LIST, LISTED, type List, type ListedOperation } from "../counters/operations/list.ts";
 import type { PutGrant } from "../credits/grant-changes.ts";
 import { payHoldChanges } from "../credits/hold-changes.ts";
 import { GRANT } from "../credits/operations.ts";
+import { ERASE } from "../erasure/operation.ts";
+import type { Erase } from "../erasure/step.ts";
 import { type CheckLimits, LIMIT } from "../limiter/operations/limit.ts";
 import { OVERRIDE, POLICY } from "../limiter/operations/policy.ts";
 import type { PutOverride, PutPolicy } from "../limiter/rule-changes.ts";
@@ -32,7 +35,9 @@ export type Operation =
   | PutOverride
   | PutPlan
   | Assign
-  | PutGrant;
+  | PutGrant
+  | Erase
+  | ApplyExpiry;
 
 type Row<Kind> = Definition<Extract<Operation, { readonly kind: Kind }>, Change>;
 
@@ -48,6 +53,8 @@ const OPERATIONS: { readonly [Kind in Operation["kind"]]: Row<Kind> } = {
   plan: PLAN,
   assignment: ASSIGNMENT,
   grant: GRANT,
+  erase: ERASE,
+  applyExpiry: APPLY_EXPIRY,
 };
 
 export const OPERATION_KINDS: readonly string[] = Object.keys(OPERATIONS);

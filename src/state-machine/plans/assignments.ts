@@ -374,7 +374,7 @@ function noteMaxChange(transaction: Transaction, policies: readonly string[], si
       rules.putPolicy(totals, policy.name, withMaxChange(policy, totals.time, since));
 }
 
-function putAssignment(transaction: Transaction, subject: string, after: StoredAssignment): void {
+export function putAssignment(transaction: Transaction, subject: string, after: StoredAssignment): void {
   const { workingSet, totals } = transaction;
   const plans = workingSet.rows(PLANS);
   const countSubject = (name: string, change: 1 | -1): void => {

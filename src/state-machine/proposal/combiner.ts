@@ -96,10 +96,13 @@ export class Combiner {
     if (idempotency === undefined && operation.kind === "add" && isPlain(operation))
       return this.#addToRun(operation.key, operation.by);
     if (operation.kind === "resetClock") this.#resetsClock = true;
-    if (operation.kind === "limit" || operation.kind === "grant" || operation.kind === "assignment")
+    const { kind } = operation;
+    const removesPeriods = kind === "erase" || kind === "applyExpiry";
+    if (kind === "limit" || kind === "grant" || kind === "assignment" || removesPeriods)
       this.#needsTime = true;
     // The key of a stored period is known only to the state machine.
-    if (this.#open.size > 0 && operation.kind === "limit" && isExtendedCheck(operation)) this.#open.clear();
+    if (this.#open.size > 0 && (removesPeriods || (kind === "limit" && isExtendedCheck(operation))))
+      this.#open.clear();
     if (this.#open.size > 0)
       for (const key of definitionOf(operation).keysRead(operation)) this.#open.delete(key);
     for (const change of distinctChanges(operation)) {

@@ -11,6 +11,7 @@ import {
   type HoldSource,
   listPlanSubjects,
   pageOfHolds,
+  readInventory,
   type SubjectKeys,
   searchSubjects,
   type WorkingSet,
@@ -38,7 +39,15 @@ export interface RowSource {
  */
 const ROWS_PER_CHECK = 32;
 
-const SCANS: readonly Query["kind"][] = ["scan", "sum", "select", "scanHolds", "top", "subjects"];
+const SCANS: readonly Query["kind"][] = [
+  "scan",
+  "sum",
+  "select",
+  "scanHolds",
+  "top",
+  "subjects",
+  "inventory",
+];
 
 class ScanStopped extends Error {}
 
@@ -147,6 +156,8 @@ function evaluate(query: ScanQuery, source: Source): QueryAnswer {
       };
     case "top":
       return topKeys(query, source.manyRows(query.prefix, undefined));
+    case "inventory":
+      return readInventory(query, source.subjectKeys());
     case "subjects":
       return "plan" in query
         ? listPlanSubjects(query, source.subjectKeys())

@@ -1,29 +1,36 @@
 import type { Database, Statement } from "better-sqlite3";
-import type { SubjectKeys } from "../../state-machine/index.ts";
+import { NOTICE_SET, type SubjectKeys } from "../../state-machine/index.ts";
 import { upperBound } from "./scan.ts";
 import { AFTER_ALL_KEYS } from "./visible-counters.ts";
 
 /** A page is short, because the search wants only the first of a subject's keys. */
 const PAGE_KEYS = 16;
 
-/** Reads keys without checking the hashes of their rows. A search only suggests names, whose data other queries read. */
+/** Reads rows without checking their hashes. A scan only suggests names, whose data other queries or the state machine read. */
 export function subjectKeys(database: Database): SubjectKeys {
-  const statements: Record<string, Statement> = {};
-  const prepare = (sql: string): Statement => database.prepare(sql).pluck();
+  const statements = new Map<string, Statement>();
+  const prepare = (sql: string): Statement => {
+    const statement = statements.get(sql) ?? database.prepare(sql);
+    statements.set(sql, statement);
+    return statement;
+  };
   // A table does not exist before its first row.
-  const tables = new Set(prepare("SELECT name FROM sqlite_schema").all());
+  const tables = new Set(prepare("SELECT name FROM sqlite_schema").pluck().all());
   return {
     page({ table, set }, prefix, from) {
       if (!tables.has(table)) return [];
       const [column, inSet] = set === undefined ? ["key", "? IS NULL"] : ["member", "key = ?"];
-      statements[table] ??= prepare(
-        `SELECT ${column} FROM ${table} WHERE ${inSet} AND ${column} >= ? AND ${column} < CAST(? AS TEXT) ORDER BY 1 LIMIT ${PAGE_KEYS}`,
-      );
-      return statements[table].all(set ?? null, from, upperBound(prefix) ?? AFTER_ALL_KEYS) as string[];
+      const sql = `SELECT ${column} FROM ${table} WHERE ${inSet} AND ${column} >= ? AND ${column} < CAST(? AS TEXT) ORDER BY 1 LIMIT ${PAGE_KEYS}`;
+      return prepare(sql)
+        .pluck()
+        .all(set ?? null, from, upperBound(prefix) ?? AFTER_ALL_KEYS) as string[];
     },
-    assignment({ set }, id) {
-      statements["assignment"] ??= prepare("SELECT plan FROM plans WHERE key = ? AND member = ?");
-      return statements["assignment"].get(set, id) as Uint8Array;
+    assignment: ({ set }, id) =>
+      prepare("SELECT plan FROM plans WHERE key = ? AND member = ?").pluck().get(set, id) as Uint8Array,
+    notices(subject) {
+      if (!tables.has("periods")) return [];
+      const sql = "SELECT member, period FROM periods WHERE key = ? AND instr(period, ?) > 0";
+      return prepare(sql).raw().all(NOTICE_SET, Buffer.from(subject)) as [string, Uint8Array][];
     },
   };
 }

@@ -23,7 +23,7 @@ export function answerHolds(table: WorkingSet, query: HoldsQuery): QueryAnswer {
 
 export function answerMany(
   counters: Iterable<CounterRow>,
-  query: ListQuery | Exclude<ScanQuery, HoldsQuery>,
+  query: ListQuery | Exclude<ScanQuery, HoldsQuery | { kind: "inventory" }>,
 ): QueryAnswer {
   const all = [...counters].sort((a, b) => compareBytes(a.key, b.key));
   const rows = all.filter(({ type }) => type === undefined || "withSmall" in query || "countsOnly" in query);

@@ -50,6 +50,7 @@ import {
   type Outcome,
   outcomeOf,
   payloadFormat,
+  readInventory,
   runQuery,
 } from "../../../src/state-machine/index.ts";
 import type { Query, QueryAnswer } from "../../../src/store/index.ts";
@@ -224,6 +225,8 @@ export class MemoryService implements NodeService {
     }
     if (query.kind === "scanHolds" && this.insteadOfAnswers !== undefined) return this.insteadOfAnswers;
     if (query.kind === "holds" || query.kind === "scanHolds") return answerHolds(this.#table, query);
+    if (query.kind === "inventory")
+      return this.insteadOfAnswers ?? readInventory(query, this.#table.subjectKeys());
     if (isStateQuery(query) && query.kind !== "list")
       return runQuery(
         this.#table,
@@ -235,6 +238,11 @@ export class MemoryService implements NodeService {
   /** Forgets all changes so far, like a node that was restarted or has received a snapshot. */
   forgetChanges(): void {
     this.#table = this.#table.clone();
+  }
+
+  /** The stored rows that contain a text. */
+  search(text: string): string[] {
+    return this.#table.search(text);
   }
 
   /** A counter read directly from the state machine. */

@@ -136,6 +136,17 @@ export class MemoryDisk implements StoredRows {
     );
   }
 
+  /** Describes each row of any table that contains `text` in a column, as a string or as bytes. */
+  search(text: string): string[] {
+    const contains = (column: unknown): boolean =>
+      column instanceof Uint8Array ? Buffer.from(column).includes(text) : String(column).includes(text);
+    return TABLES.flatMap((table) =>
+      this.#read(table)
+        .filter((columns) => columns.slice(0, -1).some(contains))
+        .map((columns) => `${table.name} ${JSON.stringify(columns.slice(0, table.keyColumns).map(String))}`),
+    );
+  }
+
   writer(table: Table): TableWriter {
     const replace = (from: Columns, to: Columns, ...added: readonly Columns[]): void => {
       const rows = this.#read(table);

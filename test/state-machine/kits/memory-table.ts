@@ -12,11 +12,13 @@ import {
   idSetName,
   type RememberedOutcome,
   type SessionRow,
+  type SubjectKeys,
   type Totals,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
 import { SESSIONS } from "../../../src/state-machine/retries/session-rows.ts";
 import { MemoryDisk } from "./memory-disk.ts";
+import { memorySubjectKeys } from "./subject-keys.ts";
 
 export class MemoryTable extends WorkingSet {
   readonly #disk: MemoryDisk;
@@ -82,6 +84,15 @@ export class MemoryTable extends WorkingSet {
 
   settings(): ReadonlyMap<string, string> {
     return this.settingRows.all();
+  }
+
+  subjectKeys(): SubjectKeys {
+    return memorySubjectKeys(this.#disk);
+  }
+
+  /** See `MemoryDisk.search`. */
+  search(text: string): string[] {
+    return this.#disk.search(text);
   }
 
   /** Must equal `totals().digest`. */

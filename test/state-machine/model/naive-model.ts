@@ -403,6 +403,8 @@ export class NaiveModel {
       const result = { ...this.#unchanged(operation.key), ...(small && { small }) };
       return { kind: "done", results: [result], replayed: false };
     }
+    if (operation.kind === "erase" || operation.kind === "applyExpiry")
+      throw new Error(`the model has no operation ${operation.kind}`);
     if (!isListed(operation)) return this.limiter.perform(operation, this.time);
     this.#changedNow.clear();
     // Only the refusal of a batch undoes such a release.

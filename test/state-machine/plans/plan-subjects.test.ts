@@ -11,6 +11,7 @@ const range = (start: string, plans = ["pro"]) => ({ table: "plans", prefix: ":"
 function listPages(assignments: Record<string, Assignment>, options: Partial<PlanListing> = {}): string[] {
   const keys = Object.keys(assignments).map((subject) => `:${subject}`);
   const source: SubjectKeys = {
+    notices: () => [],
     page: (_, prefix, from) => keys.filter((key) => key.startsWith(prefix) && key >= from).slice(0, 2),
     assignment(_, id) {
       const out = new WireWriter();

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { formatExactDuration, PAGE_MAX, PLANS_VERSION } from "../../../base/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import type { NodeService } from "../../../node/service/index.ts";
-import { NOTICE_KEPT_MS, NOTICES_KEPT } from "../../../state-machine/index.ts";
+import { isBlank, NOTICE_KEPT_MS, NOTICES_KEPT } from "../../../state-machine/index.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { pageCursor } from "../../request/cursor.ts";
 import { choice, query, wholeNumber } from "../../request/query.ts";
@@ -109,7 +109,7 @@ export const listNotices = route({
     const last = later.at(-1) ?? own ?? { serial: removed, time: 0 };
     const body = {
       notices: later
-        .filter(({ policy, subject }) => mayInspect(call, `${policy}:${subject}:`))
+        .filter((notice) => !isBlank(notice) && mayInspect(call, `${notice.policy}:${notice.subject}:`))
         .map(describeNotice)
         .filter(({ kind }) => kind !== "low" || kind === include),
       cursor: encodeNoticeCursor(last),

@@ -49,9 +49,12 @@ export interface UsageRequest {
 }
 
 interface UsagePeriod {
+  readonly name: string;
+  /** See `StoredPeriod`. */
+  readonly searchFrom?: number;
   readonly from: number;
   readonly until: number;
-  /** The end from which the period closes, if that is not `until`. */
+  /** The end from which the period closes. An inferred period lacks it, and closes from `until`. */
   readonly nominalUntil?: number;
   /** The end of the period that follows. Only the selection `previous` needs it. */
   readonly nextUntil?: number;
@@ -142,7 +145,7 @@ function* scanPage(
       scans === 0 ? "linearizable" : "stale",
     );
     if (!("answer" in scan)) return scan;
-    const found = yield* resolveCounters(request, scan.answer.rows);
+    const found = yield* resolveCounters(policy, scan.answer.rows, request.selection.kind === "previous");
     if ("kind" in found) return found;
     for (const { row, subject, override, period } of found) {
       if (period === undefined) leftOut++;
@@ -184,9 +187,11 @@ interface ResolvedCounter extends Pick<UsageRow, "subject" | "override"> {
   readonly period: UsagePeriod | undefined;
 }
 
-function* resolveCounters(
-  { policy, selection }: UsageRequest,
+/** Finds the stored or inferred period of each counter. @param needsNext - sets `nextUntil`. */
+export function* resolveCounters(
+  policy: Policy,
   rows: readonly CounterRow[],
+  needsNext: boolean,
 ): Reads<readonly ResolvedCounter[] | NodeRefusal> {
   const subjectOf = ({ key }: CounterRow): string => key.split(":", 2)[1] ?? "";
   const subjects = [...new Set(rows.map(subjectOf))];
@@ -206,7 +211,6 @@ function* resolveCounters(
       ? []
       : [{ row, subject, base, name: row.key.slice(base.length + 1), schedule }];
   });
-  const needsNext = selection.kind === "previous";
   const names = counters.map(({ subject, name }) => ({ subject, name }));
   const read = yield* readStep({ kind: "storedPeriods", policy, counters: names, needsNext }, "stale");
   if (!("answer" in read)) return read;

@@ -3,17 +3,15 @@
  * after its messages were delivered or parked, so a new leader may repeat a message, but never skips one.
  */
 
-import { type Command, type Policy, readPast } from "../../../state-machine/index.ts";
-import type { ReadStep } from "../read-steps.ts";
+import { isBlank, type Policy, readPast } from "../../../state-machine/index.ts";
+import { Interrupted, type ReadStep, readAnswer, type WriteStep } from "../read-steps.ts";
 import type { ReadResult, WriteResult } from "../types.ts";
 import {
-  Interrupted,
   type Message,
   noticeMessage,
   PAGE_NOTICES,
   periodMessage,
   readAgain,
-  readAnswer,
   readClosed,
   readClosingPolicies,
   toKey,
@@ -29,7 +27,7 @@ import {
 
 export type DeliveryStep =
   | ReadStep
-  | { readonly kind: "write"; readonly command: Command }
+  | WriteStep
   | { readonly kind: "wait"; readonly ms: number }
   /** Its runner calls `onFailure` before it continues, unless the receiver has accepted the message. */
   | { readonly kind: "post"; readonly message: Message; onFailure(failure: PostFailure): void };
@@ -161,7 +159,9 @@ export class Delivery {
   *#resend(slot: number, parked: Parked, now: number): Steps {
     // A period that a clock reset has reopened is sent when it closes again.
     const isReopened = parked.key.kind === "period" && parked.key.time > now;
-    const failure = isReopened ? undefined : yield* this.#post(yield* readAgain(parked.key));
+    const message = isReopened ? undefined : yield* readAgain(parked.key);
+    const isErased = message?.kind === "notice" && isBlank(message.notice);
+    const failure = message === undefined || isErased ? undefined : yield* this.#post(message);
     if (failure === undefined) {
       yield* this.#write(stateSetting(this.#webhook, slot), undefined);
       this.#parked.delete(slot);
@@ -191,7 +191,8 @@ export class Delivery {
     this.#advance({ notice: Math.max(after ?? 0, removed) });
     this.#hasUnsavedMessages ||= after === undefined;
     for (const notice of notices) {
-      if (notice.time >= this.#from && !(yield* this.#send(noticeMessage(notice)))) return false;
+      const isWanted = notice.time >= this.#from && !isBlank(notice);
+      if (isWanted && !(yield* this.#send(noticeMessage(notice)))) return false;
       this.#advance({ notice: notice.serial });
     }
     return (this.#progress.notice ?? 0) < latest;

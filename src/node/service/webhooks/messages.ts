@@ -1,10 +1,8 @@
 /** Reads the messages of webhooks, with the reads that the polling routes use. */
 
 import { type Notice, type Policy, readPast } from "../../../state-machine/index.ts";
-import type { Query, QueryAnswer } from "../../../store/index.ts";
 import { type UsagePage, type UsageRequest, type UsageRow, usagePage } from "../limiter/usage-report.ts";
-import { type Reads, readStep } from "../read-steps.ts";
-import type { Consistency } from "../types.ts";
+import { Interrupted, type Reads, readAnswer } from "../read-steps.ts";
 import type { MessageKey } from "./settings.ts";
 
 export type Message =
@@ -16,24 +14,9 @@ export type Message =
     })
   | Extract<MessageKey, { readonly kind: "gap" }>;
 
-/** The node has refused a read or a write, as after a change of leader. */
-export class Interrupted extends Error {
-  override readonly name: string = "Interrupted";
-}
-
 /** As in a page of `GET /v1/usage` with labels. */
 const PAGE_ROWS = 50;
 export const PAGE_NOTICES = 100;
-
-/** @throws {Interrupted} */
-export function* readAnswer<Kind extends Query["kind"]>(
-  query: Query & { readonly kind: Kind },
-  consistency: Consistency = "stale",
-): Reads<Extract<QueryAnswer, { kind: Kind }>> {
-  const read = yield* readStep<Kind>(query, consistency);
-  if (!("answer" in read)) throw new Interrupted(read.detail);
-  return read.answer;
-}
 
 /**
  * Reads the policies that close periods or have closed any, with the latest policy of each name, even if it is deleted.

@@ -1,9 +1,9 @@
 /** Finds what a webhook has not delivered, according to its stored position. */
 
-import type { Policy } from "../../../state-machine/index.ts";
+import { isBlank, type Policy } from "../../../state-machine/index.ts";
 import { firstEndClosingAt } from "../limiter/usage-report.ts";
-import type { Reads } from "../read-steps.ts";
-import { Interrupted, PAGE_NOTICES, readAnswer, readClosed, readClosingPolicies } from "./messages.ts";
+import { Interrupted, type Reads, readAnswer } from "../read-steps.ts";
+import { PAGE_NOTICES, readClosed, readClosingPolicies } from "./messages.ts";
 import type { StoredWebhook } from "./settings.ts";
 
 interface Undelivered {
@@ -34,7 +34,7 @@ export function* readUndelivered(stored: StoredWebhook, isLate: () => boolean): 
   do {
     const { notices } = yield* readAnswer({ kind: "notices", after, limit: PAGE_NOTICES });
     from = Math.min(from, ...notices.map(({ time }) => time));
-    for (const { serial, time } of notices) if (time >= start) serials.add(serial);
+    for (const one of notices) if (one.time >= start && !isBlank(one)) serials.add(one.serial);
     after = notices.at(-1)?.serial ?? after;
     hasMore = notices.length > 0;
   } while (hasMore && !isLate());

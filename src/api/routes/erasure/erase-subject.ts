@@ -1,0 +1,145 @@
+import { ERASURE_VERSION } from "../../../base/index.ts";
+import type { ResponseBody } from "../../../node/schemas/index.ts";
+import {
+  describeSubject,
+  type Erasure,
+  eraseSubject as erase,
+  escapeSubject,
+  type NodeService,
+  nodeId,
+} from "../../../node/service/index.ts";
+import { ERASE_NEEDS } from "../../../state-machine/index.ts";
+import { ProblemError } from "../../http/problem.ts";
+import { noBody } from "../../request/body.ts";
+import { NOT_IDEMPOTENT } from "../../request/parameters.ts";
+import { periodOptions } from "../../request/period.ts";
+import { choice, query } from "../../request/query.ts";
+import { SUBJECT_ALONE } from "../../request/rules.ts";
+import { route } from "../../route.ts";
+import { DRY_RUN } from "../../steps/change-rule.ts";
+import { requireClusterVersion } from "../../steps/cluster-version.ts";
+import { LINEARIZABLE, readAsCaller } from "../../steps/read.ts";
+import { RULE_ERRORS } from "../../steps/rules.ts";
+import { runSteps, STEPS_MS_MAX } from "../../steps/run-steps.ts";
+import { jsonContent } from "../content.ts";
+import { uncached } from "../respond.ts";
+import { describeObstacle } from "./obstacle-text.ts";
+
+const USED_MEANWHILE =
+  "The subject was used during the erasure, so a part of its data is left. Stop its calls and repeat the request, or add force.";
+
+/** Returns the members that did not respond. They keep the subject's refusals in memory until they restart. */
+async function forgetRefusals(service: NodeService, subjects: readonly string[]): Promise<string[]> {
+  const ids = (await service.members()).map(({ id }) => id);
+  const request = { prefixes: [], wanted: subjects, forgets: true } as const;
+  const reports = await Promise.all(ids.map((id) => service.memberRefusalLogs(nodeId(id), request)));
+  return ids.filter((_, at) => reports[at]?.kind === "failed");
+}
+
+function describeErasure({
+  found,
+  obstacles,
+  subjects,
+}: Erasure): Omit<ResponseBody<"Erasure">, "done" | "missing"> {
+  return {
+    changed: found.parts.length > 0,
+    policies: found.parts.flatMap(({ policy, subject, counters, grants }) => {
+      const network = subject === subjects[0] ? undefined : describeSubject(subject).subject;
+      return policy === undefined ? [] : { policy, network, counters: counters.length, grants };
+    }),
+    plans: found.parts.some(({ policy }) => policy === undefined),
+    notices: found.notices,
+    discarded: obstacles.map((obstacle) => {
+      const { loss, remedy } = describeObstacle(obstacle);
+      return {
+        reason: obstacle.reason,
+        policy: "policy" in obstacle ? obstacle.policy : undefined,
+        detail: loss,
+        remedy,
+      };
+    }),
+  };
+}
+
+export const eraseSubject = route({
+  method: "DELETE",
+  path: "/v1/subjects/:subject",
+  permission: "customers",
+  shed: "never",
+  id: "eraseSubject",
+  tag: "Limiting",
+  summary: "Erase a subject",
+  description:
+    "Removes the subject's counters, events, periods, grants, overrides, blocks, plans, notices and recent refusals in all " +
+    "policies, including deleted policies with periods. The subject then reads like one that never existed, and its name is free. " +
+    "In a policy for IP addresses, an IPv6 address selects its /64 network.\n\n" +
+    "Without `force`, the request changes nothing and fails with `SUBJECT_ACTIVE` if the subject has a plan or is scheduled to get " +
+    "one, has a live grant, or has a period with a counter that is open or may be unbilled. A closed period counts as billed once " +
+    "every webhook has delivered it, and if it closed before `invoicedTo`. A cluster without webhooks needs `invoicedTo`. A period " +
+    "without `lateEvents` counts as billed if it ended by `invoicedTo`. If the subject is used during the erasure, the request stops " +
+    "with the same error.\n\n" +
+    `The request responds after about ${STEPS_MS_MAX / 1_000} s. Repeat it until \`done\` is true, and after any other error, which can ` +
+    "follow a partial erasure. The caller needs the permissions `customers` and `write` for all keys.",
+  help: "?dryRun=true&force=true&invoicedTo=; repeat until done is true",
+  param: SUBJECT_ALONE,
+  headers: NOT_IDEMPOTENT,
+  query: query({
+    ...DRY_RUN,
+    force: choice(["true", "false"])
+      .optional()
+      .meta({ description: "With `true`, also discard a plan, live credit, and open or unbilled periods." }),
+    invoicedTo: periodOptions.at.meta({
+      type: "string",
+      description: "The invoice job's checkpoint: the `closedTo` of its last complete run.",
+    }),
+  }),
+  body: noBody("erasing a subject"),
+  responses: {
+    200: {
+      description: "The data that the request has found.",
+      content: jsonContent("Erasure", {
+        erased: {
+          changed: true,
+          policies: [{ policy: "tokens", counters: 14, grants: 1 }],
+          plans: true,
+          notices: 2,
+          discarded: [],
+          done: true,
+          missing: [],
+        },
+      }),
+    },
+  },
+  errors: [...RULE_ERRORS, "QUERY_TOO_LARGE", "SUBJECT_ACTIVE"],
+  curl: { options: "-X DELETE", target: "/v1/subjects/globex" },
+  async handle({ call, param, query: { dryRun, force, invoicedTo } }, node) {
+    await readAsCaller(
+      call,
+      node.service,
+      { kind: "getMany", keys: [] },
+      { ...LINEARIZABLE, needs: () => ERASE_NEEDS },
+    );
+    await requireClusterVersion(node.service, ERASURE_VERSION, "erasing a subject");
+    const request = {
+      subject: escapeSubject(param),
+      isDryRun: dryRun === "true",
+      isForced: force === "true",
+      invoicedTo,
+    };
+    const change = { erasure: { forced: request.isForced } };
+    const erasure = await runSteps(call, node, change, (isLate) => erase({ ...request, isLate }));
+    if (erasure instanceof Response) return erasure;
+    const { state, obstacles, subjects } = erasure;
+    if (state === "active") throw new ProblemError("SUBJECT_ACTIVE", USED_MEANWHILE);
+    if (state === "refused") {
+      const reasons = obstacles.map(describeObstacle).map(({ loss, remedy }) => `${loss} ${remedy}`);
+      throw new ProblemError(
+        "SUBJECT_ACTIVE",
+        `${reasons.join(" ")} To discard all this instead, add force.`,
+      );
+    }
+    const missing = state === "done" ? await forgetRefusals(node.service, subjects) : [];
+    const body = { ...describeErasure(erasure), done: state !== "paused", missing };
+    return uncached(call, JSON.stringify(body satisfies ResponseBody<"Erasure">));
+  },
+});

@@ -1,0 +1,80 @@
+import { z } from "zod";
+import { ERASURE_VERSION } from "../../../base/index.ts";
+import type { ResponseBody } from "../../../node/schemas/index.ts";
+import { applyExpiry, type ExpiryPosition } from "../../../node/service/index.ts";
+import { applyExpiryNeeds } from "../../../state-machine/index.ts";
+import { ProblemError } from "../../http/problem.ts";
+import { noBody } from "../../request/body.ts";
+import { pageCursor } from "../../request/cursor.ts";
+import { NOT_IDEMPOTENT } from "../../request/parameters.ts";
+import { query } from "../../request/query.ts";
+import { POLICY } from "../../request/rules.ts";
+import { route } from "../../route.ts";
+import { DRY_RUN } from "../../steps/change-rule.ts";
+import { requireClusterVersion } from "../../steps/cluster-version.ts";
+import { LINEARIZABLE, readAsCaller } from "../../steps/read.ts";
+import { RULE_ERRORS, requirePolicy } from "../../steps/rules.ts";
+import { runSteps, STEPS_MS_MAX } from "../../steps/run-steps.ts";
+import { jsonContent } from "../content.ts";
+import { uncached } from "../respond.ts";
+
+function decodeCursor(cursor: string, policy: string): ExpiryPosition {
+  const [own, phase, after] = pageCursor.decode(cursor);
+  if (own === policy && (phase === "counters" || phase === "periods") && after !== undefined)
+    return { phase, after };
+  throw new ProblemError("INVALID_QUERY", "cursor must be the `next` of an earlier response for this policy");
+}
+
+export const applyPolicyExpiry = route({
+  method: "POST",
+  path: "/v1/policies/:policy/apply-expiry",
+  permission: "policies",
+  shed: "never",
+  id: "applyPolicyExpiry",
+  tag: "Limiting",
+  summary: "Give a policy's stored periods its current expiry",
+  description:
+    "A period keeps the expiry of its first write when the policy's `expires` changes. This request gives each period the " +
+    "current one. It removes the periods for which that time has passed, with their events, even if they are on no invoice. " +
+    "A dry run counts them. Reports of usage then warn that periods have expired.\n\n" +
+    `The request responds after about ${STEPS_MS_MAX / 1_000} s. Continue until a response has no \`next\`. It is safe to repeat a ` +
+    "request after an error. The caller needs the permissions `policies` and `write` for the prefix `POLICY:`.",
+  help: false,
+  param: POLICY,
+  headers: NOT_IDEMPOTENT,
+  query: query({
+    ...DRY_RUN,
+    cursor: z.string().optional().meta({ description: "The `next` value of the previous response." }),
+  }),
+  body: noBody("applying an expiry"),
+  responses: {
+    200: {
+      description: "The periods that this request has changed.",
+      content: jsonContent("AppliedExpiry", { done: { updated: 12, removed: 3 } }),
+    },
+  },
+  errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CONFLICT"],
+  curl: { options: "-X POST", target: "/v1/policies/tokens/apply-expiry?dryRun=true" },
+  async handle({ call, param: name, query: { dryRun, cursor } }, node) {
+    const from = cursor === undefined ? undefined : decodeCursor(cursor, name);
+    const read = { ...LINEARIZABLE, needs: () => applyExpiryNeeds(name) };
+    const { answer } = await readAsCaller(
+      call,
+      node.service,
+      { kind: "rules", subjects: [{ policy: name }] },
+      read,
+    );
+    await requireClusterVersion(node.service, ERASURE_VERSION, "applying an expiry to stored periods");
+    const policy = requirePolicy(answer.rules[0]?.policy, name);
+    if (policy.settings.unit === undefined)
+      throw new ProblemError("POLICY_CONFLICT", "Only a policy with per has periods.");
+    const request = { policy, time: answer.time, isDryRun: dryRun === "true", from };
+    const result = await runSteps(call, node, { appliedExpiry: true }, (isLate) =>
+      applyExpiry({ ...request, isLate }),
+    );
+    if (result instanceof Response) return result;
+    const { updated, removed, next } = result;
+    const body = { updated, removed, next: next && pageCursor.encode([name, next.phase, next.after]) };
+    return uncached(call, JSON.stringify(body satisfies ResponseBody<"AppliedExpiry">));
+  },
+});

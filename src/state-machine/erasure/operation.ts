@@ -1,0 +1,98 @@
+/**
+ * One step of an erasure.
+ *
+ *     [43, subject, policy?, revision?, [counter ...], [state ...], [set ...], [notice ...]]
+ *     result  [result]   see `StepResult`
+ */
+
+import { ERASURE_VERSION } from "../../base/index.ts";
+import { PERIOD_TIMER } from "../billing/period-writes.ts";
+import { COUNT, list, TEXT } from "../encoding/tuple.ts";
+import * as wire from "../encoding/wire.ts";
+import { decodePolicyName } from "../limiter/codec.ts";
+import { stateKey } from "../limiter/meters.ts";
+import { decodeSubject } from "../limiter/operations/limit.ts";
+import {
+  type Access,
+  type Definition,
+  encodedOutcome,
+  firstProblem,
+  NO_KEYS,
+  sumBytes,
+  tupleCodec,
+} from "../operations/definition.ts";
+import { badKey } from "../operations/fields.ts";
+import { utf8Bytes } from "../proposal/validate.ts";
+import { ERASED_ITEMS_MAX, type Erase, EraseStep, type StepResult } from "./step.ts";
+
+const TAG = 43;
+/** Upper bounds for the encoded size, apart from the subject and the texts of the items. */
+const [FIXED_BYTES, ITEM_BYTES] = [128, 9];
+const [TEXTS, SERIALS] = [list(TEXT), list(COUNT)];
+
+/** A subject spans all policies, so the caller needs both permissions for all keys. */
+export const ERASE_NEEDS: readonly Access<never>[] = [
+  { permission: "customers", start: "" },
+  { permission: "write", start: "" },
+];
+
+export const ERASE: Definition<Erase> = {
+  tags: [TAG],
+  version: () => ERASURE_VERSION,
+  bytes: ({ subject, counters, states, sets, notices }) =>
+    FIXED_BYTES +
+    ITEM_BYTES * notices.length +
+    sumBytes([subject, ...counters, ...states, ...sets], (text) => ITEM_BYTES + utf8Bytes(text)),
+  textProblem: ({ subject, counters }) =>
+    firstProblem([`:${subject}`, ...counters], (key) => badKey({ key })),
+  ...tupleCodec<Erase>(
+    ({ subject, policy, revision, counters, states, sets, notices }) => [
+      TAG,
+      wire.wireString(subject),
+      policy,
+      revision,
+      ...[counters, states, sets].map(TEXTS.encode),
+      SERIALS.encode(notices),
+    ],
+    ([, subject, policy, revision, counters, states, sets, notices]) =>
+      checkItems({
+        kind: "erase",
+        subject: decodeSubject(subject),
+        policy: wire.decodeOptional(policy, decodePolicyName),
+        revision: wire.decodeOptional(revision, wire.decodeCount),
+        counters: TEXTS.decode(counters),
+        states: TEXTS.decode(states),
+        sets: TEXTS.decode(sets),
+        notices: SERIALS.decode(notices),
+      }),
+  ),
+  fingerprint: ({ subject, policy = "", revision = "forced" }) => ["erase", subject, policy, revision],
+  ...NO_KEYS,
+  needs: () => ERASE_NEEDS,
+  apply: (transaction, operation) => encodedOutcome([new EraseStep(transaction, operation).run()]),
+};
+
+/** Removing a row of another subject, or of the policy itself, would leave an invalid state. */
+function checkItems(operation: Erase): Erase {
+  const { subject, policy, counters, states, sets, notices } = operation;
+  // The IDs of a policy's own rows begin with a colon.
+  if (subject === "") throw new wire.MalformedBytes("an erasure needs a subject");
+  if ([counters, states, sets, notices].some(({ length }) => length > ERASED_ITEMS_MAX))
+    throw new wire.MalformedBytes(`an erasure lists at most ${ERASED_ITEMS_MAX} items of a kind`);
+  const base = `${policy}:${subject}`;
+  const isOwnKey = (key: string): boolean => key.startsWith(`${base}:`);
+  const isOwnSet = (set: string): boolean => {
+    const [name, , owner, period] = set.split(":");
+    return name === policy && owner === subject && period !== undefined;
+  };
+  const isOwnState = (key: string): boolean =>
+    key.startsWith(PERIOD_TIMER)
+      ? isOwnSet(key.slice(1))
+      : isOwnKey(key) || key.startsWith(stateKey(base, ""));
+  if (counters.every(isOwnKey) && states.every(isOwnState) && sets.every(isOwnSet)) return operation;
+  throw new wire.MalformedBytes("an erasure lists an item of another subject");
+}
+
+export function decodeStepResult(encoded: Uint8Array): StepResult {
+  return wire.unpackArray(encoded)[0] as StepResult;
+}
