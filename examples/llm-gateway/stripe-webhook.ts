@@ -24,16 +24,20 @@ export async function handleWebhook(options: WebhookOptions, body: Buffer, signa
   if (object.object === "checkout.session") {
     const tokens = object.metadata?.["tokens"];
     if (tokens && object.customer === null) throw new Error(`the session ${object.id} has no customer`);
-    if (tokens && object.payment_status === "paid")
+    if (tokens && object.payment_status === "paid" && (await readStatus(options, customer)) !== "erased")
       await client.grants.put(policy, customer, object.id, { amount: BigInt(tokens) });
     return;
   }
   if (object.object !== "subscription" && object.object !== "subscription_schedule") return;
+  const status = await readStatus(options, customer);
+  if (status === "erased") return;
+  if (status === "deleted") await client.subjects.update(customer, { plan: null });
 
   const now = Date.now() / 1_000;
   const { data: all } = await stripe.subscriptions.list({
     customer,
-    status: "all",
+    // Stripe lists the subscriptions of deleted customers under "canceled".
+    status: status === "deleted" ? "canceled" : "all",
     limit: 100,
     expand: ["data.schedule"],
   });
@@ -47,6 +51,14 @@ export async function handleWebhook(options: WebhookOptions, body: Buffer, signa
   // Events of the same second have no order, so the current subscription has the last word.
   const current = newestFirst.find((one) => one.ended_at === null) ?? newestFirst[0];
   if (current !== undefined) await client.subjects.update(customer, describe(current, now, plans));
+}
+
+/** A customer counts as erased if Stripe has deleted it, and the cluster has no plan, anchor, usage or credit for it. */
+async function readStatus({ client, stripe, policy }: WebhookOptions, customer: string) {
+  if (!(await stripe.customers.retrieve(customer)).deleted) return "live";
+  const { plan, anchor, limits } = await client.subjects.get(customer);
+  const quota = limits.find((one) => one.policy === policy);
+  return plan || anchor || quota?.used || quota?.grants.length ? "deleted" : "erased";
 }
 
 function hasStarted({ status }: Stripe.Subscription): boolean {

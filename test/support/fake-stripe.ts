@@ -1,4 +1,4 @@
-/** One customer at Stripe, in memory: its subscriptions, the signed webhooks about them, and the API that lists them. */
+/** One customer at Stripe, in memory: its subscriptions, the signed webhooks about them, and the API that reads them. */
 
 import assert from "node:assert/strict";
 import Stripe from "stripe";
@@ -43,13 +43,18 @@ export function toSeconds(ms: number): number {
 export class FakeStripe {
   /** The real client, whose requests never leave this object. */
   readonly api: Stripe = new Stripe("sk_test_fake", {
-    httpClient: Stripe.createFetchHttpClient(async (url: unknown) => this.#list(new URL(String(url)))),
+    httpClient: Stripe.createFetchHttpClient(async (url: unknown) => this.#respond(new URL(String(url)))),
     maxNetworkRetries: 0,
     telemetry: false,
   });
+  /** The path of each request to the API. */
+  readonly requests: string[] = [];
+  /** Stripe does not document whether a list accepts the ID of a deleted customer as its filter. */
+  listsDeletedCustomer = true;
   readonly #newestFirst: Subscription[] = [];
   readonly #send: (webhook: Webhook) => void;
   #ids = 0;
+  #isDeleted = false;
 
   constructor(send: (webhook: Webhook) => void) {
     this.#send = send;
@@ -119,6 +124,13 @@ export class FakeStripe {
     this.update(subscription, { status: "canceled", ended_at: endedAt, schedule: null });
   }
 
+  /** Cancels the subscriptions at once. Stripe promises no order for the webhooks. */
+  deleteCustomer(): void {
+    this.#isDeleted = true;
+    for (const one of this.#newestFirst) if (one.ended_at === null) this.cancel(one);
+    this.#emit("customer.deleted", { id: CUSTOMER, object: "customer" });
+  }
+
   /** A bank debit completes the session unpaid. */
   topUp(tokens: number, status: "paid" | "unpaid" = "paid", customer: string | null = CUSTOMER): void {
     this.#emit("checkout.session.completed", {
@@ -136,11 +148,24 @@ export class FakeStripe {
     this.#send({ type, created, body: Buffer.from(JSON.stringify(event)) });
   }
 
-  #list({ pathname, searchParams: query }: URL): Response {
+  #respond({ pathname, searchParams: query }: URL): Response {
+    this.requests.push(pathname);
+    if (pathname === `/v1/customers/${CUSTOMER}`)
+      return Response.json({ id: CUSTOMER, object: "customer", ...(this.#isDeleted && { deleted: true }) });
     assert.deepEqual([pathname, query.get("customer")], ["/v1/subscriptions", CUSTOMER]);
+    if (this.#isDeleted && !this.listsDeletedCustomer)
+      return Response.json(
+        { error: { type: "invalid_request_error", code: "resource_missing" } },
+        { status: 400 },
+      );
+    // Only `canceled` is documented to include the subscriptions of deleted customers.
+    const isListed = ({ status }: Subscription): boolean => {
+      if (query.get("status") === "canceled") return status === "canceled";
+      return !this.#isDeleted && (query.get("status") === "all" || status !== "canceled");
+    };
     const isExpanded = query.get("expand[0]") === "data.schedule";
     const data = this.#newestFirst
-      .filter(({ status }) => query.get("status") === "all" || status !== "canceled")
+      .filter(isListed)
       .slice(0, Number(query.get("limit") ?? 10))
       .map((one) => (isExpanded ? one : { ...one, schedule: one.schedule?.id ?? null }));
     return Response.json({ object: "list", data, has_more: false });

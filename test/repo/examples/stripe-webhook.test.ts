@@ -4,6 +4,7 @@ import Stripe from "stripe";
 import { expect, it } from "vitest";
 import { setUp } from "../../../examples/llm-gateway/plans.ts";
 import { handleWebhook } from "../../../examples/llm-gateway/stripe-webhook.ts";
+import { OPERATOR } from "../../api/kits/kit.ts";
 import { memoryCluster, syncClock } from "../../client/memory-cluster.ts";
 import { CUSTOMER, FakeStripe, toSeconds, WEBHOOK_SECRET, type Webhook } from "../../support/fake-stripe.ts";
 
@@ -37,7 +38,17 @@ async function start() {
   };
   const use = (by: number, at = new Date(service.time)) =>
     client.usage.record({ policy: POLICY, subject: CUSTOMER, event: at.toISOString(), by, at });
-  return { client, service, stripe, outbox, deliver, buy, goTo, read, use };
+  /** Returns whether the cluster had stored anything about the customer. */
+  const erase = async (): Promise<boolean> => {
+    const url = `http://localhost/v1/subjects/${CUSTOMER}?invoicedTo=${new Date(service.time).toISOString()}`;
+    const response = await cluster.fetch(url, {
+      method: "DELETE",
+      headers: { authorization: `Bearer ${OPERATOR}` },
+    });
+    expect(response.status).toBe(200);
+    return ((await response.json()) as { changed: boolean }).changed;
+  };
+  return { client, service, stripe, outbox, deliver, buy, goTo, read, use, erase };
 }
 
 it("rejects a webhook that is signed with the wrong secret", async () => {
@@ -182,4 +193,89 @@ it("adds the credits of a paid purchase once although its webhook arrives twice,
   stripe.topUp(500, "unpaid");
   await deliver([...outbox, ...outbox]);
   expect(await read()).toMatchObject({ remaining: 70 });
+});
+
+function permute<Item>(items: readonly Item[]): Item[][] {
+  if (items.length === 0) return [[]];
+  return items.flatMap((item, at) => permute(items.toSpliced(at, 1)).map((rest) => [item, ...rest]));
+}
+
+it.for(permute([0, 1, 2, 3]))(
+  "bills a deleted customer's upgrade and top-up, and ends its plan, if their webhooks arrive late and twice in the order %i %i %i %i",
+  async (order) => {
+    const { client, stripe, outbox, deliver, buy, goTo, read, use } = await start();
+    const subscription = buy("price_free");
+    await deliver();
+    goTo("03-11T00:00");
+    stripe.changePrice(subscription, "price_pro");
+    stripe.topUp(70);
+    await use(1_100);
+    goTo("03-12T00:00");
+    stripe.deleteCustomer();
+    expect(outbox).toHaveLength(order.length);
+    goTo("03-13T00:00");
+    for (const at of [...order, ...order]) {
+      await deliver(outbox.slice(at, at + 1));
+      if (outbox[at]?.type.includes("subscription")) expect(await read()).toMatchObject({ plan: undefined });
+    }
+    const [row] = (await client.usage.page({ policy: POLICY })).usage;
+    expect(row).toMatchObject({ included: 1_000n, granted: 70n, overage: 30n });
+    expect(row?.plans?.map(({ plan, from }) => [plan, from.slice(5, 10)])).toEqual([
+      ["free", "03-10"],
+      ["pro", "03-11"],
+      [undefined, "03-12"],
+    ]);
+  },
+);
+
+it("ends a deleted customer's plan and scheduled change even if Stripe refuses to list its subscriptions", async () => {
+  const { stripe, deliver, read } = await start();
+  stripe.subscribe("price_pro", toSeconds(Date.parse("2030-03-24T12:15Z")));
+  await deliver();
+  stripe.listsDeletedCustomer = false;
+  stripe.deleteCustomer();
+  await expect(deliver()).rejects.toThrow(Stripe.errors.StripeInvalidRequestError);
+  expect(await read()).toMatchObject({ plan: undefined, next: undefined });
+});
+
+it.for(["usage", "credit"])("adds the late top-up of a deleted customer that has only %s", async (stored) => {
+  const { client, stripe, deliver, use } = await start();
+  if (stored === "usage") await use(1);
+  else await client.grants.put(POLICY, CUSTOMER, "earlier", { amount: 5 });
+  stripe.topUp(70);
+  stripe.deleteCustomer();
+  await deliver();
+  const { limits } = await client.subjects.get(CUSTOMER);
+  expect(limits.flatMap(({ grants }) => grants.map(({ amount }) => amount))).toContain(70n);
+});
+
+it("stores nothing for any late or repeated webhook of a customer that is deleted and erased", async () => {
+  const { stripe, outbox, deliver, buy, goTo, use, erase } = await start();
+  const subscription = buy();
+  stripe.topUp(70);
+  stripe.schedulePrice(subscription, "price_free", toSeconds(Date.parse("2030-04-10T12:15Z")));
+  await deliver([...outbox]);
+  await use(1_070);
+  goTo("03-20T00:00");
+  stripe.topUp(30);
+  const late = outbox.splice(-1);
+  stripe.deleteCustomer();
+  await deliver([...outbox]);
+  goTo("04-15T00:00");
+  expect(await erase()).toBe(true);
+  const all = [...late, ...outbox];
+  for (const webhook of [...all, ...all.toReversed()]) {
+    await deliver([webhook]);
+    expect(await erase(), webhook.type).toBe(false);
+  }
+});
+
+it("reads the customer from Stripe once for each webhook that can change something", async () => {
+  const { stripe, deliver } = await start();
+  stripe.topUp(500, "unpaid");
+  stripe.topUp(70);
+  stripe.subscribe("price_pro");
+  await deliver();
+  const customer = `/v1/customers/${CUSTOMER}`;
+  expect(stripe.requests).toEqual([customer, customer, "/v1/subscriptions"]);
 });
