@@ -247,7 +247,7 @@ describe("the codec of log entry payloads", () => {
   });
 
   it.each<[string, unknown]>([
-    ["an unknown, newer payload format", [9, 0, []]],
+    ["an unknown, newer payload format", [10, 0, []]],
     ["a payload without a format number", []],
     ["a payload that is not an array", 7],
     ["a map instead of an array", { format: 1 }],

@@ -407,6 +407,54 @@ export const extremePlanCommand: fc.Arbitrary<Command> = record(
   { idempotency: record({ kind: kind("key"), key }) },
 );
 
+/** Mostly a few items, and sometimes one more than an operation may list. */
+function listOf<T>(one: fc.Arbitrary<T>): fc.Arbitrary<T[]> {
+  const long = fc.tuple(one, fc.constantFrom(200, 201)).map(([value, length]) => Array(length).fill(value));
+  return mostly(fc.array(one, { maxLength: 2 }), long);
+}
+
+const ownKey = counterName.map((name) => `p:s:${name}`);
+const ownSet = fc.tuple(fc.nat(2), counterName).map(([lineage, name]) => `p:${lineage}:s:${name}`);
+const ownState = fc.oneof(
+  ownKey.map((one) => `${one}\u0001offset`),
+  ownSet.map((one) => `\u0002${one}`),
+  kind("p:s\u0001block"),
+);
+const foreign = fc.constantFrom("p:t:a", "p:1:t:a", "p:1", ":notices", "\u0002p:1:t:a", "");
+const noItems = kind([]);
+
+/** Steps of an erasure, and new expiries, mostly for the policy `p` and the subject `s`. */
+export const extremeErasureCommand: fc.Arbitrary<Command> = record(
+  {
+    operation: fc.oneof(
+      record(
+        {
+          kind: kind("erase"),
+          subject,
+          policy,
+          counters: listOf(mostly(ownKey, foreign)),
+          states: listOf(mostly(ownState, foreign)),
+          sets: listOf(mostly(ownSet, foreign)),
+          notices: listOf(extremeCount),
+        },
+        { revision: extremeCount },
+      ),
+      record(
+        { kind: kind("erase"), subject, counters: noItems, states: noItems, sets: noItems, notices: noItems },
+        { policy: kind("jobs"), revision: extremeCount },
+      ),
+      record({
+        kind: kind("applyExpiry"),
+        policy,
+        periods: listOf(
+          record({ subject, name: counterName }, { inferred: inferred.map(({ name: _, ...rest }) => rest) }),
+        ),
+      }),
+    ),
+  },
+  { idempotency: record({ kind: kind("key"), key }) },
+);
+
 const item = fc.oneof(
   { weight: 3, arbitrary: record({ kind: kind("command"), command: extremeCommand }) },
   record({ kind: kind("run"), key, by: extremeInt64, count: extremeCount }),

@@ -15,12 +15,13 @@ import {
   NOTICE_KEPT_MS,
   runQuery,
   type StateQuery,
+  type SubjectKeys,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
 import type { PayloadHead } from "../../../src/state-machine/types.ts";
 import { expectEqual } from "../../support/equal.ts";
 import { item } from "../generators/commands.ts";
-import { withProposals } from "../generators/limiter-commands.ts";
+import { resolveOperation, withErasures } from "../generators/erasure-commands.ts";
 import {
   drawLimits,
   MIXED_KEYS,
@@ -28,8 +29,8 @@ import {
   mixedHistory,
   NEWEST_FORMAT,
 } from "../generators/mixed-commands.ts";
-import { withAnchors } from "../generators/plan-commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
+import { memorySubjectKeys } from "../kits/subject-keys.ts";
 import { Coverage } from "./coverage.ts";
 import {
   comparableAnswer,
@@ -41,9 +42,11 @@ import {
   mayCutTtl,
   waitsForTimers,
 } from "./exceptions.ts";
-import { counterReads, dryRuns, listKeys, otherReads, runScript } from "./reads.ts";
+import { counterReads, dryRuns, expiryReads, listKeys, otherReads, runScript } from "./reads.ts";
 
 const HISTORIES = 36;
+/** These follow the other histories. */
+const ERASING_HISTORIES = 9;
 const AMPLE = 1_000_000;
 /** Repeating a command this often, with a budget of 1, clears any backlog of these histories. */
 const ATTEMPTS_MAX = 1_000;
@@ -86,16 +89,13 @@ class Replica {
     }
   }
 
-  /** Adds the periods and anchors, as a front end does that reads this replica. */
   resolve(command: Command): Command {
-    const [{ table }, { time }, { operation }] = [this, this.table.totals(), command];
-    return {
-      ...command,
-      operation:
-        operation.kind === "limit"
-          ? withProposals(table, operation, time, true)
-          : withAnchors(table, operation, time),
+    const scan = (): SubjectKeys => {
+      this.flush();
+      return memorySubjectKeys(this.#disk);
     };
+    const operation = resolveOperation(this.table, command.operation, this.table.totals().time, scan);
+    return { ...command, operation };
   }
 
   runScript(script: readonly ListedOperation[]): void {
@@ -173,7 +173,8 @@ class Pair {
     const seed = this.#prng.between(1, 1e9);
     this.#compareReads(({ table }) => {
       const [keys, prng] = [listKeys(table), new Prng(seed)];
-      return [...otherReads(table, keys), ...keys.flatMap(counterReads).filter(() => prng.chance(0.5))];
+      const counters = keys.flatMap(counterReads).filter(() => prng.chance(0.5));
+      return [...otherReads(table, keys), ...expiryReads(table), ...counters];
     });
   }
 
@@ -226,7 +227,9 @@ class Pair {
 function compare(seed: number, coverage: Coverage): boolean {
   const pair = new Pair(new Prng(seed), coverage);
   let at = 0;
-  for (const entry of mixedHistory(seed, pair.prompt.table)) {
+  const { table } = pair.prompt;
+  const history = mixedHistory(seed, table);
+  for (const entry of seed > HISTORIES ? withErasures(history, new Prng(seed), table) : history) {
     pair.where = `seed ${seed}, entry ${at++}`;
     if (!pair.run(entry)) return false;
   }
@@ -238,8 +241,9 @@ function compare(seed: number, coverage: Coverage): boolean {
 it("random histories of all operations give the same results whether background cleanup lags or keeps up", () => {
   const coverage = new Coverage();
   let complete = 0;
-  for (let seed = 1; seed <= HISTORIES; seed++) if (compare(seed, coverage)) complete++;
-  expect(complete).toBeGreaterThan(0.75 * HISTORIES);
+  const histories = HISTORIES + ERASING_HISTORIES;
+  for (let seed = 1; seed <= histories; seed++) if (compare(seed, coverage)) complete++;
+  expect(complete).toBeGreaterThan(0.75 * histories);
   const missing = coverage.findMissing([...Object.values(BACKLOGS), "set with expired holds"]);
   // Watches may wait for the backlog.
   expect(missing, "never compared").toEqual(["read changes"]);

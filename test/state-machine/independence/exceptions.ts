@@ -7,9 +7,11 @@ import {
   changesOf,
   closingTime,
   decodeAssignmentResult,
+  decodeExpiryChanges,
   decodeGrantResult,
   decodePlanResult,
   decodeRuleResult,
+  decodeStepResult,
   definitionOf,
   type Item,
   type ItemOutcome,
@@ -152,6 +154,8 @@ function normalize(value: unknown, omitted: readonly string[], expired?: Readonl
 function decodeResult(operation: Operation, encoded: Uint8Array): unknown {
   if (operation.kind === "policy" || operation.kind === "override")
     return decodeRuleResult(operation, encoded);
+  if (operation.kind === "erase") return decodeStepResult(encoded);
+  if (operation.kind === "applyExpiry") return decodeExpiryChanges(encoded);
   if (operation.kind === "plan") return decodePlanResult(encoded);
   return operation.kind === "grant" ? decodeGrantResult(encoded) : decodeAssignmentResult(encoded);
 }
@@ -176,6 +180,19 @@ export function comparableAnswer(answer: StateAnswer, table: WorkingSet, hasCutT
   if (answer.kind === "plans") return normalize(answer, ["subjects"]);
   if (answer.kind === "storedPeriods") return normalize(answer, ["nominalUntil"]);
   if (answer.kind === "periodLimits") return normalize(answer, hasCutTtl ? ["mayHaveExpired"] : []);
+  // A period that has expired is listed until its timer has run.
+  if (answer.kind === "outdatedPeriods")
+    return normalize(
+      answer.periods.filter((one) => hasCounter(table, one)),
+      [],
+    );
   // An uncertain dry run is repeated in the log. Clients see a policy's `past` only through `periodLimits`.
   return normalize(answer, ["isCertain", "areCertain", "past"]);
+}
+
+function hasCounter(
+  table: WorkingSet,
+  { subject, name }: Readonly<Record<"subject" | "name", string>>,
+): boolean {
+  return listKeys(table).some((key) => key.endsWith(`:${subject}:${name}`));
 }

@@ -71,6 +71,11 @@ function policyReads(table: WorkingSet, policy: Policy, keys: readonly string[])
   ];
 }
 
+export function expiryReads(table: WorkingSet): StateQuery[] {
+  const policies = table.rows(RULES).policies();
+  return policies.map((policy) => ({ kind: "outdatedPeriods", policy, after: "", limit: ALL }));
+}
+
 export function dryRuns(command: Command, time: number): StateQuery[] {
   const { operation } = command;
   if (operation.kind === "policy" || operation.kind === "override")

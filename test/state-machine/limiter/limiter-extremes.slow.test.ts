@@ -27,6 +27,7 @@ import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
 import { definitionOf } from "../../../src/state-machine/operations/all.ts";
 import { cases, least, ownSeed } from "../../support/cases.ts";
 import {
+  extremeErasureCommand,
   extremeLimiterCommand,
   extremePlanCommand,
   extremeProposingCommand,
@@ -152,6 +153,28 @@ it("never throws for extreme plans, grants, slots or labels, and reaches the sam
   );
   fc.assert(property, { seed: SEED, numRuns: cases(200) });
   expect(checks).toBeGreaterThan(least(200));
+});
+
+it("never throws for extreme erasures or new expiries among other commands, and reaches the same state with cold caches", () => {
+  let checks = 0;
+  const commands = fc.oneof(extremeErasureCommand, extremePlanCommand, extremeProposingCommand);
+  const history = fc.array(fc.tuple(commands, fc.constantFrom(1, 1, 2, 3, 2 ** 32), time), {
+    maxLength: 60,
+    size: "max",
+  });
+  const property = fc.property(history, fc.constantFrom(undefined, 1), (steps, keepMs) => {
+    const table = new MemoryTable();
+    const operation = putPolicy("p", { max: 1n, unit: "month", notifyAt: [100], enforce: false, keepMs });
+    applyTwice(table, { operation }, { format: 5, time: 1 });
+    for (const [drawn, time, resetTo] of steps) {
+      const [command, restarted] = [withCurrentSerial(table, drawn), table.clone()];
+      checks += applyTwice(table, command, { format: 9, time, resetTo });
+      applyTwice(restarted, command, { format: 9, time, resetTo });
+      expect(restarted.digestOfRows()).toBe(table.totals().digest);
+    }
+  });
+  fc.assert(property, { seed: SEED, numRuns: cases(150) });
+  expect(checks).toBeGreaterThan(least(40));
 });
 
 it("never throws for extreme lockout durations or permanent concurrency slots", () => {

@@ -32,6 +32,7 @@ import {
 import {
   extremeBillingCommand,
   extremeCommand,
+  extremeErasureCommand,
   extremeLimiterCommand,
   extremePeriodCommand,
   extremePlanCommand,
@@ -69,6 +70,7 @@ describe("an invalid command that the decoder of log entries would reject", () =
     ["random per-period changes with extreme values", extremePeriodCommand],
     ["random limit checks that carry their billing period, with extreme values", extremeProposingCommand],
     ["random plans, grants and slots with extreme values", extremePlanCommand],
+    ["random erasures and new expiries with extreme values", extremeErasureCommand],
   ])("is detected by validation, with the same reason as the decoder gives: %s", (_, anyCommand) => {
     const names = ["day utc", "hour asia/tokyo"].flatMap((per) => [per, `previous ${per}`]);
     const periods = new Map(names.map((name) => [name, { name: "1", until: 1 }]));
