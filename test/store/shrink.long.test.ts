@@ -61,6 +61,14 @@ function totalBytes(directory: string): number {
   return listPaths(directory).reduce((sum, path) => sum + statSync(path).size, 0);
 }
 
+function mountSmallVolume(): string {
+  const volume = newDirectory();
+  mkdirSync(volume);
+  execFileSync("mount", ["-t", "tmpfs", "-o", "size=24m", "tmpfs", volume]);
+  onTestFinished(() => void execFileSync("umount", [volume]));
+  return volume;
+}
+
 /** Changes one byte in the first key of each batch. */
 function damage(file: string): void {
   const bytes = readFileSync(file);
@@ -173,10 +181,7 @@ describe("raftally shrink, which frees unused disk space in a stopped node's dir
   it("refuses to run with 10 MiB of free disk space, asks for 16 MiB, and succeeds with 17 MiB", async (context) => {
     requires(context, "tmpfs");
     const original = await makeSparseNode(1);
-    const volume = newDirectory();
-    mkdirSync(volume);
-    execFileSync("mount", ["-t", "tmpfs", "-o", "size=24m", "tmpfs", volume]);
-    onTestFinished(() => void execFileSync("umount", [volume]));
+    const volume = mountSmallVolume();
     const directory = copyDirectory(original, join(volume, "node"));
     const leave = (bytes: number): void => {
       rmSync(join(volume, "ballast"), { force: true });
@@ -188,6 +193,25 @@ describe("raftally shrink, which frees unused disk space in a stopped node's dir
     leave(17 * MIB);
     expect((await shrink(directory)).exitCode).toBe(0);
     expect(await promisedBy(directory)).toEqual(await promisedBy(original));
+  });
+
+  it("keeps committed entries that it has no room to apply, and warns that the log may have deleted data", async (context) => {
+    requires(context, "tmpfs");
+    const original = await makeSparseNode(2);
+    await withStore(original, (store) => {
+      const { hardState } = store.recovered;
+      return store.write({
+        seq: 1,
+        hardState: { ...hardState, commit: index(hardState.commit + 1) },
+        append: [],
+      });
+    });
+    const directory = copyDirectory(original, join(mountSmallVolume(), "node"));
+    const { exitCode, error } = await shrink(directory);
+    expect(error).toBeMessage("shrink keeps the old log");
+    expect(exitCode).toBe(0);
+    expect(await promisedBy(directory)).toEqual(await promisedBy(original));
+    expect(await shrink(original)).toMatchObject({ exitCode: 0, error: "" });
   });
 
   it("when run as root, makes the directory's owner own all the node's files, even those that a killed earlier run left owned by root", async (context) => {

@@ -12,6 +12,8 @@ import { form, increments } from "./formed-directory.ts";
 import { temporaryDirectory } from "./real-log.ts";
 
 export const KEYS_PER_ENTRY = 250;
+/** The start of a key that {@link makeSparseNode} deletes. */
+export const DELETED_KEY = "1:249:kkk";
 
 /** Returns a path that does not exist yet, and is removed after the test. */
 export function newDirectory(): string {

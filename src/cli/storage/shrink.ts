@@ -9,9 +9,14 @@ import { preservingOwner, requireDataOption } from "./stopped-node.ts";
 
 export async function shrink(parsed: ParsedBy<typeof SHRINK_OPTIONS>, terminal: Terminal): Promise<number> {
   const directory = requireDataOption(parsed, "shrink");
-  const { before, after, index, counters } = await preservingOwner(directory, () =>
+  const { before, after, index, counters, keepsOldLog } = await preservingOwner(directory, () =>
     shrinkDirectory(directory),
   );
+  if (keepsOldLog)
+    terminal.error(
+      "warning: the log may still contain deleted data, because the disk had no room to apply its last entries. " +
+        "Start the node, let it catch up, stop it, and run this command again.",
+    );
   if (parsed.values.json) {
     terminal.out(
       printExact({ data: directory, index, counters, before: { ...before }, after: { ...after } }),

@@ -105,7 +105,7 @@ export function refuseHalfRecovered(directory: string): void {
  * restoring.json. restoring.json marks the directory's files as an unfinished restore. If that marker stayed and
  * identity.json were ever lost, the next restore would delete the node's data.
  */
-function removeLeftovers(directory: string): void {
+export function removeLeftovers(directory: string): void {
   rmSync(join(directory, RESTORING_FILE), { force: true });
   rmSync(join(directory, STAGING_FOLDER), { recursive: true, force: true });
 }

@@ -99,6 +99,14 @@ interface Resumed extends Omit<Recovered, "tornBytes" | "applied"> {
   readonly position: SnapshotMeta;
 }
 
+export interface ShrinkableStore extends NodeStore {
+  /**
+   * Appends `write` to a new segment, and deletes the segments that the log no longer needs and the snapshots before `snapshot`.
+   * No other call may be in progress.
+   */
+  dropHistory(snapshot: Index, write: LogWrite): Promise<void>;
+}
+
 /**
  * Opens a node's data directory, finishes any work that a crash interrupted, and recovers the stored state.
  * @throws {CorruptionError} if acknowledged data is damaged or missing. The node must not start.
@@ -106,7 +114,7 @@ interface Resumed extends Omit<Recovered, "tornBytes" | "applied"> {
  * @throws {IdentityError} if the directory is in use, or has files of another cluster or incarnation.
  * @throws {StorageFailure} if the directory cannot be read or written.
  */
-export async function openStore(options: OpenStoreOptions): Promise<NodeStore> {
+export async function openStore(options: OpenStoreOptions): Promise<ShrinkableStore> {
   const lock = options.lock ?? lockDirectory(options.directory);
   try {
     closeToOthers(options.directory);
@@ -199,7 +207,7 @@ async function openLog(
   return { parts: { wal, unread, state, snapshots, load }, found, repair };
 }
 
-class OpenStore implements NodeStore {
+class OpenStore implements ShrinkableStore {
   recovered: Recovered & Resumed;
   readonly #parts: StoreParts;
   readonly #lock: DirectoryLock;
@@ -306,6 +314,13 @@ class OpenStore implements NodeStore {
         assert(covered >= compact.index, "store: the log is compacted only up to a durable snapshot");
       }
       return wal.append(write);
+    });
+  }
+
+  dropHistory(snapshot: Index, write: LogWrite): Promise<void> {
+    return this.#run(async () => {
+      await this.#parts.snapshots.removeBefore(snapshot);
+      await this.#parts.wal.appendToNewSegment(write);
     });
   }
 

@@ -1,23 +1,23 @@
 /**
- * Returns the free pages of a stopped node's state.db to the file system. A snapshot has no free pages, so a shrink takes
- * one, compacts the log, and restores the snapshot. Each step is one that a running node takes too, so a crash leaves
- * nothing new behind, and no format changes.
+ * Removes deleted data from the files of a stopped node. A snapshot has no free pages, so a shrink takes one, restores it,
+ * compacts the log, and moves the rest of the log to a new segment. Each step is one that a running node takes too, so a
+ * crash leaves nothing new behind, and no format changes.
  */
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { formatBytes } from "../../base/index.ts";
-import { isNoConfiguration } from "../../raft/index.ts";
+import { index, isNoConfiguration } from "../../raft/index.ts";
 import { fileSize, realDisk } from "../disk.ts";
 import { describeFailure, EntryFailure } from "../entry-failure.ts";
 import { NoRoom, toStoreError } from "../errors.ts";
 import { LOG_FOLDER } from "../log/wal-format.ts";
 import { OFFLINE_LIMIT } from "../log/wal-unloaded.ts";
 import type { NodeStore, Recovered } from "../types.ts";
-import { refuseHalfRecovered, SNAPSHOT_FOLDER, STATE_FILE } from "./directory.ts";
+import { refuseHalfRecovered, removeLeftovers, SNAPSHOT_FOLDER, STATE_FILE } from "./directory.ts";
 import { IDENTITY_FILE, loadAnyIdentity } from "./identity.ts";
 import { LOCK_FILE, lockDirectory } from "./lock.ts";
-import { openStore, withKnownCommit } from "./open.ts";
+import { openStore, type ShrinkableStore, withKnownCommit } from "./open.ts";
 import { OFFLINE_CACHE_BYTES } from "./replay.ts";
 
 /** The space that must remain free besides the copies. Taking a snapshot demands up to as much. */
@@ -35,6 +35,8 @@ export interface ShrinkResult {
   /** The last log entry that state.db and the snapshot contain. */
   readonly index: number;
   readonly counters: number;
+  /** True if the disk lacked the room to apply all committed entries. Their segments stay, and may contain deleted data. */
+  readonly keepsOldLog: boolean;
 }
 
 /** The directory cannot be shrunk now. The message says why, and what to do. */
@@ -55,6 +57,7 @@ export async function shrinkDirectory(directory: string): Promise<ShrinkResult> 
     const identity = await loadAnyIdentity(directory);
     if (identity === undefined || "joining" in identity || !identity.formed) throw notCaughtUp(directory);
     const before = await measureSizes(directory);
+    removeLeftovers(directory);
     const limits = { logBytesMax: OFFLINE_LIMIT.bytesMax, cacheBytes: OFFLINE_CACHE_BYTES };
     const store = await openStore({ directory, identity, lock, ...limits });
     const shrunk = await shrink(store, directory).finally(() => store.close());
@@ -70,10 +73,10 @@ export async function shrinkDirectory(directory: string): Promise<ShrinkResult> 
 }
 
 async function shrink(
-  store: NodeStore,
+  store: ShrinkableStore,
   directory: string,
-): Promise<Pick<ShrinkResult, "index" | "counters">> {
-  const { applied, base, hardState, snapshot } = store.recovered;
+): Promise<Omit<ShrinkResult, "before" | "after">> {
+  const { applied, base, entries, hardState, snapshot } = store.recovered;
   if (!canTakeSnapshot(store.recovered)) throw notCaughtUp(directory);
   await requireRoom(store, directory);
   // After a power failure, state.db may be behind the latest snapshot.
@@ -81,11 +84,18 @@ async function shrink(
     snapshot !== undefined && snapshot.index > applied ? snapshot : (await store.takeSnapshot()).meta;
   // The restore verifies the snapshot's file, so it comes before the log is given up.
   const { totals } = await store.restore(meta);
-  if (meta.index > base.index) {
-    const committed = withKnownCommit(hardState, meta.index, meta);
-    await store.write({ seq: 0, hardState: committed, append: [], compact: meta });
-  }
-  return { index: meta.index, counters: totals.counters };
+  const committed = withKnownCommit(hardState, meta.index, meta);
+  const write = { seq: 0, hardState: committed, append: [] };
+  if (meta.index > base.index) await store.write({ ...write, compact: meta });
+  // The node may have acknowledged the later entries. One append drops and repeats them, so a crash leaves the old or the new
+  // copies. The log refuses to drop a committed entry.
+  const keepsOldLog = committed.commit > meta.index;
+  const later = {
+    truncateFrom: index(meta.index + 1),
+    append: entries.filter((entry) => entry.index > meta.index),
+  };
+  await store.dropHistory(meta.index, keepsOldLog ? write : { ...write, ...later });
+  return { index: meta.index, counters: totals.counters, keepsOldLog };
 }
 
 /** The state of a node that has joined has no configuration until the node has applied one. */

@@ -158,6 +158,20 @@ export class Wal {
     return this.#enqueue(toRecords(write));
   }
 
+  /**
+   * Like {@link append}, but begins a new segment first, and also waits until the unneeded segments are deleted. No other write
+   * may be in progress.
+   */
+  async appendToNewSegment(write: LogWrite): Promise<void> {
+    assert(this.#writer === undefined, "log: only an idle log is rotated");
+    const action = `begin segment ${this.#current.segment + 1} of the log`;
+    if (this.#failure === undefined)
+      await this.#rotate().catch((cause: unknown) => this.#fail(action, cause));
+    await this.append(write);
+    await this.#deleting;
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
   /** Sets which compacted entries stay on disk for followers, and deletes the segments that are no longer needed. */
   retain(retention: LogRetention | undefined): void {
     this.#retained.retention = retention;

@@ -294,10 +294,18 @@ export class SnapshotStore {
     await this.#disk.syncDirectory(this.#directory);
     await replaceFile(this.#disk, `${path}.json`, encodeManifest(snapshot));
     this.#snapshots = [...this.#snapshots, snapshot].sort(byPosition);
-    for (const { manifest } of this.#snapshots) {
-      if (manifest.meta.index < snapshot.manifest.meta.index)
-        this.#superseded.add(snapshotName(manifest.meta));
-    }
+    await this.#supersedeBefore(snapshot.manifest.meta.index);
+  }
+
+  /** Removes the complete and partial snapshots that a crash has left beside the one at `index`. */
+  async removeBefore(index: Index): Promise<void> {
+    await this.removePartsUpTo(index);
+    await this.#orFail("remove a snapshot", () => this.#serial.run(() => this.#supersedeBefore(index)));
+  }
+
+  async #supersedeBefore(index: Index): Promise<void> {
+    for (const { manifest } of this.#snapshots)
+      if (manifest.meta.index < index) this.#superseded.add(snapshotName(manifest.meta));
     for (const name of this.#superseded) await this.#removeIfIdle(name);
   }
 
