@@ -83,6 +83,7 @@ import {
 } from "./encoding/decode.ts";
 import { type Json, printExact } from "./encoding/json.ts";
 import type { ClockReset, SmallValueKeys, SmallValuesCopied } from "./encoding/wire.ts";
+import type { StepSender } from "./erasure/steps.ts";
 import { Refused } from "./errors.ts";
 import {
   decodeLimitResult,
@@ -162,12 +163,13 @@ export class RaftallyClient {
     read: (request, options, decode) => this.#ask(request, options, decode),
     write: async (request, options, decode) => this.#write(request, options, decode),
   };
+  readonly #steps = (): StepSender => ({ caller: this.#caller, timeoutMs: this.#scanTimeoutMs });
   /** The policies for {@link limit}, their overrides, and the usage of their subjects. */
-  readonly policies: Policies = new Policies(this.#requests);
+  readonly policies: Policies = new Policies(this.#requests, this.#steps);
   /** Named sets of limits, such as Free and Pro. */
   readonly plans: Plans = new Plans(this.#requests);
   /** The plan of each subject, and its usage in all policies. */
-  readonly subjects: Subjects = new Subjects(this.#requests);
+  readonly subjects: Subjects = new Subjects(this.#requests, this.#steps);
   /** Records the usage of a policy's subjects, and lists it for invoices. */
   readonly usage: Usage = new Usage({
     read: (request, options, decode) => this.#ask(request, options, decode),

@@ -93,6 +93,7 @@ export type {
 export type { Int64 } from "./encoding/checks.ts";
 export { type Json, parseExact, printExact } from "./encoding/json.ts";
 export type { ClockReset } from "./encoding/wire.ts";
+export type { AppliedExpiry, ApplyExpiryOptions, EraseOptions, Erasure } from "./erasure/types.ts";
 export {
   type Attempt,
   type FailureCode,

@@ -1,6 +1,7 @@
 /** The real API and state machine behind a `fetch`, with a clock that the tests set. */
 
 import { onTestFinished, vi } from "vitest";
+import { STEPS_MS_MAX } from "../../src/api/steps/run-steps.ts";
 import { type ClientOptions, RaftallyClient } from "../../src/client/index.ts";
 import { makeBench, OPERATOR } from "../api/kits/kit.ts";
 import type { MemoryService } from "../api/kits/memory-service.ts";
@@ -51,6 +52,13 @@ export function memoryCluster(): MemoryCluster {
     connect,
   };
   return cluster;
+}
+
+/** Runs `send` while the node's timer races, so that a request which works in steps responds after its first step. */
+export async function inOneStep(send: () => Promise<Response>): Promise<Response> {
+  let nowMs = performance.now();
+  const timer = vi.spyOn(performance, "now").mockImplementation(() => (nowMs += STEPS_MS_MAX + 1));
+  return send().finally(() => timer.mockRestore());
 }
 
 /** Makes the node's clock follow the cluster time. A node resolves anchors and ranges of periods by its own clock. */

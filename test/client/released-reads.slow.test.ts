@@ -73,6 +73,13 @@ const FEATURES: readonly ((client: Client) => Promise<unknown>)[] = [
   (c) => c.limit({ policy: "sliding", subject: "2001:db8::1" }),
   (c) => c.limit({ ...TOKENS, cost: 1_000 }),
   (c) => c.limit({ policy: "slots", subject, event: "seat", hold: "forever" }),
+  // This leaves a blank notice before those of `later`.
+  (c) => c.usage.record({ ...TOKENS, subject: "erased", event: "all", by: 5 }),
+  (c) => c.usage.record({ ...TOKENS, subject: "later", event: "all", by: 5 }),
+  (c) => c.subjects.update("erased", { plan: "pro", anchor: ANCHOR }),
+  (c) => c.subjects.erase("erased", { force: true }),
+  (c) => c.policies.update("tokens", { expires: "500d" }),
+  (c) => c.policies.applyExpiry("tokens"),
   (c) => c.policies.put("login", { max: 1, window: "1m", blockFor: "1d" }),
   (c) => c.limit({ policy: "login", subject, cost: 2 }),
   (c) =>
@@ -185,6 +192,10 @@ const READS: Readonly<
         ({ signal }) => c.notices.follow({ signal }),
         ({ kind }) => kind === "exhausted",
       ),
+  ],
+  "notices after an erasure": [
+    6,
+    async (c) => (await c.notices.page()).notices.filter((notice) => notice.subject === "later"),
   ],
   "low notices": [
     7,

@@ -18,6 +18,7 @@ import { INCREMENT, type Increment } from "../counters/increment.ts";
 import { PERIOD } from "../counters/period.ts";
 import type { EventsOptions } from "../counters/statement.ts";
 import type { FollowOptions, GrantSettings, NoticesOptions, VoidOptions } from "../credits/types.ts";
+import type { ApplyExpiryOptions, EraseOptions } from "../erasure/types.ts";
 import { Refused } from "../errors.ts";
 import { fieldTypes, patchTypes } from "../limiter/fields.ts";
 import { EVENT, type LimitOptions } from "../limiter/limit.ts";
@@ -83,6 +84,7 @@ const WRITE: Fields<WriteOptions> = { ...CALL, idempotencyKey: orNull(STRING), p
 const READ: Fields<ReadOptions> = { ...CALL, consistency: STRING, minIndex: CHECKED_LATER };
 const CHECK = { ...CALL, ...EVENT, dryRun: BOOLEAN };
 const PAGE = { limit: CHECKED_LATER, cursor: STRING };
+const STEPS = { ...CALL, dryRun: BOOLEAN, onProgress: CALLBACK };
 const USAGE = {
   ...CALL,
   ...PAGE,
@@ -162,7 +164,7 @@ const COMBINING: Fields<CombiningOptions> = {
 };
 
 type Method =
-  | ("notices" | "followNotices" | "voidGrant")
+  | ("notices" | "followNotices" | "voidGrant" | "erase" | "applyExpiry")
   | ("addWebhook" | "client" | "combining" | "call" | "createToken" | "reserve" | "settle")
   | ("holds" | "history" | "top" | "limit" | "putPolicy" | "changePolicy" | "overrides" | "activity")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
@@ -229,6 +231,8 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     newPeriod: BOOLEAN,
   }),
   voidGrant: writeOptions<VoidOptions>("grants.void()", { ...WRITE, dryRun: BOOLEAN, rebill: BOOLEAN }),
+  erase: writeOptions<EraseOptions>("subjects.erase()", { ...STEPS, force: BOOLEAN, invoicedTo: PERIOD.at }),
+  applyExpiry: writeOptions<ApplyExpiryOptions>("policies.applyExpiry()", STEPS),
   overrides: readOptions<OverridesOptions>("policies.overrides()", { ...CALL, ...PAGE }),
   activity: readOptions<ActivityOptions>("policies.activity()", { ...CALL, policy: STRING }),
   get: readOptions<GetOptions>("get()", { ...READ, ...PERIOD }),

@@ -1569,6 +1569,78 @@ export const SubjectRefusals: Readers<SubjectRefusals> = {
   missing: list(string),
 };
 
+export interface ErasedPolicy {
+  readonly policy: string;
+  /** The subject that is erased in this policy, if it is the network of an address */
+  readonly network?: string;
+  /** The number of counters, counted up to 200 */
+  readonly counters: number;
+  /** The number of grants, including spent ones, counted up to 200 */
+  readonly grants: number;
+}
+export const ErasedPolicy: Readers<ErasedPolicy> = {
+  policy: string,
+  network: optional(string),
+  counters: number,
+  grants: number,
+};
+
+export interface Discarded {
+  /** `plan`, `credit`, `open` or `unbilled`. Later releases may add reasons */
+  readonly reason: string;
+  /** Absent for a plan */
+  readonly policy?: string;
+  readonly detail: string;
+  /** How to avoid the loss */
+  readonly remedy: string;
+}
+export const Discarded: Readers<Discarded> = {
+  reason: string,
+  policy: optional(string),
+  detail: string,
+  remedy: string,
+};
+
+export interface Erasure {
+  /** False if nothing was stored about the subject when this request began */
+  readonly changed: boolean;
+  /** The policies in which the subject had data when this request began */
+  readonly policies: readonly ErasedPolicy[];
+  /** Whether the subject had a plan, an anchor, a zone or a history of plans */
+  readonly plans: boolean;
+  /** The number of the subject's notices */
+  readonly notices: number;
+  /** The losses that only `force` permits */
+  readonly discarded: readonly Discarded[];
+  /** If false, repeat the request. Always true for a dry run */
+  readonly done: boolean;
+  /** The IDs of the members that did not respond. They may still list the subject's recent refusals */
+  readonly missing: readonly string[];
+}
+export const Erasure: Readers<Erasure> = {
+  changed: boolean,
+  policies: list(object(ErasedPolicy)),
+  plans: boolean,
+  notices: number,
+  discarded: list(object(Discarded)),
+  done: boolean,
+  missing: list(string),
+};
+
+export interface AppliedExpiry {
+  /** The number of periods whose counters have got another expiry */
+  readonly updated: number;
+  /** The number of periods whose counters were removed, because their new expiry has passed */
+  readonly removed: number;
+  /** The `cursor` for the next page. Absent on the last page */
+  readonly next?: string;
+}
+export const AppliedExpiry: Readers<AppliedExpiry> = {
+  updated: number,
+  removed: number,
+  next: optional(string),
+};
+
 export interface Leader {
   readonly id: string;
   /** The leader's URL for clients */

@@ -14,6 +14,8 @@ import { BODY } from "../encoding/decode.ts";
 import { printExact } from "../encoding/json.ts";
 import { boolean, object, type Readers } from "../encoding/readers.ts";
 import * as wire from "../encoding/wire.ts";
+import { applyExpiry, type StepSender } from "../erasure/steps.ts";
+import type { AppliedExpiry, ApplyExpiryOptions } from "../erasure/types.ts";
 import { Refused } from "../errors.ts";
 import type { CallOptions, WriteOptions } from "../types.ts";
 import { encodeFields } from "./fields.ts";
@@ -66,9 +68,11 @@ const decodeChange = decoder(CHANGE);
  */
 export class Policies {
   readonly #requests: Requests;
+  readonly #steps: () => StepSender;
 
-  constructor(requests: Requests) {
+  constructor(requests: Requests, steps: () => StepSender) {
     this.#requests = requests;
+    this.#steps = steps;
   }
 
   /**
@@ -134,6 +138,15 @@ export class Policies {
       options,
       decodeChange,
     );
+  }
+
+  /**
+   * Gives the stored periods the policy's current `expires`, and removes those for which that time has passed, even if they
+   * are on no invoice. Also needs the `write` permission. Any error can follow a partial change, and a repeat completes it.
+   * @throws {Refused} POLICY_NOT_FOUND, or POLICY_CONFLICT if the policy has no `per`.
+   */
+  async applyExpiry(name: string, options: ApplyExpiryOptions = {}): Promise<AppliedExpiry> {
+    return applyExpiry(this.#steps(), `${policyPath(name)}/apply-expiry`, options);
   }
 
   /** Creates or replaces the override of one subject. The subject keeps what it has used. */

@@ -12,6 +12,8 @@ import { formatQuery, formatTime } from "../encoding/checks.ts";
 import { printExact } from "../encoding/json.ts";
 import { boolean } from "../encoding/readers.ts";
 import * as wire from "../encoding/wire.ts";
+import { eraseSubject, type StepSender } from "../erasure/steps.ts";
+import type { EraseOptions, Erasure } from "../erasure/types.ts";
 import { Refused } from "../errors.ts";
 import { encodeFields } from "../limiter/fields.ts";
 import { decoder, pathSegment, type Requests, sendChange } from "../limiter/policies.ts";
@@ -111,9 +113,11 @@ export class Plans {
 
 export class Subjects {
   readonly #requests: Requests;
+  readonly #steps: () => StepSender;
 
-  constructor(requests: Requests) {
+  constructor(requests: Requests, steps: () => StepSender) {
     this.#requests = requests;
+    this.#steps = steps;
   }
 
   /** Reads a subject's plan, and its limit, usage and grants in each policy that the caller may read. */
@@ -164,6 +168,15 @@ export class Subjects {
     });
     const request = { method: "PATCH", ...subjectTarget(subject), body } as const;
     return sendChange(this.#requests, request, options, decodeAssignment);
+  }
+
+  /**
+   * Removes everything that the policies store about a subject. Needs the `customers` and `write` permissions for all keys.
+   * Any error can follow a partial erasure, and a repeat completes it.
+   * @throws {Refused} SUBJECT_ACTIVE if, without `force`, a plan, live credit or usage that may be unbilled would be lost.
+   */
+  async erase(subject: string, options: EraseOptions = {}): Promise<Erasure> {
+    return eraseSubject(this.#steps(), subjectTarget(subject).path, options);
   }
 }
 
