@@ -13,6 +13,7 @@ import { DATABASES_COMMANDS, DATABASES_GROUP } from "./counters/databases.ts";
 import { REPORT_COMMANDS } from "./counters/reports.ts";
 import { GRANT_COMMANDS, GRANT_GROUP } from "./credits/grants.ts";
 import { noticesCommand } from "./credits/notices.ts";
+import { applyExpiryCommand, eraseCommand } from "./erasure/commands.ts";
 import { limitCommand } from "./limiter/limit.ts";
 import { POLICY_COMMANDS, POLICY_GROUP } from "./limiter/policies.ts";
 import { PLAN_COMMANDS, PLAN_GROUP } from "./plans/commands.ts";
@@ -27,7 +28,9 @@ export const SECTIONS: Readonly<Record<string, readonly Command[]>> = {
   "Limit and bill": [
     limitCommand,
     ...POLICY_COMMANDS,
+    applyExpiryCommand,
     ...PLAN_COMMANDS,
+    eraseCommand,
     ...GRANT_COMMANDS,
     ...METERING_COMMANDS,
     noticesCommand,

@@ -79,7 +79,7 @@ export function unknownFlag(
     return new UsageError(`${message}${didYouMean("--json")}`, command.name, suggestion);
   }
   const position = command.positionals.findIndex(
-    (word) => word.replace(/^\[|\]$/g, "").toLowerCase() === name,
+    (word) => word.replace(/^\[|\]$|\.{3}$/g, "").toLowerCase() === name,
   );
   if (position >= 0 && given !== undefined) {
     // A positional argument was given as a flag, as in `--key visits`. Suggest the bare value: before the other

@@ -32,6 +32,20 @@ export const DELETE_OPTIONS = {
   ...CLIENT_OPTIONS,
 };
 
+export const ERASE_OPTIONS = {
+  force: toggle("force", "Also discard a plan, live credit, and periods that are open or may be unbilled."),
+  invoicedTo: optional("invoiced-to", {
+    placeholder: "TIMESTAMP",
+    help: "The invoice job's checkpoint: the --closed-from of its next run. Periods that closed before it count as billed.",
+    read: text,
+  }),
+  dryRun: SHARED.dryRun,
+  yes: SHARED.yes,
+  ...CLIENT_OPTIONS,
+};
+
+export const APPLY_EXPIRY_OPTIONS = { dryRun: SHARED.dryRun, yes: SHARED.yes, ...CLIENT_OPTIONS };
+
 export const WATCH_OPTIONS = {
   prefix: SHARED.prefix,
   after: optional("after", {

@@ -242,7 +242,11 @@ function assignPositionals(command: Command, { args, flags, positionals: given }
   const { positionals } = command;
   const missing = positionals[given.length];
   if (missing !== undefined && !missing.startsWith("["))
-    throw missingArgument(command, args, given.at(-1), missing);
+    throw missingArgument(command, args, given.at(-1), missing.replace("...", ""));
+  if (positionals.at(-1)?.endsWith("...")) {
+    refuseToggleValue(command, args);
+    return { args, flags, positionals: given };
+  }
   const all = new Map(flags);
   for (const extra of given.slice(positionals.length)) {
     const option = findUnflaggedOption(command, extra);
@@ -254,6 +258,18 @@ function assignPositionals(command: Command, { args, flags, positionals: given }
     all.set(option, { text, at: args.indexOf(extra) });
   }
   return { args, flags: all, positionals: given.slice(0, positionals.length) };
+}
+
+/** If a command takes any number of arguments, `--force false` would turn the option on, and add the argument "false". */
+function refuseToggleValue({ name, options }: Command, args: readonly string[]): void {
+  for (const { flag, placeholder } of Object.values(options)) {
+    const at = args.indexOf(`--${flag}`);
+    if (placeholder === undefined && at >= 0 && /^(?:true|false|yes|no)\r?$/i.test(args[at + 1] ?? ""))
+      throw new UsageError(
+        `--${flag} takes no value; if the next word is an argument, put -- before it`,
+        name,
+      );
+  }
 }
 
 function findUnflaggedOption(command: Command, word: string): string | undefined {

@@ -390,7 +390,8 @@ const deleteCommand = command({
     "Deletes the counter and the IDs recorded by --once, and prints 0. The command succeeds even if the " +
       "counter does not exist.",
     "To delete many counters, specify --prefix or --match instead of KEY. The command shows how many " +
-      "counters match, and asks for confirmation.",
+      "counters match, and asks for confirmation. It leaves Redis strings and hashes, and warns if counters are " +
+      "periods of a policy. To remove a customer, use raftally erase.",
   ],
   positionals: ["[KEY]"],
   options: DELETE_OPTIONS,

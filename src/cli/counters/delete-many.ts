@@ -15,6 +15,7 @@ import {
   type Terminal,
   UsageError,
 } from "../shared/index.ts";
+import { warnOfPeriods, warnOfSmallValues } from "./delete-warnings.ts";
 import { periodOptions } from "./period-options.ts";
 
 /** The number of keys per request, both when listing counters and when deleting them. */
@@ -45,12 +46,20 @@ export async function deleteMany(
     const more = keys.length > SAMPLE_SIZE ? ", …" : "";
     if (!json)
       terminal.error(keys.length === 0 ? "No counters match." : `${count}: ${some.join(", ")}${more}`);
+    const warnings = [
+      ...(await warnOfPeriods(client, keys)),
+      ...(await warnOfSmallValues(client, prefix, match)),
+    ];
+    const asks = !yes && !dryRun && keys.length > 0;
+    if (asks || !json) for (const { detail } of warnings) terminal.error(`Warning: ${detail}`);
+    const formatJson = (deleted: number): string =>
+      JSON.stringify({ matching: keys.length, deleted, ...(warnings.length > 0 && { warnings }) });
     if (dryRun || keys.length === 0) {
       const none = dryRun ? `${count} would be deleted` : "0 counters deleted";
-      terminal.out(json ? JSON.stringify({ matching: keys.length, deleted: 0 }) : none);
+      terminal.out(json ? formatJson(0) : none);
       return EXIT.done;
     }
-    if (!yes && !(await confirmDeletion(terminal, keys.length === 1 ? "it" : "them"))) return EXIT.refused;
+    if (asks && !(await confirmDeletion(terminal, keys.length === 1 ? "it" : "them"))) return EXIT.refused;
     for (let at = 0; at < keys.length; at += BATCH_SIZE) {
       const operations = keys.slice(at, at + BATCH_SIZE).map((key): Operation => ({ op: "delete", key }));
       await client.batch(operations).catch((error: unknown) => {
@@ -62,7 +71,7 @@ export async function deleteMany(
         );
       });
     }
-    terminal.out(json ? JSON.stringify({ matching: keys.length, deleted: keys.length }) : `${count} deleted`);
+    terminal.out(json ? formatJson(keys.length) : `${count} deleted`);
     return EXIT.done;
   });
 }

@@ -21,7 +21,7 @@ export interface Command<Name extends string = string> {
   /** The one-line description in the list of commands. */
   readonly summary: string;
   readonly about: readonly string[];
-  /** The names of the positional arguments, in order. A name in brackets is optional. */
+  /** The names of the positional arguments, in order. A name in brackets is optional, and a last name with `...` repeats. */
   readonly positionals: readonly string[];
   /**
    * Options whose value may be given without the flag, as in `incr visits 5` for `--by 5`. An extra argument goes to

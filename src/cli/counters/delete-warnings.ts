@@ -1,0 +1,60 @@
+/** The warnings of `raftally delete --prefix` and `--match`. A read that fails only omits its warning. */
+
+import { compileGlob, countOf } from "../../base/index.ts";
+import { type RaftallyClient, RaftallyError, type Warning } from "../../client/index.ts";
+import { printable } from "../shared/index.ts";
+
+/** `POLICY:SUBJECT:PERIOD`. A subject's colons are escaped, and a period's name starts with its year. */
+const PERIOD_KEY = /^([^:]+):[^:]+:\d{4}/;
+
+/** The token may lack a permission, or the node may be too old for the request. */
+function ignoreFailure(error: unknown): undefined {
+  if (!(error instanceof RaftallyError)) throw error;
+}
+
+export async function warnOfPeriods(client: RaftallyClient, keys: readonly string[]): Promise<Warning[]> {
+  const owners = keys.flatMap((key) => PERIOD_KEY.exec(key)?.[1] ?? []);
+  const policies = owners.length === 0 ? [] : ((await client.policies.list().catch(ignoreFailure)) ?? []);
+  const periodic = new Set(policies.flatMap(({ name, per }) => (per === undefined ? [] : name)));
+  const periods = owners.filter((name) => periodic.has(name));
+  if (periods.length === 0) return [];
+  const detail =
+    `this deletes ${countOf(periods.length, "period")} of a policy (${[...new Set(periods)].join(", ")}). A deleted period's ` +
+    "invoice is lost, and usage that credit has paid for becomes available again. To remove a customer, use " +
+    "raftally erase. To make a limit available again, use raftally policy reset.";
+  return [{ code: "PERIODS_DELETED", detail }];
+}
+
+export async function warnOfSmallValues(
+  client: RaftallyClient,
+  prefix: string,
+  match: string | undefined,
+): Promise<Warning[]> {
+  const keys = (await listSmallValues(client, prefix, match).catch(ignoreFailure)) ?? [];
+  if (keys[0] === undefined) return [];
+  const detail =
+    `this leaves ${countOf(keys.length, "key")} (${printable(keys[0])}${keys.length > 1 ? ", ..." : ""}) with a Redis ` +
+    "string or hash. To delete such keys, use raftally delete KEY, or SCAN and DEL on the Redis port.";
+  return [{ code: "KEYS_SKIPPED", detail }];
+}
+
+async function listSmallValues(
+  client: RaftallyClient,
+  prefix: string,
+  match: string | undefined,
+): Promise<string[]> {
+  const glob = match === undefined ? undefined : compileGlob(match);
+  const start = glob !== undefined && glob.prefix.length > prefix.length ? glob.prefix : prefix;
+  // The list takes a request for every 1,000 counters, and a sum shows in one request whether it is needed.
+  const sum = await client.sum({ prefix: start }).catch(ignoreFailure);
+  if (sum !== undefined && !sum.skipped) return [];
+  const keys: string[] = [];
+  let cursor: string | undefined;
+  do {
+    const page = await client.smallValueKeys(start, cursor);
+    for (const { key } of page.keys)
+      if (key.startsWith(prefix) && glob?.matches(key) !== false) keys.push(key);
+    cursor = page.next;
+  } while (cursor !== undefined);
+  return keys;
+}

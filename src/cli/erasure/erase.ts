@@ -1,0 +1,113 @@
+/** `raftally erase`: shows the data of each subject, asks for confirmation, and erases the subjects in turn. */
+
+import { countOf } from "../../base/index.ts";
+import { type Erasure, Refused, type Subjects } from "../../client/index.ts";
+import { confirmDeletion } from "../confirm.ts";
+import type { ERASE_OPTIONS } from "../lazy-options.ts";
+import {
+  createScanClient,
+  EXIT,
+  explainingErrors,
+  type ParsedBy,
+  printable,
+  type Terminal,
+} from "../shared/index.ts";
+import { explainInterruption } from "./interruption.ts";
+
+/** A node stops counting a subject's counters and grants at this number. */
+const COUNTED_MAX = 200;
+
+type Values = ParsedBy<typeof ERASE_OPTIONS>["values"];
+
+export function eraseSubjects(parsed: ParsedBy<typeof ERASE_OPTIONS>, terminal: Terminal): Promise<number> {
+  const { force, invoicedTo, dryRun, yes, json } = parsed.values;
+  const names = new Set(parsed.positionals);
+  return explainingErrors(parsed, terminal, `erase ${countOf(names.size, "subject")}`, async () => {
+    const { subjects } = createScanClient(parsed);
+    const erasable = new Map<string, Erasure>();
+    for (const subject of names) {
+      // Only a forced dry run lists the losses one by one.
+      const found = await subjects.erase(subject, { dryRun: true, force: true, invoicedTo });
+      const isActive = !force && found.discarded.length > 0;
+      if (!isActive) erasable.set(subject, found);
+      if (json && (dryRun || isActive))
+        terminal.out(JSON.stringify({ subject, status: isActive ? "active" : "erasable", ...found }));
+      if (json && (dryRun || yes)) continue;
+      for (const line of describe(subject, found, isActive))
+        terminal[dryRun ? "out" : "error"](printable(line));
+    }
+    if (!dryRun && !yes && erasable.size > 0) {
+      const what = `all data of ${countOf(erasable.size, "subject")}`;
+      if (!(await confirmDeletion(terminal, what, "Nothing was erased."))) return EXIT.refused;
+    }
+    const erased = dryRun ? erasable.size : await eraseAll(subjects, erasable, parsed.values, terminal);
+    const total = `${erased.toLocaleString("en")} of ${countOf(names.size, "subject")}`;
+    if (!json) terminal.error(dryRun ? `(dry run: ${total} would be erased)` : `(${total} erased)`);
+    return erased === names.size ? EXIT.done : EXIT.failed;
+  });
+}
+
+/** Returns the number of erased subjects. */
+async function eraseAll(
+  subjects: Subjects,
+  erasable: ReadonlyMap<string, Erasure>,
+  { force, invoicedTo, json }: Values,
+  terminal: Terminal,
+): Promise<number> {
+  const missing = new Set<string>();
+  let erased = 0;
+  try {
+    for (const [subject, preview] of erasable) {
+      const name = printable(`"${subject}"`);
+      const onProgress = json ? undefined : (): void => terminal.error(`still erasing ${name}`);
+      try {
+        const result = await subjects.erase(subject, { force, invoicedTo, onProgress });
+        // A request whose response was lost may have removed everything.
+        const found = result.changed ? result : { ...preview, missing: result.missing };
+        for (const id of found.missing) missing.add(id);
+        erased++;
+        terminal.out(json ? JSON.stringify({ subject, status: "erased", ...found }) : `erased ${name}`);
+      } catch (error) {
+        if (!(error instanceof Refused && error.code === "SUBJECT_ACTIVE"))
+          throw explainInterruption(
+            `The command stopped at ${name}, whose data may be partly erased.`,
+            error,
+          );
+        const detail = withFlags(error.message);
+        if (json) terminal.out(JSON.stringify({ subject, status: "active", ...preview, detail }));
+        else terminal.error(`${name} is still stored. ${printable(detail)}`);
+      }
+    }
+  } finally {
+    if (!json && missing.size > 0)
+      terminal.error(
+        `Warning: ${printable([...missing].join(", "))} did not respond. Such a member keeps the subjects' recent ` +
+          "refusals in memory until it restarts, or until you repeat the command.",
+      );
+  }
+  return erased;
+}
+
+/** The lines are not escaped for a terminal. */
+function describe(subject: string, found: Erasure, isActive: boolean): string[] {
+  const count = (number: number, noun: string): string[] =>
+    number === 0 ? [] : [`${number < COUNTED_MAX ? "" : "at least "}${countOf(number, noun)}`];
+  const parts = found.policies.map(({ policy, network, counters, grants }) => {
+    const items = [...count(counters, "counter"), ...count(grants, "grant")].join(" and ") || "data";
+    return `${items} in ${policy}${network === undefined ? "" : ` for the whole network ${network}`}`;
+  });
+  if (found.plans) parts.push("its plan history");
+  if (found.notices > 0) parts.push(countOf(found.notices, "notice"));
+  const data = `"${subject}": ${parts.join(", ") || (found.changed ? "data" : "nothing is stored")}`;
+  if (!isActive) return [data, ...found.discarded.map(({ detail }) => `  --force discards this: ${detail}`)];
+  return [
+    data,
+    ...found.discarded.map(({ detail, remedy }) => `  ${detail} ${withFlags(remedy)}`),
+    "  The subject stays. To discard all this instead, add --force.",
+  ];
+}
+
+/** The node's advice names the parameters of the HTTP API. */
+function withFlags(advice: string): string {
+  return advice.replaceAll("as invoicedTo.", "as --invoiced-to.").replace(/add force\.$/, "add --force.");
+}
