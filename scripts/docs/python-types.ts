@@ -29,6 +29,8 @@ const OPERATIONS: Readonly<Record<string, readonly string[]>> = {
   putPlan: ["limits"],
   assignPlan: [],
   readSubjectLimits: [],
+  eraseSubject: [],
+  applyPolicyExpiry: ["cursor"],
   patchOverride: [],
   resetSubject: [],
   recordUsage: ["events"],
@@ -56,7 +58,7 @@ const NAMES: Readonly<Record<string, string>> = {
 
 /** The fields of requests that take a duration or a timestamp. */
 const TIMES =
-  /^(?:anchor|asOf|at|blockFor|closedFrom|closedTo|expires|from|hold|lateEvents|since|to|window)$/;
+  /^(?:anchor|asOf|at|blockFor|closedFrom|closedTo|expires|from|hold|invoicedTo|lateEvents|since|to|window)$/;
 
 const IDS = /^(?:event|once|subject)$/;
 

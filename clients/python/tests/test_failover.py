@@ -100,6 +100,28 @@ async def test_counts_exactly_through_a_leader_kill(cluster: Cluster) -> None:
 
 
 @pytest.mark.anyio
+async def test_erases_through_a_leader_kill(cluster: Cluster, network: Network) -> None:
+    await until(lambda: find_leader(cluster))
+    killed: list[str] = []
+
+    async def kill_once(request: httpx.Request) -> None:
+        if request.method == "DELETE" and not killed:
+            await until(lambda: find_leader(cluster))
+            killed.append(find_leader(cluster) or "")
+            cluster[killed[0]].kill()
+            raise httpx.ReadError("the leader has died")
+
+    network.before = kill_once
+    async with AsyncClient(list(cluster), timeout=120, transport=network) as client:
+        await client.put_policy("tokens", max=10, per="year")
+        for subject in ("acme", "acme2"):
+            await client.limit("tokens", subject)
+        erasure = await client.erase_subject("acme", force=True)
+        assert (erasure["changed"], erasure["missing"]) == (True, [f"n{list(cluster).index(killed[0])}"])
+        assert [row["subject"] for row in (await client.usage("tokens"))["usage"]] == ["acme2"]
+
+
+@pytest.mark.anyio
 async def test_a_frozen_node_does_not_block_the_others(node: Node, network: Network, name: str) -> None:
     thawed = asyncio.Event()
     frozen: list[httpx.Request] = []

@@ -6,7 +6,7 @@ import random
 import re
 from collections.abc import Coroutine, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal, TypeVar, cast
 from uuid import UUID, uuid4
 
 from typing_extensions import TypedDict, Unpack
@@ -23,7 +23,7 @@ from ._encoding import (
     refuse_missing_amounts,
     rename_fields,
 )
-from ._errors import Refused
+from ._errors import OutcomeUnknown, Refused, Unavailable
 from ._methods import Awaiting, Blocking, listing, operation
 from ._results import POLL_SECONDS, find_pause, list_verdicts
 from ._retries import Call, Caller, Steps, pause_call
@@ -40,6 +40,9 @@ PLAN = "/v1/plans/{}"
 WEBHOOK = "/v1/webhooks/{}"
 # This exceeds a node's write timeout, which is 5 s by default.
 CHANGE_ATTEMPT_SECONDS = 8
+# A node works on a request of a long operation for this long before it responds.
+STEP_SECONDS = 2
+SCAN_TIMEOUT_FACTOR = 1.6
 
 
 def classify_route(route: str) -> Kind:
@@ -79,7 +82,7 @@ class Operations:
         self, result: type, method: str, path: str, arguments: Mapping[str, Any], kind: Kind
     ) -> Call:
         fields = dict(arguments)
-        timeout = fields.pop("timeout", self._timeout * (1.6 if kind == "scan" else 1))
+        timeout = fields.pop("timeout", self._timeout * (SCAN_TIMEOUT_FACTOR if kind == "scan" else 1))
         # An abandoned scan keeps its node busy, so scans move on late.
         attempt_timeout = timeout / 2 if kind == "scan" else self._attempt_timeout
         if kind in ("change", "once"):
@@ -113,6 +116,23 @@ class Operations:
             if error.code != missing:
                 raise
             return None
+
+    def _step(
+        self, result: type[T], method: str, path: str, options: Mapping[str, Any], has_begun: bool
+    ) -> Steps[T]:
+        """Sends one request of an operation that takes several. Each request has its own timeout."""
+        query = dict(options)
+        timeout = query.pop("timeout", self._timeout * SCAN_TIMEOUT_FACTOR) + STEP_SECONDS
+        call = self._prepare(result, method, path, {"timeout": timeout}, "change")
+        call.path += format_query(rename_fields(query))
+        call.is_write = not query.get("dry_run")
+        try:
+            return cast(T, (yield from self._caller.run(call)))
+        except Unavailable as error:
+            # This error would promise that nothing has changed.
+            if has_begun and call.is_write:
+                raise OutcomeUnknown(f"only a part was done: {error}", None) from error
+            raise
 
     def _limit(self, fields: Mapping[str, Any]) -> Steps[t.LimitResult]:
         return self._call(t.LimitResult, "POST", "/v1/limit", fields)
@@ -309,6 +329,21 @@ class Operations:
         return self._call(t.Assignment, "PATCH", format_path("/v1/subjects/{}", subject), options)
 
     @operation
+    def erase_subject(
+        self, subject: str | int | UUID, **options: Unpack[t.EraseSubjectOptions]
+    ) -> Steps[t.Erasure]:
+        """Removes everything that the policies store about a subject, and returns what it first found.
+
+        Without `force`, it raises `Refused` with SUBJECT_ACTIVE if a plan, credit or unbilled usage would
+        be lost. `timeout` applies to each request. After any other error, repeat the call.
+        """
+        path = format_path("/v1/subjects/{}", subject)
+        first = last = yield from self._step(t.Erasure, "DELETE", path, options, has_begun=False)
+        while not last["done"]:
+            last = yield from self._step(t.Erasure, "DELETE", path, options, has_begun=True)
+        return {**first, "done": True, "missing": last["missing"]}
+
+    @operation
     def update_override(
         self, policy: str, subject: str | int | UUID, **options: Unpack[t.PatchOverrideOptions]
     ) -> Steps[t.Override]:
@@ -359,6 +394,25 @@ class Operations:
     def update_policy(self, name: str, **options: Unpack[t.PatchPolicyOptions]) -> Steps[t.Policy]:
         """Changes some settings of a policy. None removes a setting."""
         return self._call(t.Policy, "PATCH", format_path(POLICY, name), options)
+
+    @operation
+    def apply_expiry(
+        self, name: str, **options: Unpack[t.ApplyPolicyExpiryOptions]
+    ) -> Steps[t.AppliedExpiry]:
+        """Gives a policy's stored periods its current `expires`, and removes those that are past it.
+
+        `timeout` applies to each request. After an error, repeat the call.
+        """
+        path = format_path(f"{POLICY}/apply-expiry", name)
+        totals: t.AppliedExpiry = {"updated": 0, "removed": 0}
+        cursor: str | None = None
+        while True:
+            query = {**options, "cursor": cursor}
+            page = yield from self._step(t.AppliedExpiry, "POST", path, query, has_begun=cursor is not None)
+            totals["updated"] += page["updated"]
+            totals["removed"] += page["removed"]
+            if (cursor := page.get("next")) is None:
+                return totals
 
     @operation
     def put_plan(

@@ -1154,6 +1154,66 @@ class Subject(TypedDict):
     """Sorted by policy"""
 
 
+class EraseSubjectOptions(CallOptions):
+    dry_run: NotRequired[bool]
+    """With `true`, respond as usual, but change nothing."""
+    force: NotRequired[bool]
+    """With `true`, also discard a plan, live credit, and open or unbilled periods."""
+    invoiced_to: NotRequired[Time]
+    """The invoice job's checkpoint: the `closedTo` of its last complete run."""
+
+
+class ErasurePolicies(TypedDict):
+    policy: str
+    network: NotRequired[str]
+    """The subject that is erased in this policy, if it is the network of an address"""
+    counters: int
+    """The number of counters, counted up to 200"""
+    grants: int
+    """The number of grants, including spent ones, counted up to 200"""
+
+
+class ErasureDiscarded(TypedDict):
+    reason: str
+    """`plan`, `credit`, `open` or `unbilled`. Later releases may add reasons"""
+    policy: NotRequired[str]
+    """Absent for a plan"""
+    detail: str
+    remedy: str
+    """How to avoid the loss"""
+
+
+class Erasure(TypedDict):
+    changed: bool
+    """False if nothing was stored about the subject when this request began"""
+    policies: list[ErasurePolicies]
+    """The policies in which the subject had data when this request began"""
+    plans: bool
+    """Whether the subject had a plan, an anchor, a zone or a history of plans"""
+    notices: int
+    """The number of the subject's notices"""
+    discarded: list[ErasureDiscarded]
+    """The losses that only `force` permits"""
+    done: bool
+    """If false, repeat the request. Always true for a dry run"""
+    missing: list[str]
+    """The IDs of the members that did not respond. They may still list the subject's recent refusals"""
+
+
+class ApplyPolicyExpiryOptions(CallOptions):
+    dry_run: NotRequired[bool]
+    """With `true`, respond as usual, but change nothing."""
+
+
+class AppliedExpiry(TypedDict):
+    updated: int
+    """The number of periods whose counters have got another expiry"""
+    removed: int
+    """The number of periods whose counters were removed, because their new expiry has passed"""
+    next: NotRequired[str]
+    """The `cursor` for the next page. Absent on the last page"""
+
+
 class PatchOverrideOptions(WriteOptions):
     max: NotRequired[int | None]
     """The total cost that is allowed in one window or period"""
