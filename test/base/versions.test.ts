@@ -10,6 +10,7 @@ describe("the storage format numbers of log entries and of a node's identity.jso
     [6, { payload: 5, identity: 5 }],
     [7, { payload: 6, identity: 6 }],
     [8, { payload: 7, identity: 7 }],
+    [9, { payload: 8, identity: 8 }],
   ])("still equal the numbers that were released with cluster version %i", (version, formats) => {
     expect(versionFormats(version)).toEqual(formats);
   });

@@ -80,7 +80,10 @@ it("an update of a policy or override changes only the given fields and removes 
   const stored = await policies.put("tokens", { max: 10, per: "month", lateEvents: "3d", expires: "14d" });
   expect(await policies.put("tokens", stored)).toMatchObject({ warnings: [{ code: "EXPIRES_TOO_SOON" }] });
   const { expires: _, warnings: __, ...kept } = stored;
-  expect(await policies.update("tokens", { expires: null })).toEqual(kept);
+  expect(await policies.update("tokens", { expires: null })).toEqual({
+    ...kept,
+    warnings: [{ code: "EXPIRES_CHANGED", detail: expect.any(String) }],
+  });
   await policies.override("tokens", "acme", { max: 5, enforce: false });
   expect(await policies.updateOverride("tokens", "acme", { max: null, zone: "Asia/Tokyo" })).toEqual({
     subject: "acme",

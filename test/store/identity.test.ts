@@ -113,7 +113,7 @@ describe("the identity of a data directory (identity.json)", () => {
     const path = join(data, "identity.json");
     const text = readFileSync(path, "utf8");
     const cases: [string, string][] = [
-      [text.replace('"format": 1', '"format": 9'), "newerFormat"],
+      [text.replace('"format": 1', '"format": 10'), "newerFormat"],
       [text.slice(0, -20), "unreadable"],
       ["", "unreadable"],
       ["[]", "unreadable"],

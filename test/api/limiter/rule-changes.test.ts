@@ -30,10 +30,11 @@ describe("PATCH of a policy or a per-subject override", () => {
   it("changes only the policy fields that it names, and removes those that it sets to null", async () => {
     const before = await api.get(url("tokens"));
     const fields = { max: 0, zone: "Asia/Tokyo", anchor: "2030-01-05", expires: "400d", enforce: false };
-    expect(await api.patch("tokens", fields)).toEqual({ ...before, ...fields, changed: true });
+    const warnings = [{ code: "EXPIRES_CHANGED", detail: expect.any(String) }];
+    expect(await api.patch("tokens", fields)).toEqual({ ...before, ...fields, changed: true, warnings });
     const removed = await api.patch("tokens", { zone: null, anchor: null, expires: null, enforce: null });
-    expect(removed).toEqual({ ...before, max: 0, changed: true });
-    expect(await api.patch("tokens", {})).toEqual({ ...removed, changed: false });
+    expect(removed).toEqual({ ...before, max: 0, changed: true, warnings });
+    expect(await api.patch("tokens", {})).toEqual({ ...before, max: 0, changed: false });
   });
 
   it.for<[string, string]>([
@@ -134,9 +135,15 @@ it("refuses a subject's 33rd change of billing anchor, even in a dry run", async
 
 it("a policy change gets a warning if a PUT omits a stored billing field such as zone, or if expires would delete counters too soon for invoicing", async () => {
   const calendar = { zone: "Asia/Tokyo", anchor: "2030-01-05" };
-  expect(codes(await api.patch("tokens", { ...calendar, expires: "34d" }))).toEqual([]);
-  expect(codes(await api.patch("tokens", { expires: "33d" }))).toEqual(["EXPIRES_TOO_SOON"]);
-  expect(codes(await api.put("tokens", { max: 1, per: "month" }))).toEqual(Array(4).fill("FIELD_DROPPED"));
+  expect(codes(await api.patch("tokens", { ...calendar, expires: "34d" }))).toEqual(["EXPIRES_CHANGED"]);
+  expect(codes(await api.patch("tokens", { expires: "33d" }))).toEqual([
+    "EXPIRES_TOO_SOON",
+    "EXPIRES_CHANGED",
+  ]);
+  expect(codes(await api.put("tokens", { max: 1, per: "month" }))).toEqual([
+    ...Array(4).fill("FIELD_DROPPED"),
+    "EXPIRES_CHANGED",
+  ]);
   await api.put(ACME, { ...calendar, max: 5 });
   expect(codes(await api.put(ACME, { zone: "Europe/Berlin" }))).toEqual(["FIELD_DROPPED"]);
 });

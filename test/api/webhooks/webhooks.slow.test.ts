@@ -573,3 +573,58 @@ it("verifyWebhook accepts a message that the Standard Webhooks library has signe
   await expect(verifyWebhook("", body, sign())).rejects.toThrow(RangeError);
   await expect(verifyWebhook(secret, JSON.parse(body), sign())).rejects.toThrow(RangeError);
 });
+
+const ACTIVE = { status: 409, code: "SUBJECT_ACTIVE" };
+
+it("an erasure is refused until every webhook has delivered the subject's closed period, and then needs no invoicedTo", async () => {
+  const { cluster, client, add, use, pass, status } = await start();
+  const [prompt, broken] = [await add(), await add({ name: "broken" })];
+  broken.respond = ({ data }) => (data["subject"] === "a" ? 500 : 204);
+  await Promise.all([use("a", 1), use("b", 1)]);
+  await pass("04-05");
+  await until(async () => (await readStored(cluster)).progress.closedFrom > Date.parse(at("04-04")));
+  await until(() => prompt.accepted.length === 2);
+  expect(await status("broken")).toMatchObject({ parked: 1 });
+  await expect(client.subjects.erase("a")).rejects.toMatchObject(ACTIVE);
+  await expect(client.subjects.erase("b", { invoicedTo: at("04-01") })).rejects.toMatchObject(ACTIVE);
+  const isErased = (subject: string) =>
+    client.subjects.erase(subject).then(
+      ({ changed }) => changed,
+      () => false,
+    );
+  await until(() => isErased("b"));
+  broken.respond = () => 204;
+  await client.webhooks.retry("broken");
+  await until(() => isErased("a"));
+  expect(broken.fields("period.closed", "subject")).toEqual(["b", "a"]);
+});
+
+it("an erasure is refused while a webhook has yet to reach the subject's closed period, whatever invoicedTo says", async () => {
+  const { client, add, use, pass, restart } = await start();
+  await add();
+  await use("a", 1);
+  await restart(async () => {
+    await pass("04-05");
+    await expect(client.subjects.erase("a", { invoicedTo: at("04-05") })).rejects.toMatchObject(ACTIVE);
+  });
+});
+
+it("a webhook neither sends nor counts the waiting and parked notices of an erased subject, and sends the others", async () => {
+  const { cluster, client, add, use, status, restart } = await start();
+  const receiver = await add();
+  receiver.respond = () => 500;
+  await use("parked", 90);
+  await until(async () => (await status())?.parked === 1);
+  await restart(async () => {
+    await use("waiting", 90);
+    await use("kept", 90);
+    for (const subject of ["parked", "waiting"]) await client.subjects.erase(subject, { force: true });
+    const steps = readUndelivered({ ...(await readStored(cluster)), parked: new Map() }, () => false);
+    let step = steps.next();
+    while (step.done !== true) step = steps.next(await cluster.service.read(step.value.query, "stale"));
+    expect(step.value).toMatchObject({ notices: 1 });
+    receiver.respond = ({ data }) => (data["subject"] === "parked" ? 500 : 204);
+  });
+  await until(async () => (await status())?.parked === 0 && receiver.accepted.length > 0);
+  expect(receiver.accepted).toMatchObject([{ type: "notice", data: { subject: "kept" } }]);
+});
