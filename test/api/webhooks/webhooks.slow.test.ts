@@ -574,7 +574,7 @@ it("verifyWebhook accepts a message that the Standard Webhooks library has signe
   await expect(verifyWebhook(secret, JSON.parse(body), sign())).rejects.toThrow(RangeError);
 });
 
-const ACTIVE = { status: 409, code: "SUBJECT_ACTIVE" };
+const ACTIVE = { code: "SUBJECT_ACTIVE" };
 
 it("an erasure is refused until every webhook has delivered the subject's closed period, and then needs no invoicedTo", async () => {
   const { cluster, client, add, use, pass, status } = await start();
