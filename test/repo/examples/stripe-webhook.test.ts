@@ -4,7 +4,6 @@ import Stripe from "stripe";
 import { expect, it } from "vitest";
 import { setUp } from "../../../examples/llm-gateway/plans.ts";
 import { handleWebhook } from "../../../examples/llm-gateway/stripe-webhook.ts";
-import { OPERATOR } from "../../api/kits/kit.ts";
 import { memoryCluster, syncClock } from "../../client/memory-cluster.ts";
 import { CUSTOMER, FakeStripe, toSeconds, WEBHOOK_SECRET, type Webhook } from "../../support/fake-stripe.ts";
 
@@ -39,15 +38,8 @@ async function start() {
   const use = (by: number, at = new Date(service.time)) =>
     client.usage.record({ policy: POLICY, subject: CUSTOMER, event: at.toISOString(), by, at });
   /** Returns whether the cluster had stored anything about the customer. */
-  const erase = async (): Promise<boolean> => {
-    const url = `http://localhost/v1/subjects/${CUSTOMER}?invoicedTo=${new Date(service.time).toISOString()}`;
-    const response = await cluster.fetch(url, {
-      method: "DELETE",
-      headers: { authorization: `Bearer ${OPERATOR}` },
-    });
-    expect(response.status).toBe(200);
-    return ((await response.json()) as { changed: boolean }).changed;
-  };
+  const erase = async () =>
+    (await client.subjects.erase(CUSTOMER, { invoicedTo: new Date(service.time) })).changed;
   return { client, service, stripe, outbox, deliver, buy, goTo, read, use, erase };
 }
 
