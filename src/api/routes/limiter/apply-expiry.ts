@@ -39,7 +39,7 @@ export const applyPolicyExpiry = route({
     "A dry run counts them. Reports of usage then warn that periods have expired.\n\n" +
     `The request responds after about ${STEPS_MS_MAX / 1_000} s. Continue until a response has no \`next\`. It is safe to repeat a ` +
     "request after an error. The caller needs the permissions `policies` and `write` for the prefix `POLICY:`.",
-  help: false,
+  help: "?dryRun=true&cursor=; gives stored periods the current expires",
   param: POLICY,
   headers: NOT_IDEMPOTENT,
   query: query({
