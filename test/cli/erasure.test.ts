@@ -46,7 +46,8 @@ describe("raftally erase", () => {
       });
     expect(await listKeys()).toHaveLength(2);
     const erased = await run(`erase acme nobody ${INVOICED}`, "yes");
-    expect(erased).toMatchObject({ exitCode: 0, out: expect.toBeMessage("erase: done", "acme", "nobody") });
+    expect(erased.exitCode).toBe(0);
+    expect(erased.out.split("\n").sort().join("\n")).toBeMessage("erase: done", "acme", "nobody");
     expect(await listKeys()).toEqual(["tokens:globex:2030-03"]);
   });
 
@@ -114,6 +115,20 @@ describe("raftally erase", () => {
       out: expect.stringContaining("acme"),
       error: expect.toBeMessage(`erase: ${code}`, "globex"),
     });
+  });
+
+  it("erases eight subjects at a time, and starts no others after a failure", async () => {
+    const names = Array.from({ length: 20 }, (_, n) => `s${n}`);
+    for (const name of names) await record(name);
+    cluster.intercept = async (line, send) =>
+      isErasure(line) && line.includes("/s9?") ? refusal("NO_LEADER", { "retry-after": "3600" }) : send();
+    const line = `erase ${names.join(" ")} --force --yes`;
+    expect((await run(line)).exitCode).toBe(1);
+    const left = (await listKeys()).map((key) => key.split(":")[1]);
+    expect(left).toEqual(["acme", "globex", "s16", "s17", "s18", "s19", "s9"]);
+    cluster.intercept = undefined;
+    expect((await run(line)).exitCode).toBe(0);
+    expect(await listKeys()).toHaveLength(2);
   });
 
   it("prints no control character of a subject", async () => {

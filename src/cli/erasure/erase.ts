@@ -1,9 +1,10 @@
-/** `raftally erase`: shows the data of each subject, asks for confirmation, and erases the subjects in turn. */
+/** `raftally erase`: shows the data of each subject, asks for confirmation, and erases the subjects. */
 
 import { countOf } from "../../base/index.ts";
 import { type Erasure, Refused, type Subjects } from "../../client/index.ts";
 import { confirmDeletion } from "../confirm.ts";
 import type { ERASE_OPTIONS } from "../lazy-options.ts";
+import { toChunks } from "../limiter/apply-steps.ts";
 import {
   createScanClient,
   EXIT,
@@ -16,6 +17,8 @@ import { explainInterruption } from "./interruption.ts";
 
 /** A node stops counting a subject's counters and grants at this number. */
 const COUNTED_MAX = 200;
+/** An erasure's scan waits up to 500 ms for a flush, which concurrent erasures share. A node queues 32 scans of all its callers. */
+const CONCURRENT_SUBJECTS_MAX = 8;
 
 type Values = ParsedBy<typeof ERASE_OPTIONS>["values"];
 
@@ -25,16 +28,18 @@ export function eraseSubjects(parsed: ParsedBy<typeof ERASE_OPTIONS>, terminal: 
   return explainingErrors(parsed, terminal, `erase ${countOf(names.size, "subject")}`, async () => {
     const { subjects } = createScanClient(parsed);
     const erasable = new Map<string, Erasure>();
-    for (const subject of names) {
-      // Only a forced dry run lists the losses one by one.
-      const found = await subjects.erase(subject, { dryRun: true, force: true, invoicedTo });
-      const isActive = !force && found.discarded.length > 0;
-      if (!isActive) erasable.set(subject, found);
-      if (json && (dryRun || isActive))
-        terminal.out(JSON.stringify({ subject, status: isActive ? "active" : "erasable", ...found }));
-      if (json && (dryRun || yes)) continue;
-      for (const line of describe(subject, found, isActive))
-        terminal[dryRun ? "out" : "error"](printable(line));
+    // Only a forced dry run lists the losses one by one.
+    const preview = async (subject: string) =>
+      [subject, await subjects.erase(subject, { dryRun: true, force: true, invoicedTo })] as const;
+    for (const chunk of toChunks([...names], CONCURRENT_SUBJECTS_MAX)) {
+      for (const [subject, found] of await Promise.all(chunk.map(preview))) {
+        const isActive = !force && found.discarded.length > 0;
+        if (!isActive) erasable.set(subject, found);
+        if (json && (dryRun || isActive))
+          terminal.out(JSON.stringify({ subject, status: isActive ? "active" : "erasable", ...found }));
+        const lines = json && (dryRun || yes) ? [] : describe(subject, found, isActive);
+        for (const line of lines) terminal[dryRun ? "out" : "error"](printable(line));
+      }
     }
     if (!dryRun && !yes && erasable.size > 0) {
       const what = `all data of ${countOf(erasable.size, "subject")}`;
@@ -55,36 +60,37 @@ async function eraseAll(
   terminal: Terminal,
 ): Promise<number> {
   const missing = new Set<string>();
+  const failures: unknown[] = [];
   let erased = 0;
-  try {
-    for (const [subject, preview] of erasable) {
-      const name = printable(`"${subject}"`);
-      const onProgress = json ? undefined : (): void => terminal.error(`still erasing ${name}`);
-      try {
-        const result = await subjects.erase(subject, { force, invoicedTo, onProgress });
-        // A request whose response was lost may have removed everything.
-        const found = result.changed ? result : { ...preview, missing: result.missing };
-        for (const id of found.missing) missing.add(id);
-        erased++;
-        terminal.out(json ? JSON.stringify({ subject, status: "erased", ...found }) : `erased ${name}`);
-      } catch (error) {
-        if (!(error instanceof Refused && error.code === "SUBJECT_ACTIVE"))
-          throw explainInterruption(
-            `The command stopped at ${name}, whose data may be partly erased.`,
-            error,
-          );
+  const eraseOne = async ([subject, preview]: readonly [string, Erasure]): Promise<void> => {
+    const name = printable(`"${subject}"`);
+    const onProgress = json ? undefined : (): void => terminal.error(`still erasing ${name}`);
+    try {
+      const result = await subjects.erase(subject, { force, invoicedTo, onProgress });
+      // A request whose response was lost may have removed everything.
+      const found = result.changed ? result : { ...preview, missing: result.missing };
+      for (const id of found.missing) missing.add(id);
+      erased++;
+      terminal.out(json ? JSON.stringify({ subject, status: "erased", ...found }) : `erased ${name}`);
+    } catch (error) {
+      if (error instanceof Refused && error.code === "SUBJECT_ACTIVE") {
         const detail = withFlags(error.message);
         if (json) terminal.out(JSON.stringify({ subject, status: "active", ...preview, detail }));
         else terminal.error(`${name} is still stored. ${printable(detail)}`);
-      }
+      } else
+        failures.push(
+          explainInterruption(`The command stopped at ${name}, whose data may be partly erased.`, error),
+        );
     }
-  } finally {
-    if (!json && missing.size > 0)
-      terminal.error(
-        `Warning: ${printable([...missing].join(", "))} did not respond. Such a member keeps the subjects' recent ` +
-          "refusals in memory until it restarts, or until you repeat the command.",
-      );
-  }
+  };
+  for (const chunk of toChunks([...erasable], CONCURRENT_SUBJECTS_MAX))
+    if (failures.length === 0) await Promise.all(chunk.map(eraseOne));
+  if (!json && missing.size > 0)
+    terminal.error(
+      `Warning: ${printable([...missing].join(", "))} did not respond. Such a member keeps the subjects' recent ` +
+        "refusals in memory until it restarts, or until you repeat the command.",
+    );
+  if (failures.length > 0) throw failures[0];
   return erased;
 }
 

@@ -32,7 +32,7 @@ export async function runStages(
   onDone: (step: Step) => void,
 ): Promise<void> {
   let done = 0;
-  for (const steps of stages.flatMap(toChunks)) {
+  for (const steps of stages.flatMap((stage) => toChunks(stage))) {
     const failures: { readonly step: Step; readonly error: unknown }[] = [];
     await Promise.all(
       steps.map((step) => run(step).catch((error: unknown) => failures.push({ step, error }))),
@@ -52,8 +52,7 @@ export async function runStages(
   }
 }
 
-export function toChunks<T>(items: readonly T[]): T[][] {
-  const size = CONCURRENT_REQUESTS_MAX;
+export function toChunks<T>(items: readonly T[], size = CONCURRENT_REQUESTS_MAX): T[][] {
   return Array.from({ length: Math.ceil(items.length / size) }, (_, at) =>
     items.slice(at * size, (at + 1) * size),
   );
