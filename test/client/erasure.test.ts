@@ -29,7 +29,7 @@ describe("subjects.erase", () => {
   it("is refused at once while a period is open or unbilled, and erases only that subject once it is invoiced", async () => {
     const refused = await failure(client.subjects.erase("acme"));
     expect(refused).toBeInstanceOf(Refused);
-    expect([refused.code, cluster.sent.length]).toEqual(["SUBJECT_ACTIVE", 1]);
+    expect([refused, cluster.sent.length]).toMatchObject([{ code: "SUBJECT_ACTIVE" }, 1]);
     cluster.service.time += 30 * DAY_MS;
     await client.increment("tick");
     expect(await failure(client.subjects.erase("acme"))).toMatchObject({ code: "SUBJECT_ACTIVE" });
