@@ -18,7 +18,7 @@ import { RULES, type RuleRows } from "../limiter/rule-rows.ts";
 import { calendarSerial } from "../limiter/rules.ts";
 import { removeState } from "../limiter/states.ts";
 import { PERIOD_UNITS } from "../periods/periods.ts";
-import { putAssignment } from "../plans/assignments.ts";
+import { putAssignment, storeScheduledChange } from "../plans/assignments.ts";
 import { listPolicies } from "../plans/plan-changes.ts";
 import { PLANS } from "../plans/plan-rows.ts";
 import { assignmentAt } from "../plans/types.ts";
@@ -66,7 +66,9 @@ export class EraseStep {
   }
 
   run(): StepResult {
-    const { policy, revision } = this.#operation;
+    const { subject, policy, revision } = this.#operation;
+    // A late timer would store calendars after this step has removed them, and front ends may have derived those already.
+    storeScheduledChange(this.#transaction, subject);
     if (revision !== undefined && (this.#hasPlan() || this.#hasCredit())) return "active";
     if (policy === undefined) this.#removePlan();
     else this.#removeFromPolicy(policy);
@@ -131,11 +133,13 @@ export class EraseStep {
 
   #removeOverride(owner: PolicySubject): void {
     const [{ totals }, { policy, subject }] = [this.#transaction, owner];
-    const isCounted = this.#rules.override(policy, subject)?.settings !== undefined;
+    const { settings, calendars = [] } = this.#rules.override(policy, subject) ?? {};
     this.#rules.putOverride(totals, owner, undefined);
     if (this.#rules.policy(policy.name) !== policy) return;
-    if (isCounted) this.#rules.putPolicy(totals, policy.name, { ...policy, overrides: policy.overrides - 1 });
-    this.#outdateCalendars(policy.name);
+    if (settings) this.#rules.putPolicy(totals, policy.name, { ...policy, overrides: policy.overrides - 1 });
+    // A returning subject could derive the same serial for another calendar.
+    const isDerived = calendars.some(({ serial }) => serial - 1 === policy.erased);
+    this.#outdateCalendars(policy.name, isDerived);
   }
 
   /** No period refers to these items now. An item that is gone costs nothing, so that a repeated step makes progress. */
@@ -167,10 +171,11 @@ export class EraseStep {
   }
 
   /** Stores `Policy.erased`. Each new value costs the policy's other subjects a retry, so a value stays while it is the latest serial. */
-  #outdateCalendars(name: string): void {
+  #outdateCalendars(name: string, mustRenew: boolean = false): void {
     const { totals } = this.#transaction;
     const policy = this.#rules.policy(name);
-    if (!policy?.hasSubjectCalendars || calendarSerial(policy, undefined) === policy.erased) return;
+    if (!policy?.hasSubjectCalendars) return;
+    if (!mustRenew && calendarSerial(policy, undefined) === policy.erased) return;
     // `scheduledStamp` may have given the next serial to a calendar.
     totals.ruleChanges = nextStamp(totals).serial + 1;
     this.#rules.putPolicy(totals, name, { ...policy, erased: totals.ruleChanges });

@@ -3,6 +3,7 @@
 import type { Prng } from "../../../src/base/index.ts";
 import type { Erase } from "../../../src/state-machine/erasure/step.ts";
 import {
+  type CheckLimits,
   ERASED_ITEMS_MAX,
   type Operation,
   readInventory,
@@ -12,7 +13,7 @@ import {
 } from "../../../src/state-machine/index.ts";
 import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
 import { item } from "./commands.ts";
-import { DAY_MS, HOUR_MS, putPolicy, withProposals } from "./limiter-commands.ts";
+import { check, DAY_MS, HOUR_MS, putPolicy, withProposals } from "./limiter-commands.ts";
 import type { MixedEntry } from "./mixed-commands.ts";
 import { withAnchors } from "./plan-commands.ts";
 
@@ -44,6 +45,12 @@ export function resolveOperation(
   const policy = rules.policy(operation.policy);
   const answer = policy && runQuery(table, { kind: "outdatedPeriods", policy, after: "", limit: 200 });
   return answer?.kind === "outdatedPeriods" ? { ...operation, periods: answer.periods } : operation;
+}
+
+/** Usage on each of the last 230 days, whose periods take two steps of an erasure. */
+export function manyPeriods(policy: string, subject: string, time: number): CheckLimits {
+  const days = Array.from({ length: 230 }, (_, day) => ({ event: `d${day}`, at: time - day * DAY_MS }));
+  return { ...check(...days.map((day) => ({ policy, subject, cost: 1n, ...day }))), isUsage: true };
 }
 
 export function changeExpires(prng: Prng, policy: string): Operation {

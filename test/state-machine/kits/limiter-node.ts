@@ -14,6 +14,7 @@ import {
   type Operation,
   type Outcome,
   outcomeOf,
+  type Payload,
   runQuery,
   type Verdict,
 } from "../../../src/state-machine/index.ts";
@@ -24,7 +25,8 @@ import { MemoryTable } from "./memory-table.ts";
 export class LimiterNode {
   readonly table: MemoryTable = new MemoryTable();
   time: number = START_MS;
-  format: 4 | 5 | 6 = 6;
+  format: NonNullable<Payload["format"]> = 6;
+  budget: number | undefined;
   entries = 0;
   limits: Limits = LIMITS;
   readonly #limiter = new Limiter(() => this.time);
@@ -35,6 +37,7 @@ export class LimiterNode {
       format: this.format,
       elapsed: 0,
       time: this.time,
+      budget: this.budget,
       resetTo,
       items: [item(operation, token)],
     });

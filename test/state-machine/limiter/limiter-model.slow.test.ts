@@ -5,12 +5,14 @@ import { Prng } from "../../../src/base/index.ts";
 import { EMPTY_TOTALS, type Limits, runQuery, WorkingSet } from "../../../src/state-machine/index.ts";
 import { sized, slowCases } from "../../support/cases.ts";
 import { SMALL, WIDE, withRetries } from "../generators/commands.ts";
+import { erasureHistory, LEAVER, STAYER } from "../generators/erasure-history.ts";
 import { addressHistory, limiterHistory } from "../generators/limiter-commands.ts";
-import { planHistory } from "../generators/plan-commands.ts";
+import { planHistory, SUBJECTS } from "../generators/plan-commands.ts";
 import { rebillHistory } from "../generators/rebill-commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { applyBoth } from "../model/apply-both.ts";
 import { withBudgets } from "../model/expiry-trace.ts";
+import { ERASURE_CASES } from "../model/naive-erasure.ts";
 import { BLOCK_CASES, LIMITER_CASES, RARE_BLOCK_CASES } from "../model/naive-limiter.ts";
 import { bareOutcomes, NaiveModel } from "../model/naive-model.ts";
 import { PLAN_CASES, RARE_PLAN_CASES, REBILL_CASES, SUBSCRIPTION_CASES } from "../model/naive-plans.ts";
@@ -70,7 +72,7 @@ function expectAgreement(
   const model = new NaiveModel(limits, undefined, reached);
   let table = new WorkingSet(disk, EMPTY_TOTALS, options);
   let flushes = flushForever(table, disk);
-  const audit = new PlanAudit();
+  const audit = new PlanAudit([...SUBJECTS, LEAVER, STAYER]);
   const drawn = makeHistory(seed, 50, upgradeAt);
   const history = upgradeAt === 0 ? withRetries(drawn) : drawn;
   // The empty entry removes the overrides of a policy that the last entry has deleted.
@@ -89,7 +91,10 @@ function expectAgreement(
   }
   const { notes, policies, deleted } = model.limiter;
   const periods = [...policies.values(), ...deleted.values()].flatMap((policy) => [...policy.periods.stored]);
-  const timers = [...periods.map(({ sweepAt }) => sweepAt), ...model.limiter.orphanedTimers];
+  const timers = [
+    ...periods.map(({ sweepAt }) => sweepAt),
+    ...model.limiter.orphanedTimers.map(({ at }) => at),
+  ];
   expect(table.totals().limitStates ?? 0, `seed ${seed}`).toBe(
     notes.size + model.limiter.plans.scheduled + timers.filter(Number.isFinite).length,
   );
@@ -169,6 +174,18 @@ describe("the limiter", () => {
         withBudgets(planHistory(seed, entries, 0, 7), seed),
       );
     }
+  });
+
+  it("matches the reference model when a subject is erased and returns, and when periods get new expiries", () => {
+    const reached = new Set<string>();
+    const note = (name: string): unknown => reached.add(name);
+    for (let seed = 1; seed <= sized(48, 200); seed++)
+      expectAgreement(seed, WIDE, note, undefined, (_, entries) => erasureHistory(seed, entries, note));
+    const results = ["erasure done", "erasure refused", "erasure active", "search for the name"];
+    expect(
+      [...ERASURE_CASES, ...results].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
   });
 
   it("matches the reference model when the subjects are IP addresses", () => {

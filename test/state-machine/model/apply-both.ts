@@ -19,8 +19,10 @@ export function applyBoth(
 ): { readonly outcomes: ItemOutcome[]; readonly expected: Bare[] } {
   // Without a trace the model goes first, because `storedOrder` reads the table as it is before the entry.
   const expected = payload.budget === undefined ? model.applyPayload(payload) : undefined;
-  const { outcomes, trace } = checkingCredits(table, () =>
-    applyTraced(table, decodePayload(encodePayload(payload)), limits),
+  const { outcomes, trace } = checkingCredits(
+    table,
+    () => applyTraced(table, decodePayload(encodePayload(payload)), limits),
+    model,
   );
   return { outcomes, expected: expected ?? model.applyPayload({ ...payload, trace }) };
 }

@@ -21,7 +21,7 @@ interface Books {
   /** Includes the grants that the account no longer lists. */
   readonly grants: readonly Grant[];
   readonly ledgers: readonly FullLedger[];
-  /** False if an expired period may have been removed with its ledger. */
+  /** False if a period may have been removed with its ledger, by its expiry or by an unfinished erasure. */
   readonly hasAllDraws: boolean;
   readonly hasLiveRow: boolean;
   /** The account may have dropped the grants that expire up to this time. */
@@ -114,19 +114,37 @@ PeriodRows.prototype.replace = function (totals, set, id, fields) {
   replace.call(this, totals, set, id, fields);
 };
 
+/** For each history, the owners that have lost a ledger and still have grants. */
+const LOST_LEDGERS = new WeakMap<object, Set<string>>();
+let lostLedgers: Set<string> | undefined;
+
+const { remove } = PeriodRows.prototype;
+PeriodRows.prototype.remove = function (totals, owner, period) {
+  if (period.hasLedger) lostLedgers?.add(`${lineageSet(owner.policy)}:${owner.subject}`);
+  remove.call(this, totals, owner, period);
+};
+
 /**
  * Returns the result of `apply`, which applies an entry to the table.
+ * @param history - any object that stays the same when the table is reopened.
  * @throws {Violation} if the entry breaks an invariant.
  */
-export function checkingCredits<Result>(table: WorkingSet, apply: () => Result): Result {
+export function checkingCredits<Result>(
+  table: WorkingSet,
+  apply: () => Result,
+  history: object = table,
+): Result {
   const owners = new Set<string>();
   written = owners;
+  lostLedgers = LOST_LEDGERS.get(history) ?? new Set();
+  LOST_LEDGERS.set(history, lostLedgers);
   try {
     const result = apply();
     for (const owner of owners) {
       const [name = "", lineage, subject = ""] = owner.split(":");
       const policy = table.rows(RULES).lineage(name, Number(lineage));
       const books = policy && readBooks(table, { policy, subject });
+      if (!books?.grants.length) lostLedgers.delete(owner);
       const broken = books && findBroken(books);
       if (broken !== undefined)
         throw new Violation(
@@ -137,6 +155,7 @@ export function checkingCredits<Result>(table: WorkingSet, apply: () => Result):
     return result;
   } finally {
     written = undefined;
+    lostLedgers = undefined;
   }
 }
 
@@ -166,7 +185,7 @@ function readBooks(table: WorkingSet, owner: PolicySubject): Books | undefined {
     account,
     grants,
     ledgers,
-    hasAllDraws: readPast(policy).removedUntil === 0,
+    hasAllDraws: readPast(policy).removedUntil === 0 && !lostLedgers?.has(`${set}:${subject}`),
     hasLiveRow: rows.has(set, liveId(subject, account.grants.at(-1)?.expiresAt)),
     droppedUpTo: clockResets ? NEVER - 1 : time,
   };

@@ -71,9 +71,13 @@ WriteSet.prototype.finish = function () {
   finish.call(this);
 };
 WriteSet.prototype.expire = function (counter, revision) {
-  // A command that sets a past expiry removes the counter under its own revision.
-  if (revision > counter.revision)
-    recording?.trace.removals.set(revision, { key: counter.key, isReused: false });
+  // A command that sets a past expiry removes the counter under its own revision, and `applyExpiry` removes one that is not due.
+  if (
+    recording !== undefined &&
+    revision > counter.revision &&
+    (counter.expiry ?? Infinity) <= recording.time
+  )
+    recording.trace.removals.set(revision, { key: counter.key, isReused: false });
   expire.call(this, counter, revision);
 };
 WriteSet.prototype.heldBy = function (counter, row) {

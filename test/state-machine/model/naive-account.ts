@@ -11,6 +11,7 @@ export interface LimiterCounters {
   put(key: string, value: bigint, expiry: number | undefined, edit?: Edit): Changed;
   /** Gives a hold another expiry, which takes no revision. */
   moveHold(key: string, id: string, at: number): void;
+  remove(key: string): void;
   revision(): number;
 }
 

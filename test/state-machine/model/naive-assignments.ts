@@ -36,6 +36,10 @@ export interface Policy {
   resetSerial: number;
   /** When a plan with subjects last gained or lost the policy. */
   replanned?: Pick<Stamp, "since" | "serial">;
+  /** An erasure outdates the proposals for subjects without calendars, like a change with this serial. */
+  erased?: number | undefined;
+  /** Whether a subject has had a calendar that `changes` lacks, because it was erased or only scheduled. */
+  hadCalendars?: true;
 }
 
 interface Surroundings {
@@ -100,7 +104,7 @@ export class NaiveAssignments {
 
   schedule(name: string, subject: string): { eras: Era[]; serial: number } {
     const { plans, note } = this.#world;
-    const { settings, overrides, resetSerial, replanned } = this.#policy(name);
+    const { settings, overrides, resetSerial, replanned, erased = 0 } = this.#policy(name);
     const { changes: all, isGained } = this.calendars(name, subject);
     const changes = all.filter((change) => change.subject === undefined || change.subject === subject);
     const [eras, serial] = [
@@ -110,7 +114,10 @@ export class NaiveAssignments {
     const { plan, next, zone, serial: scheduled = 0 } = plans.subjects.get(subject) ?? {};
     note("calendars of a gained quota", isGained);
     if (next?.anchor === undefined || !this.#anchored(next.plan ?? plan).includes(name))
-      return { eras, serial };
+      return {
+        eras,
+        serial: changes.some((one) => one.subject === subject) ? serial : Math.max(serial, erased),
+      };
     note("calendars of a scheduled change");
     const own = { subject, zone: overrides.get(subject)?.zone ?? zone, anchor: next.anchor };
     const shared = changes.findLast((change) => change.subject === undefined);
@@ -326,6 +333,9 @@ export class NaiveAssignments {
     }
     for (const name of after.next?.newPeriod ? this.#scheduled(after) : [])
       this.#endAt(name, subject, after.next?.from ?? 0, now, true);
+    if (after.next && (after.zone ?? after.anchor ?? after.next.anchor))
+      for (const name of this.#anchored(after.next.plan ?? after.plan))
+        this.#policy(name).hadCalendars = true;
     const isEmpty = !(after.plan || after.next || after.zone || after.anchor || after.newPeriod);
     const isZoneOnly = [asOf, patch.plan, patch.next, patch.anchor].every((field) => field === undefined);
     plans.subjects.set(

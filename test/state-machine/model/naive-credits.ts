@@ -125,9 +125,13 @@ export class NaiveCredits {
   readonly bypasses: string[] = [];
   /** The keys of the periods that have had a refund beyond their own usage. */
   readonly overRefunded: Set<string> = new Set();
+  /** The subjects whose grants have outlasted the erasure of a period. */
+  readonly halfErased: Set<string> = new Set();
   readonly #world: Surroundings;
   /** Oldest first. */
-  readonly #grants: NaiveGrant[] = [];
+  #grants: NaiveGrant[] = [];
+  #hadGrants = false;
+  #erasedBills = 0;
   /** By the key of the counter. */
   readonly #bills = new Map<string, Bill>();
   readonly #notified = new Set<string>();
@@ -136,8 +140,31 @@ export class NaiveCredits {
     this.#world = world;
   }
 
-  hasLiveGrants(now: number): boolean {
-    return this.#grants.some((grant) => isValid(grant, now) && this.#left(grant) > 0n);
+  hasLiveGrants(now: number, subject?: string): boolean {
+    const grants = subject === undefined ? this.#grants : this.#own(subject);
+    return grants.some((grant) => isValid(grant, now) && this.#left(grant) > 0n);
+  }
+
+  /** The period's draws stay in force. */
+  forgetPeriod(key: string): void {
+    const bill = this.#bills.get(key);
+    if (bill !== undefined) {
+      this.#bills.set(`${key} erased ${++this.#erasedBills}`, bill);
+      this.halfErased.add(bill.subject);
+    }
+    this.#bills.delete(key);
+    this.overRefunded.delete(key);
+    for (const occasion of this.#notified)
+      if (occasion.startsWith(`${key} `)) this.#notified.delete(occasion);
+  }
+
+  forgetSubject(subject: string): void {
+    this.halfErased.delete(subject);
+    this.#grants = this.#grants.filter((grant) => grant.subject !== subject);
+    for (const [key, bill] of this.#bills) if (bill.subject === subject) this.#bills.delete(key);
+    for (const occasion of this.#notified)
+      if (occasion.startsWith(`${subject} `) || occasion.split(":")[1] === subject)
+        this.#notified.delete(occasion);
   }
 
   grants(subject: string): Grant[] {
@@ -185,6 +212,7 @@ export class NaiveCredits {
     if ((expiresAt ?? NEVER) <= now) return "EXPIRY_PASSED";
     const grant = { subject, id, amount, since: now, serial: nextSerial(), expiresAt, isVoided: false };
     this.#grants.push(grant);
+    this.#hadGrants = true;
     for (const period of this.#world.datesOverage() ? near : [])
       if (sumHolds(this.#world.counter(period.key)) > 0n) {
         const bill = this.#open({ subject, period, now });
@@ -299,15 +327,18 @@ export class NaiveCredits {
     bill.overage -= paid;
   }
 
-  /** Pays for a hold that an operation on counters has settled or resized. */
-  changeHold(call: Call, { recorded, by, reserved }: HoldChange): void {
+  /**
+   * Pays for a hold that an operation on counters has settled or resized.
+   * @param current - the subject's limit, which a running period has even while its history waits for the end that `newPeriod` has set.
+   */
+  changeHold(call: Call, { recorded, by, reserved }: HoldChange, current: bigint): void {
     const before = this.#open(call, recorded);
-    const max = this.#allowance(before);
+    const max = call.period.until > call.now ? current : this.#allowance(before);
     const bill =
       by < 0n ? this.#refund(before, -by, call.at) : this.#spend(before, by, max, call, call.at, reserved);
     if (by !== 0n) this.bypasses.push(call.period.key);
     this.#world.note("holds settled without the policy", by > 0n);
-    this.#save(this.#grants.length > 0 ? { ...bill, roomForHolds: room(bill, max) } : bill, max);
+    this.#save(this.#hadGrants ? { ...bill, roomForHolds: room(bill, max) } : bill, max);
   }
 
   /** Prepares for a change in the past. */
@@ -400,7 +431,7 @@ export class NaiveCredits {
   /** Adds the subject's grants to the account of a period. */
   attach(counter: Account, call: Call): Account {
     const { now, at, reservedAt, period } = call;
-    const [max, checkedAt, hasGrants] = [counter.capacity, Math.max(at, now), this.#grants.length > 0];
+    const [max, checkedAt, hasGrants] = [counter.capacity, Math.max(at, now), this.#hadGrants];
     const usedAt = reservedAt ?? at;
     const wrap = (
       account: Account,

@@ -8,6 +8,8 @@
 import { INT64_MAX } from "../../../src/base/index.ts";
 import type { CalendarPeriod } from "../../../src/node/service/calendar.ts";
 import type { HoldChange } from "../../../src/state-machine/apply/open-counters.ts";
+import type { ApplyExpiry } from "../../../src/state-machine/billing/apply-expiry.ts";
+import type { Erase } from "../../../src/state-machine/erasure/step.ts";
 import {
   type Assign,
   type Calendar,
@@ -34,6 +36,7 @@ import {
 } from "../../../src/state-machine/index.ts";
 import { closingTime } from "../../../src/state-machine/limiter/closing.ts";
 import { toRuleOutcome } from "../../../src/state-machine/limiter/operations/policy.ts";
+import { encodedOutcome } from "../../../src/state-machine/operations/definition.ts";
 import { toPlanOutcome } from "../../../src/state-machine/plans/operations.ts";
 import type { Timer } from "./expiry-trace.ts";
 import {
@@ -55,6 +58,7 @@ import {
   recordCalendar,
 } from "./naive-calendars.ts";
 import { NaiveCredits } from "./naive-credits.ts";
+import { type ErasureCase, NaiveErasure } from "./naive-erasure.ts";
 import {
   type Counter,
   clamped,
@@ -110,12 +114,23 @@ export const RARE_BLOCK_CASES = [
 export type LimiterCase =
   | (typeof LIMITER_CASES)[number]
   | (typeof BLOCK_CASES | typeof RARE_BLOCK_CASES)[number]
+  | ErasureCase
   | PeriodCase
   | PlanCase;
-type LimiterOperation = CheckLimits | PutPolicy | PutOverride | PutPlan | Assign | PutGrant;
+type LimiterOperation =
+  | CheckLimits
+  | PutPolicy
+  | PutOverride
+  | PutPlan
+  | Assign
+  | PutGrant
+  | Erase
+  | ApplyExpiry;
 
 export function isLimiterOperation(operation: Operation): operation is LimiterOperation {
-  return ["limit", "policy", "override", "plan", "assignment", "grant"].includes(operation.kind);
+  return ["limit", "policy", "override", "plan", "assignment", "grant", "erase", "applyExpiry"].includes(
+    operation.kind,
+  );
 }
 
 type PolicyRule = Rule & Pick<PolicySettings, "lateMs" | "maxOverage"> & { readonly closedUpTo?: number };
@@ -184,7 +199,8 @@ export class NaiveLimiter {
   /** The policies that a new one can adopt. */
   readonly deleted: Map<string, Policy & { readonly deletedAt: number }> = new Map();
   /** When the timers of the periods that no policy has adopted are removed. */
-  orphanedTimers: number[] = [];
+  readonly orphanedTimers: { readonly key: string; readonly at: number }[] = [];
+  readonly erasure: NaiveErasure;
   /** Whether the rules of payload format 4 apply. */
   isLegacy = true;
   /** Whether the rules of payload format 6 apply. */
@@ -210,6 +226,12 @@ export class NaiveLimiter {
     this.#reachedInEvents = reachedInEvents;
     this.#counters = counters;
     this.#reached = reached;
+    const { policies, deleted, plans, notes, notices, orphanedTimers } = this;
+    this.erasure = new NaiveErasure({
+      ...{ counters, policies, deleted, plans, notes, notices, orphanedTimers },
+      nextSerial: () => ++this.#changes,
+      note: this.#note.bind(this),
+    });
   }
 
   get #stamp(): Stamp {
@@ -225,7 +247,7 @@ export class NaiveLimiter {
       else this.notes.delete(name);
     }
     this.#now = time;
-    this.orphanedTimers = this.orphanedTimers.filter((at) => at > time);
+    this.orphanedTimers.splice(0, NEVER, ...this.orphanedTimers.filter(({ at }) => at > time));
   }
 
   /** Runs one timer if it is due, or all that are due. */
@@ -265,6 +287,8 @@ export class NaiveLimiter {
     if (operation.kind === "plan") return this.#putPlan(operation);
     if (operation.kind === "assignment") return this.#assign(operation);
     if (operation.kind === "grant") return this.#grant(operation);
+    if (operation.kind === "erase") return encodedOutcome([this.erasure.erase(operation, time)]);
+    if (operation.kind === "applyExpiry") return this.#applyExpiry(operation);
     const result = operation.kind === "policy" ? this.#putPolicy(operation) : this.#putOverride(operation);
     this.#note("policy changes refused", result === "POLICY_CONFLICT");
     if (typeof result === "string") return refusal(result, 0);
@@ -276,6 +300,12 @@ export class NaiveLimiter {
   preview(operation: CheckLimits, time: number): Outcome {
     this.#now = time;
     return this.#check(operation, true);
+  }
+
+  #applyExpiry(operation: ApplyExpiry): Outcome {
+    const policy = this.policies.get(operation.policy);
+    if (policy?.settings.unit === undefined) return refusal("POLICY_NOT_FOUND", 0);
+    return encodedOutcome(this.erasure.applyExpiry(operation, policy, this.#now));
   }
 
   #putPlan(operation: PutPlan): Outcome {
@@ -310,7 +340,9 @@ export class NaiveLimiter {
     const { notifyAt = [], notifyBelow } = policy.settings;
     const at = change.at ?? Math.min(now, period.until - 1);
     const call = { subject, period, now, at, reservedAt: at, notifyAt, notifyBelow };
-    policy.credits.changeHold({ ...call, isBlocked: false, maxOverage: 0n }, change);
+    const planned = this.plans.limit({ policy: name, subject }, now);
+    const max = policy.overrides.get(subject)?.max ?? planned?.max ?? policy.settings.max;
+    policy.credits.changeHold({ ...call, isBlocked: false, maxOverage: 0n }, change, max);
   }
 
   #grant(operation: PutGrant): Outcome {
@@ -409,7 +441,7 @@ export class NaiveLimiter {
         if (subject !== undefined && (zone ?? anchor)) changes.push({ subject, serial, since: this.#now });
       return { ...deleted, overrides: new Map(), assigned: new Map(), changes, resetSerial: serial };
     }
-    for (const { sweepAt } of deleted?.periods.stored ?? []) this.orphanedTimers.push(sweepAt);
+    for (const { key, sweepAt: at } of deleted?.periods.stored ?? []) this.orphanedTimers.push({ key, at });
     const periods = new NaivePeriods(settings.unit ?? "day", this.#counter.bind(this), this.#note.bind(this));
     const history = new MaxHistory(this.plans);
     const credits = new NaiveCredits({
@@ -700,7 +732,9 @@ export class NaiveLimiter {
         );
         if (settled !== undefined && (account.resetAt ?? NEVER) <= time)
           this.#reachedInEvents("checks that settled in an earlier period");
-        return withLine(counter, { id, at, label, by, requested: cost, reserved: settled, time });
+        // An expired hold that waits for its release does not pass on its label.
+        const base = state === "held" ? counter : withoutId(counter, id);
+        return withLine(base, { id, at, label, by, requested: cost, reserved: settled, time });
       }
       this.#reachedInEvents(
         wanted > closesAt ? "holds cut short by the closing of their period" : "checks that reserved",

@@ -222,6 +222,10 @@ export class NaiveModel {
       get: (key: string) => this.counters.get(key),
       put,
       moveHold,
+      remove: (key: string) => {
+        this.#changedNow.clear();
+        this.#change({ kind: "delete", key });
+      },
       revision: () => this.#skipRemovals(),
     };
     this.limiter = new NaiveLimiter(counters, reachedInLimiter, (name) => this.reachedInEvents(name));
@@ -403,8 +407,6 @@ export class NaiveModel {
       const result = { ...this.#unchanged(operation.key), ...(small && { small }) };
       return { kind: "done", results: [result], replayed: false };
     }
-    if (operation.kind === "erase" || operation.kind === "applyExpiry")
-      throw new Error(`the model has no operation ${operation.kind}`);
     if (!isListed(operation)) return this.limiter.perform(operation, this.time);
     this.#changedNow.clear();
     // Only the refusal of a batch undoes such a release.

@@ -4,6 +4,7 @@
  * a name may have been used before.
  */
 
+import type { NamedPeriod } from "../../../src/state-machine/billing/apply-expiry.ts";
 import { LONGEST_PERIOD_MS, type PeriodProposal, type PeriodUnit } from "../../../src/state-machine/index.ts";
 import { type Era, findCalendarPeriod } from "./naive-calendars.ts";
 import type { Counter } from "./naive-events.ts";
@@ -133,6 +134,21 @@ export class NaivePeriods {
       this.stored.delete(period);
       this.#removedUntil = Math.max(this.#removedUntil, period.stamps.until);
     }
+  }
+
+  /** @param bounds - those of a counter that has no stored period. */
+  findOrAdopt(
+    base: string,
+    key: string,
+    bounds: NamedPeriod["inferred"],
+    now: number,
+  ): NaivePeriod | undefined {
+    const known = this.#list(base).find((period) => period.key === key);
+    if (known !== undefined || bounds === undefined) return known;
+    const period = adoptedPeriod(base, key, bounds, NEVER);
+    this.stored.add(period);
+    this.endLegacy(now);
+    return period;
   }
 
   backdate(time: number): void {
@@ -281,16 +297,7 @@ export class NaivePeriods {
       if (counter === undefined || known.some((period) => period.key === key)) continue;
       const bounds = proposal.inferred.find((period) => period.name === name);
       if (bounds === undefined) return false;
-      const { from, until, searchFrom } = bounds;
-      const period = emptyPeriod(request.base, { key, from, until, nominalUntil: until });
-      setExpiry(period, counter.expiry ?? NEVER);
-      known.push({
-        ...period,
-        stamps: { from: searchFrom, until },
-        isAdopted: true,
-        hadCounter: true,
-        knowsTimestamps: false,
-      });
+      known.push(adoptedPeriod(request.base, key, bounds, counter.expiry ?? NEVER));
     }
     return true;
   }
@@ -433,4 +440,16 @@ function emptyPeriod(
   const flags = { knowsTimestamps: true, isAdopted: false, hadCounter: false, hasExpired: false };
   const times = { expiry: NEVER, sweepAt: NEVER };
   return { base, ...bounds, stamps, ...flags, ...times, timestamps: [], referrals: new Map() };
+}
+
+function adoptedPeriod(
+  base: string,
+  key: string,
+  { from, until, searchFrom }: NonNullable<NamedPeriod["inferred"]>,
+  expiry: number,
+): NaivePeriod {
+  const period = emptyPeriod(base, { key, from, until, nominalUntil: until });
+  setExpiry(period, expiry);
+  const flags = { isAdopted: true, hadCounter: true, knowsTimestamps: false };
+  return { ...period, stamps: { from: searchFrom, until }, ...flags };
 }

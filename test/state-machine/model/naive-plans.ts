@@ -78,7 +78,7 @@ interface Phase {
 export class NaivePlans {
   readonly plans: Map<string | undefined, { readonly id: string; readonly limits: PlanLimits }> = new Map();
   readonly subjects: Map<string, StoredAssignment> = new Map();
-  readonly #phases: (Phase & { readonly subject: string })[] = [];
+  #phases: (Phase & { readonly subject: string })[] = [];
   readonly #note: (name: PlanCase) => void;
   #created = 0;
 
@@ -173,6 +173,11 @@ export class NaivePlans {
         isScheduled: time > since,
         serial,
       });
+  }
+
+  forget(subject: string): void {
+    this.subjects.delete(subject);
+    this.#phases = this.#phases.filter((phase) => phase.subject !== subject);
   }
 
   backdate(time: number): void {

@@ -68,6 +68,10 @@ export class MaxHistory {
       this.#changes.push({ subject, max: undefined, since });
   }
 
+  forget(subject: string): void {
+    this.#changes = this.#changes.filter((change) => change.subject !== subject);
+  }
+
   backdate(time: number): void {
     for (const change of this.#changes) change.since = Math.min(change.since, time);
   }

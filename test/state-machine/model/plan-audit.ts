@@ -42,9 +42,17 @@ export class PlanAudit {
   readonly #closedRows = new Map<string, unknown>();
   readonly #problems: string[] = [];
 
+  readonly #subjects: readonly string[];
+  /** A closed period's key can return after an erasure. */
+  readonly #numbers = new Map<object, number>();
+
+  constructor(subjects: readonly string[] = SUBJECTS) {
+    this.#subjects = subjects;
+  }
+
   /** Returns the problems so far. */
   inspect(table: WorkingSet, model: NaiveModel): readonly string[] {
-    for (const subject of SUBJECTS) {
+    for (const subject of this.#subjects) {
       for (const policy of QUOTAS.flatMap((name) => table.rows(RULES).policy(name) ?? []))
         this.#inspectAccount(table, model, policy, subject);
       const { value = 0n, held = 0n } = table.read(`jobs:${subject}:slots`) ?? {};
@@ -55,7 +63,9 @@ export class PlanAudit {
     }
     const { notices } = ask(table, { kind: "notices", after: 0, limit: 10_000 });
     const occasions = notices.flatMap(({ policy, subject, name, percent, max }) =>
-      percent === undefined ? [] : `${policy}:${subject}:${name} ${percent} ${max}`,
+      percent === undefined || model.limiter.erasure.subjects.has(subject)
+        ? []
+        : `${policy}:${subject}:${name} ${percent} ${max}`,
     );
     this.#equal("each notice once", occasions, [...new Set(occasions)]);
     const expected = model.limiter.notices.map((notice, at) => ({ serial: at + 1, ...notice }));
@@ -96,7 +106,8 @@ export class PlanAudit {
         addUp(events.map(({ at, by }) => [at - (at % DAY_MS), by])),
       );
       const invoice = [used, granted, overage, carried, max, row.subtotals, daily.subtotals];
-      const version = `${key} ${credits.bypasses.filter((one) => one === key).length}`;
+      if (!this.#numbers.has(period)) this.#numbers.set(period, this.#numbers.size);
+      const version = `${this.#numbers.get(period)} ${credits.bypasses.filter((one) => one === key).length}`;
       if (this.#closedRows.has(version))
         this.#equal(`the closed ${key}`, invoice, this.#closedRows.get(version));
       if (closingTime(policy.closings, nominalUntil) <= model.time) this.#closedRows.set(version, invoice);
@@ -113,7 +124,7 @@ export class PlanAudit {
       grants.toSorted((a, b) => a.serial - b.serial),
       credits.grants(subject),
     );
-    this.#inspectPayments(policy, grants, rows);
+    if (!credits.halfErased.has(subject)) this.#inspectPayments(policy, grants, rows);
   }
 
   #inspectPayments(
