@@ -123,6 +123,8 @@ export interface Profile {
   readonly billers: number;
   /** With `billers`, some voids take back what their grants have paid. */
   readonly rebills: boolean;
+  /** With `billers`, subjects are erased, and periods get new expiries (erasure-clients.ts). */
+  readonly erasures: boolean;
   /** The cluster starts at version 5, and all nodes report the newest version after this many ms; 0 to start at the newest. */
   readonly upgradeMs: number;
   /** Chance that a request is about a key that can hold a string or a hash (small-commands.ts). */
@@ -213,6 +215,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     hasPorts: false,
     billers: 0,
     rebills: false,
+    erasures: false,
     upgradeMs: 0,
     smallValues: 0,
     cachedEntries: 0,
@@ -343,6 +346,11 @@ export function withDrawnWebhookOperators(prng: Prng, profile: Profile, seed: nu
 export function withDrawnAccessChanges(prng: Prng, profile: Profile, seed: number): Profile {
   if (seed <= HUNTING_SEEDS || profile.length !== "short" || !prng.chance(0.2)) return profile;
   return { ...profile, accessEveryMs: prng.pick([100, 400]) };
+}
+
+/** On some of the later runs with invoices, subjects are erased. */
+export function withDrawnErasures(prng: Prng, profile: Profile, seed: number): Profile {
+  return seed > HUNTING_SEEDS && prng.chance(0.6) ? { ...profile, erasures: profile.billers > 0 } : profile;
 }
 
 /** An entry has about this size, so that sometimes the number of entries is the limit, and sometimes their bytes. */

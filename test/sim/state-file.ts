@@ -15,8 +15,10 @@ import type { RowSource } from "../../src/store/state/scan.ts";
 import { RowReader } from "../../src/store/state/sqlite-rows.ts";
 import { createState, MetaWriter, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
 import { StoredState } from "../../src/store/state/stored-state.ts";
+import { subjectKeys } from "../../src/store/state/subject-keys.ts";
 import { VisibleCounters } from "../../src/store/state/visible-counters.ts";
 import { MemoryDisk } from "../state-machine/kits/memory-disk.ts";
+import { memorySubjectKeys } from "../state-machine/kits/subject-keys.ts";
 import { memorySource } from "../store/memory-source.ts";
 import { Violation } from "./violation.ts";
 
@@ -83,7 +85,11 @@ class MemoryRows implements FileRows {
     const live = rows.filter(({ expiresAt }) => expiresAt === undefined || expiresAt > time);
     const smallKeys = (prefix: string): string[] =>
       live.flatMap(({ key, type }) => (type !== undefined && key.startsWith(prefix) ? key : []));
-    return { ...memorySource(live.filter(({ type }) => type === undefined)), smallKeys };
+    return {
+      ...memorySource(live.filter(({ type }) => type === undefined)),
+      smallKeys,
+      subjectKeys: () => memorySubjectKeys(this.stored),
+    };
   }
 
   check({ digest }: Totals): void {
@@ -137,6 +143,7 @@ export class SqliteRows implements FileRows {
       row: (key) => counters.row(key, totals),
       rows: (prefix, after) => counters.rows(prefix, after, totals),
       smallKeys: (prefix) => counters.smallKeys(prefix, totals),
+      subjectKeys: () => subjectKeys(database),
     };
     return totals.heldCounters ? withHeldAmounts(source, database, new RowReader(database.name)) : source;
   }

@@ -35,6 +35,8 @@ interface UsageClientsOptions {
   readonly roster: Roster;
   readonly coverage: Coverage;
   readonly limiters: LimitClients;
+  /** See `InvoicesHold`. */
+  readonly isExempt: (subject: string) => boolean;
 }
 
 export class UsageClients {
@@ -53,7 +55,12 @@ export class UsageClients {
   constructor(options: UsageClientsOptions) {
     this.#options = options;
     this.#unit = options.prng.pick(["week", "month", "year"]);
-    this.checker = new InvoicesHold((event) => options.coverage.count(event));
+    this.checker = new InvoicesHold((event) => options.coverage.count(event), options.isExempt);
+  }
+
+  /** The checkpoint of the invoice job. */
+  get closedTo(): number {
+    return this.#closedTo;
   }
 
   start(): void {

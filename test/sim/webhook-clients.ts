@@ -146,7 +146,9 @@ export class WebhookClients {
     };
     for (const [key, total] of listClosed(stored.progress.closedFrom))
       require(`period ${key}`, (message) => message.kind === "period" && message.row.used === total);
-    for (const [at, { used }] of notices.slice(0, stored.progress.notice ?? 0).entries())
-      require(`notice ${at + 1}`, (message) => message.kind === "notice" && message.notice.used === used);
+    // An erasure leaves a blank, which has no policy.
+    for (const [at, { used, policy }] of notices.slice(0, stored.progress.notice ?? 0).entries())
+      if (policy !== "")
+        require(`notice ${at + 1}`, (message) => message.kind === "notice" && message.notice.used === used);
   }
 }

@@ -16,6 +16,7 @@ import { Clients } from "./clients.ts";
 import { startClockResets } from "./clock-resets.ts";
 import { Courier } from "./courier.ts";
 import { type Counted, Coverage, countingRuns } from "./coverage.ts";
+import { ErasureClients, mayBeErased } from "./erasure-clients.ts";
 import { EventQueue } from "./event-queue.ts";
 import { type FaultId, Faults, type Happened } from "./faults.ts";
 import { LimitClients } from "./limit-clients.ts";
@@ -37,6 +38,7 @@ import {
   withDrawnBacklogs,
   withDrawnBilling,
   withDrawnCache,
+  withDrawnErasures,
   withDrawnForwarding,
   withDrawnLimiters,
   withDrawnResets,
@@ -110,6 +112,8 @@ export interface WorldOptions {
 }
 
 export class World {
+  /** The cases of erasures that have occurred. The coverage report has only the cases of seeds 1 to 250. */
+  readonly erasureCases: Set<string> = new Set();
   readonly #seed: number;
   readonly #queue: EventQueue;
   readonly profile: Profile;
@@ -123,6 +127,7 @@ export class World {
   readonly #billers: UsageClients;
   readonly #webhooks: WebhookClients;
   readonly #subscribers: PlanClients;
+  readonly #erasures: ErasureClients;
   readonly #nemesis: Nemesis;
   readonly #links: Links;
   readonly #roster: Roster;
@@ -186,7 +191,13 @@ export class World {
     });
     this.#limiters = new LimitClients({ ...known, prng: stream("limit clients") });
     this.#subscribers = new PlanClients({ ...known, prng: stream("plan clients"), limiters: this.#limiters });
-    this.#billers = new UsageClients({ ...known, prng: stream("usage clients"), limiters: this.#limiters });
+    this.#billers = new UsageClients({
+      ...known,
+      prng: stream("usage clients"),
+      limiters: this.#limiters,
+      isExempt: (subject) => profile.erasures && mayBeErased(subject),
+    });
+    this.#erasures = this.#makeErasureClients();
     this.#webhooks = new WebhookClients({ ...known, prng: stream("webhook"), limiters: this.#limiters });
     const views = this.#views;
     this.#operator = new Operator({ ...known, prng: stream("operator"), views, log: this.#log });
@@ -213,6 +224,19 @@ export class World {
     this.#clients = new Clients({ ...known, workload, forwardingPrng: stream("forwarding clients") });
   }
 
+  #makeErasureClients(): ErasureClients {
+    return new ErasureClients({
+      queue: this.#queue,
+      prng: this.#stream("erasure clients"),
+      profile: this.profile,
+      roster: this.#roster,
+      limiters: this.#limiters,
+      billers: this.#billers,
+      clusterTime: () => this.#clusterTime,
+      saw: (name) => this.erasureCases.add(name),
+    });
+  }
+
   #drawProfile({ length, profile }: WorldOptions): Profile {
     const drawn = withDrawnCache(this.#stream("cache"), drawProfile(this.#stream("profile"), length));
     const onDisks = onDrawnDisks(this.#stream("disks"), drawn);
@@ -226,7 +250,8 @@ export class World {
     const backlogs = withDrawnBacklogs(this.#stream("backlogs"), unloading, this.#seed);
     const hooks = withDrawnWebhookOperators(this.#stream("webhook changes"), backlogs, this.#seed);
     const access = withDrawnAccessChanges(this.#stream("access"), hooks, this.#seed);
-    const whole = { ...withDrawnBilling(this.#stream("billing"), access, this.#seed), ...profile };
+    const erasing = withDrawnErasures(this.#stream("erasures"), access, this.#seed);
+    const whole = { ...withDrawnBilling(this.#stream("billing"), erasing, this.#seed), ...profile };
     const raft = { ...whole.raft, ...logCache(whole.cachedEntries) };
     // A case of the corpus lacks the settings that came later.
     return { ...whole, raft, node: { ...drawn.node, ...whole.node } };
@@ -250,10 +275,13 @@ export class World {
     const watchers = [exactlyOnce(limits), countingRuns(this.#coverage), noteTime];
     watchers.push((_, executions) => this.#scripts.checker.applied(executions));
     if (this.profile.limiters + this.profile.billers > 0) {
-      watchers.push((...entry) => this.#limiters.checker.applied(...entry));
+      watchers.push((...entry) =>
+        this.#limiters.checker.applied(...entry, reference.table.totals().revision),
+      );
+      watchers.push((_, executions) => this.#erasures.checker.applied(executions));
       watchers.push((payload, executions) => this.#billers.checker.applied(payload, executions));
     }
-    const reference = new Reference(this.#log, limits, watchers);
+    const reference: Reference = new Reference(this.#log, limits, watchers);
     return all([
       ...extra,
       this.#standing.observer,
@@ -281,8 +309,10 @@ export class World {
   }
 
   #checkBilling({ table }: Reference): void {
-    const [model, { checker }] = [this.#limiters.checker.ended(table), this.#billers];
+    const model = this.#limiters.checker.ended(table, (name) => this.erasureCases.add(name));
+    const { checker } = this.#billers;
     checker.ended(model);
+    this.#erasures.checker.ended(table, model.erasure.unforced, checker.exempt);
     this.#webhooks.ended(table.settings(), (before) => checker.listClosed(before), model.notices);
   }
 
@@ -371,6 +401,7 @@ export class World {
     this.#billers.start();
     if (this.profile.billers > 0) this.#webhooks.start();
     this.#subscribers.start();
+    if (this.profile.erasures) this.#erasures.start();
     this.#operator.start();
     this.#announcer.start();
     this.#nemesis.start();
@@ -395,6 +426,7 @@ export class World {
     this.#billers.stop();
     this.#webhooks.stop();
     this.#subscribers.stop();
+    this.#erasures.stop();
     this.#scripts.rest();
     this.#roster.keep();
     this.#tryMajority();

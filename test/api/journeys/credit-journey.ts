@@ -46,13 +46,25 @@ function sumParts(rows: readonly Row[]): Parts {
   return { included: sum(rows, "included"), granted: sum(rows, "granted"), overage: sum(rows, "overage") };
 }
 
-/** Returns the cases that no history has reached. */
-export async function runCreditJourneys(seeds: readonly number[], delivery: Delivery): Promise<string[]> {
+/**
+ * Returns the cases that no history has reached.
+ * @param returns - the subscriber is then erased, and another with the same name, event IDs and grant IDs has a history of its own.
+ */
+export async function runCreditJourneys(
+  seeds: readonly number[],
+  delivery: Delivery,
+  returns: boolean = false,
+): Promise<string[]> {
   const seen = new Set<string>();
   for (const seed of seeds) {
     vi.useFakeTimers({ toFake: ["Date"] });
-    const journey = new CreditJourney(seed, delivery, seen);
+    let journey = new CreditJourney(seed, delivery, seen);
     try {
+      await journey.setUp();
+      await journey.run();
+      if (!returns) continue;
+      await journey.erase();
+      journey = new CreditJourney(seed + 1_000, delivery, seen, journey.node);
       await journey.run();
     } catch (cause) {
       throw new Error([`seed ${seed}, ${delivery} delivery:`, ...journey.notes, cause].join("\n"), { cause });
@@ -68,8 +80,8 @@ export async function runCreditJourneys(seeds: readonly number[], delivery: Deli
 
 class CreditJourney {
   readonly notes: string[] = [];
-  readonly node = new MemoryNode();
-  readonly #agenda = new Agenda(this.node);
+  readonly node: MemoryNode;
+  readonly #agenda: Agenda;
   readonly #stripe = new FakeStripe((webhook) => this.#post(webhook));
   readonly #prng: Prng;
   readonly #delivery: Delivery;
@@ -89,7 +101,9 @@ class CreditJourney {
   #isFavored = false;
   #endsAt = Infinity;
 
-  constructor(seed: number, delivery: Delivery, seen: Set<string>) {
+  constructor(seed: number, delivery: Delivery, seen: Set<string>, node: MemoryNode = new MemoryNode()) {
+    this.node = node;
+    this.#agenda = new Agenda(node);
     this.#prng = new Prng(seed);
     this.#delivery = delivery;
     this.#seen = seen;
@@ -102,13 +116,23 @@ class CreditJourney {
     this.#wallet = new Wallet(this.#customer.contract, (name) => seen.add(name));
   }
 
-  async run(): Promise<void> {
+  async setUp(): Promise<void> {
     const [prng, { node }] = [this.#prng, this];
     await node.advanceTo(Date.parse(prng.pick(STARTS)));
     const policy = { max: allowance(null), per: "month", lateEvents: "3d", maxOverage: MAX_OVERAGE };
     await node.send("PUT", "/v1/policies/tokens", policy);
     for (const plan of ["trial", "basic", "pro"] as const)
       await node.send("PUT", `/v1/plans/${plan}`, { limits: { tokens: { max: allowance(plan) } } });
+  }
+
+  async erase(): Promise<void> {
+    const path = `/v1/subjects/${CUSTOMER}?force=true`;
+    while (!(await this.node.send<{ done: boolean }>("DELETE", path)).done);
+    assert.deepEqual(this.node.search(CUSTOMER), [], "no row has the erased name");
+  }
+
+  async run(): Promise<void> {
+    const prng = this.#prng;
     for (let step = 0; step < STEPS || this.#overdue.size > 0; step++) {
       await this.#agenda.runUntil(Date.now() + 1_000 * prng.between(30, prng.pick(GAPS_MS) / 1_000));
       if (Date.now() >= this.#endsAt) return;

@@ -14,3 +14,12 @@ it("random histories with late webhooks spend no more credit than an independent
 }, async () => {
   expect(await runCreditJourneys(SEEDS, "late")).toEqual([]);
 });
+
+it.each(["prompt", "late"] as const)(
+  "a subscriber with an erased name is billed like a new one: %s webhooks",
+  { timeout: 120_000 },
+  async (delivery) => {
+    const missing = await runCreditJourneys(SEEDS.slice(0, 5), delivery, true);
+    expect(missing).not.toContain("overage paid by a grant");
+  },
+);

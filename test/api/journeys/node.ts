@@ -6,6 +6,7 @@ import { vi } from "vitest";
 import { type Api, createApi } from "../../../src/api/index.ts";
 import { RaftallyClient } from "../../../src/client/index.ts";
 import { Authenticator } from "../../../src/node/access/index.ts";
+import { searchAfterBacklog } from "../../state-machine/kits/running-steps.ts";
 import { checkingCredits } from "../../state-machine/model/credit-invariants.ts";
 import { checkOutRelease, RELEASE_0_5 } from "../../support/released.ts";
 import { MemoryService } from "../kits/memory-service.ts";
@@ -69,6 +70,11 @@ export class MemoryNode {
   /** Empties the caches of the state machine. */
   restart(): void {
     this.#service.forgetChanges();
+  }
+
+  /** See `searchAfterBacklog`. */
+  search(text: string): string[] {
+    return searchAfterBacklog(this.#service.table, text);
   }
 
   close(): void {

@@ -23,6 +23,8 @@ import {
   set,
   setting,
 } from "../../state-machine/generators/commands.ts";
+import { eraseStep } from "../../state-machine/generators/erasure-commands.ts";
+import { erasureHistory } from "../../state-machine/generators/erasure-history.ts";
 import { putOverride, putPolicy } from "../../state-machine/generators/limiter-commands.ts";
 import { assign, putGrant, putPlan } from "../../state-machine/generators/plan-commands.ts";
 import { MemoryTable } from "../../state-machine/kits/memory-table.ts";
@@ -42,6 +44,8 @@ const OPERATIONS: readonly Operation[] = [
   putPlan("pro"),
   assign("s", {}),
   putGrant("p", "s", "g"),
+  eraseStep("s", "p"),
+  { kind: "applyExpiry", policy: "p", periods: [] },
 ];
 
 export const payloads: Target = {
@@ -52,7 +56,10 @@ export const payloads: Target = {
   sample: 1_500,
   msMax: 250,
   open: async (seed): Promise<Subject> => {
-    const histories = fc.sample(anyHistoryOfAnyFormat, { numRuns: 60, seed });
+    const erasing = [0, 1, 2].map((at) =>
+      erasureHistory(Math.abs(seed % 1_000_000) + at, 20, () => undefined),
+    );
+    const histories = [...fc.sample(anyHistoryOfAnyFormat, { numRuns: 60, seed }), ...erasing];
     const real = histories.flat().map((payload) => encodePayload(payload));
     const commands = new Pool(real, msgpack);
     const outcomes = new Pool(outcomesOf(histories), msgpack);

@@ -62,6 +62,9 @@ export function answersAreTrue(
       return;
     // webhook-clients.ts checks what a delivery makes of these reads.
     if (query.kind === "policies" || query.kind === "notices") return;
+    // erasures-hold.ts and limits-hold.ts check what an erasure or a new expiry makes of these reads.
+    if (["inventory", "plans", "grants", "outdatedPeriods"].includes(query.kind)) return;
+    if (query.kind === "getMany" && query.keys.length === 0) return;
     if (query.kind === "get") {
       const key = answer.kind === "get" && query.per !== undefined ? (answer.key ?? "") : query.key;
       if (!key.startsWith(query.key)) fail(`${who} read ${key} in the place of ${query.key}`);

@@ -41,6 +41,9 @@ interface CountedPeriod {
 type Entry = readonly [Pick<Payload, "format" | "time">, readonly Pick<Execution, "command" | "outcome">[]];
 
 export class InvoicesHold {
+  /** The invoices of the exempt subjects. */
+  readonly exempt: Invoice[] = [];
+  readonly #isExempt: (subject: string) => boolean;
   readonly #count: (event: (typeof INVOICE_EVENTS)[number]) => void;
   /** By the key of the counter. */
   readonly #periods = new Map<string, CountedPeriod>();
@@ -53,7 +56,12 @@ export class InvoicesHold {
   #time = 0;
   #closedTo = 0;
 
-  constructor(count: (event: (typeof INVOICE_EVENTS)[number]) => void) {
+  /** @param isExempt - selects the subjects that may be erased, whose invoices erasures-hold.ts checks. */
+  constructor(
+    count: (event: (typeof INVOICE_EVENTS)[number]) => void,
+    isExempt: (subject: string) => boolean = () => false,
+  ) {
+    this.#isExempt = isExempt;
     this.#count = count;
   }
 
@@ -66,7 +74,7 @@ export class InvoicesHold {
       outcome,
     } of executions)
       for (const { limit, counter, event } of operation.kind === "limit"
-        ? listCounted(operation.limits, outcome)
+        ? this.#listCounted(operation.limits, outcome)
         : []) {
         if (event.isHeld) continue;
         const name = (at: number | undefined): string =>
@@ -95,7 +103,8 @@ export class InvoicesHold {
   /** Takes a complete run of the job, which has continued where the previous run ended. */
   invoiced(closedTo: number, invoices: readonly Invoice[]): void {
     this.#closedTo = closedTo;
-    for (const invoice of invoices) {
+    this.exempt.push(...invoices.filter(({ subject }) => this.#isExempt(subject)));
+    for (const invoice of invoices.filter(({ subject }) => !this.#isExempt(subject))) {
       const { key, used, lines } = invoice;
       if (this.#invoices.has(key)) fail(`${key} was invoiced twice`);
       if (lines.reduce((sum, by) => sum + by, 0n) !== used)
@@ -143,13 +152,17 @@ export class InvoicesHold {
     return new Map(closed.map(([key, { total }]) => [key, total]));
   }
 
+  #listCounted(limits: readonly Limit[], outcome: Outcome): ReturnType<typeof listCounted> {
+    return listCounted(limits, outcome).filter(({ counter }) => !this.#isExempt(counter.split(":")[1] ?? ""));
+  }
+
   #close(): void {
     for (const period of this.#periods.values())
       if (period.end + this.#lateMs <= this.#time) period.closedBy ??= this.#time;
   }
 
   #book(limits: readonly Limit[], outcome: Outcome): void {
-    for (const { counter, resetAt, event } of listCounted(limits, outcome)) {
+    for (const { counter, resetAt, event } of this.#listCounted(limits, outcome)) {
       const end = this.#stored.get(counter)?.nominalUntil ?? resetAt;
       const period = this.#periods.get(counter) ?? { end, total: 0n };
       this.#periods.set(counter, period);

@@ -5,12 +5,14 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
+import { defined } from "../../../src/base/index.ts";
 import type { WriteResult } from "../../../src/node/service/index.ts";
 import {
   type Command,
   isRefusal,
   type LimitCommand,
   type Limits,
+  type Operation,
   type Outcome,
   type Payload,
   type WorkingSet,
@@ -78,6 +80,8 @@ interface CommittedEntry {
   readonly trace: ExpiryTrace | undefined;
   /** The executions of the limiter's operations. */
   readonly executions: readonly Execution[];
+  /** The revision after the entry. */
+  readonly revision: number;
   /** The entry was committed by this virtual time, ms. */
   readonly seenMs: number;
 }
@@ -118,6 +122,7 @@ export class LimitsHold {
     { format = 4, time, items, trace }: TracedPayload,
     all: readonly Execution[],
     { index, term }: Pick<Applied, "index" | "term">,
+    revision: number = 0,
   ): void {
     const executions = all.filter(
       ({ command: { operation } }) => isLimiterOperation(operation) || changesQuotaHold(operation),
@@ -137,6 +142,7 @@ export class LimitsHold {
       resetTo: timeAfterReset(all),
       executions,
       seenMs,
+      revision,
       trace: trace && this.#narrow(trace, items, executions),
     });
   }
@@ -197,9 +203,11 @@ export class LimitsHold {
   /**
    * Replays the log through the model, and compares each read with the model at its index. Returns the final state.
    * @param table - the state after the last entry, whose plans, grants and notices are audited.
+   * @param saw - gets each case that the model reaches.
    */
-  ended(table?: WorkingSet): NaiveLimiter {
+  ended(table?: WorkingSet, saw?: (name: string) => void): NaiveLimiter {
     const count = (name: string): void => {
+      saw?.(name);
       for (const event of LIMITER_EVENTS) if (event === name) this.#options.count(event);
     };
     const model = new NaiveModel(this.#options.limits, undefined, count);
@@ -211,13 +219,24 @@ export class LimitsHold {
         reads.pop();
       }
     };
-    for (const { index, format, time, resetTo, trace, executions } of this.#entries) {
+    // This model has its own revisions. An erasure reads its revision between two entries.
+    const revisions = new Map([[0, 0]]);
+    const translate = (operation: Operation): Operation =>
+      operation.kind === "erase" && operation.revision !== undefined
+        ? {
+            ...operation,
+            revision: defined(revisions.get(operation.revision), "sim: a read has the revision of an entry"),
+          }
+        : operation;
+    for (const { index, format, time, resetTo, trace, executions, revision } of this.#entries) {
       checkReadsBefore(index);
       const performed = executions.filter(({ outcome }) => wasPerformed(outcome));
       const items = performed.map(
-        ({ command: { operation } }) => ({ kind: "command", command: { operation } }) as const,
+        ({ command: { operation } }) =>
+          ({ kind: "command", command: { operation: translate(operation) } }) as const,
       );
       const expected = model.applyPayload({ format, elapsed: 0, time: time ?? 0, resetTo, items, trace });
+      revisions.set(revision, model.revision);
       if (!model.limiter.isExact) continue;
       for (const [at, { outcome }] of performed.entries()) compare(`entry ${index}`, outcome, expected[at]);
     }

@@ -73,6 +73,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   hasPorts: { hasPorts: false },
   billers: { billers: 0 },
   rebills: { rebills: false },
+  erasures: { erasures: false },
   upgradeMs: { upgradeMs: 0 },
   smallValues: { smallValues: 0 },
   cachedEntries: { cachedEntries: 0 },

@@ -6,6 +6,8 @@
  * 3. An event counts once, and is refused only if its period is closed or has expired.
  * 4. A period that has ended keeps its limit.
  * 5. The invoice job gets each period once, or a warning.
+ * 6. An erasure without `force` is refused exactly while a period is unbilled. The subject's books then start again.
+ * 7. A new expiry reaches every period that has not expired, and its dry run predicts the changes.
  */
 
 import assert from "node:assert/strict";
@@ -16,7 +18,8 @@ import type { Span, Timeline } from "./timeline.ts";
 const NEVER = Number.POSITIVE_INFINITY;
 
 interface Period extends Span {
-  readonly subject: string;
+  /** Empty once the subject is erased. The policy still remembers such a period if it had expired. */
+  subject: string;
   until: number;
   end: number;
   /** Absent while all events of the period have counted in others. */
@@ -45,6 +48,7 @@ export class Auditor {
   readonly #periods: Period[] = [];
   readonly #counted = new Map<string | undefined, Period>();
   readonly #billed = new Set<string | undefined>();
+  readonly #erased = new Set<string>();
   readonly #holds = new Map<string | undefined, Period>();
 
   /** @param saw - is called with the name of each case that occurs. */
@@ -132,7 +136,7 @@ export class Auditor {
     const due = open.filter((period) => this.#timeline.isClosed(period, time - 1));
     assert.equal(leftOut, 0);
     this.#checkRows(rows, due);
-    for (const period of due) {
+    for (const period of due.filter(({ subject }) => subject !== "")) {
       assert(!period.isInvoiced, "5: a period is invoiced once");
       period.isInvoiced = this.#hasCounter(period);
       for (const event of period.events) {
@@ -142,11 +146,60 @@ export class Auditor {
       assert(period.isInvoiced || mayHaveExpired, "5: a missing period causes a warning");
       this.#saw(period.isInvoiced ? "invoice" : "warning");
     }
+    // The policy remembers the end that a period had when it expired, even if `newPeriod` has cut it since.
+    const wasOpenWhenWiped = ({ wasWiped, untilAtReset: end = 0 }: Period): boolean =>
+      wasWiped === true && !this.#timeline.isClosed({ end }, closedTo - 1);
     if (mayHaveExpired)
       assert(
-        open.some((one) => one.hasExpired || one.wasWiped),
+        open.some((one) => one.hasExpired || one.wasWiped) || this.#periods.some(wasOpenWhenWiped),
         "5: a warning has a cause",
       );
+  }
+
+  /** Returns whether the subject was erased. */
+  erase(subject: string, isForced: boolean): boolean {
+    const { closedTo } = this.#cluster;
+    const own = this.#periods.filter((period) => period.subject === subject);
+    const counted = own.filter((period) => this.#hasCounter(period));
+    const neverCloses = (period: Period): boolean => !this.#timeline.isClosed(period, Number.MAX_VALUE);
+    const isBilled = counted.every((one) => one.isInvoiced || (neverCloses(one) && one.until <= closedTo));
+    const state = this.#cluster.erase(subject, isForced);
+    assert.equal(state, isBilled || isForced ? "done" : "refused", "6: the result of an erasure");
+    if (counted.length > 0) this.#saw(`${isForced ? "forced" : "unforced"} erasure: ${state}`);
+    if (state !== "done") return false;
+    assert(!own.some((period) => this.#hasCounter(period)), "6: no counter is left");
+    this.#erased.add(subject);
+    for (const books of [this.#counted, this.#holds])
+      for (const [event, period] of books)
+        if (period.subject === subject && books.delete(event)) this.#billed.delete(event);
+    for (const period of own)
+      if (period.hasExpired)
+        Object.assign(period, { subject: "", key: period.key && "erased", isInvoiced: false });
+      else this.#periods.splice(this.#periods.indexOf(period), 1);
+    return true;
+  }
+
+  applyExpiry(): void {
+    const { time } = this.#cluster;
+    const { keepMs = NEVER } = this.#timeline.current.policy;
+    const expected = { updated: 0, removed: 0 };
+    const periods = this.#periods.filter((period) => !period.hasExpired || this.#hasCounter(period));
+    const counted = periods.filter((period) => this.#hasCounter(period));
+    for (const { key = "", end } of counted)
+      if ((this.#cluster.counter(key)?.expiresAt ?? NEVER) !== end + keepMs)
+        expected[end + keepMs <= time ? "removed" : "updated"]++;
+    for (const isDryRun of [true, false])
+      assert.deepEqual(this.#cluster.applyExpiry(isDryRun), expected, "7: the numbers of changes");
+    for (const period of periods) period.expiresAt = period.end + keepMs;
+    for (const { key = "", expiresAt } of counted) {
+      const counter = this.#cluster.counter(key);
+      assert.equal(
+        counter && (counter.expiresAt ?? NEVER),
+        expiresAt > time ? expiresAt : undefined,
+        "7: an expiry",
+      );
+    }
+    for (const [change, count] of Object.entries(expected)) if (count > 0) this.#saw(`new expiry: ${change}`);
   }
 
   checkReports(time: number): void {
@@ -233,7 +286,9 @@ export class Auditor {
     if (expired.some(({ subject, from }) => subject === period.subject && from <= at)) return true;
     if (this.#cluster.counter(period.key ?? "")?.expiresAt !== undefined) return false;
     if (period.end + (this.#timeline.current.policy.keepMs ?? NEVER) <= time) return true;
-    // The policy does not remember whose periods it has removed.
-    return !this.#periods.includes(period) && expired.length > 0;
+    // The policy does not remember whose periods it has removed. A returning subject's period can start after those, which no reply shows.
+    const isUnknown =
+      !this.#periods.includes(period) || (period.key === undefined && this.#erased.has(period.subject));
+    return isUnknown && expired.length > 0;
   }
 }

@@ -3,18 +3,22 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { NEWEST_VERSION } from "../../../src/base/index.ts";
+import { applyExpiry, type Erasure, eraseSubject } from "../../../src/node/service/index.ts";
 import { Limiter } from "../../../src/node/service/limiter/limiter.ts";
 import {
   type UsageRow,
   type UsageSelection,
   usagePage,
 } from "../../../src/node/service/limiter/usage-report.ts";
+import type { Steps } from "../../../src/node/service/read-steps.ts";
 import { listPeriodCounters } from "../../../src/state-machine/billing/period-counters.ts";
 import * as counter from "../../../src/state-machine/index.ts";
 import type { Query, QueryAnswer } from "../../../src/store/index.ts";
 import { memorySource } from "../../store/memory-source.ts";
 import { checkOutRelease, RELEASE_0_4 } from "../../support/released.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
+import { RunningSteps } from "../kits/running-steps.ts";
+import { memorySubjectKeys } from "../kits/subject-keys.ts";
 
 export type Program = typeof counter & {
   readonly Limiter: typeof Limiter;
@@ -221,6 +225,20 @@ export class StateMachineCluster {
     return report;
   }
 
+  /** Without `force`, the erasure has the invoice job's checkpoint. */
+  erase(subject: string, isForced: boolean): Erasure["state"] {
+    const request = { subject, isForced, isDryRun: false, invoicedTo: this.closedTo, isLate: () => false };
+    return this.#finish(eraseSubject(request)).state;
+  }
+
+  applyExpiry(isDryRun: boolean): counter.ExpiryChanges {
+    const rules = this.#read({ kind: "rules", subjects: [{ policy: "p" }] });
+    const policy = (rules.kind === "rules" && rules.rules[0]?.policy) || assert.fail();
+    const request = { policy, time: this.time, isDryRun, from: undefined, isLate: () => false };
+    const { updated, removed } = this.#finish(applyExpiry(request));
+    return { updated, removed };
+  }
+
   runInvoiceJob(): Report {
     const report = this.list({ kind: "closed", from: this.closedTo, to: this.time });
     this.closedTo = this.time;
@@ -237,6 +255,12 @@ export class StateMachineCluster {
     return this.#program.readStatement(this.#state, query).events.map(({ id }) => id);
   }
 
+  #finish<Result>(steps: Steps<Result>): Result {
+    return new RunningSteps(steps, (query) => this.#read(query)).finish(({ operation }) =>
+      this.apply(operation),
+    );
+  }
+
   #append(items: readonly counter.Item[], resetTo?: number): counter.ItemOutcome[] {
     const { format, encodePayload, decodePayload, applyPayload } = this.#program;
     const entry = encodePayload({ format, elapsed: 0, time: this.time, resetTo, items });
@@ -245,6 +269,10 @@ export class StateMachineCluster {
   }
 
   #read(query: Query): QueryAnswer {
+    if (query.kind === "inventory") {
+      this.flush();
+      return counter.readInventory(query, memorySubjectKeys(this.#disk));
+    }
     assert(counter.isStateQuery(query));
     if (query.kind !== "periodCounters" || this.#state instanceof counter.WorkingSet)
       return this.#program.runQuery(this.#state, Object.assign({}, query, { time: this.time }));

@@ -131,6 +131,10 @@ export class Customers {
     });
   }
 
+  changeExpires(): void {
+    this.changePolicy({ keepMs: this.#drawKeep() });
+  }
+
   changePolicy(change: Partial<PolicySettings> = this.#drawPolicyChange()): void {
     const settings = { ...this.timeline.current.policy, ...change };
     if (!this.cluster.changePolicy({ settings })) return;
@@ -144,6 +148,16 @@ export class Customers {
     this.cluster.changePolicy({});
     this.cluster.changePolicy({ settings, adopts: true });
     this.timeline.recreate(this.cluster.time, settings);
+  }
+
+  /** Calls `erase`, which returns whether the subject is gone. */
+  leave(erase: (subject: string, isForced: boolean) => boolean): void {
+    const [subject, isForced] = [this.prng.pick(["a", "b", "c", "c"]), this.prng.chance(0.2)];
+    this.note("erasure", { subject, isForced });
+    if (!erase(subject, isForced)) return;
+    this.timeline.erase(subject);
+    this.#newPeriods.delete(subject);
+    this.note("erased");
   }
 
   changeOverride(): void {

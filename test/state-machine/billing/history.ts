@@ -22,7 +22,16 @@ export const HISTORY_CASES: readonly string[] = [
   "recreated policy",
 ];
 
-export function runHistory(seed: number, saw: (name: string) => void): void {
+export const ERASING_CASES: readonly string[] = [
+  "forced erasure: done",
+  "unforced erasure: done",
+  "unforced erasure: refused",
+  "new expiry: updated",
+  "new expiry: removed",
+];
+
+/** @param erases - adds erasures and new expiries. */
+export function runHistory(seed: number, saw: (name: string) => void, erases: boolean = false): void {
   const customers = new Customers(seed);
   const { cluster, timeline, prng, periodMs } = customers;
   const auditor = new Auditor(cluster, timeline, saw);
@@ -61,11 +70,18 @@ export function runHistory(seed: number, saw: (name: string) => void): void {
     auditor.clockWasReset();
     saw("clock reset");
   };
+  const renewExpiry = (): void => {
+    if (prng.chance(0.7)) customers.changeExpires();
+    customers.note("new expiry");
+    auditor.applyExpiry();
+  };
   const actions = [
     ...requests,
     [22, () => advanceTo(customers.drawLaterTime())],
     [prng.pick([1, 8]), () => auditor.runInvoiceJob()],
     [2, () => auditor.checkReports(customers.drawTimestamp())],
+    [erases ? 5 : 0, () => customers.leave((subject, isForced) => auditor.erase(subject, isForced))],
+    [erases ? 2 : 0, renewExpiry],
   ] as const;
   // A second jump would remove the rows that the first has expired. clock.test.ts has that case.
   const jumpStep = prng.between(0, 2 * STEPS);

@@ -45,6 +45,12 @@ export class Timeline {
     this.#versions.push({ since, policy, overrides: {} });
   }
 
+  /** The subject has never had an override. */
+  erase(subject: string): void {
+    for (const [at, version] of this.#versions.entries())
+      this.#versions[at] = { ...version, overrides: { ...version.overrides, [subject]: undefined } };
+  }
+
   resetClock(time: number): void {
     for (const version of this.#versions) version.since = Math.min(version.since, time);
   }
