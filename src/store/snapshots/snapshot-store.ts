@@ -297,10 +297,13 @@ export class SnapshotStore {
     await this.#supersedeBefore(snapshot.manifest.meta.index);
   }
 
-  /** Removes the complete and partial snapshots that a crash has left beside the one at `index`. */
+  /** Durably removes the complete and partial snapshots that a crash has left beside the one at `index`. */
   async removeBefore(index: Index): Promise<void> {
     await this.removePartsUpTo(index);
-    await this.#orFail("remove a snapshot", () => this.#serial.run(() => this.#supersedeBefore(index)));
+    await this.#orFail("remove a snapshot", async () => {
+      await this.#serial.run(() => this.#supersedeBefore(index));
+      await this.#disk.syncDirectory(this.#directory);
+    });
   }
 
   async #supersedeBefore(index: Index): Promise<void> {
