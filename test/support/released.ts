@@ -24,7 +24,7 @@ export const RELEASE_0_8: Release = { version: "0.8.0", commit: "51af0cf4", clus
 export const RELEASE_0_9: Release = { version: "0.9.0", commit: "caf414fa", clusterVersion: 9 };
 const RELEASE_1_0_RC_1: Release = { version: "1.0.0-rc.1", commit: "863b2522", clusterVersion: 9 };
 const RELEASE_1_0: Release = { version: "1.0.0", commit: "a6e4d072", clusterVersion: 9 };
-const RELEASE_1_0_1: Release = { version: "1.0.1", commit: "b2f1440d", clusterVersion: 9 };
+export const RELEASE_1_0_1: Release = { version: "1.0.1", commit: "b2f1440d", clusterVersion: 9 };
 export const RELEASES: readonly Release[] = [
   RELEASE_0_1,
   RELEASE_0_2,
