@@ -14,6 +14,7 @@ import {
   DEADLINE,
   type Fill,
   fillCounters,
+  fillCustomers,
   fillHolds,
   fillOnce,
   fillPlans,
@@ -21,7 +22,7 @@ import {
   fillQuotas,
 } from "./rows.ts";
 
-export type DataSet = "counters" | "holds" | "plans" | "once" | "quotas" | "all";
+export type DataSet = "counters" | "holds" | "plans" | "once" | "quotas" | "customers" | "all";
 
 const CONTENTS: Readonly<Record<DataSet, readonly Fill[]>> = {
   counters: [fillCounters],
@@ -29,6 +30,7 @@ const CONTENTS: Readonly<Record<DataSet, readonly Fill[]>> = {
   plans: [fillPlans],
   once: [fillOnce],
   quotas: [fillQuotas],
+  customers: [fillQuotas, fillCustomers],
   all: [fillQuotas, fillCounters, fillHolds, fillPlans, fillOnce],
 };
 

@@ -77,18 +77,42 @@ export const fillHolds: Fill = increments(100_000, (row) => ({
   hold: new Date(DEADLINE + 1),
 }));
 
-export const fillQuotas: Fill = async (url, scale) => {
-  await send("PUT", `${url}/v1/policies/tokens`, { max: AMPLE, per: "month", expires: EXPIRES });
-  await inLists(1_000_000 * scale, async (rows) => {
-    const events = rows.map((row) => ({
-      policy: "tokens",
-      subject: `customer-${row}`,
-      event: `event-${row}`,
-    }));
+function recordEvents(url: string, count: number, fields: (row: number) => object): Promise<void> {
+  return inLists(count, async (rows) => {
+    const events = rows.map((row) => ({ policy: "tokens", event: `event-${row}`, ...fields(row) }));
     const text = await send("POST", `${url}/v1/usage`, { events });
     if (text.match(/"status":"counted"/g)?.length !== rows.length)
       throw new Error(`some events were not counted: ${text.slice(0, 300)}`);
   });
+}
+
+export const fillQuotas: Fill = async (url, scale) => {
+  await send("PUT", `${url}/v1/policies/tokens`, { max: AMPLE, per: "month", expires: EXPIRES });
+  await recordEvents(url, 1_000_000 * scale, (row) => ({ subject: `customer-${row}` }));
+};
+
+/** Adds to {@link fillQuotas} ten notices for each of its first 10,000 customers, and the subjects `ordinary` and `large`. */
+export const fillCustomers: Fill = async (url, scale) => {
+  const notifyAt = Array.from({ length: 10 }, (_, at) => 10 * (at + 1));
+  await send("PUT", `${url}/v1/policies/alerts`, { max: 100, per: "month", notifyAt });
+  await recordEvents(url, 10_000 * scale, (row) => ({
+    policy: "alerts",
+    subject: `customer-${row}`,
+    by: 100,
+  }));
+  await recordEvents(url, 1_000_000 * scale, (row) => ({ subject: "large", label: `model-${row % 5}` }));
+  const subject = "ordinary";
+  await send("PUT", `${url}/v1/plans/pro`, { limits: { alerts: { max: 80 } } });
+  await send("PATCH", `${url}/v1/subjects/${subject}`, { plan: "pro" });
+  await send("PUT", `${url}/v1/policies/alerts/subjects/${subject}/grants/welcome`, { amount: 5 });
+  await send("POST", `${url}/v1/limit`, { policy: CHECK_POLICY, subject });
+  const at = (row: number): Date => new Date(Date.UTC(2030, -(row % 12), 15));
+  await recordEvents(url, 1_000, (row) => ({
+    policy: "alerts",
+    subject,
+    label: `model-${row % 5}`,
+    at: at(row),
+  }));
 };
 
 export const fillPlans: Fill = async (url, scale) => {
