@@ -24,6 +24,7 @@ const { values, positionals } = parseArgs({
   options: {
     scale: { type: "string", default: "1" },
     customers: { type: "string", default: "1000" },
+    parallel: { type: "string", default: "8" },
     nodes: { type: "string", default: "3" },
     seconds: { type: "string", default: "600" },
     tail: { type: "string", default: "11" },
@@ -31,7 +32,7 @@ const { values, positionals } = parseArgs({
     data: { type: "string" },
   },
 });
-for (const option of ["scale", "customers", "nodes", "seconds", "tail"] as const)
+for (const option of ["scale", "customers", "parallel", "nodes", "seconds", "tail"] as const)
   if (!(Number(values[option]) > 0)) throw new Error(`--${option} must be a positive number`);
 
 const PROBE = { intervalMs: 10, timeoutMs: 5_000 };
@@ -69,7 +70,11 @@ async function measure(name: string, cluster: ProcessCluster, probe: Checks): Pr
   const { url } = cluster.node(await cluster.leader());
   await probe.collect();
   const began = Date.now();
-  for (const subject of CASES[name] ?? []) await erase(url, subject);
+  const subjects = (CASES[name] ?? []).values();
+  const eraseInTurn = async (): Promise<void> => {
+    for (const subject of subjects) await erase(url, subject);
+  };
+  await Promise.all(Array.from({ length: Number(values.parallel) }, eraseInTurn));
   const erased = Date.now();
   const until = erased + 1_000 * Number(values.seconds);
   const drained = await waitUntilGone(cluster, hasBacklog, { pollMs: 500, until });
