@@ -628,3 +628,17 @@ it("a webhook neither sends nor counts the waiting and parked notices of an eras
   await until(async () => (await status())?.parked === 0 && receiver.accepted.length > 0);
   expect(receiver.accepted).toMatchObject([{ type: "notice", data: { subject: "kept" } }]);
 });
+
+it.for(["04-02", "04-10"])(
+  "an erasure needs invoicedTo for a period that had ended before the webhook began on %s, which never sends it",
+  async (day) => {
+    const { cluster, client, add, use, pass } = await start();
+    await use("a", 1);
+    await pass(day);
+    await add();
+    await pass("04-20");
+    await until(async () => (await readStored(cluster)).progress.closedFrom > Date.parse(at("04-10")));
+    await expect(client.subjects.erase("a")).rejects.toMatchObject(ACTIVE);
+    expect(await client.subjects.erase("a", { invoicedTo: at("04-05") })).toMatchObject({ changed: true });
+  },
+);

@@ -75,7 +75,7 @@ export const eraseSubject = route({
     "In a policy for IP addresses, an IPv6 address selects its /64 network.\n\n" +
     "Without `force`, the request changes nothing and fails with `SUBJECT_ACTIVE` if the subject has a plan or is scheduled to get " +
     "one, has a live grant, or has a period with a counter that is open or may be unbilled. A closed period counts as billed once " +
-    "every webhook has delivered it, and if it closed before `invoicedTo`. A cluster without webhooks needs `invoicedTo`. A period " +
+    "every webhook has delivered it, and if it closed before `invoicedTo`. A period needs `invoicedTo` if there is no webhook, or if it had ended before all webhooks began. A period " +
     "without `lateEvents` counts as billed if it ended by `invoicedTo`. If the subject is used during the erasure, the request stops " +
     "with the same error.\n\n" +
     `The request responds after about ${STEPS_MS_MAX / 1_000} s. Repeat it until \`done\` is true, and after any other error, which can ` +

@@ -38,5 +38,8 @@ export function describeObstacle(obstacle: Obstacle): { readonly loss: string; r
       loss: `${periods} parked at the webhook ${webhook}.`,
       remedy: "Fix its receiver, and retry the webhook.",
     };
-  return { loss: `${periods} waiting for the webhook ${webhook}.`, remedy: "Wait for the delivery." };
+  return {
+    loss: `${periods} waiting for the webhook ${webhook}.`,
+    remedy: "Wait for the delivery. If the webhook is failing, fix its receiver or remove it.",
+  };
 }

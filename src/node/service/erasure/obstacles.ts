@@ -3,7 +3,7 @@
  * so they can change without a cluster version.
  */
 
-import { type Inventory, type Policy, withNetwork } from "../../../state-machine/index.ts";
+import { closingTime, type Inventory, type Policy, withNetwork } from "../../../state-machine/index.ts";
 import { type UsageRow, type UsageSelection, usagePage } from "../limiter/usage-report.ts";
 import { Interrupted, type Reads, readAnswer } from "../read-steps.ts";
 import { parseWebhooks, type StoredWebhook } from "../webhooks/settings.ts";
@@ -122,15 +122,23 @@ function selectUnbilled(
   if (closings.some(({ lateMs }) => lateMs !== undefined)) {
     const parked = webhooks.flatMap(({ parked }) => [...parked.values()]);
     const checkpoints = [
-      invoicedTo ?? (webhooks.length === 0 ? 0 : time),
+      invoicedTo ?? time,
       ...webhooks.map(({ progress }) => progress.closedFrom),
       ...parked.flatMap((one) => (one.kind === "period" && one.key.startsWith(prefix) ? one.time : [])),
     ];
+    // No webhook sends the periods that had ended by the earliest start.
+    const unsentUntil = closingTime(closings, Math.min(LAST_TIME, ...webhooks.map(findStart)));
+    if (invoicedTo === undefined)
+      selections.push({ kind: "closed", from: 0, to: Math.min(time, unsentUntil) + 1 });
     selections.push({ kind: "closed", from: Math.min(time, ...checkpoints), to: LAST_TIME });
   }
   if (settings.lateMs === undefined)
     selections.push({ kind: "containing", time: LAST_TIME, since: Math.min(time, invoicedTo ?? 0) });
   return selections;
+}
+
+function findStart({ webhook, progress }: StoredWebhook): number {
+  return progress.from ?? webhook.from;
 }
 
 function findFinalTime({ closesAt, until }: UsageRow): number {
@@ -139,15 +147,16 @@ function findFinalTime({ closesAt, until }: UsageRow): number {
 
 /** Returns undefined if the period counts as billed. */
 function classify(row: UsageRow, { time, invoicedTo, webhooks }: Billing): PeriodState | undefined {
-  const { key, closesAt, until } = row;
+  const { key, closesAt, until, nominalUntil } = row;
   if (findFinalTime(row) > time) return { reason: "open" };
   // No webhook sends a period that never closes. A period excludes its end, so a job that has reached the end has all of it.
   if (!Number.isFinite(closesAt)) return until <= (invoicedTo ?? 0) ? undefined : { reason: "unbilled" };
-  for (const { webhook, progress, parked } of webhooks) {
+  const senders = webhooks.filter((one) => nominalUntil > findStart(one));
+  for (const { webhook, progress, parked } of senders) {
     const isParked = [...parked.values()].some((one) => one.kind === "period" && one.key === key);
     if (isParked || closesAt >= progress.closedFrom)
       return { reason: "unbilled", webhook: webhook.name, isParked };
   }
-  const isInvoiced = invoicedTo === undefined ? webhooks.length > 0 : closesAt < invoicedTo;
+  const isInvoiced = invoicedTo === undefined ? senders.length > 0 : closesAt < invoicedTo;
   return isInvoiced ? undefined : { reason: "unbilled" };
 }
