@@ -401,7 +401,7 @@ export class World {
     this.#billers.start();
     if (this.profile.billers > 0) this.#webhooks.start();
     this.#subscribers.start();
-    if (this.profile.erasures) this.#erasures.start();
+    if (this.profile.erasures && this.profile.billers > 0) this.#erasures.start();
     this.#operator.start();
     this.#announcer.start();
     this.#nemesis.start();

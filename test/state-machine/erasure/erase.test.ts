@@ -126,16 +126,16 @@ describe("an erased subject", () => {
 describe("a subject that returns at once", () => {
   it("keeps its new ledger while the backlog is worked off", () => {
     const node = new ErasingNode({ ...DAILY, max: 1n });
-    const use = (cost: bigint): void => {
-      for (const days of [1, 0]) node.record(ADA, `e${days}`, { cost, at: node.time - days * DAY_MS });
-    };
-    use(5n);
+    // Even an entry without a budget removes a few rows, so the period needs many draws.
+    for (let at = 0; at < 50; at++) node.apply(putGrant("p", ADA, `g${at}`, 1n));
+    node.record(ADA, "e", { cost: 60n });
     node.budget = 0;
     node.erase(ADA);
-    use(3n);
+    // The second event moves the first ledger from the account to its period's set.
+    for (const days of [0, 1]) node.record(ADA, `e${days}`, { cost: 3n, at: node.time - days * DAY_MS });
     node.budget = 1_000_000;
     node.pass(0);
-    expect(readRow(node.table, `p:${ADA}:2026-01-09`)).toMatchObject({ used: 3n, overage: 2n });
+    expect(readRow(node.table, `p:${ADA}:2026-01-10`)).toMatchObject({ used: 3n, overage: 2n });
   });
 
   it("has neither its earlier limits nor its earlier plans in ended periods", () => {
