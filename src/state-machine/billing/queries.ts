@@ -87,7 +87,11 @@ type Answer<Kind> = Extract<PeriodAnswer, { readonly kind: Kind }>;
 
 /** The policy may have changed, or have been deleted, since the report has read it. */
 function findLatest(workingSet: WorkingSet, policy: Policy): Policy {
-  return workingSet.rows(RULES).lineage(policy.name, readPast(policy).lineage) ?? policy;
+  const past = readPast(policy);
+  // Background work removes the rows of a replaced policy in any order, and behind the caches. The lineage 0 has no rows.
+  return (
+    workingSet.rows(RULES).lineage(policy.name, past.lineage) ?? { ...policy, past: { ...past, lineage: 0 } }
+  );
 }
 
 export function readStoredPeriods(
