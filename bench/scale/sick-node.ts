@@ -129,7 +129,7 @@ async function runChecks({ check }: Caller, durationMs: number): Promise<readonl
     await sleep(INTERVAL_MS)
   ) {
     const sentMs = performance.now();
-    const sent = { atMs: sentMs - startMs, isFast: false };
+    const sent = { atMs: sentMs, isFast: false };
     checks.push(sent);
     const record = (isOk: boolean): void => {
       sent.isFast = isOk && performance.now() - sentMs < SLOW_MS;
@@ -178,11 +178,15 @@ async function measure(sickness: Degradation, isFirst: boolean): Promise<void> {
       print("---", ...callers.map(() => "---:"));
     }
     await Promise.all(callers.map(({ check }) => check()));
-    await Promise.all(callers.map((caller) => runChecks(caller, WARMUP_MS)));
+    // The checks must not pause at the fault. An idle leader can count the ticks that it has slept against its next write, and
+    // then hands over at once.
+    const running = callers.map((caller) => runChecks(caller, WARMUP_MS + 1_000 * Number(values.seconds)));
+    await sleep(WARMUP_MS);
     if ((await cluster.leader()) !== leader) throw new Error("the leader has changed before the fault");
     machines.inject(sickness, leader);
-    const results = await Promise.all(
-      callers.map((caller) => runChecks(caller, 1_000 * Number(values.seconds))),
+    const faultMs = performance.now();
+    const results = (await Promise.all(running)).map((checks) =>
+      checks.flatMap(({ atMs, isFast }) => (atMs < faultMs ? [] : { atMs: atMs - faultMs, isFast })),
     );
     print(sickness, ...results.map(formatRecovery));
     if (results.some((checks) => findRecoveryMs(checks) > REQUIRED_MS)) process.exitCode = 1;
