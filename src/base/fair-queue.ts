@@ -19,8 +19,11 @@ export class FairQueue<Item> {
     this.#size += 1;
   }
 
-  /** Removes the oldest item of the caller whose turn it is. Returns undefined if the queue is empty. */
-  shift(): Item | undefined {
+  /**
+   * Removes the oldest item of the caller whose turn it is, or that caller's oldest preferred item if it has one.
+   * Returns undefined if the queue is empty.
+   */
+  shift(isPreferred?: (item: Item) => boolean): Item | undefined {
     this.#endTurn();
     const [next] = this.#lists;
     if (next === undefined) return undefined;
@@ -28,7 +31,8 @@ export class FairQueue<Item> {
     this.#lastServed = caller;
     if (list.length === 1) this.#lists.delete(caller);
     this.#size -= 1;
-    return list.shift();
+    const index = isPreferred === undefined ? 0 : list.findIndex(isPreferred);
+    return index > 0 ? list.splice(index, 1)[0] : list.shift();
   }
 
   /** A turn ends only at the next `shift`, so that callers who arrive while an item is being served go first. */

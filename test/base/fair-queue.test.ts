@@ -27,6 +27,12 @@ describe("a fair queue", () => {
     expect(shiftAll(queue)).toBe("b1 a2");
   });
 
+  it("serves a caller's preferred items before its other items, without changing the callers' turns", () => {
+    const queue = queueWith("a1 a2! a3! b1 b2");
+    const items = Array.from({ length: 5 }, () => queue.shift((item) => item.endsWith("!")));
+    expect(items.join(" ")).toBe("a2! b1 a3! b2 a1");
+  });
+
   it("makes room for a new caller by evicting the newest item of the caller with the most items", () => {
     const queue = queueWith("b1 b2 a1 a2 a3 c1 c2");
     expect(queue.evictFor("d")).toBe("a3");
