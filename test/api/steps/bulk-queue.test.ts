@@ -93,6 +93,128 @@ it.each([
   expect([started.length, vi.getTimerCount()]).toEqual([runs, 0]);
 });
 
+/** A node that runs one list at a time, for 100 ms each. No client retries. */
+function setUpSlowNode() {
+  const load = createStateLoad();
+  const queue = new BulkQueue(() => {
+    load.checkedAtMs[0] = Date.now();
+    return load;
+  });
+  const served: { name: string; waitMs: number; isInTime: boolean }[] = [];
+  const refused: string[] = [];
+  const running: { dueMs: number; finish(value: unknown): void }[] = [];
+  const pass = async (durationMs: number): Promise<void> => {
+    for (let ms = 0; ms < durationMs; ms += 10) {
+      await advanceFakeTime(10);
+      if (running[0] !== undefined && running[0].dueMs <= performance.now())
+        running.shift()?.finish(undefined);
+    }
+    await advanceFakeTime(0);
+  };
+  const send = (name: string, { timeoutMs = 60_000, caller = "a" } = {}): void => {
+    const sentMs = performance.now();
+    const socket = {
+      readableEnded: false,
+      get destroyed(): boolean {
+        return performance.now() - sentMs >= timeoutMs;
+      },
+    };
+    const work = async (): Promise<void> => {
+      const waitMs = performance.now() - sentMs;
+      await new Promise((finish) => running.push({ dueMs: performance.now() + 100, finish }));
+      served.push({ name, waitMs, isInTime: !socket.destroyed });
+    };
+    queue.run({ bytes: 90_000, caller, socket }, work).catch(() => refused.push(name));
+  };
+  /** Sends twice as many lists as the node serves. */
+  const flood = async (durationMs: number, timeoutMs = 1_000): Promise<void> => {
+    for (let ms = 0; ms < durationMs; ms += 50) {
+      send("flood", { timeoutMs });
+      await pass(50);
+    }
+  };
+  /** Sends a list every 50 ms, so that they wait for up to `count` times 50 ms. Returns their names. */
+  const backfill = async (count: number, caller = "a"): Promise<string[]> => {
+    const names = Array.from({ length: count }, (_, at) => `backfill ${at}`);
+    for (const name of names) {
+      send(name, { caller });
+      await pass(50);
+    }
+    await pass(6_000);
+    return names;
+  };
+  const listServed = (prefix: string) => served.filter(({ name }) => name.startsWith(prefix));
+  const cancel = async (count: number, timeoutMs: number): Promise<void> => {
+    for (let ms = 0; ms <= timeoutMs + 100; ms += 100) send("ahead");
+    for (let at = 0; at < count; at++) send("cancelled", { timeoutMs });
+    await pass(timeoutMs + 100);
+    expect(refused.splice(0)).toHaveLength(count);
+  };
+  return { pass, send, flood, backfill, cancel, listServed, refused };
+}
+
+it.each([600, 1_000, 2_000])(
+  "in a flood of lists that time out after %i ms, the node stays busy with lists that it answers in time",
+  async (timeoutMs) => {
+    const { flood, listServed } = setUpSlowNode();
+    await flood(7_000, timeoutMs);
+    const before = listServed("flood").length;
+    await flood(8_000, timeoutMs);
+    const later = listServed("flood").slice(before);
+    expect(later.map(({ isInTime }) => isInTime)).toEqual(Array(80).fill(true));
+  },
+);
+
+it.each([
+  { timeoutMs: 1_000, waitMsMax: 1_400 },
+  { timeoutMs: 4_850, waitMsMax: 5_000 },
+])(
+  "a patient client that shares the token or address of a flood with a timeout of $timeoutMs ms gets every list served",
+  async ({ timeoutMs, waitMsMax }) => {
+    const { send, flood, listServed } = setUpSlowNode();
+    await flood(11_000, timeoutMs);
+    for (let at = 0; at < 4; at++) {
+      send("patient");
+      await flood(750, timeoutMs);
+    }
+    await flood(5_000, timeoutMs);
+    expect(listServed("patient").filter(({ waitMs }) => waitMs <= waitMsMax)).toHaveLength(4);
+  },
+);
+
+it.each([
+  { after: "no cancelled list", count: 0 },
+  { after: "one cancelled list", count: 1 },
+  { after: "seven cancelled lists", count: 7 },
+  { after: "another caller's eight cancelled lists", count: 8, caller: "b" },
+  { after: "eight lists that were cancelled 5 s ago", count: 8, pauseMs: 5_000 },
+])("a patient backfill is served in order after $after", async ({ count, caller, pauseMs = 0 }) => {
+  const { pass, backfill, cancel, listServed } = setUpSlowNode();
+  await cancel(count, 1_000);
+  await pass(pauseMs);
+  const names = await backfill(80, caller);
+  expect(listServed("backfill").map(({ name }) => name)).toEqual(names);
+});
+
+it.each([5, 1_000, 4_000])(
+  "a patient backfill gets no refusal after eight lists of the same caller were cancelled at once after %i ms",
+  async (timeoutMs) => {
+    const { backfill, cancel, listServed, refused } = setUpSlowNode();
+    await cancel(8, timeoutMs);
+    await backfill(80);
+    expect([listServed("backfill").length, refused]).toEqual([80, []]);
+  },
+);
+
+it("a list near its caller's timeout starts if no newer list waits", async () => {
+  const { pass, send, cancel, listServed } = setUpSlowNode();
+  await cancel(8, 1_000);
+  await pass(500);
+  for (let at = 0; at < 10; at++) send("burst");
+  await pass(1_010);
+  expect(listServed("burst")).toHaveLength(10);
+});
+
 function makeBusyNode() {
   const metrics = new Metrics(makeBench().service);
   const bench = makeBench({ metrics });
