@@ -99,6 +99,12 @@ export async function attempt(
   }
 }
 
+/** Every response of a node has a request ID, and its redirects name the leader. A mock that counts its calls usually does neither. */
+export function isFromNode(result: AttemptResult): boolean {
+  if (result.kind === "redirect") return !result.isBare;
+  return result.kind === "response" && result.headers.get("x-request-id") !== null;
+}
+
 /**
  * Whether the node has refused the request because of its load. A token's rate limit has the code of a shed check, but its
  * `RateLimit` header says that no request remains.
