@@ -63,7 +63,7 @@ export interface RunningNode {
   /** Transfers leadership and waits at most `graceMs` for the requests in flight. */
   drain(graceMs: number): Promise<void>;
   /** Closes links, files and workers. Call it after {@link drain} and after closing the HTTP server. */
-  close(): Promise<void>;
+  readonly close: NodeStore["close"];
 }
 
 /**
@@ -429,11 +429,11 @@ class Start {
         telemetry.report({ kind: "stopping" });
         await driver.drain(graceMs);
       },
-      close: async () => {
+      close: async (abandon) => {
         telemetry.close();
         driver.close();
         await parts.transport.close();
-        await parts.store.close();
+        return await parts.store.close(abandon);
       },
     };
   }

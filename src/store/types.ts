@@ -373,7 +373,16 @@ export interface NodeStore {
   measureSpace(needsSpace: boolean): Promise<StoreSpace | undefined>;
   readonly load: StateLoad;
   logWritten(): LogWritten;
-  close(): Promise<void>;
+  /** @param abandon - ends the wait for a snapshot that is being taken. It has no effect on any other part of the close. */
+  close(abandon?: AbortSignal): Promise<Closed>;
+}
+
+export interface Closed {
+  /**
+   * If true, the snapshot's thread may still be running, and cannot be stopped. The directory stays locked, and the caller
+   * must end the process without waiting for its threads.
+   */
+  readonly hasAbandonedSnapshot: boolean;
 }
 
 /** The sizes of state.db, in bytes. */

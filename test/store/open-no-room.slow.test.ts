@@ -47,7 +47,7 @@ it.each([0, 2])(
 
     limitRoom(times);
     const store = await openStore(options);
-    onTestFinished(() => store.close());
+    onTestFinished(async () => void (await store.close()));
     const { applied, unloaded, entries } = store.recovered;
     expect(applied > 0).toBe(times > 0);
     expect(applied).toBeLessThan(100);

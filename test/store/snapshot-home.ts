@@ -11,7 +11,7 @@ import type { SnapshotManifest } from "../../src/store/types.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 export let directory = "";
-const toClose: { close(): Promise<void> }[] = [];
+const toClose: { close(): Promise<unknown> }[] = [];
 
 export async function openState(name = "state.db"): Promise<StateStore> {
   const state = await StateStore.open({ path: join(directory, name), clusterId: CLUSTER, initial: INITIAL });

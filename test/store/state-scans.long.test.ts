@@ -9,7 +9,7 @@ import type { QueryAnswer, QueryAnswers, ScanQuery } from "../../src/store/types
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 let directory = "";
-const opened: { close(): Promise<void> }[] = [];
+const opened: { close(): Promise<unknown> }[] = [];
 
 beforeEach(() => {
   directory = makeDirectory();

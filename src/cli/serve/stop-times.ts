@@ -1,6 +1,6 @@
 /**
  * Divides --stop-timeout among the phases of a graceful stop. The leadership transfer and the two steps before the HTTP port closes
- * share half of it. A quarter is for the last responses, and the rest for closing files.
+ * share half of it. A quarter is for the last responses, an eighth for a running snapshot, and the rest for closing files.
  */
 
 /** The example configuration of HAProxy needs up to 400 ms to notice that /readyz fails. */
@@ -28,4 +28,9 @@ export async function stopServing(
   const hasOtherVoter = voters.some((voter) => voter !== id);
   const stepMs = hasOtherVoter ? Math.min(leftMs / 2, timeoutMs / 16, STEP_MS_MAX) : 0;
   await phases.close(timeoutMs / 4, stepMs);
+}
+
+/** Aborts when the stop should abandon a running snapshot, which can take minutes. */
+export function snapshotDeadline(timeoutMs: number): AbortSignal {
+  return AbortSignal.timeout(Math.ceil(timeoutMs / 8));
 }

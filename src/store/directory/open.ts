@@ -42,6 +42,7 @@ import {
 import { SnapshotStore } from "../snapshots/snapshot-store.ts";
 import { type StateLimits, StateStore } from "../state/state-store.ts";
 import type {
+  Closed,
   Identity,
   IncomingSnapshot,
   LocalSnapshot,
@@ -215,7 +216,7 @@ class OpenStore implements ShrinkableStore {
   readonly #lastSkipped: number;
   readonly #onFailure: ((failure: Error) => void) | undefined;
   #failure: Error | undefined;
-  #closing: Promise<void> | undefined;
+  #closing: Promise<Closed> | undefined;
   /** The last entry that was passed to `apply`, and is therefore committed. */
   #committed: EntryName | undefined;
 
@@ -247,7 +248,7 @@ class OpenStore implements ShrinkableStore {
       else store.#fail(failure);
     };
     const { clusterId } = identity;
-    const opened: { close(): Promise<void> }[] = [];
+    const opened: { close(): Promise<unknown> }[] = [];
     try {
       const snapshots = await SnapshotStore.open({
         directory: join(directory, "snapshots"),
@@ -417,20 +418,23 @@ class OpenStore implements ShrinkableStore {
     return this.#parts.wal.written;
   }
 
-  close(): Promise<void> {
-    this.#closing ??= this.#close();
+  close(abandon?: AbortSignal): Promise<Closed> {
+    this.#closing ??= this.#close(abandon);
     return this.#closing;
   }
 
-  async #close(): Promise<void> {
+  async #close(abandon: AbortSignal | undefined): Promise<Closed> {
     const { wal, unread, state, snapshots } = this.#parts;
+    let hasAbandonedSnapshot = false;
     try {
       await unread.close();
       // The log is closed last, so that calls made before `close` can still complete.
-      await snapshots.close();
-      await state.close().finally(() => wal.close());
+      ({ hasAbandonedSnapshot } = await snapshots.close(abandon));
+      await state.close(hasAbandonedSnapshot).finally(() => wal.close());
+      return { hasAbandonedSnapshot };
     } finally {
-      this.#lock.release();
+      // The thread of an abandoned snapshot writes to the directory until the process ends.
+      if (!hasAbandonedSnapshot) this.#lock.release();
     }
   }
 

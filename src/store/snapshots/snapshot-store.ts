@@ -4,13 +4,14 @@
  */
 
 import { join } from "node:path";
+import { aborted } from "node:util";
 import { assert } from "../../base/index.ts";
 import { type EntryId, type Index, isNoConfiguration } from "../../raft/index.ts";
 import { type Disk, type DiskFile, fileSize, realDisk, replaceFile } from "../disk.ts";
 import { CorruptionError, IdentityError, NoRoom, StorageFailure, toStoreError } from "../errors.ts";
 import { SerialQueue } from "../serial-queue.ts";
 import type { StateStore } from "../state/state-store.ts";
-import type { IncomingSnapshot, LocalSnapshot, SnapshotManifest } from "../types.ts";
+import type { Closed, IncomingSnapshot, LocalSnapshot, SnapshotManifest } from "../types.ts";
 import { copyState, findMismatch } from "./snapshot-job.ts";
 import {
   decodeManifest,
@@ -189,7 +190,10 @@ export class SnapshotStore {
       const file = this.hold(meta);
       if (snapshot === undefined || file === undefined) return true;
       try {
-        if ((await findMismatch(file, snapshot.manifest)) === undefined) return true;
+        const mismatch = await findMismatch(file, snapshot.manifest);
+        // `close` may have abandoned this verification.
+        if (this.#failure !== undefined) throw this.#failure;
+        if (mismatch === undefined) return true;
         await this.#serial.run(() => this.#remove(snapshotName(meta)));
         return false;
       } finally {
@@ -336,13 +340,24 @@ export class SnapshotStore {
     return total;
   }
 
-  /** Waits for running copies and verifications, and closes all files. Partially received snapshots are kept. */
-  async close(): Promise<void> {
-    await Promise.allSettled([this.#taking, ...this.#verifying.values()]);
+  /**
+   * Waits for running copies and verifications, and closes all files. Partially received snapshots are kept.
+   * @param abandon - ends the wait for {@link take} and {@link verify}, which reject when their threads end. Changes to the
+   * folder that are already queued, such as the check and publication of a received snapshot, are always completed.
+   */
+  async close(abandon?: AbortSignal): Promise<Closed> {
+    const ended = Promise.allSettled([this.#taking, ...this.#verifying.values()]);
+    await (abandon === undefined ? ended : Promise.race([ended, aborted(abandon, this)]));
+    const isRunning = this.#taking !== undefined || this.#verifying.size > 0;
+    const hasAbandonedSnapshot = isRunning && abandon?.aborted === true;
+    const closed = new StorageFailure("use the folder of snapshots", "it has been closed");
+    // A thread that ends from now on must not queue a change, because nothing would wait for that change.
+    if (hasAbandonedSnapshot) this.#failure ??= closed;
     await this.#serial.drain();
     for (const part of this.#parts.values()) await part.close();
     this.#parts.clear();
-    this.#failure ??= new StorageFailure("use the folder of snapshots", "it has been closed");
+    this.#failure ??= closed;
+    return { hasAbandonedSnapshot };
   }
 
   #findAt({ index }: EntryId): LocalSnapshot | undefined {

@@ -255,15 +255,17 @@ export class StateStore {
 
   /**
    * Finishes and flushes all earlier calls, then stops the worker. Later calls reject. Idempotent.
+   * @param hasAbandonedSnapshot - if true, the work of {@link shareFile} is not awaited. A restore that waits behind that work
+   * is left to the next start. A restore that has reached the worker is completed.
    * @throws {StorageFailure} (rejects) if the final flush fails. An earlier failure is not thrown again.
    */
-  close(): Promise<void> {
-    this.#closing ??= this.#shutDown();
+  close(hasAbandonedSnapshot = false): Promise<void> {
+    this.#closing ??= this.#shutDown(hasAbandonedSnapshot);
     return this.#closing;
   }
 
-  async #shutDown(): Promise<void> {
-    await this.#serial.drain();
+  async #shutDown(hasAbandonedSnapshot: boolean): Promise<void> {
+    if (!hasAbandonedSnapshot) await this.#serial.drain();
     // Close the scan threads first, so that the apply thread has the last connection to state.db. SQLite removes its WAL
     // when the last connection closes.
     await this.#scans.close(new StorageFailure("use state.db", "it has been closed"));
