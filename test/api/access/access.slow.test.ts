@@ -78,10 +78,12 @@ describe("with authentication required, the route", () => {
     async (_name, operation) => {
       // The example of a batch has a decrement, which `increment` does not allow.
       const users = usersOf(operation.path === "/v1/batch" ? "count" : operation.permission);
-      let bench = await closedBench();
+      // These routes also need `write`, which their own tests check.
+      const anyone = ["eraseSubject", "applyPolicyExpiry"].includes(operation.id) ? { write: [""] } : {};
+      let bench = await closedBench(anyone);
       const before = bench.service.digest;
       for (const caller of [undefined, ...PERMISSIONS]) {
-        if (bench.service.digest !== before) bench = await closedBench();
+        if (bench.service.digest !== before) bench = await closedBench(anyone);
         const sent = requestOf(operation);
         const { Authorization: _, ...headers } = sent.headers;
         const own = caller === undefined ? {} : bearer(caller);
