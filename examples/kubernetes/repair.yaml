@@ -16,7 +16,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: raftally
-      image: raftally:1.0.1
+      image: raftally:1.1.0
       command: [sleep, infinity]
       securityContext:
         allowPrivilegeEscalation: false

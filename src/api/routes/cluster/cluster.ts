@@ -162,7 +162,7 @@ const readCluster = route({
           peerAddress: "127.0.0.1:4100",
           apiUrl: "http://127.0.0.1:4000",
           state: "running",
-          version: "1.0.1",
+          version: "1.1.0",
           role: "leader",
           term: 2,
           leader,
