@@ -160,7 +160,7 @@ it.each([
   ["policy set tokens --max 1 --per day --expires 2d --dry-run", "FIELD_DROPPED"],
   ["policy apply FILE --dry-run", "FIELD_DROPPED"],
   ["policy override tokens acme --max 5 --dry-run", "FIELD_DROPPED"],
-  ["policy update tokens --expires 2h", "EXPIRES_TOO_SOON"],
+  ["policy update tokens --expires 2h", "EXPIRES_TOO_SOON EXPIRES_CHANGED"],
   ["usage tokens --closed-from 2030-01-01T00:00:00Z", "PERIODS_EXPIRED"],
 ])(
   "`%s` succeeds, and prints the server's warning about a dropped setting or expiring usage, as text and as JSON",
@@ -177,7 +177,7 @@ it.each([
     const line = template.replace("FILE", file);
     const { out, error } = await run(`${line} --json`);
     const { warnings } = JSON.parse(out + error);
-    expect(warnings).toMatchObject([{ code }]);
+    expect(warnings).toMatchObject(code.split(" ").map((one) => ({ code: one })));
     expect(await run(line)).toMatchObject({
       exitCode: 0,
       error: expect.stringContaining(warnings[0].detail),
