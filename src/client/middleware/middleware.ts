@@ -41,7 +41,7 @@ export function nodeRateLimit<In extends NodeRequest = NodeRequest, Out extends 
   client: RaftallyClient,
   options: RateLimitOptions<[request: In, response: Out], unknown>,
 ): (request: In, response: Out, next: (error?: unknown) => void) => void {
-  const decide = requestLimiter(client, options);
+  const decide = requestLimiter(client, options, (_, response) => response);
   const admit = async (request: In, response: Out): Promise<boolean> => {
     const { headers, refusal, end } = await decide(request, response);
     if (end !== undefined && !watchNodeResponse(request.socket, response, end)) return false;
@@ -74,7 +74,7 @@ export function honoRateLimit<Context extends HonoContext = HonoContext>(
   client: RaftallyClient,
   options: RateLimitOptions<[context: Context], Response>,
 ): (context: Context, next: () => Promise<void>) => Promise<Response | undefined> {
-  const decide = requestLimiter(client, options);
+  const decide = requestLimiter(client, options, (context) => context);
   return async (context, next) => {
     const { headers, refusal, end } = await decide(context);
     if (refusal !== undefined)

@@ -76,11 +76,13 @@ const SERVE: Decision = { headers: {} };
  * The returned function rejects if a callback throws, if the client is misconfigured, or if the cluster refuses the check
  * itself. These errors never fail open, because a wrong token would then turn the limit off, and so could a visitor who
  * provokes the refusal.
+ * @param identify returns an object that belongs to one request, if a request can pass the middleware twice.
  * @throws {RangeError} with a message that names the invalid option.
  */
 export function requestLimiter<Args extends unknown[]>(
   client: RaftallyClient,
   options: RateLimitOptions<Args, unknown>,
+  identify?: (...args: Args) => object,
 ): (...args: Args) => Promise<Decision> {
   if (typeof client?.limit !== "function")
     throw new RangeError("the first argument must be a RaftallyClient");
@@ -126,15 +128,18 @@ export function requestLimiter<Args extends unknown[]>(
       throw error;
     }
   };
-  let hasWarned = false;
-  const missingSubject = (names: readonly string[]): string => {
-    if (!hasWarned)
-      console.warn(
-        `raftally: a request has no subject, and all such requests share the subject "-" of ${names}`,
-      );
-    hasWarned = true;
-    return "-";
+  const check = async (
+    names: readonly string[],
+    who: string,
+    amount: bigint,
+    args: Args,
+  ): Promise<Decision> => {
+    const checking = queue.check(names, who, amount);
+    if (ISOLATES_REQUESTS && queue.hasSlots(names)) outliveRequest(args, checking);
+    const outcome = await checking;
+    return outcome.lease ? decideWithSlot(outcome, outcome.lease, names, args) : decide(outcome, names, args);
   };
+  const [missingSubject, checkOnce] = [sharedSubject(), oncePerRequest()];
   return async (...args) => {
     const skips = options.skip?.(...args);
     if (isPromise(skips) ? await skips : skips) return SERVE;
@@ -144,10 +149,38 @@ export function requestLimiter<Args extends unknown[]>(
     if (amount < 0n) throw new RangeError("cost must not be negative");
     const returned = subject(...args);
     const who = formatSubject(isPromise(returned) ? await returned : returned) || missingSubject(names);
-    const checking = queue.check(names, who, amount);
-    if (ISOLATES_REQUESTS && queue.hasSlots(names)) outliveRequest(args, checking);
-    const outcome = await checking;
-    return outcome.lease ? decideWithSlot(outcome, outcome.lease, names, args) : decide(outcome, names, args);
+    if (identify === undefined) return check(names, who, amount, args);
+    const key = JSON.stringify([`${amount}`, who, ...[...names].sort()]);
+    return checkOnce(identify(...args), key, () => check(names, who, amount, args));
+  };
+}
+
+/** A request's second pass with the same key repeats the first decision, without its headers and its slot. */
+function oncePerRequest(): (
+  request: object,
+  key: string,
+  check: () => Promise<Decision>,
+) => Promise<Decision> {
+  const requests = new WeakMap<object, Map<string, Promise<Decision>>>();
+  return (request, key, check) => {
+    const decisions = requests.get(request) ?? new Map<string, Promise<Decision>>();
+    const first = decisions.get(key);
+    if (first) return first.then(({ refusal }) => (refusal ? { headers: {}, refusal } : SERVE));
+    const decision = check();
+    requests.set(request, decisions.set(key, decision));
+    return decision;
+  };
+}
+
+function sharedSubject(): (names: readonly string[]) => string {
+  let hasWarned = false;
+  return (names) => {
+    if (!hasWarned)
+      console.warn(
+        `raftally: a request has no subject, and all such requests share the subject "-" of ${names}`,
+      );
+    hasWarned = true;
+    return "-";
   };
 }
 
