@@ -156,3 +156,10 @@ export function mapFields<Scope extends FieldScope, Value>(
   for (const name of fieldNames(scope)) values[name] = toValue(name, POLICY_FIELDS[name]);
   return values;
 }
+
+/** The CLI needs this too, because the cluster has no dry run for a plan whose policy does not exist yet. */
+export function warnOfEmptyLimit(policy: string, limit: object): { code: string; detail: string }[] {
+  if (Object.values(limit).some((value) => value !== undefined && value !== null)) return [];
+  const detail = `The plan sets nothing for ${policy}, so the policy's own limit applies. An unlimited plan needs a very large max.`;
+  return [{ code: "EMPTY_PLAN_LIMIT", detail }];
+}

@@ -154,3 +154,29 @@ it("raftally policy apply asks for confirmation if the file adds lateEvents, a d
   await run(`policy apply ${file}`, "yes");
   expect((await cluster.client.policies.get("tokens"))?.lateEvents).toBe("3d");
 });
+
+it("raftally policy apply warns without a question if it writes a plan whose entry sets nothing, even for a new policy", async () => {
+  const directory = temporaryDirectory();
+  onTestFinished(() => directory.remove());
+  const file = join(directory.path, "policies.json");
+  const apply = (limits: object, options = "") => {
+    const policies = { emails: { max: 100, per: "month" } };
+    writeFileSync(file, JSON.stringify({ policies, plans: { pro: { limits } } }));
+    return run(`policy apply ${file}${options}`, "no");
+  };
+  const json = await apply({ emails: {} }, " --dry-run --json");
+  expect(JSON.parse(json.out.trim().split("\n")[1] ?? "").warnings).toMatchObject([
+    { code: "EMPTY_PLAN_LIMIT" },
+  ]);
+  for (const limits of [{ emails: {} }, { emails: {}, tokens: { max: 5 } }]) {
+    const { exitCode, error } = await apply(limits);
+    expect(exitCode).toBe(0);
+    expect(error.match(/^Warning.*/gm)).toEqual([expect.toBeMessage("empty plan limit", "pro", "emails")]);
+    expect((await cluster.client.plans.get("pro"))?.limits).toHaveProperty("emails", {});
+  }
+  expect((await apply({ emails: {}, tokens: { max: 5 } })).out).toBe("");
+  expect(await apply({ emails: { max: 1e15 } })).toMatchObject({
+    exitCode: 0,
+    error: expect.not.stringContaining("Warning"),
+  });
+});

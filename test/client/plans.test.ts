@@ -39,3 +39,12 @@ it("refuses a plan or a subject update with a misspelt or malformed field before
     expect(await failure(call())).toMatchObject({ code: "INVALID_BODY" });
   expect(sent).toEqual([]);
 });
+
+it("returns the warning about a plan's entry that sets nothing, and accepts that result as a plan", async () => {
+  const { policies, plans } = memoryCluster().client;
+  await policies.put("api", { max: 1, per: "month" });
+  const stored = await plans.put("pro", { limits: { api: {} } });
+  expect(stored.warnings).toMatchObject([{ code: "EMPTY_PLAN_LIMIT" }]);
+  expect(await plans.put("pro", stored)).toEqual({ ...stored, changed: false });
+  expect(await plans.put("pro", { ...stored, limits: { api: { max: 5 } } })).not.toHaveProperty("warnings");
+});

@@ -7,7 +7,7 @@ import { type Diff, formatTarget } from "./policy-changes.ts";
 
 export interface Step extends Diff {
   readonly run: (client: RaftallyClient) => Promise<unknown>;
-  /** The changed limits of a plan, which are printed instead of the step. */
+  /** The limits of a plan that change or have a warning, which are printed instead of the step. */
   readonly parts?: readonly Diff[];
 }
 

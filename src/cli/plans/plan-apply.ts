@@ -1,5 +1,6 @@
 /** Finds the steps of `raftally policy apply` for the plans of its file. */
 
+import { warnOfEmptyLimit } from "../../base/index.ts";
 import {
   type Plan,
   type PlanSettings,
@@ -59,8 +60,15 @@ async function checkPlan(
 function compare(plan: string, stored: Plan | undefined, wanted: PlanSettings | undefined) {
   const toMap = (each?: PlanSettings) => new Map(Object.entries(each?.limits ?? {}) as [string, Settings][]);
   const [old, current] = [toMap(stored), toMap(wanted)];
-  const parts = [...new Set([...current.keys(), ...old.keys()])]
-    .map((policy) => ({ plan, policy, before: old.get(policy), after: current.get(policy) }))
-    .filter(({ before, after }) => !before || !after || formatSettings(before) !== formatSettings(after));
+  const all = [...new Set([...current.keys(), ...old.keys()])].map((policy) => {
+    const [before, after] = [old.get(policy), current.get(policy)];
+    const isChanged = !before || !after || formatSettings(before) !== formatSettings(after);
+    const warnings = after ? warnOfEmptyLimit(policy, after) : [];
+    return { plan, policy, before, after: warnings.length > 0 ? { warnings } : after, isChanged };
+  });
+  const isWritten = all.some(({ isChanged }) => isChanged);
+  const parts = all.filter(
+    ({ isChanged, after }) => isChanged || (isWritten && after && "warnings" in after),
+  );
   return { plan, before: stored && {}, after: wanted && {}, parts };
 }

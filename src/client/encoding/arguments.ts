@@ -381,7 +381,7 @@ export const CART: Shape = body<Cart>(
 export const PLAN_SETTINGS: Shape = body<PlanSettings>(
   "the plan",
   { limits: RECORD },
-  { ignored: ["name", "subjects", "changed"] },
+  { ignored: ["name", "subjects", "changed", "warnings"] },
 );
 export const PLAN_LIMIT: Shape = body<PlanLimit>("a limit of the plan", fieldTypes("plan"));
 export const SCHEDULED_CHANGE: Shape = body<ScheduledChange>("next", {

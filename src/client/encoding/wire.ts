@@ -114,7 +114,7 @@ export const BatchResult: Readers<BatchResult> = {
 };
 
 export interface Warning {
-  /** `FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `EXPIRES_CHANGED`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE`, `PERIODS_STILL_OPEN` or `SECRET_EXPOSED` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch */
+  /** `FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `EXPIRES_CHANGED`, `EMPTY_PLAN_LIMIT`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE`, `PERIODS_STILL_OPEN` or `SECRET_EXPOSED` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch */
   readonly code: string;
   readonly detail: string;
 }
@@ -1363,12 +1363,15 @@ export interface Plan {
   readonly subjects: number;
   /** Only in the response to a change: false if everything was as requested already */
   readonly changed?: boolean;
+  /** Reasons why an invoice may be wrong or missing. Absent if there are none */
+  readonly warnings?: readonly Warning[];
 }
 export const Plan: Readers<Plan> = {
   name: string,
   limits: record(object(PlanLimit)),
   subjects: number,
   changed: optional(boolean),
+  warnings: optional(list(object(Warning))),
 };
 
 export interface Plans {

@@ -31,7 +31,7 @@ import type {
 
 const decodePlan = decoder(wire.Plan);
 const decodePlans = decoder(wire.Plans);
-const decodeStored = decoder<Plan & Pick<PolicyChange, "changed">>({ ...wire.Plan, changed: boolean });
+const decodeStored = decoder<Plan & PolicyChange>({ ...wire.Plan, changed: boolean });
 const decodeDeleted = decoder({ changed: boolean });
 const decodeSubject = decoder(wire.Subject);
 const decodeFound = decoder(wire.FoundSubjects);

@@ -11,6 +11,7 @@ const plan = z.object({
   limits: z.record(z.string(), z.object(fields("plan"))).describe("By the name of the policy"),
   subjects: whole.describe("The number of subjects that have the plan, or are scheduled to"),
   changed,
+  warnings,
 });
 
 const scheduledChange = z.object({

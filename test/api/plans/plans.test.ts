@@ -449,3 +449,24 @@ describe("a token whose permissions are limited to key prefixes", () => {
     expect((await read("/v1/subjects/initech"))["limits"]).toHaveLength(2);
   });
 });
+
+it("PUT of a plan warns of each entry that sets nothing, also in a dry run and a repeat, and the policy's own limit applies", async () => {
+  const limits = { tokens: { max: null }, api: {} };
+  for (const path of [`${PRO}?dryRun=true`, PRO, PRO])
+    expect((await api.ok("PUT", path, { limits }))["warnings"]).toEqual(
+      ["tokens", "api"].map((policy) => ({
+        code: "EMPTY_PLAN_LIMIT",
+        detail: expect.stringContaining(policy),
+      })),
+    );
+  await assign({ plan: "pro" });
+  expect(await api.ok("GET", ACME)).toMatchObject({ limits: [{ limit: 6 }, { limit: 10 }] });
+  expect(await api.ok("GET", PRO)).not.toHaveProperty("warnings");
+});
+
+it.each([{ max: 0 }, { max: 1e15 }, { enforce: false }, { max: null, maxOverage: 0 }])(
+  "PUT of a plan does not warn of the entry %j",
+  async (tokens) => {
+    expect(await api.ok("PUT", PRO, { limits: { tokens } })).not.toHaveProperty("warnings");
+  },
+);

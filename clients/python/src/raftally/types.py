@@ -443,7 +443,7 @@ class BatchDoneResults(TypedDict):
 
 class Warning(TypedDict):
     code: str
-    """`FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `EXPIRES_CHANGED`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE`, `PERIODS_STILL_OPEN` or `SECRET_EXPOSED` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch"""
+    """`FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `EXPIRES_CHANGED`, `EMPTY_PLAN_LIMIT`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE`, `PERIODS_STILL_OPEN` or `SECRET_EXPOSED` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch"""
     detail: str
 
 
@@ -1023,6 +1023,8 @@ class Plan(TypedDict):
     """The number of subjects that have the plan, or are scheduled to"""
     changed: NotRequired[bool]
     """Only in the response to a change: false if everything was as requested already"""
+    warnings: NotRequired[list[Warning]]
+    """Reasons why an invoice may be wrong or missing. Absent if there are none"""
 
 
 AssignPlanNext = TypedDict("AssignPlanNext", {"plan": str | None, "from": Time, "anchor": NotRequired[Time | None], "newPeriod": NotRequired[bool | None]})

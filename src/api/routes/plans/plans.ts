@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { warnOfEmptyLimit } from "../../../base/index.ts";
 import {
   decodePlanResult,
   listPolicies,
@@ -48,7 +49,9 @@ function storePlan(request: RuleRequest<string>, limits: PlanLimits | undefined,
   const describe = (encoded: Uint8Array) => {
     const result = decodePlanResult(encoded);
     const [before, after] = [result.before, limits].map((each) => each && { limits: describeLimits(each) });
-    return { rule: { before, after }, body: after && { name, ...after, subjects: result.subjects } };
+    const body = after && { name, ...after, subjects: result.subjects };
+    const warnings = [...(limits ?? [])].flatMap(([policy, limit]) => warnOfEmptyLimit(policy, limit));
+    return { rule: { before, after }, body, warnings };
   };
   return changePlans(request, { prepare, describe }, node);
 }
@@ -63,7 +66,8 @@ const putPlan = route({
   description:
     "A plan names limits for several policies. For each field, an override beats the plan, which beats the policy. " +
     "A change applies to all subjects of the plan at once, and keeps their usage, grants and periods. The " +
-    "permission must cover `POLICY:` for each policy that the plan names before or after the change.",
+    "permission must cover `POLICY:` for each policy that the plan names before or after the change. " +
+    'An entry that sets nothing, such as `{}` or `{"max":null}`, keeps the limit of the policy, and gets the warning `EMPTY_PLAN_LIMIT`.',
   help: '{"limits":{"api":{"max":600}}}; also GET and DELETE',
   param: PLAN,
   body: jsonBody({
