@@ -62,6 +62,7 @@ const UNUSUAL_KEYS_MAX = 100_000;
 
 /** @throws {ImportError} with the invalid or ambiguous lines. */
 export async function check(layout: Layout, options: CheckOptions): Promise<Checked> {
+  await refuseEmptyKeys(layout);
   const checker = new Checker(layout, options);
   for await (const rows of layout.rows()) {
     // Most files have only plain digits, and need no extra pass to find the decimal mark.
@@ -70,6 +71,22 @@ export async function check(layout: Layout, options: CheckOptions): Promise<Chec
     for (const row of rows) checker.add(row);
   }
   return await checker.finish();
+}
+
+/** Runs before the rows are checked, because the advice for single rows would import nothing. Stops at the first key. */
+async function refuseEmptyKeys(layout: Layout): Promise<void> {
+  let hasData = false;
+  for await (const rows of layout.rows()) {
+    if (rows.some((row) => row.kind === "data" && row.key !== undefined)) return;
+    hasData ||= rows.some(({ kind }) => kind === "data");
+  }
+  if (!hasData) return;
+  const { key, isCombined, likelyKeys } = layout.columns();
+  const noun = layout.origin === "json" ? "field" : "column";
+  throw new ImportError(
+    `${isCombined ? "A part of the key" : `The key ${noun}`} ${quote(key)} is empty in every row.`,
+    likelyKeys || `fill in the keys, or choose another ${noun} with --key-column`,
+  );
 }
 
 export function readValue(row: Row): string {

@@ -29,6 +29,8 @@ export interface Roles {
 
 /* These patterns match names in the form that `words` returns. */
 const KEY = /^(?:key|name|counter|id|sku)$/;
+/** Names under which numbers identify a row. */
+const NUMERIC_KEY = /(?:^| )(?:id|key|sku|no|nr|code|barcode|ean|upc|gtin|isbn)$/;
 /** Names that can only mean a count. */
 const COUNT = /^(?:counts?|quantity|qty|stock)$/;
 /** Names that may mean a count, but also a price or an article number. */
@@ -186,7 +188,16 @@ export function describeKey({ key, keyRest = [], value, expires }: Roles, all: r
       ...column,
       name: [...parts, column].map(({ name, index }) => name || index + 1).join("+"),
     }));
-  return { key: parts.map(label).join("+"), longerKeys: suggest("--key-column", longer) };
+  const others = all
+    .filter((column) => column !== value && column !== expires && !NEVER_A_KEY.test(words(column.name)))
+    .filter(({ kind, name }) => kind === "text" || (kind === "integer" && NUMERIC_KEY.test(words(name))))
+    .sort((a, b) => Number(b.isDistinct) - Number(a.isDistinct));
+  return {
+    key: parts.map(label).join("+"),
+    isCombined: keyRest.length > 0,
+    longerKeys: suggest("--key-column", longer),
+    likelyKeys: suggest("--key-column", others),
+  };
 }
 
 /** Returns undefined if a part is missing. */

@@ -49,6 +49,10 @@ export interface Layout {
     readonly key: string;
     /** The options for keys of two columns, which may resolve duplicates. */
     readonly longerKeys?: string;
+    /** The options for the columns whose content could be keys, those without repeats first. */
+    readonly likelyKeys?: string;
+    /** Whether the key has several columns. */
+    readonly isCombined?: boolean;
     readonly value: string;
     readonly expires: readonly string[];
     readonly ignored: readonly string[];
