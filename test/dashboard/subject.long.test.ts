@@ -258,7 +258,7 @@ it(
     await page.getByRole("table", { name: "Notices" }).getByText("credit is used up").waitFor();
     await page.getByLabel("Plan", { exact: true }).selectOption("pro");
     await expectRows(page, "Subjects", [
-      ["acme", "pro", expect.stringContaining("tokens: 0 left"), "by tokens"],
+      ["acme", "pro", expect.stringContaining("tokens: 100 overage, 0 left"), "by tokens"],
     ]);
     expect(await violations(page)).toEqual([]);
 
@@ -296,6 +296,56 @@ it(
     await page.getByRole("dialog").getByRole("button", { name: "Void" }).click();
     await expectTexts(page, ".limits-used[data-part=overage]", ["100 of 20,000 overage used"]);
     expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
+  },
+);
+
+it(
+  "shows overage first in the list and on the page, and keeps the allowance readable beside a large maxOverage",
+  SLOW,
+  async (context) => {
+    await stage.begin(context);
+    const node = await startTestNode({ now: CUSTOMER_NOW });
+    onTestFinished(() => node.stop());
+    const client = new RaftallyClient({ urls: [node.url], token: node.token, discoverMs: 0 });
+    await client.policies.put("emails", { max: 1_000, per: "month", maxOverage: 100_000 });
+    await client.grants.put("emails", "c-credit", "order-1", { amount: 500 });
+    await client.policies.override("emails", "c-small", { maxOverage: 250 });
+    // Each part of the bar has its share of the width and its filling, in percent.
+    const customers = [
+      ["c-blocked", 101_000, "100,000 overage, 0 left", "33:100 67:100"],
+      ["c-credit", 1_200, "100,300 left including overage", "33:100 17:40 50:0"],
+      ["c-over", 2_265, "1,265 overage, 98,735 left", "33:100 67:50"],
+      ["c-small", 1_050, "50 overage, 200 left", "80:100 20:20"],
+      ["c-within", 400, "100,600 left including overage", "50:40 50:0"],
+    ] as const;
+    for (const [subject, by] of customers)
+      await client.usage.record({ policy: "emails", subject, event: subject, by });
+    const { page } = await stage.open(`${node.url}/subjects?search=c-`);
+    const measureBars = () =>
+      page.locator(".limits-parts").evaluateAll((bars) =>
+        bars.map((bar) => {
+          const width = (element: Element | null) => element?.getBoundingClientRect().width ?? 0;
+          const parts = [...bar.children];
+          const total = parts.reduce((sum, part) => sum + width(part), 0);
+          const ratios = parts.map((part) => [
+            width(part) / total,
+            width(part.firstElementChild) / width(part),
+          ]);
+          return ratios.map((pair) => pair.map((ratio) => Math.round(100 * ratio)).join(":")).join(" ");
+        }),
+      );
+    await expectRows(
+      page,
+      "Subjects",
+      customers.map(([subject, , text]) => [subject, "–", `emails: ${text}`, ANY]),
+    );
+    expect(await measureBars()).toEqual(customers.map(([, , , bar]) => bar));
+    for (const [subject, , text, bar] of customers) {
+      await page.goto(`${node.url}/subjects?name=${subject}`);
+      await expectTexts(page, ".limits-left", [text.split(/, | including/)[0]]);
+      expect(await page.locator(".limits-subject").innerText()).toContain(text.match(/\S+ left/)?.[0]);
+      expect(await measureBars()).toEqual([bar]);
+    }
   },
 );
 

@@ -32,8 +32,29 @@ function splitUsage(usage: UsageProps): Part[] {
   return present.length > 0 ? present : parts.slice(0, 1);
 }
 
+/**
+ * Keeps a large `maxOverage` from dwarfing the allowance and the credit, which get at least a third of the bar. The scale of the
+ * overage grows with its usage, so that it is full only at `maxOverage`.
+ */
+function scalePart(
+  { name, used, size }: Part,
+  prepaid: number,
+  held: bigint,
+): { scale: number; share: number } {
+  if (name !== "overage" || prepaid === 0) return { scale: Number(size), share: Number(size) };
+  const scale = Math.min(Number(size), Math.max(prepaid, 2 * Number(used + held)));
+  return { scale, share: Math.min(scale, 2 * prepaid) };
+}
+
+/** Overage comes first, because it is billed. */
+export function summarizeUsage({ overage = 0n, remaining }: UsageProps): readonly [string, ...string[]] {
+  const left = `${formatInteger(remaining)} left`;
+  return overage > 0n ? [`${formatInteger(overage)} overage`, left] : [left];
+}
+
 export function UsageBar(usage: UsageProps): VNode {
   const parts = splitUsage(usage);
+  const prepaid = parts.reduce((sum, { name, size }) => (name === "overage" ? sum : sum + Number(size)), 0);
   let held = positive(usage.held ?? 0n);
   return (
     <div class="limits-parts" data-full={usage.remaining === 0n}>
@@ -41,11 +62,17 @@ export function UsageBar(usage: UsageProps): VNode {
         const room = positive(size - positive(used));
         const reserved = held < room ? held : room;
         held -= reserved;
+        const { scale, share } = scalePart({ name, used, size }, prepaid, reserved);
         const width = (amount: bigint) => ({
-          width: `${size > 0n ? Math.min(100, (100 * Number(amount)) / Number(size)) : 100}%`,
+          width: `${scale > 0 ? Math.min(100, (100 * Number(amount)) / scale) : 100}%`,
         });
         return (
-          <div key={name} data-part={name} style={{ flexGrow: Math.max(1, Number(size)) }}>
+          <div
+            key={name}
+            data-part={name}
+            data-cut={scale < Number(size)}
+            style={{ flexGrow: Math.max(1, share) }}
+          >
             <span style={width(positive(used))} />
             {reserved > 0n && <span class="limits-held" style={width(reserved)} />}
           </div>
@@ -56,8 +83,8 @@ export function UsageBar(usage: UsageProps): VNode {
 }
 
 export function Usage(usage: UsageProps): VNode {
-  const { used, held = 0n, remaining, resetAfterMs, enforce, override, fromPlan, key } = usage;
-  const left = `${formatInteger(remaining)} left`;
+  const { used, held = 0n, resetAfterMs, enforce, override, fromPlan, key } = usage;
+  const [headline, left] = summarizeUsage(usage);
   const readsCounter = usePermissions()?.may("read", key ?? "") === true;
   const parts = splitUsage(usage);
   const renews = usage.windowMs !== undefined && usage.limit + (usage.maxOverage ?? 0n) > 0n;
@@ -69,8 +96,8 @@ export function Usage(usage: UsageProps): VNode {
   };
   return (
     <>
-      <p class="limits-left" style={{ "--characters": String(left.length) }}>
-        {left}
+      <p class="limits-left" style={{ "--characters": String(headline.length) }}>
+        {headline}
       </p>
       <UsageBar {...usage} />
       <p class="one-facts">
@@ -79,6 +106,7 @@ export function Usage(usage: UsageProps): VNode {
             {describe(part)}
           </span>
         ))}
+        {left && <span>{left}</span>}
         {held !== 0n && <span>{formatInteger(held)} held</span>}
         {used + held > 0n && renews && typeof resetAfterMs === "number" && (
           <span>

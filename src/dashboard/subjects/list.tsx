@@ -9,9 +9,8 @@ import type {
   SubjectLimit,
 } from "../../client/index.ts";
 import { Table } from "../app/table.tsx";
-import { formatInteger } from "../format.ts";
 import { SubjectName } from "../limits/refused.tsx";
-import { UsageBar } from "../limits/usage.tsx";
+import { summarizeUsage, UsageBar } from "../limits/usage.tsx";
 
 /** As many as a search returns. */
 const ROWS_MAX = 20;
@@ -90,7 +89,8 @@ export function SubjectList({ subjects }: { readonly subjects: readonly Row[] })
           <div class="subject-usage">
             {limits?.filter(isShown).map((limit) => (
               <div key={limit.policy}>
-                {limit.policy}: {formatInteger(limit.remaining)} left
+                {limit.policy}: {summarizeUsage(limit).join(", ")}
+                {!limit.overage && !!limit.maxOverage && " including overage"}
                 <UsageBar {...limit} />
               </div>
             ))}
