@@ -111,3 +111,11 @@ export function dedented({ text }: Pick<Block, "text">): string {
     .map((line) => line.slice(depth))
     .join("\n");
 }
+
+/** The text of the only block of a document that contains `part`. Throws if there is none, or more than one. */
+export function findBlock(file: string, part: string): string {
+  const [block, ...others] = blocksOf(file).filter(({ text }) => text.includes(part));
+  if (block === undefined || others.length > 0)
+    throw new Error(`${file} needs exactly one block with ${part}`);
+  return block.text;
+}

@@ -1,0 +1,175 @@
+/** Runs the manual's billing scripts against a node, and makes them fail. Like a scheduler, the tests set no shell options. */
+
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it, type TestContext } from "vitest";
+import { requires } from "../../support/capability.ts";
+import { findBlock } from "./blocks.ts";
+import { Scene } from "./scene.ts";
+import type { Printed } from "./tools.ts";
+
+const JOB = findBlock("docs/how-to/paid-api.md", "invoice-job.sh");
+const COPY = findBlock("docs/how-to/close-an-account.md", "events.jsonl");
+const ERASE = findBlock("docs/how-to/close-an-account.md", "raftally erase");
+const CHECKPOINT = "2026-02-01T00:00:00.000Z\n";
+
+function open(context: TestContext): Promise<Scene> {
+  requires(context, "curl", "jq");
+  return Scene.open(1);
+}
+
+function run(scene: Scene, script: string): Promise<Printed> {
+  return scene.shell(`set +e +o pipefail\n${script}`);
+}
+
+/** Runs commands that must succeed, and returns their output. */
+async function prepare(scene: Scene, script: string): Promise<string> {
+  const { exitCode, out, all } = await scene.shell(script);
+  expect(exitCode, all).toBe(0);
+  return out.trim();
+}
+
+/** The scene has reserved this port for a second node, which is not running. */
+function atDeadNode(script: string): string {
+  return script.replaceAll(":4000", ":4001");
+}
+
+function readCheckpoint(scene: Scene): string {
+  return readFileSync(join(scene.directory, "checkpoint"), "utf8");
+}
+
+function record(events: readonly object[]): string {
+  const body = JSON.stringify({ events: events.map((event) => ({ policy: "tokens", ...event })) });
+  return `curl -fL -o /dev/null --json '${body}' http://127.0.0.1:4000/v1/usage`;
+}
+
+describe("the invoice job", { timeout: 180_000 }, () => {
+  it("fails and keeps its checkpoint without a token or a node, and then gets each month once", async (context) => {
+    const scene = await open(context);
+    // A page has 50 rows.
+    const events = Array.from({ length: 60 }, (_, n) => ({
+      subject: `c${n}`,
+      event: "e",
+      at: "2026-02-10T09:00:00Z",
+    }));
+    const token = await prepare(
+      scene,
+      `raftally policy set tokens --max 100 --per month >&2
+      ${record(events)} >&2
+      raftally policy update tokens --late-events 3d --yes >&2
+      ${/^raftally token create invoices.*/m.exec(findBlock("docs/how-to/paid-api.md", "access require"))?.[0]}
+      raftally access require >&2`,
+    );
+    const job = `export RAFTALLY_TOKEN=${token}\n${JOB}`;
+    writeFileSync(join(scene.directory, "checkpoint"), CHECKPOINT);
+    const failures = [
+      { script: JOB, exitCode: 22 },
+      { script: atDeadNode(job), exitCode: 7 },
+      { script: job.replace("&cursor=", "&cursor=damaged"), exitCode: 22 },
+      {
+        script: `mkdir checkpoint.new; trap 'rmdir checkpoint.new' EXIT\n${job}`,
+        exitCode: expect.toBeOneOf([1, 2]),
+      },
+    ];
+    for (const { script, exitCode } of failures) {
+      expect(await run(scene, script), script).toMatchObject({ exitCode });
+      expect(readCheckpoint(scene)).toBe(CHECKPOINT);
+    }
+
+    const first = await run(scene, job);
+    expect(first.exitCode).toBe(0);
+    expect(first.out.match(/tokens:c\d+:2026-02/g)?.sort()).toEqual(
+      events.map(({ subject }) => `tokens:${subject}:2026-02`).sort(),
+    );
+    const second = await run(scene, job);
+    expect([second.exitCode, second.out.trim()]).toEqual([0, ""]);
+  });
+
+  it("accepts the README's policy, and fails if the policy never closes", async (context) => {
+    const scene = await open(context);
+    await prepare(scene, "raftally policy set tokens --max 100 --per month");
+    expect(await run(scene, JOB)).toMatchObject({ exitCode: 22 });
+    expect(existsSync(join(scene.directory, "checkpoint"))).toBe(false);
+
+    await prepare(
+      scene,
+      `raftally policy delete tokens --yes\n${findBlock("README.md", "policy set tokens")}`,
+    );
+    expect(await run(scene, JOB)).toMatchObject({ exitCode: 0 });
+    expect(Date.parse(readCheckpoint(scene).trim())).toBeGreaterThan(Date.parse(CHECKPOINT.trim()));
+  });
+});
+
+it("closing an account stops at a failed command, and leaves the invoice job's checkpoint alone", {
+  timeout: 180_000,
+}, async (context) => {
+  const scene = await open(context);
+  await prepare(scene, findBlock("docs/how-to/close-an-account.md", "policy set"));
+  writeFileSync(join(scene.directory, "checkpoint"), CHECKPOINT);
+  for (const command of ["export", "events"])
+    expect(await run(scene, COPY.replace(`raftally ${command}`, "false")), command).toMatchObject({
+      exitCode: 1,
+    });
+  expect(await run(scene, atDeadNode(ERASE))).toMatchObject({ exitCode: 7 });
+  expect(await prepare(scene, "raftally get tokens:cus_42:2026-02")).toBe("400");
+
+  const token = await prepare(
+    scene,
+    "raftally token create staff --may read,write,customers\nraftally access require >&2",
+  );
+  expect(await run(scene, `export RAFTALLY_TOKEN=${token}\n${ERASE}`)).toMatchObject({ exitCode: 0 });
+  const list = await prepare(
+    scene,
+    `curl -f -H 'Authorization: Bearer ${token}' http://127.0.0.1:4000/v1/counters`,
+  );
+  expect(JSON.parse(list)).toMatchObject({ counters: [] });
+  expect(readCheckpoint(scene)).toBe(CHECKPOINT);
+});
+
+it("after a restore, the import repairs the usage exactly, and fails for a missing event of a closed period", {
+  timeout: 180_000,
+}, async (context) => {
+  const scene = await open(context);
+  const events = [400, 70, 5].map((by, n) => ({
+    subject: "acme",
+    event: `e${n}`,
+    by,
+    at: "2026-02-10T09:00:00Z",
+  }));
+  const rows = events.map(({ event, subject, at, by }) => `${event},${subject},${at},${by}\n`);
+  const file = join(scene.directory, "events.csv");
+  writeFileSync(file, `event_id,customer,timestamp,tokens\n${rows.join("")}`);
+  const readRow = (port: number): Promise<string> =>
+    prepare(
+      scene,
+      `curl -f 'http://127.0.0.1:${port}/v1/usage?policy=tokens&at=2026-02-11T00:00:00Z' | jq -c .usage`,
+    );
+  const node =
+    "--data restored --id r1 --cluster-id shop-2 --listen 127.0.0.1:4001 --listen-peer 127.0.0.1:4101";
+  await prepare(
+    scene,
+    `raftally policy set tokens --max 450 --per month
+    ${record(events.slice(0, 1))}
+    raftally backup counts.backup
+    ${record(events.slice(1))}
+    raftally restore counts.backup ${node}`,
+  );
+  await scene.begin(
+    `raftally serve ${node} --listen-redis off`,
+    /r1 (?:leads|is the leader)|"event":"leader"/,
+  );
+  expect(JSON.parse(await readRow(4001))).toMatchObject([{ used: 400, overage: 0 }]);
+
+  const restored = "export RAFTALLY_URL=http://127.0.0.1:4001";
+  const repair = `${restored}\n${findBlock("docs/operations/backups.md", "--usage")}`;
+  await prepare(scene, repair);
+  expect(JSON.parse(await readRow(4001))).toMatchObject([{ used: 475, overage: 25 }]);
+  expect(await readRow(4001)).toBe(await readRow(4000));
+
+  await prepare(scene, `${restored}\nraftally policy update tokens --late-events 3d --yes`);
+  await prepare(scene, repair);
+  writeFileSync(file, "e3,acme,2026-02-10T09:00:00Z,9\ne4,acme,2099-01-10T09:00:00Z,8\n", { flag: "a" });
+  expect(await run(scene, repair)).toMatchObject({ exitCode: 1 });
+  expect(await prepare(scene, `${repair} --skip-bad-rows >&2\nraftally get tokens:acme:2099-01`)).toBe("8");
+  expect(JSON.parse(await readRow(4001))).toMatchObject([{ used: 475, closed: true }]);
+});
