@@ -99,8 +99,12 @@ describe("an unlimited plan", () => {
     expect(await readInvoices(api)).toMatchObject([{ used: COST, granted: 0, overage: 0 }]);
   });
 
-  it("with a max of null has the policy's limit", async () => {
-    const api = await subscribe({ limits: { tokens: { max: null } } });
+  it("with a max of null gets a warning, and has the policy's limit", async () => {
+    const plan = { limits: { tokens: { max: null } } };
+    const api = await subscribe(plan);
+    expect(await api.ok("PUT", "/v1/plans/other", plan)).toMatchObject({
+      warnings: [{ code: "EMPTY_PLAN_LIMIT" }],
+    });
     expect(await api.check(101)).toMatchObject({ allowed: false, limit: 100 });
   });
 
