@@ -124,6 +124,10 @@ async def resolve(value: Awaitable[T]) -> T:
     return await value
 
 
+def run_async(value: Awaitable[T]) -> T:
+    return asyncio.run(resolve(value))
+
+
 # The limiters of a client share its copy, and thereby connections and circuit breakers.
 _copies: weakref.WeakKeyDictionary[Client, AsyncClient] = weakref.WeakKeyDictionary()
 
@@ -155,9 +159,7 @@ class BlockingLimiter(Generic[R]):
         self._create: Callable[[], Limiter[R]] = functools.partial(Limiter, self._client, policy, **options)
         self._subject, self._limiter, self._pid = subject, self._create(), os.getpid()
 
-    def admit(
-        self, request: R, wait: Callable[[Any], Any] = lambda value: asyncio.run(resolve(value))
-    ) -> Admission:
+    def admit(self, request: R, wait: Callable[[Any], Any] = run_async) -> Admission:
         """Runs the callbacks in this thread. `wait` returns the result of an async callback."""
 
         async def evaluate(option: Any, request: R) -> Any:

@@ -34,6 +34,7 @@ R = TypeVar("R")
 WITH_PORT = re.compile(r"(\d+(?:\.\d+){3}):\d+|\[([\da-fA-F]*:[\w:.%-]+)\](?::\d+)?", re.ASCII)
 T = TypeVar("T")
 FromRequest = Callable[[R], T | Awaitable[T]]
+Refuse = Callable[[LimitResult, R], T | Awaitable[T]]
 Policies = str | Sequence[str]
 # The text of another object, such as a user or an address with its port, may not identify a visitor.
 Subject = str | int | bytes | UUID | ipaddress.IPv4Address | ipaddress.IPv6Address | None
@@ -63,6 +64,8 @@ class Decision:
     headers: dict[str, str] = field(default_factory=dict)
     # None if the request holds no slot.
     free_slot: Callable[[], asyncio.Task[Any] | None] | None = None
+    # Set only for the status 429.
+    refusal: LimitResult | None = None
     _freeing: asyncio.Task[Any] | None = None
 
     def end(self) -> asyncio.Task[Any] | None:
@@ -123,6 +126,12 @@ def format_subject(subject: object) -> str:
 
 def format_refusal(status: int) -> bytes:
     return f"{HTTPStatus(status).phrase}\n".encode()
+
+
+def check_refuse(refuse: T) -> T:
+    if not (refuse is None or callable(refuse)):
+        raise TypeError("refuse must be a function of the result and the request")
+    return refuse
 
 
 async def evaluate(option: Any, request: object) -> Any:
@@ -257,7 +266,8 @@ class Limiter(Generic[R]):
                 self._client._spawn(self._free_lost_slot(lane, fields))
             return
         self._remember(lane, result)
-        decision = Decision(None if result["allowed"] else 429, format_headers(lane.policies, result))
+        headers = format_headers(lane.policies, result)
+        decision = Decision(None, headers) if result["allowed"] else Decision(429, headers, refusal=result)
         if not result["allowed"] and len(group) > 1:
             # Another process has taken some of the room, but a part of the group may still fit.
             lane.room = -1
@@ -301,7 +311,7 @@ class Limiter(Generic[R]):
             elif allowance is None:
                 decision = Decision()
             elif refusal := allowance.spend(waiter.cost):
-                decision = Decision(429, format_headers(lane.policies, refusal))
+                decision = Decision(429, format_headers(lane.policies, refusal), refusal=refusal)
             else:
                 decision = Decision(free_slot=functools.partial(allowance.finish, waiter.cost))
             is_served |= decision.status is None

@@ -1,12 +1,24 @@
 """Rate limit middleware for any ASGI framework."""
 
+import functools
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any
 
 from typing_extensions import Unpack
 
 from ._client import AsyncClient
-from ._limiter import REFUSAL_TYPE, FromRequest, Limiter, Options, Policies, Subject, format_refusal
+from ._limiter import (
+    REFUSAL_TYPE,
+    FromRequest,
+    Limiter,
+    Options,
+    Policies,
+    Refuse,
+    Subject,
+    check_refuse,
+    evaluate,
+    format_refusal,
+)
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -14,25 +26,31 @@ Scope = MutableMapping[str, Any]
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
+App = Callable[[Scope, Receive, Send], Awaitable[None]]
 
 BODY_TYPES = ("http.response.body", "http.response.pathsend", "http.response.zerocopysend")
 
 
 class RateLimitMiddleware:
-    """Checks each HTTP request, and sets the `RateLimit` headers. The callbacks get the ASGI scope."""
+    """Checks each HTTP request, and sets the `RateLimit` headers. The callbacks get the ASGI scope.
+
+    `refuse(result, scope)` replaces the plain 429 with an ASGI application, such as a Starlette response.
+    """
 
     def __init__(
         self,
-        app: Callable[[Scope, Receive, Send], Awaitable[None]],
+        app: App,
         client: AsyncClient,
         *,
         policy: Policies | FromRequest[Scope, Policies],
         subject: FromRequest[Scope, Subject],
+        refuse: Refuse[Scope, App] | None = None,
         **options: Unpack[Options[Scope]],
     ) -> None:
         if not callable(subject):
             raise TypeError("subject must be a function of the scope")
         self._app, self._subject, self._limiter = app, subject, Limiter(client, policy, **options)
+        self._refuse = check_refuse(refuse)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
@@ -50,6 +68,12 @@ class RateLimitMiddleware:
 
             if decision.status is None:
                 return await self._app(scope, receive, send_with_headers)
+            if decision.refusal and self._refuse:
+                respond = await evaluate(functools.partial(self._refuse, decision.refusal), scope)
+                if not callable(respond):
+                    raise TypeError("refuse must return an ASGI application, such as a Starlette response")
+                await respond(scope, receive, send_with_headers)
+                return
             plain = [(b"content-type", REFUSAL_TYPE.encode())]
             await send_with_headers(
                 {"type": "http.response.start", "status": decision.status, "headers": plain}

@@ -15,7 +15,16 @@ from typing_extensions import Unpack
 
 from ._blocking_limiter import Admission, BlockingLimiter, Body, resolve
 from ._client import AsyncClient, Client
-from ._limiter import REFUSAL_TYPE, FromRequest, Options, Policies, Subject, format_refusal
+from ._limiter import (
+    REFUSAL_TYPE,
+    FromRequest,
+    Options,
+    Policies,
+    Refuse,
+    Subject,
+    check_refuse,
+    format_refusal,
+)
 
 __all__ = ["rate_limit"]
 
@@ -27,22 +36,34 @@ def rate_limit(
     *,
     policy: Policies | FromRequest[HttpRequest, Policies],
     subject: FromRequest[HttpRequest, Subject],
+    refuse: Refuse[HttpRequest, HttpResponseBase] | None = None,
     **options: Unpack[Options[HttpRequest]],
 ) -> Callable[[View], View]:
     """Returns a decorator for sync and async views. For a class, pass it to `method_decorator`.
 
-    The decorator also works as an entry of `MIDDLEWARE`.
+    The decorator also works as an entry of `MIDDLEWARE`. `refuse(result, request)` returns the response that
+    replaces the plain 429.
     """
     limiter = BlockingLimiter(client, policy, subject, **options)
+    check_refuse(refuse)
 
     def admit(request: HttpRequest) -> Admission:
-        return limiter.admit(request, lambda value: async_to_sync(resolve)(value))
+        return limiter.admit(request, wait)
+
+    def create_refusal(request: HttpRequest, status: int, admission: Admission) -> Any:
+        if (result := admission.decision.refusal) and refuse:
+            returned = refuse(result, request)
+            return copy_as_refusal(wait(returned) if inspect.isawaitable(returned) else returned)
+        return PlainRefusal(format_refusal(status), status=status, content_type=REFUSAL_TYPE)
 
     def decorate(view: View) -> View:
         def limited(request: HttpRequest, /, *args: Any, **kwargs: Any) -> Any:
             admission = admit(request)
             try:
-                response = refuse(admission.status) if admission.status else view(request, *args, **kwargs)
+                if admission.status:
+                    response = create_refusal(request, admission.status, admission)
+                else:
+                    response = view(request, *args, **kwargs)
                 return finish(view, request, response, admission)
             except BaseException:
                 admission.end()
@@ -52,9 +73,10 @@ def rate_limit(
             # The callbacks may use the ORM, as `request.user` does.
             admission = await sync_to_async(admit)(request)
             try:
-                response = (
-                    refuse(admission.status) if admission.status else await view(request, *args, **kwargs)
-                )
+                if admission.status:
+                    response = await sync_to_async(create_refusal)(request, admission.status, admission)
+                else:
+                    response = await view(request, *args, **kwargs)
                 return await sync_to_async(finish)(view, request, response, admission)
             except BaseException:
                 await sync_to_async(admission.end)()
@@ -69,6 +91,10 @@ def rate_limit(
     return decorate
 
 
+def wait(value: Any) -> Any:
+    return async_to_sync(resolve)(value)
+
+
 def is_async(view: Callable[..., Any]) -> bool:
     """`method_decorator` passes a partial, and the `dispatch` of an async class is a plain function."""
     inner = inspect.unwrap(view, stop=lambda wrapper: isinstance(wrapper, functools.partial))
@@ -76,14 +102,28 @@ def is_async(view: Callable[..., Any]) -> bool:
     return iscoroutinefunction(view) or getattr(instance, "view_is_async", False)
 
 
-class Refusal(HttpResponse):  # type: ignore[misc]
+class Refusal:
     def __bool__(self) -> bool:
         """Ninja takes any true result of an `auth` function for a user. Django needs a true response."""
         return not sys._getframe(1).f_globals.get("__name__", "").startswith(("ninja.", "ninja_extra."))
 
 
-def refuse(status: int) -> HttpResponse:
-    return Refusal(format_refusal(status), status=status, content_type=REFUSAL_TYPE)
+class PlainRefusal(Refusal, HttpResponse):  # type: ignore[misc]
+    pass
+
+
+@functools.cache
+def derive_refusal(base: type) -> type:
+    return type(base.__name__, (Refusal, base), {})
+
+
+def copy_as_refusal(response: object) -> Any:
+    """`refuse` may return the same object each time, which must not collect the headers of every request."""
+    if not isinstance(response, HttpResponseBase):
+        raise TypeError(f"refuse must return a response, not {type(response).__name__}")
+    copy: Any = object.__new__(derive_refusal(response.__class__))
+    vars(copy).update(vars(response))
+    return copy
 
 
 class UncachedHeaders(ResponseHeaders):  # type: ignore[misc]
