@@ -9,7 +9,7 @@ import os
 import sys
 import threading
 import weakref
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Container, Coroutine, Iterable, Iterator
 from contextlib import suppress
 from typing import Any, Generic, TypeVar, cast
 
@@ -86,6 +86,8 @@ class Admission:
         self._limiter, self.decision, self._thread = limiter, decision, threading.get_ident()
         self.status, self.headers = decision.status, decision.headers
         self.has_slot = decision.free_slot is not None
+        # Equal for the checks of one limiter with the same policies, subject and cost. None without a check.
+        self.key: object = None
         if self.has_slot:
             find_background().admissions.add(self)
             # A framework may drop a response without closing it, and its slot must not be renewed forever.
@@ -159,8 +161,13 @@ class BlockingLimiter(Generic[R]):
         self._create: Callable[[], Limiter[R]] = functools.partial(Limiter, self._client, policy, **options)
         self._subject, self._limiter, self._pid = subject, self._create(), os.getpid()
 
-    def admit(self, request: R, wait: Callable[[Any], Any] = run_async) -> Admission:
-        """Runs the callbacks in this thread. `wait` returns the result of an async callback."""
+    def admit(
+        self, request: R, wait: Callable[[Any], Any] = run_async, checked: Container[object] = ()
+    ) -> Admission:
+        """Runs the callbacks in this thread. `wait` returns the result of an async callback.
+
+        `checked` has the keys of the admissions that the request already has, and these are not repeated.
+        """
 
         async def evaluate(option: Any, request: R) -> Any:
             value = option(request) if callable(option) else option
@@ -171,9 +178,11 @@ class BlockingLimiter(Generic[R]):
             self._limiter.read(request, self._subject, evaluate).send(None)
         except StopIteration as end:
             demand = cast(Demand | None, end.value)
-        if demand is None:
+        if demand is None or (key := (self, sorted(demand.policies), demand.subject, demand.cost)) in checked:
             return Admission(self._limiter, Decision())
-        return find_background().run(self._decide(demand))
+        admission = find_background().run(self._decide(demand))
+        admission.key = key
+        return admission
 
     async def _decide(self, demand: Demand) -> Admission:
         # The checks that were in flight at a fork never end in the child.

@@ -4,8 +4,9 @@ import functools
 import inspect
 import re
 import sys
-from collections.abc import AsyncIterator, Callable
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from typing import Any, TypeVar, cast
 
 from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
@@ -30,6 +31,10 @@ __all__ = ["rate_limit"]
 
 View = TypeVar("View", bound=Callable[..., Any])
 
+# The request and the admission's key of each limit around the running view. A mark on the request would
+# outlast the view, and tests often pass one request object to a view in a loop.
+_enclosing: ContextVar[tuple[tuple[object, object], ...]] = ContextVar("raftally_limits", default=())
+
 
 def rate_limit(
     client: Client | AsyncClient,
@@ -48,7 +53,8 @@ def rate_limit(
     check_refuse(refuse)
 
     def admit(request: HttpRequest) -> Admission:
-        return limiter.admit(request, wait)
+        checked = [key for admitted, key in _enclosing.get() if admitted is unwrap(request)]
+        return limiter.admit(request, wait, checked)
 
     def create_refusal(request: HttpRequest, status: int, admission: Admission) -> Any:
         if (result := admission.decision.refusal) and refuse:
@@ -63,7 +69,8 @@ def rate_limit(
                 if admission.status:
                     response = create_refusal(request, admission.status, admission)
                 else:
-                    response = view(request, *args, **kwargs)
+                    with enclose(request, admission):
+                        response = view(request, *args, **kwargs)
                 return finish(view, request, response, admission)
             except BaseException:
                 admission.end()
@@ -76,7 +83,8 @@ def rate_limit(
                 if admission.status:
                     response = await sync_to_async(create_refusal)(request, admission.status, admission)
                 else:
-                    response = await view(request, *args, **kwargs)
+                    with enclose(request, admission):
+                        response = await view(request, *args, **kwargs)
                 return await sync_to_async(finish)(view, request, response, admission)
             except BaseException:
                 await sync_to_async(admission.end)()
@@ -89,6 +97,20 @@ def rate_limit(
         return cast(View, wrapper)
 
     return decorate
+
+
+def unwrap(request: HttpRequest) -> Any:
+    """Django REST framework wraps the request."""
+    return getattr(request, "_request", request)
+
+
+@contextmanager
+def enclose(request: HttpRequest, admission: Admission) -> Iterator[None]:
+    token = _enclosing.set((*_enclosing.get(), (unwrap(request), admission.key)))
+    try:
+        yield
+    finally:
+        _enclosing.reset(token)
 
 
 def wait(value: Any) -> Any:
@@ -152,8 +174,7 @@ def finish(view: object, request: HttpRequest, response: Any, admission: Admissi
     if not admission.has_slot or (not response.streaming and getattr(response, "is_rendered", True)):
         admission.end()
         return response
-    # Django REST framework wraps the request.
-    end_on_close(getattr(request, "_request", request), admission)
+    end_on_close(unwrap(request), admission)
     if not response.streaming:
         response.add_post_render_callback(lambda _: admission.end())
     elif response.is_async:

@@ -31,10 +31,12 @@ def rate_limit(
     def decorate(view: Callable[..., Any]) -> Callable[..., Any]:
         @functools.wraps(view)
         def limited(*args: Any, **kwargs: Any) -> Any:
-            admission = limiter.admit(request)
+            checked: list[object] = vars(request).setdefault("_raftally_checked", [])
+            admission = limiter.admit(request, checked=checked)
             after_this_request(functools.partial(add_headers, admission.headers))
             if admission.status is not None:
                 abort(admission.status)
+            checked.append(admission.key)
             try:
                 result = current_app.ensure_sync(view)(*args, **kwargs)
                 # A hook returns None, and an outer decorator may serialize an object.
@@ -43,6 +45,10 @@ def rate_limit(
             except BaseException:
                 admission.end()
                 raise
+            finally:
+                # A hook's check covers the rest of the request. Other functions count at every call.
+                if not any(limited in hooks for hooks in current_app.before_request_funcs.values()):
+                    checked.remove(admission.key)
             if admission.has_slot:
                 end_with_request(admission)
             return result

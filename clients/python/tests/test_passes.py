@@ -1,0 +1,98 @@
+"""A request that passes the same limit twice."""
+
+import asyncio
+from collections.abc import Callable
+from typing import Any
+
+import flask
+import pytest
+from django.http import HttpResponse
+from django.test import RequestFactory
+from django.utils.decorators import method_decorator
+from fastapi import APIRouter, FastAPI
+from fastapi.testclient import TestClient
+from test_frameworks import configure, create_api_view, has_free_slots  # noqa: F401
+
+import raftally.django
+import raftally.fastapi
+import raftally.flask
+from raftally import AsyncClient, Client
+from raftally.testing import Node
+
+LAYOUTS = pytest.mark.parametrize("layout", ["django", "async", "rest", "flask-route", "flask-blueprint"])
+
+
+def create_limit(layout: str, client: Client, **options: Any) -> Any:
+    module: Any = raftally.flask if layout.startswith("flask") else raftally.django
+    return module.rate_limit(client, **{"policy": "api", "timeout": 30, **options})
+
+
+def create_site(layout: str, outer: Any, inner: Any) -> Callable[[], tuple[int, list[str]]]:
+    """The returned function sends a request, and returns the status and the `RateLimit` headers."""
+    if layout.startswith("flask"):
+        app, blueprint = flask.Flask(__name__), flask.Blueprint("pages", __name__)
+        app.before_request(outer(lambda: None))
+        if layout == "flask-blueprint":
+            blueprint.before_request(inner(lambda: None))
+        blueprint.get("/")(inner(lambda: "hello") if layout == "flask-route" else lambda: "hello")
+        app.register_blueprint(blueprint)
+        return lambda: ((r := app.test_client().get("/")).status_code, r.headers.getlist("RateLimit"))
+
+    async def greet(_: object) -> Any:
+        return HttpResponse()
+
+    rest = method_decorator(inner, "get")(create_api_view()).as_view()
+    views = {"django": inner(lambda _: HttpResponse()), "async": inner(greet)}
+    # Django calls an entry of MIDDLEWARE with the next handler. Tests often repeat one request object.
+    handle, request = outer(views.get(layout, lambda r: rest(r).render())), RequestFactory().get("/")
+
+    def get() -> tuple[int, list[str]]:
+        response = asyncio.run(handle(request)) if layout == "async" else handle(request)
+        return response.status_code, response["RateLimit"].split(", ")
+
+    return get
+
+
+@LAYOUTS
+@pytest.mark.parametrize(("policy", "used"), [("api", 6), ("jobs", 0)])
+def test_one_limit_checks_a_request_once(
+    client: Client, name: str, layout: str, policy: str, used: int
+) -> None:
+    limit = create_limit(layout, client, policy=policy, subject=lambda _: name, cost=2)
+    get = create_site(layout, limit, limit)
+    assert [(status, len(headers)) for status, headers in (get(), get(), get())] == [(200, 1)] * 3
+    assert client.limit("api", name, cost=0)["used"] == used
+    assert has_free_slots(client, name)
+
+
+@LAYOUTS
+def test_two_limits_both_count(client: Client, name: str, layout: str) -> None:
+    create_site(layout, *(create_limit(layout, client, subject=lambda _: name) for _ in range(2)))()
+    assert client.limit("api", name, cost=0)["used"] == 2
+
+
+@LAYOUTS
+@pytest.mark.parametrize("option", ["policy", "subject", "cost"])
+def test_another_policy_subject_or_cost_counts(client: Client, name: str, layout: str, option: str) -> None:
+    choices: dict[str, Any] = {"policy": ["api", "tokens"], "subject": [name, f"{name}2"], "cost": [1, 2]}
+    options = {"subject": lambda _: name, option: lambda _: choices[option].pop()}
+    limit = create_limit(layout, client, **options)
+    status, headers = create_site(layout, limit, limit)()
+    assert (status, len(headers)) == (200, 2)
+
+
+def test_each_call_of_a_flask_view_counts_in_one_request_context(client: Client, name: str) -> None:
+    view = create_limit("flask", client, subject=lambda _: name)(lambda: "hello")
+    with flask.Flask(__name__).test_request_context():
+        view(), view()
+    assert client.limit("api", name, cost=0)["used"] == 2
+
+
+def test_fastapi_runs_a_repeated_dependency_once(node: Node, name: str) -> None:
+    limit = raftally.fastapi.rate_limit(
+        AsyncClient(node.url), policy="api", subject=lambda _: name, timeout=30
+    )
+    app, router = FastAPI(dependencies=[limit]), APIRouter(dependencies=[limit])
+    router.get("/", dependencies=[limit])(lambda: "hello")
+    app.include_router(router)
+    assert TestClient(app).get("/").headers["RateLimit"] == '"api";r=19;t=3600'
