@@ -11,7 +11,7 @@
  * 3. Adds with an unknown outcome explain every gap between the steps. Each of them is used once, and began before any
  *    operation behind the gap ended.
  *
- * docs/internals/testing/checkers.md has the proof.
+ * chaos/DESIGN.md has the proof.
  */
 
 import type { Call } from "../history/reader.ts";

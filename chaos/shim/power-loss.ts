@@ -1,6 +1,6 @@
 /**
  * Simulates a power failure after all processes are dead: undoes a random part of the changes that were not durable.
- * docs/internals/testing/power-loss.md lists what is modelled.
+ * chaos/DESIGN.md lists what is modelled.
  */
 
 import {
