@@ -105,6 +105,19 @@ async function createPolicies({ service }: Bench): Promise<void> {
     await service.write({ operation: { kind: "policy", name, settings, mayCreate: true } });
 }
 
+/** Two routes write only if they find something to change. */
+async function requestWithWork({ service }: Bench, operation: RouteOperation): Promise<Sent> {
+  const sent = requestOf(operation);
+  if (operation.id === "eraseSubject") {
+    await service.write({ operation: GRANT });
+    return { ...sent, path: "/v1/subjects/acme?force=true" };
+  }
+  if (operation.id !== "applyPolicyExpiry") return sent;
+  const expiry = { afterMs: 60_000 };
+  await service.write({ operation: { kind: "add", key: "api:acme:2026-01", by: 1n, expiry } });
+  return { ...sent, path: "/v1/policies/api/apply-expiry" };
+}
+
 async function createPlan({ service }: Bench): Promise<void> {
   const limits = new Map([["api", { max: 600n }]]);
   await service.write({ operation: { kind: "plan", name: "pro", limits, policies: ["api"] } });
@@ -227,6 +240,17 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
   PLAN_NOT_FOUND: (_bench, sent, { id }) =>
     id === "findSubjects" ? { ...sent, path: "/v1/subjects?plan=none" } : sent,
   PLAN_CONFLICT: decides("PLAN_CONFLICT"),
+  POLICY_CONFLICT: (bench, sent, operation) => {
+    if (operation.id !== "applyPolicyExpiry") return decides("POLICY_CONFLICT")(bench, sent, operation);
+    const settings = { max: 5n, algorithm: "fixed", windowMs: 60_000, enforce: true } as const;
+    void bench.service.write({ operation: { kind: "policy", name: "login", settings, mayCreate: true } });
+    return { ...sent, path: "/v1/policies/login/apply-expiry" };
+  },
+  SUBJECT_ACTIVE: (_bench, sent) => ({ ...sent, path: "/v1/subjects/acme" }),
+  QUERY_TOO_LARGE: ({ service }, sent, { id }) => {
+    service.insteadOfAnswers = { kind: "tooMuch", detail: "it took too long" };
+    return id === "eraseSubject" ? sent : undefined;
+  },
   TOKEN_NOT_FOUND: (_bench, sent) => ({ ...sent, path: "/v1/tokens/none" }),
   WEBHOOK_NOT_FOUND: (_bench, sent) => ({ ...sent, path: sent.path.replace("default", "none") }),
   PREFIX_IN_USE: (bench, sent) => {
@@ -346,7 +370,6 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
         "GRANT_CONFLICT",
         "EVENT_TOO_LATE",
         "EVENT_CONFLICT",
-        "POLICY_CONFLICT",
         "SETTINGS_LIMIT",
         "REVISION_MISMATCH",
         "IDEMPOTENCY_KEY_REUSED",
@@ -381,7 +404,7 @@ describe("an error that the OpenAPI document lists for a route", () => {
       // A forwarding node that has never read the tokens reports NO_LEADER instead.
       if (operation.forwardAuth && code === "READ_TIMEOUT") await send(bench, requestOf(operation));
       const cause = CAUSES[code] ?? (isLimit ? (_bench: Bench, sent: Sent) => sent : undefined);
-      const sent = cause?.(bench, requestOf(operation), operation);
+      const sent = cause?.(bench, await requestWithWork(bench, operation), operation);
       if (sent === undefined)
         return context.skip("the walk through the API leaves this error to its own test");
       // The same client, which is a token or an address, uses up its limit first.
