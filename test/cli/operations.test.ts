@@ -30,11 +30,11 @@ function commandLines(): readonly string[] {
   return [...new Set([...lines, ...inline].filter((line) => line.startsWith("raftally ")))];
 }
 
-/** As a shell would hand it over: without comments, pipes, redirections, and what the reader has to fill in. */
+/** As a shell would hand it over: without comments, operators, redirections, and what the reader has to fill in. */
 function wordsOf(line: string): readonly string[] {
   const whole = line
     .replace(/\$\([^)]*\)|"\$\w+"/g, "x")
-    .replace(/ +(?:#|\|\| |[|>] ).*$/, "")
+    .replace(/ +(?:#|&&|\|\| |[|>] ).*$/, "")
     .replace("--members …", "")
     .replace(" …", "");
   return whole
