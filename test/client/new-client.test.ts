@@ -2,7 +2,16 @@
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { failure } from "./kit.ts";
-import { CHECK, PROBE, ROUND_TRIP_MS, runBursts, STATUS, startClient, UNSHARED } from "./new-client.ts";
+import {
+  CHECK,
+  PROBE,
+  ROUND_TRIP_MS,
+  runBursts,
+  type Server,
+  STATUS,
+  startClient,
+  UNSHARED,
+} from "./new-client.ts";
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["performance", "setTimeout", "clearTimeout"] });
@@ -158,6 +167,70 @@ describe("a hanging probe", () => {
     send(200, call);
     await pass(250);
     expect([doneMs.length, countRequests(PROBE)]).toEqual([202, 1]);
+  });
+});
+
+describe("a first burst of calls that have no time for a retry", () => {
+  const respond: Server["respond"] = ({ path }) =>
+    path === "/v1/sessions" ? Response.json({ session: 1 }, { headers: HEADERS }) : undefined;
+
+  it.each([
+    { timeoutMs: 250, latencyMs: 30 },
+    { timeoutMs: 250, latencyMs: 150 },
+    { timeoutMs: 250, latencyMs: 220 },
+    { timeoutMs: 1_000, latencyMs: 600 },
+  ])("succeeds within $timeoutMs ms at a node that takes $latencyMs ms", async ({ timeoutMs, latencyMs }) => {
+    const { nodes, send, doneMs } = startClient({ options: { timeoutMs } });
+    nodes.latencyMs = () => latencyMs;
+    send(200);
+    await pass(timeoutMs);
+    expect(doneMs).toHaveLength(200);
+  });
+
+  it.each([30, 60, 80, 100, 120])("succeeds after a session that took %d ms to open", async (latencyMs) => {
+    const { nodes, send, doneMs } = startClient({
+      options: { timeoutMs: 250, exactlyOnce: "sessions" },
+      respond,
+    });
+    nodes.latencyMs = () => latencyMs;
+    send(200);
+    await pass(250);
+    expect(doneMs).toHaveLength(200);
+  });
+
+  it.each([20, 40, 60, 80])("keeps time for handshakes with round trips of %d ms", async (tripMs) => {
+    const { nodes, send, doneMs } = startClient({ options: { timeoutMs: 250 } });
+    let connections = 1;
+    nodes.latencyMs = () => {
+      const isNew = nodes.openMax > connections;
+      connections = nodes.openMax;
+      return (isNew ? 3 : 1) * tripMs;
+    };
+    send(1);
+    await pass(250);
+    send(200);
+    await pass(250);
+    expect(doneMs).toHaveLength(201);
+  });
+
+  it("waits longer once a response has shown that the node is nearby", async () => {
+    const { nodes, send, doneMs } = startClient({ options: { timeoutMs: 250 } });
+    send(1_000);
+    await pass(250);
+    expect(doneMs).toHaveLength(1_000);
+    expect(nodes.openMax).toBeLessThan(25);
+  });
+
+  it("waits for a slow first response if the session has shown that the node is nearby", async () => {
+    const { nodes, send, doneMs } = startClient({
+      options: { timeoutMs: 250, exactlyOnce: "sessions" },
+      respond,
+    });
+    nodes.latencyMs = ({ path }) => (path === "/v1/sessions" ? 5 : 50);
+    send(200);
+    await pass(250);
+    expect(doneMs).toHaveLength(200);
+    expect(nodes.openMax).toBeLessThan(25);
   });
 });
 

@@ -13,8 +13,10 @@ import { type AttemptOptions, type AttemptResult, describeSilence, isFromNode } 
 const IN_FLIGHT_MAX = 16;
 /** An attempt waits for at most this share of its timeout. */
 const WAIT_SHARE_MAX = 1 / 2;
-/** It also keeps enough time for this many of the node's fastest round trips. */
-const RESERVED_ROUND_TRIPS = 1.25;
+/** A waiting attempt keeps time for this many of the node's fastest round trips, because it may need a TCP and a TLS handshake. */
+const RESERVED_ROUND_TRIPS = 4;
+/** Before its first response, the node may be distant. An attempt then waits for at most this share of its call's time. */
+const UNMEASURED_SHARE_MAX = 1 / 10;
 
 export interface GatedAttempt {
   /** Whether the attempt cannot be shared now, but may be after the probe or the discovery. */
@@ -47,8 +49,8 @@ export class SharingGate {
 
   attempt(gated: GatedAttempt, options: AttemptOptions): Promise<AttemptResult> {
     const { signal, timeoutMs, leftMs = timeoutMs } = options;
-    const spareMs = timeoutMs - RESERVED_ROUND_TRIPS * (this.#fastestMs ?? 0);
-    if (this.#hasRoom() || spareMs <= 0 || signal?.aborted === true) return this.#send(gated, options, 0);
+    const waitMs = this.#findWaitMs(timeoutMs, leftMs);
+    if (this.#hasRoom() || waitMs <= 0 || signal?.aborted === true) return this.#send(gated, options, 0);
     return new Promise((resolve) => {
       const beganMs = performance.now();
       const leave = (): void => {
@@ -63,11 +65,35 @@ export class SharingGate {
         const rest = { timeoutMs: Math.max(1, Math.ceil(dueMs - nowMs)), leftMs: beganMs + leftMs - nowMs };
         resolve(this.#send(gated, { ...options, ...rest }, nowMs - beganMs));
       };
-      const timer = setTimeout(leave, Math.min(WAIT_SHARE_MAX * timeoutMs, spareMs));
+      // A response may have shown meanwhile that the attempt can afford a longer wait.
+      const expire = (): void => {
+        const restMs = beganMs + this.#findWaitMs(timeoutMs, leftMs) - performance.now();
+        if (restMs < 1) leave();
+        else timer = setTimeout(expire, restMs);
+      };
+      let timer = setTimeout(expire, waitMs);
       signal?.addEventListener("abort", leave);
       this.#waiting.set(gated, leave);
       this.#prepareOnce();
     });
+  }
+
+  /** Takes the first round trip from an attempt that does not pass the gate, such as the one that opens the session. */
+  observe(attempt: Promise<AttemptResult>): Promise<AttemptResult> {
+    if (this.#fastestMs !== undefined) return attempt;
+    const sentMs = performance.now();
+    return attempt.then((result) => {
+      if (isResponse(result)) this.#noteResponse(result, sentMs);
+      return result;
+    });
+  }
+
+  #findWaitMs(timeoutMs: number, leftMs: number): number {
+    const spareMs =
+      this.#fastestMs === undefined
+        ? UNMEASURED_SHARE_MAX * leftMs
+        : timeoutMs - RESERVED_ROUND_TRIPS * this.#fastestMs;
+    return Math.min(WAIT_SHARE_MAX * timeoutMs, spareMs);
   }
 
   #hasRoom(): boolean {
@@ -85,17 +111,18 @@ export class SharingGate {
     this.#inFlight++;
     return gated.send(options, waitedMs).then((result) => {
       this.#inFlight--;
-      const isSilence = result.kind === "notSent" || result.kind === "lost";
-      if (!isSilence) {
-        this.#respondedMs = performance.now();
-        this.#fastestMs = Math.min(this.#fastestMs ?? Number.POSITIVE_INFINITY, this.#respondedMs - sentMs);
-        this.#isNode ||= isFromNode(result);
-        this.#prepareOnce();
-      }
+      if (isResponse(result)) this.#noteResponse(result, sentMs);
       // The attempts at a failed node must not find that out a few at a time.
-      this.#release(isSilence && options.signal?.aborted !== true);
+      this.#release(!isResponse(result) && options.signal?.aborted !== true);
       return result;
     });
+  }
+
+  #noteResponse(result: AttemptResult, sentMs: number): void {
+    this.#respondedMs = performance.now();
+    this.#fastestMs = Math.min(this.#fastestMs ?? Number.POSITIVE_INFINITY, this.#respondedMs - sentMs);
+    this.#isNode ||= isFromNode(result);
+    this.#prepareOnce();
   }
 
   #release(all: boolean): void {
@@ -104,4 +131,8 @@ export class SharingGate {
       leave();
     }
   }
+}
+
+function isResponse({ kind }: AttemptResult): boolean {
+  return kind !== "notSent" && kind !== "lost";
 }
