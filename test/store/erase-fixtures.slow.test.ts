@@ -8,13 +8,12 @@ import { type Erasure, eraseSubject } from "../../src/node/service/erasure/erase
 import { chainHash, type Entry, type EntryBody, index } from "../../src/raft/index.ts";
 import { encodePayload, type Item, payloadFormat, unpackOutcomes } from "../../src/state-machine/index.ts";
 import type { NodeStore, PackedApplied } from "../../src/store/index.ts";
-import { FIXTURE_RELEASES, fixturePath } from "../fixtures/data.ts";
+import { fixturePath, fixturesSince } from "../fixtures/data.ts";
 import { DAY_MS, START_MS } from "../state-machine/generators/limiter-commands.ts";
-import { RELEASE_0_4, releasesSince } from "../support/released.ts";
 import { copyDirectory, readPromised, withStore } from "./sparse-node.ts";
 
-/** Later releases have more of these subjects. */
-const SUBJECTS = ["acme", "globex", "initech", "hooli"];
+/** Later releases have more of these subjects. The erasure of wayne was interrupted. */
+const SUBJECTS = ["acme", "globex", "initech", "hooli", "wayne", "soylent"];
 /** Event IDs and labels of acme. */
 const TRACES = ["call 20", "chat 10", "large"];
 
@@ -81,7 +80,7 @@ function readRows(directory: string): readonly string[] {
   }
 }
 
-it.for(FIXTURE_RELEASES.filter((release) => releasesSince(RELEASE_0_4).includes(release)))(
+it.for(fixturesSince("0.4.0"))(
   "erasing each subject of release $version leaves no row with its name, keeps the other subjects, and leaves a valid state",
   { timeout: 120_000 },
   async (release) => {
@@ -89,6 +88,7 @@ it.for(FIXTURE_RELEASES.filter((release) => releasesSince(RELEASE_0_4).includes(
     const find = (text: string): readonly string[] => readRows(directory).filter((row) => row.includes(text));
     const left = SUBJECTS.filter((subject) => find(subject).length > 0);
     expect(left).toContain("acme");
+    if (fixturesSince("1.1.0").includes(release)) expect([left, find("umbrella")]).toEqual([SUBJECTS, []]);
     expect(TRACES.flatMap(find)).not.toEqual([]);
     await withStore(directory, async (store) => {
       await readPromised(store);

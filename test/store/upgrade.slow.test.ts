@@ -13,18 +13,9 @@ import { NewerFormatError } from "../../src/store/errors.ts";
 import { loadIdentity, type NodeStore, openDirectory } from "../../src/store/index.ts";
 import { decodeManifest, encodeManifest } from "../../src/store/snapshots/snapshot-manifest.ts";
 import type { Identity, LocalSnapshot } from "../../src/store/types.ts";
-import { FIXTURE_RELEASES, fixturePath } from "../fixtures/data.ts";
+import { FIXTURES, type Fixture, fixturePath, fixturesSince } from "../fixtures/data.ts";
 import { add, item } from "../state-machine/generators/commands.ts";
 import { check, DAY_MS, START_MS, WINDOW_ALGORITHMS } from "../state-machine/generators/limiter-commands.ts";
-import {
-  RELEASE_0_4,
-  RELEASE_0_5,
-  RELEASE_0_6,
-  RELEASE_0_7,
-  RELEASE_0_8,
-  type Release,
-  releasesSince,
-} from "../support/released.ts";
 import { form, increments, MEMBERS } from "./formed-directory.ts";
 import { temporaryDirectory } from "./real-log.ts";
 
@@ -61,13 +52,13 @@ async function open(clusterId: string): Promise<NodeStore> {
   return store;
 }
 
-function copyFixture(release: Release): Expected {
+function copyFixture(release: Fixture): Expected {
   cpSync(fixturePath(release, "n1"), data, { recursive: true });
   return JSON.parse(readFileSync(fixturePath(release, "expected.json"), "utf8")) as Expected;
 }
 
 /** Opens a fixture once for a suite whose tests only read, because starting a store takes most of their time. */
-function shareFixture(release: Release): () => NodeStore {
+function shareFixture(release: Fixture): () => NodeStore {
   let store: NodeStore;
   beforeAll(async () => {
     const copy = temporaryDirectory();
@@ -110,52 +101,48 @@ async function refusal(promise: Promise<unknown>): Promise<Error> {
   return error as Error;
 }
 
-describe.each(FIXTURE_RELEASES)(
-  "a data directory written by release $version",
-  { timeout: 180_000 },
-  (release) => {
-    it("yields the counters and totals that the release recorded when state.db is rebuilt from the snapshot and the log", async () => {
-      const expected = copyFixture(release);
-      rmSync(join(data, "state.db"));
-      const store = await open("fixture");
-      expect(store.recovered.applied).toBe(expected.base.index);
-      await store.apply(store.recovered.entries.slice(0, -1), false);
-      expect(await countersOf(store)).toEqual(expected.counters);
-      expect(await store.totals()).toMatchObject(expected.totals);
-    });
+describe.each(FIXTURES)("a data directory written by release $version", { timeout: 180_000 }, (release) => {
+  it("yields the counters and totals that the release recorded when state.db is rebuilt from the snapshot and the log", async () => {
+    const expected = copyFixture(release);
+    rmSync(join(data, "state.db"));
+    const store = await open("fixture");
+    expect(store.recovered.applied).toBe(expected.base.index);
+    await store.apply(store.recovered.entries.slice(0, -1), false);
+    expect(await countersOf(store)).toEqual(expected.counters);
+    expect(await store.totals()).toMatchObject(expected.totals);
+  });
 
-    it("opens with all its counters, accepts new increments, and survives a snapshot and a restart", async () => {
-      const expected = copyFixture(release);
-      expect(Object.keys(expected.counters).length).toBeGreaterThan(8);
-      expect(await loadIdentity(data)).toEqual(expected.identity);
-      const store = await open("fixture");
-      const { recovered } = store;
-      expect(recovered).toMatchObject({ applied: expected.applied, base: expected.base, tornBytes: 0 });
-      expect(recovered.snapshot).toEqual(recovered.base);
-      expect(recovered.entries.at(-1)?.index).toBe(expected.last);
-      expect(recovered.base.configuration.removed).toEqual([]);
-      expect(await countersOf(store)).toEqual(expected.counters);
-      expect(await store.totals()).toMatchObject(expected.totals);
-      expect(await store.verifySnapshot(recovered.base)).toBe(true);
-      await store.apply(recovered.entries.slice(-1), false);
-      const [before] = expected.counters["run:1"] ?? ["0"];
-      expect((await countersOf(store))["run:1"]?.[0]).toBe(String(BigInt(before) + 1_000n));
-      const last = recovered.entries.at(-1) as Entry;
-      const more = increments(last, 5, 3);
-      const hardState = { term: term(3), vote: undefined, commit: index(last.index + 5) };
-      await store.write({ seq: 1, hardState, append: more });
-      await store.apply(more, false);
-      const { meta } = await store.takeSnapshot();
-      await store.write({ seq: 2, append: [], compact: meta });
-      await store.close();
-      const again = await open("fixture");
-      expect(again.recovered).toMatchObject({ base: meta, applied: last.index + 5, entries: [] });
-      expect((await countersOf(again))["hits"]?.[0]).toBe("5");
-    });
-  },
-);
+  it("opens with all its counters, accepts new increments, and survives a snapshot and a restart", async () => {
+    const expected = copyFixture(release);
+    expect(Object.keys(expected.counters).length).toBeGreaterThan(8);
+    expect(await loadIdentity(data)).toEqual(expected.identity);
+    const store = await open("fixture");
+    const { recovered } = store;
+    expect(recovered).toMatchObject({ applied: expected.applied, base: expected.base, tornBytes: 0 });
+    expect(recovered.snapshot).toEqual(recovered.base);
+    expect(recovered.entries.at(-1)?.index).toBe(expected.last);
+    expect(recovered.base.configuration.removed).toEqual([]);
+    expect(await countersOf(store)).toEqual(expected.counters);
+    expect(await store.totals()).toMatchObject(expected.totals);
+    expect(await store.verifySnapshot(recovered.base)).toBe(true);
+    await store.apply(recovered.entries.slice(-1), false);
+    const [before] = expected.counters["run:1"] ?? ["0"];
+    expect((await countersOf(store))["run:1"]?.[0]).toBe(String(BigInt(before) + 1_000n));
+    const last = recovered.entries.at(-1) as Entry;
+    const more = increments(last, 5, 3);
+    const hardState = { term: term(3), vote: undefined, commit: index(last.index + 5) };
+    await store.write({ seq: 1, hardState, append: more });
+    await store.apply(more, false);
+    const { meta } = await store.takeSnapshot();
+    await store.write({ seq: 2, append: [], compact: meta });
+    await store.close();
+    const again = await open("fixture");
+    expect(again.recovered).toMatchObject({ base: meta, applied: last.index + 5, entries: [] });
+    expect((await countersOf(again))["hits"]?.[0]).toBe("5");
+  });
+});
 
-describe.each(releasesSince(RELEASE_0_4))(
+describe.each(fixturesSince("0.4.0"))(
   "the current store, reading data written by release $version,",
   { timeout: 180_000 },
   (release) => {
@@ -187,7 +174,7 @@ describe.each(releasesSince(RELEASE_0_4))(
         { row: { value: 5n, held: 5n }, events: [] },
       ]);
       const heldCounters = { "0.4.0": 2, "0.5.0": 4, "0.6.0": 5, "0.7.0": 5 }[release.version] ?? 6;
-      const closingPolicies = release === RELEASE_0_4 ? 1 : 2;
+      const closingPolicies = release.version === "0.4.0" ? 1 : 2;
       expect(await store().totals()).toMatchObject({ heldCounters, closingPolicies });
     });
 
@@ -218,12 +205,12 @@ describe.each(releasesSince(RELEASE_0_4))(
   },
 );
 
-describe.each(releasesSince(RELEASE_0_5))(
+describe.each(fixturesSince("0.5.0"))(
   "the current store, reading plans written by release $version,",
   { timeout: 180_000 },
   (release) => {
     const store = shareFixture(release);
-    const lowNotices = release === RELEASE_0_5 ? [] : [{ policy: "metered", subject: "initech" }];
+    const lowNotices = release.version === "0.5.0" ? [] : [{ policy: "metered", subject: "initech" }];
     const subscriber = { policy: "tokens", subject: "acme" };
 
     it("returns the stored plans, a scheduled plan change, credit grants, quota alerts and an occupied concurrency slot", async () => {
@@ -231,7 +218,7 @@ describe.each(releasesSince(RELEASE_0_5))(
         { kind: "plans", subject: "acme" },
         { kind: "grants", ...subscriber, page: { after: "", limit: 10 } },
         { kind: "grants", ...subscriber, subject: "globex", page: { after: "", limit: 10 } },
-        { kind: "notices", after: 0, limit: 10 },
+        { kind: "notices", after: 0, limit: 4 },
         { kind: "limit", command: { operation: check({ policy: "jobs", subject: "acme", cost: 0n }) } },
       ]);
       expect(answers).toMatchObject([
@@ -278,7 +265,7 @@ describe.each(releasesSince(RELEASE_0_5))(
   },
 );
 
-describe.each(releasesSince(RELEASE_0_6))(
+describe.each(fixturesSince("0.6.0"))(
   "the current store, reading customers written by release $version,",
   { timeout: 180_000 },
   (release) => {
@@ -293,7 +280,7 @@ describe.each(releasesSince(RELEASE_0_6))(
         { kind: "settings" },
       ]);
       const settings = new Map([["webhook:shop", expect.stringContaining("whsec_AAAA")]]);
-      if (releasesSince(RELEASE_0_8).includes(release)) settings.set("backup", expect.any(String));
+      if (fixturesSince("0.8.0").includes(release)) settings.set("backup", expect.any(String));
       expect(answers).toMatchObject([
         {
           assignment: { plan: "free", asOf: START_MS + 100, next: { anchor: "2026-01-20", newPeriod: true } },
@@ -307,7 +294,7 @@ describe.each(releasesSince(RELEASE_0_6))(
   },
 );
 
-describe.each(releasesSince(RELEASE_0_7))(
+describe.each(fixturesSince("0.7.0"))(
   "the current store, reading billing corrections written by release $version,",
   { timeout: 180_000 },
   (release) => {
@@ -336,7 +323,7 @@ describe.each(releasesSince(RELEASE_0_7))(
   },
 );
 
-describe.each(releasesSince(RELEASE_0_8))(
+describe.each(fixturesSince("0.8.0"))(
   "the current store, reading overdue work written by release $version,",
   { timeout: 180_000 },
   (release) => {
@@ -354,6 +341,63 @@ describe.each(releasesSince(RELEASE_0_8))(
       const [answer] = (await (await open("fixture")).query([{ kind: "settings" }])).answers;
       const stored = answer?.kind === "settings" ? answer.settings.get(BACKUP_SETTING) : undefined;
       expect(parseSchedule(stored)).toEqual({ due: START_MS, oneOff: START_MS + 200 });
+    });
+  },
+);
+
+describe.each(fixturesSince("1.1.0"))(
+  "the current store, reading erasures and applied expiries written by release $version,",
+  { timeout: 180_000 },
+  (release) => {
+    const store = shareFixture(release);
+
+    it("finds nothing of an erased subject, and only the plan of a subject whose erasure was interrupted", async () => {
+      const [answer] = (await store().query([{ kind: "policies", withDeleted: true }])).answers;
+      const policies = answer?.kind === "policies" ? answer.policies : [];
+      const { answers } = await store().query([
+        ...["umbrella", "wayne"].map(
+          (subject) => ({ kind: "inventory", subject, policies, limit: 9 }) as const,
+        ),
+        { kind: "plans", subject: "wayne" },
+      ]);
+      expect(answers).toMatchObject([
+        { parts: [] },
+        { parts: [{ policy: undefined }] },
+        { assignment: { plan: "free" } },
+      ]);
+    });
+
+    it("returns the serial that has outdated the calendar of an erased subject", async () => {
+      const subjects = [{ policy: "storage", subject: "umbrella" }];
+      expect((await store().query([{ kind: "rules", subjects }])).answers).toMatchObject([
+        { rules: [{ policy: { overrides: 0, erased: 31 }, override: undefined }] },
+      ]);
+    });
+
+    it("returns blanks for the notices of erased subjects, so that the next notice keeps its serial", async () => {
+      expect((await store().query([{ kind: "notices", after: 4, limit: 10 }])).answers).toMatchObject([
+        {
+          notices: [
+            ...[5, 6].map((serial) => ({ serial, policy: "", subject: "" })),
+            { serial: 7, subject: "soylent" },
+          ],
+        },
+      ]);
+    });
+
+    it("returns the applied expiries, no counter whose applied expiry had passed, and no expiry for an unlisted period", async () => {
+      const days = ["2025-12-01", "2025-12-02", "2026-01-08", "2026-01-09", "2026-01-10"];
+      const { answers } = await store().query(
+        days.map((day) => ({ kind: "get", key: `storage:soylent:${day}` })),
+      );
+      const rows = answers.map((answer) => (answer.kind === "get" ? answer.row : undefined));
+      expect(rows.map((row) => row && [row.value, row.expiresAt])).toEqual([
+        undefined,
+        undefined,
+        [3n, undefined],
+        [3n, Date.parse("2026-01-10") + 30 * DAY_MS],
+        [10n, Date.parse("2026-01-11") + 30 * DAY_MS],
+      ]);
     });
   },
 );
