@@ -1,7 +1,10 @@
 """A request that passes the same limit twice."""
 
 import asyncio
+import functools
+import threading
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import flask
@@ -11,6 +14,7 @@ from django.test import RequestFactory
 from django.utils.decorators import method_decorator
 from fastapi import APIRouter, FastAPI
 from fastapi.testclient import TestClient
+from flask.views import MethodView
 from test_frameworks import configure, create_api_view, has_free_slots  # noqa: F401
 
 import raftally.django
@@ -85,6 +89,43 @@ def test_each_call_of_a_flask_view_counts_in_one_request_context(client: Client,
     view = create_limit("flask", client, subject=lambda _: name)(lambda: "hello")
     with flask.Flask(__name__).test_request_context():
         view(), view()
+    assert client.limit("api", name, cost=0)["used"] == 2
+
+
+def test_flask_finds_a_hook_and_a_method_inside_other_decorators(client: Client, name: str) -> None:
+    def wrap(function: Any) -> Any:
+        return functools.wraps(function)(lambda *args: function(*args))
+
+    app, limit = flask.Flask(__name__), create_limit("flask", client, subject=lambda _: name)
+    app.before_request(wrap(limit(lambda: None)))
+    page: Any = type("Page", (MethodView,), {"get": wrap(limit(lambda _: "hello"))})
+    app.add_url_rule("/", view_func=page.as_view("page"))
+    assert app.test_client().get("/").text == "hello"
+    assert client.limit("api", name, cost=0)["used"] == 1
+
+
+def test_each_call_of_a_flask_helper_counts_beside_the_request(client: Client, name: str) -> None:
+    app, limit = flask.Flask(__name__), create_limit("flask", client, subject=lambda _: name)
+    send = limit(lambda: "sent")
+    app.before_request(limit(lambda: None))
+    app.get("/")(limit(lambda: str(len([send() for _ in range(10)]))))
+    assert app.test_client().get("/").text == "10"
+    assert client.limit("api", name, cost=0)["used"] == 11
+
+
+def test_overlapping_calls_of_a_flask_helper_both_count(client: Client, name: str) -> None:
+    entered, done = threading.Event(), threading.Event()
+    run = create_limit("flask", client, subject=lambda _: name)(lambda work: str(work()))
+
+    def block() -> None:
+        entered.set()
+        done.wait(60)
+
+    with flask.Flask(__name__).test_request_context(), ThreadPoolExecutor() as pool:
+        first = pool.submit(flask.copy_current_request_context(run), block)
+        assert entered.wait(60)
+        run(done.set)
+        first.result()
     assert client.limit("api", name, cost=0)["used"] == 2
 
 

@@ -1,7 +1,8 @@
 """A rate limit as a decorator for Flask views."""
 
 import functools
-from collections.abc import Callable
+import inspect
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any
 
@@ -31,12 +32,16 @@ def rate_limit(
     def decorate(view: Callable[..., Any]) -> Callable[..., Any]:
         @functools.wraps(view)
         def limited(*args: Any, **kwargs: Any) -> Any:
+            # A hook's check covers later hooks and the request's view. Other functions count at every call.
             checked: list[object] = vars(request).setdefault("_raftally_checked", [])
-            admission = limiter.admit(request, checked=checked)
+            is_hook = any(is_among(limited, hooks) for hooks in current_app.before_request_funcs.values())
+            is_covered = is_hook or is_among(limited, find_views())
+            admission = limiter.admit(request, checked=checked if is_covered else [])
             after_this_request(functools.partial(add_headers, admission.headers))
             if admission.status is not None:
                 abort(admission.status)
-            checked.append(admission.key)
+            if is_hook:
+                checked.append(admission.key)
             try:
                 result = current_app.ensure_sync(view)(*args, **kwargs)
                 # A hook returns None, and an outer decorator may serialize an object.
@@ -45,10 +50,6 @@ def rate_limit(
             except BaseException:
                 admission.end()
                 raise
-            finally:
-                # A hook's check covers the rest of the request. Other functions count at every call.
-                if not any(limited in hooks for hooks in current_app.before_request_funcs.values()):
-                    checked.remove(admission.key)
             if admission.has_slot:
                 end_with_request(admission)
             return result
@@ -56,6 +57,17 @@ def rate_limit(
         return limited
 
     return decorate
+
+
+def find_views() -> list[Any]:
+    """Returns the request's view, and its method if the view is a class."""
+    view = current_app.view_functions.get(request.endpoint or "")
+    return [view, getattr(getattr(view, "view_class", None), request.method.lower(), None)]
+
+
+def is_among(function: object, handlers: Iterable[Any]) -> bool:
+    """A handler may wrap the function in further decorators."""
+    return any(inspect.unwrap(one, stop=lambda wrapper: wrapper is function) is function for one in handlers)
 
 
 def add_headers(headers: dict[str, str], response: Response) -> Response:
