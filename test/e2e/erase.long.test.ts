@@ -11,6 +11,7 @@ import { requires } from "../support/capability.ts";
 import { rangeEnds } from "../support/cases.ts";
 import { findInFiles } from "../support/find-in-files.ts";
 import { RELEASE_0_6, RELEASE_1_0_1, releasesSince } from "../support/released.ts";
+import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
 import { Receiver } from "../support/webhook-receiver.ts";
 import {
@@ -30,11 +31,13 @@ import {
   expectEqualStates,
   makeLeader,
   NODES,
+  operator,
   programOf,
   SECRET,
   startMixed,
   untilVersion,
 } from "./mixed-cluster.ts";
+import { startUnretriedLoad, startUsageLoad } from "./usage-load.ts";
 
 const LONG = { timeout: 900_000 };
 const env = { RAFTALLY_SECRET: SECRET };
@@ -51,21 +54,26 @@ function setWaited(directory: string, ms: number): void {
   renameSync(join(directory, "waited.new"), join(directory, "waited"));
 }
 
-async function startCluster(): Promise<ProcessCluster> {
+/** @param programs - as for {@link startMixed} */
+async function startCluster(
+  programs: ReadonlyMap<string, string> = new Map(),
+  flags: readonly string[] = [],
+): Promise<ProcessCluster> {
   const offset = NOW - Date.now();
   const cluster = await ProcessCluster.start({
-    launch: (_, directory) => {
+    flags,
+    launch: (id, directory) => {
+      const program = programs.get(id) ?? SOURCE_EXECUTABLE;
       const waited = join(directory, "waited");
       writeFileSync(waited, "", { flag: "a" });
       return {
-        program: SOURCE_EXECUTABLE,
+        program,
         node: [`--import=${import.meta.resolve("./moved-clocks.ts")}`],
-        env: { ...env, TEST_CLOCK_OFFSET: String(offset), TEST_WAITED_FILE: waited },
+        env: { ...env, TEST_CLOCK_OFFSET: String(offset), TEST_WAITED_FILE: waited, TEST_PROGRAM: program },
       };
     },
   });
   onTestFinished(() => cluster.stop());
-  await untilVersion(cluster, NEWEST_VERSION);
   return cluster;
 }
 
@@ -219,6 +227,7 @@ it(
   async (context) => {
     requires(context, "history");
     const cluster = await startCluster();
+    await untilVersion(cluster, NEWEST_VERSION);
     // The test kills n1, which would lose the refusals that it has logged.
     await makeLeader(cluster, "n1");
     const { url } = cluster.node("n2");
@@ -298,5 +307,76 @@ it(
     });
     await expectEqualStates(cluster);
     expect(cluster.crashes).toEqual([]);
+  },
+);
+
+it(
+  "a loaded cluster of 1.0.1 upgrades node by node, erases a customer that 1.0.1 has stored, and keeps the other totals",
+  LONG,
+  async (context) => {
+    requires(context, "history");
+    const released = programOf(RELEASE_1_0_1);
+    const programs = new Map(NODES.map((id) => [id, released]));
+    // On a busy machine, the load could exceed the default timeouts.
+    const cluster = await startCluster(programs, LONG_TIMEOUTS);
+    await untilVersion(cluster, RELEASE_1_0_1.clusterVersion);
+    const [{ url }, customers] = [cluster.node("n2"), [SHORT, LONGER]];
+    await createRules(url);
+    for (const customer of customers) await useOldRules(url, customer);
+    await retireRules(url, customers);
+    for (const customer of customers) for (const use of [useLimits, useBilling]) await use(url, customer);
+    const sumUsage = (subject: string): Promise<bigint[]> =>
+      Promise.all(
+        ["tokens", "hourly", "zoned"].map(
+          async (policy) => (await operator(cluster).sum({ prefix: `${policy}:${subject}:` })).sum,
+        ),
+      );
+    const stored = await sumUsage(LONGER.subject);
+    expect(stored).toEqual([235n, 250n, 60n]);
+
+    const retried = await startUsageLoad(cluster);
+    // The erased customer has its own calendar in this policy, so the erasure outdates the calendars of these callers too.
+    const unretried = await startUnretriedLoad(cluster, "zoned");
+    const advance = (): Promise<unknown> => Promise.all([retried.advance(), unretried.advance()]);
+    await advance();
+    // The second restart of n1 rolls it back, while only n3 still runs the release.
+    for (const id of ["n1", "n2", "n1", "n1", "n3"]) {
+      expect(await cluster.terminate(id)).toBe(0);
+      if (!programs.delete(id)) programs.set(id, released);
+      await cluster.startNode(id);
+      await advance();
+      await makeLeader(cluster, id);
+      await advance();
+      if (programs.size === 0) continue;
+      for (const upgraded of NODES.filter((node) => !programs.has(node))) {
+        const { text } = await send(
+          cluster.node(upgraded).url,
+          `DELETE /v1/subjects/${SHORT.subject}?force=true`,
+        );
+        expect(JSON.parse(text), `${upgraded} under ${id}`).toMatchObject({ code: "UPGRADE_PENDING" });
+      }
+    }
+    await untilVersion(cluster, NEWEST_VERSION);
+
+    // The restarts have emptied the logs of refusals.
+    for (const { subject } of customers)
+      expect(await succeed(url, "POST /v1/limit", { policy: "api", subject })).toMatchObject({
+        allowed: false,
+      });
+    expect(await sumUsage(SHORT.subject)).toEqual(stored);
+    await expectErasure(cluster, SHORT, LONGER);
+    expect(await sumUsage(LONGER.subject)).toEqual(stored);
+    await advance();
+    await context.annotate(
+      JSON.stringify({ unretried: await unretried.stop(), retried: await retried.stop() }),
+    );
+    await expectEqualStates(cluster);
+    expect(cluster.crashes).toEqual([]);
+
+    for (const id of NODES) {
+      await cluster.terminate(id);
+      programs.set(id, released);
+      await expect(cluster.startNode(id), id).rejects.toThrow(/start the newer version/);
+    }
   },
 );
