@@ -69,7 +69,12 @@ async function startCluster(
       return {
         program,
         node: [`--import=${import.meta.resolve("./moved-clocks.ts")}`],
-        env: { ...env, TEST_CLOCK_OFFSET: String(offset), TEST_WAITED_FILE: waited, TEST_PROGRAM: program },
+        env: {
+          ...env,
+          TEST_CLOCK_OFFSET: String(offset),
+          TEST_WAITED_FILE: waited,
+          TEST_EXECUTABLE: program,
+        },
       };
     },
   });

@@ -1,6 +1,6 @@
 /**
  * A preload for a node. It moves the wall clock by `TEST_CLOCK_OFFSET` ms. It also adds the ms in the file `TEST_WAITED_FILE` to the
- * monotonic clock from which a leader derives the log time, as if the test had waited that long. `TEST_PROGRAM` is the node's executable.
+ * monotonic clock from which a leader derives the log time, as if the test had waited that long. `TEST_EXECUTABLE` is the node's executable.
  */
 
 import { readFileSync } from "node:fs";
@@ -10,7 +10,7 @@ import type * as logTime from "../../src/node/decide/log-time.ts";
 import type * as threads from "../../src/threads/index.ts";
 
 // The node may run a release, which has its own copy of these modules.
-const sources = new URL("../src/", pathToFileURL(process.env["TEST_PROGRAM"] ?? ""));
+const sources = new URL("../src/", pathToFileURL(process.env["TEST_EXECUTABLE"] ?? ""));
 const { LogTime }: typeof logTime = await import(`${sources}node/decide/log-time.ts`);
 const { createSharedClock }: typeof threads = await import(`${sources}threads/index.ts`);
 

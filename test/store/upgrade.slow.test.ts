@@ -218,7 +218,8 @@ describe.each(fixturesSince("0.5.0"))(
         { kind: "plans", subject: "acme" },
         { kind: "grants", ...subscriber, page: { after: "", limit: 10 } },
         { kind: "grants", ...subscriber, subject: "globex", page: { after: "", limit: 10 } },
-        { kind: "notices", after: 0, limit: 4 },
+        // The later notices of 1.1.0 have their own test.
+        { kind: "notices", after: 0, limit: fixturesSince("1.1.0").includes(release) ? 4 : 10 },
         { kind: "limit", command: { operation: check({ policy: "jobs", subject: "acme", cost: 0n }) } },
       ]);
       expect(answers).toMatchObject([
