@@ -59,6 +59,7 @@ class Operator {
   #erasure: RunningSteps<Erasure> | undefined;
   #expiry: RunningSteps<unknown> | undefined;
   #hasRaced = false;
+  #hasManyPeriods = false;
 
   constructor(seed: number, saw: (name: string) => void) {
     this.#prng = new Prng(seed + 1_000_000);
@@ -81,7 +82,9 @@ class Operator {
   act(head: Entry): void {
     const prng = this.#prng;
     const send = (operation: Operation): void => this.send({ ...head, items: [item(operation)] });
-    if (prng.chance(0.004)) {
+    // On a later day, the same events would leave a referral in each period, and the model counts only periods toward a step's limit.
+    if (prng.chance(0.004) && !this.#hasManyPeriods) {
+      this.#hasManyPeriods = true;
       send(putPolicy("daily", { max: 1n, unit: "day" }));
       send(manyPeriods("daily", LEAVER, head.time ?? 0));
     }
