@@ -333,7 +333,8 @@ export class NaiveCredits {
    */
   changeHold(call: Call, { recorded, by, reserved }: HoldChange, current: bigint): void {
     const before = this.#open(call, recorded);
-    const max = call.period.until > call.now ? current : this.#allowance(before);
+    // A `newPeriod` in this ms ends the period in the next ms, and its plan begins only then.
+    const max = call.period.until > call.now + 1 ? current : this.#allowance(before);
     const bill =
       by < 0n ? this.#refund(before, -by, call.at) : this.#spend(before, by, max, call, call.at, reserved);
     if (by !== 0n) this.bypasses.push(call.period.key);
