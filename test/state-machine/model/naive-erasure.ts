@@ -2,6 +2,9 @@
  * Erasures and new expiries in the naive model. An erasure deletes the subject from every list of the model, so nothing is left that
  * could treat the name differently from a new one. The model counts only periods toward the limit of a step, so a history must not
  * reach that limit with other items. test/state-machine/erasure/interrupted.slow.test.ts does.
+ *
+ * Two rare histories fail although the product is right. A step that stops after a period keeps that period's referrals, which the
+ * model forgets. And a lone step for the plan changes the limit of closed periods, which `PlanAudit` reports.
  */
 
 import type { ApplyExpiry } from "../../../src/state-machine/billing/apply-expiry.ts";
@@ -163,8 +166,9 @@ export class NaiveErasure {
     }
     for (const state of states) {
       note("windows, buckets or blocks erased", notes.delete(nameNote(state)));
-      const at = orphanedTimers.findIndex(({ key }) => `\u0002${key}` === state.replace(/:\d+:/, ":"));
-      if (at >= 0) orphanedTimers.splice(at, 1);
+      const timer = state.replace(/:\d+:/, ":");
+      const index = orphanedTimers.findIndex(({ key, at }) => at < NEVER && `\u0002${key}` === timer);
+      if (index >= 0) orphanedTimers.splice(index, 1);
     }
     for (const serial of serials) {
       const notice = notices[serial - 1];
