@@ -92,15 +92,20 @@ def test_each_call_of_a_flask_view_counts_in_one_request_context(client: Client,
     assert client.limit("api", name, cost=0)["used"] == 2
 
 
-def test_flask_finds_a_hook_and_a_method_inside_other_decorators(client: Client, name: str) -> None:
+@pytest.mark.parametrize(
+    ("handler", "method"), [("get", "GET"), ("get", "HEAD"), ("dispatch_request", "GET")]
+)
+def test_flask_finds_a_hook_and_a_method_inside_other_decorators(
+    client: Client, name: str, handler: str, method: str
+) -> None:
     def wrap(function: Any) -> Any:
         return functools.wraps(function)(lambda *args: function(*args))
 
     app, limit = flask.Flask(__name__), create_limit("flask", client, subject=lambda _: name)
     app.before_request(wrap(limit(lambda: None)))
-    page: Any = type("Page", (MethodView,), {"get": wrap(limit(lambda _: "hello"))})
+    page: Any = type("Page", (MethodView,), {handler: wrap(limit(lambda _: "hello"))})
     app.add_url_rule("/", view_func=page.as_view("page"))
-    assert app.test_client().get("/").text == "hello"
+    assert app.test_client().open("/", method=method).content_length == len("hello")
     assert client.limit("api", name, cost=0)["used"] == 1
 
 

@@ -60,9 +60,11 @@ def rate_limit(
 
 
 def find_views() -> list[Any]:
-    """Returns the request's view, and its method if the view is a class."""
+    """Returns the request's view, and its methods if the view is a class."""
     view = current_app.view_functions.get(request.endpoint or "")
-    return [view, getattr(getattr(view, "view_class", None), request.method.lower(), None)]
+    # Flask serves HEAD with `get`.
+    names = ["dispatch_request", request.method.lower(), *(["get"] if request.method == "HEAD" else [])]
+    return [view, *(getattr(getattr(view, "view_class", None), name, None) for name in names)]
 
 
 def is_among(function: object, handlers: Iterable[Any]) -> bool:
