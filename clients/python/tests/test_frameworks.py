@@ -23,7 +23,7 @@ from raftally import Client
 @pytest.fixture(scope="module", autouse=True)
 def configure() -> None:
     if not settings.configured:
-        settings.configure(ALLOWED_HOSTS=["*"])
+        settings.configure(ALLOWED_HOSTS=["*"], SECRET_KEY="test")
         django.setup()
 
 

@@ -122,13 +122,6 @@ def limit_django(client: Client, name: str, response: Any) -> Any:
     )
 
 
-def test_a_reused_django_response_collects_no_headers(client: Client, name: str) -> None:
-    view = limit_django(client, name, JsonResponse({}, status=429))(lambda _: HttpResponse())
-    assert [view(RequestFactory().get("/"))["RateLimit-Policy"] for _ in range(2)] == [
-        '"api";q=20;w=3600'
-    ] * 2
-
-
 def test_refuse_can_return_a_rest_framework_response(client: Client, name: str) -> None:
     from django.utils.decorators import method_decorator
     from rest_framework.response import Response

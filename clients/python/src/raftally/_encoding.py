@@ -76,7 +76,7 @@ def format_query(fields: Mapping[str, object]) -> str:
 
 
 def format_expression(keys: Iterable[str], globs: Iterable[str]) -> str:
-    """Nodes before 0.8.0 lack the parameter `key`. The commas between the names must not be encoded."""
+    """Escapes the wildcards in literal keys. The commas between the names must not be encoded."""
     if isinstance(keys, str) or isinstance(globs, str):
         raise Refused("INVALID_QUERY", "keys and globs must be lists, not strings")
     names = [*(re.sub(r"[*?[\]\\]", r"\\\g<0>", key) for key in keys), *globs]

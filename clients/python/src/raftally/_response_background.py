@@ -20,11 +20,25 @@ releases: ContextVar[list[BackgroundTask] | None] = ContextVar("releases", defau
 
 
 def prepend_releases(result: Any) -> Any:
-    if (tasks := releases.get()) and isinstance(result, Response) and (background := result.background):
-        # A route may return the same response to every request.
-        result = copy.copy(result)
-        result.background = BackgroundTasks([*tasks, background])
+    if not ((tasks := releases.get()) and isinstance(result, Response)):
+        return result
+    if result.background:
+        result = copy_response(result)
+        result.background = BackgroundTasks([*tasks, result.background])
+    # FastAPI stores the request's tasks in a response that has none. A stream serves only one request.
+    elif not hasattr(result, "body_iterator"):
+        result = copy_response(result)
     return result
+
+
+def copy_response(original: Response) -> Any:
+    """A route may return the same response to every request."""
+    response = copy.copy(original)
+    if hasattr(original, "raw_headers"):
+        response.raw_headers = list(original.raw_headers)
+    # This cached view writes to the original.
+    vars(response).pop("_headers", None)
+    return response
 
 
 async def prepend_releases_later(result: Awaitable[Any]) -> Any:

@@ -7,6 +7,7 @@ import sys
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
+from copy import deepcopy
 from typing import Any, TypeVar, cast
 
 from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
@@ -140,12 +141,27 @@ def derive_refusal(base: type) -> type:
 
 
 def copy_as_refusal(response: object) -> Any:
-    """`refuse` may return the same object each time, which must not collect the headers of every request."""
     if not isinstance(response, HttpResponseBase):
         raise TypeError(f"refuse must return a response, not {type(response).__name__}")
-    copy: Any = object.__new__(derive_refusal(response.__class__))
-    vars(copy).update(vars(response))
+    return copy_response(response, derive_refusal(response.__class__))
+
+
+def copy_response(response: HttpResponseBase, response_class: type) -> Any:
+    """A view or `refuse` may return one object to every visitor, which must not collect their sessions."""
+    # `copy.copy` refuses a template response that is not rendered yet.
+    copy: Any = object.__new__(response_class)
+    # The containers hold the content, the closers, the post-render callbacks and the template's context.
+    for name, value in vars(response).items():
+        vars(copy)[name] = value.copy() if type(value) in (list, dict, set) else value
+    # `set_cookie` changes an existing cookie in place.
+    copy.headers, copy.cookies = ResponseHeaders(response.headers), deepcopy(response.cookies)
     return copy
+
+
+def is_reusable(response: HttpResponseBase) -> bool:
+    """A stream and a post-render callback run once, and may refer to the original response."""
+    has_callbacks = getattr(response, "_post_render_callbacks", None) and not response.is_rendered
+    return issubclass(type(response), HttpResponse) and not has_callbacks
 
 
 class UncachedHeaders(ResponseHeaders):  # type: ignore[misc]
@@ -168,6 +184,8 @@ def finish(view: object, request: HttpRequest, response: Any, admission: Admissi
         # Django Ninja builds the response later.
         admission.end()
         return response
+    if is_reusable(response):
+        response = copy_response(response, type(response))
     response.headers = UncachedHeaders(response.headers)
     for name, value in admission.headers.items():
         response[name] = f"{response[name]}, {value}" if response.has_header(name) else value

@@ -58,7 +58,8 @@ def rate_limit(
                 extensions = request.scope.get("extensions") or {}
                 if request.scope["type"] == "websocket" and "websocket.http.response" not in extensions:
                     raise WebSocketException(status.WS_1013_TRY_AGAIN_LATER)
-                raise HTTPException(decision.status, headers=decision.headers)
+                # Requests can share a decision, and an exception handler may change the headers.
+                raise HTTPException(decision.status, headers=dict(decision.headers))
             for name, value in decision.headers.items():
                 response.headers.append(name, value)
             release = None if decision.free_slot is None else BackgroundTask(limiter.end, decision)

@@ -1,5 +1,6 @@
 """A rate limit as a decorator for Flask views."""
 
+import copy
 import functools
 import inspect
 from collections.abc import Callable, Iterable
@@ -72,13 +73,26 @@ def is_among(function: object, handlers: Iterable[Any]) -> bool:
     return any(inspect.unwrap(one, stop=lambda wrapper: wrapper is function) is function for one in handlers)
 
 
+def copy_response(original: Response) -> Response:
+    """A view or an error handler may return one object to every visitor, which must not collect sessions."""
+    response = copy.copy(original)
+    response.headers, response._on_close = original.headers.copy(), list(original._on_close)
+    if isinstance(original.response, list):
+        response.response = original.response.copy()
+    # This cached property writes to the original.
+    vars(response).pop("stream", None)
+    return response
+
+
 def add_headers(headers: dict[str, str], response: Response) -> Response:
+    response = copy_response(response)
     response.headers.extend(headers)
     return response
 
 
 def end_with(admission: Admission, response: Response) -> Response:
     if admission.has_slot and response.is_streamed:
+        response = copy_response(response)
         # Werkzeug ignores `call_on_close` for the response of `send_file`.
         response.response = Body[Any](response.response, admission)
     else:
