@@ -5,7 +5,7 @@
 
 import type { RaftallyClient } from "../client.ts";
 import { type Decision, type RateLimitOptions, requestLimiter } from "./request-limiter.ts";
-import { copyResponse, isDecoded } from "./response-copy.ts";
+import { copyResponse, copyReusable, isDecoded } from "./response-copy.ts";
 import { watchFetchResponse, watchNodeResponse } from "./response-end.ts";
 
 interface NodeRequest {
@@ -81,7 +81,10 @@ export function honoRateLimit<Context extends HonoContext = HonoContext>(
       return withHeaders(await refusalResponse(refusal, options, [context]), headers);
     await (end === undefined ? next() : nextWithSlot(context, next, end));
     if (!canCopy(context.res)) return undefined;
-    if (isDecoded(context.res as Response)) replaceResponse(context, copyResponse(context.res as Response));
+    const response = context.res as Response;
+    // A handler can reuse a response without a body, and not every Hono copies it before setting a header.
+    const mayBeShared = Object.keys(headers).length > 0 && response.body === null;
+    if (mayBeShared || isDecoded(response)) replaceResponse(context, copyResponse(response));
     // Hono drops headers that were set earlier if the handler returns its own `Response`.
     for (const [name, value] of Object.entries(headers)) context.header(name, value, { append: true });
     return undefined;
@@ -127,8 +130,9 @@ async function refusalResponse<Args extends unknown[]>(
   { refuse }: RateLimitOptions<Args, Response>,
   args: Args,
 ): Promise<Response> {
-  if (result && refuse) return refuse(result, ...args);
-  return new Response(text, { status, headers: { "Content-Type": PLAIN_TEXT } });
+  if (!(result && refuse)) return new Response(text, { status, headers: { "Content-Type": PLAIN_TEXT } });
+  const response = await refuse(result, ...args);
+  return canCopy(response) ? copyReusable(response) : response;
 }
 
 function withHeaders(response: Response, headers: Decision["headers"]): Response {
