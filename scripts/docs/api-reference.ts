@@ -2,7 +2,7 @@
 
 import { EXPLANATIONS } from "../../src/api/reference/docs-errors.ts";
 import { headingAnchor } from "../../src/api/reference/docs-html.ts";
-import { apiMarkdown, movedSection } from "../../src/api/reference/docs-markdown.ts";
+import { apiMarkdown } from "../../src/api/reference/docs-markdown.ts";
 import type { OpenApiDocument } from "../../src/api/reference/openapi-document.ts";
 import { ERRORS, type ErrorCode, type ErrorInfo } from "../../src/base/index.ts";
 
@@ -26,8 +26,6 @@ export function apiReference(document: OpenApiDocument): { readonly main: string
       "the errors whose `outcome` is `unknown`: retry only with the same idempotency key. All other errors have the " +
       "outcome `not-applied`.",
     errorList(),
-    // The anchors of operation IDs and schemas have capitals or a prefix. The file never had them.
-    movedSection(other).replace(/<a id="(?:[^"]*[A-Z]|chapter-|home)[^"]*"><\/a>/g, ""),
   ];
   const otherParts = [
     "# Compatibility and page routes",

@@ -32,15 +32,14 @@ export interface Source {
   readonly file: string;
   readonly paths: Manual["paths"];
   readonly diagrams?: Manual["diagrams"];
-  /** The ids that the page already uses. The ids of this article are added. */
-  readonly ids?: Set<string>;
 }
 
 /** Every heading gets the id that GitHub would give it. A heading that ends with `{#id}` also gets that id. */
 export function renderMarkdown(markdown: string, source: Source): Article {
   const [, title = "", text = markdown] = /^# (.*)\r?\n([\s\S]*)$/.exec(markdown) ?? [];
   const contents: ContentsEntry[] = [];
-  const ids = source.ids ?? new Set();
+  // The layout uses the id `main`.
+  const ids = new Set(["main"]);
   const id = claimId(headingAnchor(title), ids);
   const html = createRenderer(source, ids, contents).parse(text, { async: false });
   return { title: title.replaceAll("`", ""), id, html, contents };
@@ -50,7 +49,7 @@ export function renderMarkdown(markdown: string, source: Source): Article {
 const off = (): undefined => undefined;
 const DISABLED_SYNTAX = { html: off, tag: off, url: off, autolink: off, del: off };
 
-/** The only HTML that pages may contain: comments, which are dropped, and the anchors of renamed headings. */
+/** The only HTML that pages may contain: comments, which are dropped, and anchors, which the dashboard's findings link to. */
 const ALLOWED_HTML: TokenizerAndRendererExtension[] = [
   htmlExtension("blockComment", "block", /^ {0,3}<!--[\s\S]*?-->[ \t]*\n?/, () => ""),
   htmlExtension("comment", "inline", /^<!--[\s\S]*?-->/, () => ""),

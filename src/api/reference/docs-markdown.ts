@@ -75,6 +75,8 @@ export function apiMarkdown(
   const main = joinParts([
     openingOf(document),
     mainRoutes,
+    "## Other routes",
+    "[Compatibility and page routes](api-other.md) describes the routes for scripts written for other counter services, and the routes of the dashboard and this manual.",
     "## Parameters",
     "Several routes accept the following parameters.",
     [...sharedParameters(document).values()].map(parameterLine).join("\n"),
@@ -98,16 +100,6 @@ export function apiMarkdown(
     other.includes(`{#${id}}`) ? link : `](api.md#${headingAnchor(id.replace(/^form-/, ""))})`,
   );
   return { main, other: linked };
-}
-
-/** The end of the main page. It keeps the anchors that the headings of the `other` page had there in release 0.3.0. */
-export function movedSection(other: string): string {
-  const headings = [...other.matchAll(/^#+ (.*) \{#(.+)\}$/gm)];
-  const ids = new Set(headings.flatMap(([, words = "", id]) => [headingAnchor(words), id]));
-  const anchors = [...ids, "for-scripts-written-for-other-counter-services"].map(
-    (id) => `<a id="${id}"></a>`,
-  );
-  return `## Other routes\n\n${anchors.join("")}[Compatibility and page routes](api-other.md) describes the routes for scripts written for other counter services, and the routes of the dashboard and this manual.`;
 }
 
 function joinParts(parts: readonly string[]): string {

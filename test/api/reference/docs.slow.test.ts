@@ -24,12 +24,12 @@ import type { JsonSchema, OpenApiDocument } from "../../../src/api/reference/ope
 import { pathTemplate } from "../../../src/api/route.ts";
 import { SCHEME } from "../../../src/api/steps/forward.ts";
 import { ERRORS, type ErrorCode } from "../../../src/base/index.ts";
-import { findManualProblems, idsOf, manualPages, RELEASED_ANCHORS } from "../../repo/docs/crawl.ts";
+import { findManualProblems, idsOf, manualPages } from "../../repo/docs/crawl.ts";
 import { DOCUMENT } from "../kits/contract.ts";
 import { expectRefusal, get, makeBench } from "../kits/kit.ts";
 import { OPERATIONS } from "../kits/operations-list.ts";
 
-const PAGES = [...new Set(["/docs/", ...Object.keys(RELEASED_ANCHORS), ...manualPages()])];
+const PAGES = [...manualPages(), ERRORS_PATH, "/docs/", "/docs/machines", "/docs/security", "/docs/metrics"];
 const DOCS_API = "/docs/reference/api";
 const OTHER_API = "/docs/reference/api-other";
 const CODES = Object.keys(ERRORS) as ErrorCode[];
@@ -121,7 +121,7 @@ describe.each(PAGES)("the manual page %s", (path) => {
 });
 
 describe("the manual", () => {
-  it("serves every page and every anchor that a past release links to, and has no broken link or image", async () => {
+  it("serves every page, and has no broken link, anchor or image", async () => {
     expect(await findManualProblems(request)).toEqual([]);
   });
 
@@ -138,15 +138,14 @@ describe("the manual", () => {
     expect(problems).toContain(
       "/docs/operations links to /docs/operations/alerts#raftallyabsent: no such anchor",
     );
-    expect(problems).toContain("a release links to /docs/errors#limit-reached: no such anchor");
+    expect(problems).toContain("/docs/reference/api links to /docs/errors#limit-reached: no such anchor");
     expect(problems.join("\n")).toMatch(/\.png: status 404/);
   });
 
   it("shows every page of its table of contents in a page's navigation menu, and marks the current page", async () => {
     const html = await pageAt("/docs/how-to/stock");
     const menu = html.slice(html.indexOf('<nav id="manual-menu"'));
-    const index =
-      (await pageAt("/docs")).split('<div class="index">')[1]?.split('<div class="api-copy">')[0] ?? "";
+    const index = /<main.*<\/main>/s.exec(await pageAt("/docs"))?.[0] ?? "";
     const listed = [...index.matchAll(/<li><a href="\.\/([^"]+")/g)].map(([, path]) => `href="../../${path}`);
     expect(listed.length).toBeGreaterThan(40);
     expect(listed.filter((href) => !menu.includes(href))).toEqual([]);
@@ -172,9 +171,7 @@ describe("the manual's search index", () => {
     const ids = (await entries()).map(({ id }) => `/${id}`);
     expect(new Set(ids).size).toBe(ids.length);
     for (const path of [...manualPages(), ERRORS_PATH]) {
-      const headings = [
-        ...((await pageAt(path)).split('<div class="api-copy">')[0]?.matchAll(/<h[2-6] id="([^"]+)"/g) ?? []),
-      ];
+      const headings = [...(await pageAt(path)).matchAll(/<h[2-6] id="([^"]+)"/g)];
       expect(ids.filter((id) => id.split("#")[0] === path)).toEqual([
         path,
         ...headings.map(([, id]) => `${path}#${id}`),
@@ -391,7 +388,7 @@ describe("GET /", () => {
     const help = await (await get(makeBench(), "/")).text();
     const apart = ["Pages", "Forms of other services"];
     for (const { path, tag, needs } of OPERATIONS) {
-      if (apart.includes(tag) || needs !== undefined || path === "/v1/operations") continue;
+      if (apart.includes(tag) || needs !== undefined) continue;
       // Of a member's paths only what comes behind is repeated.
       const [, tail] = /^\/v1\/cluster\/members\/:id(\/.*)$/.exec(path) ?? [];
       expect(help).toContain(tail ?? pathTemplate(path));

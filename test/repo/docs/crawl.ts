@@ -1,12 +1,7 @@
 /** Crawls the manual that a node serves, and checks every link, image and anchor. */
 
-import { globSync, readFileSync } from "node:fs";
+import { globSync } from "node:fs";
 import { ROOT } from "./blocks.ts";
-
-/** The pages and anchors of earlier releases. If you rename such a heading, add `<a id="OLD"></a>` below it. */
-export const RELEASED_ANCHORS: Readonly<Record<string, readonly string[]>> = JSON.parse(
-  readFileSync(`${ROOT}test/repo/docs/released-anchors.json`, "utf8"),
-);
 
 /** The paths of all pages: one for each Markdown file in docs/, and the pages from other folders. */
 export function manualPages(): readonly string[] {
@@ -32,16 +27,13 @@ interface Fetched {
   readonly ids: ReadonlySet<string>;
 }
 
-/** Returns one line for each broken link. The crawl starts from every page and every released anchor. */
+/** Returns one line for each broken link. The crawl starts from every page. */
 export async function findManualProblems(
   get: (path: string) => Promise<Response>,
 ): Promise<readonly string[]> {
   const links: Link[] = [
     ...manualPages().map((to) => ({ from: "the repository", to })),
     ...["/docs/", "/docs/minisearch.js", "/docs/search.json"].map((to) => ({ from: "a browser", to })),
-    ...Object.entries(RELEASED_ANCHORS).flatMap(([path, anchors]) =>
-      anchors.map((anchor) => ({ from: "a release", to: `${path}#${anchor}` })),
-    ),
   ];
   const fetched = new Map<string, Fetched>();
   const visit = async (path: string): Promise<Fetched> => {

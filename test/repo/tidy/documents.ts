@@ -101,17 +101,46 @@ export const links: Rule = {
   },
 };
 
+const ENTRIES = "docs/operations.md";
+const FINDINGS = "src/client/doctor/finding.ts";
+const SAMPLE_FINDINGS = { [FINDINGS]: 'type Section =\n  | "Add a node";' };
+const SAMPLE_ENTRY = '- <a id="add-a-node"></a>[Add a node](a.md)\n';
+
+/** The dashboard links each finding to the entry that its `section` names. All other links can point to headings. */
+function checkAnchors(tree: Tree): Violation[] {
+  const sections = [...(textAt(tree, FINDINGS) ?? "").matchAll(/^ +\| "(.+)"/gm)];
+  return tree.files
+    .filter(({ path }) => isDocument(path))
+    .flatMap((file) => {
+      const used = file.path === ENTRIES ? sections.map(([, section = ""]) => anchorOf(section)) : [];
+      const unused = [...prose(file.text).matchAll(/<a id="([^"]+)"><\/a>/g)]
+        .filter(([, id = ""]) => !used.includes(id))
+        .map((match) =>
+          violation(file, match.index, `has the anchor ${match[1]}: link to a heading instead`),
+        );
+      const missing = used.filter((id) => !anchorsOf(file.text).includes(id));
+      return [...unused, ...missing.map((id) => violation(file, 0, `lacks the anchor ${id}`))];
+    });
+}
+
+export const anchors: Rule = {
+  holds: "the documents have exactly the HTML anchors that the doctor's findings link to",
+  check: checkAnchors,
+  offenders: {
+    "an anchor on another page": { "docs/a.md": SAMPLE_ENTRY, ...SAMPLE_FINDINGS },
+    "an anchor that no finding names": { [ENTRIES]: `${SAMPLE_ENTRY}<a id="old"></a>`, ...SAMPLE_FINDINGS },
+    "a finding without an anchor": { [ENTRIES]: "- [Add a node](a.md)", ...SAMPLE_FINDINGS },
+  },
+  clean: { [ENTRIES]: SAMPLE_ENTRY, "docs/a.md": '```html\n<a id="a"></a>\n```\n', ...SAMPLE_FINDINGS },
+};
+
 const INDEX = "docs/README.md";
-/** These pages only point to their new locations. */
-const POINTERS = ["docs/architecture.md", "docs/how-to/per-tenant.md", "docs/how-to/unique-visitors.md"];
 
 export const index: Rule = {
   holds: "the index of the manual lists every page",
   check: (tree) =>
     tree.files
-      .filter(
-        ({ path }) => path.startsWith("docs/") && isDocument(path) && ![INDEX, ...POINTERS].includes(path),
-      )
+      .filter(({ path }) => path.startsWith("docs/") && isDocument(path) && path !== INDEX)
       .filter(({ path }) => !textAt(tree, INDEX)?.includes(`](${path.slice("docs/".length)})`))
       .map((file) => violation(file, 0, `is not listed in ${INDEX}`)),
   offenders: { "a page that the index omits": { "docs/how-to/a.md": "# A", [INDEX]: "[A](reference/a.md)" } },

@@ -107,7 +107,7 @@ function pathPattern(path: string, example: string): Pick<Page, "path" | "param"
   };
 }
 
-/** A second path of the page that the navigation lists at `current`, such as its path in release 0.2.0. */
+/** A second path of the page that the navigation lists at `current`. */
 function aliasPage(path: string, current: string, id: string, summary: string): RouteDeclaration {
   const description = `Returns the same page as \`${current}\`.`;
   return page({ path, id, summary, description, render: (node, call) => readManual(current, node, call) });
@@ -188,11 +188,6 @@ export const DOCS_ROUTES = [
     responses: { 200: { description: "The image.", content: { "image/png": {} } } },
     curl: { options: "-O", target: "/docs/images/dashboard-light.png" },
     type: "image/png",
-  }),
-  page({
-    ...pathPattern("/docs/:page", "/docs/architecture"),
-    id: "readDocsTopPage",
-    summary: "Show a top-level page of the manual",
   }),
   page({
     ...pathPattern("/docs/:section/:page", "/docs/how-to/rate-limits"),
