@@ -326,7 +326,8 @@ async function invoices(cluster: ProcessCluster): Promise<Stored> {
         const { usage } = await succeed(cluster, `GET /v1/usage?policy=tokens&${range}`);
         billed.push(...(usage as { key: string; used: number }[]).map(({ key, used }) => `${key} ${used}`));
       }
-      const counted = [...Map.groupBy(events, ({ key }) => key)].map(([key, all]) => `${key} ${all.length}`);
+      const keys = events.map(({ key }) => key);
+      const counted = [...new Set(keys)].map((key) => `${key} ${keys.filter((one) => one === key).length}`);
       expect(billed.sort()).toEqual(counted.sort());
     },
   };
