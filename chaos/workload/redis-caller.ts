@@ -19,8 +19,6 @@ const PAUSE_MS = 20;
 
 /** Matches a missing reply, and the errors that a fault can cause. */
 const RETRYABLE = /^$|^-(?:CLUSTERDOWN|DISKFULL|OVERLOADED|UNKNOWNOUTCOME) /;
-/** A script may also reach a new cluster before its version is raised. */
-const SCRIPT_RETRYABLE = /^-UPGRADEPENDING /;
 
 /** Stands for the reply of a node that accepts no connections, because it is down or cut off. */
 const NOT_SENT = "-CLUSTERDOWN No connection, nothing was sent";
@@ -97,9 +95,7 @@ export class RedisCaller {
         Math.min(ATTEMPT_MS, Math.max(1, untilMs - performance.now())),
       );
       if (!reply.startsWith("-") && reply !== "") return { values: parseValues(reply) };
-      const isRetryable =
-        RETRYABLE.test(reply) || (request[0]?.startsWith("EVAL") && SCRIPT_RETRYABLE.test(reply));
-      if (!isRetryable) throw new Refused("UNEXPECTED_ANSWER", reply.trim(), []);
+      if (!RETRYABLE.test(reply)) throw new Refused("UNEXPECTED_ANSWER", reply.trim(), []);
       // Even if this attempt was refused, an earlier attempt may still count.
       isUnknown ||= reply === "" || reply.startsWith("-UNKNOWNOUTCOME");
       if (performance.now() >= untilMs) return { isUnknown, detail: reply.trim() };

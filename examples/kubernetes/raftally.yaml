@@ -105,7 +105,7 @@ spec:
       containers:
         - name: raftally
           # Build this image from the Dockerfile in this repository, and push it to your registry.
-          image: raftally:1.1.0
+          image: raftally:2.0.0
           command:
             - /bin/sh
             - -c

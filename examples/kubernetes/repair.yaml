@@ -16,7 +16,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: raftally
-      image: raftally:1.1.0
+      image: raftally:2.0.0
       command: [sleep, infinity]
       securityContext:
         allowPrivilegeEscalation: false

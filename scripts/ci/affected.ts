@@ -12,7 +12,7 @@ interface Row {
   readonly commands?: readonly Job[];
 }
 
-const UPGRADES = ["e2e/*upgrade", "e2e/mixed-versions"];
+const UPGRADES = ["e2e/latest-release"];
 const PACKAGES = ["*/package", "e2e/oldest-node"];
 const API = "api/!(journeys)/*";
 
@@ -71,16 +71,20 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
   "src/dashboard": {},
   "src/client/doctor": { tests: ["cli/doctor*", "dashboard/operations"] },
   "src/cli/import": { tests: ["repo/docs/migrate-from-redis", "cli/export-holds"], commands: [FUZZ] },
-  "src/node/legacy-forwarding": { tests: UPGRADES },
   "src/cli/local": {
     tests: ["dashboard/chaos-panel", "dashboard/faults"],
     commands: chaos("rolling-restart"),
   },
   "src/main.ts": { tests: PACKAGES },
   "src/node": { tests: ["sim/*", "e2e/*"], commands: MORE_CHAOS },
-  "src/raft": { tests: ["sim/*", "node/*", "e2e/mixed-versions"], commands: [...MORE_SEEDS, ...MORE_CHAOS] },
+  "src/raft": { tests: ["sim/*", "node/*", ...UPGRADES], commands: [...MORE_SEEDS, ...MORE_CHAOS] },
   "src/redis": {
-    tests: ["repo/docs/migrate-from-redis", "repo/examples/redis-balancer", "repo/examples/sharding"],
+    tests: [
+      "e2e/small-values",
+      "repo/docs/migrate-from-redis",
+      "repo/examples/redis-balancer",
+      "repo/examples/sharding",
+    ],
     commands: [FUZZ],
   },
   "src/node/schemas": { tests: [API, "client/*", "repo/docs/code-blocks"] },
@@ -131,7 +135,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
   "test/repo/containers": { commands: [CONTAINERS] },
   "test/fuzz": { commands: [FUZZ] },
   "test/mutants": { tests: ["chaos/broken-products"] },
-  "test/support": { tests: ["e2e/cluster", "e2e/mixed-versions", "dashboard/page"] },
+  "test/support": { tests: ["e2e/cluster", ...UPGRADES, "dashboard/page"] },
   "test/sim": { commands: MORE_SEEDS },
   Dockerfile: { commands: [CONTAINERS] },
   "docker-compose.yml": { commands: [CONTAINERS] },

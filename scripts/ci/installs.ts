@@ -93,7 +93,7 @@ export function listInstalls(jobs: readonly Job[]): readonly Job[] {
     has("test/e2e/oldest-node.") ? npm("test/e2e/oldest-node") : [],
     has("test/client/runtimes.") || has("test/client/dispatcher.long.") ? npm("test/client/runtimes") : [],
     has("test/repo/examples/gateways.") ? conda("traefik", "-c conda-forge traefik=3.7") : [],
-    ["fastapi.slow", "python-package", "load-balancer.long", "released-python"].some((name) =>
+    ["fastapi.slow", "python-package", "load-balancer.long"].some((name) =>
       has(`test/repo/examples/${name}.`),
     )
       ? conda("oldest-python", `${PYTHON_TOOLS} ${PYTHON_LINTERS} python=3.10 fastapi-core=0.118`)

@@ -23,7 +23,6 @@ const DECODED = {
   Warning: RESPONSES.Warning,
   BatchDone: RESPONSES.BatchDone,
   Session: RESPONSES.Session,
-  CarriedOut: RESPONSES.CarriedOut,
   Allocated: RESPONSES.Allocated,
   Page: RESPONSES.Page,
   GroupSum: RESPONSES.Sum.shape.groups.element,

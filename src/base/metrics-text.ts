@@ -3,7 +3,7 @@ interface Sample {
   readonly value: number;
 }
 
-/** Reads a node's `/metrics`. An unknown name is not an error, because nodes of earlier releases lack some metrics. */
+/** Reads a node's `/metrics`. An unknown name is not an error, because a node omits the metrics that it cannot measure. */
 export class MetricsText {
   readonly #text: string;
 

@@ -29,7 +29,7 @@ export function findRefusalCause(check: RefusedCheck): RefusalCause {
   return cost > limit ? "tooLarge" : check.kind;
 }
 
-/** One sentence. An older node reports no cause, and a newer node may report an unknown one. */
+/** One sentence. A newer node may report an unknown cause. */
 export function formatRefusal(
   refusal: Readonly<Record<"cost" | "limit" | "remaining", bigint>> & { readonly cause?: string },
   format: (amount: bigint) => string = String,

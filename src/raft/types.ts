@@ -97,7 +97,7 @@ export interface Configuration {
    * this field yet.
    */
   readonly version?: number;
-  /** Set if the cluster was created with Redis databases enabled. Needs cluster version 4. Raft only carries it. */
+  /** Set if the cluster was created with Redis databases enabled. Raft only carries it. */
   readonly databases?: true;
 }
 

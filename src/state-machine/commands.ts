@@ -7,7 +7,7 @@ import type { PayloadHead } from "./types.ts";
 export type IdempotencyToken = RequestIdentity & {
   /**
    * Marks a retry whose earlier attempts may still arrive. Its refusal is final: later attempts get that refusal, even if
-   * they would fit. Needs cluster version 6.
+   * they would fit.
    */
   readonly isRetry?: true;
 };
@@ -31,7 +31,7 @@ export interface Command {
   readonly idempotency?: IdempotencyToken;
   /**
    * The tenant that owns the command's idempotency key or session, including a session that the command opens. Only
-   * commands of the same tenant can use them. Needs cluster version 4.
+   * commands of the same tenant can use them.
    */
   readonly tenant?: string;
 }

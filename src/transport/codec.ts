@@ -8,8 +8,8 @@
  *   [5, meta, ok]                            the result of fetching it
  *   [6]                                      the fetch is still making progress
  *   [7, member, wantsVote]                   the sender's desired entry in the configuration
- *   [8, clock]                               the sender's clock in ms since 1970 (version 3 and later)
- *   [9, isLow, isFull]                       the room on the sender's disk (version 5 and later)
+ *   [8, clock]                               the sender's clock in ms since 1970
+ *   [9, isLow, isFull]                       the room on the sender's disk
  *
  *   entry          [index, term, chain, 0] | [index, term, chain, 1, data, crc] | [index, term, chain, 2, configuration]
  *   entry id       [index, term]

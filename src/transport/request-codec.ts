@@ -1,5 +1,5 @@
 /**
- * The wire format of request connections (version 4 and later). A payload is one MessagePack array:
+ * The wire format of request connections. A payload is one MessagePack array:
  *
  *   dialler → acceptor    [0, 0]          ping
  *                         [2, id, body]   a request; `id` increases with each request on a connection

@@ -8,13 +8,13 @@ export type Packet =
   | { readonly kind: "raft"; readonly message: Message }
   /** The digest of the sender's state after applying `index`, a multiple of 1,024. */
   | { readonly kind: "digest"; readonly index: number; readonly digest: number }
-  /** The sender's clock, in ms since 1970. Sent only on links of version 3 and later. */
+  /** The sender's clock, in ms since 1970. */
   | { readonly kind: "clock"; readonly clockMs: number }
-  /** How much room the sender's disk has (`DiskLevel` in src/node/service). Sent only from cluster version 5 on. */
+  /** How much room the sender's disk has (`DiskLevel` in src/node/service). */
   | { readonly kind: "diskLevel"; readonly level: "ok" | "low" | "full" }
-  /** Asks the leader for less background work. Sent only from cluster version 8 on. */
+  /** Asks the leader for less background work. */
   | { readonly kind: "slowDown" }
-  /** One report for each of `HEALTH_PARTS`. Sent only from cluster version 9 on. */
+  /** One report for each of `HEALTH_PARTS`. */
   | { readonly kind: "health"; readonly parts: readonly PartReport[] }
   /**
    * Asks the receiver to fetch a snapshot from the sender's peer port over HTTP, using the offer's

@@ -1,13 +1,10 @@
 /** `raftally doctor` against real nodes whose tokens were created 35 days ago. */
 
-import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { ProcessCluster } from "../../chaos/index.ts";
 import { DAY_MS } from "../../src/base/index.ts";
 import type { Finding } from "../../src/client/doctor/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
-import { requires } from "../support/capability.ts";
-import { checkOutRelease, RELEASE_0_9 } from "../support/released.ts";
 import { run } from "./processes.ts";
 
 const SECRET = "a-secret-for-the-test-of-token-expiry";
@@ -15,10 +12,10 @@ const OPERATOR = operatorToken(SECRET);
 const IN_THE_PAST = `--import=data:text/javascript,const{now}=Date;Date.now=()=>now()-${35 * DAY_MS}`;
 const LIFETIMES = { short: "29d", expired: "30d", soon: "49d", later: "50d" } as const;
 
-async function startAged(size: number, launch: { readonly program?: string } = {}) {
+async function startAged(size: number) {
   let firstStart = { node: [IN_THE_PAST], flags: size === 1 ? ["--new-cluster"] : [] };
   const env = { RAFTALLY_SECRET: SECRET };
-  const cluster = await ProcessCluster.start({ size, launch: () => ({ ...launch, ...firstStart, env }) });
+  const cluster = await ProcessCluster.start({ size, launch: () => ({ ...firstStart, env }) });
   onTestFinished(() => cluster.stop());
   const client = cluster.client(0, { token: OPERATOR });
   for (const [name, expires] of Object.entries(LIFETIMES))
@@ -31,8 +28,8 @@ async function startAged(size: number, launch: { readonly program?: string } = {
 }
 
 /** Returns the findings about tokens, and checks that the other findings alone decide the exit code. */
-async function findNotes({ urls }: ProcessCluster, token: string, options: { executable?: string } = {}) {
-  const { out, exitCode } = await run(["doctor", "--json", "--url", urls.join(), "--token", token], options);
+async function findNotes({ urls }: ProcessCluster, token: string) {
+  const { out, exitCode } = await run(["doctor", "--json", "--url", urls.join(), "--token", token]);
   const { findings } = JSON.parse(out) as { findings: Finding[] };
   const notes = findings.filter(({ code }) => code === "token-expires");
   expect(exitCode).toBe(findings.some((each) => !notes.includes(each) && each.severity !== "note") ? 1 : 0);
@@ -58,14 +55,5 @@ describe("raftally doctor, with tokens that expire", { timeout: 180_000 }, () =>
     expect(await findNotes(cluster, reader)).toEqual(["note, the cluster, 5 d"]);
     await cluster.kill(await cluster.leader());
     expect(await findNotes(cluster, OPERATOR)).toEqual(["note, the cluster, 5 d"]);
-  });
-
-  it("names them on a released node, which lacks the gauge, and a released doctor ignores the gauge", async (context) => {
-    requires(context, "history");
-    const program = join(checkOutRelease(RELEASE_0_9.commit), "bin/raftally.js");
-    const { cluster, reader } = await startAged(1, { program });
-    expect(await findNotes(cluster, OPERATOR)).toEqual(NAMED);
-    expect(await findNotes(cluster, reader)).toEqual([]);
-    expect(await findNotes((await startAged(1)).cluster, OPERATOR, { executable: program })).toEqual([]);
   });
 });

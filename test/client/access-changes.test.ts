@@ -60,34 +60,13 @@ describe.for(CHANGES)(
   },
 );
 
-describe("a browser's cross-origin retry of a write, after the client's probe of the node's features has failed,", () => {
-  async function retryIncrement(version: string | undefined, anyone: Anyone): Promise<unknown[]> {
-    const { cluster, client, connect } = await start("everything");
-    vi.stubGlobal("location", { origin: "http://page.localhost" });
-    onTestFinished(() => void vi.unstubAllGlobals());
-    loseResponse(cluster, async () => {
-      await client.setAccess(anyone);
-      cluster.intercept = async (line, send) => {
-        if (line.endsWith("/increment")) return await send();
-        if (line === "GET /openapi.json" && version) return Response.json({ info: { version } });
-        throw new TypeError("Failed to fetch");
-      };
-    });
-    const { value } = await connect().increment("views");
-    return [value, cluster.sent.at(-1)?.headers.get("raftally-retry")];
-  }
-
-  it.for([
-    ["unknown", undefined],
-    ["0.5.0", "0.5.0"],
-    ["0.10.0", "0.10.0"],
-  ] as const)("carries the Raftally-Retry header if the node's version is %s", async ([, version]) => {
-    expect(await retryIncrement(version, { increment: ALL })).toEqual([1n, "true"]);
-  });
-
-  it("carries no Raftally-Retry header if the node's version is 0.4.0, which predates that header", async () => {
-    expect(await retryIncrement("0.4.0", "everything")).toEqual([1n, null]);
-  });
+it("a browser's cross-origin retry of a write carries the Raftally-Retry header", async () => {
+  const { cluster, client, connect } = await start("everything");
+  vi.stubGlobal("location", { origin: "http://page.localhost" });
+  onTestFinished(() => void vi.unstubAllGlobals());
+  loseResponse(cluster, () => client.setAccess({ increment: ALL }));
+  const { value } = await connect().increment("views");
+  expect([value, cluster.sent.at(-1)?.headers.get("raftally-retry")]).toEqual([1n, "true"]);
 });
 
 describe("when a client's access is revoked between a lost response and the retry", () => {
@@ -146,18 +125,11 @@ it("does not replay one token's refused limit check to another token that uses t
   expect(await retry(app)).toMatchObject({ allowed: true });
 });
 
-it("two callers share an idempotency key in cluster version 7 but not in version 8, and a retry across that upgrade counts once", async () => {
-  const { cluster, connect, gateway } = await start("everything");
-  const setVersion = (clusterVersion: number): void => {
-    cluster.service.logVersion = clusterVersion;
-    cluster.service.about = { clusterVersion };
-  };
-  setVersion(7);
-  const caller = connect({ token: gateway });
+it("two callers do not share an idempotency key", async () => {
+  const { connect, gateway } = await start("everything");
   const options = { idempotencyKey: randomUUID() };
   await connect().increment("shared", {}, options);
-  expect(await caller.increment("shared", {}, options)).toMatchObject({ replayed: true });
-  loseResponse(cluster, () => setVersion(8));
-  expect(await caller.increment("views")).toMatchObject({ value: 1n, replayed: true });
-  expect(await caller.increment("shared", {}, options)).toMatchObject({ replayed: false });
+  expect(await connect({ token: gateway }).increment("shared", {}, options)).toMatchObject({
+    replayed: false,
+  });
 });

@@ -115,7 +115,6 @@ const METHODS: Readonly<Record<string, readonly unknown[]>> = {
   copySmallValues: [[], false],
   smallValueKeys: ["", undefined],
   resetClock: [],
-  passOn: ["kA==", "n1"],
 };
 
 describe("every client method validates its options", () => {

@@ -28,20 +28,6 @@ it("grants a customer prepaid credit with an exact 64-bit amount, lists what rem
   expect(usage).toMatchObject([{ granted: 3n, overage: 0n, parts: [{ day: "2030-03-10", used: 13n }] }]);
 });
 
-it("computes the usage above the quota (overage) itself if the server's usage report lacks that field", async () => {
-  const { cluster, client, exceed } = await start();
-  await exceed("a");
-  cluster.intercept = async (_, send) =>
-    Response.json(
-      JSON.parse(await (await send()).text(), (name, value) =>
-        ["included", "granted", "overage"].includes(name) ? undefined : value,
-      ),
-    );
-  expect((await client.usage.page({ policy: "tokens" })).usage).toMatchObject([
-    { included: 10n, granted: 0n, overage: 3n },
-  ]);
-});
-
 it("notices.follow(), which polls for quota threshold alerts, continues in order after an outage, and ends when its signal aborts", async () => {
   const { cluster, client, exceed } = await start();
   for (const subject of "ab") await exceed(subject);

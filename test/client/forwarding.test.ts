@@ -45,7 +45,7 @@ function nodeAt(incarnation: string): Answer {
 interface FollowerOptions {
   /** The follower's advertised URL. By default it is the URL that it listens on. */
   readonly advertised?: string;
-  /** The response to a request with `Prefer: forward`. An older node ignores the header. */
+  /** The response to a request with `Prefer: forward`. It is `ignored` behind a proxy that drops the header. */
   readonly forwarded?: Answer | "ignored";
   /** Replaces the response to a status request. */
   readonly status?: Answer;
@@ -136,7 +136,7 @@ describe("a follower's redirect of a write", () => {
     await expect.poll(async () => (await client.increment("k")) && writes(leader).length).toBeGreaterThan(0);
   });
 
-  it("to another cluster, from an older node that cannot forward writes, fails the write as not applied", async () => {
+  it("to another cluster, from a node that does not forward the write, fails the write as not applied", async () => {
     const stranger = await fakeNode(nodeAt("stranger"));
     const follower = await followerOf(stranger.url, { forwarded: "ignored" });
     const error = await failure(

@@ -3,15 +3,15 @@ import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
 import type * as Client from "../../src/client/index.ts";
 import { requires } from "../support/capability.ts";
-import { checkOutRelease, RELEASE_1_0_1 } from "../support/released.ts";
+import { checkOutRelease, LATEST_RELEASE } from "../support/released.ts";
 import { runBursts, startClient, UNSHARED } from "./new-client.ts";
 
 it.for(Object.keys(UNSHARED))(
-  "a client has the concurrency of 1.0.1 after the first responses of %s",
+  "a client has the concurrency of the latest release after the first responses of %s",
   async (name, context) => {
     requires(context, "history");
     const released: typeof Client = await import(
-      join(checkOutRelease(RELEASE_1_0_1.commit), "src/client/index.ts")
+      join(checkOutRelease(LATEST_RELEASE.commit), "src/client/index.ts")
     );
     vi.useFakeTimers({ toFake: ["performance", "setTimeout", "clearTimeout"] });
     onTestFinished(() => void vi.useRealTimers());

@@ -61,7 +61,7 @@ const rejectProbe: Server["respond"] = ({ path }) =>
 
 export const UNSHARED: Readonly<Record<string, Server>> = {
   "a mocked fetch": { respond: withoutRequestId },
-  "an old node": { respond: rejectProbe },
+  "a proxy that rejects the probe": { respond: rejectProbe },
   "a sharding proxy": { members: ["shard"], respond: rejectProbe },
   "a balancer without shareRequests": { members: ["behind"] },
   "a proxy that strips request IDs": {

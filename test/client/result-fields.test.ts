@@ -1,24 +1,8 @@
-import { expect, expectTypeOf, it } from "vitest";
-import type {
-  Allocation,
-  Counter,
-  Incremented,
-  LimitResult,
-  RaftallyClient,
-  Reservation,
-} from "../../src/client/index.ts";
+import { expect, it } from "vitest";
 import { memoryCluster } from "./memory-cluster.ts";
 
 const EVENT_FIELDS = ["by", "at", "state", "duplicate"];
 const eventFields = (result: object = {}) => EVENT_FIELDS.filter((name) => name in result);
-
-it("deprecated fields keep their types, so that released programs and their mocks compile", () => {
-  type Result<Name extends "confirm" | "release" | "resize"> = Awaited<ReturnType<RaftallyClient[Name]>>;
-  expectTypeOf<Result<"confirm" | "release" | "resize">>().toEqualTypeOf<Incremented>();
-  expectTypeOf<Awaited<ReturnType<Reservation["renew"]>>>().toEqualTypeOf<LimitResult>();
-  expectTypeOf<Pick<Reservation, keyof LimitResult>>().toEqualTypeOf<LimitResult>();
-  expectTypeOf<Pick<Allocation, keyof Counter>>().toEqualTypeOf<Counter>();
-});
 
 it("only the call that makes a hold returns the fields of its event", async () => {
   const { client } = memoryCluster();

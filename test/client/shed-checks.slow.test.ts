@@ -1,4 +1,4 @@
-/** The middleware of this and of the released clients, while the node sheds its checks. */
+/** The middleware of this client and of the latest release, while the node sheds its checks. */
 
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
@@ -7,16 +7,13 @@ import type { ErrorCode } from "../../src/base/index.ts";
 import * as current from "../../src/client/index.ts";
 import { makeBench } from "../api/kits/kit.ts";
 import { requires } from "../support/capability.ts";
-import { rangeEnds } from "../support/cases.ts";
-import { checkOutRelease, RELEASE_0_6, releasesSince } from "../support/released.ts";
+import { checkOutRelease, LATEST_RELEASE } from "../support/released.ts";
 import { LOOPBACK, shedCallers } from "../support/shedding.ts";
 import { memoryCluster } from "./memory-cluster.ts";
 import { refusal } from "./stub-nodes.ts";
 
-async function expectBlocked(
-  { RaftallyClient, fetchRateLimit }: typeof current,
-  code: ErrorCode,
-): Promise<void> {
+async function expectBlocked(code: ErrorCode): Promise<void> {
+  const { RaftallyClient, fetchRateLimit } = current;
   const cluster = memoryCluster();
   await cluster.client.policies.put("api", { max: 2, window: "1h" });
   const client = new RaftallyClient({ urls: ["http://localhost"], discoverMs: 0, fetch: cluster.fetch });
@@ -43,21 +40,10 @@ async function expectBlocked(
 
 it.each(["TOO_MANY_REQUESTS", "OVERLOADED"] as const)(
   "the middleware keeps refusing a subject over its limit while checks get %s",
-  (code) => expectBlocked(current, code),
+  (code) => expectBlocked(code),
 );
 
-it.for(rangeEnds(releasesSince(RELEASE_0_6)))(
-  "the middleware of $version keeps refusing a subject over its limit while an overloaded node rejects checks with TOO_MANY_REQUESTS",
-  async ({ commit }, context) => {
-    requires(context, "history");
-    await expectBlocked(
-      await import(join(checkOutRelease(commit), "src/client/index.ts")),
-      "TOO_MANY_REQUESTS",
-    );
-  },
-);
-
-it.for([{ version: "this commit", commit: undefined }, ...rangeEnds(releasesSince(RELEASE_0_6))])(
+it.for([{ version: "this commit", commit: undefined }, LATEST_RELEASE])(
   "the middleware of $version keeps refusing a subject over its limit while a real server sheds checks",
   async ({ commit }, context) => {
     if (commit !== undefined) requires(context, "history");

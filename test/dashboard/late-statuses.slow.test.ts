@@ -85,7 +85,7 @@ class Nodes {
     for (const id of IDS) this.restart(id, nowMs);
   }
 
-  status(id: string, nowMs: number, hasIds: boolean): NodePicture {
+  status(id: string, nowMs: number): NodePicture {
     const { startMs, ...tally } = this.#processes.get(id) ?? this.#start(0);
     const { applied, revision } = this.stalled ?? { applied: this.acknowledged + 1, revision: this.revision };
     const picture = pictureOf(id, THREE, {
@@ -100,12 +100,12 @@ class Nodes {
       uptimeMs: nowMs - startMs,
       tally,
     });
-    const status = { ...picture.status, ...(hasIds && { processId: `${id} ${startMs}` }) };
+    const status = { ...picture.status, processId: `${id} ${startMs}` };
     return { ...picture, status, atMs: nowMs + this.clockAheadMs };
   }
 }
 
-async function watch(seed: number, hasIds: boolean, { restarts, lostChanges, incident }: Scenario) {
+async function watch(seed: number, { restarts, lostChanges, incident }: Scenario) {
   const prng = new Prng(seed);
   const nodes = new Nodes();
   const model = new ClusterModel(urlOf("n1"), START);
@@ -114,7 +114,7 @@ async function watch(seed: number, hasIds: boolean, { restarts, lostChanges, inc
   let clickRevision = 0;
   const keys = new Set<string | null>();
   const respond: typeof fetch = async (url, init) => {
-    if (String(url).endsWith("/v1/cluster")) return Response.json(nodes.status("n1", nowMs, hasIds).status);
+    if (String(url).endsWith("/v1/cluster")) return Response.json(nodes.status("n1", nowMs).status);
     if (incident !== "repeated revision" || nowMs !== INCIDENT_MS) clickRevision = nodes.revision;
     const key = new Headers(init?.headers).get("idempotency-key");
     const isForgotten = keys.has(key) && incident === "forgotten key" && nowMs === INCIDENT_MS;
@@ -145,7 +145,7 @@ async function watch(seed: number, hasIds: boolean, { restarts, lostChanges, inc
         if (isRough && prng.chance(0.5)) continue;
         const atMs = nowMs + (isRough ? 9_000 * prng.real() ** 3 : 0);
         const picture = {
-          ...nodes.status(id, nowMs, hasIds),
+          ...nodes.status(id, nowMs),
           ...(via !== undefined && id !== via && { via }),
         };
         inFlight.push({ atMs, url: urlOf(via ?? id), picture });
@@ -182,46 +182,40 @@ const KEPT = {
   uncountedClicks: 0,
 };
 
-describe.each([
-  ["that report a process ID", true],
-  ["of older releases without a process ID", false],
-])(
-  "the dashboard's safety checks, given delayed, reordered and lost statuses from nodes %s,",
-  (_, hasIds) => {
-    it.each<[string, Scenario, object]>([
-      ["raise no false alarm about lost or double-counted writes", {}, {}],
-      ["raise no false alarm while the state machines are stalled", { incident: "stall" }, {}],
-      ["raise no false alarm when the nodes' clocks jump", { incident: "clock jump" }, {}],
-      [
-        "raise no false alarm when a new cluster reuses the revisions of earlier writes",
-        { incident: "new cluster" },
-        {},
-      ],
-      [
-        "report exactly 6 lost writes if 6 are lost, and count every deduplicated retry",
-        { restarts: false, lostChanges: 6 },
-        { lost: 6, unseenReplays: 0 },
-      ],
-      // Changes that a dead process never reported raise the revision, so they hide a loss of the same size.
-      [
-        "report a loss if 300 writes are lost after random restarts",
-        { lostChanges: 300 },
-        { lost: expect.toSatisfy((lost) => lost > 0 && lost <= 300) },
-      ],
-      ["report a replica whose state digest differs", { incident: "divergence" }, { hasDiverged: true }],
-      [
-        "report two increments that got the same revision",
-        { incident: "repeated revision" },
-        { sameRevision: 1 },
-      ],
-      ["report a retried increment that counted twice", { incident: "forgotten key" }, { countedTwice: 1 }],
-    ])("%s", async (_, scenario, expected) => {
-      for (const seed of SEEDS)
-        expect({ seed, ...(await watch(seed, hasIds, scenario)) }).toMatchObject({
-          seed,
-          ...KEPT,
-          ...expected,
-        });
-    });
-  },
-);
+describe("the dashboard's safety checks, given delayed, reordered and lost statuses from nodes,", () => {
+  it.each<[string, Scenario, object]>([
+    ["raise no false alarm about lost or double-counted writes", {}, {}],
+    ["raise no false alarm while the state machines are stalled", { incident: "stall" }, {}],
+    ["raise no false alarm when the nodes' clocks jump", { incident: "clock jump" }, {}],
+    [
+      "raise no false alarm when a new cluster reuses the revisions of earlier writes",
+      { incident: "new cluster" },
+      {},
+    ],
+    [
+      "report exactly 6 lost writes if 6 are lost, and count every deduplicated retry",
+      { restarts: false, lostChanges: 6 },
+      { lost: 6, unseenReplays: 0 },
+    ],
+    // Changes that a dead process never reported raise the revision, so they hide a loss of the same size.
+    [
+      "report a loss if 300 writes are lost after random restarts",
+      { lostChanges: 300 },
+      { lost: expect.toSatisfy((lost) => lost > 0 && lost <= 300) },
+    ],
+    ["report a replica whose state digest differs", { incident: "divergence" }, { hasDiverged: true }],
+    [
+      "report two increments that got the same revision",
+      { incident: "repeated revision" },
+      { sameRevision: 1 },
+    ],
+    ["report a retried increment that counted twice", { incident: "forgotten key" }, { countedTwice: 1 }],
+  ])("%s", async (_, scenario, expected) => {
+    for (const seed of SEEDS)
+      expect({ seed, ...(await watch(seed, scenario)) }).toMatchObject({
+        seed,
+        ...KEPT,
+        ...expected,
+      });
+  });
+});

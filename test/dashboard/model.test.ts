@@ -17,7 +17,8 @@ interface Count {
 
 function counting(id: string, { acknowledged, revision, start = 0, uptimeMs = 1_000 }: Count): NodePicture {
   const tally = { acknowledgedChanges: acknowledged, revisionAtStart: start, replays: 2 };
-  return pictureOf(id, THREE, { revision, uptimeMs, tally });
+  const picture = pictureOf(id, THREE, { revision, uptimeMs, tally });
+  return { ...picture, status: { ...picture.status, processId: `started at ${start}` } };
 }
 
 function leaderAt(revision: number): NodePicture["status"] {

@@ -297,16 +297,6 @@ describe("the election replay", () => {
       );
     },
   );
-
-  it("marks the votes as missing if the winner runs an older version that does not report them", () => {
-    const steps = replay(
-      failOver()
-        .events()
-        .map(({ election: _, ...event }) => event),
-    );
-    expect(outline(steps).slice(2, -1)).toEqual(["missing", "win n2", "follow n3"]);
-    expect(steps[2]?.text).toBeMessage("replay: older winner", "n2");
-  });
 });
 
 describe("the last step of the election replay", () => {

@@ -3,15 +3,16 @@
 import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, expect, it, onTestFinished } from "vitest";
+import { ProcessCluster } from "../../chaos/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
+import { operatorToken } from "../../src/node/access/index.ts";
 import { startTestNode } from "../../src/testing/index.ts";
 import { raftally } from "../cli/terminal.ts";
-import { makeLeader, operator, programOf, startMixed, untilVersion } from "../e2e/mixed-cluster.ts";
 import { CUSTOMER_NOW, createCustomer } from "../support/customer.ts";
-import { RELEASE_0_4 } from "../support/released.ts";
 import { violations } from "./axe.ts";
 import { Stage } from "./stage.ts";
 
+const SECRET = "the secret of a cluster with a node down";
 const stage = new Stage();
 afterEach(() => stage.closePages());
 afterAll(() => stage.close(), 60_000);
@@ -443,14 +444,16 @@ it("trims the spaces around a pasted subject name in the search", SLOW, async (c
 });
 
 it(
-  "lists a subject's refusals from the upgraded nodes while the leader runs an older release",
+  "lists a subject's refusals from the running nodes, and names a node that is down",
   SLOW,
   async (context) => {
-    await stage.begin(context, ["history"]);
-    const cluster = await startMixed(new Map([["n3", programOf(RELEASE_0_4)]]));
-    await untilVersion(cluster, RELEASE_0_4.clusterVersion);
-    await makeLeader(cluster, "n3");
-    await operator(cluster).policies.put("api", { max: 0, window: "1h" });
+    await stage.begin(context);
+    const cluster = await ProcessCluster.start({
+      size: 3,
+      launch: () => ({ env: { RAFTALLY_SECRET: SECRET } }),
+    });
+    onTestFinished(() => cluster.stop());
+    await cluster.client(0, { token: operatorToken(SECRET) }).policies.put("api", { max: 0, window: "1h" });
     for (const cost of [1, 2, 3]) {
       const body = JSON.stringify({ policy: "api", subject: "acme", cost });
       await fetch(`${cluster.node(`n${cost}`).url}/v1/limit`, {
@@ -459,6 +462,8 @@ it(
         body,
       });
     }
+    await cluster.kill("n3");
+    await cluster.leader();
     const { url } = cluster.node("n1");
     const { page } = await stage.open(`${url}/subjects?search=cm`);
     await page.getByRole("link", { name: "acme" }).click();

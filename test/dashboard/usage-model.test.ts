@@ -68,17 +68,6 @@ describe("the lookup of a counter's quota", () => {
     expect(periods.at(-1)).toMatchObject({ period: "2030-03-11", value: 7n });
   });
 
-  it("returns no quota, rather than an error, while a node runs an earlier release that lacks the API", async () => {
-    const cluster = memoryCluster();
-    const maySee = (prefix: string): boolean => prefix === "tokens:acme:";
-    await cluster.client.policies.put("tokens", { max: 100, per: "day" });
-    cluster.service.about = { clusterVersion: 4, upgradeAwaits: [cluster.service.id] };
-    expect(await findQuota(cluster.client, "tokens:acme", maySee, { timeoutMs: 5_000 })).toBeNull();
-    cluster.service.about = {};
-    cluster.intercept = async () => Response.json({ code: "ROUTE_NOT_FOUND" }, { status: 404 });
-    expect(await findQuota(cluster.client, "tokens:acme", seesAll, {})).toBeNull();
-  }, 30_000);
-
   it("fails while the cluster has no leader, so that the page does not guess the period", async () => {
     const cluster = memoryCluster();
     cluster.intercept = async () => Response.json({ code: "NO_LEADER" }, { status: 503 });

@@ -6,7 +6,7 @@ import type { RaftallyClient } from "../../src/client/index.ts";
 import { until } from "../support/until.ts";
 import { OPERATOR } from "./mixed-cluster.ts";
 
-/** Each step adds 1 to the counters under its prefix, with requests that every release from 0.2.0 on understands. `plain` suits 0.1.0 too. */
+/** Each step adds 1 to the counters under its prefix. */
 const STEPS: Readonly<Record<string, (client: RaftallyClient, key: string, id: string) => Promise<unknown>>> =
   {
     plain: (client, key) => client.increment(key),
@@ -20,15 +20,13 @@ const STEPS: Readonly<Record<string, (client: RaftallyClient, key: string, id: s
   };
 
 /** Repeats each step with idempotency keys and in a session, until `stop` checks the counts. */
-export function startClientLoad(
-  cluster: ProcessCluster,
-  token: string = OPERATOR,
-  stepNames: readonly string[] = Object.keys(STEPS),
-): { advance(): Promise<void>; stop(): Promise<void> } {
-  const steps = Object.entries(STEPS).filter(([name]) => stepNames.includes(name));
+export function startClientLoad(cluster: ProcessCluster): {
+  advance(): Promise<void>;
+  stop(): Promise<void>;
+} {
   const writers = (["keys", "sessions"] as const).flatMap((exactlyOnce) =>
-    steps.map(([name, step], at) => {
-      const client = cluster.client(at, { token, timeoutMs: 60_000, exactlyOnce });
+    Object.entries(STEPS).map(([name, step], at) => {
+      const client = cluster.client(at, { token: OPERATOR, timeoutMs: 60_000, exactlyOnce });
       return { client, step, key: `load:${exactlyOnce}:${name}`, steps: 0 };
     }),
   );
@@ -61,7 +59,7 @@ export function startClientLoad(
 }
 
 /** The sum includes all periods, so the test may run across midnight. */
-export async function sumOf(cluster: ProcessCluster, prefix: string): Promise<number> {
+async function sumOf(cluster: ProcessCluster, prefix: string): Promise<number> {
   const headers = { Authorization: `Bearer ${OPERATOR}` };
   const response = await fetch(`${cluster.node("n1").url}/v1/sum?prefix=${prefix}`, { headers });
   return ((await response.json()) as { sum: number }).sum;

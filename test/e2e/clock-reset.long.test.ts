@@ -6,9 +6,8 @@ import { expect, it, onTestFinished } from "vitest";
 import { clocksIn, ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { run } from "../cli/processes.ts";
 import { requires } from "../support/capability.ts";
-import { RELEASE_0_3 } from "../support/released.ts";
 import { until } from "../support/until.ts";
-import { makeLeader, NODES, OPERATOR, operator, programOf, SECRET, startMixed } from "./mixed-cluster.ts";
+import { makeLeader, NODES, OPERATOR, operator, SECRET } from "./mixed-cluster.ts";
 
 const LONG = { timeout: 400_000 };
 const HOUR_S = 3_600;
@@ -153,15 +152,3 @@ it(
     expect(await countEvent(cluster.node("n3").url)).toBe("counted");
   },
 );
-
-it("refuses a clock reset with UPGRADE_PENDING while a member runs 0.3.0", LONG, async (context) => {
-  requires(context, "history");
-  const cluster = await startMixed(new Map([["n3", programOf(RELEASE_0_3)]]));
-  const request = { method: "POST", headers: { Authorization: `Bearer ${OPERATOR}` } };
-  for (const leader of ["n1", "n3"]) {
-    await makeLeader(cluster, leader);
-    const reset = async (): Promise<unknown> => (await fetch(cluster.node("n2").url + PATH, request)).json();
-    await expect.poll(reset, LONG).toMatchObject({ code: "UPGRADE_PENDING" });
-  }
-  expect(cluster.crashes).toEqual([]);
-});

@@ -8,9 +8,8 @@ import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { run } from "../cli/processes.ts";
 import { ROOT } from "../support/build-once.ts";
 import { requires } from "../support/capability.ts";
-import { rangeEnds } from "../support/cases.ts";
 import { findInFiles } from "../support/find-in-files.ts";
-import { RELEASE_0_6, RELEASE_1_0_1, releasesSince } from "../support/released.ts";
+import { LATEST_RELEASE, RELEASE_1_0_1 } from "../support/released.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
 import { Receiver } from "../support/webhook-receiver.ts";
@@ -34,7 +33,6 @@ import {
   operator,
   programOf,
   SECRET,
-  startMixed,
   untilVersion,
 } from "./mixed-cluster.ts";
 import { startUnretriedLoad, startUsageLoad } from "./usage-load.ts";
@@ -54,7 +52,7 @@ function setWaited(directory: string, ms: number): void {
   renameSync(join(directory, "waited.new"), join(directory, "waited"));
 }
 
-/** @param programs - as for {@link startMixed} */
+/** @param programs - by node. A node without an entry runs this program. */
 async function startCluster(
   programs: ReadonlyMap<string, string> = new Map(),
   flags: readonly string[] = [],
@@ -217,13 +215,12 @@ async function expectReleasedCommands(cluster: ProcessCluster, traces: readonly 
   const exported = await runCommand(fromCluster);
   expect(exported).toContain(`tokens:${SHORT.subject}:`);
   const withoutTimes = (csv: string): string[] => csv.split("\n").map((line) => line.split(",", 2).join());
-  for (const program of rangeEnds(releasesSince(RELEASE_0_6)).map(programOf)) {
-    const { file, found } = await searchBackup(cluster, traces, program);
-    expect(found).toEqual([]);
-    expect(await runCommand(fromCluster, program)).toBe(exported);
-    const fromBackup = await runCommand(["export", "--format", "csv", "--from-backup", file], program);
-    expect(withoutTimes(fromBackup)).toEqual(withoutTimes(exported));
-  }
+  const program = programOf(LATEST_RELEASE);
+  const { file, found } = await searchBackup(cluster, traces, program);
+  expect(found).toEqual([]);
+  expect(await runCommand(fromCluster, program)).toBe(exported);
+  const fromBackup = await runCommand(["export", "--format", "csv", "--from-backup", file], program);
+  expect(withoutTimes(fromBackup)).toEqual(withoutTimes(exported));
 }
 
 it(
@@ -274,54 +271,11 @@ it(
 );
 
 it(
-  "erasing and applying an expiry give UPGRADE_PENDING while a member runs 1.0.1, and work after its upgrade",
+  "a loaded cluster erases a customer that 1.0.1 has stored, and keeps the other totals",
   LONG,
   async (context) => {
     requires(context, "history");
-    const programs = new Map([["n3", programOf(RELEASE_1_0_1)]]);
-    const cluster = await startMixed(programs);
-    await untilVersion(cluster, RELEASE_1_0_1.clusterVersion);
-    const { url } = cluster.node("n1");
-    await succeed(url, "PUT /v1/policies/tokens", { max: 100, per: "year" });
-    for (const subject of ["acme", "globex"])
-      await succeed(url, "POST /v1/usage", { policy: "tokens", subject, event: "first" });
-    await succeed(url, "PATCH /v1/policies/tokens", { expires: "400d" });
-    const routes = [
-      "DELETE /v1/subjects/acme?force=true",
-      "POST /v1/policies/tokens/apply-expiry?dryRun=false",
-    ];
-    for (const leader of ["n1", "n3"]) {
-      await makeLeader(cluster, leader);
-      for (const id of ["n1", "n2"])
-        for (const route of routes) {
-          const { text } = await send(cluster.node(id).url, route);
-          expect(JSON.parse(text), `${route} at ${id} under ${leader}`).toMatchObject({
-            code: "UPGRADE_PENDING",
-          });
-        }
-    }
-
-    await cluster.terminate("n3");
-    programs.clear();
-    await cluster.startNode("n3");
-    await untilVersion(cluster, NEWEST_VERSION);
-    expect(await erase(url, "acme")).toBe(true);
-    expect(await succeed(url, "POST /v1/policies/tokens/apply-expiry")).toEqual({ updated: 1, removed: 0 });
-    expect(await succeed(url, "GET /v1/usage?policy=tokens")).toMatchObject({
-      usage: [{ subject: "globex" }],
-    });
-    await expectEqualStates(cluster);
-    expect(cluster.crashes).toEqual([]);
-  },
-);
-
-it(
-  "a loaded cluster of 1.0.1 upgrades node by node, erases a customer that 1.0.1 has stored, and keeps the other totals",
-  LONG,
-  async (context) => {
-    requires(context, "history");
-    const released = programOf(RELEASE_1_0_1);
-    const programs = new Map(NODES.map((id) => [id, released]));
+    const programs = new Map(NODES.map((id) => [id, programOf(RELEASE_1_0_1)]));
     // On a busy machine, the load could exceed the default timeouts.
     const cluster = await startCluster(programs, LONG_TIMEOUTS);
     await untilVersion(cluster, RELEASE_1_0_1.clusterVersion);
@@ -339,29 +293,16 @@ it(
     const stored = await sumUsage(LONGER.subject);
     expect(stored).toEqual([235n, 250n, 60n]);
 
+    for (const id of NODES) expect(await cluster.terminate(id)).toBe(0);
+    programs.clear();
+    await cluster.startAll();
+    await untilVersion(cluster, NEWEST_VERSION);
+
     const retried = await startUsageLoad(cluster);
     // The erased customer has its own calendar in this policy, so the erasure outdates the calendars of these callers too.
     const unretried = await startUnretriedLoad(cluster, "zoned");
     const advance = (): Promise<unknown> => Promise.all([retried.advance(), unretried.advance()]);
     await advance();
-    // The second restart of n1 rolls it back, while only n3 still runs the release.
-    for (const id of ["n1", "n2", "n1", "n1", "n3"]) {
-      expect(await cluster.terminate(id)).toBe(0);
-      if (!programs.delete(id)) programs.set(id, released);
-      await cluster.startNode(id);
-      await advance();
-      await makeLeader(cluster, id);
-      await advance();
-      if (programs.size === 0) continue;
-      for (const upgraded of NODES.filter((node) => !programs.has(node))) {
-        const { text } = await send(
-          cluster.node(upgraded).url,
-          `DELETE /v1/subjects/${SHORT.subject}?force=true`,
-        );
-        expect(JSON.parse(text), `${upgraded} under ${id}`).toMatchObject({ code: "UPGRADE_PENDING" });
-      }
-    }
-    await untilVersion(cluster, NEWEST_VERSION);
 
     // The restarts have emptied the logs of refusals.
     for (const { subject } of customers)
@@ -377,11 +318,5 @@ it(
     );
     await expectEqualStates(cluster);
     expect(cluster.crashes).toEqual([]);
-
-    for (const id of NODES) {
-      await cluster.terminate(id);
-      programs.set(id, released);
-      await expect(cluster.startNode(id), id).rejects.toThrow(/start the newer version/);
-    }
   },
 );

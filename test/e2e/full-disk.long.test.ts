@@ -4,15 +4,13 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import { expect, it, onTestFinished, type TestContext } from "vitest";
 import { ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { type RaftallyClient, Refused } from "../../src/client/index.ts";
 import { requires } from "../support/capability.ts";
-import { RELEASE_0_3 } from "../support/released.ts";
 import { until } from "../support/until.ts";
-import { makeLeader, NODES, OPERATOR, operator, programOf, SECRET, untilVersion } from "./mixed-cluster.ts";
+import { makeLeader, NODES, OPERATOR, operator, SECRET, untilVersion } from "./mixed-cluster.ts";
 
 const LONG = { timeout: 300_000 };
 const MIB = 1_048_576;
@@ -29,7 +27,7 @@ interface SmallCluster {
 async function startSmall(
   context: TestContext,
   sizeMib: number,
-  options: { readonly flags?: readonly string[]; readonly programs?: Readonly<Record<string, string>> } = {},
+  options: { readonly flags?: readonly string[] } = {},
 ): Promise<SmallCluster> {
   requires(context, "tmpfs");
   const root = mkdtempSync(join(tmpdir(), "raftally-small-"));
@@ -43,13 +41,10 @@ async function startSmall(
   }
   const cluster = await ProcessCluster.start({
     flags: options.flags ?? [],
-    launch: (id) => {
-      const program = options.programs?.[id];
-      return { data: join(root, id, "data"), env: { RAFTALLY_SECRET: SECRET }, ...(program && { program }) };
-    },
+    launch: (id) => ({ data: join(root, id, "data"), env: { RAFTALLY_SECRET: SECRET } }),
   });
   onTestFinished(() => cluster.stop());
-  await untilVersion(cluster, options.programs === undefined ? NEWEST_VERSION : RELEASE_0_3.clusterVersion);
+  await untilVersion(cluster, NEWEST_VERSION);
   const fill = (id: string, freeBytes?: number): void => {
     const path = join(root, id, "ballast");
     if (freeBytes === undefined) return rmSync(path);
@@ -155,10 +150,7 @@ it(
     await client.removeMember("n4");
     await cluster.waitForRemoval("n4");
 
-    const release = pathToFileURL(join(programOf(RELEASE_0_3), "../../src/client/index.ts"));
-    const released = (await import(release.href)) as { RaftallyClient: typeof RaftallyClient };
-    const old = new released.RaftallyClient({ urls: cluster.urls, token: OPERATOR, timeoutMs: 1_000 });
-    await expect(old.increment("new")).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+    await expect(client.increment("new")).rejects.toMatchObject(DISK_FULL);
     expect(await client.get("new")).toBeUndefined();
 
     for (const id of NODES) fill(id);
@@ -281,23 +273,3 @@ it("accepts writes with 10 MiB free if --disk-reserve-mb is 8", LONG, async (con
   expect(await metric(cluster, "n1", "disk_reserve_bytes")).toBe(8 * MIB);
   expect(await client.increment("a")).toMatchObject({ value: 1n });
 });
-
-it(
-  "a leader with a full disk refuses writes from a 0.3.0 follower with OVERLOADED, which that release knows",
-  LONG,
-  async (context) => {
-    requires(context, "history");
-    const { cluster, client, fill } = await startSmall(context, 96, {
-      programs: { n3: programOf(RELEASE_0_3) },
-    });
-    await makeLeader(cluster, "n1");
-    await client.increment("a");
-    fill("n1", 10 * MIB);
-    await untilLevel(cluster, "low", ["n1"]);
-    expect(await pipeline(cluster, "n3", ["INCR", "a"])).toEqual(["-OVERLOADED"]);
-    const script = ["EVAL", "return redis.call('INCR', KEYS[1])", "1", "a"];
-    expect(await pipeline(cluster, "n3", script)).toEqual(["-OVERLOADED"]);
-    expect(await pipeline(cluster, "n3", ["DEL", "a"])).toEqual([":1"]);
-    expect(cluster.crashes).toEqual([]);
-  },
-);

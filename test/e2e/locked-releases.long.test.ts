@@ -1,5 +1,5 @@
 /**
- * Upgrades releases that run with the packages of their own lockfiles. The other tests give a release today's packages, so an
+ * Upgrades the latest release, which runs with the packages of its own lockfile. The other tests give a release today's packages, so an
  * update of msgpackr or SQLite would change both sides of those tests.
  */
 
@@ -12,17 +12,9 @@ import { expect, it, onTestFinished } from "vitest";
 import { extractCommit } from "../../chaos/cluster/checkout.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { requires } from "../support/capability.ts";
-import { RELEASE_0_1, RELEASES, type Release } from "../support/released.ts";
+import { LATEST_RELEASE, type Release } from "../support/released.ts";
 import { startClientLoad } from "./client-load.ts";
-import {
-  expectEqualStates,
-  makeLeader,
-  NODES,
-  OPERATOR,
-  operator,
-  startMixed,
-  untilVersion,
-} from "./mixed-cluster.ts";
+import { expectEqualStates, makeLeader, NODES, operator, startMixed, untilVersion } from "./mixed-cluster.ts";
 
 /** MessagePack has a different encoding for each of these sizes. */
 const AMOUNTS = [1n, -33n, 300n, 70_000n, 2n ** 32n, 2n ** 53n + 1n, -(2n ** 63n)];
@@ -37,44 +29,42 @@ async function install({ commit }: Release): Promise<string> {
   return join(folder, "bin/raftally.js");
 }
 
-it.for([RELEASE_0_1, ...RELEASES.slice(-1)])(
-  "a loaded cluster of $version with its locked packages upgrades node by node, and keeps every count",
-  { timeout: 600_000 },
-  async (release, context) => {
-    requires(context, "history");
-    const program = await install(release);
-    const programs = new Map(NODES.map((id) => [id, program]));
-    const cluster = await startMixed(programs);
-    const client = operator(cluster);
-    const written = new Map<string, bigint>();
-    const writeAmounts = async (round: string): Promise<void> => {
-      for (const by of AMOUNTS) {
-        await client.increment(`${round}:größe:${by}`, { by, once: "ID-€" });
-        written.set(`${round}:größe:${by}`, by);
-      }
-    };
-    await writeAmounts("old");
-    const load = startClientLoad(cluster, OPERATOR, release === RELEASE_0_1 ? ["plain"] : undefined);
-    for (const id of NODES) {
-      // Each side reads the entries of the other.
-      for (const leader of [id, "n1"]) {
-        await makeLeader(cluster, leader);
-        await writeAmounts(`${id}-led-by-${leader}`);
-        await load.advance();
-      }
-      expect(await cluster.terminate(id)).toBe(0);
-      programs.delete(id);
-      await cluster.startNode(id);
+it("a loaded cluster of the latest release with its locked packages upgrades node by node, and keeps every count", {
+  timeout: 600_000,
+}, async (context) => {
+  requires(context, "history");
+  const program = await install(LATEST_RELEASE);
+  const programs = new Map(NODES.map((id) => [id, program]));
+  const cluster = await startMixed(programs);
+  const client = operator(cluster);
+  const written = new Map<string, bigint>();
+  const writeAmounts = async (round: string): Promise<void> => {
+    for (const by of AMOUNTS) {
+      await client.increment(`${round}:größe:${by}`, { by, once: "ID-€" });
+      written.set(`${round}:größe:${by}`, by);
     }
-    await untilVersion(cluster, NEWEST_VERSION);
-    await load.advance();
-    await load.stop();
-    await expectEqualStates(cluster);
-    for (const [key, by] of written)
-      expect(await client.increment(key, { by, once: "ID-€" }), key).toMatchObject({
-        value: by,
-        changed: false,
-      });
-    expect(cluster.crashes).toEqual([]);
-  },
-);
+  };
+  await writeAmounts("old");
+  const load = startClientLoad(cluster);
+  for (const id of NODES) {
+    // Each side reads the entries of the other.
+    for (const leader of [id, "n1"]) {
+      await makeLeader(cluster, leader);
+      await writeAmounts(`${id}-led-by-${leader}`);
+      await load.advance();
+    }
+    expect(await cluster.terminate(id)).toBe(0);
+    programs.delete(id);
+    await cluster.startNode(id);
+  }
+  await untilVersion(cluster, NEWEST_VERSION);
+  await load.advance();
+  await load.stop();
+  await expectEqualStates(cluster);
+  for (const [key, by] of written)
+    expect(await client.increment(key, { by, once: "ID-€" }), key).toMatchObject({
+      value: by,
+      changed: false,
+    });
+  expect(cluster.crashes).toEqual([]);
+});

@@ -8,7 +8,7 @@ import { freePorts, RedisConnection } from "../../chaos/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
 import { run, start } from "../cli/processes.ts";
 import { requires } from "../support/capability.ts";
-import { checkOutRelease, RELEASES } from "../support/released.ts";
+import { checkOutRelease, LATEST_RELEASE } from "../support/released.ts";
 
 const LONG = { timeout: 400_000 };
 
@@ -97,7 +97,7 @@ it.for(["restore", "recover"])(
       ),
     );
     const urls = joined.map((node) => node.url);
-    for (const { commit } of RELEASES) await useClient(await releasedClient(commit), urls);
+    await useClient(await releasedClient(LATEST_RELEASE.commit), urls);
     await useClient(RaftallyClient, urls);
     const state = async (one: string): Promise<unknown> => {
       const { revision, digest } = (await (await fetch(`${one}/v1/cluster`)).json()) as Record<

@@ -1,5 +1,5 @@
 import { EventEmitter, once } from "node:events";
-import { type AddressInfo, createServer, Server, type Socket } from "node:net";
+import { createServer, Server } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
@@ -12,7 +12,6 @@ import {
 } from "../../src/front-end/front-end.ts";
 import { listenForProbes } from "../../src/front-end/index.ts";
 import { LocalService } from "../../src/node/index.ts";
-import { nodeId } from "../../src/raft/index.ts";
 import { Link } from "../../src/threads/index.ts";
 import { requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
@@ -151,25 +150,18 @@ describe("the thread that serves HTTP", () => {
     await frontEnd.close(0);
   });
 
-  it("shuts down and cuts the client's connection while a write that it forwarded still waits for the leader's response", async () => {
-    const sockets: Socket[] = [];
-    const leader = createServer((socket) => sockets.push(socket)).listen(0, "127.0.0.1");
-    await once(leader, "listening");
-    const url = `http://127.0.0.1:${(leader.address() as AddressInfo).port}`;
+  it("shuts down and cuts the client's connection while a write still waits for the node's response", async () => {
     const service = openService();
-    service.writeBundle = (_, answer) => answer({ kind: "redirect", leader: nodeId("n2"), url });
-    const options = optionsFor(0);
-    const frontEnd = await startFrontEnd(service, {
-      ...options,
-      api: { writes: "forward", forwardAnswerMs: 3_600_000 },
-    });
+    let isSubmitted = false;
+    service.writeBundle = () => {
+      isSubmitted = true;
+    };
+    const frontEnd = await startFrontEnd(service, optionsFor(0));
     const answer = textOf(frontEnd.port, "/v1/counters/a/increment", { method: "POST" });
     const isCut = expect(answer).rejects.toThrow();
-    await until(() => sockets.length === 1, "the leader has the request");
+    await until(() => isSubmitted, "the node has the write");
     await frontEnd.close(50);
     await isCut;
-    for (const socket of sockets) socket.destroy();
-    leader.close();
   });
 });
 

@@ -149,16 +149,10 @@ describe("a leader whose free disk space is below the reserve", () => {
   });
 
   it.each([
-    ["refuses an add with a delete at cluster version 5", 5, [add("b"), DELETE], "failed"],
-    [
-      "applies an add with a delete at cluster version 4, whose followers cannot resend the delete alone",
-      4,
-      [add("b"), DELETE],
-      "applied",
-    ],
-    ["refuses an add alone at cluster version 4", 4, [add("b")], "failed"],
-  ])("given writes that a follower forwards together, %s", (_, version, commands, kind) => {
-    const cluster = start(["low", "low", "low"], { version });
+    ["refuses an add with a delete", [add("b"), DELETE], "failed"],
+    ["applies deletes alone", [DELETE, DELETE], "applied"],
+  ])("given writes that a follower forwards together, %s", (_, commands, kind) => {
+    const cluster = start(["low", "low", "low"]);
     const combiner = new Combiner();
     combiner.addAll(commands);
     const origin = { term: term(1), sender: 7, seq: 1 };

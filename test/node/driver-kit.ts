@@ -74,7 +74,6 @@ export function scriptedDriver(script: Script): NodeDriver {
   const reducer = {
     step: onStep,
     health: new Health(NODE_SETTINGS.applyStallMs),
-    clusterVersion: 0,
     takeEffects: () => ({ ...NONE, ...left.shift() }),
     abandon: () => [],
     lag: () => ({ entries: 0, ageMs: 0, isBehind: false }),

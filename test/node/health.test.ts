@@ -1,19 +1,19 @@
 /** How a node acts on its health verdict. test/sim/slow-nodes.slow.test.ts covers the verdict and the handover. */
 
 import { describe, expect, it } from "vitest";
-import { describeSlowParts, HEALTH_PARTS, HEALTH_VERSION, SICK } from "../../src/base/index.ts";
+import { describeSlowParts, HEALTH_PARTS, SICK } from "../../src/base/index.ts";
 import { Health } from "../../src/node/decide/health.ts";
 import { NODE_SETTINGS } from "../../src/node/index.ts";
 import { checkReadiness } from "../../src/node/readiness.ts";
 import { nodeId } from "../../src/raft/index.ts";
-import { add, type Member, ReducerCluster, type Setup, TICK_MS } from "./cluster.ts";
+import { add, type Member, ReducerCluster, TICK_MS } from "./cluster.ts";
 
 const FORWARD = { forward: true } as const;
 const FAIL_OVER = { forward: true, canFailOver: true } as const;
 const DONE = { id: 0, allowanceMs: 0, isDone: true };
 
-function start(size = 3, setup: Setup = {}) {
-  const cluster = new ReducerCluster(size, setup);
+function start(size = 3) {
+  const cluster = new ReducerCluster(size);
   for (const member of cluster.members)
     for (const { id } of cluster.members)
       if (id !== member.id) cluster.step(member, { kind: "requestConnection", peer: id, isUp: true });
@@ -26,7 +26,7 @@ function start(size = 3, setup: Setup = {}) {
   /** Passes time with health reports. `polled` is the member whose threads are in the state `threads`. */
   const pass = (ms: number, polled?: Member): void => {
     for (let left = ms; left > 0; left -= 100) {
-      for (const { id: from, reducer } of setup.version === undefined ? cluster.members : [])
+      for (const { id: from, reducer } of cluster.members)
         for (const to of cluster.members.filter(({ id }) => id !== from))
           cluster.step(to, { kind: "health", from, parts: reducer.health.report(cluster.nowMs) });
       const done = { ...DONE, id: cluster.nowMs };
@@ -207,14 +207,6 @@ describe("the health check of a node", () => {
     }
     expect(failing(follower)).toEqual([]);
   });
-});
-
-it("in a cluster of an older version, a follower fails its disk health check once a log write has hung for over a second", () => {
-  const { cluster, pass, failing } = start(3, { version: HEALTH_VERSION - 1 });
-  cluster.at(2).holdDisk = true;
-  cluster.write(cluster.at(1), add("a"));
-  pass(1_200);
-  expect(failing(cluster.at(2))).toEqual(["disk"]);
 });
 
 it("a slow leader keeps its leadership if the only health report of a faster voter is outdated", () => {

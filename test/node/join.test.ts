@@ -2,6 +2,7 @@ import { expect, it } from "vitest";
 import { JoinHandler } from "../../src/node/join.ts";
 import type { MembershipRequest, MembershipResult } from "../../src/node/service/index.ts";
 import { type Configuration, nodeId } from "../../src/raft/index.ts";
+import { VERSIONS } from "../../src/transport/handshake.ts";
 import type { JoinReply, JoinRequest } from "../../src/transport/index.ts";
 
 const ONE = nodeId("n1");
@@ -29,7 +30,7 @@ function request(name: string, differing: Partial<JoinRequest> = {}): JoinReques
     ...memberNamed(name),
     ask: "learner",
     clusterId: undefined,
-    versions: { min: 2, max: 2 },
+    versions: VERSIONS,
     ...differing,
   };
 }

@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
-import { FORWARDING_VERSION, NO_CONNECTION, NO_CONNECTION_REASON } from "../../src/base/index.ts";
+import { NO_CONNECTION, NO_CONNECTION_REASON } from "../../src/base/index.ts";
 import { noLeader } from "../../src/node/decide/refusals.ts";
 import { checkReadiness } from "../../src/node/readiness.ts";
-import { add, type Member, ReducerCluster, type Setup, TICK_MS } from "./cluster.ts";
+import { add, type Member, ReducerCluster, TICK_MS } from "./cluster.ts";
 
 /** n1 leads, and no request connection is up. */
-function start(setup: Setup = {}) {
-  const cluster = new ReducerCluster(3, setup);
+function start() {
+  const cluster = new ReducerCluster(3);
   const [n1, n2, n3] = [cluster.at(1), cluster.at(2), cluster.at(3)];
   cluster.elect(n1);
   const pass = (ms: number): void => cluster.tick(ms / TICK_MS);
@@ -71,15 +71,6 @@ describe("a follower that receives heartbeats, but has no request connection to 
     cluster.cut.clear();
     pass(1_000);
     expect(check(n2)?.ok).toBe(true);
-  });
-
-  it.each([
-    [FORWARDING_VERSION - 1, true],
-    [FORWARDING_VERSION, false],
-  ])("at cluster version %i is ready: %s", (version, isReady) => {
-    const { n2, pass, check } = start({ version });
-    pass(5_000);
-    expect([n2.reducer.clusterVersion, check(n2)?.ok]).toEqual([version, isReady]);
   });
 
   it("holds a write for 3 s, and blames the connection only while it knows a leader", () => {

@@ -17,13 +17,12 @@ function startingService(): LocalService {
 }
 
 /** A follower of n2. Each element of `script` decides the fate of one request, and the last one repeats. */
-function follower(script: readonly (object | "down" | "lost" | "silent")[], linkVersion = 4) {
+function follower(script: readonly (object | "down" | "lost" | "silent")[]) {
   const { view } = startingService().cluster;
   const sentTo: NodeId[] = [];
   const state = { leader: N2, sentTo, attempts: 0 };
   const client = new PeerClient(new ClusterWatch(() => ({ ...view, leader: { id: state.leader, url: "" } })));
   client.attach({
-    linkVersions: new Map([[N2, linkVersion]]),
     settings: { holdMs: 3_000, writeMs: 5_000 },
     transport: {
       request: (to, _body, onResponse, onLost) => {
@@ -74,26 +73,19 @@ describe("an operator request that a follower forwards to the leader", () => {
   it("fails with NO_LEADER if the leader stays unreachable", async () => {
     expect(await follower(["down"]).forward()).toMatchObject({ code: "NO_LEADER" });
   });
-
-  it("is redirected if the leader is an older release", async () => {
-    expect(await follower(["down"], 3).forward()).toMatchObject({ kind: "redirect", leader: N2 });
-  });
 });
 
 describe("a status query to another member", () => {
   it.each([
-    ["down", 4, "MEMBER_UNREACHABLE"],
-    ["lost", 4, "MEMBER_UNREACHABLE"],
-    ["silent", 4, "MEMBER_UNREACHABLE"],
-    ["down", 3, "UPGRADE_PENDING"],
-  ] as const)(
-    "whose connection is %s, at peer protocol version %i, fails with %s",
-    async (fate, version, code) => {
-      const result = follower([fate], version).client.query(N2, { kind: "report" });
-      await vi.advanceTimersByTimeAsync(60_000);
-      expect(await result).toMatchObject({ code });
-    },
-  );
+    ["whose connection is down", "down"],
+    ["whose connection is lost", "lost"],
+    ["whose connection is silent", "silent"],
+    ["that does not know the query", { kind: "unsupported" }],
+  ] as const)("%s fails with MEMBER_UNREACHABLE", async (_, fate) => {
+    const result = follower([fate]).client.query(N2, { kind: "report" });
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(await result).toMatchObject({ code: "MEMBER_UNREACHABLE" });
+  });
 
   it("is refused with OVERLOADED while 32 earlier queries wait for that member", async () => {
     const { client } = follower([...Array(32).fill("silent"), DONE]);

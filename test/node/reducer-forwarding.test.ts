@@ -15,7 +15,10 @@ function started(setup: Setup = {}) {
   const cluster = new ReducerCluster(3, setup);
   for (const member of cluster.members)
     for (const { id } of cluster.members)
-      if (id !== member.id) cluster.step(member, { kind: "requestConnection", peer: id, isUp: true });
+      if (id !== member.id) {
+        cluster.step(member, { kind: "linked", peer: id, version: setup.version ?? NEWEST_VERSION });
+        cluster.step(member, { kind: "requestConnection", peer: id, isUp: true });
+      }
   cluster.elect(cluster.at(1));
   return { cluster, n1: cluster.at(1), n2: cluster.at(2), n3: cluster.at(3) };
 }
@@ -289,32 +292,27 @@ describe("a write that a follower forwards to the leader", () => {
     expect(n2.reducer.takeEffects(cluster.nowMs).forward).toMatchObject([{ to: n3.id }]);
   });
 
-  it.each([3, 5])(
-    "is held by the leader until the upgrade from cluster version %i commits, and is then logged in the new format",
-    (version) => {
-      const { cluster, n1, n2 } = started();
-      cluster.write(n2, add("a"), FORWARD);
-      cluster.act(n2);
-      const { origin, bundle } = defined(n2.forwards[0], "test: the write was forwarded");
-      const older = started({ version });
-      expect(older.n1.reducer.status().term).toBe(n1.reducer.status().term);
-      const followers = older.cluster.members.slice(1);
-      for (const follower of followers) {
-        follower.holdDisk = true;
-        older.cluster.step(older.n1, { kind: "linked", peer: follower.id, version: NEWEST_VERSION });
-      }
-      older.cluster.tick(1);
-      older.cluster.step(older.n1, { kind: "write", id: 1, origin, bundle });
-      older.cluster.tick(3);
-      expect([older.n1.appended, older.n1.reducer.isIdle]).toEqual([[], false]);
-      for (const follower of followers) follower.holdDisk = false;
-      older.cluster.tick(3);
-      const formats = older.n1.appended.map(
-        (one) => one.kind === "command" && decodePayload(one.data).format,
-      );
-      expect(formats).toEqual([NEWEST_FORMATS.payload]);
-    },
-  );
+  it("is held by the leader until the upgrade from cluster version N to N + 1 commits, and is then logged in the new format", () => {
+    const { cluster, n1, n2 } = started();
+    cluster.write(n2, add("a"), FORWARD);
+    cluster.act(n2);
+    const { origin, bundle } = defined(n2.forwards[0], "test: the write was forwarded");
+    const older = started({ version: NEWEST_VERSION - 1 });
+    expect(older.n1.reducer.status().term).toBe(n1.reducer.status().term);
+    const followers = older.cluster.members.slice(1);
+    for (const follower of followers) {
+      follower.holdDisk = true;
+      older.cluster.step(older.n1, { kind: "linked", peer: follower.id, version: NEWEST_VERSION });
+    }
+    older.cluster.tick(1);
+    older.cluster.step(older.n1, { kind: "write", id: 1, origin, bundle });
+    older.cluster.tick(3);
+    expect([older.n1.appended, older.n1.reducer.isIdle]).toEqual([[], false]);
+    for (const follower of followers) follower.holdDisk = false;
+    older.cluster.tick(3);
+    const formats = older.n1.appended.map((one) => one.kind === "command" && decodePayload(one.data).format);
+    expect(formats).toEqual([NEWEST_FORMATS.payload]);
+  });
 
   it("is held back while earlier forwarded writes exceed the limit of bytes in flight, and is applied afterwards", () => {
     const { cluster, n2 } = started({ node: { forwardedBytesMax: 100 } });
@@ -326,13 +324,6 @@ describe("a write that a follower forwards to the leader", () => {
       cluster.tick(3);
     }
     expect(ids.map((id) => n2.answer(id))).toMatchObject([1n, 1n, 1n].map(counted));
-  });
-
-  it("is redirected instead while the cluster has a member of an older release", () => {
-    const { cluster, n2 } = started({ version: 3 });
-    const id = cluster.write(n2, add("a"), FORWARD);
-    cluster.settle();
-    expect([n2.answer(id), n2.forwards]).toMatchObject([{ kind: "redirect", leader: "n1" }, []]);
   });
 });
 

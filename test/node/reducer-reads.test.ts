@@ -150,17 +150,6 @@ describe("a linearizable read", () => {
     expect(read(1, 31)).toMatchObject({ kind: "failed", code: "CLOCK_SKEW" });
   });
 
-  it("of a daily counter fails with UPGRADE_PENDING in a cluster of version 2", () => {
-    const { cluster, leader } = led(3, { version: 2 });
-    const reads = [leader, cluster.at(2)].map((member) => ({
-      member,
-      read: cluster.read(member, { ...GET, per: "day utc" }),
-    }));
-    cluster.settle();
-    for (const { member, read } of reads)
-      expect(member.answer(read)).toMatchObject({ kind: "failed", code: "UPGRADE_PENDING" });
-  });
-
   it("is refused when no majority confirms it in time", () => {
     const { cluster, leader } = led(3, { node: { readMs: 50 }, raft: { electionTicks: 30 } });
     cluster.cut.add(leader.id);
@@ -200,6 +189,19 @@ describe("a linearizable read", () => {
 });
 
 describe("a stale read", () => {
+  it("of a daily counter fails with UPGRADE_PENDING until a majority has reported its time", () => {
+    const cluster = new ReducerCluster(3);
+    const member = cluster.at(1);
+    const read = () => {
+      const id = cluster.read(member, { ...GET, per: "day utc" }, "stale");
+      cluster.settle();
+      return member.answer(id);
+    };
+    expect(read()).toMatchObject({ kind: "failed", code: "UPGRADE_PENDING" });
+    cluster.tick(1);
+    expect(read()).toMatchObject({ answer: { key: "a:2027-01-15" } });
+  });
+
   it("is served at once from the local state of a partitioned follower, and reports the state's age", () => {
     const { cluster, leader } = led(3);
     const follower = cluster.at(2);

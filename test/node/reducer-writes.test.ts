@@ -354,17 +354,17 @@ describe("snapshots", () => {
 
   it.each([
     ["the size of the latest snapshot", 900, 10_000],
-    ["the cap snapshotBytesMax if the latest snapshot is larger", 10_000, 900],
+    ["the cap snapshotBytesMax if the latest snapshot is larger", 3_000, 900],
   ])(
     "wait beyond the configured number of log bytes, until the log reaches %s",
     (_, bytes, snapshotBytesMax) => {
-      const { cluster, leader } = led(3, { version: 6, node: { snapshotBytes: 400, snapshotBytesMax } });
-      grow(cluster, leader, 7);
+      const { cluster, leader } = led(3, { node: { snapshotBytes: 400, snapshotBytesMax } });
+      grow(cluster, leader, 4);
       expect(leader.snapshotsAsked).toBe(1);
       cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes });
-      grow(cluster, leader, 8);
+      grow(cluster, leader, Math.ceil(900 / entryBytes(leader.appended[0] as Entry)) - 1);
       expect(leader.snapshotsAsked).toBe(1);
-      grow(cluster, leader, 8);
+      grow(cluster, leader, 1);
       expect(leader.snapshotsAsked).toBe(2);
     },
   );
@@ -376,7 +376,8 @@ describe("snapshots", () => {
   ])(
     "become rarer as the state grows: after a snapshot of %i MiB, the next begins after %i entries",
     (mib, entries) => {
-      const { cluster, leader } = led(3, { version: 6, node: { snapshotEntries: 2 } });
+      // No snapshot exceeds `snapshotBytes`, so only the number of entries decides.
+      const { cluster, leader } = led(3, { node: { snapshotEntries: 2, snapshotBytes: 2 ** 40 } });
       grow(cluster, leader, 2);
       cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes: mib * 2 ** 20 });
       grow(cluster, leader, entries - 1);

@@ -1,6 +1,5 @@
 /** The real submitters and schedulers of a leader and a follower in virtual time, on one state machine without Raft. */
 
-import { NEWEST_VERSION } from "../../src/base/index.ts";
 import type { ScriptWrite } from "../../src/node/decide/events.ts";
 import { unknown } from "../../src/node/decide/refusals.ts";
 import type { ScriptHost } from "../../src/node/scripts/host.ts";
@@ -57,7 +56,6 @@ export class ScriptRig {
   readonly #follower = new ScriptSubmitter(this.#host(false));
   readonly #scripts: { readonly script: Script; readonly sent: Sent; readonly isSlow: boolean }[] = [];
   term: Term = term(1);
-  clusterVersion: number = NEWEST_VERSION;
   locked: ReadonlySet<string> | undefined;
   /** How much longer the first round takes. */
   engineStartMs = 0;
@@ -66,7 +64,6 @@ export class ScriptRig {
   losesOutcomes = false;
   /** The keys of the increments that wait for the lock. */
   readonly #delayed: string[] = [];
-  #seeds = 0;
 
   send(script: Script, { at = "leader", isSlow = false, onResult, ...job }: JobOptions = {}): Sent {
     const sent: Sent = { seeds: [] };
@@ -107,8 +104,6 @@ export class ScriptRig {
     return {
       nowMs: () => this.queue.now,
       after: (delayMs, callback) => this.queue.after(delayMs, callback),
-      drawSeed: () => 1_000_000 + this.#seeds++,
-      clusterVersion: () => this.clusterVersion,
       leadingTerm: () => (isLeader ? this.term : undefined),
       isAccessOutdated: () => false,
       time: () => this.#time,

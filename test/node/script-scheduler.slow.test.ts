@@ -62,14 +62,6 @@ describe("the random seed of a script that is rerun", () => {
       expect(run(order, { keys: ["id"], at }).seeds[0]).not.toBe(sent.seeds[0]);
     },
   );
-
-  it("is drawn once by the leader if a follower forwards the script without a seed, as in the old cluster version 4", () => {
-    rig.clusterVersion = 4;
-    const [one, other] = times(2, () => run(order, { keys: ["id"], at: "follower" }));
-    expect(Buffer.from(rig.forwarded[0]?.data ?? []).toString()).toMatch(/^\[0,"id"\]\n\{"sources"/);
-    expect(one).toMatchObject({ result: "1", seeds: [one?.seeds[0], one?.seeds[0]] });
-    expect(other?.seeds[0]).not.toBe(one?.seeds[0]);
-  });
 });
 
 describe("Lua scripts that compute an undeclared key's name from a counter's value", () => {

@@ -50,7 +50,6 @@ afterEach(() => cluster.end());
 /** Retries while nothing was changed for lack of a leader, as the Redis port does. */
 async function run({ service }: Machine, request: string, keys = request.split(" ")): Promise<string> {
   return await until(async () => {
-    if (service.cluster.view.clusterVersion < 4) return undefined;
     const result = await service.runScripts({ keys, request, seed: 1, caller: "", isReadOnly: false });
     if (result.kind === "ran") return result.response;
     return result.code === "NO_LEADER" ? undefined : result.code;

@@ -1,6 +1,7 @@
 /** The result of a write whose proposal is overwritten, times out, or has an unknown outcome. */
 
 import { describe, expect, it } from "vitest";
+import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { WriteQueue } from "../../src/node/decide/write-queue.ts";
 import { periodAt } from "../../src/node/service/index.ts";
 import { index, term } from "../../src/raft/index.ts";
@@ -15,7 +16,14 @@ function proposed(): { readonly queue: WriteQueue; readonly id: number } {
   queue.add({ id: 1, bundle: ADD, nowMs: 0 });
   return {
     queue,
-    id: queue.propose({ term: term(1), elapsedMs: 0, bytesMax: 1_000, time: 1, clusterVersion: 3 }).id,
+    id: queue.propose({
+      term: term(1),
+      elapsedMs: 0,
+      bytesMax: 1_000,
+      time: 1,
+      budget: 1,
+      clusterVersion: NEWEST_VERSION,
+    }).id,
   };
 }
 

@@ -5,7 +5,7 @@ import { ProcessCluster, RedisConnection } from "../../chaos/index.ts";
 import { cases } from "../support/cases.ts";
 import { findRoles, startWithDeadUrls } from "./cluster.ts";
 import { compare } from "./compare.ts";
-import { COMMON_CASES, expectSameReplies, LARGE_TRANSACTION } from "./same-replies.ts";
+import { expectSameReplies } from "./same-replies.ts";
 import { serveMemory } from "./service.ts";
 
 let cluster: ProcessCluster;
@@ -42,8 +42,7 @@ it("a follower gives the same replies as the leader to a large transaction and t
   timeout: 120_000,
 }, async () => {
   const { leader, follower } = await findRoles(cluster);
-  const cases = [LARGE_TRANSACTION, ...COMMON_CASES];
-  await expectSameReplies(cluster.node(leader).redisPort, cluster.node(follower).redisPort, cases);
+  await expectSameReplies(cluster.node(leader).redisPort, cluster.node(follower).redisPort);
 });
 
 it("refuses the 201st command under --rate-limit 200/1h", { timeout: 60_000 }, async () => {

@@ -28,12 +28,10 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
   const stream = new Duplex({ read: () => undefined, write: () => undefined });
   const socket = Object.assign(stream, { setTimeout: () => undefined });
   onTestFinished(() => void socket.destroy());
-  const forwardOverHttp = () => Promise.reject(new Error("the leader forwards nothing"));
   const identity = new Identity(new Authenticator(service, []));
   const runner = new Runner(
     {
       service,
-      forwardOverHttp,
       turns: new CallerTurns(() => undefined),
       leadership: new Leadership(service),
     },

@@ -21,8 +21,8 @@ const multi = (commands: Pipeline): Pipeline => [["MULTI"], ...commands, ["EXEC"
 const limited = (key: string): readonly string[] =>
   `INCREX ${key} BYINT 9000000000 LBOUND -9000000000000 UBOUND 9000000000000 EX 3600`.split(" ");
 
-/** These cases also hold while a follower forwards over HTTP. */
-export const COMMON_CASES: readonly Case[] = [
+const CASES: readonly Case[] = [
+  { commands: (p) => multi(keys(p, 9_000, 60).map(limited)), last: /^\*9000\r\n/ },
   { commands: (p) => keys(p, 9_001, 60).map(limited), last: /^\*2\r\n:9000000000\r\n/ },
   { commands: (p) => keys(p, 10_000, 54).map((key) => ["INCR", key]), last: /^:1\r\n/ },
   { commands: (p) => [["DEL", ...keys(p, 10_000, 54)]], last: /^:10000\r\n/ },
@@ -42,19 +42,9 @@ export const COMMON_CASES: readonly Case[] = [
   },
 ];
 
-/** A transaction that exceeds the body limit of the HTTP API when it is encoded in base64. */
-export const LARGE_TRANSACTION: Case = {
-  commands: (p) => multi(keys(p, 9_000, 60).map(limited)),
-  last: /^\*9000\r\n/,
-};
-
 /** Sends each case to both ports, on separate keys, and expects identical replies. */
-export async function expectSameReplies(
-  leaderPort: number,
-  followerPort: number,
-  cases: readonly Case[],
-): Promise<void> {
-  for (const { commands, last } of cases) {
+export async function expectSameReplies(leaderPort: number, followerPort: number): Promise<void> {
+  for (const { commands, last } of CASES) {
     const expected = await exchange(leaderPort, commands("l"));
     expect(expected.at(-1)).toMatch(last);
     const replies = await exchange(followerPort, commands("f"));

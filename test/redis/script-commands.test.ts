@@ -201,16 +201,6 @@ describe("built-in scripts (known rate limiter scripts)", () => {
     );
     expect(replies[3]).toBeMessage("script in MULTI", /^\*2\r\n\*2\r\n:1\r\n:\d+\r\n-ERR/);
   });
-
-  it("run before the cluster is upgraded to version 4, while any other script gets UPGRADEPENDING", async () => {
-    const { pipeline, service, jobs } = await start();
-    service.about = { clusterVersion: 3, upgradeAwaits: [service.id] };
-    const pending = expect.toBeMessage("scripts need an upgrade", "-UPGRADEPENDING", 4);
-    expect(
-      await pipeline(["EVALSHA", ADD, "1", "a", "1", "60"], ["EVAL", TEXT, "0"], ["SCRIPT", "LOAD", TEXT]),
-    ).toEqual([expect.stringMatching(/^\*2\r\n:1\r\n/), pending, pending]);
-    expect(jobs).toEqual([]);
-  });
 });
 
 it("sends the client's permissions to the leader with a script, and leaves out the keys that the client may not access", async () => {

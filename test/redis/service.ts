@@ -15,7 +15,6 @@ export function serveMemory({
   return serveRedis(Object.defineProperty(service, "time", { get: () => Date.now() }), {
     ...{ host: "127.0.0.1", port: 0, writeMs: 5_000 },
     access: new Authenticator(service, []),
-    token: undefined,
     rateLimit: { limit: undefined, throttling: new OwnThrottling(undefined) },
     onError: (error) => expect.fail(String(error)),
     ...options,

@@ -3,8 +3,6 @@
 import { expect, it, onTestFinished } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
 import { createApi } from "../../src/api/index.ts";
-import { LuaScriptEngine } from "../../src/redis/scripting/engine.ts";
-import { encodeJob } from "../../src/redis/scripting/job.ts";
 import { MemoryService } from "../api/kits/memory-service.ts";
 import { serveMemory } from "./service.ts";
 
@@ -120,24 +118,4 @@ it("aborts a transaction whose watched hash a script has changed and changed bac
   await client.ask("EVAL", "redis.call('HINCRBY', 'h', 'f', 1) redis.call('HINCRBY', 'h', 'f', -1)", "0");
   for (const line of ["MULTI", "INCR n"]) await ask(line);
   expect([await ask("EXEC"), await ask("HGET h f")]).toEqual(["*-1\r\n", "$1\r\n1\r\n"]);
-});
-
-it("refuses HSET with UPGRADEPENDING while the cluster version is too old for hashes, and runs the pipeline's counter commands", async () => {
-  const { client, service } = await start();
-  service.about = { clusterVersion: 4, upgradeAwaits: ["n2" as never] };
-  client.send(["SET", "n", "1"], ["HSET", "h", "f", "1"], ["INCR", "n"]);
-  const replies = [await client.reply(), await client.reply(), await client.reply()];
-  expect(replies).toEqual(["+OK\r\n", expect.stringMatching(/^-UPGRADEPENDING /), ":2\r\n"]);
-});
-
-it("refuses a script's write of a string with UPGRADEPENDING while the cluster version is too old for strings", async () => {
-  const sources = { a: "redis.call('INCR', 'n') return redis.call('SET', 'n', 'text')" };
-  const request = encodeJob({ sources, calls: [{ sha: "a", keys: [], args: [] }], protocol: 2, database: 0 });
-  const groups = [{ counters: [{ key: "n", value: 0n, revision: 0 }], requests: [request], seeds: [1] }];
-  expect(await new LuaScriptEngine().run({ time: 1, groups, lacksSmallValues: true })).toEqual([
-    {
-      changes: [{ kind: "set", key: "n", value: 1n }],
-      jobs: [{ kind: "ran", response: expect.stringContaining("-UPGRADEPENDING") }],
-    },
-  ]);
 });

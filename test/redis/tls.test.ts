@@ -7,10 +7,7 @@ import { connect as connectSecurely } from "node:tls";
 import { Redis } from "ioredis";
 import { expect, it, onTestFinished } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
-import { serveApi } from "../../src/api/index.ts";
 import type { RedisServer } from "../../src/redis/index.ts";
-import { makeBench } from "../api/kits/kit.ts";
-import { MemoryService } from "../api/kits/memory-service.ts";
 import { requires } from "../support/capability.ts";
 import { Authority } from "../support/certificates.ts";
 import { serveMemory } from "./service.ts";
@@ -83,19 +80,4 @@ it("closes unused plaintext and TLS connections at shutdown", async () => {
   const closed = [silent, begun].map((socket) => once(socket.resume(), "close"));
   await server.close(60_000);
   await Promise.all(closed);
-});
-
-it("a follower that does not trust the leader's certificate replies CLUSTERDOWN with the reason", async () => {
-  const tls = { certificate: { ...AUTHORITY.issue(), expiresMs: 0 }, only: false };
-  const leader = await serveApi(makeBench().api, { host: "127.0.0.1", port: 0, tls });
-  onTestFinished(() => leader.close(0));
-  const service = new MemoryService();
-  const url = `https://localhost:${leader.port}`;
-  service.about = { apiUrl: url, configuration: { ...service.status().configuration, members: [] } };
-  service.writeNow = async () => ({ kind: "redirect", leader: service.id, url });
-  const follower = await serveMemory({ service });
-  onTestFinished(() => follower.close(0));
-  expect(await plainClient(follower).ask("INCR", "a")).toMatch(
-    /^-CLUSTERDOWN Nothing was changed, .* untrusted certificate authority\. To do: specify the authority's certificate/,
-  );
 });

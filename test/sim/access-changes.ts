@@ -3,7 +3,7 @@
  * The product derives the tenant of each attempt, and `exactlyOnce` counts the attempts of all tenants together.
  */
 
-import { NEWEST_VERSION, type Prng } from "../../src/base/index.ts";
+import type { Prng } from "../../src/base/index.ts";
 import { makeCaller } from "../../src/node/access/authenticator.ts";
 import { encodePermissions, type Permissions } from "../../src/node/access/index.ts";
 import type { WriteResult } from "../../src/node/service/index.ts";
@@ -34,12 +34,7 @@ export function startAccessChanges({ queue, prng, profile, standing }: AccessCha
     latest = accessVersion;
     const first = command(add("moving"), keyed(MOVING_KEY_PREFIX + sent.length));
     for (const request of [first, ...sent.slice(-RETRIES).map(asRetry)]) {
-      const { tenant } = makeCaller(
-        prng.pick(HOLDERS),
-        { anyone, tokens: new Map() },
-        accessVersion,
-        NEWEST_VERSION,
-      );
+      const { tenant } = makeCaller(prng.pick(HOLDERS), { anyone, tokens: new Map() }, accessVersion);
       // A first attempt may arrive after its retry.
       queue.after(prng.real() * prng.pick([1, 1, profile.accessEveryMs]), () =>
         standing.leader?.request(
@@ -63,5 +58,5 @@ export function startAccessChanges({ queue, prng, profile, standing }: AccessCha
     );
     queue.after(prng.real() * 2 * profile.accessEveryMs, changeRule);
   };
-  if (profile.accessEveryMs > 0 && profile.upgradeMs === 0) changeRule();
+  if (profile.accessEveryMs > 0) changeRule();
 }

@@ -107,7 +107,6 @@ describe("the checker of invoices", () => {
       "checks that settled a hold",
       "checks that were duplicates in a closed period",
       "checks refused by a closed period",
-      "periods adopted",
       "periods ended by newPeriod",
       "events moved to the running period",
       "events found through a referral",

@@ -7,7 +7,7 @@ const [A = "", B = ""] = PROGRAMS.move.declared;
 
 function asked(program: ProgramName, { isReadOnly = false, committed = 0 } = {}): ScriptsAreSerializable {
   const checker = new ScriptsAreSerializable();
-  checker.asked({ id: 1, program, isReadOnly, keepsSeed: true, committed });
+  checker.asked({ id: 1, program, isReadOnly, committed });
   return checker;
 }
 

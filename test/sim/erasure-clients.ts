@@ -70,11 +70,9 @@ export class ErasureClients {
   }
 
   #later(msMax: number, act: () => void): void {
-    const { queue, prng, limiters } = this.#options;
+    const { queue, prng } = this.#options;
     queue.after(prng.real() * msMax, () => {
-      if (this.#isStopped) return;
-      if (limiters.isUpgraded) act();
-      else this.#later(OPERATOR_PAUSE_MS, act);
+      if (!this.#isStopped) act();
     });
   }
 

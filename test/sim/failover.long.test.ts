@@ -1,5 +1,4 @@
 import { describe, expect, it } from "vitest";
-import { requires } from "../support/capability.ts";
 import { type Death, type Outage, outage, summary } from "./failover.ts";
 import { releasedReducer } from "./released.ts";
 
@@ -37,8 +36,7 @@ describe("after the leader of a simulated cluster dies", () => {
 
 describe("a failover in a mixed-version cluster", () => {
   it("is no slower with one old and one current survivor than with two old survivors", async (context) => {
-    requires(context, "history");
-    const released = await releasedReducer();
+    const released = await releasedReducer(context);
     const death = { syncMs: 200, victim: "n3" };
     const before = summary(outages({ ...death, cores: { n1: released, n2: released, n3: released } }, 60));
     for (const old of ["n1", "n2"]) {

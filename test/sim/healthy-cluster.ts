@@ -1,6 +1,6 @@
 /** Simulated nodes with the product's settings, on a network that loses nothing. */
 
-import { hash52, Prng } from "../../src/base/index.ts";
+import { hash52, OLDEST_PEER_VERSION, Prng } from "../../src/base/index.ts";
 import {
   NODE_SETTINGS,
   type NodeEvent,
@@ -31,14 +31,10 @@ interface ClusterOptions {
   readonly observer: Observer;
   /** Other versions of the core, by node id. */
   readonly cores?: Readonly<Record<string, typeof NodeReducer>> | undefined;
-  /** Without this, the cluster has no time, and nothing expires. */
-  readonly sharesClocks?: boolean;
   readonly limits?: Limits;
   readonly rowMs?: (id: NodeId) => number;
   /** The additional duration of a node's next task of this kind, ms. */
   readonly extraMs?: (id: NodeId, task: "sync" | "apply" | "query") => number;
-  /** The members that send no health reports, like those of older releases. */
-  readonly withoutReports?: readonly NodeId[];
   /** The additional delay of a message that is sent now, ms. */
   readonly delayMs?: (from: NodeId, to: NodeId) => number;
 }
@@ -53,7 +49,14 @@ export function createHealthyCluster(options: ClusterOptions): readonly SimNode[
     peer: `${id}:1`,
     api: `http://${id}`,
   }));
-  const initial = initialMeta({ voters: ids, outgoing: [], learners: [], removed: [], members });
+  const initial = initialMeta({
+    voters: ids,
+    outgoing: [],
+    learners: [],
+    removed: [],
+    members,
+    version: OLDEST_PEER_VERSION,
+  });
   /** When the last message on each link arrives. Messages do not overtake each other. */
   const arrivals = new Map<string, number>();
   const deliver = (from: NodeId, to: NodeId, arrive: (node: SimNode) => void): void => {
@@ -99,12 +102,10 @@ export function createHealthyCluster(options: ClusterOptions): readonly SimNode[
             ),
           ),
         sendClock: (_, clockMs) => {
-          for (const to of options.sharesClocks ? ids : [])
-            if (to !== id) send(id, to, { kind: "clock", from: id, clockMs });
+          for (const to of ids) if (to !== id) send(id, to, { kind: "clock", from: id, clockMs });
         },
         sendHealth: (parts) => {
-          for (const to of options.sharesClocks && !options.withoutReports?.includes(id) ? ids : [])
-            if (to !== id) send(id, to, { kind: "health", from: id, parts });
+          for (const to of ids) if (to !== id) send(id, to, { kind: "health", from: id, parts });
         },
         sendSlowDown: (_, to) => send(id, to, { kind: "slowDown" }),
         sendDigest: nothing,

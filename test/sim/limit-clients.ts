@@ -73,8 +73,6 @@ interface Client {
 
 export class LimitClients {
   readonly checker: LimitsHold;
-  /** Whether the clients know that the cluster has version 6, in which a change of a rule has a result. */
-  isUpgraded: boolean;
   readonly #options: LimitClientsOptions;
   readonly #rules: RuleDrawer;
   readonly #limiters: Map<SimNode, { readonly boot: number; readonly limiter: Limiter }> = new Map();
@@ -95,11 +93,10 @@ export class LimitClients {
   constructor(options: LimitClientsOptions) {
     const { profile, queue, prng, coverage } = options;
     this.#options = options;
-    this.isUpgraded = profile.upgradeMs === 0;
     this.#rules = new RuleDrawer(prng, ANCHORS);
     const all = Object.entries(POLICIES);
     this.#policies = [all.filter(([, { unit }]) => unit), all, all].map((some) => prng.pick(some));
-    this.#hasPorts = profile.hasPorts && this.isUpgraded;
+    this.#hasPorts = profile.hasPorts;
     if (this.#hasPorts) this.#forAddresses.add(prng.pick(this.#policies)[0]);
     this.checker = new LimitsHold({
       limits: profile.limits,
@@ -135,9 +132,7 @@ export class LimitClients {
     const { prng } = this.#options;
     const missing = this.#policies.find(([name]) => !this.#created.has(name));
     const change = missing ? putPolicy(missing[0], this.#rules.policy(missing[1])) : this.#change();
-    const operation = this.isUpgraded
-      ? withBlocks(prng, this.#rules.extend(this.#withAddresses(change)))
-      : change;
+    const operation = withBlocks(prng, this.#rules.extend(this.#withAddresses(change)));
     const command: Command = prng.chance(0.2)
       ? { operation, idempotency: { kind: "key", key: `rule-${++this.#keys}` } }
       : { operation };
@@ -147,7 +142,7 @@ export class LimitClients {
       if (operation.kind !== "policy" || operation.patch !== undefined || outcome.kind !== "done") return;
       const { name, settings } = operation;
       if (settings !== undefined) this.#created.add(name);
-      else if (this.#created.delete(name) && this.isUpgraded) this.#chooseNextKind(name);
+      else if (this.#created.delete(name)) this.#chooseNextKind(name);
     });
     this.#later(missing ? 2 * PAUSE_MS : OPERATOR_PAUSE_MS, () => this.#operate());
   }
@@ -189,7 +184,6 @@ export class LimitClients {
         if (result.kind !== "applied") return;
         this.checker.acknowledge(result.index);
         this.#shared.node = node;
-        this.isUpgraded ||= "encoded" in result.outcome;
         done(result.outcome);
       },
     );

@@ -4,7 +4,7 @@
  * that was away learns about new members that way.
  */
 
-import { NEWEST_VERSION } from "../../src/base/index.ts";
+import { NEWEST_VERSION, OLDEST_PEER_VERSION } from "../../src/base/index.ts";
 import type { Configuration, NodeId } from "../../src/raft/index.ts";
 import { hasRemoved, memberOf } from "./checkers/configurations.ts";
 import type { Coverage } from "./coverage.ts";
@@ -35,12 +35,16 @@ export class Links {
     this.#lenient = true;
   }
 
-  /** Each node hears that it is linked to the others, and which version they speak. */
-  makeAll(nodes: readonly SimNode[]): void {
-    for (const node of nodes) {
-      for (const { id: peer } of nodes)
-        if (peer !== node.id) node.feed({ kind: "linked", peer, version: NEWEST_VERSION });
-    }
+  /**
+   * Notifies each node of its links to the others, and of their versions.
+   * @param upgraded - the number of nodes, from the first, that speak the newest version.
+   */
+  makeAll(nodes: readonly SimNode[], upgraded: number = nodes.length): void {
+    for (const [own, node] of nodes.entries())
+      for (const [other, { id: peer }] of nodes.entries()) {
+        const version = Math.max(own, other) < upgraded ? NEWEST_VERSION : OLDEST_PEER_VERSION;
+        if (peer !== node.id) node.feed({ kind: "linked", peer, version });
+      }
   }
 
   /** `arrive` gets the receiver, if there is one. */

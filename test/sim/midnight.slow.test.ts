@@ -1,7 +1,6 @@
 /** All times are virtual, so the results do not depend on this machine. */
 
 import { describe, expect, it } from "vitest";
-import { BUDGET_VERSION } from "../../src/base/index.ts";
 import { MASS_KINDS } from "./mass-deadlines.ts";
 import { type Morning, type Night, STALL_MS, simulateMidnight, WAIT_MS_MAX } from "./midnight.ts";
 
@@ -91,12 +90,6 @@ describe("a simulated cluster in which thousands of rows expire at once", { time
       expect(drainMs).toBeLessThan(2_000);
     },
   );
-
-  it("keeps latency under 250 ms at an older cluster version that does not limit the expiry work per log entry", () => {
-    const { waitsMs, drainMs } = simulate({ due: { counters: 7_000 }, clusterVersion: BUDGET_VERSION - 1 });
-    expect(waitsMs.at(-1)).toBeLessThan(250);
-    expect(drainMs).toBeLessThan(1_500);
-  });
 });
 
 describe("a mass expiry in a simulated cluster with a round trip of 100 ms", { timeout: 300_000 }, () => {

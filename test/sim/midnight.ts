@@ -27,7 +27,6 @@ export interface Night {
   /** The mean time between two requests, ms. Without it, there is no traffic. */
   readonly probeMs?: number | undefined;
   readonly size?: number;
-  readonly clusterVersion?: number;
   /** The counter with the holds is set to this value 5 ms after their deadline. */
   readonly setTo?: bigint;
   /** During the backlog the leader dies or the network stalls twice in a row, or all nodes are down at the deadline. */
@@ -96,7 +95,6 @@ class Midnight {
         this.#standing.observer,
         { applied: (_, { index }, digest) => this.#applied(index, digest) },
       ]),
-      sharesClocks: true,
       // Only entries advance the log time, so the keys must have expired by the first entry after the deadline.
       limits: { ...LIMITS, windowMs: MIDNIGHT_MS - FILL_MS - FAULT_MS },
       rowMs: (id) => this.#rowMs(id),
@@ -141,12 +139,11 @@ class Midnight {
   }
 
   #start(): void {
-    const { clusterVersion: version = NEWEST_VERSION } = this.#night;
     for (const node of this.#nodes)
       this.#queue.after(this.#prng.real() * TICK_MS, () => {
         node.start();
         for (const { id: peer } of this.#nodes)
-          if (peer !== node.id) node.feed({ kind: "linked", peer, version });
+          if (peer !== node.id) node.feed({ kind: "linked", peer, version: NEWEST_VERSION });
       });
   }
 

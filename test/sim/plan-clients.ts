@@ -48,7 +48,6 @@ export class PlanClients {
     const { queue, prng, limiters } = this.#options;
     if (this.#isStopped) return;
     queue.after(prng.real() * PAUSE_MS_MAX, () => this.#next());
-    if (!limiters.isUpgraded) return;
     const operation =
       this.#missing.size > 0 ? prng.pick([...this.#missing]) : this.#drawer.drawInFormat6(this.#time);
     const done = (outcome?: Outcome): void => {

@@ -125,7 +125,10 @@ export interface Profile {
   readonly rebills: boolean;
   /** With `billers`, subjects are erased, and periods get new expiries (erasure-clients.ts). */
   readonly erasures: boolean;
-  /** The cluster starts at version 5, and all nodes report the newest version after this many ms; 0 to start at the newest. */
+  /**
+   * The cluster starts at `FIRST_VERSION`, which its first leader raises to `OLDEST_PEER_VERSION`. Its nodes then report
+   * `NEWEST_VERSION` one by one, the last after this many ms. With 0, the cluster starts at the newest version.
+   */
   readonly upgradeMs: number;
   /** Chance that a request is about a key that can hold a string or a hash (small-commands.ts). */
   readonly smallValues: number;

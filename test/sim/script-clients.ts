@@ -3,7 +3,7 @@
  * retry. Each process runs the product's submitter and scheduler, and the engine of script-engine.ts.
  */
 
-import { type Prng, SCRIPT_CALLERS_VERSION, SCRIPTS_VERSION } from "../../src/base/index.ts";
+import type { Prng } from "../../src/base/index.ts";
 import type { ScriptHost } from "../../src/node/scripts/host.ts";
 import { ScriptSubmitter } from "../../src/node/scripts/submit.ts";
 import type { GroupResult, ScriptResult, ScriptRound } from "../../src/node/service/index.ts";
@@ -93,8 +93,6 @@ export class ScriptClients {
     const host: ScriptHost = {
       nowMs,
       after: later,
-      drawSeed: () => prng.next(),
-      clusterVersion: () => reducer.clusterVersion,
       leadingTerm: () => reducer.leadingTerm,
       time: () => reducer.knownTime(nowMs()),
       run: (round, callback) => {
@@ -143,11 +141,8 @@ export class ScriptClients {
     if (left === 0 || this.#isResting) return this.#pause(caller);
     const { queue, prng, roster } = this.#options;
     const node = prng.pick(roster.members.length > 0 ? roster.members : roster.nodes);
-    // Like the Redis port, which refuses scripts in an older cluster.
-    if ((node.reducer?.clusterVersion ?? 0) >= SCRIPTS_VERSION) {
-      if (prng.chance(CHANCES.increment)) this.#increment(node);
-      else node.withScripts((submitter) => this.#submit(node, submitter, caller));
-    }
+    if (prng.chance(CHANCES.increment)) this.#increment(node);
+    else node.withScripts((submitter) => this.#submit(node, submitter, caller));
     queue.after(prng.real() * GAP_MS, () => this.#send(caller, left - 1));
   }
 
@@ -168,8 +163,7 @@ export class ScriptClients {
       id: ++this.#calls,
       program: prng.pick(NAMES),
     }));
-    const keepsSeed = (node.reducer?.clusterVersion ?? 0) >= SCRIPT_CALLERS_VERSION;
-    for (const call of calls) this.checker.asked({ ...call, isReadOnly, keepsSeed, committed: log.last });
+    for (const call of calls) this.checker.asked({ ...call, isReadOnly, committed: log.last });
     this.#pending.set(node, (this.#pending.get(node) ?? 0) + 1);
     const { accessVersion, isOutdated } = this.#options.revocations.authorize(node);
     submitter.run(

@@ -3,7 +3,7 @@
  * It can be killed (even between two effects), paused, stopped and restarted at any moment.
  */
 
-import { defined, FINAL_REFUSALS_VERSION, type PartReport, type Prng } from "../../src/base/index.ts";
+import { defined, type PartReport, type Prng } from "../../src/base/index.ts";
 import {
   type Effects,
   type Forward,
@@ -342,16 +342,8 @@ export class SimNode {
   request(ask: Ask, respond: (result: unknown) => void): void {
     const id = ++this.#requests;
     this.#when(this.boot, () => {
-      let event = ask(id);
-      // As the API does: older nodes would stop at such an entry.
-      if (
-        event.kind === "write" &&
-        event.command.idempotency &&
-        this.#clusterVersion < FINAL_REFUSALS_VERSION
-      ) {
-        const { isRetry: _, ...idempotency } = event.command.idempotency;
-        event = { ...event, command: { ...event.command, idempotency } };
-      }
+      const event = ask(id);
+      // As the upgrade gate does: older nodes would stop at such an entry.
       if (event.kind === "write" && commandVersion(event.command) > this.#clusterVersion)
         return respond({ kind: "failed", code: "UPGRADE_PENDING", detail: "", retryAfterMs: 0 });
       const attempt: Attempt = { event, askedMs: this.clock.ms, pausedMs: this.#pausedMs };
@@ -477,9 +469,7 @@ export class SimNode {
       const clockMs = Math.max(0, Math.floor(START_MS + this.clock.wallMs));
       this.#step({ kind: "clock", from: this.id, clockMs });
       this.#options.sendClock(this, clockMs);
-      // The core of an older release has no reports.
-      if (this.#options.core === undefined)
-        this.#options.sendHealth?.(this.reducer.health.report(this.clock.ms));
+      this.#options.sendHealth?.(this.reducer.health.report(this.clock.ms));
     }
     this.#options.queue.after(this.clock.virtual(CLOCK_MS), () => this.#tellClock(boot));
   }

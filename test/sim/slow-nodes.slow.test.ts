@@ -130,14 +130,6 @@ describe("a simulated cluster with slowness that a change of leader would not fi
     for (const result of simulate(faults, run)) expect(result).toMatchObject({ ...CALM, slowParts: [] });
   });
 
-  it("keeps a leader with a slow disk if its followers run an older release", () => {
-    for (const result of simulate([{ part: "log", ms: 250, of: "leader" }], {
-      hasOlderFollowers: true,
-      checkMs: 400,
-    }))
-      expect(result).toMatchObject({ ...CALM, slowParts: ["log"] });
-  });
-
   it("reports slow applies in a one-node cluster, but does not mark the node as unhealthy", () => {
     for (const result of simulate([{ part: "apply", ms: 500, of: "leader" }], { size: 1 }))
       expect(result).toMatchObject({ ...CALM, slowParts: ["apply"] });

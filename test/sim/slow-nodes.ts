@@ -40,8 +40,6 @@ export interface SlowRun {
   readonly leaderDelayMs?: number;
   /** The mean time between two checks; 20 ms by default. */
   readonly checkMs?: number;
-  /** The followers are of a release that sends no health reports. */
-  readonly hasOlderFollowers?: boolean;
   /** The leader is asked to hand over to the first follower this long after the faults have begun. */
   readonly transferAtMs?: number;
   /** Each node also has callers that know only that node, and never retry. */
@@ -86,7 +84,6 @@ class SlowNodes {
   readonly #queue = new EventQueue();
   readonly #standing = new Standing();
   readonly #nodes: readonly SimNode[];
-  readonly #silent: NodeId[] = [];
   readonly #everSick: Set<SimNode> = new Set();
   /** The current task of each polled thread. */
   readonly #tasks: Map<string, { readonly id: number; readonly endMs: number }> = new Map();
@@ -109,8 +106,6 @@ class SlowNodes {
       queue: this.#queue,
       prng: this.#prng,
       observer: all([this.#standing.observer]),
-      sharesClocks: true,
-      withoutReports: this.#silent,
       extraMs: (id, task) => this.#extraMs(id, task === "sync" ? "log" : task),
       delayMs: (from, to) => roundTripMs / 2 + this.#leaderDelayMs(from, to),
     });
@@ -188,9 +183,8 @@ class SlowNodes {
   }
 
   #planEvents(leader: SimNode): void {
-    const { hasOlderFollowers, transferAtMs } = this.#run;
+    const { transferAtMs } = this.#run;
     const followers = this.#roles.slice(1).map(({ id }) => id);
-    if (hasOlderFollowers) this.#silent.push(...followers);
     if (transferAtMs !== undefined)
       this.#queue.after(transferAtMs, () => leader.feed({ kind: "transfer", to: followers[0] }));
   }

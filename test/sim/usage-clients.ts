@@ -92,20 +92,20 @@ export class UsageClients {
   }
 
   #change(): Operation {
-    const { prng, limiters } = this.#options;
+    const { prng } = this.#options;
     const [anchor, lateMs, max] = [
       prng.pick(ANCHORS),
       prng.pick([100, 100, 400, 1_500]),
       prng.pick([15n, 20n, 40n]),
     ];
-    const [subject, dice] = [prng.pick(SUBJECTS), prng.real() * (limiters.isUpgraded ? 1 : 0.5)];
+    const [subject, dice] = [prng.pick(SUBJECTS), prng.real()];
     if (!this.#created.has(BILLED) || dice < 0.25)
       return putPolicy(BILLED, {
         max,
         unit: this.#unit,
         anchor,
         lateMs,
-        ...(limiters.isUpgraded && { notifyAt: [20, 50] }),
+        notifyAt: [20, 50],
       });
     if (!this.#created.has(PACED)) return putPolicy(PACED, { max: 12n, windowMs: 1_500 });
     if (dice < 0.5) return putOverride(BILLED, subject, prng.chance(0.8) ? { anchor } : undefined);
@@ -119,14 +119,10 @@ export class UsageClients {
 
   /** A new event, or an earlier one: redelivered, settled, or with another amount. */
   #event(): Limit {
-    const { prng, limiters } = this.#options;
+    const { prng } = this.#options;
     const cost = BigInt(prng.between(-1, 4));
     if (this.#events.length === 0 || prng.chance(0.45)) {
-      // In cluster version 5, a timestamp and a change of the anchor can bend an invoice.
-      const at =
-        limiters.isUpgraded && prng.chance(0.5)
-          ? this.#time + prng.pick([-5_000, -5_000, -1_000, -300, 300])
-          : undefined;
+      const at = prng.chance(0.5) ? this.#time + prng.pick([-5_000, -5_000, -1_000, -300, 300]) : undefined;
       const event = {
         policy: BILLED,
         subject: prng.pick(SUBJECTS),
@@ -142,7 +138,7 @@ export class UsageClients {
   }
 
   #operation(): CheckLimits {
-    const { prng, limiters } = this.#options;
+    const { prng } = this.#options;
     const [dice, event] = [prng.real(), this.#event()];
     const limits =
       this.#created.has(PACED) && prng.chance(0.6) ? [event, { ...event, policy: PACED }] : [event];
@@ -150,7 +146,7 @@ export class UsageClients {
       return { ...check(...limits), hold: { afterMs: prng.pick([100, 600, 5_000]) } };
     if (dice < 0.55) return check(...limits);
     const events = [...limits, ...Array.from({ length: prng.between(0, 2) }, () => this.#event())];
-    const late = limiters.isUpgraded && prng.chance(0.5) && ({ ifClosed: "current" } as const);
+    const late = prng.chance(0.5) && ({ ifClosed: "current" } as const);
     return { ...check(...events.map((one) => ({ ...one, ...late }))), isUsage: true };
   }
 

@@ -75,7 +75,7 @@ export class WebhookClients {
       name: WEBHOOK_SETTING + WEBHOOK.name,
       value: JSON.stringify(WEBHOOK),
     } as const;
-    if (!this.#isRegistered && limiters.isUpgraded)
+    if (!this.#isRegistered)
       limiters.write({ operation }, () => {
         this.#isRegistered = true;
       });

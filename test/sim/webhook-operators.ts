@@ -52,7 +52,7 @@ export function startWebhookOperators({ queue, prng, profile, standing }: Operat
     const rotated = withRotation(webhook, { id, secret: `${++serial}`, until: 0 });
     const next = prng.pick([rotated, rotated, rotated, withRetry(webhook), undefined]);
     const effects = next === rotated ? [`${id} has rotated ${webhook.id}`] : [];
-    if (next !== webhook) write(replaceWebhook(stored, next, true), `${text} was replaced`, ...effects);
+    if (next !== webhook) write(replaceWebhook(stored, next), `${text} was replaced`, ...effects);
   };
   const round = (): void => {
     if (queue.now > profile.faultyMs) return;

@@ -1,6 +1,6 @@
 /** Runs one seed: a whole cluster with its network, clients, faults and checkers. */
 
-import { hash52, LIMITER_VERSION, NEWEST_VERSION, Prng } from "../../src/base/index.ts";
+import { FIRST_VERSION, hash52, NEWEST_VERSION, Prng } from "../../src/base/index.ts";
 import type { Member, SnapshotMeta } from "../../src/raft/index.ts";
 import { startAccessChanges } from "./access-changes.ts";
 import { Announcer } from "./announcer.ts";
@@ -8,6 +8,7 @@ import { Billing } from "./billing.ts";
 import { CommittedLog } from "./checkers/committed-log.ts";
 import { converged, isOne } from "./checkers/converges.ts";
 import { exactlyOnce } from "./checkers/exactly-once.ts";
+import { formatsFitCommands } from "./checkers/formats-fit-commands.ts";
 import { type ForwardingTrial, tryForwarding } from "./checkers/forwarded-writes-survive.ts";
 import { type Trial, tryDeafNode, tryLostLeader, tryRemovedNodes } from "./checkers/leaders-come-and-stay.ts";
 import { Reference, timeAfterReset, type Watcher } from "./checkers/reference.ts";
@@ -76,7 +77,7 @@ const CLOSING_OPERATIONS = 80;
 /** How long the operator waits for the answer to a change that would lose the quorum, ms. */
 const TEMPTED_MS = 100;
 /** Chance that all nodes are linked from the beginning, as in a cluster whose members all run the newest version. */
-const CHANCE_OF_UPGRADE = 0.7;
+const CHANCE_OF_LINKS = 0.7;
 /** Operations that are started while only a majority is healthy. */
 const MAJORITY_OPERATIONS = 40;
 
@@ -167,10 +168,7 @@ export class World {
       log: () => this.#log,
       retireMs: profile.retireMs,
     });
-    const initial = this.#roster.found(
-      profile.nodes,
-      profile.upgradeMs > 0 ? LIMITER_VERSION : NEWEST_VERSION,
-    );
+    const initial = this.#roster.found(profile.nodes, profile.upgradeMs > 0 ? FIRST_VERSION : NEWEST_VERSION);
     this.#log = new CommittedLog(initial);
     const known = { ...shared, faults: this.#faults, roster: this.#roster, note };
     this.#connections = new RequestConnections({
@@ -272,7 +270,7 @@ export class World {
     const noteTime: Watcher = ({ time = 0 }, executions) => {
       this.#clusterTime = timeAfterReset(executions) ?? Math.max(this.#clusterTime, time);
     };
-    const watchers = [exactlyOnce(limits), countingRuns(this.#coverage), noteTime];
+    const watchers = [formatsFitCommands, exactlyOnce(limits), countingRuns(this.#coverage), noteTime];
     watchers.push((_, executions) => this.#scripts.checker.applied(executions));
     if (this.profile.limiters + this.profile.billers > 0) {
       watchers.push((...entry) =>
@@ -388,9 +386,7 @@ export class World {
 
   #run(): RunResult {
     for (const node of this.#roster.nodes) node.start();
-    const linkAll = (): void => this.#links.makeAll(this.#roster.nodes);
-    if (this.profile.upgradeMs > 0) this.#queue.after(this.profile.upgradeMs, linkAll);
-    else if (this.#stream("versions").chance(CHANCE_OF_UPGRADE)) linkAll();
+    this.#link();
     this.#roster.start();
     this.#clients.start();
     if (this.#forwards) this.#connections.start();
@@ -454,6 +450,17 @@ export class World {
       traceHash: this.#traceHash,
       coverage: this.#coverage.counts,
     };
+  }
+
+  #link(): void {
+    const { upgradeMs, nodes: steps } = this.profile;
+    if (upgradeMs > 0)
+      for (let step = 1; step <= steps; step++)
+        this.#queue.after((upgradeMs * step) / steps, () => {
+          const { nodes } = this.#roster;
+          this.#links.makeAll(nodes, (nodes.length * step) / steps);
+        });
+    else if (this.#stream("versions").chance(CHANCE_OF_LINKS)) this.#links.makeAll(this.#roster.nodes);
   }
 
   get #forwards(): boolean {

@@ -11,6 +11,7 @@ import { openToRead } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { recordBusySubject } from "../state-machine/encoding/billing-logs.ts";
 import { item } from "../state-machine/generators/commands.ts";
+import { erasureHistory } from "../state-machine/generators/erasure-history.ts";
 import { limiterHistory, usageHistory } from "../state-machine/generators/limiter-commands.ts";
 import { mixedHistory } from "../state-machine/generators/mixed-commands.ts";
 import { planHistory } from "../state-machine/generators/plan-commands.ts";
@@ -163,6 +164,20 @@ function drawMixedPayloads(seed: number, coverage: Coverage): machine.Payload[] 
   return payloads;
 }
 
+function drawErasures(seed: number, coverage: Coverage): machine.Payload[] {
+  const table = new MemoryTable();
+  const payloads = erasureHistory(seed, 40, () => undefined).map((entry) => ({
+    budget: 100,
+    ...entry,
+    format: FORMAT,
+  }));
+  for (const payload of payloads) {
+    const decoded = machine.decodePayload(machine.encodePayload(payload));
+    coverage.noteEntry(payload.items, machine.applyPayload(table, decoded, machine.LIMITS));
+  }
+  return payloads;
+}
+
 function drawSeeds(short: number): number[] {
   return Array.from({ length: sized(short, 15 * short) }, (_, at) => ownSeed(1) * 1_000 + at);
 }
@@ -171,6 +186,7 @@ it("a leader and a follower store the same rows as the latest release for random
   const release = await loadRelease(context);
   const coverage = new Coverage();
   for (const seed of drawSeeds(14)) comparePayloads(release, seed, drawMixedPayloads(seed, coverage));
+  for (const seed of drawSeeds(4)) comparePayloads(release, seed, drawErasures(seed, coverage));
   const operations = release.OPERATION_KINDS.map((kind) => `operation ${kind}`);
   const wanted = [...operations, "run", "replay by key", "replay by session", "SESSION_EXPIRED"];
   expect(coverage.findMissing([]).filter((name) => wanted.includes(name))).toEqual([]);

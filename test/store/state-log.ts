@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { crc32c, Prng, TIMED_VERSION } from "../../src/base/index.ts";
+import { crc32c, Prng } from "../../src/base/index.ts";
 import {
   type Configuration,
   chainHash,
@@ -28,6 +28,7 @@ import {
   type SetSetting,
 } from "../../src/state-machine/index.ts";
 import { MemoryTable } from "../state-machine/kits/memory-table.ts";
+import { RELEASE_0_2 } from "../support/released.ts";
 
 export const CLUSTER = "test-cluster";
 
@@ -50,7 +51,7 @@ export class LogMaker {
   readonly #random: Prng;
   /** The cluster's time: a moment in 2026. */
   #time = 1_800_000_000_000;
-  #format = payloadFormat(TIMED_VERSION);
+  #format = payloadFormat(RELEASE_0_2.clusterVersion);
   position: SnapshotMeta = {
     index: index(0),
     term: term(1),

@@ -23,11 +23,6 @@ export function least(all: number): number {
   return IS_QUICK ? Math.floor(all / 50) : all;
 }
 
-/** Shortens a timeout that a test expects to expire, ms. `npm run quick` assumes an otherwise idle machine. */
-export function brief(ms: number): number {
-  return IS_QUICK ? ms / 4 : ms;
-}
-
 /** Returns all cases, or every twentieth in `npm run quick`. */
 export function some<T>(all: readonly T[]): readonly T[] {
   return IS_QUICK ? all.filter((_, at) => at % 20 === 0) : all;

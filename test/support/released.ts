@@ -1,4 +1,4 @@
-/** The releases, taken from the history of this clone: their data must open, and their nodes must form a cluster with new ones. */
+/** The releases, taken from the history of this clone: the data of each must open, and the latest must form a cluster with new nodes. */
 
 import { existsSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
@@ -21,10 +21,11 @@ export const RELEASE_0_5: Release = { version: "0.5.0", commit: "11a7aa34", clus
 export const RELEASE_0_6: Release = { version: "0.6.0", commit: "38bfc369", clusterVersion: 7 };
 export const RELEASE_0_7: Release = { version: "0.7.0", commit: "0edfa11b", clusterVersion: 8 };
 const RELEASE_0_8: Release = { version: "0.8.0", commit: "51af0cf4", clusterVersion: 9 };
-export const RELEASE_0_9: Release = { version: "0.9.0", commit: "caf414fa", clusterVersion: 9 };
+const RELEASE_0_9: Release = { version: "0.9.0", commit: "caf414fa", clusterVersion: 9 };
 const RELEASE_1_0_RC_1: Release = { version: "1.0.0-rc.1", commit: "863b2522", clusterVersion: 9 };
 const RELEASE_1_0: Release = { version: "1.0.0", commit: "a6e4d072", clusterVersion: 9 };
 export const RELEASE_1_0_1: Release = { version: "1.0.1", commit: "b2f1440d", clusterVersion: 9 };
+export const RELEASE_1_1: Release = { version: "1.1.0", commit: "11529a61", clusterVersion: 10 };
 export const RELEASES: readonly Release[] = [
   RELEASE_0_1,
   RELEASE_0_2,
@@ -38,6 +39,7 @@ export const RELEASES: readonly Release[] = [
   RELEASE_1_0_RC_1,
   RELEASE_1_0,
   RELEASE_1_0_1,
+  RELEASE_1_1,
 ];
 
 export const LATEST_RELEASE: Release = defined(RELEASES.at(-1), "test: there is a release");
@@ -57,7 +59,7 @@ export function stateMachineFolder(checkout: string): string {
  * must not change it.
  * @throws {Error} if this clone does not contain the release.
  */
-export function checkOutRelease(commit: string = RELEASE_0_1.commit): string {
+export function checkOutRelease(commit: string): string {
   const wanted = [
     "bin",
     "src",

@@ -5,6 +5,7 @@ import { createServer, getCACertificates, setDefaultCACertificates } from "node:
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { crc32c, NEWEST_VERSION } from "../../src/base/index.ts";
 import { index, nodeId, term } from "../../src/raft/index.ts";
+import { VERSIONS } from "../../src/transport/handshake.ts";
 import type { Packet, SnapshotOffer } from "../../src/transport/index.ts";
 import { Authority } from "../support/certificates.ts";
 import { ask, MEMBER, memberThat, REQUEST } from "./joining.ts";
@@ -21,7 +22,6 @@ import {
 } from "./raw-peer.ts";
 
 const SECRET = "a secret for tests";
-const OLD = { min: 2, max: 2 };
 /** The key of a counter, as it goes from node to node. */
 const COUNTER = "the-counter-that-nobody-may-read";
 
@@ -57,8 +57,7 @@ async function overheard(a: TestNode, b: TestNode): Promise<string> {
 function hello(changes: Record<string, unknown> = {}): Record<string, unknown> {
   const ids = { from: "n1", fromIncarnation: incarnationOf("n1"), to: "n2", toIncarnation: null };
   return {
-    min: 2,
-    max: 3,
+    ...VERSIONS,
     clusterId: "cluster-a",
     ...ids,
     nonce: "0".repeat(32),
@@ -67,23 +66,12 @@ function hello(changes: Record<string, unknown> = {}): Record<string, unknown> {
   };
 }
 
-describe("a peer link of protocol version 3", () => {
-  it("hides its packets from an eavesdropper, unlike a link of version 2", async () => {
+describe("a peer link", () => {
+  it("hides its packets from an eavesdropper, who can read only the handshake", async () => {
     const [a, b] = await pair();
-    expect(await overheard(a, b)).not.toContain(COUNTER);
-    await world.close();
-    const [c, d] = await pair({ versions: OLD });
-    expect(await overheard(c, d)).toContain(COUNTER);
-  });
-
-  it("is encrypted as soon as the peer that spoke version 2 restarts with the newest version", async () => {
-    const [a, old] = await pair({}, { versions: OLD });
-    expect(a.heard.versions.get(old.id)).toBe(2);
-    await old.close();
-    world.relay("n2").recorded.length = 0;
-    const b = await world.open("n2");
-    await until(() => a.heard.versions.get(b.id) === NEWEST_VERSION && isUp(a, "n2"));
-    expect(await overheard(a, b)).not.toContain(COUNTER);
+    const text = await overheard(a, b);
+    expect(text).toContain("cluster-a");
+    expect(text).not.toContain(COUNTER);
   });
 
   it("uses an ephemeral key exchange, so that a leaked secret does not decrypt recorded traffic", async () => {
@@ -165,11 +153,16 @@ describe("a peer that authenticates with the cluster secret but does not complet
     const authority = new Authority();
     setDefaultCACertificates([...trusted, authority.cert]);
     try {
-      const welcome = { kind: "welcome", version: 3, from: "n2", incarnation: incarnationOf("n2") };
+      const welcome = {
+        kind: "welcome",
+        version: VERSIONS.max,
+        from: "n2",
+        incarnation: incarnationOf("n2"),
+      };
       const server = createServer(authority.issue());
       let secured = 0;
       server.on("secureConnection", () => secured++).on("tlsClientError", () => undefined);
-      acceptor = await RawAcceptor.open(sealedAnswer(SECRET, welcome), { min: 2, max: 3 }, (peer) => {
+      acceptor = await RawAcceptor.open(sealedAnswer(SECRET, welcome), { ...VERSIONS }, (peer) => {
         server.emit("connection", peer.socket);
       });
       world = await World.of("n1", "n2");
@@ -219,63 +212,50 @@ describe("a snapshot transfer between nodes", () => {
     return { bytes: Buffer.concat(chunks), overheard: Buffer.concat(overheard).toString("latin1") };
   }
 
-  it("is encrypted if both nodes speak protocol version 3 or later", async () => {
+  it("is encrypted", async () => {
     const [a, b] = await pair();
     const { bytes, overheard } = await fetched(a, b);
     expect(bytes.equals(content)).toBe(true);
+    expect(overheard.length).toBeGreaterThan(content.length);
     expect(overheard).not.toContain(COUNTER);
   });
 
-  it.each([
-    ["to", {}, { versions: OLD }],
-    ["from", { versions: OLD }, {}],
-  ])("is sent unencrypted %s a node that speaks only protocol version 2", async (_title, first, second) => {
-    const [a, b] = await pair(first, second);
-    const { bytes, overheard } = await fetched(a, b);
-    expect(bytes.equals(content)).toBe(true);
-    expect(overheard).toContain(COUNTER);
-  });
-
-  it("over plain HTTP gets 404 once the cluster version is raised to 3, which requires encryption", async () => {
+  it("over plain HTTP gets 404", async () => {
     const [a] = await pair();
     const url = `http://127.0.0.1:${a.transport.port}/raft/snapshots/${a.transport.offer(path, 10)}`;
-    expect((await fetch(url)).status).toBe(206);
-    a.transport.setPeers([world.peer("n2", incarnationOf("n2"))], [], 3);
     expect((await fetch(url)).status).toBe(404);
   });
 });
 
 describe("a request to join", () => {
-  it.each([
-    ["is encrypted, and so is its answer, if the member speaks version 3", {}, false],
-    ["is sent without encryption to a member of version 2", { versions: OLD }, true],
-  ])("%s", async (_title, options, isReadable) => {
+  it("is encrypted, and so is its answer", async () => {
     world = await World.of("n1");
-    const { address, asked } = await memberThat(world, MEMBER, "n1", options);
+    const { address, asked } = await memberThat(world, MEMBER);
     const answers = answersOf("n1");
     expect(await ask([address])).toEqual(MEMBER);
     expect(asked).toMatchObject([REQUEST]);
     const requests = Buffer.concat(world.relay("n1").recorded.flat());
-    expect(requests.includes(REQUEST.api)).toBe(isReadable);
-    expect(Buffer.concat(answers).includes(REQUEST.api)).toBe(isReadable);
+    expect(requests.includes(REQUEST.api)).toBe(false);
+    expect(Buffer.concat(answers).includes(REQUEST.api)).toBe(false);
   });
 });
 
-describe("an attempt to downgrade a link to the unencrypted protocol version", () => {
+describe("an attempt to downgrade a link to an older protocol version", () => {
   it("by altering the version range in the handshake's first message fails authentication, so no link is established", async () => {
     world = await World.of("n1", "n2");
+    const versions = { ...VERSIONS, max: NEWEST_VERSION + 1 };
     world.relay("n2").tamperBack = (chunk) => {
-      const at = chunk.indexOf(`"max":${NEWEST_VERSION}`);
+      const at = chunk.indexOf(`"max":${versions.max}`);
       if (at === -1) return chunk;
       const changed = Buffer.from(chunk);
-      changed.write('"max":2', at);
+      changed.write(`"max":${NEWEST_VERSION}`, at);
       // The frame begins 8 bytes before its JSON.
       const json = changed.subarray(changed.indexOf('{"min"'));
       changed.writeUInt32BE(crc32c(json), json.byteOffset - changed.byteOffset - 4);
       return changed;
     };
-    const b = await world.open("n2", { peers: ["n1"] });
-    const a = await world.open("n1");
+    const b = await world.open("n2", { peers: ["n1"], versions });
+    const a = await world.open("n1", { versions });
     await until(() => b.heard.notices.some(({ event }) => event === "strangerRefused"));
     await until(() => a.heard.notices.some(({ event }) => event === "dialRefused"));
     expect(a.heard.links).not.toContain("+n2");

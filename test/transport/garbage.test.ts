@@ -1,6 +1,7 @@
 import { execFileSync } from "node:child_process";
 import fc from "fast-check";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
+import { VERSIONS } from "../../src/transport/handshake.ts";
 import { requires } from "../support/capability.ts";
 import { cases, some } from "../support/cases.ts";
 import { encodePacket } from "./encode-packet.ts";
@@ -55,8 +56,7 @@ async function expectOthersUnaffected(): Promise<void> {
 
 function hello(): Record<string, unknown> {
   return {
-    min: 2,
-    max: 2,
+    ...VERSIONS,
     clusterId: "cluster-a",
     from: "n3",
     fromIncarnation: incarnationOf("n3"),
@@ -302,7 +302,12 @@ describe("invalid input on the peer port", () => {
   it("a peer that replies with anything but a pong on a link that this node dialled is disconnected, and is dialled again", async () => {
     // n2 dials n3: here n3 listens, welcomes, and talks nonsense.
     const acceptor = await RawAcceptor.open(
-      sealedAnswer(SECRET, { kind: "welcome", version: 2, from: "n3", incarnation: incarnationOf("n3") }),
+      sealedAnswer(SECRET, {
+        kind: "welcome",
+        version: VERSIONS.max,
+        from: "n3",
+        incarnation: incarnationOf("n3"),
+      }),
     );
     world.relay("n3").target = acceptor.port;
     try {
@@ -313,6 +318,8 @@ describe("invalid input on the peer port", () => {
         b.heard.notices.length = 0;
         const seen = acceptor.peers.length;
         await until(() => b.heard.links.at(-1) === "+n3");
+        // The first ping shows that this side has finished its TLS handshake too.
+        await acceptor.peers.at(-1)?.payload();
         acceptor.peers.at(-1)?.socket.write(nonsense);
         await until(() => acceptor.peers.length > seen);
         expect(b.heard.notices.map((notice) => notice.event)).toContain("badFrame");

@@ -27,8 +27,7 @@ afterEach(async () => {
 /** What n1 would say to n2. */
 function hello(changes: Record<string, unknown> = {}): Record<string, unknown> {
   return {
-    min: 2,
-    max: 2,
+    ...VERSIONS,
     clusterId: "cluster-a",
     from: "n1",
     fromIncarnation: incarnationOf("n1"),
@@ -61,7 +60,7 @@ describe("the peer handshake, on the accepting node", () => {
     expect(challenge).toEqual({ ...VERSIONS, nonce: expect.stringMatching(/^[0-9a-f]{32}$/) });
     expect(answer).toEqual({
       kind: "welcome",
-      version: 2,
+      version: VERSIONS.max,
       from: "n2",
       incarnation: incarnationOf("n2"),
     });
@@ -83,7 +82,7 @@ describe("the peer handshake, on the accepting node", () => {
       "version",
       { min: 98, max: 99 },
       "version",
-      2,
+      VERSIONS.min,
       VERSIONS.max,
       98,
       99,
@@ -91,12 +90,12 @@ describe("the peer handshake, on the accepting node", () => {
     [
       "offers only an obsolete protocol version",
       "version",
-      { min: 1, max: 1 },
-      "version",
-      2,
+      { min: 1, max: VERSIONS.min - 1 },
+      "version of an older release",
+      VERSIONS.min,
       VERSIONS.max,
       1,
-      1,
+      VERSIONS.min - 1,
     ],
     ["names another cluster", "cluster", { clusterId: "cluster-b" }, "cluster", "cluster-b"],
     ["comes from an unknown node", "unknownNode", { from: "n7" }, "unknown node", "n7"],
@@ -231,7 +230,7 @@ async function dialAt(raw: RawAcceptor, options: OpenOptions = {}) {
 }
 
 describe("the peer handshake, on the dialling node", () => {
-  const welcome = { kind: "welcome", version: 2, from: "n2", incarnation: incarnationOf("n2") };
+  const welcome = { kind: "welcome", version: VERSIONS.max, from: "n2", incarnation: incarnationOf("n2") };
 
   it("sends its hello, and accepts a welcome with a valid MAC", async () => {
     acceptor = await RawAcceptor.open(sealedAnswer(SECRET, { ...welcome, more: true }));

@@ -64,7 +64,7 @@ describe("a member that receives a join request", () => {
       "version",
       { min: 98, max: 99 },
       "version",
-      2,
+      VERSIONS.min,
       VERSIONS.max,
       "n9",
       98,

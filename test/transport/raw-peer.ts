@@ -8,6 +8,7 @@ import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { createServer as createSecureServer, connect as secure, type TLSSocket } from "node:tls";
 import { crc32c } from "../../src/base/index.ts";
+import { VERSIONS } from "../../src/transport/handshake.ts";
 
 const SECRET = "a secret for tests";
 
@@ -44,6 +45,7 @@ interface Purpose {
 
 export const LINK: Purpose = { upgrade: UPGRADE, says: "hello", hears: "answer" };
 export const REQUESTS: Purpose = { ...LINK, upgrade: upgradeTo("/raft/requests") };
+export const FETCH: Purpose = { ...LINK, upgrade: upgradeTo("/raft/fetch") };
 export const JOIN: Purpose = { upgrade: UPGRADE_TO_JOIN, says: "join", hears: "joinAnswer" };
 
 /** A raw connection. It reads text up to a blank line, and frames after that. */
@@ -147,7 +149,7 @@ export async function introduce(
   answer: Record<string, unknown>;
   proved: boolean;
   challenge: Record<string, unknown>;
-  /** The encrypted socket of a link of version 3 or later. */
+  /** The encrypted socket after a welcome. */
   secured: TLSSocket | undefined;
 }> {
   const peer = await RawPeer.dial(port);
@@ -161,9 +163,8 @@ export async function introduce(
   const payload = await peer.payload();
   const answer = payload.subarray(32);
   const said = JSON.parse(answer.toString());
-  const isEncrypted = said.kind === "welcome" && said.version > 2;
   const key = macOf(secret, "encryption", [challenge, hello, payload]);
-  const secured = isEncrypted ? await peer.encrypt("dialler", key) : undefined;
+  const secured = said.kind === "welcome" ? await peer.encrypt("dialler", key) : undefined;
   return {
     peer,
     answer: said,
@@ -176,8 +177,8 @@ export async function introduce(
 type Encrypt = (peer: RawPeer, key: Buffer) => unknown;
 
 /**
- * A fake peer that listens, and answers each hello with the result of `answer`. If that is a welcome to version 3 or later, it
- * calls `encrypt`, which by default does what a peer must do.
+ * A fake peer that listens, and answers each hello with the result of `answer`. If that is a welcome to a link, it
+ * calls `encrypt`, which by default does what a peer must do. It encrypts a request to join before that request is sent.
  */
 export class RawAcceptor {
   readonly hellos: Record<string, unknown>[] = [];
@@ -191,7 +192,7 @@ export class RawAcceptor {
   /** `answer` returns the payload of the last frame, or undefined to send nothing. */
   static async open(
     answer: (challenge: Buffer, hello: Buffer) => Buffer | undefined,
-    challengeFields: Record<string, unknown> = { min: 2, max: 2 },
+    challengeFields: Record<string, unknown> = { ...VERSIONS },
     encrypt: Encrypt = (peer, key) => peer.encrypt("acceptor", key),
   ): Promise<RawAcceptor> {
     const acceptor: RawAcceptor = new RawAcceptor(
@@ -223,7 +224,7 @@ export class RawAcceptor {
     answer: (challenge: Buffer, hello: Buffer) => Buffer | undefined,
     { challengeFields, encrypt }: { challengeFields: Record<string, unknown>; encrypt: Encrypt },
   ): Promise<void> {
-    await peer.head();
+    const isJoin = (await peer.head()).startsWith("GET /raft/join ");
     peer.socket.write(
       "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: raftally/1\r\n\r\n",
     );
@@ -231,13 +232,18 @@ export class RawAcceptor {
       JSON.stringify({ ...challengeFields, nonce: randomBytes(16).toString("hex") }),
     );
     peer.socket.write(frame(challenge));
+    if (isJoin) {
+      const asked = await peer.payload();
+      const agreed = sealedAnswer(SECRET, { kind: "encryption" }, JOIN)(challenge, asked);
+      peer.socket.write(frame(agreed));
+      await peer.encrypt("acceptor", macOf(SECRET, "encryption", [challenge, asked, agreed]));
+    }
     const hello = await peer.payload();
     this.hellos.push(JSON.parse(hello.subarray(32).toString()));
     const payload = answer(challenge, hello);
     if (payload === undefined) return;
     peer.socket.write(frame(payload));
-    const { kind, version } = JSON.parse(payload.subarray(32).toString());
-    if (kind !== "welcome" || !(version > 2)) return;
+    if (isJoin || JSON.parse(payload.subarray(32).toString()).kind !== "welcome") return;
     await encrypt(peer, macOf(SECRET, "encryption", [challenge, hello, payload]));
   }
 }

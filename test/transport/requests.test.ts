@@ -1,8 +1,9 @@
 import { pack } from "msgpackr";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
+import { VERSIONS } from "../../src/transport/handshake.ts";
 import type { Responder } from "../../src/transport/index.ts";
-import { incarnationOf, isUp, type OpenOptions, type TestNode, until, World } from "./nodes.ts";
+import { incarnationOf, type OpenOptions, type TestNode, until, World } from "./nodes.ts";
 import { frame, introduce, type RawPeer, REQUESTS } from "./raw-peer.ts";
 
 const N2 = nodeId("n2");
@@ -142,14 +143,6 @@ describe("a connection for requests forwarded between nodes", () => {
     expect([events, send(a, "more").cancel]).toEqual([["lost"], undefined]);
   });
 
-  it("is not opened to a peer that speaks only protocol version 3 or older, so that the request is not sent", async () => {
-    const b = await world.open("n2", { versions: { min: 2, max: 3 }, settings: PATIENT });
-    const a = await world.open("n1", { onRequest: () => undefined, settings: PATIENT });
-    await until(() => isUp(a, "n2") && isUp(b, "n1"));
-    expect(send(a, "request").cancel).toBeUndefined();
-    expect(Buffer.concat(world.relay("n2").recorded.flat()).includes("/raft/requests")).toBe(false);
-  });
-
   it("is closed when the sending node is removed from the cluster: its pending request is reported as lost, and no later request arrives", async () => {
     const [a, b] = await connect();
     const { events } = send(a, "pending");
@@ -236,7 +229,7 @@ describe("the keepalive of a connection for forwarded requests", () => {
 
 describe("a connection for forwarded requests from a faulty peer", () => {
   const HELLO = {
-    ...{ min: 2, max: 4, clusterId: "cluster-a", from: "n1", fromIncarnation: incarnationOf("n1") },
+    ...{ ...VERSIONS, clusterId: "cluster-a", from: "n1", fromIncarnation: incarnationOf("n1") },
     ...{ to: "n2", toIncarnation: null, nonce: "0".repeat(32), keepaliveMs: 60_000 },
   };
   const SECRET = "a secret for tests";

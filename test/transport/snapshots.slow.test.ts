@@ -5,9 +5,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { index, nodeId, term } from "../../src/raft/index.ts";
+import { VERSIONS } from "../../src/transport/handshake.ts";
 import type { SnapshotOffer } from "../../src/transport/index.ts";
 import type { SnapshotSink } from "../../src/transport/types.ts";
-import { gateway, isUp, type TestNode, until, World } from "./nodes.ts";
+import { gateway, incarnationOf, isUp, type TestNode, until, World } from "./nodes.ts";
+import { FETCH, introduce, MUTE_KEEPALIVE_MS } from "./raw-peer.ts";
 
 const BYTES = 3_000_000;
 const CHUNK = 50_000;
@@ -64,13 +66,22 @@ class Sink implements SnapshotSink {
   }
 }
 
-/** A bare request to n1's peer port. */
-function ask(
+/** A bare request of n2, on an encrypted connection to n1's peer port. */
+async function ask(
   where: string,
   headers: Record<string, string> = {},
 ): Promise<{ status: number; body: Buffer; range: string | undefined }> {
-  return new Promise((resolve, reject) => {
-    get({ host: "127.0.0.1", port: a.transport.port, path: where, headers, agent: false }, (response) => {
+  const ids = { from: "n2", fromIncarnation: incarnationOf("n2"), to: "n1", toIncarnation: null };
+  const hello = {
+    ...VERSIONS,
+    ...ids,
+    clusterId: "cluster-a",
+    nonce: "0".repeat(32),
+    keepaliveMs: MUTE_KEEPALIVE_MS,
+  };
+  const { peer } = await introduce(a.transport.port, hello, "a secret for tests", FETCH);
+  return await new Promise((resolve, reject) => {
+    get({ createConnection: () => peer.socket, path: where, headers }, (response) => {
       const chunks: Buffer[] = [];
       response.on("data", (chunk: Buffer) => chunks.push(chunk));
       response.on("end", () =>

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, it } from "vitest";
 import { type Member, nodeId } from "../../src/raft/index.ts";
+import { VERSIONS } from "../../src/transport/handshake.ts";
 import type { Packet } from "../../src/transport/index.ts";
 import { encodePacket } from "./encode-packet.ts";
 import { incarnationOf, isUp, type OpenOptions, type TestNode, until, World } from "./nodes.ts";
@@ -26,8 +27,7 @@ async function lagging(options: OpenOptions = {}): Promise<[TestNode, TestNode]>
 
 function hello(changes: Record<string, unknown> = {}): Record<string, unknown> {
   return {
-    min: 1,
-    max: 2,
+    ...VERSIONS,
     clusterId: "cluster-a",
     from: "n4",
     fromIncarnation: incarnationOf("n4"),

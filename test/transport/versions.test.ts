@@ -1,5 +1,6 @@
 import { Packr, Unpackr } from "msgpackr";
 import { afterEach, describe, expect, it } from "vitest";
+import { FIRST_VERSION, NEWEST_VERSION, OLDEST_PEER_VERSION } from "../../src/base/index.ts";
 import { decodePacket, MESSAGE_CODES } from "../../src/transport/codec.ts";
 import { VERSIONS } from "../../src/transport/handshake.ts";
 import { incarnationOf, isUp, type OpenOptions, type TestNode, until, World } from "./nodes.ts";
@@ -8,6 +9,7 @@ import { onePacketOfEachKind } from "./samples.ts";
 
 /** The rules are at the top of codec.ts. The peers here speak one version more than this program. */
 const NEWER = { min: VERSIONS.max, max: VERSIONS.max + 1 };
+const CURRENT = { min: VERSIONS.max, max: VERSIONS.max };
 const SECRET = "a secret for tests";
 const packr = new Packr({ useRecords: false });
 const unpackr = new Unpackr({ useRecords: false });
@@ -120,8 +122,8 @@ describe("a peer whose newest protocol version is one above this node's", () => 
 
 describe("nodes of neighbouring versions", () => {
   it.each([
-    [{ min: 2, max: 3 }, { min: 2, max: 2 }, 2],
-    [{ min: 3, max: 4 }, { min: 2, max: 3 }, 3],
+    [VERSIONS, { min: FIRST_VERSION, max: OLDEST_PEER_VERSION }, OLDEST_PEER_VERSION],
+    [NEWER, VERSIONS, NEWEST_VERSION],
   ])(
     "with the protocol ranges %o and %o negotiate the newest common version and exchange every kind of packet",
     async (first, second, common) => {
@@ -140,15 +142,38 @@ describe("nodes of neighbouring versions", () => {
   );
 });
 
+describe("a node whose stored cluster version is below the oldest that a peer may speak", () => {
+  it("has no link in either direction with a node of that version, and each side learns both ranges", async () => {
+    world = await World.of("n1", "n2");
+    const a = await world.open("n2");
+    a.transport.setPeers([world.peer("n1")], [], FIRST_VERSION);
+    const tooOld = { min: FIRST_VERSION, max: OLDEST_PEER_VERSION - 1 };
+    const old = await world.open("n1", { versions: tooOld });
+    await until(() => a.heard.refusals.length > 0 && old.heard.refusals.length > 0);
+    const [own, theirs] = [
+      [OLDEST_PEER_VERSION, NEWEST_VERSION],
+      [tooOld.min, tooOld.max],
+    ];
+    expect([a.heard.refusals[0], old.heard.refusals[0]]).toMatchObject([
+      { refusal: "version", detail: expect.toBeMessage("hello: version of the cluster", ...theirs, ...own) },
+      {
+        refusal: "version",
+        detail: expect.toBeMessage("hello: version of an older release", ...own, ...theirs),
+      },
+    ]);
+    expect([isUp(a, "n1"), isUp(old, "n2")]).toEqual([false, false]);
+  });
+});
+
 describe("raising the cluster version", () => {
   it('closes the links to nodes of an older version, and refuses them with the reason "version"', async () => {
     world = await World.of("n1", "n2", "n3");
-    const a = await world.open("n1", { versions: { min: 2, max: 3 } });
-    const old = await world.open("n2", { versions: { min: 2, max: 2 } });
-    const current = await world.open("n3", { versions: { min: 2, max: 3 } });
+    const a = await world.open("n1", { versions: NEWER });
+    const old = await world.open("n2", { versions: CURRENT });
+    const current = await world.open("n3", { versions: NEWER });
     await until(() => isUp(a, "n2") && isUp(old, "n1") && isUp(a, "n3") && isUp(current, "n1"));
     const peers = ["n2", "n3"].map((id) => world.peer(id, incarnationOf(id)));
-    a.transport.setPeers(peers, [], 3);
+    a.transport.setPeers(peers, [], NEWER.max);
     // Nobody is told before that call returns.
     await Promise.resolve();
     expect([isUp(a, "n2"), isUp(a, "n3")]).toEqual([false, true]);
@@ -156,7 +181,13 @@ describe("raising the cluster version", () => {
     expect(old.heard.refusals[0]).toEqual({
       peer: "n1",
       refusal: "version",
-      detail: expect.toBeMessage("hello: version of the cluster", 3, 3, 2, 2),
+      detail: expect.toBeMessage(
+        "hello: version of the cluster",
+        NEWER.max,
+        NEWER.max,
+        CURRENT.min,
+        CURRENT.max,
+      ),
     });
     expect([isUp(a, "n2"), isUp(a, "n3"), isUp(current, "n1")]).toEqual([false, true, true]);
   });

@@ -31,7 +31,7 @@ export interface ShedRule {
 
 const DETAIL = "This node has more requests than it can serve in time. Nothing was applied; retry later.";
 
-/** Middleware up to 0.7.0 takes a 503 for an outage, and then serves even the subjects that it knows to be blocked. */
+/** A caller may take a 503 for an outage, and then serve even the subjects that it knows to be blocked. */
 const CHECK_REFUSAL = new ProblemError("TOO_MANY_REQUESTS", DETAIL);
 /** A gateway's check gets this too, because a gateway takes every status below 500 for a decision about its end user. */
 const REFUSAL = new ProblemError("OVERLOADED", DETAIL);
@@ -85,7 +85,7 @@ export function refuse(
 ): boolean {
   const usual = shed === "check" || shed === "eachCall" ? CHECK_REFUSAL : REFUSAL;
   const refusal = detail === undefined ? usual : new ProblemError(usual.code, detail);
-  // If `/v1/calls` failed as a whole, a client up to 0.7.0 would stop sharing requests, and so add to the load.
+  // Each call of `/v1/calls` gets the refusal that it would get alone.
   if (shed === "eachCall") {
     DEFERRED_CALLS.set(incoming, () => refusal);
     return false;

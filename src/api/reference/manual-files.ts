@@ -7,7 +7,7 @@ import { lexer, type Token, type Tokens } from "marked";
 /** The folder that contains `docs`. It also contains `src` in a clone, and `dist` in the package and the image. */
 const ROOT = new URL("../../../", import.meta.url);
 
-export const INDEX_FILE = "docs/README.md";
+const INDEX_FILE = "docs/README.md";
 export const API_FILE = "docs/reference/api.md";
 export const OTHER_API_FILE = "docs/reference/api-other.md";
 export const DIAGRAMS_FILE = "docs/diagrams.json";

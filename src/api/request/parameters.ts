@@ -58,7 +58,7 @@ const RETRY: Parameter = {
     "Send `true` when you repeat a request after a timeout, a lost connection or `OUTCOME_UNKNOWN`. If a limit " +
     "refuses this attempt, the refusal is final: it is written to disk and remembered like any other response, so " +
     "a delayed earlier attempt cannot count. To try again later, use a new idempotency key or sequence number. " +
-    "The header is ignored without `Idempotency-Key` or `Raftally-Session`, and until every member runs 0.5.0.",
+    "The header is ignored without `Idempotency-Key` or `Raftally-Session`.",
 };
 
 const IF_MATCH: Parameter = {

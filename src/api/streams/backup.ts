@@ -29,7 +29,6 @@ export function parseSchedule(text: string = "{}"): BackupSchedule | undefined {
   return typeof due === "number" ? { due, ...(typeof oneOff === "number" && { oneOff }) } : undefined;
 }
 
-/** The last backup has its own setting, because older nodes overwrite `BACKUP_SETTING` with only the due time. */
 export const LAST_BACKUP_SETTING = "last-backup";
 
 export interface LastBackup {

@@ -19,8 +19,7 @@ interface Feed {
 }
 
 /**
- * Calls `listener` with the updates of every other member. A member that is unreachable or runs an older release is left
- * out until it can report.
+ * Calls `listener` with the updates of every other member. A member that is unreachable is left out until it can report.
  * @returns a function that unsubscribes.
  */
 export function followOtherMembers(

@@ -252,7 +252,7 @@ async function collectTokens({
 }
 
 /**
- * Stale reads, open streams and nodes of older releases follow a change of the access rules within this time. `token
+ * Stale reads and open streams follow a change of the access rules within this time. `token
  * revoke` and the `access` commands wait this long before they report success.
  */
 const PROPAGATION_MS = 1_000;

@@ -151,10 +151,7 @@ function probeWhileWaiting(
   };
 }
 
-/**
- * Adds `Prefer: forward`, except to a web page's cross-origin request. Nodes forward such a request anyway, and the CORS
- * policy of older nodes does not allow the header.
- */
+/** Adds `Prefer: forward`, except to a web page's cross-origin request, which nodes forward anyway. */
 function preferForwarding(base: string, request: HttpRequest): HttpRequest {
   if (isCrossOrigin(base)) return request;
   return { ...request, headers: { ...request.headers, prefer: "forward" } };

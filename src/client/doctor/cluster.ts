@@ -8,6 +8,8 @@ import {
   judgeHealth,
   NO_CONNECTION_REASON,
   type ObservedNode,
+  OLD_PEER_ADVICE,
+  OLDEST_PEER_RELEASE,
 } from "../../base/index.ts";
 import { backlogFindings } from "./backlog.ts";
 import { backupFindings } from "./backups.ts";
@@ -45,11 +47,14 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
   const reference = bestInformed(own.map(({ status }) => status));
   const seen = observe(own, reference?.members ?? []);
   const wrongClocks = clocks(nodes);
+  const mixes = versions(own);
   const clones = cloneFindings(own);
   // A clone breaks the links of its original, which is no fault of the network.
   const uncloned = seen.filter(({ id }) => clones.every(({ about }) => about !== id));
   const findings = [
     ...clusters.findings,
+    // Versions that cannot link are the cause of the findings about links and readiness.
+    ...mixes.filter(({ severity }) => severity === "fault"),
     ...clones,
     ...own.flatMap(alarms),
     ...digests(seen),
@@ -74,7 +79,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...own.flatMap(redisFindings),
     ...defaultSecret(own),
     ...openAccess(own),
-    ...versions(own),
+    ...mixes.filter(({ severity }) => severity !== "fault"),
     ...own.flatMap(upgrade),
     ...idempotencyFindings(own),
     ...(reference === undefined ? [] : configurationFindings(reference)),
@@ -325,13 +330,19 @@ function versions(nodes: readonly RespondingNode[]): readonly Finding[] {
     known.set(status.version, [...(known.get(status.version) ?? []), status.id]);
   if (known.size < 2) return [];
   const groups = [...known].toSorted().map(([version, ids]) => `${version} on ${listed(ids)}`);
+  const order = [...known.keys()].map((one) =>
+    one.localeCompare(OLDEST_PEER_RELEASE, "en", { numeric: true }),
+  );
+  const isSplit = Math.min(...order) < 0 && Math.max(...order) > 0;
   return [
     {
       code: "version-mix",
-      severity: "warning",
+      severity: isSplit ? "fault" : "warning",
       about: "the cluster",
-      what: `The nodes run different versions: ${groups.join(", ")}.`,
-      todo: "Finish the upgrade: restart the other nodes with the newer version, one at a time, and the leader last.",
+      what: `The nodes run different versions${isSplit ? ", which cannot link" : ""}: ${groups.join(", ")}.`,
+      todo: isSplit
+        ? OLD_PEER_ADVICE
+        : "Finish the upgrade: restart the other nodes with the newer version, one at a time, and the leader last.",
       section: "Rolling restart and upgrade",
     },
   ];

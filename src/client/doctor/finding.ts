@@ -51,7 +51,7 @@ export function listed(names: readonly string[]): string {
   return `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
 }
 
-/** The disk of a node. Only a running node of release 0.4.0 or later reports `reserveBytes` and `level`. */
+/** The disk of a node. Only a running node reports `reserveBytes` and `level`. */
 export interface DiskReport {
   readonly freeBytes: number;
   readonly totalBytes: number;

@@ -82,7 +82,7 @@ export class Webhooks {
     await this.removeWithReport(name, options);
   }
 
-  /** Like {@link remove}, and reports what was undelivered, unless the node runs 0.6.0. */
+  /** Like {@link remove}, and reports what was undelivered. */
   async removeWithReport(name: string, options: CallOptions = {}): Promise<WebhookRemoved> {
     OPTIONS.call.check(options);
     return this.#change({ method: "DELETE", path: webhookPath(name) }, options, wire.WebhookRemoved);

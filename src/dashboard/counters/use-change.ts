@@ -113,6 +113,5 @@ async function readBefore(client: RaftallyClient, key: string): Promise<Before> 
   const options = { timeoutMs: REQUEST_TIMEOUT_MS };
   const counter = await client.get(key, options);
   if (counter === undefined) return { key, value: 0n, revision: 0, holds: { count: 0, held: 0n } };
-  // A node of an older release cannot list holds.
   return { ...counter, holds: await client.holds(key, { ...options, limit: 0 }).catch(() => undefined) };
 }

@@ -11,7 +11,7 @@ const CLICKS_MAX = 1_000;
 export interface Report extends Pick<ClusterEvent, "node" | "peer"> {
   readonly term: number;
   readonly step: string;
-  /** Undefined if the node runs an older version, which reports only `win` and `follow`. */
+  /** Undefined for `start`, which is no step of an election. */
   readonly voters?: readonly string[];
 }
 

@@ -54,7 +54,7 @@ export async function findSubjects(
     });
     return { ...row, limits: await Promise.all(limits.map(mark)) };
   };
-  // Some names cannot be part of a URL, and an older leader knows no plans.
+  // Some names cannot be part of a URL.
   const addDetails = (one: Row) => (one.shortened ? one : readRow(one.subject).catch(() => one));
   return { subjects: await Promise.all(subjects.map(addDetails)), more };
 }

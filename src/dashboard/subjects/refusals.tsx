@@ -28,8 +28,7 @@ export function RefusalsCard({ subject }: { readonly subject: string }): VNode {
       <ReadStatus {...read} />
       {missing.length > 0 && (
         <p class="notice" role="status">
-          The refusals of {formatList(missing)} are missing. A node reports none if it is unreachable or not
-          upgraded.
+          The refusals of {formatList(missing)} are missing. A node reports none if it is unreachable.
         </p>
       )}
       <Table

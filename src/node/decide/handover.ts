@@ -2,8 +2,7 @@
  * Decides when a leader transfers leadership without being asked, which voter it chooses, and when a voter declines.
  *
  * The successor checks its own health, and ignores the leader's `timeoutNow` message if it is unfit to lead. Only a
- * leader that is slow, but not stuck, needs the health reports of its peers. Members on older releases always accept, so
- * they can still replace a stuck leader.
+ * leader that is slow, but not stuck, needs the health reports of its peers.
  */
 
 import { Backoff, type NodeId, type Raft } from "../../raft/index.ts";

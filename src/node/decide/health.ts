@@ -4,8 +4,6 @@
  * A leader whose disk takes 300 ms for each write still sends heartbeats, so Raft never replaces it. But if all disks are that slow,
  * another leader would be no faster. So there are two levels. A part of the node, such as its log, is *slow* by its own measurements
  * (slowness.ts). The node is *sick* only if another voter also reports that the same part is `OUTPACED_TIMES` as fast there.
- *
- * Until all members run 0.8.0 or later, no reports are sent, so no node is sick.
  */
 
 import { HEALTH_PARTS, type HealthPart, type PartReport, type SlowPart } from "../../base/index.ts";

@@ -1,5 +1,6 @@
 /** The refusals that a node sends. Each message says whether anything was applied, and what the client should do. */
 
+import { OLDEST_PEER_RELEASE } from "../../base/index.ts";
 import type { NodeRefusal } from "../service/index.ts";
 
 export function overloaded(what: "writes" | "reads"): NodeRefusal {
@@ -28,6 +29,16 @@ export function noLeader(heldMs: number): NodeRefusal {
     retryAfterMs: 1_000,
   };
 }
+
+/** For a follower whose leader runs the previous release, and has not raised the cluster to that release's version. */
+export const UPGRADE_UNFINISHED: NodeRefusal = {
+  kind: "failed",
+  code: "NO_LEADER",
+  detail:
+    `This node forwards no write until every member runs ${OLDEST_PEER_RELEASE} or later. ` +
+    "Nothing was applied; send the write to the leader, and finish that upgrade.",
+  retryAfterMs: 1_000,
+};
 
 export function unknown(why: string): NodeRefusal {
   return {

@@ -40,8 +40,8 @@ export interface NodeSettings {
    */
   readonly snapshotBytes: number;
   /**
-   * A snapshot is due once the log has grown by this many bytes, even if the last snapshot was larger than that. From
-   * cluster version 7 on, every threshold also waits until the log has a quarter of the size of a large snapshot.
+   * A snapshot is due once the log has grown by this many bytes, even if the last snapshot was larger than that. Every
+   * threshold also waits until the log has a quarter of the size of a large snapshot.
    */
   readonly snapshotBytesMax: number;
   /** A snapshot is also due when the log has grown by this many entries, or up to ten times as many for a large state. */

@@ -61,7 +61,7 @@ const refusedCall = z.object({
       "The limit that had too little left: `rate`, `allowance`, `concurrency`, `credit` or `overage` (`maxOverage`). Otherwise `holds` " +
         "(the cost would fit without them), `blocked` (`blockFor`), `tooLarge` (the cost exceeds the whole limit) or `disabled` " +
         "(a `max` of 0 that credit cannot extend). `balance` replaces `credit`, `overage` or `disabled` if the node could not " +
-        "read the subject's rules. Absent if a node before 0.7.0 answered. Later releases may add causes",
+        "read the subject's rules. Later releases may add causes",
     )
     .optional(),
 });

@@ -36,7 +36,7 @@ const ZONE = /^[A-Za-z][A-Za-z0-9_+/-]{0,63}$/;
 
 /**
  * Whether this is the name of a time zone, such as Europe/Berlin or UTC. Ambiguous abbreviations count as names, because
- * older nodes still forward commands that use them.
+ * stored policies may have them.
  */
 export function isTimeZone(text: string): boolean {
   if (!ZONE.test(text)) return false;

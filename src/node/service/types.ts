@@ -36,7 +36,7 @@ export interface NodeService {
   write(command: Command, accessVersion?: AccessVersion): Promise<WriteResult>;
   /**
    * Like `write`, but a follower forwards the command to the leader. The node retries through a change of leader, and the
-   * command counts at most once. The result is a redirect only while the cluster has a member of an older release.
+   * command counts at most once.
    */
   forward(command: Command, accessVersion?: AccessVersion): Promise<WriteResult>;
   /**
@@ -392,7 +392,7 @@ export interface RefusalQuery {
   readonly prefixes: readonly string[];
   /** Escaped subjects. A text instead selects the subjects that contain it, without their refusals. */
   readonly wanted: readonly string[] | string;
-  /** First removes all that the threads remember about the wanted subjects, from cluster version 10. */
+  /** First removes all that the threads remember about the wanted subjects. */
   readonly forgets?: true;
 }
 
@@ -411,13 +411,10 @@ export interface MemberRefusalLogs {
   readonly threads: readonly ThreadRefusals[];
 }
 
-/** Why a node cannot report on another member. UPGRADE_PENDING means that the member runs an older release. */
+/** Why a node cannot report on another member. */
 export interface MemberRefusal {
   readonly kind: "failed";
-  readonly code: Extract<
-    ErrorCode,
-    "MEMBER_NOT_FOUND" | "MEMBER_UNREACHABLE" | "UPGRADE_PENDING" | "OVERLOADED"
-  >;
+  readonly code: Extract<ErrorCode, "MEMBER_NOT_FOUND" | "MEMBER_UNREACHABLE" | "OVERLOADED">;
   readonly detail: string;
   readonly retryAfterMs: number | undefined;
 }

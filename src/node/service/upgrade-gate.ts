@@ -1,6 +1,6 @@
 /** Refuses commands that some member of the cluster could not decode. */
 
-import { FIRST_VERSION, LEADER_WAIT_MS } from "../../base/index.ts";
+import { FIRST_VERSION, LEADER_WAIT_MS, OLDEST_PEER_VERSION } from "../../base/index.ts";
 import { type Command, commandVersion } from "../../state-machine/index.ts";
 import type { ClusterView, ClusterWatch } from "./cluster-view.ts";
 import type { AccessVersion, NodeService, WriteResult } from "./types.ts";
@@ -14,34 +14,27 @@ const UPGRADE_MS = 1_000;
 /**
  * Wraps `write` so that a command is refused until the cluster has the version that the command needs. An older node
  * could not decode the command's log entry, and would stop. The version is checked before commands are batched, so a
- * refusal never affects other commands. A marked retry loses its mark instead, because clients add the mark by themselves.
+ * refusal never affects other commands.
  */
 export function withUpgradeGate(cluster: ClusterWatch, write: NodeService["write"]): NodeService["write"] {
-  /** The highest cluster version that this node has seen committed. A cluster's version is never lowered. */
-  let version: number = FIRST_VERSION;
+  /** The highest version that the cluster is known to have, or to reach before its next write. It is never lowered. */
+  let version: number = OLDEST_PEER_VERSION;
   const checkAndWrite = async (
     command: Command,
     required: number,
     access: AccessVersion,
   ): Promise<WriteResult> => {
     const refusal = await checkClusterVersion(cluster, required, LEADER_WAIT_MS);
-    if (refusal === undefined) {
-      version = Math.max(version, required);
-      return write(command, access);
-    }
-    // A node without a leader may not know the cluster's version yet.
-    if (!command.idempotency?.isRetry || (refusal.kind === "failed" && refusal.code === "NO_LEADER"))
-      return refusal;
-    const { isRetry: _, ...idempotency } = command.idempotency;
-    return gatedWrite({ ...command, idempotency }, access);
+    if (refusal !== undefined) return refusal;
+    version = Math.max(version, required);
+    return write(command, access);
   };
   // The returned function is deliberately not `async`, because an extra promise for each increment measurably slows
   // writes.
-  const gatedWrite: NodeService["write"] = (command, access) => {
+  return (command, access) => {
     const required = commandVersion(command);
     return required <= version ? write(command, access) : checkAndWrite(command, required, access);
   };
-  return gatedWrite;
 }
 
 /**

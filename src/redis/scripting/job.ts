@@ -30,7 +30,7 @@ export interface ScriptResponse {
   readonly replies: readonly string[];
   /** The errors that occurred, including those that a script caught with `pcall`. */
   readonly failures?: readonly ScriptFailure[];
-  /** Set if the engine deferred other jobs of the round for lack of time. Releases up to 0.9.0 neither set nor read this field. */
+  /** Set if the engine deferred other jobs of the round for lack of time. */
   readonly isEngineBusy?: true;
 }
 

@@ -5,7 +5,6 @@
  *     result  [updated, removed]
  */
 
-import { ERASURE_VERSION } from "../../base/index.ts";
 import { refused, type Transaction } from "../apply/transaction.ts";
 import * as wire from "../encoding/wire.ts";
 import { decodePolicyName } from "../limiter/codec.ts";
@@ -64,7 +63,6 @@ export function applyExpiryNeeds(policy: string): Access<never>[] {
 
 export const APPLY_EXPIRY: Definition<ApplyExpiry> = {
   tags: [TAG],
-  version: () => ERASURE_VERSION,
   bytes: ({ periods }) => FIXED_BYTES + sumBytes(periods, ({ subject }) => PERIOD_BYTES + utf8Bytes(subject)),
   textProblem: ({ policy, periods }) =>
     firstProblem(periods, ({ subject }) => badKey({ key: `${policy}:${subject}` })),

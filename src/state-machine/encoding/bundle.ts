@@ -39,7 +39,7 @@ export function encodeBundle(combined: Combined): Bundle {
 
 /**
  * Encodes a log entry that holds the items of `bundles`, in order. See `encodePayload` for the other fields.
- * @param tags - identify the bundles that followers have forwarded. Only allowed from cluster version 4 on.
+ * @param tags - identify the bundles that followers have forwarded.
  */
 export function joinBundles(
   head: PayloadHead,

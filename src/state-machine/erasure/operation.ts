@@ -5,7 +5,6 @@
  *     result  [result]   see `StepResult`
  */
 
-import { ERASURE_VERSION } from "../../base/index.ts";
 import { PERIOD_TIMER } from "../billing/period-writes.ts";
 import { COUNT, list, TEXT } from "../encoding/tuple.ts";
 import * as wire from "../encoding/wire.ts";
@@ -38,7 +37,6 @@ export const ERASE_NEEDS: readonly Access<never>[] = [
 
 export const ERASE: Definition<Erase> = {
   tags: [TAG],
-  version: () => ERASURE_VERSION,
   bytes: ({ subject, counters, states, sets, notices }) =>
     FIXED_BYTES +
     ITEM_BYTES * notices.length +

@@ -4,7 +4,6 @@ import { createApi } from "../../../src/api/index.ts";
 import { PERMISSIONS } from "../../../src/base/index.ts";
 import { Authenticator, hashOfToken, type Permission } from "../../../src/node/access/index.ts";
 import { nodeId } from "../../../src/raft/index.ts";
-import { type Operation, packOperation } from "../../../src/state-machine/index.ts";
 import { bodyOf, expectRefusal, get, INCREMENT, makeBench, message, OPERATOR, post } from "../kits/kit.ts";
 import { MemoryService } from "../kits/memory-service.ts";
 import { OPERATIONS } from "../kits/operations-list.ts";
@@ -70,8 +69,7 @@ describe("with authentication required, the route", () => {
   // The views exist only with a built dashboard. page.test.ts loads them without a token.
   // The route for gateways has no 401 or 403. forward-auth.test.ts checks its permissions.
   const served = OPERATIONS.filter(
-    ({ path, forwardAuth }) =>
-      !["/counters", "/limits", "/subjects", "/operations"].includes(path) && !forwardAuth,
+    ({ path, forwardAuth }) => !["/counters", "/limits", "/subjects"].includes(path) && !forwardAuth,
   );
   it.each(served.map((one) => [`${one.method} ${one.path}`, one] as const))(
     "%s refuses exactly the callers that lack its declared permission, and a refused request changes nothing",
@@ -106,22 +104,6 @@ describe("with authentication required, the route", () => {
       expect([anonymous.status, reader.status]).toEqual([401, 403]);
     },
   );
-});
-
-it.each<[string, Operation]>([
-  ["is empty", { kind: "list", operations: [] }],
-  ["only reads", { kind: "list", operations: [{ kind: "read", key: "a" }] }],
-])("a forwarded Redis command list that %s is refused without the write permission", async (_, operation) => {
-  const bench = await closedBench({ read: [""] });
-  const body = JSON.stringify({ operation: Buffer.from(packOperation(operation)).toString("base64") });
-  const pass = (headers: Record<string, string>): Promise<Response> =>
-    post(bench, "/v1/operations", { body, headers: { ...headers, "Idempotency-Key": "order-17" } });
-  const before = bench.service.digest;
-  await expectRefusal(await pass({}), "TOKEN_REQUIRED");
-  await expectRefusal(await pass(bearer("read")), "NOT_ALLOWED");
-  await expectRefusal(await pass(bearer("operate")), "NOT_ALLOWED");
-  expect(bench.service.digest).toBe(before);
-  expect((await pass(bearer("write"))).status).toBe(200);
 });
 
 describe("an API token that is limited to key prefixes", () => {

@@ -119,24 +119,21 @@ describe("a browser's write to a follower", () => {
   // As `fetch` and `navigator.sendBeacon` send text.
   const text = { Origin: OTHER, "Content-Type": "text/plain;charset=UTF-8" };
 
-  async function follow(): Promise<Bench> {
+  function follow(): Bench {
     const leader = makeBench();
-    const server = await serveApi(leader.api, { host: "127.0.0.1", port: 0 });
-    onTestFinished(() => server.close(0));
-    const url = `http://127.0.0.1:${server.port}`;
-    bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url };
+    bench.service.follow("http://127.0.0.1:1", leader.service);
     return leader;
   }
 
   it("is forwarded to the leader instead of redirected", async () => {
-    const leader = await follow();
+    const leader = follow();
     const response = await post(bench, INCREMENT, { body, headers: text });
     expect([response.status, response.headers.get("access-control-allow-origin")]).toEqual([200, OTHER]);
     expect(leader.service.counter("hits")?.value).toBe(5n);
   });
 
   it("gets FOREIGN_ORIGIN and does not reach the leader if its origin is foreign, while a write without Origin is redirected", async () => {
-    const leader = await follow();
+    const leader = follow();
     for (const origin of [FOREIGN, "null"]) {
       const response = await post(bench, INCREMENT, { body, headers: { ...text, Origin: origin } });
       await expectRefusal(response, "FOREIGN_ORIGIN");

@@ -95,12 +95,6 @@ it("the token list shows each token's tenant, and creating a token with a malfor
   expect(listed).toMatchObject({ tokens: [{ name: "shop", tenant: "acme" }] });
 });
 
-it("below cluster version 4, refuses to create a token with a tenant, but creates one without", async () => {
-  bench.service.about = { clusterVersion: 3 };
-  await expectRefusal(await postToken("shop", "acme"), "UPGRADE_PENDING", /needs cluster version 4/);
-  await createToken("shop");
-});
-
 it("/metrics counts the new idempotency keys of each token, but only for a caller who may read every counter", async () => {
   const [shop, till] = [await createToken("shop", "acme"), await createToken("till")];
   await isReplayed({}, "a");

@@ -91,7 +91,7 @@ it("a reservation that is confirmed after its credit grant expired and the quota
   expect(await api.usage()).toMatchObject([{ included: 100, granted: 50, overage: 0 }]);
 });
 
-it("confirming a reservation spends no credit grant until all members are upgraded", async () => {
+it("confirming a reservation spends no credit grant under the rules of cluster version 6", async () => {
   const api = await prepaid(50);
   api.service.logVersion = 6;
   await api.reserve("e", 50);

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { createApi, serveApi } from "../../../src/api/index.ts";
+import { serveApi } from "../../../src/api/index.ts";
 import { nodeId } from "../../../src/raft/index.ts";
 import { type Bench, expectRefusal, get, makeBench, message } from "../kits/kit.ts";
 
@@ -123,11 +123,8 @@ describe("an SVG hit-counter badge", () => {
   });
 
   it("is forwarded to the leader by a follower that forwards writes", async () => {
-    const leader = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
-    onTestFinished(() => leader.close(0));
-    const { service } = makeBench();
-    service.instead = { kind: "redirect", leader: nodeId("n2"), url: `http://127.0.0.1:${leader.port}` };
-    const api = createApi(service, { badges: true, writes: "forward", onFatal: () => undefined });
+    const { api, service } = makeBench({ badges: true, writes: "forward" });
+    service.follow("http://127.0.0.1:1", bench.service);
     const picture = await api.request("/hit/home.svg");
     expect(picture.status).toBe(200);
     expect(picture.headers.get("raftally-forwarded-by")).toBe("n1");

@@ -1,7 +1,4 @@
-import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { createApi, serveApi } from "../../../src/api/index.ts";
-import { nodeId } from "../../../src/raft/index.ts";
-import { deadUrl } from "../kits/fake-peer.ts";
+import { beforeEach, describe, expect, it } from "vitest";
 import { type Bench, get, type Headers, makeBench, matching, message, post } from "../kits/kit.ts";
 
 let bench: Bench;
@@ -68,10 +65,8 @@ describe("a write to a compatibility route (one that mimics another counter API)
     "is forwarded to the leader by default if a follower receives POST %s",
     async (path, body) => {
       const leader = makeBench();
-      const server = await serveApi(leader.api, { host: "127.0.0.1", port: 0 });
-      onTestFinished(() => server.close(0));
-      const url = `http://127.0.0.1:${server.port}`;
-      bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url };
+      const url = "http://127.0.0.1:1";
+      bench.service.follow(url, leader.service);
       const response = await post(bench, path, { body });
       expect([response.status, response.headers.get("raftally-forwarded-by")]).toEqual([200, "n1"]);
       expect([leader.service.index, bench.service.index]).toEqual([1, 0]);
@@ -79,25 +74,6 @@ describe("a write to a compatibility route (one that mimics another counter API)
       expect([other.status, other.headers.get("location")]).toEqual([307, `${url}/v1/counters/a/increment`]);
     },
   );
-
-  it.each(ROUTES)(
-    "is redirected if a follower receives POST %s and cannot reach the leader",
-    async (path, body) => {
-      const url = await deadUrl();
-      bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url };
-      const response = await post(bench, path, { body });
-      expect([response.status, response.headers.get("location")]).toEqual([307, url + path]);
-    },
-  );
-
-  it("is redirected instead of forwarded in a loop if the leader's URL points back at the follower", async () => {
-    const server = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
-    onTestFinished(() => server.close(0));
-    const url = `http://127.0.0.1:${server.port}`;
-    bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url };
-    const response = await post(bench, "/increment", { body: '{"key":"a","value":1}' });
-    expect([response.status, response.headers.get("location")]).toEqual([307, `${url}/increment`]);
-  });
 
   it.each(ROUTES)("gets 503 with Retry-After from POST %s when there is no leader", async (path, body) => {
     bench.service.instead = {
@@ -129,11 +105,8 @@ describe("a write to a compatibility route (one that mimics another counter API)
 });
 
 it("a follower returns the leader's error for a forwarded write in the compatibility route's format", async () => {
-  const leader = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
-  onTestFinished(() => leader.close(0));
-  const { service } = makeBench();
-  service.instead = { kind: "redirect", leader: nodeId("n2"), url: `http://127.0.0.1:${leader.port}` };
-  const follower = createApi(service, { writes: "forward", onFatal: () => undefined });
+  const { api: follower, service } = makeBench({ writes: "forward" });
+  service.follow("http://127.0.0.1:1", bench.service);
   const ask = async (path: string, body: string): Promise<readonly [number, unknown]> => {
     const response = await follower.request(path, { method: "POST", body });
     expect(response.headers.get("content-type")).toBe("application/json");

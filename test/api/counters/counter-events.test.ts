@@ -1,5 +1,4 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { nodeId } from "../../../src/raft/index.ts";
 import { makeBench, OPERATOR, post } from "../kits/kit.ts";
 import type { Fields } from "../kits/limit-kit.ts";
 import { UsageBench } from "../kits/usage-kit.ts";
@@ -269,17 +268,4 @@ it("sets and deletes of counters are logged with the caller's name, and a burst 
   vi.advanceTimersByTime(1_000);
   expect(lines).toHaveLength(20);
   expect(lines.at(-1)).toMatchObject({ counters: [{ set: "b", value: "49" }], omitted: 30 });
-});
-
-it("below cluster version 5, requests with an event ID or a custom start of the week get UPGRADE_PENDING", async () => {
-  const bench = new UsageBench();
-  bench.service.about = { clusterVersion: 4, upgradeAwaits: [nodeId("n3")] };
-  const requests: [string, object][] = [
-    [increment("a"), { event: "e" }],
-    [increment("a"), { per: "week", anchor: "2030-01-01", at: NOON }],
-    ["/v1/counters/a/allocate", { count: 1, event: "e" }],
-    ["/v1/usage", { policy: "tokens", subject: "a", event: "e" }],
-  ];
-  for (const [path, body] of requests)
-    expect(await bench.refusal("POST", path, body)).toBe("UPGRADE_PENDING");
 });

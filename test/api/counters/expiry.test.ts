@@ -1,5 +1,4 @@
-import { beforeEach, describe, expect, it, vi } from "vitest";
-import { nodeId } from "../../../src/raft/index.ts";
+import { beforeEach, describe, expect, it } from "vitest";
 import { type Bench, expectRefusal, GOT, get, INCREMENT, makeBench, message, post } from "../kits/kit.ts";
 
 const HITS = "/v1/counters/hits";
@@ -272,60 +271,5 @@ describe("an increment with invalid expiry options", () => {
   ])("gets INVALID_BODY for %s", async (_, body, detail) => {
     await expectRefusal(await increment(body), "INVALID_BODY", detail);
     expect(bench.service.index).toBe(0);
-  });
-});
-
-describe("a write with a TTL during a rolling upgrade", () => {
-  /** Changes the node's status as soon as a request waits for a change. */
-  async function changeWhileWaiting(about: typeof bench.service.about): Promise<void> {
-    const subscribe = vi.spyOn(bench.service.cluster, "subscribe");
-    await vi.waitFor(() => expect(subscribe).toHaveBeenCalled(), { interval: 1 });
-    bench.service.about = about;
-  }
-
-  it("is refused with the name of the old member until that is upgraded, while plain increments succeed", async () => {
-    bench.service.about = { clusterVersion: 2, upgradeAwaits: [nodeId("n3")] };
-    const operations = [{ key: "a" }, { op: "expire", key: "a", expires: "never" }];
-    for (const refused of [
-      await increment({ expires: "1m" }),
-      await put(HITS, { value: 1, expires: "keep" }),
-      await put(`${HITS}/expiry`, { expires: "never" }),
-      await post(bench, "/v1/batch", { body: JSON.stringify({ operations }) }),
-    ]) {
-      await expectRefusal(refused, "UPGRADE_PENDING", /the cluster waits for n3$/);
-    }
-    expect(bench.service.index).toBe(0);
-    expect((await increment({})).status).toBe(200);
-    bench.service.about = {};
-    expect((await increment({ expires: "1m" })).status).toBe(200);
-  });
-
-  it("is accepted at cluster version 3, which has TTLs, even while an old member blocks a later version", async () => {
-    bench.service.about = { clusterVersion: 3, upgradeAwaits: [nodeId("n3")] };
-    expect((await increment({ expires: "1m" })).status).toBe(200);
-  });
-
-  it("waits and then succeeds if every member is upgraded and the cluster version is about to rise", async () => {
-    bench.service.about = { upgradeAwaits: [], clusterVersion: 2 };
-    const response = increment({ expires: "1m" });
-    await changeWhileWaiting({ upgradeAwaits: [], clusterVersion: 3 });
-    expect((await response).status).toBe(200);
-  });
-
-  it("is redirected to the leader, not refused, by a follower whose cluster version is too old for TTLs", async () => {
-    const leader = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
-    bench.service.about = { role: "follower", leader, clusterVersion: 2 };
-    const response = await increment({ expires: "1m" });
-    expect([response.status, response.headers.get("location")]).toEqual([307, `${leader.url}${INCREMENT}`]);
-  });
-
-  it("waits for a leader to be elected, but gets NO_LEADER while the cluster is still forming", async () => {
-    const leader = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
-    bench.service.about = { role: "follower", leader: undefined, clusterVersion: 2 };
-    const response = increment({ expires: "1m" });
-    await changeWhileWaiting({ role: "follower", leader, clusterVersion: 2 });
-    expect((await response).status).toBe(307);
-    bench.service.about = { role: "follower", state: "forming", leader: undefined, clusterVersion: 0 };
-    await expectRefusal(await increment({ expires: "1m" }), "NO_LEADER");
   });
 });

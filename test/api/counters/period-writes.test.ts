@@ -2,7 +2,6 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import type { ErrorCode } from "../../../src/base/index.ts";
-import { nodeId } from "../../../src/raft/index.ts";
 import { type Bench, expectRefusal, makeBench, OPERATOR } from "../kits/kit.ts";
 
 let bench: Bench;
@@ -181,11 +180,4 @@ describe("a hold that also gives its counter a TTL (`expires`)", () => {
     await increment(HOLD);
     await refuse("EXPIRY_PASSED", "POST", "counters/a/increment", { ...HOLD, expires: PAST, renew: true });
   });
-});
-
-it("below cluster version 5, refuses set, expire and delete with `per`, and a hold with `expires`", async () => {
-  bench.service.about = { clusterVersion: 4, upgradeAwaits: [nodeId("n3")] };
-  for (const request of WRITES) await refuse("UPGRADE_PENDING", ...request);
-  await refuse("UPGRADE_PENDING", "POST", "counters/a/increment", { once: "m", hold: "1m", expires: "1h" });
-  await succeed("PUT", "counters/a", { value: 1, expires: "2031-01-01T00:00:00Z" });
 });

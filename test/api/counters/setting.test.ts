@@ -1,6 +1,4 @@
-import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { createApi, serveApi } from "../../../src/api/index.ts";
-import { nodeId } from "../../../src/raft/index.ts";
+import { beforeEach, describe, expect, it } from "vitest";
 import {
   type Bench,
   expectRefusal,
@@ -190,11 +188,8 @@ describe("a conditional write", () => {
 });
 
 it("a follower forwards If-Match and If-None-Match to the leader with the write", async () => {
-  const leader = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
-  onTestFinished(() => leader.close(0));
-  const { service } = makeBench();
-  service.instead = { kind: "redirect", leader: nodeId("n2"), url: `http://127.0.0.1:${leader.port}` };
-  const follower = createApi(service, { writes: "forward", onFatal: () => undefined });
+  const { api: follower, service } = makeBench({ writes: "forward" });
+  service.follow("http://127.0.0.1:1", bench.service);
   const ask = async (method: string, headers: Headers): Promise<number> => {
     const body = method === "PUT" ? '{"value":1}' : null;
     const type: Headers = body === null ? {} : { "Content-Type": "application/json" };

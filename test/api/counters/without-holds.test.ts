@@ -71,12 +71,3 @@ it("retrying a plain set under its idempotency key is replayed with withoutHolds
   expect((await send(false)).headers.get("idempotency-replayed")).toBe("true");
   await expectRefusal(await send(true), "IDEMPOTENCY_KEY_REUSED");
 });
-
-it("below cluster version 6, setting a value that excludes open holds (withoutHolds) gets UPGRADE_PENDING, even in a batch", async () => {
-  api = new UsageBench();
-  api.service.about = { clusterVersion: 5 };
-  expect(await api.refusal("PUT", PATH, SHELF)).toBe("UPGRADE_PENDING");
-  expect(await api.refusal("PUT", PATH, { ...SHELF, per: "day" })).toBe("UPGRADE_PENDING");
-  expect(await api.refusal("POST", "/v1/batch", { operations: [SET] })).toBe("UPGRADE_PENDING");
-  await api.ok("PUT", PATH, { ...SHELF, withoutHolds: false });
-});

@@ -1,5 +1,4 @@
 import { describe, expect, it } from "vitest";
-import { nodeId } from "../../../src/raft/index.ts";
 import { ACME, CreditBench } from "../kits/credit-kit.ts";
 
 const JANUARY = "2030-01-10T12:00:00Z";
@@ -241,15 +240,3 @@ it.each(["customers", "policies"])(
     expect(await api.statuses(tokens, "GET", `${ACME}/grants`)).toEqual([200, 403, 200]);
   },
 );
-
-it("credit grants, the list of usage alerts and grouped usage reports get UPGRADE_PENDING until every member is upgraded", async () => {
-  const api = new CreditBench();
-  api.service.logVersion = 5;
-  api.service.about = { clusterVersion: 5, upgradeAwaits: [nodeId("n3")] };
-  await api.put("tokens", { max: 100, per: "month" });
-  await api.record("e", 130);
-  expect(await api.usage()).toMatchObject([{ included: 100, granted: 0, overage: 30 }]);
-  expect(await api.refusal("PUT", `${ACME}/grants/a`, { amount: 1 })).toBe("UPGRADE_PENDING");
-  for (const path of [`${ACME}/grants`, "/v1/notices", "/v1/usage?policy=tokens&groupBy=day"])
-    expect(await api.refusal("GET", path)).toBe("UPGRADE_PENDING");
-});

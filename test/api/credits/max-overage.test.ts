@@ -1,5 +1,4 @@
 import { expect, it } from "vitest";
-import { nodeId } from "../../../src/raft/index.ts";
 import { ACME, CreditBench } from "../kits/credit-kit.ts";
 
 it("limit checks are allowed until usage plus holds exceed the quota and the credit grants by maxOverage", async () => {
@@ -68,18 +67,4 @@ it("refuses maxOverage and a low-credit threshold (notifyBelow) on a rate limit 
   expect(await api.refusal("PUT", "/v1/plans/a", { limits: { api: { maxOverage: 1 } } })).toBe(
     "PLAN_CONFLICT",
   );
-});
-
-it.each([
-  ["PUT", "/v1/policies/tokens", { max: 1, per: "month", maxOverage: 0 }],
-  ["PUT", "/v1/policies/tokens", { max: 1, per: "month", notifyBelow: 1 }],
-  ["PATCH", "/v1/policies/tokens", { maxOverage: null }],
-  ["PUT", ACME, { maxOverage: 1 }],
-  ["PUT", "/v1/plans/pro", { limits: { tokens: { maxOverage: 1 } } }],
-])("refuses %s %s %j with UPGRADE_PENDING until every member is upgraded", async (method, path, body) => {
-  const api = await CreditBench.start();
-  api.service.logVersion = 6;
-  api.service.about = { clusterVersion: 6, upgradeAwaits: [nodeId("n3")] };
-  for (const query of ["", "?dryRun=true"])
-    expect(await api.refusal(method, path + query, body)).toBe("UPGRADE_PENDING");
 });

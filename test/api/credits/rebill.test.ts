@@ -1,7 +1,6 @@
 /** A void with `rebill` leaves a subject as if the grant had never been made. */
 
 import { describe, expect, it } from "vitest";
-import { nodeId } from "../../../src/raft/index.ts";
 import { ACME, CreditBench } from "../kits/credit-kit.ts";
 
 const TYPO = `${ACME}/grants/typo`;
@@ -182,14 +181,5 @@ describe("voiding a mistaken credit grant with rebill=true (bill its usage again
     );
     for (const path of [`${REBILL}&dryRun=true`, REBILL])
       expect(await api.statuses(tokens, "DELETE", path)).toEqual([200, 403, 403]);
-  });
-
-  it("is refused below cluster version 8, where a plain void still works", async () => {
-    const api = await travel([use(1_150), typo]);
-    api.service.about = { clusterVersion: 7, upgradeAwaits: [nodeId("n3")] };
-    for (const path of [`${REBILL}&dryRun=true`, REBILL])
-      expect(await api.refusal("DELETE", path)).toBe("UPGRADE_PENDING");
-    for (const path of [`${TYPO}?dryRun=true`, TYPO])
-      expect(await api.ok("DELETE", path)).toMatchObject({ changed: true, used: 150 });
   });
 });

@@ -60,7 +60,7 @@ it("a late usage event can spend the credit that a refund of 60 grants has retur
   expect(await api.usage(`&at=${at}`)).toMatchObject([{ granted: 120, overage: 0 }]);
 });
 
-it("until all members are upgraded, a refund restores all 60 spent credit grants separately instead of merging some into one", async () => {
+it("under the rules of cluster version 6, a refund restores all 60 spent credit grants separately instead of merging some into one", async () => {
   const api = await CreditBench.start({ max: 0 });
   api.service.logVersion = 6;
   await spend(api, 60);

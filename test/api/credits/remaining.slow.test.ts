@@ -1,8 +1,13 @@
 /** A check's `remaining`, the subject's page and the usage rows agree. */
 
-import { expect, it } from "vitest";
-import { Prng } from "../../../src/base/index.ts";
-import { LIMITS } from "../../../src/state-machine/index.ts";
+import { expect, it, vi } from "vitest";
+import { NEWEST_VERSION, Prng } from "../../../src/base/index.ts";
+import {
+  resolveEventPeriods,
+  resolvePeriods,
+} from "../../../src/node/service/limiter/legacy/candidate-periods.ts";
+import { subjectSchedule } from "../../../src/node/service/limiter/schedule.ts";
+import { LIMITS, type Limit, runQuery } from "../../../src/state-machine/index.ts";
 import { cases } from "../../support/cases.ts";
 import { ACME, CreditBench } from "../kits/credit-kit.ts";
 import { START } from "../kits/limit-kit.ts";
@@ -102,17 +107,31 @@ class Customer {
   }
 }
 
+/** Writes the entries of release 0.4.0, whose checks carry candidate periods. The subject has no calendar of its own. */
+async function underRelease04({ service }: CreditBench, run: () => Promise<unknown>): Promise<void> {
+  const toReleased = ({ proposal, ...limit }: Limit): Limit => {
+    const answer = runQuery(service.table, { kind: "rules", subjects: [{ policy: "tokens" }] });
+    const policy = answer.kind === "rules" ? answer.rules[0]?.policy : undefined;
+    const schedule = proposal && policy && subjectSchedule(policy, undefined);
+    const resolve = limit.event === undefined ? resolvePeriods : resolveEventPeriods;
+    return { ...limit, periods: schedule && resolve(schedule, service.time, false) };
+  };
+  const write = service.write.bind(service);
+  const spy = vi.spyOn(service, "write").mockImplementation((command) => {
+    const { operation } = command;
+    if (operation.kind !== "limit") return write(command);
+    return write({ ...command, operation: { ...operation, limits: operation.limits.map(toReleased) } });
+  });
+  service.logVersion = 5;
+  await run();
+  service.logVersion = NEWEST_VERSION;
+  spy.mockRestore();
+}
+
 const ORIGINS: [string, (api: CreditBench, used: number) => Promise<unknown>][] = [
   ["events", (api, used) => api.record("first", used)],
   ["an import", (api, value) => api.ok("PUT", JANUARY, { value })],
-  [
-    "release 0.4.0",
-    async (api, used) => {
-      api.service.logVersion = 5;
-      await api.record("first", used);
-      api.service.logVersion = 7;
-    },
-  ],
+  ["release 0.4.0", (api, used) => underRelease04(api, () => api.record("first", used))],
 ];
 
 it.each(ORIGINS)(
@@ -145,12 +164,12 @@ it.each([0, 20])(
   "bills no overage if usage was reset under release 0.4.0, and %i more units are used after the upgrade",
   async (cost) => {
     const api = new CreditBench();
-    api.service.logVersion = 5;
-    await api.put("tokens", { max: 100, per: "month" });
-    await api.check(100);
-    await api.ok("POST", `${ACME}/reset`);
-    await api.check(30);
-    api.service.logVersion = 7;
+    await underRelease04(api, async () => {
+      await api.put("tokens", { max: 100, per: "month" });
+      await api.check(100);
+      await api.ok("POST", `${ACME}/reset`);
+      await api.check(30);
+    });
     await api.passTo("2030-01-11T00:00:00Z");
     expect(await api.usage()).toMatchObject([{ used: 130, overage: 0 }]);
     if (cost > 0) expect(await api.check(cost)).toMatchObject({ remaining: 50 });
@@ -165,11 +184,11 @@ it.each([0, 20])(
 
 it("bills no overage for usage that was reset under release 0.4.0, even while the cleanup of expired rows is behind", async () => {
   const api = new CreditBench();
-  api.service.logVersion = 5;
-  await api.put("tokens", { max: 100, per: "month" });
-  await api.check(100);
-  await api.ok("POST", `${ACME}/reset`);
-  api.service.logVersion = 7;
+  await underRelease04(api, async () => {
+    await api.put("tokens", { max: 100, per: "month" });
+    await api.check(100);
+    await api.ok("POST", `${ACME}/reset`);
+  });
   await api.put("rate", { max: 1, window: "1h", algorithm: "bucket" });
   for (let subject = 0; subject < 2 * LIMITS.expiredRemoved; subject += 10)
     await api.ok("POST", "/v1/limit", {

@@ -6,7 +6,6 @@ import { connect } from "node:net";
 import { connect as connectSecurely, type TLSSocket } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { type ApiServer, type ServeOptions, serveApi } from "../../../src/api/index.ts";
-import { nodeId } from "../../../src/raft/index.ts";
 import { Authority, type CertificateWishes } from "../../support/certificates.ts";
 import { until } from "../../support/until.ts";
 import { type Bench, INCREMENT, makeBench, message, RawConnection } from "../kits/kit.ts";
@@ -203,10 +202,9 @@ describe("a server with a certificate", () => {
 });
 
 describe("a follower with a certificate", () => {
-  async function following(url: string): Promise<Served> {
+  async function following(url: string, leader?: Served): Promise<Served> {
     const follower = await serve();
-    follower.service.about = { role: "follower", leader: { id: nodeId("n2"), url } };
-    follower.service.instead = async () => ({ kind: "redirect", leader: nodeId("n2"), url });
+    follower.service.follow(url, leader?.service);
     return follower;
   }
 
@@ -224,7 +222,7 @@ describe("a follower with a certificate", () => {
 
   it("forwards an https write to a leader with an http URL, instead of redirecting it", async () => {
     const leader = await serve();
-    const follower = await following(`http://127.0.0.1:${leader.port}`);
+    const follower = await following(`http://127.0.0.1:${leader.port}`, leader);
     expect(await ask(follower.port, INCREMENT, "{}")).toMatchObject({ status: 200 });
     expect(leader.service.index).toBeGreaterThan(0);
   });

@@ -11,7 +11,6 @@ import type { ApiEnv } from "../../../src/api/http/call.ts";
 import { type Api, type ApiServer, type ServeOptions, serveApi } from "../../../src/api/index.ts";
 import { SseStream } from "../../../src/api/streams/sse.ts";
 import { Prng } from "../../../src/base/index.ts";
-import { nodeId } from "../../../src/raft/index.ts";
 import { Authority } from "../../support/certificates.ts";
 import { until } from "../../support/until.ts";
 import { type Bench, makeBench, RawConnection } from "../kits/kit.ts";
@@ -147,11 +146,8 @@ describe.each(["http", "https"])("over %s", (scheme) => {
 
     it("run in order at a follower that forwards them", async () => {
       const leader = slowBench();
-      server = await serveApi(leader.api, { host: "127.0.0.1", port: 0 });
-      const url = `http://127.0.0.1:${server.port}`;
       const { api, service } = makeBench({ writes: "forward" });
-      service.about = { role: "follower", leader: { id: nodeId("n2"), url } };
-      service.instead = async () => ({ kind: "redirect", leader: nodeId("n2"), url });
+      service.follow("http://127.0.0.1:1", leader.service);
       service.read = leader.service.read.bind(leader.service);
       const client = await dial(await listen(api));
       expect(await values(client.send(put(100) + WRITE + READ), 3)).toEqual([100, 101, 101]);

@@ -2,7 +2,6 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { serveApi } from "../../../src/api/index.ts";
 import { networkOf } from "../../../src/base/index.ts";
 import { hashOfToken } from "../../../src/node/access/index.ts";
-import { nodeId } from "../../../src/raft/index.ts";
 import { type Bench, expectProblem, get, type Headers, INCREMENT, makeBench, post } from "../kits/kit.ts";
 
 const LIMIT = { requests: 3, seconds: 60 };
@@ -125,43 +124,6 @@ describe("an Authorization header", () => {
     const bench = makeBench({ rateLimit: { requests: 1, seconds: 60 } });
     await get(bench, "/v1/counters", { Authorization: "Basic abc" });
     expect((await get(bench, "/v1/counters", { Authorization: "Basic def" })).status).toBe(429);
-  });
-});
-
-describe("a request that is marked as forwarded by a member", () => {
-  const passedOn = { "Raftally-Forwarded-By": "n2" };
-
-  async function withMemberAt(peer: string, clusterVersion = 3): Promise<string> {
-    const bench = makeBench({ rateLimit: { requests: 1, seconds: 60 } });
-    const member = { id: nodeId("n2"), incarnation: "1".repeat(32), peer, api: "http://10.0.0.9:4000" };
-    bench.service.about = {
-      clusterVersion,
-      configuration: { voters: [], outgoing: [], learners: [], members: [member], removed: [] },
-    };
-    return serve(bench);
-  }
-
-  it.each(["127.0.0.1:4100", "localhost:4100"])(
-    "from the member at %s is not counted by the rate limit below cluster version 4",
-    async (peer) => {
-      const url = await withMemberAt(peer);
-      for (let n = 0; n < 3; n++) {
-        const response = await fetch(url + INCREMENT, { method: "POST", headers: passedOn });
-        expect([response.status, ...told(response)]).toEqual([200, null, null]);
-      }
-    },
-  );
-
-  it("is counted by the rate limit from cluster version 4 on, because members then no longer forward over HTTP", async () => {
-    const url = await withMemberAt("127.0.0.1:4100", 4);
-    await fetch(url + INCREMENT, { method: "POST", headers: passedOn });
-    expect((await fetch(url + INCREMENT, { method: "POST", headers: passedOn })).status).toBe(429);
-  });
-
-  it("is counted by the rate limit if it does not come from a member's address", async () => {
-    const url = await withMemberAt("10.0.0.2:4100");
-    await fetch(url + INCREMENT, { method: "POST", headers: passedOn });
-    expect((await fetch(url + INCREMENT, { method: "POST", headers: passedOn })).status).toBe(429);
   });
 });
 

@@ -108,6 +108,7 @@ export class MemoryService implements NodeService {
   reads: { readonly query: Query; readonly consistency: Consistency; readonly minIndex?: number }[] = [];
   /** If set, the answer to every query about many counters. */
   insteadOfAnswers: QueryAnswer | undefined;
+  #leader: MemoryService | undefined;
   #about: Partial<NodeStatus> = {};
   /** Replaces parts of the status. */
   get about(): Partial<NodeStatus> {
@@ -154,7 +155,15 @@ export class MemoryService implements NodeService {
   }
 
   forward(command: Command): Promise<WriteResult> {
-    return this.write(command);
+    return (this.#leader ?? this).write(command);
+  }
+
+  /** Makes this node a follower, which redirects writes to `url` and forwards them to `leader`. */
+  follow(url: string, leader?: MemoryService): void {
+    const id = nodeId("n2");
+    this.about = { ...this.about, role: "follower", leader: { id, url } };
+    this.instead = { kind: "redirect", leader: id, url };
+    this.#leader = leader;
   }
 
   runScripts: NodeService["runScripts"] = (job) => runInMemory(this, job);

@@ -48,13 +48,3 @@ it.each([{ per: "day" }, { algorithm: "concurrent" }])(
     expect(response.status).toBe(400);
   },
 );
-
-it("refuses a policy with blockFor below cluster version 7", async () => {
-  const api = new LimitBench();
-  await api.put("login", { max: 2, window: "1m" });
-  api.service.about = { clusterVersion: 6 };
-  for (const method of ["PUT", "PATCH"]) {
-    const response = await api.send(method, "/v1/policies/login", { max: 2, window: "1m", blockFor: "1m" });
-    expect(await response.json()).toMatchObject({ code: "UPGRADE_PENDING" });
-  }
-});

@@ -1,7 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import { Metrics } from "../../../src/api/index.ts";
 import { checkLimits, type LimitRequest } from "../../../src/api/steps/check-limits.ts";
-import { LIMITER_VERSION } from "../../../src/base/index.ts";
 import { Authenticator, type Caller } from "../../../src/node/access/index.ts";
 import { Limiter } from "../../../src/node/service/index.ts";
 import { UsageBench } from "../kits/usage-kit.ts";
@@ -69,12 +68,6 @@ describe("checkLimits", () => {
     const forward = vi.spyOn(node.service, "forward");
     await checkLimits({ ...CALLER, accessVersion: 7 }, check(1n), node, true);
     expect(forward).toHaveBeenCalledExactlyOnceWith(expect.anything(), 7);
-  });
-
-  it("refuses a check with UPGRADE_PENDING until the cluster version supports rate limits", async () => {
-    const { node } = await start();
-    node.service.about = { clusterVersion: LIMITER_VERSION - 1 };
-    await expect(checkLimits(CALLER, check(1n), node)).rejects.toMatchObject({ code: "UPGRADE_PENDING" });
   });
 
   it.each([

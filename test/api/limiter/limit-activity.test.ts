@@ -189,7 +189,7 @@ describe("GET /v1/limit/activity", () => {
       subjects: [{ ...ACME, refused: 3 }],
       missing: [],
     });
-    bench.service.refuseMembers = { kind: "failed", code: "UPGRADE_PENDING", detail: "", retryAfterMs: 1 };
+    bench.service.refuseMembers = { kind: "failed", code: "MEMBER_UNREACHABLE", detail: "", retryAfterMs: 1 };
     expect(await activity()).toMatchObject({ subjects: [{ refused: 1 }], missing: ["n2"] });
   });
 

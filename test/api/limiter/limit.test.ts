@@ -256,12 +256,6 @@ describe("a limit check", () => {
     await expectRefusal(await api.send("POST", "/v1/limit", body), "INVALID_BODY");
   });
 
-  it("gets UPGRADE_PENDING below cluster version 5", async () => {
-    api.service.about = { clusterVersion: 4 };
-    await expectRefusal(await api.send("POST", "/v1/limit", ACME), "UPGRADE_PENDING");
-    await expectRefusal(await api.send("PUT", "/v1/policies/api", RULES[0]), "UPGRADE_PENDING");
-  });
-
   it("with a past timestamp counts in that timestamp's day, and gets EVENT_TOO_LATE once that day's counter has expired", async () => {
     await api.put("api", { max: 1, per: "day", expires: "2d" });
     const late = { ...ACME, at: "2030-01-08T12:00:00Z" };

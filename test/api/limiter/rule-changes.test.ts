@@ -203,26 +203,6 @@ describe("a per-subject override that starts a new billing period (newPeriod)", 
   });
 });
 
-it("below cluster version 6, allows PUT of a policy, but refuses PATCH, plans and the newer fields", async () => {
-  const old = new UsageBench();
-  old.service.logVersion = 5;
-  old.service.about = { clusterVersion: 5, upgradeAwaits: [nodeId("n3")] };
-  await old.put("tokens", { ...MONTHLY, adopt: true });
-  expect(codes(await old.put("tokens", { max: 5, per: "month" }))).toEqual(["FIELD_DROPPED"]);
-  for (const [method, path, body] of [
-    ["PATCH", url("tokens?dryRun=true"), { max: 1 }],
-    ["PATCH", url(ACME), { max: 1 }],
-    ["PUT", url(ACME), SUBSCRIBED],
-    ["PUT", url("tokens?dryRun=true"), { ...MONTHLY, notifyAt: [80] }],
-    ["PUT", "/v1/plans/pro?dryRun=true", { limits: { tokens: {} } }],
-    ["PATCH", "/v1/subjects/acme", { plan: "pro" }],
-    ["GET", "/v1/subjects/acme", undefined],
-    ["PUT", url("visitors?dryRun=true"), { ...MONTHLY, subjects: "ip" }],
-    ["POST", "/v1/usage", { ...CALL, event: "a", ifClosed: "current" }],
-  ] as const)
-    expect(await old.refusal(method, path, body)).toBe("UPGRADE_PENDING");
-});
-
 it("the audit log records a policy change, a usage reset and a counter that a string overwrites, each with the caller's name", async () => {
   await api.put("tokens", MONTHLY);
   await api.patch("tokens", { max: 5 }, AS_OPERATOR);

@@ -74,9 +74,3 @@ it("accepts hold: forever only for concurrency limits, and only with an event ID
     expect(await (await api.send("POST", "/v1/limit", body)).json()).toMatchObject({ code: "INVALID_BODY" });
   expect(await api.counters()).toEqual({ "tokens:acme:2030-01": 1 });
 });
-
-it.each([false, true])("refuses hold: forever below cluster version 7 (dry run: %s)", async (dryRun) => {
-  api.service.about = { clusterVersion: 6 };
-  const response = await api.send("POST", "/v1/limit", { ...TEAM, event: "ada", hold: "forever", dryRun });
-  expect(await response.json()).toMatchObject({ code: "UPGRADE_PENDING" });
-});

@@ -113,13 +113,3 @@ it.each<[string, object]>([
 ])("refuses a limit check with INVALID_BODY if it has %s", async (_, body) => {
   expect(await api.refusal("POST", "/v1/limit", body)).toBe("INVALID_BODY");
 });
-
-it.each([{ hold: "1m" }, { event: "a", label: "x" }, { event: "a", release: true }])(
-  "refuses a limit check with %o below cluster version 6",
-  async (fields) => {
-    api.service.about = { clusterVersion: 5 };
-    expect(await api.refusal("POST", "/v1/limit", { ...JOBS, ...fields, dryRun: true })).toBe(
-      "UPGRADE_PENDING",
-    );
-  },
-);

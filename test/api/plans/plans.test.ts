@@ -325,17 +325,6 @@ describe("a token whose permissions are limited to key prefixes", () => {
     expect(await api.ok("GET", "/v1/plans", undefined, all)).toMatchObject({ plans: [{}, {}] });
   });
 
-  it("cannot be created with the customers permission below cluster version 7 (UPGRADE_PENDING)", async () => {
-    api.service.about = { clusterVersion: 6 };
-    const [may, operator] = [{ customers: [""] }, { Authorization: `Bearer ${OPERATOR}` }];
-    await expectRefusal(
-      await api.send("POST", "/v1/tokens", { name: "a", may }, operator),
-      "UPGRADE_PENDING",
-    );
-    await expectRefusal(await api.send("PUT", "/v1/access", { anyone: may }, operator), "UPGRADE_PENDING");
-    await api.ok("PATCH", ACME, { plan: "pro" }, await tokenWith({ policies: [""], customers: [] }));
-  });
-
   it.for<[string[], number]>([
     [["tokens:acme:"], 403],
     [["tokens:acme:", "api:acme:"], 200],

@@ -435,9 +435,3 @@ it("refuses a scheduled plan change with newPeriod but no anchor", async () => {
   const next = { plan: "pro", from: at("02-01T00:00"), newPeriod: true };
   expect(await api.refusal("PATCH", ACME, { next })).toBe("INVALID_BODY");
 });
-
-it("refuses a backdated plan change or a scheduled new period below cluster version 7", async () => {
-  api.service.about = { clusterVersion: 6 };
-  for (const body of [{ plan: "pro", asOf: at("01-01T00:00") }, { next: trialUntil("02-01T00:00") }])
-    expect(await api.refusal("PATCH", ACME, body)).toBe("UPGRADE_PENDING");
-});

@@ -1,38 +1,16 @@
 /** Generated clients take positional arguments in the order of the OpenAPI document, so new parameters must come last. */
 
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import type { OpenApiDocument } from "../../../src/api/reference/openapi-document.ts";
 import { requires } from "../../support/capability.ts";
-import {
-  checkOutRelease,
-  RELEASE_0_1,
-  RELEASE_0_2,
-  RELEASE_0_3,
-  RELEASE_0_4,
-  RELEASES,
-} from "../../support/released.ts";
+import { checkOutRelease, LATEST_RELEASE } from "../../support/released.ts";
 import { DOCUMENT } from "../kits/contract.ts";
-
-const [GET, DELETE] = ["GET /v1/counters/{key}", "DELETE /v1/counters/{key}"];
-
-/** The routes whose order a later release has changed. Both orders are released, so the one of 0.5.0 stays. */
-const MOVED = new Map([
-  [RELEASE_0_1.commit, [DELETE, GET]],
-  [RELEASE_0_2.commit, [DELETE, GET]],
-  [RELEASE_0_3.commit, [DELETE]],
-  [RELEASE_0_4.commit, ["GET /v1/usage"]],
-]);
 
 async function loadDocument(commit: string): Promise<OpenApiDocument> {
   const folder = join(checkOutRelease(commit), "src/api");
-  const load = async (...paths: string[]) => {
-    const found = paths.map((path) => join(folder, path)).find(existsSync);
-    return found === undefined ? {} : await import(found);
-  };
-  const { openApiDocument } = await load("reference/openapi.ts", "openapi.ts");
-  const { ROUTES } = await load("routes/all.ts");
+  const { openApiDocument } = await import(join(folder, "reference/openapi.ts"));
+  const { ROUTES } = await import(join(folder, "routes/all.ts"));
   return openApiDocument("0", ROUTES);
 }
 
@@ -48,15 +26,13 @@ function listParameters({ paths }: OpenApiDocument): Map<string, string[]> {
   );
 }
 
-it.for(RELEASES)(
-  "each route's OpenAPI parameters are still in the order of release $version, except on the routes that are listed as reordered",
-  async ({ commit }, context) => {
-    requires(context, "history");
-    const [released, current] = [listParameters(await loadDocument(commit)), listParameters(DOCUMENT)];
-    expect(released.has("POST /v1/counters/{key}/increment")).toBe(true);
-    const moved = [...released].filter(([route, names]) =>
-      names.some((name, at) => current.get(route)?.[at] !== name),
-    );
-    expect(moved.map(([route]) => route)).toEqual(MOVED.get(commit) ?? []);
-  },
-);
+it("each route's OpenAPI parameters are still in the order of the latest release", async (context) => {
+  requires(context, "history");
+  const released = listParameters(await loadDocument(LATEST_RELEASE.commit));
+  const current = listParameters(DOCUMENT);
+  expect(released.has("POST /v1/counters/{key}/increment")).toBe(true);
+  const moved = [...released].filter(
+    ([route, names]) => current.has(route) && names.some((name, at) => current.get(route)?.[at] !== name),
+  );
+  expect(moved.map(([route]) => route)).toEqual([]);
+});

@@ -5,7 +5,6 @@ import type { ApiOptions } from "../../../src/api/index.ts";
 import { SCHEME } from "../../../src/api/steps/forward.ts";
 import { hashOfToken } from "../../../src/node/access/index.ts";
 import { nodeId } from "../../../src/raft/index.ts";
-import { counted, fake } from "../kits/fake-peer.ts";
 import {
   type Bench,
   expectRefusal,
@@ -27,11 +26,11 @@ function set(bench: Bench, name: string, value: object | undefined): Promise<unk
 }
 
 /** A follower whose `write` redirects, and whose `forward` succeeds. */
-async function makeFollower(options: Partial<ApiOptions> = {}, url = "http://127.0.0.1:1") {
+async function makeFollower(options: Partial<ApiOptions> = {}) {
   const bench = makeBench(options);
   const { service } = bench;
   await set(bench, "token:shop", { hash: hashOfToken("shop"), may: { count: [""] } });
-  const leader = nodeId("n2");
+  const [leader, url] = [nodeId("n2"), "http://127.0.0.1:1"];
   service.about = { role: "follower", leader: { id: leader, url } };
   const forward = vi.spyOn(service, "forward").mockImplementation(service.write.bind(service));
   vi.spyOn(service, "write").mockResolvedValue({ kind: "redirect", leader, url });
@@ -86,8 +85,8 @@ it.each<[string, Headers, number]>([
 
 describe("a follower whose copy of the API tokens may be stale", () => {
   /** The follower has read the tokens, and has then lost contact with the leader. */
-  async function makeStale(url?: string): ReturnType<typeof makeFollower> {
-    const bench = await makeFollower({ writes: "forward" }, url);
+  async function makeStale(): ReturnType<typeof makeFollower> {
+    const bench = await makeFollower({ writes: "forward" });
     await set(bench, "access", { may: {} });
     bench.service.about = { ...bench.service.about, ageMs: 60_000 };
     await get(bench, "/v1/cluster", SHOP);
@@ -128,25 +127,10 @@ describe("a follower whose copy of the API tokens may be stale", () => {
       expect(bench.forward).not.toHaveBeenCalled();
     },
   );
-
-  it("forwards a write with its Authorization header over HTTP, for the leader to authenticate, below cluster version 4", async () => {
-    const leader = await fake(counted);
-    const bench = await makeStale(leader.url);
-    bench.service.about = { ...bench.service.about, clusterVersion: 3 };
-    bench.service.refuseReads = TIMEOUT;
-    expect((await post(bench, INCREMENT, { headers: SHOP })).status).toBe(200);
-    expect(leader.asked[0]?.headers).toMatchObject({ authorization: "Bearer shop" });
-    expect(bench.forward).not.toHaveBeenCalled();
-  });
 });
 
-it("a follower writes no audit log line for a leadership transfer request that it forwards to the leader over HTTP", async () => {
+it("a follower writes an audit log line for a leadership transfer request that it forwards", async () => {
   const onOperated = vi.fn();
-  const { url } = await fake(counted);
-  const bench = await makeFollower({ writes: "forward", onOperated }, url);
-  await post(bench, "/v1/cluster/transfer");
-  expect(onOperated).toHaveBeenCalledTimes(1);
-  bench.service.transferResult = { kind: "redirect", leader: nodeId("n2"), url };
-  expect((await post(bench, "/v1/cluster/transfer")).status).toBe(200);
+  await post(await makeFollower({ writes: "forward", onOperated }), "/v1/cluster/transfer");
   expect(onOperated).toHaveBeenCalledTimes(1);
 });

@@ -322,8 +322,8 @@ it("removing a webhook also deletes its stored progress and failed messages", as
   });
 });
 
-it("adding a webhook is refused for a non-operator, an invalid URL, a used name, a ninth webhook, or a cluster version below 7", async () => {
-  const { client, connect, service } = memoryCluster();
+it("adding a webhook is refused for a non-operator, an invalid URL, a used name, or a ninth webhook", async () => {
+  const { client, connect } = memoryCluster();
   const url = "http://127.0.0.1:1/";
   const code = (call: Promise<unknown>) =>
     call.then(
@@ -348,10 +348,6 @@ it("adding a webhook is refused for a non-operator, an invalid URL, a used name,
   expect(await code(client.webhooks.rotate("none"))).toBe("WEBHOOK_NOT_FOUND");
   for (let count = 1; count < WEBHOOKS_MAX; count++) await client.webhooks.add(url, { name: `w${count}` });
   expect(await code(client.webhooks.add(url, { name: "more" }))).toBe("SETTINGS_LIMIT");
-  service.about = { clusterVersion: 7 };
-  expect(await code(client.webhooks.update("default", url, { timeoutMs: 300 }))).toBe("UPGRADE_PENDING");
-  service.about = { clusterVersion: 6 };
-  expect(await code(client.webhooks.add(url, { timeoutMs: 300 }))).toBe("UPGRADE_PENDING");
 });
 
 it("the commands webhook add, list, rotate and remove print the secret, the delivery state and a new secret, and a second remove exits with 1", async () => {
@@ -434,25 +430,21 @@ it("removing a webhook reports its undelivered messages, and a start time with w
   expect(receiver.fields("period.closed", "subject").sort()).toEqual(["parked", "sent", "waiting"]);
 });
 
-it.for([7, 8])(
-  "a webhook's secret is rotated only once if the client retries after a lost response, at cluster version %i",
-  async (clusterVersion) => {
-    const cluster = memoryCluster();
-    const { client, service } = cluster;
-    service.about = { clusterVersion };
-    const old = await client.webhooks.add((await Receiver.start()).url);
-    const write = vi.spyOn(service, "write");
-    cluster.intercept = async (_, send) => {
-      cluster.intercept = undefined;
-      await send();
-      return new Response("", { status: 502 });
-    };
-    const { secret } = await client.webhooks.rotate("default");
-    expect((await readStored(cluster)).webhook).toMatchObject({ secret, previous: { secret: old.secret } });
-    expect(write.mock.calls.map(([{ operation }]) => "ifValue" in operation)).toEqual([clusterVersion === 8]);
-    expect((await client.webhooks.rotate("default")).secret).not.toBe(secret);
-  },
-);
+it("a webhook's secret is rotated only once if the client retries after a lost response", async () => {
+  const cluster = memoryCluster();
+  const { client, service } = cluster;
+  const old = await client.webhooks.add((await Receiver.start()).url);
+  const write = vi.spyOn(service, "write");
+  cluster.intercept = async (_, send) => {
+    cluster.intercept = undefined;
+    await send();
+    return new Response("", { status: 502 });
+  };
+  const { secret } = await client.webhooks.rotate("default");
+  expect((await readStored(cluster)).webhook).toMatchObject({ secret, previous: { secret: old.secret } });
+  expect(write.mock.calls.map(([{ operation }]) => "ifValue" in operation)).toEqual([true]);
+  expect((await client.webhooks.rotate("default")).secret).not.toBe(secret);
+});
 
 it("a secret rotation neither undoes a concurrent update nor restores a concurrently removed webhook", async () => {
   const cluster = memoryCluster();
@@ -522,23 +514,20 @@ it.for([0, 5_000])(
       if (step.kind === "write") result = await service.write(step.command);
       if (step.kind === "read") result = await service.read(step.query, step.consistency);
       if (step.kind === "read" && step.query.kind === "periodCounters") service.time += scanMs;
-      lagMs = Math.max(lagMs, findLagMs(await readStored(cluster), service.time, 8));
+      lagMs = Math.max(lagMs, findLagMs(await readStored(cluster), service.time));
       step = steps.next(result as never).value;
     }
     // Two passes, the pause between them, and the wait until the position is stored.
     expect(lagMs).toBeLessThanOrEqual(scanMs && 2 * scanMs + 40_000);
     expect(lagMs).toBeGreaterThanOrEqual(scanMs && 30_000);
-    expect(findLagMs(await readStored(cluster), service.time + 100_000, 8)).toBeGreaterThanOrEqual(100_000);
+    expect(findLagMs(await readStored(cluster), service.time + 100_000)).toBeGreaterThanOrEqual(100_000);
   },
 );
 
-it("a webhook whose sender has not run since its start time reports a lag above 0, but a lag of 0 at cluster version 7", async () => {
-  const { client, service } = memoryCluster();
+it("a webhook whose sender has not run since its start time reports a lag above 0", async () => {
+  const { client } = memoryCluster();
   await client.webhooks.add((await Receiver.start()).url, { from: new Date(Date.now() - 500_000) });
   expect((await client.webhooks.list())[0]?.lagMs).toBeGreaterThan(0);
-  const status = await service.status();
-  vi.spyOn(service, "status").mockResolvedValue({ ...status, clusterVersion: 7 });
-  expect(await client.webhooks.list()).toMatchObject([{ lagMs: 0 }]);
 });
 
 it("verifyWebhook accepts a message that the Standard Webhooks library has signed, and rejects forged or stale signatures", async () => {

@@ -644,12 +644,6 @@ describe("raftally import --subjects, which assigns plans to customers,", () => 
       expect([JSON.parse(out).imported, error.includes('"ada"')]).toEqual([0, true]);
       expect([await overage(), (await client.subjects.get("ada")).plan]).toEqual([[50, 0], undefined]);
     });
-
-    it("starts the plan now, with a warning, if the cluster version is below 7 and cannot backdate it", async () => {
-      cluster.service.about = { clusterVersion: 6 };
-      expect(await subjects(OCTOBER)).toMatchObject({ exitCode: 0, error: expect.stringContaining("0.6.0") });
-      expect(await client.subjects.get("ada")).toMatchObject({ plan: "team", anchor: "2029-10-09" });
-    });
   });
 
   it.each([

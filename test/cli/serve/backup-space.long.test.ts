@@ -116,7 +116,7 @@ it.for([
   ["refuses three copies that exceed the room above the reserve", {}, 200, false],
   ["allows three copies that fit exactly", { disk_reserve: 34 }, 200, true],
   ["allows a disk of another size with the same free space", { disk_size: 65 }, 200, true],
-  ["allows a backup if an older node lacks a metric", { state_used: undefined }, 200, true],
+  ["allows a backup if the node lacks a metric", { state_used: undefined }, 200, true],
   ["allows a backup if the token may not read the metrics", {}, 403, true],
 ] as const)("the disk check %s", async ([, changed, status, isAllowed], context) => {
   const mib = { disk_size: DISK_MIB, disk_free: DISK_MIB, disk_reserve: 35, state_used: 10, ...changed };

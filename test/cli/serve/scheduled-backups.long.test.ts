@@ -44,8 +44,6 @@ async function serve(bytes: Buffer): Promise<Served> {
     request.on("end", () => {
       const isRecord = request.url === "/v1/backup/last";
       (isRecord ? served.recorded : served.announced).push(JSON.parse(text));
-      // Like an older node, the server does not know the route that records a backup.
-      if (isRecord) response.statusCode = 404;
       response.end("{}");
     });
   });

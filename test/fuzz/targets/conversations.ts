@@ -17,7 +17,6 @@ import { FrameReader, toFrame } from "../../../src/transport/frame.ts";
 import {
   deriveKey,
   encodeJson,
-  isEncrypted,
   parse,
   type SealPurpose,
   seal,
@@ -74,12 +73,17 @@ export const conversations: Target = {
     const packets = drawnPackets(seed, 4, "n2", "n1").map((packet) => Buffer.from(encodePacket(packet)));
     const others = drawnPackets(seed, 1).map((packet) => Buffer.from(encodePacket(packet)));
     const hellos = new Pool(
-      [HELLO, { ...HELLO, max: 3 }, { ...HELLO, max: 3, toIncarnation: null, from: "n3" }].map(encodeJson),
+      [HELLO, { ...HELLO, ...VERSIONS }, { ...HELLO, ...VERSIONS, toIncarnation: null, from: "n3" }].map(
+        encodeJson,
+      ),
       json,
     );
     const server = createServer({ allowHalfOpen: true, noDelay: true }).listen(0, "127.0.0.1");
     await once(server, "listening");
-    const requests = new Pool([REQUEST, { ...REQUEST, ask: "encryption" }].map(encodeJson), json);
+    const requests = new Pool(
+      [REQUEST, { ...REQUEST, ...VERSIONS, ask: "encryption" }].map(encodeJson),
+      json,
+    );
     return {
       draw: (prng) => draw(prng, { packets, others, hellos, requests }),
       feed: (input) => feed(input, server),
@@ -210,8 +214,8 @@ function attack(end: Duplex, { first, rest, isClear }: Attack): void {
 
 /** Whether the node continues in TLS after this answer. */
 function isEncryptedAfter(answer: Uint8Array): boolean {
-  const { kind, version } = parse(answer.subarray(32));
-  return kind === "encryption" || (kind === "welcome" && typeof version === "number" && version >= 3);
+  const { kind } = parse(answer.subarray(32));
+  return kind === "encryption" || kind === "welcome";
 }
 
 /** The node's end of a connection, and the other one. In memory that is quicker, but encryption needs sockets. */
@@ -232,14 +236,16 @@ async function feed(input: Buffer, server: Server): Promise<Verdict> {
   const word = input.subarray(3, 3 + length);
   const rest = input.subarray(3 + length);
   const host = makeHost();
-  const [ours, theirs] = await connection(server, /"max":3|"encryption"/.test(word.toString("latin1")));
+  const [ours, theirs] = await connection(server, /"max":\d\d|"encryption"/.test(word.toString("latin1")));
   ours.on("error", () => undefined);
   const closed = new Promise<void>((resolve) => theirs.once("close", () => resolve()));
   attack(theirs, {
     first: (challenge) => opening(way, isJoin ? "join" : "hello", challenge, word),
     // A node that joins sends its request only now.
     rest: (challenge) =>
-      isJoin ? Buffer.concat([opening(way, "join", challenge, encodeJson(REQUEST)), rest]) : rest,
+      isJoin
+        ? Buffer.concat([opening(way, "join", challenge, encodeJson({ ...REQUEST, ...VERSIONS })), rest])
+        : rest,
     isClear,
   });
   try {
@@ -286,7 +292,7 @@ async function feedLink({ context, heard }: Host, { socket, way, rest, isClear }
     );
     return refused(`way ${way}`);
   }
-  demand(!isClear || !isEncrypted(proof.version), "link: somebody is welcome without encryption");
+  demand(!isClear, "link: somebody is welcome without encryption");
   demand(context.roster.admit(proof.peer, proof.incarnation), "link: one that is welcome is not let in");
   await new Promise<void>((resolve) => new InboundLink(proof, context, () => resolve()));
   const expected = heardOf(rest, proof);

@@ -9,7 +9,6 @@ import { ROUTES as DECLARATIONS } from "../../../src/api/routes/all.ts";
 import type { Prng } from "../../../src/base/index.ts";
 import { COMMANDS, type CommandRow } from "../../../src/redis/commands.ts";
 import { SCRIPT_HASHES } from "../../../src/redis/scripts.ts";
-import { packOperation } from "../../../src/state-machine/index.ts";
 import { OPERATIONS } from "../../api/kits/operations-list.ts";
 
 export interface HttpRequest {
@@ -202,22 +201,7 @@ function text(prng: Prng, field: string): string {
   if (field === "policy" || field === "plan")
     return prng.pick(["p", "p", "p", "p".repeat(64), "p".repeat(65)]);
   if (field === "zone") return prng.pick(ZONES);
-  if (field === "operation") return forwardedList(prng);
   return prng.chance(0.15) ? String(integer(prng)) : key(prng);
-}
-
-/** The body of `POST /v1/operations`. MessagePack has no integers beyond 64 bits. */
-function forwardedList(prng: Prng): string {
-  const amount = (): bigint => BigInt.asIntN(64, integer(prng));
-  const expiry = prng.chance(0.5) ? { at: Number(integer(prng)) } : { afterMs: Number(integer(prng)) };
-  const operation = prng.pick([
-    { kind: "add", key: key(prng), by: amount(), min: amount(), max: amount(), strict: true, saturate: true },
-    { kind: "add", key: key(prng), by: amount(), expiry },
-    { kind: "set", key: key(prng), value: amount(), expiry, ifRevision: Number(integer(prng)) },
-    { kind: "expire", key: key(prng), expiry },
-  ] as const);
-  const watched = prng.chance(0.2) ? { watched: [{ key: key(prng), revision: Number(integer(prng)) }] } : {};
-  return Buffer.from(packOperation({ kind: "list", operations: [operation], ...watched })).toString("base64");
 }
 
 /* Redis */

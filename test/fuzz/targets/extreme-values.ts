@@ -81,7 +81,6 @@ export async function runSteps(steps: readonly Step[]): Promise<readonly Step[]>
     ...place,
     writeMs: 5_000,
     access,
-    token: undefined,
     onError,
     rateLimit: { limit: undefined, throttling: new OwnThrottling(undefined) },
   });

@@ -3,11 +3,10 @@
 import { isDeepStrictEqual } from "node:util";
 import fc from "fast-check";
 import type { Prng } from "../../../src/base/index.ts";
+import { decodeOutcome, encodeOutcome } from "../../../src/state-machine/encoding/outcome-codec.ts";
 import {
   applyPayload,
-  decodeOutcome,
   decodePayload,
-  encodeOutcome,
   encodePayload,
   LIMITS,
   MalformedBytes,

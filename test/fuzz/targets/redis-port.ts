@@ -91,12 +91,10 @@ function requestsIn(pieces: readonly Buffer[]): Understood {
 function answered(bytes: Buffer): Promise<string> {
   const service = new MemoryService();
   service.runScripts = async () => ({ kind: "ran", response: encodeJob({ replies: [":1\r\n"] }) });
-  const forwardOverHttp = () => Promise.reject(new Error("the leader forwards nothing"));
   const identity = new Identity(new Authenticator(service, []));
   const runner = new Runner(
     {
       service,
-      forwardOverHttp,
       turns: new CallerTurns(() => undefined),
       leadership: new Leadership(service),
     },

@@ -2,7 +2,7 @@
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { createServer, type Socket } from "node:net";
+import { connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Writable } from "node:stream";
@@ -157,7 +157,7 @@ export const snapshotFetch: Target = {
       draw: (prng) => drawAnswer(prng, file),
       feed: async (input) => {
         sender.answer = input.subarray(2);
-        return await fetchOne(`127.0.0.1:${sender.port}`, { file, input });
+        return await fetchOne(sender.port, { file, input });
       },
       close: () => sender.close(),
     };
@@ -221,7 +221,7 @@ async function openSender(): Promise<Sender> {
 }
 
 async function fetchOne(
-  address: string,
+  port: number,
   { file, input }: { readonly file: Buffer; readonly input: Buffer },
 ): Promise<Verdict> {
   const start = input.length < 2 ? 0 : input.readUInt16BE(0);
@@ -234,9 +234,9 @@ async function fetchOne(
   const settings = { ...DEFAULT_SETTINGS, snapshotIdleMsMax: 1_000, chunkBytes: 777 };
   const { signal } = new AbortController();
   const failure = await fetchSnapshot(
-    { address, offer: offer as SnapshotOffer, sink, signal },
+    { address: `127.0.0.1:${port}`, offer: offer as SnapshotOffer, sink, signal },
     settings,
-    undefined,
+    async () => connect({ host: "127.0.0.1", port }),
   );
   const got = Buffer.concat(chunks);
   demand(start + got.length <= file.length || got.length === 0, "fetch: more is written than was offered");

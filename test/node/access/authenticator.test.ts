@@ -4,7 +4,6 @@ import {
   EVERYTHING,
   hashOfToken,
   type Identified,
-  memberToken,
   operatorToken,
 } from "../../../src/node/access/index.ts";
 import { MemoryService } from "../../api/kits/memory-service.ts";
@@ -51,14 +50,6 @@ it("a lookup by token recognises a token that was just created, even while authe
   await setting(service, "token:new", { hash: hashOfToken("new"), may: {} });
   expect(await authenticator.find("new")).toMatchObject({ token: "new" });
   expect(await authenticator.find("proxy-token")).toMatchObject({ token: undefined });
-});
-
-it("the token that nodes use among themselves may read and write all counters, but has no operator permission", async () => {
-  const service = new MemoryService();
-  await setting(service, "access", { may: {} });
-  const member = await authenticatorFor(service).identify(memberToken(OPERATOR));
-  expect(member).toMatchObject({ isOperator: false });
-  expect(rightsOf(member)).toEqual({ read: [""], count: [""], write: [""] });
 });
 
 it("stops accepting the old operator token after the cluster secret is rotated", async () => {

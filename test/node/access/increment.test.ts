@@ -20,7 +20,6 @@ const PAGE = "/v1/counters/views:a/increment";
 /** Anonymous clients and the token "page" may increment views. The token "app" may count everywhere. */
 async function publicBench(): Promise<Bench> {
   const bench = makeBench({ badges: true });
-  bench.service.about = { clusterVersion: 4 };
   await setSetting(bench.service, "access", { may: VIEWS });
   await setSetting(bench.service, "token:page", { hash: hashOfToken("page"), may: VIEWS });
   await setSetting(bench.service, "token:app", { hash: hashOfToken("app"), may: { count: [""] } });
@@ -129,7 +128,6 @@ describe("the increment-only permission for anonymous clients on the Redis port"
     ...commands: readonly string[]
   ): Promise<{ replies: string; value: bigint | undefined }> {
     const { server, service } = await serveRestricted({ anonymous: VIEWS });
-    service.about = { clusterVersion: 4 };
     const replies = await exchange(server.port, `${commands.join("\r\n")}\r\n`);
     return { replies, value: service.counter("views:a")?.value };
   }
@@ -152,21 +150,11 @@ describe("the increment-only permission for anonymous clients on the Redis port"
   });
 });
 
-it("granting the increment permission fails with UPGRADE_PENDING before cluster version 4", async () => {
+it("the increment permission can be granted to anonymous clients and to a token", async () => {
   const bench = makeBench();
   const headers = { Authorization: `Bearer ${OPERATOR}`, "Content-Type": "application/json" };
-  const open = async (): Promise<Response> =>
-    await bench.api.request("/v1/access", {
-      method: "PUT",
-      headers,
-      body: JSON.stringify({ anyone: VIEWS }),
-    });
-  const create = (): Promise<Response> => send(bench, "/v1/tokens", { name: "page", may: VIEWS }, headers);
-  bench.service.about = { clusterVersion: 3 };
-  for (const response of [await open(), await create()]) {
-    const { detail } = await expectRefusal(response, "UPGRADE_PENDING");
-    expect(detail).toBeMessage("increment permission before the upgrade");
-  }
-  bench.service.about = { clusterVersion: 4 };
-  expect([(await open()).status, (await create()).status]).toEqual([200, 201]);
+  const body = JSON.stringify({ anyone: VIEWS });
+  const opened = await bench.api.request("/v1/access", { method: "PUT", headers, body });
+  const created = await send(bench, "/v1/tokens", { name: "page", may: VIEWS }, headers);
+  expect([opened.status, created.status]).toEqual([200, 201]);
 });

@@ -32,12 +32,8 @@ function create(bench: Bench, rateLimit: unknown): Promise<Response> {
 }
 
 describe("a token with a rate limit", () => {
-  it("is refused with UPGRADE_PENDING at cluster version 3, and is created and listed with its limit at version 4", async () => {
+  it("is created and listed with its limit", async () => {
     const bench = makeBench();
-    bench.service.about = { clusterVersion: 3 };
-    const { detail } = await expectRefusal(await create(bench, TWO), "UPGRADE_PENDING");
-    expect(detail).toBeMessage("rate limit before the upgrade");
-    bench.service.about = { clusterVersion: 4 };
     expect(await bodyOf(await create(bench, TWO))).toMatchObject({ rateLimit: TWO });
     const listed = await bodyOf(await get(bench, "/v1/tokens", bearer(OPERATOR)));
     expect(listed).toMatchObject({ tokens: [{ rateLimit: TWO }] });

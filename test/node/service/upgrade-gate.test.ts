@@ -1,4 +1,5 @@
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished } from "vitest";
+import { OLDEST_PEER_VERSION } from "../../../src/base/index.ts";
 import {
   ClusterWatch,
   checkClusterVersion,
@@ -6,52 +7,50 @@ import {
   withUpgradeGate,
 } from "../../../src/node/service/index.ts";
 import type { Command } from "../../../src/state-machine/index.ts";
+import { definitionOf } from "../../../src/state-machine/operations/all.ts";
 import { MemoryService } from "../../api/kits/memory-service.ts";
-import { add, asRetry, command, keyed } from "../../state-machine/generators/commands.ts";
+import { add, command } from "../../state-machine/generators/commands.ts";
 
+const NEXT = OLDEST_PEER_VERSION + 1;
+const { view: VIEW } = new MemoryService().cluster;
 const FOLLOWER = {
-  ...new MemoryService().cluster.view,
+  ...VIEW,
+  configuration: { ...VIEW.configuration, version: OLDEST_PEER_VERSION },
   isLeader: false,
   leader: { id: nodeId("n2"), url: "http://127.0.0.1:4001" },
-  clusterVersion: 3,
+  clusterVersion: OLDEST_PEER_VERSION,
   upgradeAwaits: undefined,
 };
 
 it.each([
-  ["redirects to a leader that supports it", 4, { kind: "redirect" }],
+  ["redirects to a leader that supports it", NEXT, { kind: "redirect" }],
   ["redirects to a leader whose version is unknown", undefined, { kind: "redirect" }],
-  ["refuses it if the leader is too old to understand it", 3, { code: "UPGRADE_PENDING" }],
+  ["refuses it if the leader is too old to understand it", OLDEST_PEER_VERSION, { code: "UPGRADE_PENDING" }],
 ])(
   "given a request that needs a newer cluster version than the current one, a follower %s",
   async (_, leaderVersion, expected) => {
-    const configuration = { ...FOLLOWER.configuration, version: 3 };
-    const cluster = new ClusterWatch(() => ({ ...FOLLOWER, configuration, leaderVersion }));
-    expect(await checkClusterVersion(cluster, 4, 0)).toMatchObject(expected);
+    const cluster = new ClusterWatch(() => ({ ...FOLLOWER, leaderVersion }));
+    expect(await checkClusterVersion(cluster, NEXT, 0)).toMatchObject(expected);
   },
 );
 
-const UNMARKED = command(add("a"), keyed("k"));
-
 it.each([
-  [
-    "keeps its Raftally-Retry flag at cluster version 6, the first that supports it",
-    { clusterVersion: 6 },
-    [asRetry(UNMARKED)],
-  ],
-  ["is submitted without its Raftally-Retry flag by a follower before cluster version 6", {}, [UNMARKED]],
-  [
-    "is submitted without its Raftally-Retry flag by the leader before cluster version 6",
-    { isLeader: true },
-    [UNMARKED],
-  ],
-  ["is not submitted by a node that knows no leader", { leader: undefined, state: "joining" }, []],
-] as const)("a request marked as a retry %s", async (_, view, expected) => {
-  const configuration = { ...FOLLOWER.configuration, version: 3 };
+  ["is submitted once the cluster has that version", { clusterVersion: NEXT }, "submitted"],
+  ["is refused by the leader before that", { isLeader: true }, "UPGRADE_PENDING"],
+  ["is refused by a node that knows no leader", { leader: undefined, state: "joining" }, "NO_LEADER"],
+] as const)("a command that needs the next cluster version %s", async (_, view, expected) => {
+  const increment = command(add("a"));
+  // The gate is tested with a stand-in, because a release may have no operation that needs an upgrade.
+  const definition = definitionOf(increment.operation);
+  const { version } = definition;
+  onTestFinished(() => void Object.assign(definition, { version }));
+  Object.assign(definition, { version: () => NEXT });
   const written: Command[] = [];
-  const write = withUpgradeGate(new ClusterWatch(() => ({ ...FOLLOWER, configuration, ...view })), (one) => {
+  const write = withUpgradeGate(new ClusterWatch(() => ({ ...FOLLOWER, ...view })), (one) => {
     written.push(one);
     return Promise.resolve({ kind: "redirect", leader: FOLLOWER.leader.id, url: FOLLOWER.leader.url });
   });
-  await write(asRetry(UNMARKED));
-  expect(written).toEqual(expected);
+  const result = await write(increment);
+  expect(result.kind === "failed" ? result.code : "submitted").toBe(expected);
+  expect(written).toEqual(expected === "submitted" ? [increment] : []);
 });

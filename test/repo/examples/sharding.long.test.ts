@@ -2,7 +2,6 @@
 
 import { execFile } from "node:child_process";
 import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { Redis } from "ioredis";
 import { createClient } from "redis";
@@ -14,7 +13,6 @@ import { PERIOD_UNITS } from "../../../src/state-machine/index.ts";
 import { counted, fakeNode, hangUp, inTurn, json, redirect, routes } from "../../client/fake-node.ts";
 import { failure } from "../../client/kit.ts";
 import { requires } from "../../support/capability.ts";
-import { checkOutRelease, RELEASE_0_2 } from "../../support/released.ts";
 import { LONG_TIMEOUTS } from "../../support/timeouts.ts";
 import { type ShardProxies, startProxies } from "./shard-proxies.ts";
 
@@ -235,10 +233,7 @@ describe("HAProxy as a sharding proxy", PATIENT, () => {
     for (const slot of [0, 63]) expect((await owner(slot).list({ prefix: "unlisted" })).counters).toEqual([]);
   });
 
-  it("keeps an earlier release's client from contacting nodes directly, even if a node redirects", async (context) => {
-    requires(context, "history");
-    const release = checkOutRelease(RELEASE_0_2.commit);
-    const entry = pathToFileURL(join(release, "src/client/index.ts")).href;
+  it("keeps a client from contacting nodes directly, even if a node redirects", async () => {
     const leader = await fakeNode(counted("1"));
     const writes = inTurn(
       redirect(() => leader.url),
@@ -247,10 +242,8 @@ describe("HAProxy as a sharding proxy", PATIENT, () => {
     const node = await fakeNode(routes({ "GET /readyz": json(200, "{}"), "": writes }));
     const proxies = await startProxies([{ ...node, redisPort: 1 }], [{ ...node, redisPort: 1 }]);
     onTestFinished(proxies.stop);
-    const program = `const { RaftallyClient } = await import(${JSON.stringify(entry)});
-      const client = new RaftallyClient({ urls: ["${proxies.url}"], discoverMs: 1 });
-      for (const key of "abc") await client.increment(key);`;
-    await run(process.execPath, ["--input-type=module", "--eval", program]);
+    const client = new RaftallyClient({ urls: [proxies.url], discoverMs: 1 });
+    for (const key of "abc") await client.increment(key);
     const paths = node.asked.map(({ path }) => path).filter((path) => path !== "/readyz");
     expect(paths).toEqual([..."aabc"].map((key) => `/v1/counters/${key}/increment`));
     expect(leader.asked).toEqual([]);

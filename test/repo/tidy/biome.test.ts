@@ -13,7 +13,7 @@ const OFFENDERS: readonly (readonly [string, string, string])[] = [
   ["src/raft/upward.ts", 'import type { A } from "../store/index.ts";', "noRestrictedImports"],
   ["src/store/log/own-index.ts", 'import { a } from "../index.ts";', "noRestrictedImports"],
   ["src/node/service/parent.ts", 'import { a } from "../index.ts";', "noRestrictedImports"],
-  ["src/node/access/sibling.ts", 'import { a } from "../legacy-forwarding/index.ts";', "noRestrictedImports"],
+  ["src/node/access/sibling.ts", 'import { a } from "../connections/index.ts";', "noRestrictedImports"],
   ["src/node/nested.ts", 'import { a } from "./access/index.ts";', "noRestrictedImports"],
   ["src/front-end/store.ts", 'import { a } from "../store/index.ts";', "noRestrictedImports"],
   ["src/cli/shared/package.ts", 'import pino from "pino";', "noRestrictedImports"],

@@ -3,8 +3,7 @@
  * it measured the disk. Once all disks have room again, no node still takes its disk for full.
  */
 
-import { DISK_FULL_VERSION } from "../../../src/base/index.ts";
-import { decodePayload, type Operation, readTags } from "../../../src/state-machine/index.ts";
+import { decodePayload, type Operation } from "../../../src/state-machine/index.ts";
 import type { Observer } from "../observer.ts";
 import type { SimNode } from "../sim-node.ts";
 import { Violation } from "../violation.ts";
@@ -37,8 +36,6 @@ export function disksKeepTheirReserve({ reserveBytes, freeBytes }: Disks): Parti
         return expectFree(node, hasOnlyCommands ? FLOOR_BYTES / 2 : 0, "stores commands");
       }
       expectFree(node, FLOOR_BYTES, "proposes an entry");
-      // The mixed bundle of an older follower is accepted as a whole.
-      if ((node.reducer?.clusterVersion ?? 0) < DISK_FULL_VERSION && readTags(last.data).length > 0) return;
       const { items } = decodePayload(last.data);
       if (
         items.some(

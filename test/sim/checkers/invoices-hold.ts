@@ -1,7 +1,7 @@
 /**
  * An invoice job that selects periods by their closing time lists every closed period exactly once. The amount equals the
- * sum of the period's statement, and the sum of the events that the log has counted, then and at any later time. From
- * cluster version 6 on, each event is billed once, invoices do not overlap, and they have the bounds and limits of the model.
+ * sum of the period's statement, and the sum of the events that the log has counted, then and at any later time. Each
+ * event is billed once, invoices do not overlap, and they have the bounds and limits of the model.
  */
 
 import type { UsageRow } from "../../../src/node/service/limiter/usage-report.ts";
@@ -67,7 +67,7 @@ export class InvoicesHold {
 
   /** Takes each committed entry with commands, in order. */
   applied(...entry: Entry): void {
-    const [{ format }, executions] = entry;
+    const [, executions] = entry;
     this.#entries.push(entry);
     for (const {
       command: { operation },
@@ -79,7 +79,7 @@ export class InvoicesHold {
         if (event.isHeld) continue;
         const name = (at: number | undefined): string =>
           `the event ${limit.event} of ${limitKey(limit)} at ${at}`;
-        if (format !== 4 && this.#billed.has(name(limit.at)))
+        if (this.#billed.has(name(limit.at)))
           throw new Violation("each event is billed once", `${name(limit.at)}, again in ${counter}`);
         this.#billed.add(name(limit.at ?? event.at)).add(name(event.at));
       }

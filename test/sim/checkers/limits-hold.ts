@@ -267,11 +267,9 @@ export class LimitsHold {
     );
     const { limiter } = model;
     const { isLegacy, hasSubscriptions } = limiter;
-    const preview = (): Bare => bare(limiter.preview(request.operation, time));
-    // A node reads under the new rules before the first entry has their format.
-    if (isLegacy && toText(preview()) === toText(bare(outcome))) return;
+    // The model has the oldest rules until its first entry, but a node always reads under the newest.
     Object.assign(limiter, { isLegacy: false, hasSubscriptions: true });
-    const expected = preview();
+    const expected = bare(limiter.preview(request.operation, time));
     if (limiter.isExact) compare(`a read at ${index}`, outcome, expected);
     Object.assign(limiter, { isLegacy, hasSubscriptions });
   }

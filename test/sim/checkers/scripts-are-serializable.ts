@@ -14,8 +14,6 @@ type Values = Map<string, bigint>;
 
 interface AskedCall extends ProgramCall {
   readonly isReadOnly: boolean;
-  /** False if the cluster version is too old to forward a seed. */
-  readonly keepsSeed: boolean;
   /** The last committed index when the node received the call. */
   readonly committed: number;
 }
@@ -43,7 +41,7 @@ export class ScriptsAreSerializable {
 
   seeded(id: number, seed: number): void {
     const call = this.#call(id);
-    if (call.keepsSeed && (call.seed ?? seed) !== seed)
+    if ((call.seed ?? seed) !== seed)
       throw new Violation("a script keeps its seed", `call ${id} had ${call.seed}, and now has ${seed}`);
     call.seed = seed;
   }

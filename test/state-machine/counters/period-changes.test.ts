@@ -4,17 +4,17 @@ import {
   applyPayload,
   type Change,
   commandProblem,
-  commandVersion,
   decodePayload,
   encodePayload,
   outcomeOf,
-  packOperation,
 } from "../../../src/state-machine/index.ts";
 import { definitionOf, fingerprintOf } from "../../../src/state-machine/operations/all.ts";
 import { cases } from "../../support/cases.ts";
 import { add, item, ticketAt, WIDE } from "../generators/commands.ts";
+import { fitsSecondFormat } from "../generators/old-formats.ts";
 import { anyPeriodHistory } from "../generators/period-commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
+import { packOperation } from "../kits/operation-bytes.ts";
 
 const SET = { kind: "set", key: "a", value: 1n, expiry: { at: 5 } } as const;
 const HOLD = add("a", 1n, { once: "m", expiry: { afterMs: 5, holds: true } });
@@ -26,7 +26,7 @@ it("random log entries that change per-period counters survive encoding and deco
       for (const payload of history) {
         expect(decodePayload(encodePayload(payload))).toEqual(payload);
         for (const one of payload.items) {
-          if (one.kind === "run" || commandVersion(one.command) < 5) continue;
+          if (one.kind === "run" || fitsSecondFormat(item(one.command.operation))) continue;
           const { operation } = one.command;
           expect(packOperation(operation).length).toBeLessThan(definitionOf(operation).bytes(operation));
         }
@@ -41,11 +41,6 @@ describe.each<Extract<Change, { kind: "set" | "expire" | "delete" }>>([
   { kind: "expire", key: "a", expiry: undefined },
   { kind: "delete", key: "a" },
 ])("the operation $kind on a per-period (such as daily) counter", (change) => {
-  it("requires cluster version 5, which the same operation on a plain counter does not", () => {
-    expect(commandVersion({ operation: change })).toBeLessThan(5);
-    expect(commandVersion({ operation: { ...change, per: "day utc" } })).toBe(5);
-  });
-
   it("gets a different idempotency fingerprint for another period unit or timestamp, but not for another period name derived from them", () => {
     const periods = [{}, { per: "day utc" }, { per: "hour utc" }, EVENT, { ...EVENT, at: 3 }];
     expect(new Set(periods.map((period) => fingerprintOf({ ...change, ...period }))).size).toBe(5);
@@ -64,9 +59,8 @@ describe.each<Extract<Change, { kind: "set" | "expire" | "delete" }>>([
 describe("a set with the option refusesPast (which forbids past expiries)", () => {
   const operation = { ...SET, refusesPast: true } as const;
 
-  it("counts as the same request as a plain set for idempotent retries, and requires no newer cluster version", () => {
+  it("counts as the same request as a plain set for idempotent retries", () => {
     expect(fingerprintOf(operation)).toBe(fingerprintOf(SET));
-    expect(commandVersion({ operation })).toBe(commandVersion({ operation: SET }));
   });
 
   it.each([
@@ -85,10 +79,9 @@ describe("a set with the option refusesPast (which forbids past expiries)", () =
   });
 });
 
-it("an add with `counterExpiry` (a TTL for the counter) is valid only if it is also a hold, and then requires cluster version 5", () => {
+it("an add with `counterExpiry` (a TTL for the counter) is valid only if it is also a hold", () => {
   const counterExpiry = { afterMs: 9 };
   expect(commandProblem({ operation: { ...HOLD, counterExpiry } })).toBeUndefined();
-  expect(commandVersion({ operation: { ...HOLD, counterExpiry } })).toBe(5);
   for (const operation of [
     add("a", 1n, { counterExpiry }),
     add("a", 1n, { counterExpiry, expiry: counterExpiry }),

@@ -2,13 +2,8 @@ import fc from "fast-check";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
 import { INT64_MIN } from "../../../src/base/index.ts";
-import {
-  applyPayload,
-  decodeOutcome,
-  encodeOutcome,
-  MalformedBytes,
-  type Outcome,
-} from "../../../src/state-machine/index.ts";
+import { decodeOutcome, encodeOutcome } from "../../../src/state-machine/encoding/outcome-codec.ts";
+import { applyPayload, MalformedBytes, type Outcome } from "../../../src/state-machine/index.ts";
 import { cases } from "../../support/cases.ts";
 import { anyHistoryOfAnyFormat } from "../generators/billing-commands.ts";
 import { add, batch, SMALL } from "../generators/commands.ts";

@@ -5,7 +5,8 @@ import fc from "fast-check";
 import { describe, expect, it, type TestContext } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
 import { needsOfOperation } from "../../../src/node/access/index.ts";
-import * as current from "../../../src/state-machine/index.ts";
+import { encodeOutcome } from "../../../src/state-machine/encoding/outcome-codec.ts";
+import * as machine from "../../../src/state-machine/index.ts";
 import { fingerprintOf } from "../../../src/state-machine/operations/all.ts";
 import { mutateBytes } from "../../fuzz/bytes.ts";
 import { mutateMsgpack } from "../../fuzz/msgpack.ts";
@@ -34,6 +35,11 @@ import {
   extremeProposingCommand,
 } from "../generators/extreme-commands.ts";
 import type { MemoryTable } from "../kits/memory-table.ts";
+import { packOperation, unpackOperation } from "../kits/operation-bytes.ts";
+import { loadFirstVersion } from "./first-version.ts";
+
+/** With the functions that the releases export from their index. */
+const current = { ...machine, encodeOutcome, packOperation, unpackOperation };
 
 const SEED = ownSeed(20_261_225);
 
@@ -127,7 +133,7 @@ describe("the current decoder of log entries", () => {
         if (bytes.includes(Buffer.alloc(1_000, 0x91))) continue;
         const ours = decoded(current, bytes);
         // The release does not know format 3.
-        if (((ours as current.Payload).format ?? 1) >= 3) continue;
+        if (((ours as machine.Payload).format ?? 1) >= 3) continue;
         expect(renamed(ours), hex(bytes)).toStrictEqual(decoded(released, bytes));
         if (ours !== "refused") accepted++;
       }
@@ -192,7 +198,7 @@ describe("release 0.3.0", () => {
   const command = fc.oneof(extremeCommand, extremeBillingCommand, anyCommand, anyBillingCommand);
   const payload = fc
     .tuple(extremePayload, fc.array(command, { maxLength: 2 }), fc.boolean())
-    .map(([head, commands, hasPeriods]): current.Payload => {
+    .map(([head, commands, hasPeriods]): machine.Payload => {
       const items = commands.map((one) => ({ kind: "command", command: one }) as const);
       return hasPeriods
         ? { ...head, format: 3, periods: leaderPeriods(100), items }
@@ -243,15 +249,11 @@ describe("release 0.3.0", () => {
     }
   });
 
-  it("gives a command the same fingerprint, required cluster version and required permissions as the current code", (context) =>
+  it("gives a command the same fingerprint and required permissions as the current code", (context) =>
     expectSame(context, command, (program, one) => {
       if (program.commandProblem(one) !== undefined) return "refused";
       const operation = program.unpackOperation(program.packOperation(one.operation));
-      return [
-        program.fingerprintOf(operation),
-        program.commandVersion(one),
-        program.needsOfOperation(operation),
-      ];
+      return [program.fingerprintOf(operation), program.needsOfOperation(operation)];
     }));
 
   it("merges and encodes commands into the same bytes as the current code", (context) =>
@@ -285,7 +287,7 @@ describe.each(rangeEnds(releasesSince(RELEASE_0_4)))("release $version", (releas
     };
   }
 
-  const operations = (...others: fc.Arbitrary<current.Command>[]): current.Operation[] =>
+  const operations = (...others: fc.Arbitrary<machine.Command>[]): machine.Operation[] =>
     fc
       .sample(fc.oneof(extremeLimiterCommand, extremeProposingCommand, ...others), {
         seed: SEED,
@@ -296,12 +298,13 @@ describe.each(rangeEnds(releasesSince(RELEASE_0_4)))("release $version", (releas
 
   it("decodes the limiter operations of its cluster version as the current code does, and rejects newer operations", async (context) => {
     const released = await loadLimiter(context);
+    const firstVersion = await loadFirstVersion(context);
     for (const operation of operations(extremePlanCommand)) {
       const bytes = current.packOperation(operation);
-      // A seat is a hold with the latest expiry, so only the version gate keeps it from a release.
+      // A seat is a hold with the latest expiry, which a release without seats decodes too.
       const known =
         operation.kind === "limit" && operation.hold ? { ...operation, hold: { afterMs: 1 } } : operation;
-      if (current.requiredVersion(known) > release.clusterVersion)
+      if (firstVersion({ operation: known }) > release.clusterVersion)
         expect(() => released.unpackOperation(bytes)).toThrow(released.MalformedBytes);
       else {
         expect(hex(bytes)).toBe(hex(released.packOperation(operation)));
@@ -312,10 +315,11 @@ describe.each(rangeEnds(releasesSince(RELEASE_0_4)))("release $version", (releas
 
   it("computes the same idempotency fingerprint for a limiter request as the current code, unless the request has a newer option", async (context) => {
     const released = await loadLimiter(context);
+    const firstVersion = await loadFirstVersion(context);
     const newest = Math.max(release.clusterVersion, RELEASE_0_5.clusterVersion);
     for (const operation of release === RELEASE_0_4 ? operations() : operations(extremePlanCommand)) {
       const request = operation.kind === "assignment" ? { ...operation, anchors: undefined } : operation;
-      if (request.kind !== "limit" && current.requiredVersion(request) > newest) continue;
+      if (request.kind !== "limit" && firstVersion({ operation: request }) > newest) continue;
       const hasIfClosed = operation.kind === "limit" && operation.limits.some(({ ifClosed }) => ifClosed);
       const isNew =
         release === RELEASE_0_4 && (hasIfClosed || "patch" in operation || "newPeriod" in operation);

@@ -5,13 +5,16 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import fc from "fast-check";
 import { describe, expect, it, type TestContext, vi } from "vitest";
-import { defined, PLANS_VERSION, SUBSCRIPTIONS_VERSION } from "../../../src/base/index.ts";
+import { defined, SUBSCRIPTIONS_VERSION } from "../../../src/base/index.ts";
 import { OpenAccount } from "../../../src/state-machine/credits/account.ts";
-import * as current from "../../../src/state-machine/index.ts";
+import { encodeOutcome } from "../../../src/state-machine/encoding/outcome-codec.ts";
+import * as machine from "../../../src/state-machine/index.ts";
 import { requires } from "../../support/capability.ts";
 import { ownSeed, rangeEnds, slowCases } from "../../support/cases.ts";
 import {
   checkOutRelease,
+  RELEASE_0_1,
+  RELEASE_0_2,
   RELEASE_0_3,
   RELEASE_0_5,
   RELEASES,
@@ -20,20 +23,29 @@ import {
 } from "../../support/released.ts";
 import { anyBillingItem, anyHistoryOfAnyFormat, leaderPeriods } from "../generators/billing-commands.ts";
 import { add, anyItem, batch, item, keyed, periodsAt, SMALL } from "../generators/commands.ts";
+import { fitsFirstFormat, fitsSecondFormat } from "../generators/old-formats.ts";
 import { planHistory } from "../generators/plan-commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
+import { packOperation } from "../kits/operation-bytes.ts";
 import { type Log, recordJourneys, recordLateWebhooks, withoutSubscriptions } from "./billing-logs.ts";
+import { loadFirstVersion } from "./first-version.ts";
 
 /** With the name that the releases use for `idsRemoved`. */
 const LIMITS = { ...SMALL, membersRemoved: SMALL.idsRemoved };
 const SEED = ownSeed(20_261_225);
 
-type Released = typeof current & { MemoryTable: typeof MemoryTable };
+const current = { ...machine, encodeOutcome };
+
+type Released = typeof current & {
+  MemoryTable: typeof MemoryTable;
+  /** Whether the release's log can contain the item. */
+  knows(item: machine.Item): boolean;
+};
 
 /** The remembered form of each command's outcome. The digest covers the effects of runs. */
 function outcomeBytes(
   program: typeof current,
-  table: current.WorkingSet,
+  table: machine.WorkingSet,
   entry: Uint8Array,
   limits: typeof current.LIMITS,
 ): unknown[] {
@@ -56,7 +68,7 @@ function outcomeBytes(
 function startComparison(
   released: Released,
   limits?: typeof LIMITS,
-): (payload: current.Payload, name?: string) => void {
+): (payload: machine.Payload, name?: string) => void {
   const [ours, theirs] = [new MemoryTable(), new released.MemoryTable()];
   return (payload, name) => {
     const entry = current.encodePayload(payload);
@@ -84,31 +96,31 @@ describe.each([...COMPARED])("the code of release $version", ({ commit, clusterV
     requires(context, "history");
     const checkout = checkOutRelease(commit);
     const folder = stateMachineFolder(checkout);
-    const released = await import(join(checkout, "src", folder, "index.ts"));
+    const firstVersion = await loadFirstVersion(context);
+    const released = {
+      ...(await import(join(checkout, "src", folder, "index.ts"))),
+      knows: (item: machine.Item) => item.kind === "run" || firstVersion(item.command) <= clusterVersion,
+    };
     // From 0.3.0 on, the table in memory belongs to the tests.
     if ("MemoryTable" in released) return released;
     const paths = ["kits", ""].map((kits) => join(checkout, "test", folder, kits, "memory-table.ts"));
     return { ...released, ...(await import(defined(paths.find(existsSync), "the release has a table"))) };
   }
 
-  function passesGate(item: current.Item): boolean {
-    return item.kind === "run" || current.commandVersion(item.command) <= clusterVersion;
-  }
-
-  /** The entry that a leader of this program proposes in a cluster of the release's version. */
-  function entryWith(items: readonly current.Item[], elapsed: number, time: number): current.Payload {
+  /** The entry that a leader of the release proposes. */
+  function entryWith(items: readonly machine.Item[], elapsed: number, time: number): machine.Payload {
     return format === undefined
       ? { elapsed, items }
       : { format, elapsed, time, periods: new Map([...leaderPeriods(time), ...periodsAt(time)]), items };
   }
 
-  it("can decode a random command if and only if the current code allows that command in a cluster with this release", async (context) => {
+  it("can decode a random command if and only if the command's first cluster version is not newer than the release", async (context) => {
     const released = await load(context);
-    const reads = (payload: current.Payload): boolean => {
+    const reads = (payload: machine.Payload): boolean => {
       try {
         // A field that the release ignores would be missing from its own encoding.
         const entry = current.encodePayload(payload);
-        expect(released.encodePayload(released.decodePayload(entry) as current.Payload)).toEqual(entry);
+        expect(released.encodePayload(released.decodePayload(entry) as machine.Payload)).toEqual(entry);
         return true;
       } catch {
         return false;
@@ -117,7 +129,7 @@ describe.each([...COMPARED])("the code of release $version", ({ commit, clusterV
     fc.assert(
       fc.property(
         fc.oneof(anyItem, anyBillingItem),
-        (item) => reads(entryWith([item], 1, 1)) === passesGate(item),
+        (item) => reads(entryWith([item], 1, 1)) === released.knows(item),
       ),
       { seed: SEED, numRuns: slowCases(5_000) },
     );
@@ -135,8 +147,8 @@ describe.each([...COMPARED])("the code of release $version", ({ commit, clusterV
       item(batch(add("b", 1n, { max: 9n }), add("c"))),
     ]) {
       const entries = [
-        entryWith(expiring.filter(passesGate), 1, 1),
-        entryWith([last].filter(passesGate), 9, 10),
+        entryWith(expiring.filter(released.knows), 1, 1),
+        entryWith([last].filter(released.knows), 9, 10),
       ];
       const [ours, theirs] = [new MemoryTable(), new released.MemoryTable()];
       for (const entry of entries.map((payload) => current.encodePayload(payload))) {
@@ -153,13 +165,13 @@ describe.each([...COMPARED])("the code of release $version", ({ commit, clusterV
       fc.property(anyHistoryOfAnyFormat, (history) => {
         const compare = startComparison(released, LIMITS);
         for (const { items, elapsed, time = 1 } of history)
-          compare(entryWith(items.filter(passesGate), elapsed, time));
+          compare(entryWith(items.filter(released.knows), elapsed, time));
       }),
       { seed: SEED, numRuns: slowCases(300) },
     );
   });
 
-  if (clusterVersion < PLANS_VERSION) return;
+  if (clusterVersion < RELEASE_0_5.clusterVersion) return;
   const hasSubscriptions = clusterVersion >= SUBSCRIPTIONS_VERSION;
 
   function inReleasedFormat({ name, payloads }: Log): Log {
@@ -180,7 +192,7 @@ describe.each([...COMPARED])("the code of release $version", ({ commit, clusterV
       const compare = startComparison(released, limits);
       for (const [index, payload] of payloads.entries()) {
         const items = hasSubscriptions ? payload.items : payload.items.map(withoutSubscriptions);
-        compare({ ...payload, items: items.filter(passesGate) }, `${name}, entry ${index}`);
+        compare({ ...payload, items: items.filter(released.knows) }, `${name}, entry ${index}`);
       }
       if (putLedger.mock.calls.length > 0) logsWithLedger++;
       putLedger.mockClear();
@@ -207,7 +219,7 @@ describe.each([...COMPARED])("the code of release $version", ({ commit, clusterV
 });
 
 /** The tag and the fields of an operation and of the operations in it. */
-function features(operation: current.Operation): string[] {
+function features(operation: machine.Operation): string[] {
   const fields = Object.entries(operation).flatMap(([name, value]) => [
     name,
     ...(name === "expiry" ? Object.keys(value ?? {}).map((part) => `${name}.${part}`) : []),
@@ -215,11 +227,24 @@ function features(operation: current.Operation): string[] {
   const parts =
     operation.kind === "batch" ? operation.changes : operation.kind === "list" ? operation.operations : [];
   return [
-    `tag ${current.packOperation(operation)[1]}`,
+    `tag ${packOperation(operation)[1]}`,
     ...fields.map((field) => `${operation.kind}.${field}`),
     ...parts.flatMap(features),
   ];
 }
+
+it("the generators of old entries select exactly the commands that releases 0.1.0 and 0.2.0 know", async (context) => {
+  const firstVersion = await loadFirstVersion(context);
+  fc.assert(
+    fc.property(fc.oneof(anyItem, anyBillingItem), (one) => {
+      const version = one.kind === "run" ? 0 : firstVersion(one.command);
+      expect([fitsFirstFormat(one), fitsSecondFormat(one)]).toEqual(
+        [RELEASE_0_1, RELEASE_0_2].map(({ clusterVersion }) => version <= clusterVersion),
+      );
+    }),
+    { seed: SEED, numRuns: slowCases(5_000) },
+  );
+});
 
 it("the random histories that are compared with earlier releases cover every operation and option of release 0.3.0", () => {
   const format = current.payloadFormat(RELEASE_0_3.clusterVersion);

@@ -1,7 +1,7 @@
 /** Examples for events. events-model.slow.test.ts has the rules. */
 
 import { describe, expect, it, vi } from "vitest";
-import { EVENTS_VERSION, INT64_MIN } from "../../../src/base/index.ts";
+import { INT64_MIN } from "../../../src/base/index.ts";
 import { readFewHolds } from "../../../src/state-machine/counters/queries.ts";
 import { SUMS } from "../../../src/state-machine/counters/sum-rows.ts";
 import { EVENTS } from "../../../src/state-machine/events/event-rows.ts";
@@ -14,10 +14,7 @@ import {
   encodePayload,
   LIMITS,
   type Operation,
-  packOperation,
   readStatement,
-  requiredVersion,
-  unpackOperation,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
 import { fingerprintOf } from "../../../src/state-machine/operations/all.ts";
@@ -26,6 +23,7 @@ import { check, DAY_MS, HOUR_MS, putPolicy, START_MS } from "../generators/limit
 import { firstVerdict, LimiterNode } from "../kits/limiter-node.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
+import { packOperation, unpackOperation } from "../kits/operation-bytes.ts";
 
 const HOLD = { afterMs: 1_000, holds: true } as const;
 
@@ -61,10 +59,10 @@ describe("an add that records a usage event", () => {
     event("e", { per: "day utc", at: 15, resolved }),
   ];
 
-  it("survives encoding and decoding, and needs the cluster version that introduced usage events", () => {
+  it("survives encoding and decoding, with the tag of usage events", () => {
     for (const one of variants) {
       expect(unpackOperation(packOperation(one))).toEqual(one);
-      expect([packOperation(one)[1], requiredVersion(one)]).toEqual([25, EVENTS_VERSION]);
+      expect(packOperation(one)[1]).toBe(25);
     }
   });
 

@@ -2,23 +2,22 @@
 
 import fc from "fast-check";
 import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
-import {
-  type Add,
-  type Change,
-  type Command,
-  commandVersion,
-  type Expiry,
-  type Item,
-  type Operation,
-  type Payload,
-  type Period,
-  type PeriodChoice,
+import type {
+  Add,
+  Change,
+  Command,
+  Expiry,
+  Item,
+  Operation,
+  Payload,
+  Period,
+  PeriodChoice,
 } from "../../../src/state-machine/index.ts";
-import { RELEASE_0_2 } from "../../support/released.ts";
 import { anyHistory, anyItem, keyed, OPEN, place, remove, saidOnce, set } from "./commands.ts";
 import { eventHistory } from "./event-commands.ts";
 import { record } from "./extreme-commands.ts";
 import { anyLimiterHistory, limiterHistory, usageHistory } from "./limiter-commands.ts";
+import { fitsSecondFormat } from "./old-formats.ts";
 import { planHistory } from "./plan-commands.ts";
 
 const PERIOD_MS = 40;
@@ -143,10 +142,6 @@ function resolvedAgain(item: Item, resolved: readonly Period[]): Item {
   return item.kind === "run"
     ? item
     : { ...item, command: { ...item.command, operation: again(item.command.operation) } };
-}
-
-function fitsSecondFormat(item: Item): boolean {
-  return item.kind === "run" || commandVersion(item.command) <= RELEASE_0_2.clusterVersion;
 }
 
 /** Most items of a history choose their period in the same way, so that they meet at one counter. */

@@ -287,7 +287,7 @@ export const anyOperation: fc.Arbitrary<Operation> = fc.oneof(
 const anyWatched = fc.record({ key, revision: fc.nat(12) });
 
 /** Half of them watch a counter, which rarely has that revision. */
-export const anyList: fc.Arbitrary<List> = fc
+const anyList: fc.Arbitrary<List> = fc
   .tuple(
     fc.array(
       fc.oneof(

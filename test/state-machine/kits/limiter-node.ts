@@ -3,6 +3,11 @@
 import { defined } from "../../../src/base/index.ts";
 import { Limiter } from "../../../src/node/service/index.ts";
 import {
+  resolveEventPeriods,
+  resolvePeriods,
+} from "../../../src/node/service/limiter/legacy/candidate-periods.ts";
+import { subjectSchedule } from "../../../src/node/service/limiter/schedule.ts";
+import {
   applyPayload,
   type CheckLimits,
   decodePayload,
@@ -10,6 +15,8 @@ import {
   type IdempotencyToken,
   isStateQuery,
   LIMITS,
+  type Limit,
+  type LimitCommand,
   type Limits,
   type Operation,
   type Outcome,
@@ -52,10 +59,11 @@ export class LimiterNode {
     while (next.done !== true) {
       const step = next.value;
       if (step.kind === "write") {
-        const outcome = this.apply(step.command.operation, step.command.idempotency);
+        const outcome = this.apply(this.#inFormat(step.command).operation, step.command.idempotency);
         next = steps.next({ kind: "applied", outcome, ...position });
       } else {
-        const query = Object.assign({}, step.query, { time: this.time, format: this.format });
+        const command = step.query.kind === "limit" && { command: this.#inFormat(step.query.command) };
+        const query = Object.assign({}, step.query, command, { time: this.time, format: this.format });
         if (!isStateQuery(query)) throw new Error("a check reads only the limiter");
         next = steps.next({
           kind: "answer",
@@ -67,6 +75,24 @@ export class LimiterNode {
     }
     if (next.value.kind !== "applied") throw new Error("this node serves every request");
     return next.value.outcome;
+  }
+
+  /** In format 4, a check carries its candidate periods instead of a proposal, as the front end of release 0.4.0 built it. */
+  #inFormat(command: LimitCommand): LimitCommand {
+    if (this.format > 4) return command;
+    const limits = command.operation.limits.map((given): Limit => {
+      if (!("policy" in given) || given.proposal === undefined) return given;
+      const { proposal: _, ...limit } = given;
+      const answer = runQuery(this.table, { kind: "rules", subjects: [limit] });
+      const { policy, override } = (answer.kind === "rules" && answer.rules[0]) || {};
+      const schedule = policy && subjectSchedule(policy, override);
+      const resolve = limit.event === undefined ? resolvePeriods : resolveEventPeriods;
+      return {
+        ...limit,
+        periods: schedule && resolve(schedule, limit.at ?? this.time, limit.at !== undefined),
+      };
+    });
+    return { ...command, operation: { ...command.operation, limits } };
   }
 
   /** Checks a subject of the policy `p`. */

@@ -18,9 +18,7 @@ import {
   type Operation,
   type Outcome,
   type Payload,
-  packOperation,
   packOutcomes,
-  unpackOperation,
   unpackOutcomes,
 } from "../../../src/state-machine/index.ts";
 import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
@@ -41,6 +39,7 @@ import {
   WINDOW_ALGORITHMS,
 } from "../generators/limiter-commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
+import { packOperation, unpackOperation } from "../kits/operation-bytes.ts";
 
 const SEED = ownSeed(20_261_226);
 const time = fc.constantFrom(1, 2, START_MS, TIMESTAMP_MS_MAX);

@@ -13,7 +13,7 @@ import { MemoryDisk } from "../kits/memory-disk.ts";
 import { applyBoth } from "../model/apply-both.ts";
 import { withBudgets } from "../model/expiry-trace.ts";
 import { ERASURE_CASES } from "../model/naive-erasure.ts";
-import { BLOCK_CASES, LIMITER_CASES, RARE_BLOCK_CASES } from "../model/naive-limiter.ts";
+import { BLOCK_CASES, LEGACY_CASES, LIMITER_CASES, RARE_BLOCK_CASES } from "../model/naive-limiter.ts";
 import { bareOutcomes, NaiveModel } from "../model/naive-model.ts";
 import { PLAN_CASES, RARE_PLAN_CASES, REBILL_CASES, SUBSCRIPTION_CASES } from "../model/naive-plans.ts";
 import { PlanAudit } from "../model/plan-audit.ts";
@@ -111,7 +111,7 @@ describe("the limiter", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 40; seed++) expectAgreement(seed, WIDE, (name) => reached.add(name));
     expect(
-      LIMITER_CASES.filter((name) => !reached.has(name)),
+      [...LIMITER_CASES, ...LEGACY_CASES].filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });

@@ -92,13 +92,17 @@ export const LIMITER_CASES = [
   "calls refused by one of several limits",
   "checks under an override",
   "checks with outdated periods",
-  "checks in the period of an earlier calendar",
-  "checks in a period whose name an earlier calendar had",
   "refunds",
   "resets of a subject",
   "policies changed",
   "policies deleted",
   "policy changes refused",
+] as const;
+
+/** The rules of payload format 4, which the simulator does not write. */
+export const LEGACY_CASES = [
+  "checks in the period of an earlier calendar",
+  "checks in a period whose name an earlier calendar had",
 ] as const;
 
 /** These rules need payload format 6. */
@@ -113,6 +117,7 @@ export const RARE_BLOCK_CASES = [
 
 export type LimiterCase =
   | (typeof LIMITER_CASES)[number]
+  | (typeof LEGACY_CASES)[number]
   | (typeof BLOCK_CASES | typeof RARE_BLOCK_CASES)[number]
   | ErasureCase
   | PeriodCase

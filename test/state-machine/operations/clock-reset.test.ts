@@ -1,7 +1,6 @@
 import { describe, expect, it } from "vitest";
 import {
   applyPayload,
-  commandVersion,
   decodePayload,
   encodePayload,
   hasClockReset,
@@ -33,10 +32,6 @@ function many(count: number, make: (name: string) => Item): Item[] {
 }
 
 describe("a command that sets the cluster's clock back after it has run ahead", () => {
-  it("requires at least cluster version 5, so that it is not sent to older nodes", () => {
-    expect(commandVersion({ operation: { kind: "resetClock" } })).toBe(5);
-  });
-
   it("moves the time back by a year, and lists the counters and holds whose expiry times are still a year ahead", () => {
     const table = new MemoryTable();
     const hold = add("seats", 2n, { once: "ada", expiry: { afterMs: 5, holds: true } });

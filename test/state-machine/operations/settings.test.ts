@@ -1,10 +1,5 @@
 import { describe, expect, it } from "vitest";
-import {
-  decodePayload,
-  encodePayload,
-  type Outcome,
-  requiredVersion,
-} from "../../../src/state-machine/index.ts";
+import { decodePayload, encodePayload, type Outcome } from "../../../src/state-machine/index.ts";
 import { settingTooLong } from "../../../src/state-machine/operations/setting.ts";
 import { add, apply, item, keyed, setting } from "../generators/commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
@@ -62,15 +57,11 @@ describe("a replicated cluster setting", () => {
         }
   });
 
-  it.each(["", "é"])(
-    "written with the condition ifValue: %j survives encoding and decoding, and needs cluster version 8",
-    (ifValue) => {
-      const operation = setting("a", undefined, { ifValue });
-      const items = [item(operation)];
-      expect(decodePayload(encodePayload({ format: 7, elapsed: 0, time: 1, items })).items).toEqual(items);
-      expect(requiredVersion(operation)).toBe(8);
-    },
-  );
+  it.each(["", "é"])("written with the condition ifValue: %j survives encoding and decoding", (ifValue) => {
+    const operation = setting("a", undefined, { ifValue });
+    const items = [item(operation)];
+    expect(decodePayload(encodePayload({ format: 7, elapsed: 0, time: 1, items })).items).toEqual(items);
+  });
 
   it("is written once per idempotency key, and a different write with that key is refused", () => {
     const table = new MemoryTable();
@@ -122,9 +113,5 @@ describe("the encoding of a setting", () => {
       `"930100939201930da161a1319201920da1619201940d91a53defbbbf6191a53defbbbf31c3"`,
     );
     expect(decodePayload(bytes).items).toEqual(items);
-  });
-
-  it("requires cluster version 3, because the first release cannot decode it", () => {
-    expect(requiredVersion(setting("a", "1"))).toBe(3);
   });
 });

@@ -3,7 +3,6 @@ import {
   applyPayload,
   type Command,
   commandProblem,
-  commandVersion,
   decodePayload,
   encodePayload,
   type IdempotencyToken,
@@ -90,10 +89,9 @@ describe("a client session (which deduplicates retries by sequence number)", () 
 });
 
 describe("a command", () => {
-  it("requires cluster version 4 if a tenant sends it with an idempotency key or to open a session, and otherwise only version 2", () => {
+  it("carries its tenant only if it has an idempotency key or opens a session", () => {
     const commands: readonly Command[] = [command(add("a")), command(add("a"), keyed("k")), command(OPEN)];
-    expect(commands.map((one) => commandVersion(withTenant(one, "acme")))).toEqual([2, 4, 4]);
-    expect(commands.map(commandVersion)).toEqual([2, 2, 2]);
+    expect(commands.map((one) => withTenant(one, "acme").tenant)).toEqual([undefined, "acme", "acme"]);
   });
 
   it.each([

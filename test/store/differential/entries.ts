@@ -16,7 +16,6 @@ import {
   type Operation,
   type Payload,
   type Period,
-  requiredVersion,
 } from "../../../src/state-machine/index.ts";
 import {
   add,
@@ -29,7 +28,7 @@ import {
   saidOnce,
   setting,
 } from "../../state-machine/generators/commands.ts";
-import { RELEASE_0_1 } from "../../support/released.ts";
+import { fitsFirstFormat } from "../../state-machine/generators/old-formats.ts";
 import { COLLIDING_KEYS } from "./current.ts";
 import type { Queries } from "./queries.ts";
 
@@ -376,10 +375,6 @@ function inBatches(changes: readonly Change[]): readonly Item[] {
   for (let at = 0; at < changes.length; at += BATCH_MAX)
     items.push(item(batch(...changes.slice(at, at + BATCH_MAX))));
   return items;
-}
-
-function fitsFirstFormat(one: Item): boolean {
-  return one.kind === "run" || requiredVersion(one.command.operation) <= RELEASE_0_1.clusterVersion;
 }
 
 function periodsAt(time: number): ReadonlyMap<string, Period> {

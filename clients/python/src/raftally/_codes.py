@@ -86,7 +86,6 @@ KEYED_ROUTES = [
     "POST /v1/counters/[^/]+/allocate",
     "POST /v1/batch",
     "POST /v1/sessions",
-    "POST /v1/operations",
     "POST /v1/limit",
     "PUT /v1/policies/[^/]+",
     "PATCH /v1/policies/[^/]+",

@@ -1488,7 +1488,7 @@ class ListNoticesOptions(CallOptions):
     cursor: NotRequired[str]
     """The `cursor` of a page or a notice. Without it, the page begins with the oldest notice."""
     include: NotRequired[Literal["low"]]
-    """With `low`, also list the notices of `notifyBelow`, which the client of 0.5.0 does not know. A cursor works with and without this parameter."""
+    """With `low`, also list the notices of `notifyBelow`. A cursor works with and without this parameter."""
 
 
 class Notice(TypedDict):

@@ -139,7 +139,6 @@ const expectBackup = route({
       content: jsonContent("BackupDue", { due: { due: "2026-01-31T09:00:00.000Z" } }),
     },
   },
-  errors: ["UPGRADE_PENDING"],
   curl: { options: `-X PUT --json '{"next":"7h"}'`, target: "/v1/backup" },
   handle({ call, body: { next } }, node) {
     const due = "at" in next ? next.at : Date.now() + next.afterMs;
@@ -179,7 +178,7 @@ const reportOneOff = route({
       }),
     },
   },
-  errors: ["REVISION_MISMATCH", "UPGRADE_PENDING"],
+  errors: ["REVISION_MISMATCH"],
   curl: { options: "-X POST", target: "/v1/backup/one-off" },
   async handle({ call }, node) {
     const { settings } = (await readState(node.service, { kind: "settings" }, { consistency: "stale" }))
@@ -216,7 +215,6 @@ const endSchedule = route({
   responses: {
     200: { description: "No backup is due.", content: jsonContent("BackupSchedule", { none: {} }) },
   },
-  errors: ["UPGRADE_PENDING"],
   curl: { options: "-X DELETE", target: "/v1/backup/schedule" },
   handle({ call }, node) {
     const operation = { kind: "setting", name: BACKUP_SETTING, value: undefined } as const;
@@ -261,7 +259,7 @@ const recordBackup = route({
   responses: {
     200: { description: "The record.", content: jsonContent("LastBackup", { saved: LAST_BACKUP }) },
   },
-  errors: ["SETTINGS_LIMIT", "UPGRADE_PENDING"],
+  errors: ["SETTINGS_LIMIT"],
   curl: {
     options: `-X PUT -H "Authorization: Bearer $OPERATOR" --json '{"index":5120,"counters":300}'`,
     target: "/v1/backup/last",

@@ -58,7 +58,7 @@ export const watchCluster = route({
       .meta({
         description:
           "The ID of the member to report on, or `*` for all members in one stream. With `*`, the stream omits " +
-          "members that are unreachable or run an older release. In this combined stream, the events of other " +
+          "members that are unreachable. In this combined stream, the events of other " +
           "members have no ID, so they are sent again when you resume the stream.",
       }),
   }),

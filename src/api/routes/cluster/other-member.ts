@@ -27,7 +27,6 @@ export const NODE = z
 export const NODE_ERRORS: readonly ErrorCode[] = [
   "MEMBER_NOT_FOUND",
   "MEMBER_UNREACHABLE",
-  "UPGRADE_PENDING",
   "OVERLOADED",
   "NO_LEADER",
 ];

@@ -1,4 +1,3 @@
-import { ERASURE_VERSION } from "../../../base/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import {
   describeSubject,
@@ -17,7 +16,6 @@ import { choice, query } from "../../request/query.ts";
 import { SUBJECT_ALONE } from "../../request/rules.ts";
 import { route } from "../../route.ts";
 import { DRY_RUN } from "../../steps/change-rule.ts";
-import { requireClusterVersion } from "../../steps/cluster-version.ts";
 import { LINEARIZABLE, readAsCaller } from "../../steps/read.ts";
 import { RULE_ERRORS } from "../../steps/rules.ts";
 import { runSteps, STEPS_MS_MAX } from "../../steps/run-steps.ts";
@@ -119,7 +117,6 @@ export const eraseSubject = route({
       { kind: "getMany", keys: [] },
       { ...LINEARIZABLE, needs: () => ERASE_NEEDS },
     );
-    await requireClusterVersion(node.service, ERASURE_VERSION, "erasing a subject");
     const request = {
       subject: escapeSubject(param),
       isDryRun: dryRun === "true",

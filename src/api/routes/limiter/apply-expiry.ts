@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { ERASURE_VERSION } from "../../../base/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import { applyExpiry, type ExpiryPosition } from "../../../node/service/index.ts";
 import { applyExpiryNeeds } from "../../../state-machine/index.ts";
@@ -11,7 +10,6 @@ import { query } from "../../request/query.ts";
 import { POLICY } from "../../request/rules.ts";
 import { route } from "../../route.ts";
 import { DRY_RUN } from "../../steps/change-rule.ts";
-import { requireClusterVersion } from "../../steps/cluster-version.ts";
 import { LINEARIZABLE, readAsCaller } from "../../steps/read.ts";
 import { RULE_ERRORS, requirePolicy } from "../../steps/rules.ts";
 import { runSteps, STEPS_MS_MAX } from "../../steps/run-steps.ts";
@@ -64,7 +62,6 @@ export const applyPolicyExpiry = route({
       { kind: "rules", subjects: [{ policy: name }] },
       read,
     );
-    await requireClusterVersion(node.service, ERASURE_VERSION, "applying an expiry to stored periods");
     const policy = requirePolicy(answer.rules[0]?.policy, name);
     if (policy.settings.unit === undefined)
       throw new ProblemError("POLICY_CONFLICT", "Only a policy with per has periods.");

@@ -1,4 +1,4 @@
-/** The routes that find a subject and its refusals. Both work while some members run an older release. */
+/** The routes that find a subject and its refusals. */
 
 import { z } from "zod";
 import { KEY_BYTES_MAX, PAGE_MAX } from "../../../base/index.ts";

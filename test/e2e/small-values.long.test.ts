@@ -1,47 +1,19 @@
-/** A cluster of the third release gains strings and hashes once its last node is upgraded. */
+/** Redis strings and hashes on three real nodes. */
 
 import { expect, it } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
-import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { raftally } from "../cli/terminal.ts";
-import { requires } from "../support/capability.ts";
-import { RELEASE_0_3 } from "../support/released.ts";
-import {
-  expectEqualStates,
-  makeLeader,
-  NODES,
-  OPERATOR,
-  operator,
-  programOf,
-  startMixed,
-  untilVersion,
-} from "./mixed-cluster.ts";
+import { expectEqualStates, makeLeader, NODES, OPERATOR, operator, startMixed } from "./mixed-cluster.ts";
 
-it("refuses Redis strings and hashes while a node runs 0.3.0, and stores them durably after the upgrade", async (context) => {
-  requires(context, "history");
-  const programs = new Map([["n3", programOf(RELEASE_0_3)]]);
-  const cluster = await startMixed(programs);
-  await untilVersion(cluster, RELEASE_0_3.clusterVersion);
+it("followers forward Redis strings and hashes, which survive a restart and are left out of sums, lists and exports", async () => {
+  const cluster = await startMixed(new Map());
   const ask = async (id: string, ...command: readonly string[]): Promise<string> => {
     const connection = new RedisConnection(cluster.node(id).redisPort);
     return await connection.ask(...command).finally(() => connection.socket.destroy());
   };
   const script = ["EVAL", "return redis.call('HINCRBY', KEYS[1], 'f', 1)", "1", "h"];
-  for (const leader of ["n3", "n1"]) {
-    await makeLeader(cluster, leader);
-    for (const id of ["n1", "n2"]) {
-      expect(await ask(id, "SET", "s", "text")).toMatch(/^-UPGRADEPENDING /);
-      expect(await ask(id, ...script)).toMatch(leader === "n3" ? /^-ERR Unknown Redis/ : /^-UPGRADEPENDING /);
-      expect(await ask(id, "SET", "n", "5")).toBe("+OK\r\n");
-      expect(await ask(id, "GETEX", "n", "EX", "1000")).toBe("$1\r\n5\r\n");
-      expect(await ask(id, "SENTINEL", "MASTERS")).toMatch(/^\*1\r\n/);
-    }
-  }
-  await expectEqualStates(cluster);
-  programs.clear();
-  await cluster.terminate("n3");
-  await cluster.startNode("n3");
-  await untilVersion(cluster, NEWEST_VERSION);
+  await makeLeader(cluster, "n1");
+  expect(await ask("n2", "SET", "n", "5")).toBe("+OK\r\n");
   for (const [at, id] of NODES.entries()) expect(await ask(id, ...script)).toBe(`:${at + 1}\r\n`);
   const large = "\xff".repeat(4_096);
   expect(await ask("n2", "SET", "s", large)).toBe("+OK\r\n");
