@@ -34,11 +34,6 @@ interface LoadOptions {
   readonly token?: string;
   /** Adds connections that increment with a Lua script. The pipelines are then short, to leave CPU time for scripts. */
   readonly withScripts?: boolean;
-  /**
-   * Called if a connection closes before its scripts are answered, with each value that their key may then have. A new
-   * leader must first start its Lua engine, which can take longer than a stopping node waits.
-   */
-  readonly onUnanswered?: (key: string, values: readonly number[]) => void;
 }
 
 export interface Load {
@@ -50,7 +45,7 @@ export interface Load {
 
 export function startLoad(
   ports: readonly number[],
-  { mayDisconnect, prefix = "load", token, withScripts, onUnanswered }: LoadOptions = {},
+  { mayDisconnect, prefix = "load", token, withScripts }: LoadOptions = {},
 ): Load {
   const kinds = withScripts
     ? [...KINDS, ...SCRIPT_KINDS].map((kind) => ({ ...kind, depth: Math.min(kind.depth, 4) }))
@@ -75,12 +70,7 @@ export function startLoad(
       client.send(...amounts.map((by) => command(key, String(by))));
       for (const by of amounts) {
         const reply = await client.reply();
-        if (reply === "" && mayDisconnect) {
-          const values = [writer.value];
-          for (const later of amounts) if (later >= by) values.push((values.at(-1) ?? 0) + later);
-          if (writer.mayOverload) onUnanswered?.(key, values);
-          return;
-        }
+        if (reply === "" && mayDisconnect) return;
         if (writer.mayOverload && reply.startsWith("-OVERLOADED ")) continue;
         writer.counted += 1;
         writer.value += by;
