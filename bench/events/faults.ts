@@ -117,7 +117,7 @@ export async function runFaults(system: EventCluster, phases: Phases, directory:
     waitUntilReady(cluster, RESTORED, cluster.startForeignNode(RESTORED, RESTORED, data));
   process.once("exit", killRestored);
   await phases.underLoad("restore", async () => {
-    await raftally("restore", file, "--data", data, "--id", RESTORED, "--cluster-id", RESTORED);
+    await raftally("restore", file, "--data", data, "--id", RESTORED, "--cluster-id", RESTORED, "--resume");
     await start();
     return "the new node is ready";
   });

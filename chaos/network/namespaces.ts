@@ -102,8 +102,8 @@ export class NamespaceNetwork implements FaultableNetwork {
   launch(id: string): Launch {
     return {
       under: ["ip", "netns", "exec", this.namespace(id)],
-      // These are not loopback addresses, so the nodes need a secret.
-      env: { RAFTALLY_SECRET: this.#secret },
+      // These are not loopback addresses, so the nodes need a secret, and their clients are not local.
+      env: { RAFTALLY_SECRET: this.#secret, RAFTALLY_ANONYMOUS_FROM: "network" },
     };
   }
 

@@ -25,7 +25,8 @@ export async function backUp(
     const fresh = `r-${id}`;
     const clusterId = `${fresh}-restored`;
     const data = join(cluster.directory, `${fresh}-data`);
-    await cluster.run("restore", file, "--data", data, "--id", fresh, "--cluster-id", clusterId);
+    // The copy has no operator, and a pause would change its digest.
+    await cluster.run("restore", file, "--data", data, "--id", fresh, "--cluster-id", clusterId, "--resume");
     const restored = await cluster.startForeignNode(fresh, clusterId, data);
     const client = cluster.clientOf(fresh);
     const again = join(cluster.directory, `${fresh}.backup`);

@@ -46,7 +46,7 @@ class Leak {
   #open(id: string, port: Port, number: number): void {
     const socket = connect({ host: "127.0.0.1", port: number, localAddress: LEAKER });
     // A node closes a silent HTTP connection after 10 s, but keeps a used one for a minute.
-    if (port === "http") socket.write("GET /v1/counters/leak HTTP/1.1\r\nHost: leak\r\n\r\n");
+    if (port === "http") socket.write("GET /v1/counters/leak HTTP/1.1\r\nHost: localhost\r\n\r\n");
     socket.setEncoding("latin1").on("data", (text: string) => {
       if (text === TOO_MANY_CLIENTS || text.includes("too many open connections")) this.refusing.add(id);
     });

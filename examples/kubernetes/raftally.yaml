@@ -1,5 +1,9 @@
 # A Raftally cluster of three nodes. See docs/operations/kubernetes.md for instructions. Create the Secret first: see
-# secret.yaml.
+# secret.yaml. Once the pods are ready, create an API token for each application, backup job and Prometheus server:
+#
+#     kubectl exec raftally-0 -- node bin/raftally.js token create shop --may read,count,limit
+#
+# Commands in a node's pod have the operator's token, and the probes need none.
 
 # Gives each pod a stable DNS name, such as raftally-0.raftally-peers. The names must resolve before the pods are ready,
 # because a pod becomes ready only after it has connected to the other nodes.
@@ -16,7 +20,8 @@ spec:
     - { name: peer, port: 4100, targetPort: peer }
     - { name: api, port: 4000, targetPort: api }
 ---
-# The address for clients: http://raftally:4000 and redis://raftally:4300. Any ready node accepts any request.
+# The address for clients: http://raftally:4000 and redis://raftally:4300. Any ready node accepts any request
+# that has an API token. For Redis clients, the token is the password.
 apiVersion: v1
 kind: Service
 metadata:
@@ -132,6 +137,9 @@ spec:
             - { name: RAFTALLY_DISCOVER, value: "dns:raftally-peers:4100" }
             - { name: RAFTALLY_JOIN_AS, value: voter }
             - { name: RAFTALLY_ADVERTISE, value: "http://$(POD_NAME).raftally-peers:4000" }
+            # With a certificate (RAFTALLY_TLS_CERT), change the URLs above to https, and uncomment the next line. Commands
+            # in the pod, including preStop, need it because the node refuses their token over plain HTTP.
+            #- { name: RAFTALLY_URL, value: "$(RAFTALLY_ADVERTISE)" }
             - { name: RAFTALLY_ADVERTISE_PEER, value: "$(POD_NAME).raftally-peers:4100" }
             # Sentinel clients get this address, which also resolves in other namespaces.
             - { name: RAFTALLY_ADVERTISE_REDIS, value: "$(POD_NAME).raftally-peers.$(POD_NAMESPACE):4300" }

@@ -1,5 +1,7 @@
 # A pod that mounts the volume of raftally-0, for running `recover` or `restore` while the nodes are stopped. See
-# "Recover or restore" in docs/operations/kubernetes.md.
+# "Recover or restore" in docs/operations/kubernetes.md. Afterwards the cluster serves only the operator, until you run:
+#
+#     kubectl exec raftally-0 -- node bin/raftally.js resume --yes
 apiVersion: v1
 kind: Pod
 metadata:

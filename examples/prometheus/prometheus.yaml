@@ -10,10 +10,11 @@ rule_files:
 scrape_configs:
   # The alerts group nodes by job. Use one job per cluster, with a name that starts with "raftally".
   - job_name: raftally
-    # For nodes with --tls-only:
+    # For nodes with a certificate:
     #scheme: https
     #tls_config: { ca_file: ca.pem }
-    # If the cluster requires API tokens, put any valid token into this file. To see the names of policies, it must read every key.
+    # Prometheus needs an API token if it runs on another machine than a node, or if the cluster requires tokens. Put any
+    # valid token into this file. To see the names of policies, it must read every key.
     #authorization: { credentials_file: prometheus.token }
     static_configs:
       - targets: ["127.0.0.1:4000", "127.0.0.1:4001", "127.0.0.1:4002"]

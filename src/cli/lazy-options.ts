@@ -138,6 +138,11 @@ export const SECURITY_OPTIONS = {
   nextSecretFile: SERVE_OPTIONS.nextSecretFile,
 };
 
+const SKIP_PAUSE = toggle(
+  "resume",
+  "Serve clients and send webhooks as soon as the node starts, instead of waiting for raftally resume.",
+);
+
 export const RESTORE_OPTIONS = {
   data: SHARED.data,
   id: SHARED.id,
@@ -153,12 +158,13 @@ export const RESTORE_OPTIONS = {
   ),
   withoutWebhooks: toggle(
     "without-webhooks",
-    "Do not restore webhooks, so that a rehearsal sends no invoices.",
+    "Do not restore webhooks. Create new ones with raftally webhook add.",
   ),
   resetClock: toggle(
     "reset-clock",
     "Set the cluster time back to this machine's clock, if the backup's time is ahead.",
   ),
+  resume: SKIP_PAUSE,
   json: SHARED.json,
 };
 
@@ -170,8 +176,11 @@ export const RECOVER_OPTIONS = {
     "yes-lose-data",
     "Do not ask for confirmation. Acknowledged writes may be lost, as described above.",
   ),
+  resume: SKIP_PAUSE,
   json: SHARED.json,
 };
+
+export const RESUME_OPTIONS = { yes: SHARED.yes, ...CLIENT_OPTIONS };
 
 export const SKIP_ENTRY_OPTIONS = {
   data: SHARED.data,

@@ -1,3 +1,5 @@
+import type { AnonymousFrom } from "../base/index.ts";
+
 /** A member as given on the command line. */
 export interface MemberAddress {
   /** Between 1 and 32 characters from `a-z 0-9 -`. */
@@ -21,4 +23,6 @@ export interface NodeInfo {
   readonly version: string;
   /** How the HTTP API handles writes at a follower. The node only reports this in its status. */
   readonly writes?: "redirect" | "forward" | undefined;
+  /** Also only reported in the status. */
+  readonly anonymousFrom?: AnonymousFrom | undefined;
 }

@@ -1,9 +1,11 @@
 import {
   type Authenticator,
   type Caller,
+  type Credentials,
   EVERYTHING,
   fairnessKey,
   type Identified,
+  isStranger,
   mayReadStatus,
   type Need,
   needsOfListed,
@@ -19,20 +21,36 @@ import { bytesOf } from "./replies.ts";
 
 const NOT_YET = "CLUSTERDOWN This node cannot verify the token right now";
 
-type Access = Pick<Authenticator, "identify" | "find" | "confirm" | "refusals" | "idempotencyKeys">;
+export type Access = Pick<
+  Authenticator,
+  | "identify"
+  | "find"
+  | "confirm"
+  | "refusals"
+  | "idempotencyKeys"
+  | "anonymousFrom"
+  | "findAdvice"
+  | "findAnonymous"
+>;
 
 export class Identity {
   readonly #access: Access;
   readonly #address: string | undefined;
-  #token: string | undefined;
+  #client: Credentials;
   #needsAuth = false;
   #caller: Caller | undefined;
   #tokenHolder: Caller | undefined;
   #identified: Identified | undefined;
 
-  constructor(authenticator: Access, address?: string) {
+  constructor(authenticator: Access, address: string | undefined) {
     this.#access = authenticator;
     this.#address = address;
+    this.#client = { token: undefined, isStranger: isStranger(authenticator.anonymousFrom, address) };
+  }
+
+  /** Identifies the client as if it had authenticated with `token`. */
+  find(token: string): Promise<Identified> {
+    return this.#access.find({ ...this.#client, token });
   }
 
   /**
@@ -40,20 +58,26 @@ export class Identity {
    * @throws {CommandError} if the token is invalid or cannot be verified.
    */
   async signIn(token: string): Promise<void> {
-    const caller = await this.#access.find(token);
+    const caller = await this.find(token);
     if (caller === "unknown") throw new CommandError(REDIS_ERRORS.wrongPassword);
-    if ("kind" in caller) throw new CommandError(NOT_YET);
+    if ("kind" in caller) throw new CommandError(caller.isPaused ? `CLUSTERDOWN ${caller.detail}` : NOT_YET);
     if (caller.token === undefined) throw new CommandError(REDIS_ERRORS.noPassword);
-    this.#token = token;
+    this.#client = { ...this.#client, token };
   }
 
   signOut(): void {
-    this.#token = undefined;
+    this.#client = { ...this.#client, token: undefined };
   }
 
   /** Whether the client has to authenticate before any other command, as of the latest {@link refresh}. */
   get needsAuth(): boolean {
     return this.#needsAuth;
+  }
+
+  /** The error for a command while {@link needsAuth} is set. */
+  get authError(): string {
+    const advice = this.#access.findAdvice(this.#client);
+    return advice === undefined ? REDIS_ERRORS.noAuth : `${REDIS_ERRORS.noAuth} ${advice}`;
   }
 
   /** The client as {@link restrictions} last identified it. */
@@ -85,7 +109,7 @@ export class Identity {
 
   /** Updates {@link needsAuth} and {@link tokenHolder}. Returns a promise only if the tokens have to be read first. */
   refresh(): Promise<void> | undefined {
-    const caller = this.#access.identify(this.#token, "latest");
+    const caller = this.#access.identify(this.#client, "latest");
     if (caller instanceof Promise) return caller.then((known) => this.#update(known));
     this.#update(caller);
     return undefined;
@@ -98,14 +122,14 @@ export class Identity {
     if (caller === "unknown") this.#needsAuth = true;
     // If the node cannot read the token list, `#needsAuth` keeps its previous value. Commands on counters are checked
     // again when they run.
-    else if (!("kind" in caller))
-      this.#needsAuth =
-        caller.token === undefined && Object.values(caller.permissions).every(({ length }) => length === 0);
+    else if (!("kind" in caller)) this.#needsAuth = isLockedOut(caller);
+    // A pause can last for hours, so the limits for unauthenticated clients must hold meanwhile.
+    else if (caller.isPaused) this.#needsAuth = isLockedOut(this.#access.findAnonymous(this.#client));
   }
 
   /** Whether the client may see the node's status and totals. Needs no leader. */
   async mayReadStatus(): Promise<boolean> {
-    const caller = await this.#access.identify(this.#token, "latest");
+    const caller = await this.#access.identify(this.#client, "latest");
     return caller !== "unknown" && !("kind" in caller) && mayReadStatus(caller);
   }
 
@@ -120,8 +144,8 @@ export class Identity {
    */
   restrictions(isConfirmed: boolean = false): Restricted | Promise<Restricted> {
     const caller = isConfirmed
-      ? this.#access.confirm(this.#token)
-      : this.#access.identify(this.#token, "current");
+      ? this.#access.confirm(this.#client)
+      : this.#access.identify(this.#client, "current");
     return caller instanceof Promise
       ? caller.then((known) => this.#restrictionsOf(known))
       : this.#restrictionsOf(caller);
@@ -129,7 +153,7 @@ export class Identity {
 
   /** Returns the client's restrictions by this node's own token list, which needs no leader. */
   async latestRestrictions(): Promise<Restrictions | NodeRefusal> {
-    const caller = await this.#access.identify(this.#token, "latest");
+    const caller = await this.#access.identify(this.#client, "latest");
     return caller !== "unknown" && "kind" in caller
       ? caller
       : new Restrictions(caller, this.#access.refusals);
@@ -143,6 +167,10 @@ export class Identity {
     }
     return new Restrictions(caller, this.#access.refusals);
   }
+}
+
+function isLockedOut({ token, permissions }: Caller): boolean {
+  return token === undefined && Object.values(permissions).every(({ length }) => length === 0);
 }
 
 export type Restricted = Restrictions | NodeRefusal | undefined;

@@ -170,9 +170,9 @@ export class Session {
   #refuseUnauthenticated(name: string): Plan {
     this.identity.countRefusal();
     this.#isBroken = true;
-    if (name !== "exec" && name !== "discard") return error(REDIS_ERRORS.noAuth);
+    if (name !== "exec" && name !== "discard") return error(this.identity.authError);
     this.#queued = undefined;
-    const text = name === "exec" ? REDIS_ERRORS.execNeedsAuth : REDIS_ERRORS.noAuth;
+    const text = name === "exec" ? REDIS_ERRORS.execNeedsAuth : this.identity.authError;
     return this.#unwatchThenReply(error(text));
   }
 

@@ -5,7 +5,7 @@
 
 import type { RateLimit } from "../base/index.ts";
 import { networkOf } from "../base/index.ts";
-import { type Authenticator, type Caller, validCaller } from "../node/access/index.ts";
+import { type Caller, validCaller } from "../node/access/index.ts";
 import type { Throttling } from "../node/service/index.ts";
 import type { Identity } from "./identity.ts";
 import { error } from "./replies.ts";
@@ -21,19 +21,16 @@ export interface ThrottleOptions {
 export class Throttle {
   readonly #address: string;
   readonly #options: ThrottleOptions;
-  readonly #identity: Pick<Identity, "tokenHolder">;
-  readonly #access: Pick<Authenticator, "find">;
+  readonly #identity: Pick<Identity, "tokenHolder" | "find">;
 
   constructor(
     remoteAddress: string | undefined,
     options: ThrottleOptions,
-    identity: Pick<Identity, "tokenHolder">,
-    access: Pick<Authenticator, "find">,
+    identity: Pick<Identity, "tokenHolder" | "find">,
   ) {
     this.#address = networkOf(remoteAddress);
     this.#options = options;
     this.#identity = identity;
-    this.#access = access;
   }
 
   /** Whether a rate limit applies to the connection's current client. */
@@ -49,7 +46,7 @@ export class Throttle {
     const caller = this.#identity.tokenHolder;
     const charges = requests.map(async (request) => {
       const offered = offeredToken(request);
-      const next = offered === undefined ? undefined : validCaller(await this.#access.find(offered));
+      const next = offered === undefined ? undefined : validCaller(await this.#identity.find(offered));
       if (next === undefined && !(caller !== undefined && isReset(request)))
         return await this.#charge(caller);
       // A command that changes the client's identity counts for the new identity, and is never refused. Otherwise the

@@ -11,10 +11,15 @@ import { SETTING_TAG } from "./operations/setting.ts";
  */
 export const TOKEN_SETTING = "token:";
 /**
- * The name of the setting that holds the permissions of anonymous clients. Without this setting, anonymous clients have
- * all permissions.
+ * The name of the setting that holds the permissions of anonymous clients. Without this setting, clients that are no
+ * strangers have all permissions.
  */
 export const ACCESS_SETTING = "access";
+/**
+ * Exists from a restore or a recovery until `raftally resume`. Only the operator token is served meanwhile, and no webhook is
+ * sent. The value is the cluster time of the restored state, ms since 1970.
+ */
+export const PAUSED_SETTING = "paused";
 
 /** The MessagePack type bytes of arrays with 2 to 5 elements. */
 const SHORT_ARRAY = { min: 0x92, max: 0x95 } as const;

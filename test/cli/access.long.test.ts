@@ -43,10 +43,28 @@ const made = (fields: Readonly<Record<string, unknown>>): Answer =>
 const listing = (tokens: readonly unknown[], anyone: unknown = "everything"): Answer =>
   json(200, JSON.stringify({ tokens, anyone }));
 
+const openStatus = (anonymousFrom: string | undefined, apiUrl = "http://127.0.0.1:4000"): Answer =>
+  json(200, JSON.stringify({ id: "n1", clusterId: "c", accessRequired: false, anonymousFrom, apiUrl }));
+
 describe("raftally token create", () => {
+  it.each([
+    ["loopback", "http://10.0.0.1:4000", false],
+    ["network", "http://127.0.0.1:4000", false],
+    ["network", "http://10.0.0.1:4000", true],
+    [undefined, "http://127.0.0.1:4000", true],
+  ])("with --anonymous-from %s at %s, suggests access require: %s", async (from, apiUrl, isSuggested) => {
+    const { url } = await fakeNode(
+      routes({ "POST /v1/tokens": made({ may: {} }), "GET /v1/cluster": openStatus(from, apiUrl) }),
+    );
+    const { error } = await raftally(["token", "create", "shop", "--may", "read", "--url", url]);
+    expect(error.includes("raftally access require")).toBe(isSuggested);
+  });
+
   it("prints only the token on stdout, and its name and permissions on stderr", async () => {
     const may = { count: ["stock:"] };
-    const node = await fakeNode(routes({ "POST /v1/tokens": made({ may }), "GET /v1/tokens": listing([]) }));
+    const node = await fakeNode(
+      routes({ "POST /v1/tokens": made({ may }), "GET /v1/cluster": openStatus("anywhere") }),
+    );
     const line = "token create shop --may count --prefix stock: --expires 90d --url";
     expect(await raftally([...line.split(" "), node.url])).toEqual({
       exitCode: 0,
@@ -154,12 +172,16 @@ describe("the commands for authentication", () => {
       "access required, with exceptions",
       "count views:*",
     );
+    expect(await raftally(["access", "require", "--anyone-may", "read,operate", "--url", url])).toMatchObject(
+      {
+        exitCode: 2,
+        error: expect.toBeMessage("--anyone-may operate"),
+      },
+    );
     expect(await run("access open")).toBeMessage("access open");
     expect(asked.map(({ body, method, path }) => body || `${method} ${path}`)).toEqual([
       '{"anyone":{}}',
-      "GET /v1/webhooks",
       '{"anyone":{"count":["views:"]}}',
-      "GET /v1/webhooks",
       '{"anyone":"everything"}',
     ]);
   });
@@ -281,19 +303,6 @@ describe("the bearer token that a CLI command sends", () => {
 });
 
 describe("a key prefix on the cluster-wide operate permission", () => {
-  it("makes access require --anyone-may exit with 2, without a request", async () => {
-    const node = await fakeNode(json(200, '{"anyone":{}}'));
-    const ran = await raftally([
-      ..."access require --anyone-may operate --prefix a: --url".split(" "),
-      node.url,
-    ]);
-    expect([ran.exitCode, ran.error, node.asked]).toEqual([
-      2,
-      expect.toBeMessage("access require: operate with a prefix", "--prefix", "operate"),
-      [],
-    ]);
-  });
-
   it("is omitted by token list if a stored token has one", async () => {
     const old = { name: "old", may: { operate: ["a:"] }, created: "2026-01-01T00:00:00Z" };
     const node = await fakeNode(

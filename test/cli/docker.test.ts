@@ -3,6 +3,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, globSync, readFileSync } from "node:fs";
 import { builtinModules } from "node:module";
+import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { NODE_FLAGS } from "../../src/base/index.ts";
@@ -35,7 +36,7 @@ const manifest = JSON.parse(read("package.json")) as {
 };
 
 const compose = readCompose();
-const { app, ...nodes } = compose.services;
+const { app, secret: secretService, ...nodes } = compose.services;
 const all = Object.entries(nodes);
 /** Those that `docker compose up` starts. */
 const services = all.filter(([, { profiles }]) => profiles === undefined);
@@ -64,8 +65,11 @@ function parsedOf(service: Service): ParsedBy<typeof SERVE_OPTIONS> {
   return understand(serveCommand, command, environmentOf(service));
 }
 
+/** The secret's file exists only in a container, so its path stands in for its content. */
 function configOf(service: Service): ServeConfig {
-  return serveConfig(parsedOf(service).values);
+  const { values } = parsedOf(service);
+  const secret = values.secretFile && `the content of ${values.secretFile}`;
+  return serveConfig({ ...values, secret, secretFile: undefined });
 }
 
 describe("the Dockerfile", () => {
@@ -142,16 +146,17 @@ describe("docker-compose.yml", () => {
     }
   });
 
-  it("builds the image only for n1, and never pulls it", () => {
-    const { n1, ...others } = compose.services;
-    expect(existsSync(`${ROOT}/${n1?.build}/Dockerfile`)).toBe(true);
-    expect(n1?.pull_policy).toBe("never");
+  it("builds the image only for the service secret, and never pulls it", () => {
+    const { secret, ...others } = compose.services;
+    expect(existsSync(`${ROOT}/${secret?.build}/Dockerfile`)).toBe(true);
+    expect(secret?.pull_policy).toBe("never");
     for (const { image, build, pull_policy } of Object.values(others))
-      expect([image, build, pull_policy]).toEqual([n1?.image, undefined, "never"]);
+      expect([image, build, pull_policy]).toEqual([secret?.image, undefined, "never"]);
   });
 
-  it("lets each node start without the others", () => {
-    for (const [, service] of all) expect(service.depends_on).toBeUndefined();
+  it("lets each node start without the others, once the secret is written", () => {
+    for (const [, service] of all)
+      expect(service.depends_on).toEqual({ secret: { condition: "service_completed_successfully" } });
   });
 
   it("gives all nodes the same cluster ID, members and secret", () => {
@@ -199,9 +204,11 @@ describe("docker-compose.yml", () => {
     for (const [, service] of all) expect(service.networks?.default.aliases).toContain(redis.hostname);
   });
 
-  it("mounts a separate named volume at each node's data directory", () => {
+  it("mounts a separate named volume at each node's data directory, and the shared secret read-only", () => {
     for (const [name, service] of all) {
-      expect(service.volumes).toEqual([`${name}:${configOf(service).data}`]);
+      const { data, secretFile = "" } = parsedOf(service).values;
+      expect(secretService?.volumes).toEqual([`secret:${dirname(secretFile)}`]);
+      expect(service.volumes).toEqual([`${name}:${data}`, `secret:${dirname(secretFile)}:ro`]);
       expect(Object.keys(compose.volumes)).toContain(name);
     }
   });
@@ -225,9 +232,12 @@ describe("docker-compose.yml", () => {
   });
 
   it("mentions only raftally commands that the CLI's argument parser accepts", () => {
-    const found = [...read("docker-compose.yml").matchAll(/npx raftally ([a-z0-9 ]+)/g)];
+    const found = [
+      ...read("docker-compose.yml").matchAll(/(?:npx raftally|bin\/raftally\.js) ([a-z0-9 -]+)/g),
+    ];
     const requests = found.map(([, line = ""]) => parseCommandLine(line.split(" "), {}));
     expect(requests.map((request) => request.kind === "run" && request.parsed.command.name)).toEqual([
+      "token create",
       "member list",
       "member replace",
     ]);
@@ -263,10 +273,13 @@ describe("the manual's upgrade with Compose", () => {
       const check = `http://${ports?.[0]?.replace(/:4000$/, "")}/readyz`;
       return [`compose up --detach --no-deps ${name}`, check, check];
     });
-    expect(upgrade()).toEqual(["compose build", ...calls]);
+    expect(upgrade()).toEqual(["compose build", "compose run --rm secret", ...calls]);
   });
 
-  it.each(["compose build", "compose up --detach --no-deps n2"])("stops if docker %s fails", (failing) => {
-    expect(upgrade(failing).at(-1)).toBe(failing);
-  });
+  it.each(["compose build", "compose run --rm secret", "compose up --detach --no-deps n2"])(
+    "stops if docker %s fails",
+    (failing) => {
+      expect(upgrade(failing).at(-1)).toBe(failing);
+    },
+  );
 });

@@ -349,6 +349,16 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     );
   });
 
+  it.each([
+    ["loopback", "http://10.0.0.1:4000", []],
+    ["network", "http://10.0.0.1:4000", ["open-access"]],
+    ["network", undefined, []],
+    ["anywhere", undefined, ["open-access"]],
+  ])("with --anonymous-from %s and the remote URL %s, reports %j", async (anonymousFrom, apiUrl, codes) => {
+    const status = { accessRequired: false, anonymousFrom, ...(apiUrl && { apiUrl }) };
+    expect((await doctor(await cluster(with_("n1", { status })))).codes).toEqual(codes);
+  });
+
   it("prints a note, but exits with 0, if a cluster has a non-loopback address and requires no token", async () => {
     const status = { accessRequired: false, apiUrl: "http://10.0.0.1:4000" };
     const report = await doctor(await cluster(with_("n1", { status })));

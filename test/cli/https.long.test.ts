@@ -44,7 +44,7 @@ const CERTIFICATE = (): readonly string[] => [
   ...["--tls-ca", join(directory, "ca.pem")],
 ];
 
-it("a rolling switch from HTTP to HTTPS loses no increment, and --tls-only then redirects HTTP clients", {
+it("a rolling switch from HTTP to HTTPS loses no increment, and without --tls-only=false a node redirects HTTP clients", {
   timeout: 180_000,
 }, async () => {
   const nodes = new Map<Id, Running>();
@@ -65,9 +65,9 @@ it("a rolling switch from HTTP to HTTPS loses no increment, and --tls-only then 
     while (isCounting) ({ value: counted } = await plain.increment("a"));
   })();
 
-  await restart(CERTIFICATE);
+  await restart(() => [...CERTIFICATE(), "--tls-only=false"]);
   const advertised = (id: Id): readonly string[] => [...CERTIFICATE(), "--advertise", urlOf(id, "https")];
-  await restart(advertised);
+  await restart((id) => [...advertised(id), "--tls-only=false"]);
   const ca = ["--tls-ca", join(directory, "ca.pem")];
   const list = () => run(["member", "list", "--url", urlOf("n1", "https"), ...ca]);
   await until(async () => (await list()).out.match(/https:/g)?.length === 3, "all URLs are https");
@@ -83,7 +83,7 @@ it("a rolling switch from HTTP to HTTPS loses no increment, and --tls-only then 
   isCounting = false;
   await counting;
 
-  await restart((id) => [...advertised(id), "--tls-only"], ["n1"]);
+  await restart(advertised, ["n1"]);
   const secure = new RaftallyClient({ urls: [urlOf("n2", "https")], ca: AUTHORITY.cert, timeoutMs: 60_000 });
   expect(await secure.increment("a")).toMatchObject({ value: counted + 1n });
   const redirected = await run(["incr", "a", "--url", urlOf("n1", "http"), ...ca]);
@@ -99,7 +99,7 @@ it("a rolling switch from HTTP to HTTPS loses no increment, and --tls-only then 
   expect((await run(["doctor", "--url", urlOf("n1", "https"), ...ca])).out).toContain("Asked 3 nodes");
 });
 
-it("after a node's redirect from http to https, curl drops its API token and gets 401, but the CLI resends its token and succeeds", {
+it("a node with a certificate refuses a token that arrives over http, and the commands say to use https", {
   timeout: 120_000,
 }, async (context) => {
   requires(context, "curl");
@@ -108,7 +108,7 @@ it("after a node's redirect from http to https, curl drops its API token and get
   const flags = [
     ...["serve", "--id", "n1", "--cluster-id", "c", "--new-cluster", "--data", join(directory, "tokens")],
     ...["--listen", `127.0.0.1:${own}`, "--listen-peer", `127.0.0.1:${own + 100}`],
-    ...["--advertise", `https://localhost:${own}`, "--tls-only", ...CERTIFICATE()],
+    ...["--advertise", `https://localhost:${own}`, ...CERTIFICATE()],
   ];
   await start(flags, { env }).until(/"msg":"ready"/);
   expect((await run(["access", "require", "--url", `https://localhost:${own}`], { env })).exitCode).toBe(0);
@@ -119,9 +119,12 @@ it("after a node's redirect from http to https, curl drops its API token and get
       ...["-sL", "-X", "POST", "-o", "/dev/null", "-w", "%{http_code}", "--cacert", env.RAFTALLY_TLS_CA],
       ...["-H", `Authorization: Bearer ${token}`, `${scheme}://localhost:${own}/v1/counters/a/increment`],
     ]).toString();
-  expect([curl("http"), curl("https")]).toEqual(["401", "200"]);
-  const command = ["incr", "a", "--url", `http://localhost:${own}`, "--token", token];
-  expect((await run([...command, "--tls-ca", env.RAFTALLY_TLS_CA])).out).toBe("2\n");
+  expect([curl("http"), curl("https")]).toEqual(["400", "200"]);
+  for (const command of [["incr", "a"], ["backup", join(directory, "b")], ["status"], ["doctor"]]) {
+    const { exitCode, error } = await run([...command, "--url", `http://localhost:${own}`], { env });
+    expect([exitCode !== 0, error], command[0]).toEqual([true, expect.stringContaining("https://")]);
+  }
+  expect((await run(["get", "a", "--url", `https://localhost:${own}`], { env })).out).toBe("1\n");
 });
 
 it("a node exits with 2 at start if its TLS certificate does not match its private key", async () => {

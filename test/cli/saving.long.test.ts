@@ -29,6 +29,8 @@ import { raftally } from "./terminal.ts";
 /** Each starts several processes, on a machine that may have other things to do. */
 const PROCESS_MS = 180_000;
 
+const SECRET = "any secret of this test";
+
 let directory = "";
 let port = 0;
 beforeEach(async () => {
@@ -51,6 +53,16 @@ async function serve(id: string, clusterId: string): Promise<Running> {
   await node.until(/"msg":"ready"/);
   // Backups are not tried again.
   await node.until(/"event":"leader"/);
+  return node;
+}
+
+/** Runs the start command that `restore` or `recover` has printed, and resumes. The node gets a secret for that. */
+async function startAndResume(printed: string): Promise<Running> {
+  const env = { RAFTALLY_SECRET: SECRET };
+  const node = start((/Start it: {2}raftally (.*)\n/.exec(printed)?.[1] ?? "").split(" "), { env });
+  await node.until(/"msg":"ready"/);
+  const { out } = await raftally(["resume", "--yes", "--json", "--url", url(), "--timeout", "60s"], env);
+  expect(JSON.parse(out)).toMatchObject({ resumed: true });
   return node;
 }
 
@@ -78,21 +90,36 @@ describe("raftally backup and restore", () => {
 
       const restored = await raftally(["restore", path("b"), ...flags("r1"), "--cluster-id", "new"]);
       expect(restored.out).toContain("cluster new, whose only member is r1\n1 counters, revision 1, digest");
-      const line = /Start it: {2}raftally (.*)\n/.exec(restored.out)?.[1] ?? "";
-      const r1 = start(line.split(" "));
-      await r1.until(/"msg":"ready"/);
+      const r1 = await startAndResume(restored.out);
       expect((await raftally(["get", "k", "--url", url()])).out).toBe("9223372036854775807");
       await stop(r1);
 
       const told = await raftally(["recover", "--data", path("r1"), "--yes-lose-data", "--json"]);
       expect(told.error).toContain("THIS CAN LOSE COUNTS");
-      expect(JSON.parse(told.out)).toMatchObject({ id: "r1", counters: 1, from: { clusterId: "new" } });
+      expect(JSON.parse(told.out)).toMatchObject({
+        id: "r1",
+        counters: 1,
+        paused: true,
+        from: { clusterId: "new" },
+      });
 
       const twice = await raftally(["restore", path("b"), ...flags("r1"), "--cluster-id", "new"]);
       expect([twice.exitCode, twice.error]).toEqual([2, expect.stringMatching(/^raftally: [^\n]*$/)]);
     },
     PROCESS_MS,
   );
+
+  it("repeat --tls-only=false in the start command, and otherwise advertise https with a certificate", async () => {
+    const { file } = await oldBackup(directory, 4);
+    const restore = async (id: string, ...more: string[]): Promise<string> => {
+      const tls = ["--tls-cert", "c.pem", "--tls-key", "k.pem", ...more];
+      return (await raftally(["restore", file, ...flags(id), "--cluster-id", "new", ...tls])).out;
+    };
+    expect(await restore("r1", "--tls-only=false")).toMatch(/Start it: .* --tls-only=false\n/);
+    expect(await restore("r2")).not.toContain("--tls-only");
+    expect(readFileSync(path("r1/identity.json"), "utf8")).toContain(url());
+    expect(readFileSync(path("r2/identity.json"), "utf8")).toContain(url().replace("http", "https"));
+  });
 
   it(
     "refuse a corrupt backup file, and create no node from it",
@@ -231,11 +258,10 @@ describe("raftally recover", () => {
       expect(recovered.exitCode).toBe(0);
       expect(recovered.out).toContain("cluster new, whose only member is n1");
       expect(recovered.out).toContain("can never join: n2");
-      const again = start((/Start it: {2}raftally (.*)\n/.exec(recovered.out)?.[1] ?? "").split(" "));
-      await again.until(/"msg":"ready"/);
+      const again = await startAndResume(recovered.out);
       expect((await raftally(["get", "k", "--url", url()])).out).toBe("7");
       const fresh = flags("n2", 2).map((word) => word.replace(path("n2"), path("n2b")));
-      const old = await start(["serve", ...fresh, "--join", peer(1)]).ended;
+      const old = await start(["serve", ...fresh, "--join", peer(1), "--secret", SECRET]).ended;
       expect([old.exitCode, old.error]).toEqual([2, expect.stringMatching(/^raftally: n2 cannot join/)]);
       await stop(again);
     },

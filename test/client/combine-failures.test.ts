@@ -215,7 +215,7 @@ describe("a client that sums increments into batches, while the cluster has no l
     expect(first).toMatchObject({ name: "Unavailable", code: "NO_LEADER" });
     for (const error of errors) {
       expect(error).toBeInstanceOf(Unavailable);
-      expect(error).toBeMessage("timeout in the queue");
+      expect(error).toBeMessage("timeout in the queue", (first as Unavailable).message);
     }
     expect(sent(node)).toEqual(["k0 1"]);
     expect(counting.pending).toBe(0);

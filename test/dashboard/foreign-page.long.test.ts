@@ -5,6 +5,7 @@ import type { AddressInfo } from "node:net";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, expect, it, type TestContext } from "vitest";
 import { LocalCluster } from "../../chaos/index.ts";
+import { operatorToken } from "../../src/node/access/index.ts";
 import { requires } from "../support/capability.ts";
 import { launch } from "../support/chromium.ts";
 import { until } from "../support/until.ts";
@@ -84,6 +85,7 @@ it("lets a page of an allowed origin write at a node that does not lead", LONG, 
   const page = await browser.newPage();
   await page.goto(friend);
   const one = "/v1/counters/page";
+  const operator = { ...JSON_TYPE, Authorization: `Bearer ${operatorToken(cluster.plan().secret)}` };
   for (const [asked, status] of [
     [{ method: "POST", path: `${one}/increment` }, 200],
     [{ method: "POST", path: `${one}/increment`, body: '{"by":2}', headers: KEYED }, 200],
@@ -95,8 +97,9 @@ it("lets a page of an allowed origin write at a node that does not lead", LONG, 
     [{ method: "DELETE", path: "/v1/counters/other" }, 200],
     [{ method: "POST", path: "/v1/sessions" }, 201],
     [{ method: "GET", path: "/v1/cluster/members?from=leader" }, 200],
-    [{ method: "DELETE", path: "/v1/cluster/members/n1?dryRun=true" }, 200],
-    [{ method: "POST", path: "/v1/cluster/transfer", body: '{"to":"n9"}', headers: JSON_TYPE }, 404],
+    [{ method: "DELETE", path: "/v1/cluster/members/n1?dryRun=true" }, 401],
+    [{ method: "DELETE", path: "/v1/cluster/members/n1?dryRun=true", headers: operator }, 200],
+    [{ method: "POST", path: "/v1/cluster/transfer", body: '{"to":"n9"}', headers: operator }, 404],
   ] as const) {
     expect([asked.path, await ask(page, follower, asked)]).toEqual([asked.path, status]);
   }

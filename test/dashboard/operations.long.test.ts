@@ -163,8 +163,6 @@ it("works over https with 100,000 counters, and with open access requires sign-i
   const table = temporaryFile("counters.csv");
   writeFileSync(table, `key,value\n${Array.from({ length: 100_000 }, (_, at) => `item:${at},1\n`).join("")}`);
   await operate(url, `import ${table} --yes`);
-  const anonymous = await raftally(["backup", temporaryFile("unrecorded.backup"), "--json", "--url", url]);
-  expect(anonymous).toMatchObject({ exitCode: 0, error: "" });
 
   const {
     page,

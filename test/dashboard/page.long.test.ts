@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, expect, it, onTestFinished } from "vitest";
 import { DEMO_KEY } from "../../src/dashboard/live/demo.ts";
+import { operatorToken } from "../../src/node/access/index.ts";
 import { until } from "../support/until.ts";
 import { awaitText, showsDots, verdict } from "./browser.ts";
 import { FakeCluster } from "./fake-cluster.ts";
@@ -144,7 +145,10 @@ it("does not mark the counter's value as stale on an idle cluster after a leader
       if ((await cluster.leader()) === to) return true;
       await fetch(`${cluster.home}/v1/cluster/transfer`, {
         method: "POST",
-        headers: { "Content-Type": "application/json" },
+        headers: {
+          "Content-Type": "application/json",
+          Authorization: `Bearer ${operatorToken(cluster.plan().secret)}`,
+        },
         body: JSON.stringify({ to }),
       });
       return false;

@@ -111,6 +111,7 @@ it(
       clockReset: { next: [{ key: "late" }] },
     });
     const restored = await cluster.startForeignNode("r1", "again", data);
+    await cluster.run("resume", "--yes", "--url", restored.url, "--secret", SECRET);
     expect(await countEvent(restored.url)).toBe("counted");
   },
 );

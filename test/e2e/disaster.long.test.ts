@@ -39,7 +39,7 @@ it("after all nodes are lost, the latest scheduled backup restores every earlier
   const latest = kept[1] ?? "";
   const [, hour, minute, second] = NAME.exec(latest) ?? [];
   const data = join(cluster.directory, "again");
-  const flags = ["--data", data, "--id", "r1", "--cluster-id", "again"];
+  const flags = ["--data", data, "--id", "r1", "--cluster-id", "again", "--resume"];
   await cluster.run("restore", join(elsewhere, latest), ...flags);
   await cluster.startForeignNode("r1", "again", data);
   const restored = cluster.clientOf("r1");

@@ -30,6 +30,7 @@ import {
   expectEqualStates,
   makeLeader,
   NODES,
+  OPERATOR,
   operator,
   programOf,
   SECRET,
@@ -205,13 +206,13 @@ function searchDisks(cluster: ProcessCluster, texts: readonly string[]): (readon
 
 async function searchBackup(cluster: ProcessCluster, texts: readonly string[], executable?: string) {
   const file = join(cluster.directory, `${crypto.randomUUID()}.backup`);
-  await runCommand(["backup", file, "--url", cluster.node("n2").url], executable);
+  await runCommand(["backup", file, "--url", cluster.node("n2").url, "--token", OPERATOR], executable);
   const bytes = readFileSync(file);
   return { file, found: texts.filter((text) => bytes.includes(text)) };
 }
 
 async function expectReleasedCommands(cluster: ProcessCluster, traces: readonly string[]): Promise<void> {
-  const fromCluster = ["export", "--format", "csv", "--url", cluster.node("n2").url];
+  const fromCluster = ["export", "--format", "csv", "--url", cluster.node("n2").url, "--token", OPERATOR];
   const exported = await runCommand(fromCluster);
   expect(exported).toContain(`tokens:${SHORT.subject}:`);
   const withoutTimes = (csv: string): string[] => csv.split("\n").map((line) => line.split(",", 2).join());

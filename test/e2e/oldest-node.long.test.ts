@@ -24,7 +24,11 @@ function launch(id: string, directory: string): Launch {
     return [`--tls-${part}`, path];
   });
   const threads = process.platform === "linux" ? "2" : "1";
-  return { runtime: OLDEST_NODE, program: SOURCE_EXECUTABLE, flags: [...files, "--http-threads", threads] };
+  return {
+    runtime: OLDEST_NODE,
+    program: SOURCE_EXECUTABLE,
+    flags: [...files, "--tls-only=false", "--http-threads", threads],
+  };
 }
 
 function oldest(...args: readonly string[]): string {

@@ -75,7 +75,7 @@ it.for(["restore", "recover"])(
     const addresses = ["--listen", `127.0.0.1:${ports[0]}`, "--listen-peer", `127.0.0.1:${ports[1]}`];
     const flags = how === "restore" ? [backup, "--id", "n1", ...addresses] : ["--yes-lose-data"];
     const made = JSON.parse(
-      (await run([how, ...flags, "--data", data, "--cluster-id", "new", "--json"])).out,
+      (await run([how, ...flags, "--data", data, "--cluster-id", "new", "--resume", "--json"])).out,
     );
     const { url, client } = await serve(ports, "--data", data);
     const fresh = await client.set("stock", 9);

@@ -17,7 +17,8 @@ it("after a backup is restored twice, a client that opened its retry-deduplicati
   const restore = async (name: string) => {
     const node = ["--id", "r1", "--cluster-id", name, "--data", join(directory.path, name)];
     const flags = [...node, "--listen", api, "--listen-peer", peer];
-    expect((await raftally(["restore", file, ...flags])).exitCode).toBe(0);
+    // A node without a secret has no operator who could resume it.
+    expect((await raftally(["restore", file, ...flags, "--resume"])).exitCode).toBe(0);
     const running = start(["serve", ...flags, "--listen-redis", "off"]);
     await running.until(/"event":"leader"/);
     return running;

@@ -133,7 +133,17 @@ describe("a log entry that crashes every node", { timeout: PATIENT_MS }, () => {
 
     const [backup, data] = [join(cluster.directory, "backup"), join(cluster.directory, "restored")];
     await cluster.run("backup", backup, "--url", cluster.urls.join());
-    await cluster.run("restore", backup, "--data", data, "--id", "r1", "--cluster-id", "restored");
+    await cluster.run(
+      "restore",
+      backup,
+      "--data",
+      data,
+      "--id",
+      "r1",
+      "--cluster-id",
+      "restored",
+      "--resume",
+    );
     await cluster.startForeignNode("r1", "restored", data);
     expect(await hitsAt(cluster, "r1")).toBe(667n);
   });

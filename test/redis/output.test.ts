@@ -28,7 +28,7 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
   const stream = new Duplex({ read: () => undefined, write: () => undefined });
   const socket = Object.assign(stream, { setTimeout: () => undefined });
   onTestFinished(() => void socket.destroy());
-  const identity = new Identity(new Authenticator(service, []));
+  const identity = new Identity(new Authenticator(service, []), "127.0.0.1");
   const runner = new Runner(
     {
       service,

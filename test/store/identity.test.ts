@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { Prng } from "../../src/base/index.ts";
+import { NEWEST_FORMATS, Prng } from "../../src/base/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import {
   holdsNothing,
@@ -113,11 +113,11 @@ describe("the identity of a data directory (identity.json)", () => {
     const path = join(data, "identity.json");
     const text = readFileSync(path, "utf8");
     const cases: [string, string][] = [
-      [text.replace('"format": 1', '"format": 10'), "newerFormat"],
+      [text.replace(/"format": \d+/, `"format": ${NEWEST_FORMATS.identity + 1}`), "newerFormat"],
       [text.slice(0, -20), "unreadable"],
       ["", "unreadable"],
       ["[]", "unreadable"],
-      [text.replace('"format": 1', '"format": "1"'), "unreadable"],
+      [text.replace(/"format": \d+/, '"format": "1"'), "unreadable"],
       [text.replace('"id": "n2"', '"id": "N2"'), "unreadable"],
       [text.replace(/"incarnation": "[0-9a-f]/, '"incarnation": "x'), "unreadable"],
       [text.replace('"n1"', '"n9"'), "unreadable"],

@@ -70,6 +70,7 @@ it.for(
     { version: 8, emptyFormat: 6, format: 6 },
     { version: 9, emptyFormat: 6, format: 6 },
     { version: 10, emptyFormat: 6, format: 6 },
+    { version: 11, emptyFormat: 6, format: 6 },
   ]),
 )(
   "rate-limit policies and usage survive a restart, a snapshot and a backup, at cluster version $version",

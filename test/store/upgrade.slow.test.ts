@@ -420,7 +420,7 @@ describe("data written by a newer version", { timeout: 180_000 }, () => {
   it("is rejected as a newer format: identity.json, including that of a joining node", async () => {
     await stopped();
     const path = join(data, "identity.json");
-    for (const text of ['{ "format": 10, "anything": [] }', '{ "format": 10, "joining": true }']) {
+    for (const text of ['{ "format": 11, "anything": [] }', '{ "format": 11, "joining": true }']) {
       writeFileSync(path, text);
       expect((await refusal(open("c1"))).message).toBeMessage("identity format newer");
     }
@@ -464,7 +464,7 @@ describe("data written by a newer version", { timeout: 180_000 }, () => {
     const known = encodePayload({ elapsed: 1, items: [] });
     // MessagePack: an array whose first element is the format.
     const body: EntryBody = { kind: "command", data: Uint8Array.of(...known), crc: 0 };
-    body.data[1] = 10;
+    body.data[1] = 11;
     const made = { ...body, crc: crc32c(body.data) };
     const id = { index: index(1), term: term(1) };
     const entry: Entry = { ...id, ...made, chain: chainHash(0, id, made) };
@@ -479,7 +479,7 @@ describe("data written by a newer version", { timeout: 180_000 }, () => {
     await initIdentity(options);
     const path = join(data, "identity.json");
     const text = readFileSync(path, "utf8")
-      .replace('"format": 1,', '"format": 1, "zone": { "name": "west" },')
+      .replace(/"format": \d+,/, '$& "zone": { "name": "west" },')
       .replace('"id": "n2",', '"id": "n2", "weight": 3,');
     writeFileSync(path, text);
     const identity = await loadIdentity(data);

@@ -4,11 +4,12 @@ import { join } from "node:path";
 import { Redis } from "ioredis";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { freePortRange } from "../../chaos/index.ts";
-import { COMPOSE_SECRET, reservePort } from "../../src/cli/shared/index.ts";
+import { reservePort } from "../../src/cli/shared/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
-import { readCompose } from "../cli/compose.ts";
 import { run, start } from "../cli/processes.ts";
+
+const OTHER_SECRET = "the-secret-of-another-cluster";
 
 function temporaryDirectory(): string {
   const directory = mkdtempSync(join(tmpdir(), "raftally-dev-test-"));
@@ -111,7 +112,7 @@ describe("raftally dev --control-port", () => {
     const client = new RaftallyClient({ urls: [url], token });
     await client.increment("kept", { by: 1, expires: "1h" });
     const app = await client.createToken("app", { write: [""] });
-    for (const other of [undefined, app.token, operatorToken(COMPOSE_SECRET)]) {
+    for (const other of [undefined, app.token, operatorToken(OTHER_SECRET)]) {
       expect((await post(`${controlUrl}/reset`, other)).status).toBe(401);
       expect((await post(`${controlUrl}/advance`, other, '{"by":"1d"}')).status).toBe(401);
     }
@@ -152,35 +153,12 @@ describe("raftally dev --control-port", () => {
       const line = [command, "--data", data, ...flags.split(" ")];
       const refused = await run([...line, "--control-port", "0"]);
       expect(refused).toMatchObject({ exitCode: 2, error: expect.stringContaining("--control-port") });
-      const node = start(line, { env: { RAFTALLY_SECRET: COMPOSE_SECRET, RAFTALLY_LISTEN_REDIS: "off" } });
+      const node = start(line, { env: { RAFTALLY_SECRET: OTHER_SECRET, RAFTALLY_LISTEN_REDIS: "off" } });
       const [url] = await node.until(/http:\/\/127\.0\.0\.1:\d+/);
       for (const path of ["/advance", "/reset"])
-        expect((await post(url + path, operatorToken(COMPOSE_SECRET))).code).toBe("ROUTE_NOT_FOUND");
+        expect((await post(url + path, operatorToken(OTHER_SECRET))).code).toBe("ROUTE_NOT_FOUND");
       node.child.kill("SIGTERM");
       await node.ended;
     },
   );
-});
-
-describe("the default secret of docker-compose.yml", () => {
-  it("causes a warning at startup and in raftally doctor, but a restricted API token cannot see that it is in use", async () => {
-    const secret = readCompose().services["n1"]?.environment["RAFTALLY_SECRET"] ?? "";
-    expect(secret).toBe(COMPOSE_SECRET);
-    const { node, url, token } = await startDev({ TMPDIR: temporaryDirectory(), RAFTALLY_SECRET: secret });
-    expect(token).toBeUndefined();
-    expect(node.text()).toMatch(/"level":"warn".*RAFTALLY_SECRET/);
-    const doctor = async (...flags: readonly string[]): Promise<string> =>
-      (await run(["doctor", "--json", "--url", url, "--timeout", "30s", ...flags])).out;
-    expect(await doctor()).toContain('"default-secret"');
-    const operator = new RaftallyClient({ urls: [url], token: operatorToken(secret) });
-    const app = await operator.createToken("app", { count: ["app:"] });
-    await operator.setAccess({});
-    expect(await doctor("--secret", secret)).toContain('"default-secret"');
-    const status = await fetch(`${url}/v1/cluster`, { headers: { authorization: `Bearer ${app.token}` } });
-    expect(Object.keys((await status.json()) as object)).toSatisfy(
-      (fields: string[]) => fields.includes("term") && !fields.includes("defaultSecret"),
-    );
-    node.child.kill("SIGTERM");
-    await node.ended;
-  });
 });

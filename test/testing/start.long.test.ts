@@ -30,6 +30,12 @@ function post(path: string, headers: Record<string, string> = {}, url: string = 
   return fetch(`${url}${path}`, { method: "POST", headers });
 }
 
+it("gives a backup only to the test node's token", async () => {
+  await expect(client.backup()).rejects.toMatchObject({ code: "TOKEN_REQUIRED" });
+  const { stream, bytes } = await connect({ token: node.token }).backup();
+  expect((await new Response(stream).arrayBuffer()).byteLength).toBe(bytes);
+});
+
 describe("advancing the clock of a test node", () => {
   it("resolves only after all counters and holds past their TTL have expired, even if that takes several log entries", async () => {
     await client.set("stock", 10);

@@ -5,7 +5,7 @@ import itertools
 import os
 import socket
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
@@ -44,7 +44,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
         yield nodes
 
 
-def find_leader(cluster: Cluster) -> str | None:
+def find_leader(cluster: Iterable[str]) -> str | None:
     for url in cluster:
         with suppress(httpx.TransportError):
             if httpx.get(f"{url}/readyz?leader", verify=False).is_success:

@@ -37,6 +37,8 @@ export function toHttps({ headers, url = "/" }: IncomingMessage): EarlyRefusal {
   // A gateway would relay the redirect to its own client.
   if (headers[TOKEN_HEADER] !== undefined) return { code: "GATEWAY_MISCONFIGURED", detail };
   const refusal = { code: "MALFORMED_REQUEST", detail } as const;
+  // A client that follows the redirect would keep sending its token unencrypted, and nobody would notice.
+  if (headers.authorization !== undefined) return refusal;
   return HOST.test(host) ? { ...refusal, status: 307, location: `https://${host}${url}` } : refusal;
 }
 

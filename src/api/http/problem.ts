@@ -9,6 +9,8 @@ interface ProblemDetails {
   readonly detail: string;
   /** Wait this long before a retry. Also sent as `Retry-After`, in whole seconds. */
   readonly retryAfterMs?: number | undefined;
+  /** For NO_LEADER: the cluster waits for `raftally resume`. */
+  readonly isPaused?: true | undefined;
   /** The zero-based index of the refused operation in a batch. */
   readonly position?: number;
   readonly leader?: { readonly id: string; readonly url: string } | undefined;
@@ -94,6 +96,7 @@ export function problemText(
     retryAfterMs: retryAfterMs(code, details),
     position: details.position,
     leader: details.leader,
+    paused: details.isPaused,
     prefixes: details.prefixes,
     expired: isExpiredPeriod({ code, detail: details.detail }) || undefined,
     expiresAt: limitExpiry === undefined ? undefined : formatTimestamp(limitExpiry.at),

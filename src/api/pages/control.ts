@@ -1,6 +1,7 @@
 /** Decides which requests may learn the URL and token of a local cluster's control server, which injects faults. */
 
-import type { ApiContext, Call } from "../http/call.ts";
+import { isStranger } from "../../node/access/index.ts";
+import type { ApiContext } from "../http/call.ts";
 
 /**
  * The fault-injection server of a local cluster. The dashboard uses this server to kill nodes and to break the network
@@ -14,15 +15,8 @@ export interface PageControl {
 
 export const LOOPBACK: ReadonlySet<string> = new Set(["127.0.0.1", "localhost", "[::1]"]);
 
-/**
- * Whether both the client's address and the Host header are loopback. Checking only the header is not enough, because
- * any client can forge it. Checking only the address would admit a web page whose host name resolves to this machine
- * (DNS rebinding).
- */
-export function isLocalRequest(context: ApiContext, call: Call): boolean {
-  const env: Partial<ApiContext["env"]> | undefined = context.env;
-  const address = env?.incoming?.socket.remoteAddress;
-  const here = address !== undefined && /^(?:::ffff:)?127\.|^::1$/.test(address);
-  const host = (call.header("host") ?? "").replace(/:\d+$/, "").toLowerCase();
-  return here && LOOPBACK.has(host);
+/** Whether the request comes from this machine, whatever `--anonymous-from` allows. */
+export function isLocalRequest(context: ApiContext): boolean {
+  const incoming = context.env?.incoming;
+  return incoming !== undefined && !isStranger("loopback", incoming.socket.remoteAddress, incoming.headers);
 }

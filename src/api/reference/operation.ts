@@ -24,7 +24,8 @@ const PERMISSION_TEXTS: Readonly<Record<RoutePermission, string>> = {
   policies: "Permission: `policies`.",
   count: "Permission: `count`.",
   write: "Permission: `write`.",
-  operate: "Permission: `operate`.",
+  operate:
+    "Permission: `operate`. On a node with a secret, a backup or a change needs a token even if authentication is off.",
 };
 
 /** The errors of every route whose method is not GET. */

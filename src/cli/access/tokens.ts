@@ -1,9 +1,11 @@
 /** `raftally token` and `raftally access`: API tokens and permissions. */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { isOpenToOthers } from "../../client/doctor/index.ts";
 import {
   type Anyone,
   type Json,
+  NodeClient,
   printExact,
   RaftallyError,
   type Rights,
@@ -44,7 +46,7 @@ export const TOKEN_GROUP: CommandGroup = {
   summary: "create, list and revoke API tokens",
   about: [
     "An API token authenticates a client and grants it permissions, optionally only for some key prefixes. " +
-      "Permissions are not enforced until you run raftally access require.",
+      "Until you run raftally access require, permissions are not enforced for the clients that need no token.",
     "These commands need the cluster secret, or a token with the operate permission. For a local cluster " +
       "in ./data, they find the secret automatically.",
   ],
@@ -54,8 +56,8 @@ export const ACCESS_GROUP: CommandGroup = {
   name: "access",
   summary: "turn authentication on or off",
   about: [
-    "A new cluster allows every request without a token. raftally token list shows the current setting and " +
-      "the API tokens.",
+    "In a new cluster, only local clients need no token, unless the nodes have --anonymous-from. raftally token " +
+      "list shows the current setting and the API tokens.",
   ],
 };
 
@@ -135,8 +137,7 @@ const tokenCreate = command({
       terminal.error(
         `(${name} may ${printable(formatPermissions(created.may))}${formatTokenRate(created.rateLimit)}${until}; the token is not shown again)`,
       );
-      const anyone = await client.tokens({ timeoutMs: HINT_TIMEOUT_MS }).catch(() => undefined);
-      if (anyone?.anyone === "everything") terminal.error(`(${OPEN_ACCESS_NOTE})`);
+      if (await isOpen(parsed.values)) terminal.error(`(${OPEN_ACCESS_NOTE})`);
       return EXIT.done;
     });
   },
@@ -144,7 +145,13 @@ const tokenCreate = command({
 
 /** The timeout for asking, after a token was created, whether tokens are required at all. */
 const HINT_TIMEOUT_MS = 1_000;
-const OPEN_ACCESS_NOTE = "everything is allowed without a token, until raftally access require";
+const OPEN_ACCESS_NOTE = "other machines need no token, until raftally access require";
+
+async function isOpen({ url: [url = ""], token }: ClientValues): Promise<boolean> {
+  const request = new NodeClient(url, { token }).status({ timeoutMs: HINT_TIMEOUT_MS });
+  const { status } = (await request.catch(() => undefined)) ?? {};
+  return status?.accessRequired === false && (status.anonymousFrom === undefined || isOpenToOthers(status));
+}
 
 /**
  * Converts the grants of --may or --anyone-may to the permissions of the API.
@@ -255,7 +262,7 @@ async function collectTokens({
  * Stale reads and open streams follow a change of the access rules within this time. `token
  * revoke` and the `access` commands wait this long before they report success.
  */
-const PROPAGATION_MS = 1_000;
+export const PROPAGATION_MS = 1_000;
 
 const tokenRevoke = command({
   name: "token revoke",
@@ -323,7 +330,7 @@ const accessRequire = command({
       placeholder: "PERMISSION[=PREFIX][,…]",
       help:
         "The permissions of clients without a token, in the format of raftally token create --may. By default, " +
-        "they have no permissions.",
+        "they have no permissions. They can never have operate.",
       read: grants,
       isList: true,
     }),
@@ -342,6 +349,11 @@ const accessRequire = command({
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const { anyoneMay = [], prefixes } = parsed.values;
+    if (anyoneMay.some(({ right }) => right === "operate"))
+      throw new UsageError(
+        "--anyone-may cannot include operate: backups and operations need a token",
+        "access require",
+      );
     if (anyoneMay.length === 0 && prefixes !== undefined)
       throw new UsageError("--prefix needs --anyone-may with the permissions to restrict", "access require");
     return setAccess(parsed, terminal, buildPermissions(anyoneMay, prefixes, "access require"));
@@ -350,12 +362,15 @@ const accessRequire = command({
 
 const accessOpen = command({
   name: "access open",
-  summary: "allow all requests without a token",
-  about: ["Turns authentication off. Existing tokens are kept, but their permissions are not enforced."],
+  summary: "undo raftally access require",
+  about: [
+    "Returns to each node's --anonymous-from, which says who needs no token: by default, only local clients. " +
+      "Existing tokens are kept, and are enforced for all other clients. Backups and operations still need a token.",
+  ],
   positionals: [],
   options: { data: SHARED.data, ...CLIENT_OPTIONS },
   defaults: TOKEN_DEFAULTS,
-  examples: [{ description: "turn authentication off", line: "raftally access open" }],
+  examples: [{ description: "stop requiring a token from every client", line: "raftally access open" }],
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     return setAccess(parsed, terminal, "everything");
@@ -370,24 +385,8 @@ function setAccess(parsed: Parsed<ClientValues>, terminal: Terminal, wanted: Any
     terminal.out(
       parsed.values.json ? printExact({ anyone: anyoneJson(anyone) }) : formatAnonymousAccess(anyone),
     );
-    if (anyone !== "everything") await warnOfWebhookSecrets(parsed.values, terminal);
     return EXIT.done;
   });
-}
-
-async function warnOfWebhookSecrets(values: ClientValues, terminal: Terminal): Promise<void> {
-  const webhooks = await createClient(values)
-    .webhooks.list()
-    .catch((error: unknown) => {
-      // The access rule has changed, even if the node is too old to have webhooks.
-      if (error instanceof RaftallyError) return [];
-      throw error;
-    });
-  if (webhooks.length === 0) return;
-  terminal.error(
-    "warning: While access was open, anyone could download a backup with the secrets and URLs of the webhooks. Rotate each secret from that time twice:",
-  );
-  for (const { name } of webhooks) terminal.error(`  raftally webhook rotate ${name}`);
 }
 
 /** Keeps all fields of the token. */
@@ -400,7 +399,8 @@ function anyoneJson(anyone: Anyone): Json {
 }
 
 function formatAnonymousAccess(anyone: Anyone): string {
-  if (anyone === "everything") return `Access is open: ${OPEN_ACCESS_NOTE}.`;
+  if (anyone === "everything")
+    return "Access is open: each node's --anonymous-from says who needs no token, by default only local clients.";
   const rest = formatPermissions(anyone);
   return `Access is required: without a token, ${rest === "" ? "nothing is allowed" : `clients may only ${rest}`}.`;
 }

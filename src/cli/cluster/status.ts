@@ -1,6 +1,7 @@
 /** `raftally status`: shows every node of a cluster in one table. */
 
 import { describeSlowNode, findSlowNodes } from "../../base/index.ts";
+import { PAUSED_FINDING } from "../../client/doctor/index.ts";
 import { type Json, type NodeView, printExact, RaftallyClient, RaftallyError } from "../../client/index.ts";
 import {
   accessAdvice,
@@ -11,6 +12,7 @@ import {
   formatCatchUp,
   formatChangeWithAdvice,
   omitUndefined,
+  PAUSE_ADVICE,
   type Parsed,
   printExplanation,
   silenceAdvice,
@@ -18,12 +20,14 @@ import {
   table,
   withLocalNodes,
 } from "../shared/index.ts";
-import { type SurveyedNode, survey } from "../survey/index.ts";
+import { PAUSED_REASON, type SurveyedNode, survey } from "../survey/index.ts";
 
 export async function status(parsed: Parsed<ClientValues>, terminal: Terminal): Promise<number> {
   const { url, timeout, json, data = DEFAULT_DATA, token } = parsed.values;
   const seen = await survey(withLocalNodes(url, data), timeout, token);
-  const views = seen.flatMap(({ view }) => view ?? []);
+  const isHidden = seen.some((node) => node.view === undefined && node.reason === PAUSED_REASON);
+  // Beside a paused node, the status of a node that is starting would suggest that the leader is lost.
+  const views = isHidden ? [] : seen.flatMap(({ view }) => view ?? []);
   const hasLeader = views.some((view) => view.leader !== undefined);
   if (json) terminal.out(printExact(seen.map(asJson), 2));
   else if (views.length > 0) {
@@ -37,8 +41,9 @@ export async function status(parsed: Parsed<ClientValues>, terminal: Terminal): 
     }));
     const why = attempts.map((each) => `${each.url}: ${each.result}`).join("; ");
     const refusal = seen.flatMap((node) => (node.view === undefined ? (node.refusal ?? []) : []))[0];
-    const what = refusal === undefined ? "No node answered." : "No node reported its status.";
-    const advice = refusal && accessAdvice(parsed, refusal);
+    const unreported = refusal === undefined ? "No node answered." : "No node reported its status.";
+    const what = isHidden ? PAUSED_FINDING.what : unreported;
+    const advice = isHidden ? PAUSE_ADVICE : refusal && accessAdvice(parsed, refusal);
     const silence = silenceAdvice({ attempts });
     printExplanation(terminal, { what, why, try: advice ?? silence, exitCode: EXIT.failed });
   }
@@ -95,6 +100,8 @@ function printStatus(seen: readonly SurveyedNode[], views: readonly NodeView[], 
   if (views.every((view) => view.leader === undefined)) {
     terminal.error("No leader: a majority of the nodes must be up and connected.");
   }
+  if (views.some(({ paused }) => paused !== undefined))
+    terminal.error(`${PAUSED_FINDING.what} Run raftally resume.`);
   for (const view of views)
     if (view.alarm !== undefined) terminal.error(`ALARM from ${view.id}: ${view.alarm}`);
   for (const slow of findSlowNodes(views)) terminal.error(`${describeSlowNode(slow)}. Run raftally doctor.`);

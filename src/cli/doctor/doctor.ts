@@ -2,11 +2,17 @@
 
 import { connect } from "node:net";
 import { countOf } from "../../base/index.ts";
-import { describeUrlProblems, judgeCluster, type NodePoll, summary } from "../../client/doctor/index.ts";
+import {
+  describeUrlProblems,
+  judgeCluster,
+  type NodePoll,
+  PAUSED_FINDING,
+  summary,
+} from "../../client/doctor/index.ts";
 import { printExact } from "../../client/index.ts";
 import type { DOCTOR_OPTIONS } from "../lazy-options.ts";
 import { EXIT, type ParsedBy, printable, type Terminal, withLocalNodes, wrap } from "../shared/index.ts";
-import { pollCluster } from "../survey/index.ts";
+import { PAUSED_REASON, pollCluster } from "../survey/index.ts";
 import { type Examined, examineDirectory, NOTHING } from "./examine.ts";
 import { operatorFindings } from "./operator-checks.ts";
 
@@ -42,6 +48,11 @@ async function examineCluster(
   urls: readonly string[],
   timeoutMs: number,
 ): Promise<Examined> {
+  // A node that is starting or joining may respond meanwhile, but its status would suggest that the others are down.
+  if (nodes.some(({ reason }) => reason === PAUSED_REASON)) {
+    const seen = ["The other checks need the cluster secret: specify --secret-file."];
+    return { ...NOTHING, findings: [PAUSED_FINDING], seen };
+  }
   if (nodes.every(({ status }) => status === undefined)) {
     const reasons = nodes.map(({ url, reason = "no answer" }) => `${url}: ${reason}`).join("; ");
     const subject = urls.length === 1 ? "The specified node does not answer" : "No node answers";

@@ -3,6 +3,7 @@
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { LEADER_WAIT_MS } from "../../base/index.ts";
+import { PAUSED_FINDING } from "../../client/doctor/index.ts";
 import { holdsNothing, isInUse, LOST_ADVICE } from "../../node/index.ts";
 import { buildPageIfOutdated, hasPage, REDIS_PORT_OFFSET } from "../serve/index.ts";
 import {
@@ -181,6 +182,7 @@ async function announce(
     "",
     ...table(COLUMNS, rows).map((line) => `  ${line}`),
     ...(led ? [] : ["", `There is no leader yet; see the logs in ${join(data, "*.log")}`]),
+    ...(seen.some(({ view }) => view?.paused) ? ["", `${PAUSED_FINDING.what} Run raftally resume.`] : []),
     "",
     ...(hasPage() ? [`Open:  ${urls[0]}`] : []),
     `Try:   curl -L -X POST ${urls[0]}/v1/counters/visits/increment`,

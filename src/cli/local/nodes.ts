@@ -28,7 +28,10 @@ export interface LocalNode {
 
 interface LocalNodesOptions {
   readonly plan: ClusterPlan;
-  readonly values: Pick<ServeValues, "data" | "writes" | "badges" | "allowOrigin" | "rateLimit">;
+  readonly values: Pick<
+    ServeValues,
+    "data" | "anonymousFrom" | "writes" | "badges" | "allowOrigin" | "rateLimit"
+  >;
   readonly print: (line: string) => void;
   /** Returns advice on how to replace node `id` after it has lost its data, as a clause for an error message. */
   readonly lostAdvice: (id: string) => string;
@@ -157,7 +160,7 @@ export class LocalNodes {
 
   #make(member: MemberAddress, position: number): LocalNode {
     const { values, print, env, detours } = this.#options;
-    const { data, writes, badges, allowOrigin, rateLimit } = values;
+    const { data, anonymousFrom, writes, badges, allowOrigin, rateLimit } = values;
     const { id, peer, api } = member;
     const { clusterId, secret, founding, newcomers, members } = this.#plan;
     const newcomer = newcomers.find((each) => each.id === id);
@@ -175,6 +178,7 @@ export class LocalNodes {
         ...(newcomer === undefined ? ["--members", formatMembers(members)] : joiningArgs(member, members)),
         ...["--listen", new URL(api).host, "--listen-peer", peer, "--data", join(data, id)],
         ...(dial === undefined ? [] : ["--dial", dial]),
+        ...(anonymousFrom === undefined ? [] : ["--anonymous-from", anonymousFrom]),
         ...["--writes", writes],
         ...(badges ? ["--badges"] : []),
         ...(allowOrigin === undefined ? [] : ["--allow-origin", allowOrigin.join(",")]),

@@ -10,6 +10,7 @@ import {
   type ClusterPlan,
   type ParsedBy,
   StartRefusal,
+  shellWord,
   storedPlan,
   systemReason,
 } from "../shared/index.ts";
@@ -73,6 +74,9 @@ function refuseForeign(data: string): void {
   for (const name of ["identity.json", "n1"]) {
     if (!existsSync(join(data, name))) continue;
     const found = `${data} holds ${name} but no ${CLUSTER_FILE}`;
-    throw new StartRefusal(`${found}, so it does not belong to a local cluster: choose another --data.`);
+    const alone = name === "n1" ? "" : `, or start its node with raftally serve --data ${shellWord(data)}`;
+    throw new StartRefusal(
+      `${found}, so it does not belong to a local cluster: choose another --data${alone}.`,
+    );
   }
 }

@@ -25,6 +25,7 @@ import {
 } from "../shared/index.ts";
 import { buildPageIfOutdated } from "./page.ts";
 import { serve } from "./serve.ts";
+import { isTlsOnly } from "./serve-config.ts";
 import { superviseNode } from "./supervisor/index.ts";
 
 /** The options of `raftally dev`, or those of `raftally serve --dev`. */
@@ -54,7 +55,9 @@ function printAddresses(
 ): void {
   const { url } = node;
   const redis = address(node.redisAddress ?? "");
-  const redisUrl = redis.ok ? `redis://${formatReachable(redis.value)}` : undefined;
+  const redisUrl = redis.ok
+    ? `${isTlsOnly(values) ? "rediss" : "redis"}://${formatReachable(redis.value)}`
+    : undefined;
   // A secret that the user gave may also protect a real cluster, so its token is not printed.
   const token = (values.secret ?? values.secretFile) === undefined ? node.token : undefined;
   if (values.json === true) {
@@ -144,12 +147,14 @@ async function completeValues({ port, ...given }: DevValues, data: string): Prom
     // Clients recognize a restarted node by its new cluster ID.
     clusterId: `dev-${randomBytes(4).toString("hex")}`,
     newCluster: true,
+    // In a container, even the host's connections come from another address.
+    anonymousFrom: values.anonymousFrom ?? "network",
     foundingWait: 0,
     data,
     listen,
     listenRedis: values.listenRedis ?? (port === 0 ? { host: LOOPBACK, port } : undefined),
     listenPeer: { host: LOOPBACK, port: await reservePort() },
-    advertise: values.advertise ?? `${values.tlsOnly ? "https" : "http"}://${formatReachable(listen)}`,
+    advertise: values.advertise ?? `${isTlsOnly(values) ? "https" : "http"}://${formatReachable(listen)}`,
     advertisePeer: undefined,
     secret: values.secret ?? (values.secretFile === undefined ? randomBytes(24).toString("hex") : undefined),
   };

@@ -3,11 +3,13 @@
 import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import {
+  COMPOSE_SECRET,
   type ReadFile,
   resolveNextSecret,
   resolveSecret,
   type ServeValues,
   UsageError,
+  unwrap,
 } from "../shared/index.ts";
 
 type SecretValues = Pick<ServeValues, "secret" | "secretFile" | "nextSecretFile">;
@@ -20,6 +22,16 @@ interface SecretWatch {
   readonly onChange: (secrets: readonly string[]) => void;
   /** Called when a secret file has changed but is invalid. The same message is not reported twice in a row. */
   readonly onProblem: (message: string) => void;
+}
+
+/** @throws {UsageError} if anyone could derive the operator token, or join as a peer. */
+export function refusePublishedSecret(secret: string, next: string = ""): void {
+  if (unwrap(secret) !== COMPOSE_SECRET && unwrap(next) !== COMPOSE_SECRET) return;
+  throw new UsageError(
+    `the ${unwrap(secret) === COMPOSE_SECRET ? "secret" : "next secret"} was published in docker-compose.yml, so anyone ` +
+      "could operate this cluster: give all nodes a new one from openssl rand -hex 24, and restart them together",
+    "serve",
+  );
 }
 
 /**
@@ -76,7 +88,9 @@ type FileState =
 async function readSecrets(values: SecretValues): Promise<FileState> {
   const read = await preloadFiles([values.secretFile, values.nextSecretFile]);
   try {
-    return { secret: resolveSecret(values, read).secret, next: resolveNextSecret(values, read) };
+    const found = { secret: resolveSecret(values, read).secret, next: resolveNextSecret(values, read) };
+    refusePublishedSecret(found.secret, found.next);
+    return found;
   } catch (error) {
     if (error instanceof UsageError) return { problem: error.message };
     throw error;

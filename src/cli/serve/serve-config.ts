@@ -16,6 +16,7 @@ import {
   UsageError,
 } from "../shared/index.ts";
 import type { CertificateFiles } from "./certificate.ts";
+import { refusePublishedSecret } from "./secrets.ts";
 
 export interface ServeConfig {
   readonly id: string;
@@ -74,6 +75,7 @@ export function serveConfig(values: ServeValues, host: string = hostname()): Ser
   refuseNeedlessNewCluster(values, membership);
   const { secret, warnings } = resolveSecret(values);
   const nextSecret = resolveNextSecret(values);
+  refusePublishedSecret(secret, nextSecret);
   if (values.nextSecretFile !== undefined && secret === "") {
     throw usageError("--next-secret-file needs a current secret to rotate: specify --secret-file too");
   }
@@ -97,11 +99,14 @@ export function serveConfig(values: ServeValues, host: string = hostname()): Ser
   return { id, clusterId, newCluster, ...membership, ...rest };
 }
 
+export function isTlsOnly({ tlsOnly, tlsCert }: Partial<Pick<ServeValues, "tlsOnly" | "tlsCert">>): boolean {
+  return tlsOnly ?? tlsCert !== undefined;
+}
+
 /** @param own - the URL of this node. */
-function resolveTls(
-  { tlsCert: cert, tlsKey: key, tlsOnly: only }: ServeValues,
-  own: string,
-): ServeConfig["tls"] {
+function resolveTls(values: ServeValues, own: string): ServeConfig["tls"] {
+  const { tlsCert: cert, tlsKey: key } = values;
+  const only = isTlsOnly(values);
   if (cert === undefined && key === undefined) {
     if (only) throw usageError("--tls-only needs --tls-cert and --tls-key");
     return undefined;
@@ -111,7 +116,8 @@ function resolveTls(
   }
   if (only && own.startsWith("http:")) {
     throw usageError(
-      `--tls-only would refuse clients that are redirected to ${own}: specify an https URL with --advertise`,
+      `a node with a certificate accepts only TLS, but this one advertises ${own}. Specify an https URL with ` +
+        "--advertise or in --members. Or, to accept unencrypted clients too, set RAFTALLY_TLS_ONLY=false",
     );
   }
   return { cert, key, only };
@@ -196,7 +202,10 @@ function initialMembers(id: string, values: ServeValues): readonly MemberAddress
 }
 
 /** The address options of `raftally serve` and `raftally restore`. */
-type AddressValues = Pick<ServeValues, "listen" | "listenPeer" | "advertise" | "advertisePeer" | "tlsOnly">;
+type AddressValues = Pick<
+  ServeValues,
+  "listen" | "listenPeer" | "advertise" | "advertisePeer" | "tlsOnly" | "tlsCert"
+>;
 
 /** Derives this node's member entry from its listen and advertise addresses. */
 function ownAddress(id: string, values: AddressValues, command?: string): MemberAddress {
@@ -205,7 +214,7 @@ function ownAddress(id: string, values: AddressValues, command?: string): Member
     throw usageError(`--advertise is required: clients cannot connect to ${formatAddress(listen)}`, command);
   }
   const peer = formatAddress(advertisePeer ?? listenPeer);
-  return { id, peer, api: advertise ?? `${values.tlsOnly ? "https" : "http"}://${formatAddress(listen)}` };
+  return { id, peer, api: advertise ?? `${isTlsOnly(values) ? "https" : "http"}://${formatAddress(listen)}` };
 }
 
 /**

@@ -10,6 +10,7 @@ import { type Parsed, UsageError } from "./command.ts";
 import { localSecret } from "./here.ts";
 import { type ClientValues, DEFAULT_DATA, SHARED } from "./options.ts";
 import { StartRefusal } from "./output.ts";
+import { isPauseError, PAUSE_ADVICE } from "./pause.ts";
 import { resolveSecret } from "./secret.ts";
 
 /** Every value is optional, because no command has all the options in `ClientValues`. */
@@ -92,7 +93,7 @@ function readCredentials(parsed: ClientArguments, source: "flag" | "environment"
   }
 }
 
-/** Returns advice for an error that concerns tokens or permissions, or undefined for any other error. */
+/** Returns advice for an error that concerns tokens, permissions or a pause, or undefined for any other error. */
 export function accessAdvice(parsed: ClientArguments, error: RaftallyError): string | undefined {
   const { name } = parsed.command;
   if (error instanceof OutcomeUnknown) {
@@ -102,10 +103,15 @@ export function accessAdvice(parsed: ClientArguments, error: RaftallyError): str
       ? "the same command again; it is safe to repeat"
       : undefined;
   }
+  if (isPauseError(error)) return PAUSE_ADVICE;
+  if (error.code === "MALFORMED_REQUEST" && error.message.includes("https://"))
+    return "--url or RAFTALLY_URL with https://; the token has crossed the network unencrypted";
   if (error.code !== "TOKEN_REQUIRED" && error.code !== "NOT_ALLOWED") return undefined;
   const { from, token, problem } = findCredentials(parsed) ?? {};
   const asOperator = "--secret-file with the cluster secret, which grants every permission";
   if (problem !== undefined) return `${asOperator}: ${problem}`;
+  if (from === undefined && ["backup", "export"].includes(name))
+    return `--token (or RAFTALLY_TOKEN) with an operator token, such as the one that raftally dev prints, or ${asOperator}`;
   if (from === undefined) return `--token (or RAFTALLY_TOKEN) with a token of this cluster, or ${asOperator}`;
   if (token === undefined) return `the secret that the nodes use; the secret from ${from} does not match it`;
   const { url = SHARED.url.fallback, data = DEFAULT_DATA } = parsed.values;

@@ -92,6 +92,7 @@ export {
   table,
   wrap,
 } from "./output.ts";
+export { isPauseError, PAUSE_ADVICE } from "./pause.ts";
 export { orRefuse, readAuthorities, readText } from "./pem-files.ts";
 export { BACKUP_OPTIONS, CLUSTER_OPTIONS, IMPORT_FILE_OPTIONS, IMPORT_OPTIONS } from "./program-options.ts";
 export { createClient, createScanClient, explainingErrors, omitUndefined } from "./request.ts";

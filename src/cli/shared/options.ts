@@ -1,6 +1,6 @@
 /** The functions that declare an option, and the options that several commands share. */
 
-import { formatAddress } from "../../base/index.ts";
+import { ANONYMOUS_FROM, formatAddress } from "../../base/index.ts";
 import {
   type Address,
   address,
@@ -113,6 +113,14 @@ export const SHARED = {
       "The address that other nodes use to reach this node. By default, it is taken from --members or " +
       "--listen-peer.",
     read: address,
+  }),
+  anonymousFrom: optional("anonymous-from", {
+    env: "RAFTALLY_ANONYMOUS_FROM",
+    placeholder: "WHERE",
+    help:
+      "Who needs no token until raftally access require. loopback: clients on this machine. network: any machine, " +
+      "but not through a proxy or a host name with a dot. anywhere: every client. The default is loopback, or network for raftally dev.",
+    read: choice(...ANONYMOUS_FROM),
   }),
   writes: defaulted("writes", "redirect", {
     env: "RAFTALLY_WRITES",

@@ -15,6 +15,7 @@ import { accessAdvice } from "./credentials.ts";
 import { withLocalNodes } from "./here.ts";
 import { type ClientValues, DEFAULT_DATA } from "./options.ts";
 import { explain, printExplanation } from "./output.ts";
+import { reportPauseLater } from "./pause.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** @param exactlyOnce - `keys` by default, because the user cannot repeat a write of a session. */
@@ -52,6 +53,9 @@ export async function explainingErrors(
   operation: string,
   action: () => Promise<number>,
 ): Promise<number> {
+  const { values } = parsed;
+  const isOffline = "fromBackup" in values && values.fromBackup !== undefined;
+  const cancelReport = isOffline || values.json ? undefined : reportPauseLater(values, terminal);
   try {
     return await action();
   } catch (error) {
@@ -68,6 +72,8 @@ export async function explainingErrors(
     if (parsed.values.json) terminal.error(printExact(errorAsJson(error)));
     else printExplanation(terminal, explanation);
     return explanation.exitCode;
+  } finally {
+    cancelReport?.();
   }
 }
 

@@ -99,8 +99,7 @@ export const SERVE_OPTIONS = {
     placeholder: "FILE",
     help:
       "A PEM file with this node's TLS certificate, followed by any intermediate certificates. The client " +
-      "ports then accept https and rediss in addition to http and redis. The node reloads the file within 10 " +
-      "s of a change.",
+      "ports then require https and rediss. The node reloads the file within 10 s of a change.",
     read: path,
   }),
   tlsKey: optional("tls-key", {
@@ -112,9 +111,11 @@ export const SERVE_OPTIONS = {
   tlsOnly: {
     ...toggle(
       "tls-only",
-      "Redirect http to https, and refuse Redis clients that do not use TLS. /livez and /readyz stay " +
-        "available over http for health checks.",
+      "On by default with --tls-cert: refuse http requests that have a token, redirect the others to https, and " +
+        "refuse Redis clients that do not use TLS. /livez and /readyz stay available over http. " +
+        "--tls-only=false accepts both, while you switch a running cluster to TLS.",
     ),
+    fallback: undefined as boolean | undefined,
     env: "RAFTALLY_TLS_ONLY",
   },
   tlsCa: SHARED.tlsCa,
@@ -215,6 +216,7 @@ export const SERVE_OPTIONS = {
       "the data beyond 2 GiB is added to it. 0 keeps no entries.",
     read: wholeNumber(0, 16_777_216),
   }),
+  anonymousFrom: SHARED.anonymousFrom,
   writes: SHARED.writes,
   badges: SHARED.badges,
   allowOrigin: SHARED.allowOrigin,
@@ -307,6 +309,7 @@ export const DEV_OPTIONS = {
   listen: SHARED.listen,
   listenRedis: SERVE_OPTIONS.listenRedis,
   advertise: SHARED.advertise,
+  anonymousFrom: SHARED.anonymousFrom,
   badges: SHARED.badges,
   allowOrigin: SHARED.allowOrigin,
   rateLimit: SHARED.rateLimit,

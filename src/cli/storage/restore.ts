@@ -38,7 +38,7 @@ export async function restore(parsed: ParsedBy<typeof RESTORE_OPTIONS>, terminal
   const [file = ""] = parsed.positionals;
   const { values } = parsed;
   const directory = requireDataOption(parsed, "restore");
-  const { id, clusterId, withoutTokens, withoutWebhooks, resetClock, json } = values;
+  const { id, clusterId, withoutTokens, withoutWebhooks, resetClock, resume, json } = values;
   if (id === undefined)
     throw new UsageError(
       "--id (or RAFTALLY_ID) is required: specify the ID of the new cluster's first node",
@@ -55,10 +55,11 @@ export async function restore(parsed: ParsedBy<typeof RESTORE_OPTIONS>, terminal
     ...(withoutTokens ? [TOKEN_SETTING] : []),
     ...(withoutWebhooks ? [WEBHOOK_SETTINGS] : []),
   ];
+  const changes = { withoutSettings, resetClock, isPaused: !resume };
   const restored = await preservingOwner(directory, () =>
-    restoreBackup({ file, directory, clusterId, id: nodeId(id), peer, api, withoutSettings, resetClock }),
+    restoreBackup({ file, directory, clusterId, id: nodeId(id), peer, api, ...changes }),
   );
-  if (json) terminal.out(printExact(restoredJson(restored, directory)));
+  if (json) terminal.out(printExact(restoredJson(restored, directory, !resume)));
   else for (const line of formatRestored(restored, directory, parsed)) terminal.out(line);
   return EXIT.done;
 }
@@ -81,10 +82,11 @@ function newClusterJson(
   };
 }
 
-function restoredJson(restored: Restored, data: string): Json {
+function restoredJson(restored: Restored, data: string, paused: boolean): Json {
   const { clusterId, revision, meta } = restored.backup;
   return {
     ...newClusterJson(restored, revision, data),
+    paused,
     ended: restored.ended,
     tokens: countTokens(restored),
     webhooks: listWebhooks(restored),
@@ -127,7 +129,7 @@ function webhookLines(
   return wrap(
     `Webhooks restored: ${names}. They send again every notice and period that they had not delivered by ` +
       `${new Date(restored.time).toISOString()}. A period keeps its webhook-id, but lacks the usage since then. ` +
-      "Signing secrets that were rotated since the backup are in use again. For a rehearsal, restore with --without-webhooks.",
+      "Signing secrets that were rotated since the backup are in use again.",
     0,
   );
 }
@@ -174,7 +176,16 @@ function formatRestored(
     ...plainHttpWarning(backup.meta.configuration.members, parsed.values),
     "Then add the other nodes: run raftally serve with --join-as voter and --join with this node's peer " +
       "address.",
+    ...(parsed.values.resume ? [] : pauseLines("The cluster")),
   ];
+}
+
+function pauseLines(subject: string): readonly string[] {
+  const text =
+    `${subject} is paused: it serves only the operator token, and sends no webhook. Once the node runs, ` +
+    "raftally resume lists what to repair, and ends the pause. It needs the node's secret, so start a node " +
+    "that has none with any --secret-file. Or skip the pause next time with --resume.";
+  return ["", ...wrap(text, 0)];
 }
 
 function findSoleMember({ clusterId, id, members }: Restored["identity"], data: string): SoleMember {
@@ -184,7 +195,7 @@ function findSoleMember({ clusterId, id, members }: Restored["identity"], data: 
 
 export async function recover(parsed: ParsedBy<typeof RECOVER_OPTIONS>, terminal: Terminal): Promise<number> {
   const directory = requireDataOption(parsed, "recover");
-  const { yesLoseData, json } = parsed.values;
+  const { yesLoseData, resume, json } = parsed.values;
   if (isInUse(directory)) {
     throw new StartRefusal(
       `a node is running on ${directory}. Stop it first, and recover only if the majority is permanently lost.`,
@@ -203,13 +214,13 @@ export async function recover(parsed: ParsedBy<typeof RECOVER_OPTIONS>, terminal
     for (const line of warning(directory, preview, clusterId)) terminal.error(line);
     if (!yesLoseData && !(await confirmed(terminal))) return EXIT.refused;
   }
-  const named = clusterId === undefined ? {} : { clusterId };
-  const recovery = await preservingOwner(directory, () => recoverDirectory({ directory, ...named })).catch(
+  const options = { directory, isPaused: !resume, ...(clusterId !== undefined && { clusterId }) };
+  const recovery = await preservingOwner(directory, () => recoverDirectory(options)).catch(
     (error: unknown) => {
       throw error instanceof EntryFailure ? refuseFailingEntry(directory, error) : error;
     },
   );
-  if (json) terminal.out(printExact(recoveryJson(recovery, directory)));
+  if (json) terminal.out(printExact(recoveryJson(recovery, directory, !resume)));
   else for (const line of formatRecovery(recovery, directory, parsed.values)) terminal.out(line);
   return EXIT.done;
 }
@@ -267,16 +278,22 @@ async function confirmed(terminal: Terminal): Promise<boolean> {
   return false;
 }
 
-function recoveryJson(recovery: Recovery, data: string): Json {
+function recoveryJson(recovery: Recovery, data: string, paused: boolean): Json {
   const { previous, knownCommitted, unconfirmed, wasVoter, revision } = recovery;
   return {
     ...newClusterJson(recovery, revision, data),
+    // An interrupted recovery keeps the choice of its first run.
+    paused: recovery.resumed ? undefined : paused,
     from: { clusterId: previous.clusterId, knownCommitted, unconfirmed, wasVoter },
     removed: recovery.removed.map((member) => ({ ...member })),
   };
 }
 
-function formatRecovery(recovery: Recovery, data: string, security: SecurityValues): readonly string[] {
+function formatRecovery(
+  recovery: Recovery,
+  data: string,
+  values: ParsedBy<typeof RECOVER_OPTIONS>["values"],
+): readonly string[] {
   const { identity, previous, base, knownCommitted, unconfirmed, wasVoter, counters, revision, digest } =
     recovery;
   const { clusterId, id } = identity;
@@ -294,13 +311,15 @@ function formatRecovery(recovery: Recovery, data: string, security: SecurityValu
     `can never join: ${gone === "" ? `any remaining node of cluster ${previous.clusterId}` : gone}`,
     "",
     ...serviceLines(sole),
-    ...startLines(sole, flagsFromAddresses(sole.self), securityFlags(security)),
-    ...plainHttpWarning([sole.self], security),
+    ...startLines(sole, flagsFromAddresses(sole.self), securityFlags(values)),
+    ...plainHttpWarning([sole.self], values),
     ...wrap(
       "Then take a backup, and add other nodes with empty data directories and new IDs: run raftally serve " +
         "with --join-as voter and --join with this node's peer address.",
       0,
     ),
+    ...(recovery.resumed ? pauseLines("Unless the interrupted command had --resume, the cluster") : []),
+    ...(recovery.resumed || values.resume ? [] : pauseLines("The cluster")),
   ];
 }
 
@@ -358,7 +377,7 @@ function securityFlags(values: SecurityValues): readonly string[] {
   return Object.entries(SECURITY_OPTIONS).flatMap(([name, { flag }]) => {
     const value = values[name as keyof typeof SECURITY_OPTIONS];
     if (typeof value === "string") return `--${flag} ${shellWord(value)}`;
-    return value ? `--${flag}` : [];
+    return value === undefined ? [] : `--${flag}${value ? "" : "=false"}`;
   });
 }
 
@@ -366,7 +385,7 @@ function plainHttpWarning(old: readonly MemberAddress[], { tlsCert }: SecurityVa
   if (tlsCert !== undefined || !old.some(({ api }) => api.startsWith("https:"))) return [];
   return wrap(
     "Warning: the old cluster used HTTPS, but this command accepts tokens over plain HTTP. Unless a proxy " +
-      "terminates TLS, add --tls-cert, --tls-key, --tls-ca and --tls-only.",
+      "terminates TLS, add --tls-cert, --tls-key and --tls-ca.",
     0,
   );
 }

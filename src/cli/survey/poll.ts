@@ -44,15 +44,18 @@ export function fetchStatuses(
   return findMembers(urls, createPoller(timeoutMs, token));
 }
 
+export const PAUSED_REASON = "it is paused, and serves only the operator token";
 const TOKEN_ADVICE = "specify --secret-file with the cluster secret, or --token";
 
 function describeFailure(error: NoResponse | BadResponse, timeoutMs: number): string {
   if (error instanceof NoResponse) {
     return error.timedOut ? `no answer in ${(timeoutMs / 1_000).toFixed(1)} s` : systemReason(error.cause);
   }
-  return error.status === 401 || error.status === 403
-    ? `it requires a token for this: ${TOKEN_ADVICE}`
-    : `the server there is not a Raftally node (${error.status})`;
+  if (error.isPaused) return PAUSED_REASON;
+  if (error.message.includes("RAFTALLY_ANONYMOUS_FROM"))
+    return `${error.message} To send a token, ${TOKEN_ADVICE}`;
+  if (error.status === 401 || error.status === 403) return `it requires a token for this: ${TOKEN_ADVICE}`;
+  return error.hasDetail ? error.message : `the server there is not a Raftally node (${error.status})`;
 }
 
 /**

@@ -2,7 +2,8 @@
 
 import { locateNodes, type Reply, type Target } from "../../client/doctor/index.ts";
 import { type NodeView, RaftallyClient, RaftallyError, Refused } from "../../client/index.ts";
-import { omitUndefined } from "../shared/index.ts";
+import { isPauseError, omitUndefined } from "../shared/index.ts";
+import { PAUSED_REASON } from "./poll.ts";
 import { fetchRedialing } from "./redial.ts";
 
 export type SurveyedNode =
@@ -67,6 +68,7 @@ async function queryNode(
     return { status: await client.status({ signal, ...omitUndefined({ node }) }) };
   } catch (error) {
     if (!(error instanceof RaftallyError)) throw error;
+    if (isPauseError(error)) return { status: undefined, reason: PAUSED_REASON, cause: error };
     const reason =
       error instanceof Refused ? error.message : (error.attempts.at(-1)?.result ?? error.message);
     return { status: undefined, reason, cause: error };

@@ -124,8 +124,12 @@ export class Sessions {
         // Try again only if opening the session timed out. A failure counts as a timeout if at least half of the
         // allowed time had passed.
         const isOverdue = performance.now() - startedMs >= (deadline - startedMs) / 2;
-        if (!(error instanceof Unavailable) || known === undefined || !isOverdue) throw error;
-        if (performance.now() >= wait.deadline) throw error;
+        if (!(error instanceof Unavailable)) throw error;
+        if (known !== undefined && isOverdue && performance.now() < wait.deadline) continue;
+        // A write that has only waited for another one's attempt has seen no response of its own.
+        const { pauseDetail } = this.#caller;
+        const isWaiter = error.attempts.length === 0;
+        throw isWaiter && pauseDetail !== undefined ? new Unavailable("NO_LEADER", pauseDetail, []) : error;
       }
     }
   }

@@ -154,8 +154,8 @@ export class Combining {
   readonly #inFlight = new Set<CombinedRequest>();
   #latest: CombinedRequest | undefined;
   #isScheduled = false;
-  /** True if the most recently finished request timed out without a definite response from any node. */
-  #isDown = false;
+  /** The error of the latest request that was sent, if it timed out without a definite response from any node. */
+  #outage: Error | undefined;
   #closed: Promise<void> | undefined;
 
   /** @throws {RangeError} with a message that names the invalid option. */
@@ -363,7 +363,8 @@ export class Combining {
       const options = this.#signal === undefined ? { timeoutMs } : { timeoutMs, signal: this.#signal };
       done = await this.#send(batchRequest(sums), sums.length, options);
     } catch (error) {
-      this.#isDown = error instanceof Unavailable || error instanceof OutcomeUnknown;
+      if (!(error instanceof Unavailable || error instanceof OutcomeUnknown)) this.#outage = undefined;
+      else if (error.attempts.length > 0 || this.#outage === undefined) this.#outage = error;
       const refused = error instanceof Refused ? sums[error.position ?? -1] : undefined;
       if (refused === undefined) {
         this.#fail(combined, sums, error);
@@ -372,7 +373,7 @@ export class Combining {
       this.#fail(combined, [refused], refusalForSum(refused, error));
       return sums.filter((sum) => sum !== refused);
     }
-    this.#isDown = false;
+    this.#outage = undefined;
     for (const [at, sum] of sums.entries()) {
       this.#release(sum);
       sum.succeed(done, at);
@@ -388,10 +389,10 @@ export class Combining {
     const deadline = startedMs + (this.#lingerMs ?? 0) + this.#timeoutMs;
     const left = Math.min(deadline - performance.now(), this.#timeoutMs);
     const grace = Math.min(GRACE_MS, this.#timeoutMs / 10);
-    if (left >= grace || !this.#isDown) return Math.max(left, grace);
+    if (left >= grace || this.#outage === undefined) return Math.max(left, grace);
     throw new Unavailable(
       "UNREACHABLE",
-      "the call timed out while it was queued behind requests that no node could serve",
+      `the call timed out while it was queued behind requests that no node could serve: ${this.#outage.message}`,
       [],
     );
   }

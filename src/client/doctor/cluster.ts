@@ -11,6 +11,7 @@ import {
   OLD_PEER_ADVICE,
   OLDEST_PEER_RELEASE,
 } from "../../base/index.ts";
+import type { StatusReport } from "../index.ts";
 import { backlogFindings } from "./backlog.ts";
 import { backupFindings } from "./backups.ts";
 import { cloneFindings } from "./clones.ts";
@@ -21,6 +22,7 @@ import { idempotencyFindings } from "./idempotency.ts";
 import { lagFindings } from "./lag.ts";
 import { absentMembers, configurationFindings, links, quorum, silentUrls } from "./members.ts";
 import { memoryFindings } from "./memory.ts";
+import { PAUSED_FINDING } from "./pause.ts";
 import { bestInformed, type NodePoll, observe, type PolledStatus, type RespondingNode } from "./poll.ts";
 import { redisFindings } from "./redis.ts";
 import { roundTrips } from "./round-trips.ts";
@@ -53,6 +55,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
   const uncloned = seen.filter(({ id }) => clones.every(({ about }) => about !== id));
   const findings = [
     ...clusters.findings,
+    ...(own.some(({ status }) => status.paused !== undefined) ? [PAUSED_FINDING] : []),
     // Versions that cannot link are the cause of the findings about links and readiness.
     ...mixes.filter(({ severity }) => severity === "fault"),
     ...clones,
@@ -77,7 +80,6 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...own.flatMap(certificates),
     ...judgeTokenExpiry(own.find(({ status }) => status === reference)?.tokenLeftMs),
     ...own.flatMap(redisFindings),
-    ...defaultSecret(own),
     ...openAccess(own),
     ...mixes.filter(({ severity }) => severity !== "fault"),
     ...own.flatMap(upgrade),
@@ -261,41 +263,28 @@ function formatOffset(aheadMs: number): string {
 const CERTIFICATE_DAYS_MIN = 14;
 
 /**
- * Reports that a node with a non-loopback URL accepts requests without a token. Only one such node is reported, because
+ * Reports that a node accepts requests of other machines without a token. Only one such node is reported, because
  * the access setting applies to the whole cluster.
  */
 function openAccess(nodes: readonly RespondingNode[]): readonly Finding[] {
-  const exposed = nodes.find(({ status }) => status.accessRequired === false && !isLocal(status.apiUrl));
+  const exposed = nodes.find(({ status }) => isOpenToOthers(status));
   if (exposed === undefined) return [];
   return [
     {
       code: "open-access",
       severity: "note",
       about: exposed.status.id,
-      what: `Tokens are not required: anyone who can reach ${exposed.status.apiUrl} can read and change every counter, and add or remove members.`,
+      what: `Tokens are not required: anyone who can reach ${exposed.status.apiUrl} can read and change every counter.`,
       todo: "Create API tokens for your applications (raftally token create), then run raftally access require.",
       section: "Ask the doctor",
     },
   ];
 }
 
-function defaultSecret(nodes: readonly RespondingNode[]): readonly Finding[] {
-  const ids = listed(nodes.flatMap(({ status }) => (status.defaultSecret === true ? status.id : [])));
-  if (ids === "") return [];
-  return [
-    {
-      code: "default-secret",
-      severity: "warning",
-      about: ids,
-      what: `The cluster secret of ${ids} is the public default of docker-compose.yml. Anyone who can reach a node can act as its operator, even if tokens are required.`,
-      todo: "Set RAFTALLY_SECRET to the output of openssl rand -hex 24, for example in the file .env, and recreate all containers together.",
-      section: "Ask the doctor",
-    },
-  ];
-}
-
-function isLocal(url: string): boolean {
-  return URL.canParse(url) && isLoopback(new URL(url).hostname);
+/** With `anywhere`, even a node on a loopback address serves other machines, through a proxy or DNS rebinding. */
+export function isOpenToOthers({ accessRequired, anonymousFrom, apiUrl = "" }: StatusReport): boolean {
+  if (accessRequired !== false || anonymousFrom === "loopback") return false;
+  return anonymousFrom === "anywhere" || !(URL.canParse(apiUrl) && isLoopback(new URL(apiUrl).hostname));
 }
 
 function certificates({ status: { id }, certificateMs }: RespondingNode): readonly Finding[] {

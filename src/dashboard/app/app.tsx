@@ -4,7 +4,8 @@ import { visible } from "../../base/index.ts";
 import { saveInTab } from "../live/tab-storage.ts";
 import { Footer } from "./footer.tsx";
 import { Header } from "./header.tsx";
-import { usePermissions } from "./permissions.ts";
+import { PauseCard } from "./pause.tsx";
+import { useAnonymousFrom, usePermissions } from "./permissions.ts";
 import type { Route } from "./route.ts";
 import { navigate, useRoute } from "./router.tsx";
 import { useAccess, useCluster } from "./services.ts";
@@ -13,15 +14,16 @@ import { View } from "./view.tsx";
 
 export function App(): VNode {
   const route = useRoute();
-  const { state, refused, statusDenied, beyondLoopback } = useAccess();
+  const { state, refused, lockedOut, statusDenied, beyondLoopback } = useAccess();
+  const isExposed = useAnonymousFrom() !== "loopback" && beyondLoopback;
   const [isFormRequested, setFormRequested] = useState(false);
   const isSignedIn = state === "signedIn";
   const permissions = usePermissions();
   const readsCounters = (permissions?.prefixes("read").length ?? 0) > 0;
   const isSupport = isSignedIn && permissions?.helpsOnlyCustomers === true;
   const seesNodes = useCluster(({ nodes }) => !statusDenied || nodes.some(({ fresh }) => fresh));
-  const showsNothing = !seesNodes && !readsCounters;
-  const showsForm = !isSignedIn && (refused || isFormRequested);
+  const showsNothing = lockedOut || (!seesNodes && !readsCounters);
+  const showsForm = !isSignedIn && (refused || lockedOut || isFormRequested);
   // While no token is required, only the management of tokens needs one.
   const offersSignIn = state === "required" || (state === "open" && route.view === "operations");
   const hasNoClusterView = !seesNodes && route.view === "cluster";
@@ -46,10 +48,11 @@ export function App(): VNode {
       </Header>
       <main class="page" id="main" tabIndex={-1}>
         <section id="access" aria-label="Access">
+          <PauseCard />
           {showsForm && <SignIn takesFocus={showsNothing || isFormRequested} />}
-          {state === "open" && beyondLoopback && (
+          {state === "open" && isExposed && (
             <p class="access-note" role="note">
-              Anyone who can reach this node can change every counter.{" "}
+              Anyone who can reach this cluster can change every counter.{" "}
               <a href="./docs/security">Require a token</a>
             </p>
           )}

@@ -1,16 +1,17 @@
 /** The permissions of the page's token, so that the page offers only allowed actions. The nodes still check each request. */
 
 import { useMemo } from "preact/hooks";
-import type { Rights } from "../../client/index.ts";
-import { useAccess } from "./services.ts";
+import type { NodeView, Rights } from "../../client/index.ts";
+import { useAccess, useCluster } from "./services.ts";
 
 type Permission = keyof Rights;
+export type AnonymousFrom = NonNullable<NodeView["anonymousFrom"]>;
 
 export interface Permissions {
   may(permission: Permission, key: string): boolean;
   /** The key prefixes for which the page has the permission. "" stands for all keys. */
   prefixes(permission: Permission): readonly string[];
-  /** Whether the page may operate the cluster. While no token is required, everyone may. */
+  /** Whether the page may see the operations view. While it needs no token, it may. */
   readonly isOperator: boolean;
   /** Whether the page may list, create and revoke tokens. That always needs an operator's token. */
   readonly managesTokens: boolean;
@@ -31,6 +32,14 @@ const INCLUDED_IN: Readonly<Record<Permission, readonly Permission[]>> = {
   policies: ["policies"],
   operate: ["operate"],
 };
+
+/** The widest `--anonymous-from` of the nodes that the page has heard from. A node of 1.1.0 serves everybody. */
+export function useAnonymousFrom(): AnonymousFrom {
+  return useCluster(({ nodes }) => {
+    const values = nodes.map(({ report }) => report && (report.anonymousFrom ?? "anywhere"));
+    return (["anywhere", "network"] as const).find((value) => values.includes(value)) ?? "loopback";
+  });
+}
 
 /** Undefined until a node has responded. */
 export function usePermissions(): Permissions | undefined {

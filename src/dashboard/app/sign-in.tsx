@@ -7,7 +7,7 @@ const EXPIRED = "The cluster does not know your token any more. It has expired, 
 /** @param takesFocus - whether the field gets the keyboard focus when the form appears. */
 export function SignIn({ takesFocus }: { readonly takesFocus: boolean }): VNode {
   const { access } = useServices();
-  const { state, tokenExpired } = useAccess();
+  const { state, advice, lockedOut, tokenExpired } = useAccess();
   const field = useRef<HTMLInputElement>(null);
   const [isBusy, setBusy] = useState(false);
   const [refusal, setRefusal] = useState<string | undefined>(undefined);
@@ -28,7 +28,10 @@ export function SignIn({ takesFocus }: { readonly takesFocus: boolean }): VNode 
   };
   return (
     <form class="card access" aria-labelledby="access-heading" onSubmit={submit}>
-      <h2 id="access-heading">{state === "open" ? "Sign in" : "This cluster requires a token"}</h2>
+      <h2 id="access-heading">
+        {state === "open" || lockedOut ? "Sign in" : "This cluster requires a token"}
+      </h2>
+      {advice !== undefined && !lockedOut && <p id="access-advice">{advice}</p>}
       <label for="access-token">Token</label>
       <div class="access-line">
         <input
@@ -49,8 +52,12 @@ export function SignIn({ takesFocus }: { readonly takesFocus: boolean }): VNode 
         {problem}
       </p>
       <p class="faint small" id="access-help">
-        An operator creates a token with <code>raftally token create NAME --may read</code>. To print the
-        operator's own token, run <code>raftally token operator</code>.
+        {!lockedOut && (
+          <>
+            An operator creates a token with <code>raftally token create NAME --may read</code>.{" "}
+          </>
+        )}
+        To print the operator's own token, run <code>raftally token operator</code>.
       </p>
     </form>
   );

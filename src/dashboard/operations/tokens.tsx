@@ -3,6 +3,7 @@ import { useRef, useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";
 import type { Anyone, NewToken, Rights, TokenView } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
+import { type AnonymousFrom, useAnonymousFrom } from "../app/permissions.ts";
 import { useServices } from "../app/services.ts";
 import { usePoll } from "../app/use-poll.ts";
 import { formatInteger } from "../format.ts";
@@ -165,12 +166,20 @@ function Grants({ may }: { readonly may: Rights }): VNode {
   );
 }
 
+const ANONYMOUS_CLIENTS: Readonly<Record<AnonymousFrom, string>> = {
+  loopback: "Clients on a node's own machine",
+  network: "Clients that connect directly, by IP address or by a host name without a dot,",
+  anywhere: "All clients",
+};
+
 function Anonymous({ anyone }: { readonly anyone: Anyone }): VNode {
+  const from = useAnonymousFrom();
   return (
     <p class="faint small">
       {anyone === "everything" ? (
         <>
-          Tokens are not required, so every client may read and change every counter. To require them, run{" "}
+          {ANONYMOUS_CLIENTS[from]} may read and change every counter without a token (
+          <code>--anonymous-from {from}</code>). To require tokens of everybody, run{" "}
           <code>raftally access require</code>.
         </>
       ) : (

@@ -41,7 +41,7 @@ function OperatorCards({ managesTokens }: { readonly managesTokens: boolean }): 
       ) : (
         <Card name="tokens" title="API tokens">
           <p>
-            This cluster does not require tokens, but managing them does. Sign in with the token that{" "}
+            Managing tokens needs the operator token. Sign in with the token that{" "}
             <code>raftally token operator</code> prints.
           </p>
         </Card>

@@ -163,6 +163,8 @@ export interface NodeRefusal {
   readonly isAccessChanged?: true;
   /** The node has a state, but may have enforced stricter access rules than those of that state before it restarted. */
   readonly isAccessUnapplied?: true;
+  /** The cluster waits for `raftally resume`. */
+  readonly isPaused?: true;
   /** This follower knows its leader, but has no request connection to it. */
   readonly lacksConnection?: true;
 }
@@ -299,7 +301,7 @@ export interface Backup {
 }
 
 /**
- * A node's status as the node reports it. Before responding, the API adds `accessRequired`, and hides `digest` from
+ * A node's status as the node reports it. Before responding, the API adds `accessRequired` and `paused`, and hides `digest` from
  * callers without permission to see it.
  */
 export interface NodeStatus
@@ -313,7 +315,8 @@ export interface NodeStatus
       | "advertisedRedis"
       | "smallValues"
       | "redisRefusals"
-      | "defaultSecret"
+      | "anonymousFrom"
+      | "paused"
       | "processId"
       | "slowParts"
       | "sick"
@@ -322,11 +325,16 @@ export interface NodeStatus
     >,
     Pick<
       ResponseBody<"NodeStatus">,
-      "electionTimeoutMs" | "writes" | "redisAddress" | "advertisedRedis" | "smallValues" | "redisRefusals"
+      | "electionTimeoutMs"
+      | "writes"
+      | "anonymousFrom"
+      | "redisAddress"
+      | "advertisedRedis"
+      | "smallValues"
+      | "redisRefusals"
     > {
   readonly digest: number;
   readonly configuration: Configuration;
-  readonly defaultSecret?: boolean | undefined;
   readonly processId?: string;
   readonly slowParts?: readonly SlowPart[] | undefined;
   readonly sick?: boolean | undefined;

@@ -7,7 +7,7 @@
 import { randomInt } from "node:crypto";
 import { join } from "node:path";
 import type { Database } from "better-sqlite3";
-import { assert } from "../../base/index.ts";
+import { assert, NEWEST_FORMATS } from "../../base/index.ts";
 import {
   type Configuration,
   configurationProblem,
@@ -51,7 +51,7 @@ function continuedSerial(stored: number, tickUs: number): number {
 /** The identity of the only node of a new, already formed cluster. */
 export function soleIdentity(clusterId: string, self: Member): Identity {
   const { id, incarnation } = self;
-  return { format: 1, clusterId, id, incarnation, formed: true, members: [self] };
+  return { format: NEWEST_FORMATS.identity, clusterId, id, incarnation, formed: true, members: [self] };
 }
 
 /**

@@ -24,7 +24,7 @@ import { CorruptionError, IdentityError, toStoreError } from "../errors.ts";
 import { LOG_FOLDER } from "../log/wal-format.ts";
 import { type LoadableLog, loadChunks, positionAfter } from "../log/wal-unloaded.ts";
 import { copyState } from "../snapshots/snapshot-job.ts";
-import { readMeta } from "../state/sqlite-schema.ts";
+import { readMeta, storePause } from "../state/sqlite-schema.ts";
 import { StateStore } from "../state/state-store.ts";
 import type { Identity, Recovery } from "../types.ts";
 import {
@@ -63,6 +63,8 @@ interface RecoverOptions {
   readonly peer?: string;
   /** The URL that clients are redirected to. Defaults to the old URL. */
   readonly api?: string;
+  /** Whether the new cluster waits for `raftally resume`. */
+  readonly isPaused?: boolean;
 }
 
 /** The file that holds the result of a recovery until all recovered files have been moved into place. */
@@ -200,6 +202,7 @@ async function stageRecovery(disk: Disk, options: NewRecovery): Promise<void> {
   await mkdir(staging, { mode: 0o750 });
   await copyState(join(directory, STATE_FILE), join(staging, STATE_FILE));
   await applyRemaining(staging, old.clusterId, survivor);
+  withStateDatabase(join(staging, STATE_FILE), (database) => storePause(database, options.isPaused === true));
   const base = soleBase(survivor.last, configuration);
   const { revision } = withStateDatabase(join(staging, STATE_FILE), readMeta).totals;
   const totals = await createStoreFromState(disk, staging, {

@@ -9,7 +9,7 @@ import { IdentityError, toStoreError } from "../errors.ts";
 import { LOG_FOLDER } from "../log/wal-format.ts";
 import { extractBackup, inspectBackup } from "../snapshots/backup-read.ts";
 import { resetStoredClock } from "../state/reset-clock.ts";
-import { countExpired, removeSettings } from "../state/sqlite-schema.ts";
+import { countExpired, readMeta, removeSettings, storePause } from "../state/sqlite-schema.ts";
 import type { BackupManifest, Restored } from "../types.ts";
 import { refuseHalfRecovered, SNAPSHOT_FOLDER, STATE_FILE } from "./directory.ts";
 import {
@@ -45,6 +45,8 @@ interface RestoreOptions {
   readonly withoutSettings?: readonly string[];
   /** Sets the cluster time back to this machine's clock, if it is ahead. */
   readonly resetClock?: boolean;
+  /** Whether the new cluster waits for `raftally resume`. By default, it does if the backup's cluster did. */
+  readonly isPaused?: boolean;
 }
 
 /** The files that a restore creates in a data directory, including those that a crash may leave behind. */
@@ -116,16 +118,19 @@ function removeParts(directory: string): void {
 }
 
 async function restoreInto(disk: Disk, options: RestoreOptions): Promise<Restored> {
-  const { file, directory, clusterId, id, peer, api, withoutSettings = [], resetClock } = options;
+  const { file, directory, clusterId, id, peer, api, withoutSettings = [], resetClock, isPaused } = options;
   const path = join(directory, STATE_FILE);
   await writeRestoreMarker(disk, options);
   const backup = await extractBackup(file, path, disk);
   // Check the cluster id again, because the backup file may have been replaced since it was first inspected.
   refuseOldCluster(clusterId, backup);
+  const stored = withStateDatabase(path, readMeta).totals;
+  assert(stored.digest === backup.digest, "restore: the state has the digest of the backup");
   const settings = withStateDatabase(path, (database) => removeSettings(database, withoutSettings));
   const clockReset = resetClock
     ? withStateDatabase(path, (database) => resetStoredClock(database, Date.now()))
     : undefined;
+  if (isPaused !== undefined) withStateDatabase(path, (database) => storePause(database, isPaused));
   const self: Member = { id, incarnation: randomIncarnation(), peer, api };
   const identity = soleIdentity(clusterId, self);
   const base = soleBase(backup.meta, soleConfiguration(backup.meta.configuration, self));
@@ -134,8 +139,6 @@ async function restoreInto(disk: Disk, options: RestoreOptions): Promise<Restore
     base,
     termAtLeast: base.term,
   });
-  const isWhole = withoutSettings.length === 0 && clockReset === undefined;
-  assert(!isWhole || digest === backup.digest, "restore: the state has the digest of the backup");
   await replaceIdentity(disk, directory, identity);
   await disk.remove(join(directory, RESTORING_FILE));
   // The first start covers this sync: it removes a marker that a power failure has brought back.

@@ -15,7 +15,9 @@ import {
   type Columns,
   EMPTY_TOTALS,
   EXPIRIES,
+  PAUSED_SETTING,
   SETTINGS,
+  type SettingRow,
   TABLES,
   type Table,
   type Totals,
@@ -105,16 +107,21 @@ export function countExpired(database: Database, time: number): number {
   return Number(count.get(time));
 }
 
+export function readSettings(database: Database): readonly SettingRow[] {
+  const reader = new RowReader(database.name);
+  const count = readMeta(database).totals.settings;
+  const stored = hasTable(database, SETTINGS) ? [...readTable(database, SETTINGS, count)] : [];
+  return stored.map((columns) => reader.row(SETTINGS, columns));
+}
+
 /**
  * Erases the settings whose names start with one of `prefixes`. Call this only on a state.db that no node uses yet, because
  * replicas must stay identical.
  * @returns the names of all settings before the removal.
  */
 export function removeSettings(database: Database, prefixes: readonly string[]): readonly string[] {
-  const reader = new RowReader(database.name);
   const { totals, ...meta } = readMeta(database);
-  const stored = hasTable(database, SETTINGS) ? [...readTable(database, SETTINGS, totals.settings)] : [];
-  const rows = stored.map((columns) => reader.row(SETTINGS, columns));
+  const rows = readSettings(database);
   const gone = rows.filter(({ name }) => prefixes.some((prefix) => name.startsWith(prefix)));
   if (gone.length > 0) {
     const digest = gone.reduce((sum, row) => digestRemove(sum, SETTINGS.hash(row)), totals.digest);
@@ -136,6 +143,24 @@ export function removeSettings(database: Database, prefixes: readonly string[]):
     })();
   }
   return rows.map(({ name }) => name);
+}
+
+/** Like {@link removeSettings}, only for a state.db that no node uses yet. A paused state keeps the time of its pause. */
+export function storePause(database: Database, isPaused: boolean): void {
+  const wasPaused = removeSettings(database, isPaused ? [] : [PAUSED_SETTING]).includes(PAUSED_SETTING);
+  if (wasPaused || !isPaused) return;
+  const { totals, ...meta } = readMeta(database);
+  const row = { name: PAUSED_SETTING, value: String(totals.time) };
+  const hash = SETTINGS.hash(row);
+  const counts = { settings: totals.settings + 1, settingsChanged: totals.settingsChanged + 1 };
+  database.transaction(() => {
+    raiseFormat(database, SETTINGS.format);
+    database.prepare("INSERT INTO settings VALUES (?, ?, ?)").run(row.name, row.value, hash);
+    new MetaWriter(database).write({
+      ...meta,
+      totals: { ...totals, ...counts, digest: digestAdd(totals.digest, hash) },
+    });
+  })();
 }
 
 export interface StateMeta {

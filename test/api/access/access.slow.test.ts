@@ -242,7 +242,7 @@ it("each change of tokens or access settings is reported with the operator's nam
   const told: unknown[] = [];
   const refused = vi.fn();
   const api = createApi(service, {
-    access: new Authenticator(service, [OPERATOR], refused),
+    access: new Authenticator(service, [OPERATOR], { onRefused: refused }),
     onFatal: () => undefined,
     onOperated: ({ by, request }) => told.push([by, request]),
   });
@@ -301,7 +301,7 @@ describe("API tokens", () => {
   });
 
   it.each([[["a:"]], [["", "a:"]]])(
-    "get INVALID_BODY if the cluster-wide operate permission is limited to the key prefixes %j, as do anonymous permissions",
+    "get INVALID_BODY if the cluster-wide operate permission is limited to the key prefixes %j, as does any anonymous operate permission",
     async (operate) => {
       const bench = makeBench();
       const headers = { ...bearer(OPERATOR), "Content-Type": "application/json" };
@@ -313,11 +313,7 @@ describe("API tokens", () => {
         /^may.operate .*whole cluster/,
       );
       const access = { method: "PUT", headers, body: JSON.stringify({ anyone: { operate } }) };
-      await expectRefusal(
-        await bench.api.request("/v1/access", access),
-        "INVALID_BODY",
-        /^anyone.operate .*whole cluster/,
-      );
+      await expectRefusal(await bench.api.request("/v1/access", access), "INVALID_BODY", /^anyone.operate /);
       expect(bench.service.digest).toBe(before);
     },
   );

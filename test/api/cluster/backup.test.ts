@@ -3,7 +3,15 @@ import { type ApiServer, serveApi } from "../../../src/api/index.ts";
 import type { BackupStream } from "../../../src/node/index.ts";
 import type { Backup } from "../../../src/node/service/index.ts";
 import { index, nodeId, term } from "../../../src/raft/index.ts";
-import { type Bench, expectRefusal, get, makeBench, RawConnection } from "../kits/kit.ts";
+import {
+  AS_OPERATOR,
+  type Bench,
+  expectRefusal,
+  get,
+  makeBench,
+  OPERATOR,
+  RawConnection,
+} from "../kits/kit.ts";
 
 const MANIFEST: Backup["manifest"] = {
   format: 1,
@@ -68,7 +76,7 @@ function write({ manifest, path }: Backup, createdBy: string): BackupStream {
 
 describe("a backup", () => {
   it("is sent with its length, index, digest and checksum in headers, and then releases the snapshot", async () => {
-    const response = await get(bench, "/v1/backup");
+    const response = await get(bench, "/v1/backup", AS_OPERATOR);
     expect(response.status).toBe(200);
     expect(Object.fromEntries(response.headers)).toMatchObject({
       "content-type": "application/octet-stream",
@@ -93,12 +101,12 @@ describe("a backup", () => {
       detail: "Wrong.",
       retryAfterMs: 5_000,
     };
-    await expectRefusal(await get(bench, "/v1/backup"), "STATE_DIVERGED", "Wrong.");
-    await expectRefusal(await get(bench, "/v1/backup?x=1"), "INVALID_QUERY", /takes none/);
+    await expectRefusal(await get(bench, "/v1/backup", AS_OPERATOR), "STATE_DIVERGED", "Wrong.");
+    await expectRefusal(await get(bench, "/v1/backup?x=1", AS_OPERATOR), "INVALID_QUERY", /takes none/);
   });
 
   it("is not taken for a HEAD request, which gets 405", async () => {
-    const response = await bench.api.request("/v1/backup", { method: "HEAD" });
+    const response = await bench.api.request("/v1/backup", { method: "HEAD", headers: AS_OPERATOR });
     expect([response.status, asked, released]).toEqual([405, [], 0]);
   });
 
@@ -114,19 +122,19 @@ describe("a backup", () => {
       path: "/gone",
       release: () => released++,
     };
-    await expectRefusal(await get(bench, "/v1/backup"), "INTERNAL");
+    await expectRefusal(await get(bench, "/v1/backup", AS_OPERATOR), "INTERNAL");
     expect([released, String(bench.errors[0])]).toEqual([1, "Error: no such file"]);
   });
 
   it("aborts the response and releases the snapshot when the file cannot be read", async () => {
     script = { chunks: ["one", new Error("damaged")], bytes: 6 };
-    const response = await get(bench, "/v1/backup");
+    const response = await get(bench, "/v1/backup", AS_OPERATOR);
     await expect(response.text()).rejects.toThrow("damaged");
     expect([released, closed]).toEqual([1, 1]);
   });
 
   it("releases the snapshot when the client cancels the download", async () => {
-    const response = await get(bench, "/v1/backup");
+    const response = await get(bench, "/v1/backup", AS_OPERATOR);
     const reader = response.body?.getReader();
     expect(Buffer.from((await reader?.read())?.value ?? []).toString()).toBe("one");
     await reader?.cancel();
@@ -141,7 +149,7 @@ describe("a backup over a real socket", () => {
   });
   afterEach(() => server.close(0));
 
-  const request = "GET /v1/backup HTTP/1.1\r\nHost: x\r\n\r\n";
+  const request = `GET /v1/backup HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${OPERATOR}\r\n\r\n`;
   const until = async (done: () => boolean): Promise<void> => {
     await expect.poll(done, { interval: 5 }).toBe(true);
   };
@@ -185,7 +193,7 @@ describe("a backup over a real socket", () => {
     connection.socket.destroy();
     await connection.untilClosed();
     // The server hears of it a moment after; another request on its way there and back is later than that.
-    await new RawConnection(server.port).send("GET /livez HTTP/1.1\r\nHost: x\r\n\r\n").answer();
+    await new RawConnection(server.port).send("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n").answer();
     give();
     await until(() => released === 1);
   });

@@ -2,7 +2,16 @@ import { beforeEach, describe, expect, it } from "vitest";
 import type { ErrorCode } from "../../../src/base/index.ts";
 import type { MembershipRefusal, NodeRefusal } from "../../../src/node/service/index.ts";
 import { nodeId } from "../../../src/raft/index.ts";
-import { type Bench, type Detail, expectRefusal, GOT, get, makeBench, message, post } from "../kits/kit.ts";
+import {
+  AS_OPERATOR,
+  type Bench,
+  type Detail,
+  expectRefusal,
+  GOT,
+  get,
+  makeBench,
+  message,
+} from "../kits/kit.ts";
 import { OWN } from "../kits/memory-service.ts";
 
 const MEMBERS = "/v1/cluster/members";
@@ -21,8 +30,9 @@ beforeEach(() => {
 });
 
 async function send(method: string, path: string, body?: string): Promise<Response> {
-  const init: RequestInit = { method };
-  if (body !== undefined) Object.assign(init, { body, headers: { "Content-Type": "application/json" } });
+  const init: RequestInit = { method, headers: AS_OPERATOR };
+  if (body !== undefined)
+    Object.assign(init, { body, headers: { ...AS_OPERATOR, "Content-Type": "application/json" } });
   return bench.api.request(path, init);
 }
 
@@ -117,7 +127,7 @@ describe.each(CHANGES)("an HTTP request to %s", (_, method, path, body, request)
   );
 
   it("gets INVALID_HEADER and changes nothing if it has an Idempotency-Key header", async () => {
-    const headers = { "Content-Type": "application/json", "Idempotency-Key": "k" };
+    const headers = { ...AS_OPERATOR, "Content-Type": "application/json", "Idempotency-Key": "k" };
     const init = body === undefined ? { method, headers } : { method, headers, body };
     await expectRefusal(
       await bench.api.request(path, init),
@@ -590,9 +600,9 @@ describe("a leadership transfer", () => {
       detail,
       retryAfterMs: undefined,
     };
-    await expectRefusal(await post(bench, "/v1/cluster/transfer"), "TRANSFER_FAILED", detail);
+    await expectRefusal(await send("POST", "/v1/cluster/transfer"), "TRANSFER_FAILED", detail);
     bench.service.transferResult = REDIRECT;
-    const response = await post(bench, "/v1/cluster/transfer");
+    const response = await send("POST", "/v1/cluster/transfer");
     expect(response.headers.get("location")).toBe(`${LEADER.url}/v1/cluster/transfer`);
   });
 });

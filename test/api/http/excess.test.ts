@@ -61,7 +61,7 @@ async function serve(hasTls = false) {
 }
 
 function format(line: string, headers = ""): string {
-  return `${line} HTTP/1.1\r\nHost: a\r\n${headers}Content-Length: 0\r\n\r\n`;
+  return `${line} HTTP/1.1\r\nHost: localhost\r\n${headers}Content-Length: 0\r\n\r\n`;
 }
 
 describe.each([false, true])("a node at its connection limit (TLS: %s)", (hasTls) => {
@@ -144,7 +144,7 @@ it("at the connection limit, a multi-call request (/v1/calls) gets a 429 result 
   const { fill, open } = await serve();
   await fill("http");
   const calls = JSON.stringify({ calls: [{ path: INCREMENT }] });
-  const head = `POST /v1/calls HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: ${calls.length}`;
+  const head = `POST /v1/calls HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: ${calls.length}`;
   const answer = await new RawConnection(open("http")).send(`${head}\r\n\r\n${calls}`).answer();
   expect(JSON.parse(answer.body)).toMatchObject({ results: [{ status: 429 }] });
   expect(answer.head).toMatch(/^connection: close/im);
@@ -161,7 +161,7 @@ it("a Redis client is still served when idle HTTP connections have filled the HT
 it("refuses a backup with 503 if no file descriptor is left for its file", async () => {
   const { fill, ask } = await serve();
   await fill("redis");
-  const { status, body } = await ask("GET /v1/backup");
+  const { status, body } = await ask("GET /v1/backup", `Authorization: Bearer ${OPERATOR}\r\n`);
   expect([status, JSON.parse(body).code]).toEqual([503, "OVERLOADED"]);
 });
 

@@ -24,7 +24,7 @@ beforeEach(async () => {
 });
 afterEach(() => server.close(0));
 
-const LAST = "GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+const LAST = "GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
 
 /** It varies with that of the id of a request, which the body of a refusal has. */
 const LENGTH = /(?<=^content-length: )\d+/i;
@@ -79,7 +79,7 @@ describe("a response of the HTTP fast lane", () => {
   });
 });
 
-const HEAD = `POST ${INCREMENT} HTTP/1.1\r\nHost: x\r\n`;
+const HEAD = `POST ${INCREMENT} HTTP/1.1\r\nHost: localhost\r\n`;
 const BEFORE_BODY = `${HEAD}Content-Type: application/json\r\nContent-Length: 8\r\n\r\n`;
 const WHOLE = `${HEAD}\r\n`;
 
@@ -118,10 +118,10 @@ describe("the HTTP fast lane (a minimal parser in front of Node's HTTP server)",
     ],
     [
       "a gateway's limit check",
-      "GET /v1/policies/api/gate?header=X-Real-IP&cost=2 HTTP/1.1\r\nHost: x\r\n\r\n",
+      "GET /v1/policies/api/gate?header=X-Real-IP&cost=2 HTTP/1.1\r\nHost: localhost\r\n\r\n",
     ],
-    ["a request to /v1/calls", "POST /v1/calls HTTP/1.1\r\nHost: x\r\n\r\n"],
-    ["a request to /v1/cluster", "GET /v1/cluster HTTP/1.1\r\nHost: x\r\n\r\n"],
+    ["a request to /v1/calls", "POST /v1/calls HTTP/1.1\r\nHost: localhost\r\n\r\n"],
+    ["a request to /v1/cluster", "GET /v1/cluster HTTP/1.1\r\nHost: localhost\r\n\r\n"],
     ["a request with Connection: keep-alive", `${HEAD}connection: Keep-Alive\r\n\r\n`],
   ])("serves %s itself, without a handover to Node's server", (_, request) => {
     const { socket, say } = laneWith(AT_ONCE);
@@ -152,8 +152,8 @@ describe("the HTTP fast lane (a minimal parser in front of Node's HTTP server)",
     ["a folded header", `${HEAD}X-A: b\r\n c\r\n\r\n`],
     ["a lone line feed", `${HEAD}X-A: b\nTransfer-Encoding: chunked\r\n\r\n`],
     ["a space before the colon", `${HEAD}Content-Length : 8\r\n\r\n`],
-    ["HTTP/1.0", `POST ${INCREMENT} HTTP/1.0\r\nHost: x\r\n\r\n`],
-    ["a route that it does not serve", "GET /v1/watch HTTP/1.1\r\nHost: x\r\n\r\n"],
+    ["HTTP/1.0", `POST ${INCREMENT} HTTP/1.0\r\nHost: localhost\r\n\r\n`],
+    ["a route that it does not serve", "GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n\r\n"],
     ["a long header", `${HEAD}X-A: ${"b".repeat(9_000)}\r\n\r\n`],
   ])("hands the connection to Node's HTTP server permanently when it receives %s", (_, bytes) => {
     const { socket, say } = laneWith(AT_ONCE);
@@ -200,7 +200,16 @@ describe("the HTTP fast lane (a minimal parser in front of Node's HTTP server)",
   });
 
   it("parses the same headers from a request whether it is first on its connection or follows a similar request", () => {
-    const lines = ["X-A: 1", "X-A: 12", "x-a: 1 ", "X-AB: 1", "X-B:", "X-A: 1\nx", "Expect: 1", "Host: x"];
+    const lines = [
+      "X-A: 1",
+      "X-A: 12",
+      "x-a: 1 ",
+      "X-AB: 1",
+      "X-B:",
+      "X-A: 1\nx",
+      "Expect: 1",
+      "Host: localhost",
+    ];
     const prng = new Prng(1);
     const draw = () =>
       `${HEAD}${Array.from({ length: prng.pick([0, 1, 2, 3]) }, () => `${prng.pick(lines)}\r\n`).join("")}\r\n`;
@@ -319,7 +328,7 @@ describe("a connection on the HTTP fast lane", () => {
       received += text;
     });
     socket.write(
-      `POST /v1/calls HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`,
+      `POST /v1/calls HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`,
     );
     await expect.poll(() => received.includes('{"call":1,"status":404')).toBe(true);
     held.shift()?.();
@@ -330,7 +339,7 @@ describe("a connection on the HTTP fast lane", () => {
     expect(JSON.parse(chunks.map(([, data]) => data).join(""))).toMatchObject({
       results: [{ call: 1 }, { call: 0, status: 200 }],
     });
-    socket.write("GET /v1/counters/hits HTTP/1.1\r\nHost: x\r\n\r\n");
+    socket.write("GET /v1/counters/hits HTTP/1.1\r\nHost: localhost\r\n\r\n");
     await expect.poll(() => received.endsWith("}") && received.includes("Content-Length")).toBe(true);
     socket.destroy();
   });

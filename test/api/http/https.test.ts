@@ -84,12 +84,12 @@ describe("a server with a certificate", () => {
     );
     const raw = new RawConnection(port);
     onTestFinished(() => void raw.socket.destroy());
-    for (const letter of `POST ${INCREMENT} HTTP/1.1\r\nHost: x\r\n\r\n`) {
+    for (const letter of `POST ${INCREMENT} HTTP/1.1\r\nHost: localhost\r\n\r\n`) {
       raw.send(letter);
       await new Promise(setImmediate);
     }
     expect((await raw.answer()).status).toBe(200);
-    const twice = `GET /livez HTTP/1.1\r\nHost: x\r\n\r\n`.repeat(2);
+    const twice = `GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n`.repeat(2);
     raw.send(twice);
     expect([(await raw.answer()).status, (await raw.answer()).status]).toEqual([200, 200]);
   });
@@ -190,6 +190,14 @@ describe("a server with a certificate", () => {
     expect((await fetch(`http://127.0.0.1:${port}/livez`)).status).toBe(200);
     expect((await fetch(`http://127.0.0.1:${port}/readyz?leader`)).status).toBe(200);
     expect((await ask(port, INCREMENT, "{}")).status).toBe(200);
+  });
+
+  it("refuses a plain request with a token instead of redirecting it under --tls-only", async () => {
+    const { port, service } = await serve({}, true);
+    const options = { method: "POST", headers: { Authorization: "Bearer a" }, redirect: "manual" } as const;
+    const plain = await fetch(`http://127.0.0.1:${port}${INCREMENT}`, options);
+    expect([plain.status, plain.headers.get("location"), service.index]).toEqual([400, null, 0]);
+    expect(await plain.json()).toMatchObject({ code: "MALFORMED_REQUEST", detail: message("only https") });
   });
 
   it("responds to a gateway's plain-http check with 500 instead of a redirect under --tls-only", async () => {

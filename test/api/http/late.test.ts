@@ -48,7 +48,7 @@ async function settle({ bench, socket }: Late): Promise<void> {
   expect(socket.writableLength).toBe(0);
 }
 
-const HEAD = `POST ${INCREMENT} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 8\r\n`;
+const HEAD = `POST ${INCREMENT} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 8\r\n`;
 
 describe("a request that has timed out with 408", () => {
   it.each([

@@ -18,14 +18,14 @@ import { type Bench, makeBench, RawConnection } from "../kits/kit.ts";
 let server: ApiServer | undefined;
 afterEach(() => server?.close(0));
 
-const WRITE = "POST /v1/counters/hits/increment HTTP/1.1\r\nHost: x\r\n\r\n";
+const WRITE = "POST /v1/counters/hits/increment HTTP/1.1\r\nHost: localhost\r\n\r\n";
 
 /** Requests that are refused with an answer that ends the connection, and have no body. */
 const LAST_WORDS = {
   "without a Host": "GET / HTTP/1.1\r\n\r\n",
-  "with two Host headers": "GET / HTTP/1.1\r\nHost: x\r\nHost: y\r\n\r\n",
-  "with a backslash in its target": "GET /v1/counters/a\\b HTTP/1.1\r\nHost: x\r\n\r\n",
-  "with an unknown Expect header": "GET / HTTP/1.1\r\nHost: x\r\nExpect: more\r\n\r\n",
+  "with two Host headers": "GET / HTTP/1.1\r\nHost: localhost\r\nHost: y\r\n\r\n",
+  "with a backslash in its target": "GET /v1/counters/a\\b HTTP/1.1\r\nHost: localhost\r\n\r\n",
+  "with an unknown Expect header": "GET / HTTP/1.1\r\nHost: localhost\r\nExpect: more\r\n\r\n",
 };
 
 it.each(Object.entries(LAST_WORDS))(
@@ -55,12 +55,12 @@ it("writes that follow each other on one connection are carried out and answered
 const AUTHORITY = new Authority();
 const TLS = { certificate: { ...AUTHORITY.issue(), expiresMs: 0 }, only: false };
 
-const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`;
+const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`;
 const READ = get("/v1/counters/hits");
 
 function put(value: number, padding = 0): string {
   const body = `{"value":${value}}${" ".repeat(padding)}`;
-  const headers = `Host: x\r\nContent-Type: application/json\r\nContent-Length: ${body.length}`;
+  const headers = `Host: localhost\r\nContent-Type: application/json\r\nContent-Length: ${body.length}`;
   return `PUT /v1/counters/hits HTTP/1.1\r\n${headers}\r\n\r\n${body}`;
 }
 

@@ -33,7 +33,7 @@ async function serve(shedding: Shedding) {
 
 function request(line: string, body = "", headers = ""): string {
   const type = "Content-Type: application/json";
-  return `${line} HTTP/1.1\r\nHost: x\r\n${headers}${type}\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+  return `${line} HTTP/1.1\r\nHost: localhost\r\n${headers}${type}\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
 }
 
 describe.each(["http", "https"])("an overloaded node, over %s,", (scheme) => {
@@ -89,7 +89,7 @@ it("under overload, a CORS preflight is still served, and the 503 for the write 
   const connection = new RawConnection(await open());
   const send = (line: string, headers = "") => {
     const text = request(line, "", `Origin: http://localhost\r\n${headers}`);
-    return connection.send(text.replace("Host: x", "Host: localhost")).answer();
+    return connection.send(text.replace("Host: localhost", "Host: localhost")).answer();
   };
   expect((await send(`OPTIONS ${INCREMENT}`, "Access-Control-Request-Method: POST\r\n")).status).toBe(204);
   const { status, head } = await send(`POST ${INCREMENT}`);
@@ -148,7 +148,7 @@ it("sheds all tokens of a flooding tenant and invalid tokens of a flooding addre
   };
   const tokens = [await createToken("a", "flood"), await createToken("b", "flood"), "invalid"];
   tokens.push(await createToken("c", "quiet"));
-  await bench.access.identify(undefined);
+  await bench.access.identify({ token: undefined, isStranger: false });
   const connection = new RawConnection(await bench.open());
   const statuses: number[] = [];
   for (const token of tokens) {

@@ -14,7 +14,7 @@ import { expectWaiting } from "../kits/accept-queue.ts";
 import { type Bench, INCREMENT, makeBench, RawConnection } from "../kits/kit.ts";
 
 const [GRACE_MS, STEP_MS] = [2_000, 500];
-const WRITE = `POST ${INCREMENT} HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n`;
+const WRITE = `POST ${INCREMENT} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n`;
 const AUTHORITY = new Authority();
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] }));
@@ -147,7 +147,7 @@ describe.each(["HTTP", "HTTPS"])("an %s server that shuts down", (scheme) => {
     const idle = await openUsed();
     let stream = "";
     open()
-      .send("GET /v1/watch HTTP/1.1\r\nHost: x\r\n\r\n")
+      .send("GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n\r\n")
       .socket.on("data", (chunk) => {
         stream += chunk;
       });
@@ -160,7 +160,7 @@ describe.each(["HTTP", "HTTPS"])("an %s server that shuts down", (scheme) => {
   it("does not wait if only probes have come for 250 ms", async () => {
     const connection = await openUsed();
     await pass(250);
-    await connection.send("GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n").answer();
+    await connection.send("GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n").answer();
     await server.close(GRACE_MS, STEP_MS);
     expect(await isListening()).toBe(false);
   });

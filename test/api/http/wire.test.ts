@@ -31,10 +31,10 @@ function lines(...all: readonly string[]): string {
 }
 
 const post = (target: string, ...headers: readonly string[]): string =>
-  lines(`POST ${target} HTTP/1.1`, "Host: x", ...headers);
+  lines(`POST ${target} HTTP/1.1`, "Host: localhost", ...headers);
 
 const get = (target: string, ...headers: readonly string[]): string =>
-  lines(`GET ${target} HTTP/1.1`, "Host: x", ...headers);
+  lines(`GET ${target} HTTP/1.1`, "Host: localhost", ...headers);
 
 function chunk(text: string): string {
   return `${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n`;
@@ -249,7 +249,7 @@ describe("a raw HTTP connection", () => {
     ["another protocol", "GET / FTP/1.1\r\n\r\n", 400, "MALFORMED_REQUEST", /request: \w/],
     [
       "an unknown method",
-      lines("FROBNICATE / HTTP/1.1", "Host: x"),
+      lines("FROBNICATE / HTTP/1.1", "Host: localhost"),
       400,
       "MALFORMED_REQUEST",
       /request: .*method/i,
@@ -286,10 +286,16 @@ describe("a raw HTTP connection", () => {
     ],
     ["no host", lines("GET /livez HTTP/1.1"), 400, "INVALID_HEADER", message("missing Host")],
     ["two hosts", get("/livez", "Host: y"), 400, "INVALID_HEADER", message("repeated Host")],
-    ["the same host twice", get("/livez", "hOST: x"), 400, "INVALID_HEADER", message("repeated Host")],
+    [
+      "the same host twice",
+      get("/livez", "hOST: localhost"),
+      400,
+      "INVALID_HEADER",
+      message("repeated Host"),
+    ],
     [
       "two hosts in HTTP/1.0",
-      lines("GET /livez HTTP/1.0", "Host: x", "Host: y"),
+      lines("GET /livez HTTP/1.0", "Host: localhost", "Host: y"),
       400,
       "INVALID_HEADER",
       message("repeated Host"),
@@ -321,7 +327,7 @@ describe("a raw HTTP connection", () => {
   it("gets 408 and is closed if its headers do not arrive in time", async () => {
     const limits = { headersTimeout: 60, requestTimeout: 60, connectionsCheckingInterval: 10 };
     const strict = await serveApi(bench.api, { host: "127.0.0.1", port: 0, limits });
-    const slow = new RawConnection(strict.port).send("GET / HTTP/1.1\r\nHost: x\r\nX-Slow: ");
+    const slow = new RawConnection(strict.port).send("GET / HTTP/1.1\r\nHost: localhost\r\nX-Slow: ");
     const answer = await slow.answer();
     expect(answer.status).toBe(408);
     expect(JSON.parse(answer.body)).toMatchObject({ code: "MALFORMED_REQUEST", status: 408 });
@@ -413,7 +419,7 @@ describe("a server", () => {
   it("ends an event stream that was requested just as the shutdown began", async () => {
     const waiting = open();
     await waiting.send(post(INCREMENT, "Content-Length: 0")).answer();
-    waiting.send("GET /v1/watch HTTP/1.1\r\nHost: x\r\n\r\n");
+    waiting.send("GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n\r\n");
     await server.close(60_000);
     await waiting.untilClosed();
   });

@@ -10,6 +10,7 @@ import { MemoryService } from "./memory-service.ts";
 
 /** What the operator of a {@link Bench} shows. */
 export const OPERATOR: string = operatorToken("the secret of a bench");
+export const AS_OPERATOR: Headers = { Authorization: `Bearer ${OPERATOR}` };
 
 export interface Bench {
   readonly service: MemoryService;

@@ -16,11 +16,14 @@ function exampleOf(operation: RouteOperation, place: "path" | "query", name: str
 }
 
 /** Whether the route needs an operator's token even while access is open. */
-export function needsOperator({ tag, id, path }: RouteOperation): boolean {
+export function needsOperator({ tag, id, method, path }: RouteOperation): boolean {
   return (
     tag === "Access" ||
     path.startsWith("/v1/webhooks") ||
-    ["enableDatabases", "recordBackup", "reportOneOffBackup", "endBackupSchedule", "resetClock"].includes(id)
+    (path.startsWith("/v1/cluster/") && method !== "GET") ||
+    path === "/v1/backup" ||
+    (path.startsWith("/v1/backup/") && method !== "GET") ||
+    ["enableDatabases", "resetClock", "resume"].includes(id)
   );
 }
 

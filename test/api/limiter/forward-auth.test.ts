@@ -81,7 +81,7 @@ async function connect({ api }: Bench): Promise<RawConnection> {
 }
 
 function rawRequest(target: string, lines: string): string {
-  return `GET ${target} HTTP/1.1\r\nHost: x\r\nRaftally-Token: none\r\n${lines}\r\n\r\n`;
+  return `GET ${target} HTTP/1.1\r\nHost: localhost\r\nRaftally-Token: none\r\n${lines}\r\n\r\n`;
 }
 
 describe("the forward-auth route", () => {

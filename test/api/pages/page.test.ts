@@ -5,8 +5,10 @@ import { brotliCompressSync, brotliDecompressSync, gunzipSync } from "node:zlib"
 import { request } from "undici";
 import { afterAll, describe, expect, it } from "vitest";
 import { type ApiServer, type PageOptions, serveApi } from "../../../src/api/index.ts";
+import { Authenticator } from "../../../src/node/access/index.ts";
 import { nodeId } from "../../../src/raft/index.ts";
 import { type Bench, makeBench } from "../kits/kit.ts";
+import { MemoryService } from "../kits/memory-service.ts";
 
 const HTML = "<!doctype html><html><head><title>Raftally</title></head><body></body></html>";
 const SCRIPT = "console.log('counting');\n".repeat(50);
@@ -190,11 +192,19 @@ describe("the URL and token of the server that lets the dashboard kill and resta
     expect(html).toBe(HTML);
   });
 
-  it("are withheld if the Host header is a foreign name, against DNS rebinding", async () => {
-    const { control, policy } = await fetchPage(pageBench({ control: CONTROL }), "evil.example:4000");
-    expect(control).toEqual({ beyondLoopback: false });
-    expect(policy).not.toContain("4200");
-  });
+  it.for([
+    ["anywhere", "evil.example:4000"],
+    ["network", "raftally:4000"],
+  ] as const)(
+    "are withheld even under %s if the Host is %s, against DNS rebinding",
+    async ([anonymousFrom, host]) => {
+      const access = new Authenticator(new MemoryService(), [], { anonymousFrom });
+      const bench = makeBench({ access, page: { directory: builtPage(), control: CONTROL } });
+      const { control, policy } = await fetchPage(bench, host);
+      expect(control).toEqual({ beyondLoopback: false });
+      expect(policy).not.toContain("4200");
+    },
+  );
 
   it("are withheld if the client's address is unknown", async () => {
     const response = await ask(pageBench({ control: CONTROL }), "/v1/control", { host: "localhost" });

@@ -440,6 +440,7 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   "GET /metrics/query 404": "compat.slow.test.ts",
   "GET /v1/policies/{policy}/gate 403": "forward-auth.test.ts",
   "GET /v1/policies/{policy}/gate 429": "forward-auth.test.ts",
+  "GET /metrics 503 application/problem+json": "pause.test.ts",
   "GET /readyz 503": "reads.test.ts",
   "GET /metrics 200 with link": "compat.slow.test.ts",
   "GET / 200 text/html": "page.test.ts",

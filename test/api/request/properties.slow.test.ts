@@ -6,7 +6,15 @@ import { serveApi } from "../../../src/api/index.ts";
 import { keyProblem } from "../../../src/state-machine/index.ts";
 import { anyText } from "../../support/any-text.ts";
 import { cases, least } from "../../support/cases.ts";
-import { type Bench, expectProblem, INCREMENT, makeBench, post, RawConnection } from "../kits/kit.ts";
+import {
+  AS_OPERATOR,
+  type Bench,
+  expectProblem,
+  INCREMENT,
+  makeBench,
+  post,
+  RawConnection,
+} from "../kits/kit.ts";
 
 const INT64_MAX = 2n ** 63n - 1n;
 const INT64_MIN = -(2n ** 63n);
@@ -128,7 +136,7 @@ describe("a random request", () => {
       fc.asyncProperty(method, path, someHeaders, someBody, async (verb, target, given, body) => {
         const withBody = verb !== "GET" && verb !== "HEAD";
         const init = withBody ? { body: Buffer.from(body) } : {};
-        const all = { ...(withBody ? { "Content-Type": "application/json" } : {}), ...given };
+        const all = { ...AS_OPERATOR, ...(withBody ? { "Content-Type": "application/json" } : {}), ...given };
         await expectAllOrNothing(bench, async () =>
           bench.api.request(target, { method: verb, headers: all, ...init }),
         );
@@ -155,7 +163,7 @@ describe("a random request", () => {
     const servers = await Promise.all(
       benches.map((bench) => serveApi(bench.api, { host: "127.0.0.1", port: 0, limits })),
     );
-    const valid = `POST ${INCREMENT} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nIdempotency-Key: "k"\r\nContent-Length: 8\r\n\r\n{"by":5}`;
+    const valid = `POST ${INCREMENT} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nIdempotency-Key: "k"\r\nContent-Length: 8\r\n\r\n{"by":5}`;
     const damage = fc.array(fc.tuple(fc.nat(valid.length - 1), fc.nat(255)), { minLength: 1, maxLength: 4 });
     async function sendDamaged(flips: readonly (readonly [number, number])[], at: number): Promise<void> {
       const bench = benches[at] as Bench;
@@ -178,7 +186,7 @@ describe("a random request", () => {
         }),
         { numRuns: cases(30) },
       );
-      const live = "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n";
+      const live = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n";
       for (const { port } of servers) {
         // On a busy machine even this one may be late for limits as short as these.
         const ask = async (): Promise<number> => (await new RawConnection(port).send(live).answer()).status;

@@ -4,6 +4,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { ERRORS, type ErrorCode, INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
 import { IS_QUICK } from "../../support/cases.ts";
 import {
+  AS_OPERATOR,
   type Bench,
   bodyOf,
   type Detail,
@@ -546,7 +547,7 @@ describe("a request with an invalid URL", () => {
     ["HEAD", "/v1/backup", "GET, PUT"],
   ])("%s %s gets 405 with an Allow header", async (method, path, allow) => {
     const before = bench.service.index;
-    const response = await bench.api.request(path, { method });
+    const response = await bench.api.request(path, { method, headers: AS_OPERATOR });
     expect(response.status).toBe(405);
     expect(response.headers.get("allow")).toBe(allow);
     if (method !== "HEAD")

@@ -131,6 +131,8 @@ describe("a follower whose copy of the API tokens may be stale", () => {
 
 it("a follower writes an audit log line for a leadership transfer request that it forwards", async () => {
   const onOperated = vi.fn();
-  await post(await makeFollower({ writes: "forward", onOperated }), "/v1/cluster/transfer");
+  await post(await makeFollower({ writes: "forward", onOperated }), "/v1/cluster/transfer", {
+    headers: { Authorization: `Bearer ${OPERATOR}` },
+  });
   expect(onOperated).toHaveBeenCalledTimes(1);
 });

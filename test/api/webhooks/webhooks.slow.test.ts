@@ -105,11 +105,7 @@ it("a webhook receives only billing periods that end after its start time, and a
   await pass("04-02");
   await use("april", 1);
   const { warnings } = await client.webhooks.add("http://127.0.0.1:1/", { name: "unused" });
-  expect(warnings?.map(({ code }) => code)).toEqual([
-    "PERIODS_NEVER_CLOSE",
-    "PERIODS_STILL_OPEN",
-    "SECRET_EXPOSED",
-  ]);
+  expect(warnings?.map(({ code }) => code)).toEqual(["PERIODS_NEVER_CLOSE", "PERIODS_STILL_OPEN"]);
   await client.webhooks.remove("unused");
   const [now, earlier] = [await add(), await add({ name: "earlier", from: at("03-01") })];
   await pass("05-05");
@@ -484,14 +480,6 @@ it("a password in a webhook's URL is masked in API responses, and is sent to the
   await use("a", 90);
   await until(() => receiver.accepted.length > 0);
   expect(receiver.accepted[0]?.headers.authorization).toBe(`Basic ${btoa("shop:sesame")}`);
-});
-
-it("adding a webhook or rotating its secret warns SECRET_EXPOSED only if anonymous clients may download a backup", async () => {
-  const { client } = memoryCluster();
-  await client.setAccess({ read: [""] });
-  expect((await client.webhooks.add((await Receiver.start()).url)).warnings).toBeUndefined();
-  await client.setAccess({ operate: [""] });
-  expect((await client.webhooks.rotate("default")).warnings).toMatchObject([{ code: "SECRET_EXPOSED" }]);
 });
 
 it.for([0, 5_000])(

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { acceptedSecrets, watchSecrets } from "../../../src/cli/serve/secrets.ts";
+import { COMPOSE_SECRET } from "../../../src/cli/shared/index.ts";
 import { until } from "../../support/until.ts";
 
 const OLD = "the-secret-of-today";
@@ -50,7 +51,14 @@ describe("the accepted cluster secrets", () => {
     expect(secrets()).toEqual([NEW, OLD]);
     rmSync(file("next"));
     await until(() => secrets().length === 1, "the old one has gone");
+    for (const [at, name] of ["next", "secret"].entries()) {
+      writeFileSync(file(name), COMPOSE_SECRET);
+      await until(() => problems.length === at + 2, "the published secret is noticed");
+    }
+    expect(problems.slice(1)).toEqual([
+      expect.toBeMessage("published next secret"),
+      expect.toBeMessage("published secret"),
+    ]);
     expect(changes).toEqual([[OLD, NEW], [NEW, OLD], [NEW]]);
-    expect(problems).toHaveLength(1);
   });
 });

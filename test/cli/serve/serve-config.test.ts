@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { serveCommand } from "../../../src/cli/cluster/nodes.ts";
 import { UsageError } from "../../../src/cli/index.ts";
 import { type ServeConfig, serveConfig } from "../../../src/cli/serve/serve-config.ts";
+import { COMPOSE_SECRET } from "../../../src/cli/shared/index.ts";
 import { parseAs } from "../arguments.ts";
 
 let directory = "";
@@ -209,15 +210,34 @@ describe("the TLS options of a node", () => {
   const FILES = "--tls-cert c.pem --tls-key k.pem";
 
   it("are refused if --tls-cert lacks --tls-key, or if --tls-only lacks a certificate or the node advertises an http URL", () => {
-    expect(config(`${LOCAL} ${FILES}`).tls).toEqual({ cert: "c.pem", key: "k.pem", only: false });
     expect(refusal(`${LOCAL} --tls-cert c.pem`)).toBeMessage(
       "certificate without a key",
       "--tls-cert",
       "--tls-key",
     );
     expect(refusal(`${LOCAL} --tls-only`)).toBeMessage("--tls-only without a certificate");
-    expect(refusal(`${LOCAL} ${FILES} --tls-only`)).toBeMessage("--tls-only with an http URL", "--advertise");
-    const alone = config(`${BASE} ${FILES}`, { RAFTALLY_TLS_ONLY: "true" });
-    expect(alone.members[0]?.api).toBe("https://127.0.0.1:4000");
+    for (const flag of ["", "--tls-only"])
+      expect(refusal(`${LOCAL} ${FILES} ${flag}`)).toBeMessage("--tls-only with an http URL", "--advertise");
   });
+
+  it.each([
+    [FILES, {}, true, "https"],
+    [FILES, { RAFTALLY_TLS_ONLY: "true" }, true, "https"],
+    [FILES, { RAFTALLY_TLS_ONLY: "false" }, false, "http"],
+    [`${FILES} --tls-only=false`, { RAFTALLY_TLS_ONLY: "true" }, false, "http"],
+    ["--tls-only=false", {}, undefined, "http"],
+  ])("%s with %j accept only TLS: %s, and advertise %s", (flags, environment, only, scheme) => {
+    const { tls, members } = config(`${BASE} ${flags}`, environment);
+    expect([tls?.only, members[0]?.api]).toEqual([only, `${scheme}://127.0.0.1:4000`]);
+  });
+});
+
+it("a node refuses the published secret of docker-compose.yml, as its current or its next secret", () => {
+  const file = join(directory, "published");
+  writeFileSync(file, `${COMPOSE_SECRET}\n`);
+  for (const flag of [`--secret ${COMPOSE_SECRET}`, `--secret "${COMPOSE_SECRET}"`, `--secret-file ${file}`])
+    expect(refusal(`${LOCAL} ${flag}`)).toBeMessage("published secret");
+  expect(refusal(`${LOCAL} --secret a-secret-for-this-test --next-secret-file ${file}`)).toBeMessage(
+    "published next secret",
+  );
 });

@@ -60,7 +60,8 @@ export function draw(prng: Prng, pool: Pool): Buffer {
 
 function chunked(prng: Prng): Buffer {
   const sizes = ["5", "0005", "5;ext=1", "6", "-5", "fffffffffffffffff", "5 ", "0x5", "5\r\n"];
-  const head = "POST /v1/counters/hits/increment HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n";
+  const head =
+    "POST /v1/counters/hits/increment HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n";
   const size = prng.chance(0.5) ? "8" : prng.pick(sizes);
   return Buffer.from(`${head}Transfer-Encoding: chunked\r\n\r\n${size}\r\n{"by":5}\r\n0\r\n\r\n`);
 }

@@ -91,7 +91,7 @@ function requestsIn(pieces: readonly Buffer[]): Understood {
 function answered(bytes: Buffer): Promise<string> {
   const service = new MemoryService();
   service.runScripts = async () => ({ kind: "ran", response: encodeJob({ replies: [":1\r\n"] }) });
-  const identity = new Identity(new Authenticator(service, []));
+  const identity = new Identity(new Authenticator(service, []), "127.0.0.1");
   const runner = new Runner(
     {
       service,

@@ -131,7 +131,7 @@ class Attack implements Subject {
         ]);
         const upgrade = "Connection: Upgrade\r\nUpgrade: raftally/1";
         const request = Buffer.from(
-          `${line} HTTP/1.1\r\nHost: x\r\nRange: bytes=0-\r\n${prng.chance(0.5) ? upgrade : ""}\r\n\r\n`,
+          `${line} HTTP/1.1\r\nHost: localhost\r\nRange: bytes=0-\r\n${prng.chance(0.5) ? upgrade : ""}\r\n\r\n`,
         );
         return prng.chance(0.8) ? mutateBytes(request, prng, packet) : randomBytes(prng, 400);
       }
@@ -211,7 +211,7 @@ class Attack implements Subject {
   async #sendLarge(which: number): Promise<Verdict> {
     const { port, peerPort } = this.#node;
     const large = Buffer.alloc(2_000_000, "1");
-    const post = "POST /v1/batch HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n";
+    const post = "POST /v1/batch HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n";
     const claim = Buffer.from([0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0]);
     switch (which % 6) {
       case 0:
@@ -233,10 +233,13 @@ class Attack implements Subject {
         break;
       }
       case 2:
-        await converse(port, Buffer.from(`GET /${"a".repeat(200_000)} HTTP/1.1\r\nHost: x\r\n\r\n`));
+        await converse(port, Buffer.from(`GET /${"a".repeat(200_000)} HTTP/1.1\r\nHost: localhost\r\n\r\n`));
         break;
       case 3:
-        await converse(port, Buffer.from(`GET / HTTP/1.1\r\nHost: x\r\n${"A: b\r\n".repeat(50_000)}\r\n`));
+        await converse(
+          port,
+          Buffer.from(`GET / HTTP/1.1\r\nHost: localhost\r\n${"A: b\r\n".repeat(50_000)}\r\n`),
+        );
         break;
       case 4:
         await converse(peerPort, Buffer.concat([Buffer.from(upgradeTo("/raft/link")), claim, large]));
@@ -251,7 +254,7 @@ class Attack implements Subject {
   #beSlow([which = 0, byte = 0]: Buffer): Verdict {
     const beginnings = [
       "GET / HTTP/1.1\r\nHost: ",
-      "POST /v1/batch HTTP/1.1\r\nHost: x\r\nContent-Length: 900\r\n\r\n{",
+      "POST /v1/batch HTTP/1.1\r\nHost: localhost\r\nContent-Length: 900\r\n\r\n{",
       "",
     ];
     const isPeer = which % 2 === 1;
@@ -318,7 +321,7 @@ class Attack implements Subject {
 }
 
 function upgradeTo(path: string): string {
-  return `GET ${path} HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: raftally/1\r\n\r\n`;
+  return `GET ${path} HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: raftally/1\r\n\r\n`;
 }
 
 interface Said {

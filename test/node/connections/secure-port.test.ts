@@ -15,8 +15,8 @@ const tls = { certificate: { ...AUTHORITY.issue(), expiresMs: 0 }, only: false }
 
 const serveHttp = () => serveApi(makeBench().api, { host: "127.0.0.1", port: 0, tls });
 const PORTS = [
-  ["Raftally's own HTTP server", serveHttp, "GET /v1/counters/a HTTP/1.1\r\nHost: x\r\n\r\n"],
-  ["Node's HTTP server", serveHttp, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"],
+  ["Raftally's own HTTP server", serveHttp, "GET /v1/counters/a HTTP/1.1\r\nHost: localhost\r\n\r\n"],
+  ["Node's HTTP server", serveHttp, "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"],
   ["the Redis port", () => serveMemory({ tls }), "PING\r\n"],
 ] as const;
 

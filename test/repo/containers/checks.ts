@@ -6,12 +6,12 @@ import { DEMO_KEY } from "../../../src/dashboard/live/demo.ts";
 import { until } from "../../support/until.ts";
 import { Clients, openLocations } from "./clients.ts";
 import { run } from "./programs.ts";
-import { type Container, inside, mainCommand, Project } from "./project.ts";
+import { type Container, inside, mainCommand, Project, runToEnd } from "./project.ts";
 
 const project = await Project.create();
 const nodes = ["n1", "n2", "n3"].map((name) => project.container(name));
 const [n1, n4, app] = [project.container("n1"), project.container("n4"), project.container("app")];
-for (const node of nodes) await project.start(node);
+const secret = project.container("secret");
 const locations = await openLocations(app);
 const [host, otherContainer] = locations;
 
@@ -187,7 +187,58 @@ async function checkApplication(access: string, token?: string): Promise<void> {
   });
 }
 
+/** Reads the file that a node is configured to read, as the node's user. */
+function readSecret(node: Container): Promise<string> {
+  return run(inside(node, ["sh", "-c", 'cat "$RAFTALLY_SECRET_FILE"']));
+}
+
+async function checkSecret(): Promise<void> {
+  await check('the service "secret" generates 24 random bytes, and prints nothing', async () => {
+    assert.equal(await runToEnd(secret), "");
+    const first = await readSecret(n1);
+    assert.match(first, /^[\da-f]{48}$/);
+    await run(inside(secret, ["rm", "/secret/secret"]));
+    await runToEnd(secret);
+    assert.notEqual(await readSecret(n1), first);
+  });
+  await check("a given secret replaces the generated one, and stays if it is not given again", async () => {
+    const given = `a "given" $ecret with 'quotes' and \\n`;
+    await runToEnd(secret, { RAFTALLY_SECRET: given });
+    assert.equal(await readSecret(n1), given);
+    await runToEnd(secret);
+    assert.equal(await readSecret(n1), given);
+    await run(inside(secret, ["rm", "/secret/secret"]));
+  });
+  await check(
+    "a rerun keeps the generated secret, which every node can read and none can change",
+    async () => {
+      await runToEnd(secret);
+      const generated = await readSecret(n1);
+      await runToEnd(secret);
+      for (const node of [...nodes, n4]) assert.equal(await readSecret(node), generated);
+      assert.equal(await run(inside(n1, ["stat", "--format=%U %a", "/secret/secret"])), "node 600");
+      await assert.rejects(run(inside(n1, ["touch", "/secret/secret"])), /Read-only/);
+    },
+  );
+}
+
+async function checkOpenAccessLimits(): Promise<void> {
+  for (const clients of clientsAt([n1])) {
+    await check(`open access, ${clients.name}: a backup and a rebound host name need a token`, async () => {
+      await assert.rejects(clients.curl("/v1/backup"), /TOKEN_REQUIRED/);
+      await assert.rejects(clients.curl("/v1/counters", "--header", "Host: rebound.test"), /TOKEN_REQUIRED/);
+      await clients.curl("/v1/counters", "--header", "Host: raftally:4000");
+    });
+  }
+  await check("the token from the compose file's first comment downloads a backup", async () => {
+    const token = await operate("token", "create", "backup", "--may", "operate");
+    await new Clients(host, n1, token).curl("/v1/backup", "--output", "/dev/null");
+  });
+}
+
 try {
+  await checkSecret();
+  for (const node of nodes) await project.start(node);
   await waitForLeader(nodes);
   for (const node of nodes) {
     await check(`${node.name} passes the image's health check, as the user "node"`, async () => {
@@ -195,6 +246,7 @@ try {
       assert.equal(await run(inside(node, ["stat", "--format=%U", "/data/identity.json"])), "node");
     });
   }
+  await checkOpenAccessLimits();
   await checkApplication("open access");
   await checkEveryClient("open access");
   await checkLeaderKill("open access");

@@ -76,8 +76,8 @@ if (!images.split("\n").includes(`localhost/${base}`)) {
   await buildStandIn(`localhost/${base}`);
 }
 
-const { build, image } = readCompose().services["n1"] ?? {};
-if (build === undefined || image === undefined) throw new Error("the service n1 builds no image");
+const { build, image } = readCompose().services["secret"] ?? {};
+if (build === undefined || image === undefined) throw new Error("the service secret builds no image");
 console.log(`Building the image ${image}`);
 // The OCI format has no health check.
 const flags = ["--isolation", "chroot", "--format", "docker", "--pull-never", "--layers"];

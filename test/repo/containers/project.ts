@@ -27,7 +27,7 @@ interface ImageConfig {
 
 export interface Container {
   readonly name: string;
-  readonly service: Service;
+  readonly service: Service & { readonly entrypoint?: readonly string[] };
   readonly image: ImageConfig;
   /** The name of buildah's working container. */
   readonly id: string;
@@ -50,10 +50,9 @@ export class Project {
     await run(["ip", "link", "set", "lo", "up"]);
     const network = await NamespaceNetwork.open();
     const project = new Project();
-    // `raftally doctor` would warn of the default secret.
-    const { services } = readCompose({ RAFTALLY_SECRET: "the-secret-of-the-container-test" });
-    for (const [name, service] of Object.entries(services))
+    for (const [name, service] of Object.entries(readCompose().services))
       project.#containers.set(name, await createContainer(name, service, network));
+    project.#writeHosts();
     return project;
   }
 
@@ -104,9 +103,19 @@ export class Project {
   }
 }
 
-/** The command of the service, after the entry point of the image. */
+/** The command of the service, after its own entry point or that of the image. */
 export function mainCommand({ image, service }: Container): readonly string[] {
-  return [...image.Entrypoint, ...(service.command ?? image.Cmd)];
+  return [...(service.entrypoint ?? image.Entrypoint), ...(service.command ?? image.Cmd)];
+}
+
+/** Like `docker compose run --rm`. Returns the output. @param variables - the environment of Compose. */
+export function runToEnd(
+  container: Container,
+  variables: Readonly<Record<string, string>> = {},
+): Promise<string> {
+  const service = readCompose(variables).services[container.name] ?? container.service;
+  const configured = { ...container, service };
+  return run(inside(configured, mainCommand(configured)));
 }
 
 /** The command line that runs `command` in a container, with the user, environment and volumes of its service. */
@@ -146,9 +155,9 @@ async function createContainer(
   const image = (JSON.parse(inspected) as { Docker: { config: ImageConfig } }).Docker.config;
   const [address = ""] = (await network.allocate(name)).listen.split(":");
   for (const volume of service.volumes ?? []) {
-    // Docker initializes a named volume from the image, including its owner.
     const [directory = "", mountPoint = ""] = volumePath(volume).split(":");
-    await run(["cp", "--archive", join(root, mountPoint), directory]);
+    // Docker initializes a new named volume from the image, including its owner.
+    if (!existsSync(directory)) await run(["cp", "--archive", join(root, mountPoint), directory]);
     // Otherwise buildah also mounts an anonymous volume there, and either mount may hide the other.
     await buildah("config", "--volume", `${mountPoint}-`, id);
   }

@@ -4,7 +4,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, type TestContext } from "vitest";
 import { requires } from "../../support/capability.ts";
-import { findBlock } from "./blocks.ts";
+import { findBlock, ROOT } from "./blocks.ts";
 import { Scene } from "./scene.ts";
 import type { Printed } from "./tools.ts";
 
@@ -126,6 +126,44 @@ it("closing an account stops at a failed command, and leaves the invoice job's c
   expect(readCheckpoint(scene)).toBe(CHECKPOINT);
 });
 
+const SECRET = "export RAFTALLY_SECRET='the secret of the restored cluster'";
+/** The operator's shell for the cluster that {@link restore} starts. */
+const RESTORED = `${SECRET} RAFTALLY_URL=http://127.0.0.1:4001`;
+
+/** Restores counts.backup, and starts its paused cluster. */
+async function restore(scene: Scene): Promise<void> {
+  const node =
+    "--data restored --id r1 --cluster-id shop-2 --listen 127.0.0.1:4001 --listen-peer 127.0.0.1:4101";
+  await prepare(scene, `raftally restore counts.backup ${node}`);
+  await scene.begin(
+    `${SECRET}\nraftally serve ${node} --listen-redis off`,
+    /r1 (?:leads|is the leader)|"event":"leader"/,
+  );
+}
+
+it("after a restore, the manual's commands free an ended call's slot, and keep the subject's seat", {
+  timeout: 180_000,
+}, async (context) => {
+  const scene = await open(context);
+  await prepare(
+    scene,
+    `raftally policy set jobs --max 2 --algorithm concurrent
+    raftally limit jobs acme --event ended --hold 1h
+    raftally limit jobs acme --event seat --hold forever
+    raftally backup counts.backup`,
+  );
+  await restore(scene);
+  const page = readFileSync(join(ROOT, "docs/operations/backups.md"), "utf8");
+  const [list, release] = (page.match(/(?<=`)raftally \w+ POLICY[^`]+/g) ?? []).map(
+    (line) =>
+      `${RESTORED}\n${line.replace("POLICY", "jobs").replace("SUBJECT", "acme").replace("ID", "ended")}`,
+  );
+  const listHolds = async () => (await prepare(scene, list ?? "")).match(/ended|seat/g)?.sort();
+  expect(await listHolds()).toEqual(["ended", "seat"]);
+  await prepare(scene, release ?? "");
+  expect(await listHolds()).toEqual(["seat"]);
+});
+
 it("after a restore, the import repairs the usage exactly, and fails for a missing event of a closed period", {
   timeout: 180_000,
 }, async (context) => {
@@ -142,31 +180,26 @@ it("after a restore, the import repairs the usage exactly, and fails for a missi
   const readRow = (port: number): Promise<string> =>
     prepare(
       scene,
-      `curl -f 'http://127.0.0.1:${port}/v1/usage?policy=tokens&at=2026-02-11T00:00:00Z' | jq -c .usage`,
+      `${port === 4001 ? RESTORED : ""}
+      curl -f -H "Authorization: Bearer $(raftally token operator)" \\
+        'http://127.0.0.1:${port}/v1/usage?policy=tokens&at=2026-02-11T00:00:00Z' | jq -c .usage`,
     );
-  const node =
-    "--data restored --id r1 --cluster-id shop-2 --listen 127.0.0.1:4001 --listen-peer 127.0.0.1:4101";
   await prepare(
     scene,
     `raftally policy set tokens --max 450 --per month
     ${record(events.slice(0, 1))}
     raftally backup counts.backup
-    ${record(events.slice(1))}
-    raftally restore counts.backup ${node}`,
+    ${record(events.slice(1))}`,
   );
-  await scene.begin(
-    `raftally serve ${node} --listen-redis off`,
-    /r1 (?:leads|is the leader)|"event":"leader"/,
-  );
+  await restore(scene);
   expect(JSON.parse(await readRow(4001))).toMatchObject([{ used: 400, overage: 0 }]);
 
-  const restored = "export RAFTALLY_URL=http://127.0.0.1:4001";
-  const repair = `${restored}\n${findBlock("docs/operations/backups.md", "--usage")}`;
+  const repair = `${RESTORED}\n${findBlock("docs/operations/backups.md", "--usage")}`;
   await prepare(scene, repair);
   expect(JSON.parse(await readRow(4001))).toMatchObject([{ used: 475, overage: 25 }]);
   expect(await readRow(4001)).toBe(await readRow(4000));
 
-  await prepare(scene, `${restored}\nraftally policy update tokens --late-events 3d --yes`);
+  await prepare(scene, `${RESTORED}\nraftally policy update tokens --late-events 3d --yes`);
   await prepare(scene, repair);
   writeFileSync(file, "e3,acme,2026-02-10T09:00:00Z,9\ne4,acme,2099-01-10T09:00:00Z,8\n", { flag: "a" });
   expect(await run(scene, repair)).toMatchObject({ exitCode: 1 });

@@ -53,11 +53,11 @@ async function transcript(
   }
 }
 
-/** Checks that a node has printed the line that the page shows. */
+/** Checks that a node has printed the line that the page shows, where `…` stands for any words. */
 function heard(part: string, booted: Booted): void {
   const said = block(part);
   const lines = booted.text().split("\n");
-  const wrongs = lines.map((line) => difference(said, line));
+  const wrongs = lines.map((line) => difference(said, line, true));
   expect(wrongs.includes(undefined), `${said}\nis not among\n${booted.text()}`).toBe(true);
 }
 
@@ -91,6 +91,17 @@ function client(): RaftallyClient {
 
 async function listed(pattern: RegExp): Promise<void> {
   await until(async () => pattern.test((await operator("raftally member list")).out), `${pattern} is listed`);
+}
+
+/** Checks that a new cluster has all counters, and serves a client only after the page's command. */
+async function resume(url: string): Promise<void> {
+  const read = async (): Promise<unknown> =>
+    (await fetch(machines.here(`${url}/v1/counters/visits`, "desk"))).json();
+  expect((await operator(`raftally sum --url ${url} ''`)).out.trim()).toBe("40000");
+  expect(await read()).toMatchObject({ code: "NO_LEADER", paused: true });
+  const { exitCode, all } = await operator(`${block("raftally resume --yes")} --url ${url}`);
+  expect(exitCode, all).toBe(0);
+  expect(await read()).toMatchObject({ value: 1 });
 }
 
 describe("the runbook's commands on several machines", { timeout: PATIENT_MS }, () => {
@@ -198,10 +209,7 @@ describe("the runbook's commands on several machines", { timeout: PATIENT_MS }, 
   });
 
   it("back up 40,000 counters, reject a damaged backup, and restore the intact backup", async () => {
-    const { exitCode } = await operator(block("\nraftally backup counts-$(date +%F).backup"));
-    expect(exitCode).toBe(0);
     const file = join(machines.directory, "desk", `counts-${TODAY}.backup`);
-    rmSync(file);
     await transcript("$ raftally backup counts-$(date +%F).backup", operator);
     const bytes = readFileSync(file);
     bytes[bytes.length >> 1] = (bytes[bytes.length >> 1] ?? 0) ^ 1;
@@ -218,8 +226,7 @@ describe("the runbook's commands on several machines", { timeout: PATIENT_MS }, 
     });
     const restored = await machines.bootUntil(start, "r2", /leads/);
     expect(restored.text()).toContain("ready");
-    const counters = await operator("raftally sum --url http://10.0.0.31:4000 ''");
-    expect(counters.out.trim()).toBe("40000");
+    await resume("http://10.0.0.31:4000");
     await machines.end("r2", "SIGTERM");
   });
 
@@ -240,8 +247,7 @@ describe("the runbook's commands on several machines", { timeout: PATIENT_MS }, 
     expect(difference(block("/var/lib/raftally: cluster recovered-"), done.out, true)).toBeUndefined();
     const start = /^Start it: +(.*)$/m.exec(done.out)?.[1] ?? "";
     await machines.bootUntil(start, "n3", /n3 leads/);
-    const counters = await operator("raftally sum --url http://10.0.9.3:4000 ''");
-    expect(counters.out.trim()).toBe("40000");
+    await resume("http://10.0.9.3:4000");
   });
 });
 

@@ -4,13 +4,16 @@
  */
 
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { get, type IncomingMessage } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { type Ended, freePortRange, freePorts, type Running } from "../../../chaos/index.ts";
 import { RaftallyClient } from "../../../src/client/index.ts";
 import { run, start } from "../../cli/processes.ts";
+import { Authority } from "../../support/certificates.ts";
 import { until } from "../../support/until.ts";
 import { expand, manifestsOf, mountSecret, SECRETS_MOUNT, type StatefulSet } from "./manifests.ts";
 import { expectRotation } from "./rotation.ts";
@@ -101,11 +104,35 @@ async function stopPod(ordinal: number): Promise<Ended> {
   return await pod.ended;
 }
 
-/** As `kubectl exec raftally-0 -- node bin/raftally.js member …` does. */
-async function member(...argv: readonly string[]): Promise<string> {
-  const ended = await run(["member", ...argv, "--url", everyone()]);
+/** As `kubectl exec raftally-0 -- node bin/raftally.js …` does. */
+async function exec(...argv: readonly string[]): Promise<string> {
+  const ended = await run(argv, { env: { RAFTALLY_URL: everyone(), ...environmentOf(0) } });
   expect(ended, ended.error).toMatchObject({ exitCode: 0 });
   return ended.out;
+}
+
+function member(...argv: readonly string[]): Promise<string> {
+  return exec("member", ...argv);
+}
+
+/** Runs the `kubectl exec` command in the comments of a manifest. */
+function execComment(file: string): Promise<string> {
+  const [, line = ""] =
+    /kubectl exec raftally-0 -- node bin\/raftally\.js (.*)/.exec(readExample(file)) ?? [];
+  return exec(...line.split(" "));
+}
+
+function readExample(file: string): string {
+  return readFileSync(new URL(`../../../examples/kubernetes/${file}`, import.meta.url), "utf8");
+}
+
+/** Reads a counter as a client in another pod does, which knows the Service's name. Resolves with the status. */
+async function readThroughService(
+  headers: Readonly<Record<string, string>> = {},
+): Promise<number | undefined> {
+  const request = get(`${url(0)}/v1/counters/visits`, { headers: { host: "raftally:4000", ...headers } });
+  const [response] = (await once(request, "response")) as [IncomingMessage];
+  return response.resume().statusCode;
 }
 
 /** Ids of the voters, as a list. */
@@ -121,6 +148,10 @@ it(
     await ready(0, 1, 2);
     const client = new RaftallyClient({ urls: ordinals.map(url) });
     expect((await client.increment("visits")).value).toBe(1n);
+
+    const token = (await execComment("raftally.yaml")).trim();
+    expect(await readThroughService()).toBe(401);
+    expect(await readThroughService({ authorization: `Bearer ${token}` })).toBe(200);
 
     // More nodes: the fourth pod joins by itself, with the settings of all.
     startPod(3);
@@ -185,7 +216,41 @@ it(
     startPod(2, "raftally-2b");
     await ready(0, 1, 2);
     await until(async () => (await voters()).length === 3, "all have votes");
+    expect(await readThroughService()).toBe(503);
+    await execComment("repair.yaml");
     expect((await new RaftallyClient({ urls: [url(2)] }).get("visits"))?.value).toBe(1n);
+  },
+  PATIENT_MS,
+);
+
+it(
+  "with a certificate and the manifest's commented line, the probes and the commands of preStop work",
+  async () => {
+    const authority = new Authority();
+    const { cert, key } = authority.issue();
+    const [, name = "", value = ""] =
+      /#- \{ name: (\w+), value: "(.*)" \}/.exec(readExample("raftally.yaml")) ?? [];
+    const withTls = (ordinal: number): Record<string, string> => {
+      const entries = Object.entries(environmentOf(ordinal));
+      const env = Object.fromEntries(
+        entries.map(([each, text]) => [each, text.replaceAll("http:", "https:")]),
+      );
+      for (const file of ["CERT", "KEY", "CA"]) env[`RAFTALLY_TLS_${file}`] = join(volumes, file);
+      return { ...env, [name]: expand(value, env) };
+    };
+    for (const [file, text] of Object.entries({ CERT: cert, KEY: key, CA: authority.cert }))
+      writeFileSync(join(volumes, file), text);
+    for (const ordinal of [0, 1, 2])
+      pods.set(ordinal, start(["serve", "--id", `raftally-${ordinal}`], { env: withTls(ordinal) }));
+    await ready(0, 1, 2);
+
+    const leader = await until(async () => {
+      for (const ordinal of [0, 1, 2])
+        if ((await fetch(`${url(ordinal)}/readyz?leader`, { redirect: "manual" })).ok) return { ordinal };
+      return undefined;
+    }, "a pod leads");
+    const transferred = await run(["member", "transfer"], { env: withTls(leader.ordinal) });
+    expect(transferred, transferred.error).toMatchObject({ exitCode: 0 });
   },
   PATIENT_MS,
 );

@@ -23,8 +23,13 @@ export interface ShardProxies {
 /**
  * Starts both proxies in front of the clusters `a` and `b`. The examples get free ports, and a health check timeout that
  * suits a busy machine.
+ * @param edit changes the text of each configuration.
  */
-export async function startProxies(a: Shard, b: Shard): Promise<ShardProxies> {
+export async function startProxies(
+  a: Shard,
+  b: Shard,
+  edit: (text: string) => string = (text) => text,
+): Promise<ShardProxies> {
   const first = await freePortRange(5);
   const ports = new Map([8080, 6379, 6380, 6381].map((port, at) => [port, first + at]));
   for (const [base, shard] of [
@@ -46,7 +51,7 @@ export async function startProxies(a: Shard, b: Shard): Promise<ShardProxies> {
       })
       .replace("timeout check 700ms", "timeout check 30s")
       .replaceAll("abns@raftally-shards", `abns@raftally-shards-${first}`);
-    writeFileSync(join(directory, file), text);
+    writeFileSync(join(directory, file), edit(text));
     return join(directory, file);
   };
   const stats = ["-a", "127.0.0.1", "-s", String(first + 4)];

@@ -71,7 +71,7 @@ async function split(): Promise<Shards> {
   await client.increment(AMBIGUOUS);
   const [file, data] = [join(cluster.directory, "a.backup"), join(cluster.directory, "b")];
   await cluster.run("backup", file, "--url", cluster.urls.join(","));
-  await cluster.run("restore", file, "--data", data, "--id", "b1", "--cluster-id", "b");
+  await cluster.run("restore", file, "--resume", "--data", data, "--id", "b1", "--cluster-id", "b");
   await cluster.startForeignNode("b1", "b", data);
   const proxies = await startProxies(a, [cluster.node("b1")]);
   cleanups.push(proxies.stop);

@@ -132,7 +132,7 @@ it("after a node is killed, a new machine with the manual's settings takes its p
 
   const changes = blocksOf(page).find(({ language }) => language === "ini")?.text;
   await install(REPLACEMENT, page, `${SETTINGS.replace(/^RAFTALLY_MEMBERS=.*$/m, "")}${changes}`);
-  const replaced = await run(["member", "replace", "n2", "n6", "--url", url(1)]);
+  const replaced = await run(["member", "replace", "n2", "n6", "--url", url(1)], { env: readSettings(1) });
   expect(replaced, replaced.error).toMatchObject({ exitCode: 0 });
 
   const { out } = await run(["member", "list", "--url", url(1)]);
@@ -150,7 +150,7 @@ it("a cluster installed as in the manual gets TLS, API tokens and scheduled back
   const env = { ...settings, RAFTALLY_URL: url(1).replace("http:", "https:") };
   for (const line of ["access require", "token create shop --may read,count,limit"])
     expect(await run(line.split(" "), { env })).toMatchObject({ exitCode: 0 });
-  const before = await run(["doctor", "--url", url(1)], { env });
+  const before = await run(["doctor"], { env });
   expect(before.out).toMatch(/^Asked 3 nodes[\s\S]*No backups are scheduled/);
   expect(before.out).not.toMatch(/does not (?:answer|respond)|silent/);
 
@@ -172,7 +172,7 @@ function findBlock(page: string, excerpt: string): string {
 it("the install page's first calls count at every node, with the token and the CA", {
   timeout: PATIENT_MS,
 }, async () => {
-  await installCluster(findBlock("install", "RAFTALLY_TLS_ONLY"));
+  await installCluster(findBlock("install", "RAFTALLY_TLS_CERT"));
   shell(findBlock("install", "token create").replace("raftally doctor", "cp /etc/raftally/ca.pem ."), 1);
   for (const machine of INITIAL) {
     const call = findBlock("install", "curl -L --cacert").replace("10.0.0.1", `10.0.0.${machine}`);
@@ -199,7 +199,7 @@ function editSettings(machine: number, changes: string): void {
 it("the manual's steps restore a backup of a TLS-only cluster to three nodes, with the original's security settings", {
   timeout: 2 * PATIENT_MS,
 }, async () => {
-  const old = await installCluster(findBlock("install", "RAFTALLY_TLS_ONLY"));
+  const old = await installCluster(findBlock("install", "RAFTALLY_TLS_CERT"));
   // The doctor's exit code depends on the speed of the disk.
   shell(findBlock("install", "shop.token").replace("raftally doctor", ""), 1);
   const tokenFile = join(home(1), "shop.token");
@@ -220,7 +220,7 @@ it("the manual's steps restore a backup of a TLS-only cluster to three nodes, wi
   editSettings(1, findBlock("backups", "RAFTALLY_ID=r1"));
   const printed = shell(findBlock("backups", "set -a"), 1);
   const security =
-    "--tls-cert /etc/raftally/n1.pem --tls-key /etc/raftally/n1.key --tls-ca /etc/raftally/ca.pem --tls-only " +
+    "--tls-cert /etc/raftally/n1.pem --tls-key /etc/raftally/n1.key --tls-ca /etc/raftally/ca.pem " +
     "--secret-file /etc/raftally/secret";
   expect(printed).toContain(localize(security, 1));
   expect(printed).not.toMatch(/^Warning/m);
@@ -230,16 +230,22 @@ it("the manual's steps restore a backup of a TLS-only cluster to three nodes, wi
 
   const voters = async () => (await operator("member list")).match(/^r\d(?= +voter.*https:)/gm)?.sort();
   await expect.poll(voters, { timeout: PATIENT_MS }).toEqual(["r1", "r2", "r3"]);
+  const early = await run(["incr", "visits", "--token", token, "--timeout", "3s"], { env });
+  expect(early.error).toContain("raftally resume");
+  await operator("resume --yes");
   expect(await operator(`incr visits --token ${token}`)).toBe("2\n");
   for (const [at, machine] of INITIAL.entries()) {
     const headers = { Authorization: `Bearer ${token}` };
-    const plain = await fetch(`${url(machine)}/v1/counters/visits`, { headers, redirect: "manual" });
+    expect((await fetch(`${url(machine)}/v1/counters/visits`, { headers, redirect: "manual" })).status).toBe(
+      400,
+    );
+    const plain = await fetch(`${url(machine)}/v1/counters/visits`, { redirect: "manual" });
     expect(plain.headers.get("Location")).toBe(`${urls[at]}/v1/counters/visits`);
   }
 
   const trial = join(directory, "trial");
   const rehearsal = `raftally restore ${backup} --data ${trial} --id t1 --cluster-id trial --without-webhooks`;
-  expect(shell(rehearsal, 1)).toMatch(/^Warning[\s\S]*--tls-only/m);
+  expect(shell(rehearsal, 1)).toMatch(/^Warning[\s\S]*--tls-cert/m);
   const files = Object.keys(contentsOf(trial));
   expect(files.filter((name) => readFileSync(join(trial, name)).includes(secret))).toEqual([]);
 });

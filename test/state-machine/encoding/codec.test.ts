@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
-import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
+import { INT64_MAX, INT64_MIN, NEWEST_FORMATS } from "../../../src/base/index.ts";
 import {
   decodePayload,
   encodePayload,
@@ -247,7 +247,7 @@ describe("the codec of log entry payloads", () => {
   });
 
   it.each<[string, unknown]>([
-    ["an unknown, newer payload format", [10, 0, []]],
+    ["an unknown, newer payload format", [NEWEST_FORMATS.payload + 1, 0, []]],
     ["a payload without a format number", []],
     ["a payload that is not an array", 7],
     ["a map instead of an array", { format: 1 }],

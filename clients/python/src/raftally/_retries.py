@@ -191,6 +191,8 @@ class Caller:
 
 def describe_failures(call: Call, failures: dict[str, Failure], is_unknown: bool) -> Exception:
     last = next(reversed(failures.values()), Failure("UNREACHABLE", "", False, False))
+    # A restored cluster starts with one node, so the silence of the others must not hide its pause.
+    last = next((one for one in failures.values() if one.problem and one.problem.get("paused")), last)
     detail = "; ".join(f"{url}: {failure.detail}" for url, failure in failures.items())
     detail = detail or "the deadline had passed before the first attempt"
     error = OutcomeUnknown(detail, call.idempotency_key) if is_unknown else Unavailable(last.code, detail)

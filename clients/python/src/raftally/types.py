@@ -443,7 +443,7 @@ class BatchDoneResults(TypedDict):
 
 class Warning(TypedDict):
     code: str
-    """`FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `EXPIRES_CHANGED`, `EMPTY_PLAN_LIMIT`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE`, `PERIODS_STILL_OPEN` or `SECRET_EXPOSED` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch"""
+    """`FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `EXPIRES_CHANGED`, `EMPTY_PLAN_LIMIT`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE` or `PERIODS_STILL_OPEN` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch"""
     detail: str
 
 
@@ -1598,6 +1598,8 @@ class Problem(TypedDict):
     """The zero-based index of the operation that made a batch fail"""
     leader: NotRequired[Leader]
     """The leader, which accepts writes"""
+    paused: NotRequired[bool]
+    """Only with `NO_LEADER`: true if the cluster waits for `raftally resume`"""
     prefixes: NotRequired[list[str]]
     """Only with `NOT_ALLOWED`: the key prefixes for which the caller has the required permission"""
     value: NotRequired[int]

@@ -1,5 +1,5 @@
 import { route } from "../../route.ts";
-import { tokenOf, toProblemError, unknownTokenError } from "../../steps/access.ts";
+import { readCredentials, toProblemError, unknownTokenError } from "../../steps/access.ts";
 import { jsonContent } from "../content.ts";
 import { uncached } from "../respond.ts";
 
@@ -27,10 +27,10 @@ export const readPermissions = route({
   errors: ["TOKEN_REQUIRED", "READ_TIMEOUT", "NO_LEADER", "OVERLOADED", "SHUTTING_DOWN", "STATE_DIVERGED"],
   curl: { target: "/v1/permissions" },
   async handle({ context, call }, { authenticator }) {
-    const given = tokenOf(context);
-    const caller = await (given === undefined
-      ? authenticator.identify(given, "latest")
-      : authenticator.find(given));
+    const client = readCredentials(context, authenticator);
+    const caller = await (client.token === undefined
+      ? authenticator.identify(client, "latest")
+      : authenticator.find(client));
     if (caller === "unknown") throw unknownTokenError();
     if ("kind" in caller) throw toProblemError(caller);
     const { token, permissions, isOperator } = caller;

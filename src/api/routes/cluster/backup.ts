@@ -54,7 +54,7 @@ const takeBackup = route({
     },
   },
   errors: ["NO_LEADER", "OVERLOADED", "SHUTTING_DOWN", "STATE_DIVERGED"],
-  curl: { options: "-O -J", target: "/v1/backup" },
+  curl: { options: '--fail -O -J -H "Authorization: Bearer $OPERATOR"', target: "/v1/backup" },
   noHead: true,
   skipsConfirmation: true,
   async handle({ call }, { service, authenticator, writeBackup, onError }) {
@@ -65,7 +65,7 @@ const takeBackup = route({
     }
     if (isUnconfirmed(call)) {
       const caller = await confirmCaller(call);
-      if (!("kind" in caller)) checkRoutePermission(caller, "operate");
+      if (!("kind" in caller)) checkRoutePermission(caller, authenticator.hasSecret ? "operator" : "operate");
       // A node without a secret has no operator token, with which the data could be rescued after a majority is lost.
       else if (authenticator.hasSecret) throw toProblemError(caller);
     }

@@ -6,7 +6,7 @@ import type { Call } from "../../http/call.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { flag, query } from "../../request/query.ts";
 import { route } from "../../route.ts";
-import { checkRoutePermission, tokenOf } from "../../steps/access.ts";
+import { checkRoutePermission, readCredentials } from "../../steps/access.ts";
 import { textContent } from "../content.ts";
 import { uncached } from "../respond.ts";
 import { fetchReport, NODE, NODE_ERRORS } from "./other-member.ts";
@@ -69,7 +69,8 @@ const checkReady = route({
   errors: [...NODE_ERRORS, "TOKEN_REQUIRED"],
   curl: { target: "/readyz?verbose" },
   async handle({ call, context, query: { verbose, leader, node } }, { service, authenticator }) {
-    if (node !== undefined) requireKnown(await authenticator.identify(tokenOf(context), "latest"));
+    if (node !== undefined)
+      requireKnown(await authenticator.identify(readCredentials(context, authenticator), "latest"));
     const report = node === undefined ? undefined : await fetchReport(call, service, node);
     const own = report?.checks ?? (await service.checks());
     const checks =

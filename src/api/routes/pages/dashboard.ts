@@ -63,7 +63,7 @@ async function pageResponse(
 ): Promise<Response | undefined> {
   const index = dashboard(node)?.index;
   if (index === undefined) return undefined;
-  const control = isLocalRequest(context, call) ? node.page?.control : undefined;
+  const control = isLocalRequest(context) ? node.page?.control : undefined;
   return assetResponse(call, index, {
     "Cache-Control": "no-cache",
     "Content-Security-Policy": contentSecurityPolicy(await node.service.status(), control),
@@ -172,7 +172,7 @@ const readControl = route({
   curl: { target: "/v1/control" },
   handle({ context, call }, { page }) {
     // The token of the control server is only for pages on this machine.
-    const local = isLocalRequest(context, call) ? page?.control : undefined;
+    const local = isLocalRequest(context) ? page?.control : undefined;
     return uncached(call, JSON.stringify({ beyondLoopback: page?.beyondLoopback ?? false, local }));
   },
 });

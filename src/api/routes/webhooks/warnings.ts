@@ -1,6 +1,5 @@
-/** Finds the reasons why a new webhook may miss invoices, or its secret may leak. */
+/** Finds the reasons why a new webhook may miss invoices. */
 
-import { accessOf } from "../../../node/access/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import { type NodeService, usagePage } from "../../../node/service/index.ts";
 import { closingTime, type Policy } from "../../../state-machine/index.ts";
@@ -42,13 +41,4 @@ export async function findWarnings(
     }
   }
   return warnings;
-}
-
-/** Warns if anonymous clients may download a backup. */
-export async function findExposure(service: NodeService): Promise<ResponseBody<"Warning">[]> {
-  const { anyone } = accessOf((await readState(service, { kind: "settings" }, LINEARIZABLE)).answer.settings);
-  if (anyone !== undefined && !anyone.operate?.length) return [];
-  const detail =
-    "Clients without a token can download a backup, which contains this secret. Run raftally access require, and then rotate the secret.";
-  return [{ code: "SECRET_EXPOSED", detail }];
 }

@@ -1,0 +1,76 @@
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { expect, it } from "vitest";
+import { restoreBackup, wasOpenToStrangers } from "../../src/store/index.ts";
+import { importLatestRelease } from "../support/latest-release.ts";
+import { RELEASE_0_2, RELEASE_1_1, RELEASES } from "../support/released.ts";
+import { contentsOf, oldBackup, oldNode, SELF } from "./backup-source.ts";
+import { newDirectory } from "./sparse-node.ts";
+
+const OPEN_RELEASES = RELEASES.filter(
+  (release) => release !== RELEASE_0_2 && release.clusterVersion <= RELEASE_1_1.clusterVersion,
+);
+
+function copyFixture(version: string): string {
+  const directory = newDirectory();
+  cpSync(new URL(`../fixtures/data-v${version}/n1`, import.meta.url), directory, { recursive: true });
+  return directory;
+}
+
+function editIdentity(directory: string, fields: object): void {
+  const path = join(directory, "identity.json");
+  writeFileSync(path, JSON.stringify({ ...JSON.parse(readFileSync(path, "utf8")), ...fields }));
+}
+
+it.for(OPEN_RELEASES)(
+  "a directory of $version was open, and the check changes no file",
+  async ({ version }) => {
+    const directory = copyFixture(version);
+    const before = contentsOf(directory);
+    expect(await wasOpenToStrangers(directory)).toBe(true);
+    expect(contentsOf(directory)).toEqual(before);
+  },
+);
+
+it("the latest release still opens its directory after the check", async (context) => {
+  type Store = typeof import("../../src/store/directory/open.ts") & typeof import("../../src/store/index.ts");
+  const files = ["src/store/index.ts", "src/store/directory/open.ts"];
+  const release = await importLatestRelease<Store>(context, files);
+  const directory = copyFixture(RELEASE_1_1.version);
+  await wasOpenToStrangers(directory);
+  const identity = await release.loadIdentity(directory);
+  if (identity === undefined) expect.fail("the directory has no identity");
+  const store = await release.openStore({ directory, identity });
+  await store.close();
+  expect(store.recovered.entries.length).toBeGreaterThan(0);
+});
+
+it.for([
+  ["access", false],
+  ["token:shop", true],
+] as const)(
+  "a directory in the format of 1.1.0 with the setting %s was open: %s",
+  async ([name, wasOpen]) => {
+    const directory = newDirectory();
+    const { file } = await oldBackup(dirname(directory), 3, { settings: [name] });
+    await restoreBackup({ ...SELF, file, directory, clusterId: "c2" });
+    expect(await wasOpenToStrangers(directory)).toBe(false);
+    editIdentity(directory, { format: 9 });
+    expect(await wasOpenToStrangers(directory)).toBe(wasOpen);
+  },
+);
+
+it("a directory that is missing, or that this release has founded or joined with, was not open", async () => {
+  const directory = newDirectory();
+  expect(await wasOpenToStrangers(directory)).toBe(false);
+  await oldNode(directory, 3);
+  expect(await wasOpenToStrangers(directory)).toBe(false);
+  editIdentity(directory, { format: 1, joined: true });
+  expect(await wasOpenToStrangers(directory)).toBe(false);
+});
+
+it("a damaged state.db is left to the start of the node", async () => {
+  const directory = copyFixture(RELEASE_1_1.version);
+  writeFileSync(join(directory, "state.db"), "no database");
+  expect(await wasOpenToStrangers(directory)).toBe(false);
+});
