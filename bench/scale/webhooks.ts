@@ -2,6 +2,8 @@
  * Measures how long a webhook takes to deliver the invoices of many customers, and the latency of checks meanwhile.
  *
  *     node bench/scale/webhooks.ts --subjects 100000
+ *
+ * It then compares the concurrencies 1 and 8 with a slow receiver, and fails if the gain is less than sixfold.
  */
 
 import { once } from "node:events";
@@ -30,6 +32,8 @@ const MONTHLY = { max: 1_000_000_000, per: "month" } as const;
 const LIST_EVENTS = 1_000;
 const WRITERS = 4;
 const STALL_MS_MAX = 120_000;
+const SLOW_RECEIVER_MS = 100;
+const GAIN_MIN = 6;
 const policy = "tokens";
 const now = new Date();
 const lastMonth = new Date(Date.UTC(now.getUTCFullYear(), now.getUTCMonth() - 1, 15));
@@ -58,6 +62,47 @@ async function fill(client: RaftallyClient): Promise<void> {
   await client.policies.put(policy, { ...MONTHLY, lateEvents: "1s" });
 }
 
+async function runWebhookCommand(url: string, ...words: readonly string[]): Promise<void> {
+  await runProgram(["webhook", ...words, "--url", url, "--secret", SECRET]);
+}
+
+/** Returns the invoices per second that a slow receiver accepts within a quarter of `--seconds`. */
+async function measureRate(url: string, concurrency: number): Promise<number> {
+  const invoices = new Set<unknown>();
+  let [firstMs, latestMs] = [0, 0];
+  const receiver = createServer(async (request, response) => {
+    firstMs ||= performance.now();
+    await Promise.all([json(request).catch(() => undefined), sleep(SLOW_RECEIVER_MS)]);
+    invoices.add(request.headers["webhook-id"]);
+    latestMs = performance.now();
+    response.writeHead(204).end();
+  }).unref();
+  await once(receiver.listen(0, "127.0.0.1"), "listening");
+  const hook = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/`;
+  await runWebhookCommand(
+    url,
+    "add",
+    hook,
+    "--from",
+    lastMonth.toISOString(),
+    `--concurrency=${concurrency}`,
+  );
+  await sleep(idleMs / 4);
+  const rate = (1_000 * invoices.size) / (latestMs - firstMs);
+  await runWebhookCommand(url, "remove", "default");
+  print(`${concurrency}`, rate.toFixed(1));
+  return rate;
+}
+
+async function compareConcurrency(url: string): Promise<void> {
+  await runWebhookCommand(url, "remove", "default");
+  process.stdout.write("\n");
+  print("concurrency", `invoices/s at ${SLOW_RECEIVER_MS} ms`);
+  print("---:", "---:");
+  const [serial, concurrent] = [await measureRate(url, 1), await measureRate(url, 8)];
+  if (!(concurrent >= GAIN_MIN * serial)) throw new Error(`the gain is less than ${GAIN_MIN} times`);
+}
+
 async function measure(url: string, checks: Checks): Promise<void> {
   const invoices = new Set<unknown>();
   let latestMs = 0;
@@ -77,17 +122,7 @@ async function measure(url: string, checks: Checks): Promise<void> {
   await phase("warm-up", () => sleep(idleMs / 8));
   await phase("without a webhook", () => sleep(idleMs / 4));
   const hook = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/`;
-  await runProgram([
-    "webhook",
-    "add",
-    hook,
-    "--from",
-    lastMonth.toISOString(),
-    "--url",
-    url,
-    "--secret",
-    SECRET,
-  ]);
+  await runWebhookCommand(url, "add", hook, "--from", lastMonth.toISOString());
   await phase(`${numberText(subjects)} invoices`, async () => {
     for (latestMs = performance.now(); invoices.size < subjects; await sleep(50))
       if (performance.now() - latestMs > STALL_MS_MAX)
@@ -110,6 +145,7 @@ try {
   print("---", "---:", "---:");
   const checks = new Checks([url]);
   await measure(url, checks).finally(() => checks.stop());
+  await compareConcurrency(url);
 } finally {
   await cluster.stop();
 }

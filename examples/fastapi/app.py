@@ -29,7 +29,7 @@ def handle_payment(payment: Annotated[services.Payment, Depends(services.verify_
     if payment.plan:
         raftally.update_subject(payment.customer, plan=payment.plan, as_of=payment.at)
     if payment.words:
-        raftally.grant("words", payment.customer, payment.id, payment.words)
+        raftally.grant("words", payment.customer, payment.id, payment.words, as_of=payment.at)
 
 
 @app.post("/raftally")

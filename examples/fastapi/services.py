@@ -10,7 +10,7 @@ from pydantic import BaseModel
 class Payment(BaseModel):
     id: str
     customer: str
-    at: datetime | None = None
+    at: datetime
     plan: str | None = None
     words: int = 0
 

@@ -33,7 +33,8 @@ def webhook(january: None, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Serves the API on a port, and registers it with the node."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
         url = f"http://127.0.0.1:{listener.getsockname()[1]}/raftally"
-        secret = subprocess.check_output(["raftally", "webhook", "add", url], text=True)
+        options = ["--concurrency", "8", "--from", "2100-01-01T00:00:00Z"]
+        secret = subprocess.check_output(["raftally", "webhook", "add", url, *options], text=True)
         monkeypatch.setenv("WEBHOOK_SECRET", secret.strip())
         server = uvicorn.Server(uvicorn.Config(app, log_level="critical"))
         thread = threading.Thread(target=server.run, args=([listener],))
@@ -49,6 +50,11 @@ def order(max_words: int) -> Any:
     )
 
 
+def pay(order_id: str, **goods: object) -> None:
+    payment = {"id": order_id, "customer": "acme", "at": "2100-01-31T12:00:00Z", **goods}
+    api.post("/payments", json=payment).raise_for_status()
+
+
 def test_tiers_and_credits() -> None:
     with patch("services.summarize", side_effect=RuntimeError):
         assert order(10).status_code == 500
@@ -58,9 +64,9 @@ def test_tiers_and_credits() -> None:
     assert 0 < int(refused.headers["Retry-After"]) <= 12 * 3600
 
     for _ in range(2):
-        api.post("/payments", json={"id": "order-1", "customer": "acme", "words": 5}).raise_for_status()
+        pay("order-1", words=5)
     assert [order(12).status_code, order(11).status_code] == [429, 200]
-    api.post("/payments", json={"id": "order-2", "customer": "acme", "plan": "pro"}).raise_for_status()
+    pay("order-2", plan="pro")
     assert order(90).status_code == 200
 
 
@@ -78,11 +84,19 @@ def test_month_end(raftally_node: Node) -> None:
     assert [(row["key"], row["used"]) for row in rows] == [("words:acme:2100-01", 2)]
 
 
+def test_late_payment(raftally_node: Node) -> None:
+    client = raftally_node.client
+    client.record([{"policy": "words", "subject": "acme", "event": "call-1", "by": 14}])
+    raftally_node.advance("1d")
+    pay("order-1", words=5)
+    raftally_node.advance("3d")
+    rows = client.usage("words", closed_from="2100-01-01T00:00:00Z")["usage"]
+    assert [(row["granted"], row["overage"]) for row in rows] == [(4, 0)]
+
+
 def test_email_and_invoice(raftally_node: Node, webhook: None) -> None:
     sent: queue.Queue[tuple[object, ...]] = queue.Queue()
-    api.post(
-        "/payments", json={"id": "order-1", "customer": "acme", "plan": "pro", "words": 5}
-    ).raise_for_status()
+    pay("order-1", plan="pro", words=5)
     with patch("services.send_email", side_effect=lambda *email: sent.put(email)):
         with patch("services.summarize", return_value=["word"] * 112):
             assert order(120).status_code == 200

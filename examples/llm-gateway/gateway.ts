@@ -3,7 +3,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { RaftallyClient, Reservation } from "../../src/client/index.ts";
+import { NotBilled, type RaftallyClient, type Reservation } from "../../src/client/index.ts";
 import { type Completion, countTokens, MODELS, type Model } from "./model.ts";
 
 export interface GatewayOptions {
@@ -84,15 +84,12 @@ async function handle(
 /** Records the tokens and frees the slot. The cluster counts a repeated settlement once. */
 async function settle(reservation: Reservation, tokens: number): Promise<void> {
   for (const deadline = Date.now() + SETTLE_MS_MAX; ; await sleep(RETRY_MS)) {
-    const results = await reservation
-      .settle({ "llm-tokens": tokens }, { ifClosed: "current" })
-      .catch((error: unknown) => {
-        if (Date.now() > deadline) throw error;
-      });
-    if (results === undefined) continue;
-    const rejected = results.find(({ code }) => code !== undefined);
-    if (rejected === undefined) return;
-    throw new Error(rejected.detail);
+    try {
+      await reservation.settle({ "llm-tokens": tokens }, { ifClosed: "current" });
+      return;
+    } catch (error) {
+      if (error instanceof NotBilled || Date.now() > deadline) throw error;
+    }
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * Writes an invoice for each period that has closed since the last run. A run that crashes can be repeated: a closed
- * period keeps its amount, its key gets the same number again, and the checkpoint moves only after the last invoice.
+ * period keeps its amount, its ID gets the same number again, and the checkpoint moves only after the last invoice.
  */
 
 import { existsSync } from "node:fs";
@@ -21,9 +21,7 @@ export interface InvoiceRun {
   readonly numbers: readonly bigint[];
   /** The counters under the policy's prefix that belong to none of its periods, and got no invoice. */
   readonly leftOut: number;
-  /** Reasons why invoices may be missing. */
-  readonly warnings: readonly string[];
-  /** Without warnings, every period that closed before this timestamp has its invoice. */
+  /** Every period that closed before this timestamp has its invoice. */
   readonly closedTo: string;
 }
 
@@ -32,30 +30,33 @@ const BEGINNING = "1970-01-01T00:00:00Z";
 const MICRODOLLARS_PER_TOKEN = 1_500n;
 const MICRODOLLARS_PER_CENT = 10_000n;
 
+/** @throws {Error} after the last invoice, if periods may have expired without one. The checkpoint then stays. */
 export async function writeInvoices(job: InvoiceJob): Promise<InvoiceRun> {
   const { client, policy, directory, pageSize: limit } = job;
   await mkdir(directory, { recursive: true });
   const checkpoint = join(directory, "checkpoint");
   const closedFrom = existsSync(checkpoint) ? await readFile(checkpoint, "utf8") : BEGINNING;
   const numbers: bigint[] = [];
-  const warnings = new Set<string>();
+  let expired: string | undefined;
   let [closedTo, leftOut] = [closedFrom, 0];
   let cursor: string | undefined;
   do {
     const page = await client.usage.page({ policy, closedFrom, groupBy: "label", limit, cursor });
     for (const row of page.usage) numbers.push(await writeInvoice(job, row));
-    for (const { detail } of page.warnings ?? []) warnings.add(detail);
+    expired ??= page.warnings?.find(({ code }) => code === "PERIODS_EXPIRED")?.detail;
     leftOut += page.leftOut;
     closedTo = page.closedTo ?? closedTo;
     cursor = page.cursor;
   } while (cursor !== undefined);
+  if (expired !== undefined) throw new Error(`${expired} To continue, write ${closedTo} to ${checkpoint}.`);
   await writeDurably(checkpoint, closedTo);
-  return { numbers, leftOut, warnings: [...warnings], closedTo };
+  return { numbers, leftOut, closedTo };
 }
 
 async function writeInvoice(job: InvoiceJob, row: UsageRow): Promise<bigint> {
-  const { subject, key, start, end, used, granted: prepaid, overage, parts = [] } = row;
-  const { from: number } = await job.client.allocate(NUMBERS_KEY, 1, { event: key });
+  const { id, subject, key, start, end, used, granted: prepaid, overage, parts = [] } = row;
+  if (id === undefined) throw new Error("the invoice job needs nodes of release 2.0.0 or later");
+  const { from: number } = await job.client.allocate(NUMBERS_KEY, 1, { event: id });
   // The subscription and the credits are paid for already. Only the total is rounded.
   const cents = (overage * MICRODOLLARS_PER_TOKEN + MICRODOLLARS_PER_CENT / 2n) / MICRODOLLARS_PER_CENT;
   const models = Object.fromEntries(parts.map(({ label, used }) => [label ?? "other", used]));

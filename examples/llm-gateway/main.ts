@@ -41,9 +41,10 @@ async function listen(server: Server): Promise<void> {
 }
 
 if (command === "setup" && (first === "minute" || first === "month")) await setUp(client, first);
-else if (command === "subscribe" && first && second) await client.subjects.update(first, { plan: second });
+else if (command === "subscribe" && first && second)
+  await client.subjects.update(first, { plan: second, next: null });
 else if (command === "credit" && first && second && third) {
-  // The ID of the order makes a repeated payment webhook harmless.
+  // The ID of the order makes a repeated command harmless.
   await client.grants.put(policy, first, second, { amount: BigInt(third), expires: "90d" });
 } else if (command === "serve") await listen(createGateway({ client, model: fakeModel, onError }));
 else if (command === "webhooks" && first && STRIPE_SECRET_KEY && STRIPE_WEBHOOK_SECRET) {
@@ -69,9 +70,8 @@ else if (command === "webhooks" && first && STRIPE_SECRET_KEY && STRIPE_WEBHOOK_
   await sendNotices({ client, directory: values.data, signal: stop.signal, send });
 } else if (command === "invoice") {
   const directory = join(values.data, "invoices");
-  const { numbers, leftOut, warnings } = await writeInvoices({ client, policy, directory, pageSize: 1_000 });
+  const { numbers, leftOut } = await writeInvoices({ client, policy, directory, pageSize: 1_000 });
   for (const number of numbers) console.log(join(directory, `${number}.json`));
-  for (const warning of warnings) console.error(`warning: ${warning}`);
   if (leftOut > 0)
     console.error(`counters that fit no period of the policy, and have no invoice: ${leftOut}`);
 } else {

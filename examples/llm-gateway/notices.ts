@@ -22,9 +22,9 @@ export async function sendNotices({ client, directory, signal, send }: NoticeJob
     ...start,
     signal,
   })) {
-    const text =
-      kind === "exhausted" ? "Your credits are used up." : `You have used ${percent}% of your plan.`;
-    if (policy === "llm-tokens") await send(subject, text);
+    if (policy === "llm-tokens" && kind === "exhausted") await send(subject, "Your credits are used up.");
+    if (policy === "llm-tokens" && kind === "threshold")
+      await send(subject, `You have used ${percent}% of your plan.`);
     await writeDurably(file, cursor);
   }
 }

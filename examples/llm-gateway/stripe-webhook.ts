@@ -7,8 +7,8 @@ export interface WebhookOptions {
   readonly client: RaftallyClient;
   readonly stripe: Stripe;
   readonly secret: string;
-  /** Plan names by price ID. */
-  readonly plans: Readonly<Record<string, string>>;
+  /** Plan names by price ID. The price of another product has null. */
+  readonly plans: Readonly<Record<string, string | null>>;
   /** The policy that top-ups add credit to. */
   readonly policy: string;
 }
@@ -17,15 +17,18 @@ export interface WebhookOptions {
 export async function handleWebhook(options: WebhookOptions, body: Buffer, signature: string): Promise<void> {
   const { client, stripe, secret, plans, policy } = options;
   const { created, data } = stripe.webhooks.constructEvent(body, signature, secret);
-  const { object } = data as {
+  const { object, previous_attributes: before } = data as {
     object: Stripe.Checkout.Session | Stripe.Subscription | Stripe.SubscriptionSchedule;
+    previous_attributes?: Partial<Stripe.Subscription>;
   };
   const customer = String(object.customer);
   if (object.object === "checkout.session") {
     const tokens = object.metadata?.["tokens"];
     if (tokens && object.customer === null) throw new Error(`the session ${object.id} has no customer`);
-    if (tokens && object.payment_status === "paid" && (await readStatus(options, customer)) !== "erased")
-      await client.grants.put(policy, customer, object.id, { amount: BigInt(tokens) });
+    // A 100% coupon has the status "no_payment_required".
+    if (!tokens || object.payment_status === "unpaid") return;
+    if ((await readStatus(options, customer)) !== "erased")
+      await client.grants.put(policy, customer, object.id, { amount: BigInt(tokens), asOf: toDate(created) });
     return;
   }
   if (object.object !== "subscription" && object.object !== "subscription_schedule") return;
@@ -41,16 +44,21 @@ export async function handleWebhook(options: WebhookOptions, body: Buffer, signa
     limit: 100,
     expand: ["data.schedule"],
   });
-  const newestFirst = all.filter(hasStarted);
+  const readPlan = (one?: Partial<Stripe.Subscription>) => findPlan(listPrices(one), plans);
+  const newestFirst = all.filter((one) => hasStarted(one) && readPlan(one));
+  const unlisted = all.filter((one) => hasStarted(one) && readPlan(one) === undefined);
   // The event dates the change, unless another subscription had replaced the event's by then.
   if (object.object === "subscription" && hasStarted(object)) {
     const running = newestFirst.find((one) => one.created <= created && created < (one.ended_at ?? Infinity));
-    if ((running ?? object).id === object.id)
+    const hasLostPlan = readPlan(object) === null && readPlan(before);
+    if ((readPlan(object) || hasLostPlan) && (running ?? object).id === object.id)
       await client.subjects.update(customer, describe(object, created, plans));
   }
   // Events of the same second have no order, so the current subscription has the last word.
-  const current = newestFirst.find((one) => one.ended_at === null) ?? newestFirst[0];
+  const current = newestFirst.find(isLive) ?? newestFirst[0] ?? unlisted.find((one) => !isLive(one));
   if (current !== undefined) await client.subjects.update(customer, describe(current, now, plans));
+  const forgotten = unlisted.find(isLive);
+  if (forgotten !== undefined) throw new Error(`the prices ${listPrices(forgotten)} have no plan`);
 }
 
 /** A customer counts as erased if Stripe has deleted it, and the cluster has no plan, anchor, usage or credit for it. */
@@ -65,6 +73,24 @@ function hasStarted({ status }: Stripe.Subscription): boolean {
   return status !== "incomplete" && status !== "incomplete_expired";
 }
 
+function isLive(subscription: Stripe.Subscription): boolean {
+  return subscription.ended_at === null;
+}
+
+function listPrices(subscription?: Partial<Stripe.Subscription>): string[] {
+  return subscription?.items?.data.map(({ price }) => price.id) ?? [];
+}
+
+/** Returns the first plan of the prices. Without one, it returns null, or undefined if `plans` lacks a price. */
+function findPlan(prices: string[], plans: WebhookOptions["plans"]): string | null | undefined {
+  const names = prices.map((price) => plans[price]);
+  return names.find(Boolean) ?? (names.includes(undefined) ? undefined : null);
+}
+
+function toDate(seconds: number): Date {
+  return new Date(Math.round(seconds * 1_000));
+}
+
 /** Returns the plan, the anchor and the scheduled change at `asOf`. Stripe's timestamps are in seconds. */
 function describe(
   subscription: Stripe.Subscription,
@@ -75,26 +101,28 @@ function describe(
   const end = subscription.ended_at ?? subscription.cancel_at ?? Infinity;
   const { phases = [], current_phase: running } = (typeof schedule === "object" && schedule) || {};
   const phase = phases.find(({ start_date }) => start_date === running?.end_date);
-  const toDate = (seconds: number): Date => new Date(Math.round(seconds * 1_000));
   const planAt = (time: number): string | null => {
     if (time >= end || status === "unpaid" || status === "paused") return null;
-    if (time < (trialEnd ?? 0)) return "trial";
-    const price =
-      phase && time >= phase.start_date ? phase.items[0]?.price : subscription.items.data[0]?.price.id;
-    const plan = plans[String(price)];
-    if (plan === undefined) throw new Error(`the price ${price} has no plan`);
-    return plan;
+    const prices =
+      phase && time >= phase.start_date
+        ? phase.items.map(({ price }) => String(price))
+        : listPrices(subscription);
+    const plan = findPlan(prices, plans);
+    if (plan === undefined) throw new Error(`the prices ${prices} have no plan`);
+    return plan && time < (trialEnd ?? 0) ? "trial" : plan;
   };
   const stateAt = (time: number) => ({
     plan: planAt(time),
-    // A trial's billing anchor is its end. Until then, the period counts from the trial's start.
+    // Until the billing anchor, the period counts from the trial's end, or before that from its start.
     anchor: toDate(
-      anchor <= Math.min(time, end) ? anchor : (subscription.trial_start ?? subscription.start_date),
+      [anchor, trialEnd ?? Infinity].find((start) => start <= Math.min(time, end)) ??
+        subscription.trial_start ??
+        subscription.start_date,
     ),
     newPeriod: true,
   });
   const from = Math.min(
-    ...[anchor, phase?.start_date ?? 0, end].filter((time) => time > asOf && time <= end),
+    ...[anchor, trialEnd ?? 0, phase?.start_date ?? 0, end].filter((time) => time > asOf && time <= end),
   );
   const next = from === Infinity ? null : { from: toDate(from), ...stateAt(from) };
   return { asOf: toDate(asOf), ...stateAt(asOf), next };

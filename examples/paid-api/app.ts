@@ -13,7 +13,7 @@ export interface Services {
 interface PaidApi {
   readonly app: Hono;
   subscribe(customer: string, plan: string | null): Promise<unknown>;
-  topUp(customer: string, order: string, amount: number): Promise<unknown>;
+  topUp(customer: string, order: string, amount: number, paidAt: Date): Promise<unknown>;
 }
 
 export async function createApp(
@@ -23,9 +23,10 @@ export async function createApp(
 ): Promise<PaidApi> {
   await client.policies.put("tokens", { max: 10_000, per: "month", lateEvents: "3d", notifyBelow: 5_000 });
   await client.plans.put("pro", { limits: { tokens: { max: 100_000, maxOverage: 20_000 } } });
-  const subscribe = (customer: string, plan: string | null) => client.subjects.update(customer, { plan });
-  const topUp = (customer: string, order: string, amount: number) =>
-    client.grants.put("tokens", customer, order, { amount });
+  const subscribe = (customer: string, plan: string | null) =>
+    client.subjects.update(customer, { plan, next: null });
+  const topUp = (customer: string, order: string, amount: number, paidAt: Date) =>
+    client.grants.put("tokens", customer, order, { amount, asOf: paidAt });
 
   const app = new Hono();
   app.post("/complete/:customer", async (c) => {

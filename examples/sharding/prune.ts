@@ -6,7 +6,7 @@
  */
 
 import { parseArgs } from "node:util";
-import { RaftallyClient } from "../../src/client/index.ts";
+import { RaftallyClient, Refused } from "../../src/client/index.ts";
 import { possibleSlots, SLOTS } from "./slots.ts";
 
 const PAGE_SIZE = 1_000;
@@ -31,7 +31,21 @@ if (values.url === undefined || !(first <= last && last < SLOTS)) {
 const token = process.env["RAFTALLY_TOKEN"];
 const client = new RaftallyClient({ urls: [values.url], ...(token === undefined ? {} : { token }) });
 const owns = (slot: number): boolean => slot >= first && slot <= last;
-const counts = { kept: 0, foreign: 0, ambiguous: 0 };
+const counts = { kept: 0, foreign: 0, ambiguous: 0, periods: 0 };
+
+/** Returns how many of the keys are left, because they are periods of a policy. */
+async function deleteKeys(keys: readonly string[]): Promise<number> {
+  if (keys.length === 0) return 0;
+  try {
+    await client.batch(keys.map((key) => ({ op: "delete", key })));
+    return 0;
+  } catch (error) {
+    if (!(error instanceof Refused) || error.code !== "POLICY_CONFLICT") throw error;
+    const at = error.position ?? 0;
+    return (await deleteKeys(keys.slice(0, at))) + 1 + (await deleteKeys(keys.slice(at + 1)));
+  }
+}
+
 let cursor: string | undefined;
 do {
   const page = await client.list({ limit: PAGE_SIZE, ...(cursor === undefined ? {} : { cursor }) });
@@ -40,14 +54,19 @@ do {
   const foreign = keys.filter((key) => !possibleSlots(key).some(owns));
   const ambiguous = keys.filter((key) => new Set(possibleSlots(key).map(owns)).size > 1);
   if (values.list) for (const key of ambiguous) console.log(key);
-  if (values.yes && foreign.length > 0) await client.batch(foreign.map((key) => ({ op: "delete", key })));
-  counts.foreign += foreign.length;
-  counts.kept += keys.length - foreign.length;
+  const periods = values.yes ? await deleteKeys(foreign) : 0;
+  counts.periods += periods;
+  counts.foreign += foreign.length - periods;
+  counts.kept += keys.length - foreign.length + periods;
   counts.ambiguous += ambiguous.length;
   cursor = page.cursor;
 } while (cursor !== undefined);
 
 console.log(`${counts.foreign} counters ${values.yes ? "deleted" : "would be deleted"}, ${counts.kept} kept`);
+if (counts.periods > 0)
+  console.log(
+    `${counts.periods} of the kept counters are periods of a policy; delete an unused policy, and run this again`,
+  );
 if (counts.ambiguous > 0) {
   console.log(
     `${counts.ambiguous} of the kept counters end like a period and may be stale copies; --list prints their keys`,

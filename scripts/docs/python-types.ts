@@ -62,8 +62,26 @@ const TIMES =
 
 const IDS = /^(?:event|once|subject)$/;
 
-/** The package refuses None for these fields, except in a confirmation or as a keyword argument. */
+/** The package refuses None for these fields, except in a confirmation. */
 const AMOUNTS = /^(?:by|cost)$/;
+
+const INCOMPLETE = {
+  name: "incomplete",
+  type: "NotRequired[bool]",
+  description: "True if a response was lost. The figures then lack whatever that request has changed",
+};
+
+/** The fields that the package adds to a result. */
+const ADDED_FIELDS: Readonly<Record<string, Field>> = {
+  Erasure: INCOMPLETE,
+  AppliedExpiry: INCOMPLETE,
+  UsageResult: {
+    name: "retried",
+    type: "NotRequired[bool]",
+    description:
+      "Marks a `duplicate` after a lost response: this call's own earlier attempt may have recorded the event",
+  },
+};
 
 /** The part of JSON Schema that these operations use. */
 interface Schema {
@@ -237,7 +255,7 @@ class Module {
   #translateFields({ properties = {}, required = [] }: Schema, parent: string, isInput: boolean): Field[] {
     return Object.entries(properties).map(([name, schema]) => {
       const text = isInput && TIMES.test(name) ? "Time" : isInput && IDS.test(name) ? "str | UUID" : "str";
-      const isAmount = isInput && AMOUNTS.test(name) && !/^(?:Confirm|CheckLimit)/.test(parent);
+      const isAmount = isInput && AMOUNTS.test(name) && !parent.startsWith("Confirm");
       const type = isAmount ? "int" : this.#translate(schema, parent + capitalize(name), isInput, text);
       const { description } = schema.description === undefined ? (schema.anyOf?.[0] ?? {}) : schema;
       return { name, type: required.includes(name) ? type : `NotRequired[${type}]`, description };
@@ -245,10 +263,12 @@ class Module {
   }
 
   #declare(name: string, fields: readonly Field[], base: string): string {
-    const lines = fields.flatMap(({ name, type, description }) => [
-      `    ${name}: ${type}\n`,
-      description === undefined ? "" : `    ""${JSON.stringify(description)}""\n`,
-    ]);
+    const lines = fields
+      .concat(ADDED_FIELDS[name] ?? [])
+      .flatMap(({ name, type, description }) => [
+        `    ${name}: ${type}\n`,
+        description === undefined ? "" : `    ""${JSON.stringify(description)}""\n`,
+      ]);
     // A class cannot have a field whose name is a keyword.
     const source = fields.some((field) => field.name === "from")
       ? `${name} = TypedDict("${name}", {${fields.map((field) => `"${field.name}": ${field.type}`).join(", ")}})\n`

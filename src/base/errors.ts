@@ -127,7 +127,7 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorInfo>> = {
   HOLD_TOO_SMALL: decided(409, "The hold does not cover this amount."),
   EXPIRY_PASSED: decided(422, "The expiry is in the past."),
   EVENT_TOO_LATE: decided(422, "The event's period is closed, or its counter has expired."),
-  EVENT_CONFLICT: decided(409, "The event's ID was used for something else."),
+  EVENT_CONFLICT: decided(409, "The event cannot be counted as it was sent."),
   CLOCK_SKEW: later(503, "This node's clock is too far from the cluster's time."),
   POLICY_NOT_FOUND: refused(404, "There is no such policy."),
   POLICY_CONFLICT: decided(409, "The policy cannot be changed in this way."),

@@ -45,4 +45,5 @@ export const REDIS_EXPIRY_TOLERANCE_MS = 2_000;
 export const SCAN_MS = 12_000;
 /** How long clients wait for a scan by default. A node responds within `SCAN_MS` plus its read timeout of 3 s. */
 export const SCAN_WAIT_MS = 16_000;
+export const WEBHOOK_CONCURRENCY_MAX = 32;
 export const WEBHOOK_SECRET_PREFIX = "whsec_";

@@ -33,10 +33,13 @@ export const DELETE_OPTIONS = {
 };
 
 export const ERASE_OPTIONS = {
-  force: toggle("force", "Also discard a plan, live credit, and periods that are open or may be unbilled."),
+  force: toggle(
+    "force",
+    "Also discard a plan, live credit, open or unbilled periods, and your own counters under POLICY:SUBJECT:.",
+  ),
   invoicedTo: optional("invoiced-to", {
     placeholder: "TIMESTAMP",
-    help: "The invoice job's checkpoint: the --closed-from of its next run. Periods that closed before it count as billed.",
+    help: "Periods that closed before this time count as billed. Give the earliest checkpoint of your invoice jobs, or the current time if a webhook writes the invoices.",
     read: text,
   }),
   dryRun: SHARED.dryRun,

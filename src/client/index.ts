@@ -19,7 +19,7 @@
  *
  * A call resolves or throws one of three errors. `Refused`: the cluster rejected the request. `Unavailable`: no node served it in
  * time; nothing has changed, so a later retry is safe. `OutcomeUnknown`: a write may have been applied; repeat the call with
- * the error's `idempotencyKey` to learn the outcome without counting twice.
+ * the error's `idempotencyKey` to learn the outcome without counting twice. Recording usage can also throw `NotBilled`.
  *
  * To operate a cluster:
  *
@@ -37,6 +37,7 @@
  */
 
 export { BadResponse, NodeClient, type NodeRequestOptions, NoResponse } from "./admin/node-client.ts";
+export { NotBilled, PeriodsExpired } from "./billing/errors.ts";
 export type {
   UsageEvent,
   UsageListQuery,
@@ -130,6 +131,7 @@ export type {
   PolicyPatch,
   PolicySettings,
   PutPolicyOptions,
+  Replacement,
   SubjectUsage,
   Warning,
 } from "./limiter/policy-types.ts";
@@ -233,6 +235,7 @@ export type {
   Webhook,
   WebhookHeaders,
   WebhookMessage,
+  WebhookPatch,
   WebhookRemoved,
   WebhookSecret,
 } from "./webhooks/types.ts";

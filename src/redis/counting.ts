@@ -220,9 +220,20 @@ export function set({ args, protocol, database }: CommandInput): OperationPlan {
   return count([read(key), change], ([before, outcome]) => setError(outcome) ?? valueReply(before, protocol));
 }
 
+/** For a reply that would report the refusal to change a policy's period as a failed condition, or as a success. */
+function countUnlessOwned(
+  operations: OperationPlan["operations"],
+  reply: OperationPlan["reply"],
+): OperationPlan {
+  return count(operations, (outcomes, time) => {
+    const owned = outcomes.find((one) => one.kind === "refused" && one.code === "POLICY_CONFLICT");
+    return owned === undefined ? reply(outcomes, time) : refusalReply(owned);
+  });
+}
+
 export function setnx({ args, database }: CommandInput): OperationPlan {
   const change = makeSet(parseKey(args[0], database), parseBytes(args[1]), { ifRevision: 0 });
-  return count([change], ([outcome]) => integer(firstResult(outcome) === undefined ? 0 : 1));
+  return countUnlessOwned([change], ([outcome]) => integer(firstResult(outcome) === undefined ? 0 : 1));
 }
 
 function setWithExpiry(unit: "EX" | "PX", command: string): (input: CommandInput) => OperationPlan {
@@ -265,7 +276,9 @@ export function msetnx(input: CommandInput): OperationPlan {
   // with this one.
   if (changes.length > BATCH_MAX)
     throw new CommandError(`ERR too many keys: an atomic command can change at most ${BATCH_MAX} counters`);
-  return count([{ kind: "batch", changes }], ([outcome]) => integer(outcome?.kind === "done" ? 1 : 0));
+  return countUnlessOwned([{ kind: "batch", changes }], ([outcome]) =>
+    integer(outcome?.kind === "done" ? 1 : 0),
+  );
 }
 
 /* Reading. */
@@ -306,7 +319,7 @@ export function mget({ args, protocol, database }: CommandInput): OperationPlan 
 
 export function getdel({ args, protocol, database }: CommandInput): OperationPlan {
   const key = parseKey(args[0], database);
-  return count([read(key), { kind: "delete", key, accepts: "strings" }], ([before]) =>
+  return countUnlessOwned([read(key), { kind: "delete", key, accepts: "strings" }], ([before]) =>
     valueReply(before, protocol),
   );
 }
@@ -317,10 +330,13 @@ export function getex({ args, protocol, database }: CommandInput): OperationPlan
   const reply: OperationPlan["reply"] = ([before]) => valueReply(before, protocol);
   if (args.length === 1) return count([read(key)], reply);
   if (word === "PERSIST" && args.length === 2)
-    return count([read(key), { kind: "expire", key, expiry: undefined, accepts: "strings" }], reply);
+    return countUnlessOwned(
+      [read(key), { kind: "expire", key, expiry: undefined, accepts: "strings" }],
+      reply,
+    );
   if (!isUnit(word) || args.length !== 3) throw new CommandError(REDIS_ERRORS.syntax);
   try {
-    return count(
+    return countUnlessOwned(
       [read(key), { kind: "expire", key, expiry: parseExpiry(word, args[2], "getex"), accepts: "strings" }],
       reply,
     );
@@ -353,7 +369,7 @@ export function existing({ args, database }: CommandInput): OperationPlan {
 
 export function del({ args, database }: CommandInput): OperationPlan {
   const changes = args.map((argument): Delete => ({ kind: "delete", key: parseKey(argument, database) }));
-  return count(changes, (outcomes) =>
+  return countUnlessOwned(changes, (outcomes) =>
     integer(outcomes.filter((outcome) => firstResult(outcome)?.changed === true).length),
   );
 }
@@ -396,12 +412,12 @@ export function expire(
       accepts: "all",
       ...(ifExpiry === undefined ? {} : { ifExpiry }),
     };
-    return count([change], ([outcome]) => integer(outcome?.kind === "done" ? 1 : 0));
+    return countUnlessOwned([change], ([outcome]) => integer(outcome?.kind === "done" ? 1 : 0));
   };
 }
 
 export function persist({ args, database }: CommandInput): OperationPlan {
-  return count(
+  return countUnlessOwned(
     [{ kind: "expire", key: parseKey(args[0], database), expiry: undefined, accepts: "all" }],
     ([outcome]) => integer(firstResult(outcome)?.changed === true ? 1 : 0),
   );

@@ -69,6 +69,25 @@ const SINCE_VERSION = {
 
   /** A hold that expired before a set does not change the value after it, however large the backlog. */
   setsOverrideExpiredHolds: 9,
+
+  /** A raise of a policy's `expires` reaches its stored periods. */
+  extendsExpiries: 11,
+  /** Operations on counters spare the stored periods of a live policy. */
+  guardsPeriods: 11,
+  /** A plan with an anchor that has begun starts a period, unless the request says otherwise. */
+  impliesNewPeriod: 11,
+  /** Repeating a subject's plan is refused while a change is scheduled. */
+  keepsScheduledChange: 11,
+  /** A threshold notifies even if usage was above it already, such as after a lower limit. */
+  notifiesAboveThreshold: 11,
+  /** An event without an amount is refused if its ID holds anything but 1. */
+  refusesMissingAmount: 11,
+  /** New usage is refused if it is over a day ahead, or if no URL can name its subject. A refund needs recorded usage. */
+  refusesImplausibleUsage: 11,
+  /** The name of an erased period counts as taken. */
+  retiresErasedNames: 11,
+  /** A month lasts until a scheduled new period within 31 days. */
+  stretchesTrials: 11,
 } as const;
 
 /** The rules that apply to one log entry, or to a read that predicts an entry. */

@@ -31,6 +31,12 @@ it("raftally grant add, run twice with one ID, adds the prepaid credit only once
   expect((await run("grant add tokens ada unpaid")).exitCode).toBe(2);
 });
 
+it("raftally grant add --as-of dates the grant", async () => {
+  const asOf = "2020-01-31T20:00:00.000Z";
+  const { out } = await run(`grant add tokens ada pack 500 --as-of ${asOf} --json`);
+  expect(JSON.parse(out)).toMatchObject({ grantedAt: asOf });
+});
+
 it("a refusal without advice of its own names the help of the command that was run", async () => {
   expect((await run("policy set a --max 5 --window 60")).error).toContain("raftally policy set --help");
 });
@@ -116,7 +122,8 @@ it("setting or lowering --late-events, which can close past billing periods, ask
 
 it("usage that was paid from prepaid credit which is later canceled becomes overage once it is refunded and recorded again as a new event", async () => {
   const { usage } = cluster.client;
-  const record = (event: string, by: number) => usage.record({ policy: "tokens", subject: "ada", event, by });
+  const ada = { policy: "tokens", subject: "ada", at: new Date(cluster.service.time) };
+  const record = (event: string, by: number) => usage.record({ ...ada, event, by });
   const read = async () => (await usage.page({ policy: "tokens" })).usage;
   await run("policy update tokens --max 100000");
   await run("grant add tokens ada payment 1000");

@@ -153,14 +153,14 @@ describe("raftally erase", () => {
 });
 
 describe("raftally policy apply-expiry", () => {
-  it("is named by each command that changes expires, none of which asks", async () => {
+  it("is named by each command that lowers expires, none of which asks", async () => {
     const directory = temporaryDirectory();
     onTestFinished(directory.remove);
     const file = join(directory.path, "policies.json");
-    const tokens = { max: 100, per: "month", lateEvents: "3d", expires: "600d" };
+    const tokens = { max: 100, per: "month", lateEvents: "3d", expires: "400d" };
     writeFileSync(file, JSON.stringify({ policies: { tokens } }));
     for (const line of [
-      "policy update tokens --expires 400d",
+      "policy update tokens --expires 600d",
       "policy set tokens --max 100 --per month --late-events 3d --expires 500d",
       `policy apply ${file}`,
     ]) {
@@ -172,7 +172,7 @@ describe("raftally policy apply-expiry", () => {
 
   it("removes periods only after a confirmation", async () => {
     await record("acme");
-    await run("policy update tokens --expires 10d");
+    await run("policy update tokens --expires 34d");
     const counts = { policy: "tokens", updated: 1, removed: 2 };
     expect(JSON.parse((await run("policy apply-expiry tokens --dry-run --yes --json")).out)).toEqual(counts);
     for (const answer of [undefined, "no"])
@@ -183,6 +183,17 @@ describe("raftally policy apply-expiry", () => {
     expect(await listKeys()).toHaveLength(3);
     expect(JSON.parse((await run("policy apply-expiry tokens --json", "yes")).out)).toEqual(counts);
     expect(await listKeys()).toEqual(["tokens:acme:2030-05"]);
+  });
+
+  it("says that its figures are incomplete if a response is lost", async () => {
+    await run("policy update tokens --expires 400d");
+    cluster.intercept = async (line, send) => {
+      if (line.includes("dryRun")) return send();
+      cluster.intercept = undefined;
+      await send();
+      throw new TypeError("lost");
+    };
+    expect((await run("policy apply-expiry tokens")).out).toBeMessage("apply-expiry: incomplete", "lost");
   });
 
   it("asks nothing if no period would be removed, and runs even if no counter would change", async () => {
@@ -199,18 +210,27 @@ describe("raftally delete with --prefix or --match", () => {
   const readWarnings = async (selection: string): Promise<unknown> =>
     JSON.parse((await run(`delete ${selection} --dry-run --json`)).out).warnings;
 
-  it("warns of the periods of a policy, and of no other counters", async () => {
+  it("refuses the periods of a policy before it deletes anything, and no other counters", async () => {
     await cluster.client.policies.put("api", { max: 1, window: "1d" });
     for (const line of ["limit api acme", "incr visits:acme --per month", "incr tokens:acme:note"])
       await run(line);
-    expect(await readWarnings("--prefix api:")).toBeUndefined();
-    expect(await readWarnings("--prefix visits:")).toBeUndefined();
-    expect(await readWarnings("--prefix tokens:")).toMatchObject([{ code: "PERIODS_DELETED" }]);
+    await cluster.client.batch(Array.from({ length: 1_000 }, (_, n) => ({ key: `a:acme:${n}` })));
+    expect(await run("delete --prefix tokens: --dry-run")).toMatchObject({ exitCode: 1, out: "" });
     expect(await run("delete --match *:acme:* --yes")).toMatchObject({
-      exitCode: 0,
+      exitCode: 1,
       error: expect.toBeMessage("delete: periods", "1 period", "raftally erase", "raftally policy reset"),
     });
-    expect(await listKeys()).toEqual(["tokens:globex:2030-03"]);
+    expect((await run("delete --prefix a: --yes")).out).toContain("1,000");
+    for (const prefix of ["api:", "visits:", "tokens:acme:n"])
+      expect((await run(`delete --prefix ${prefix} --yes`)).exitCode).toBe(0);
+    expect(await listKeys()).toEqual(["tokens:acme:2030-03", "tokens:globex:2030-03"]);
+    expect(await run("delete tokens:acme:2030-03")).toMatchObject({
+      exitCode: 1,
+      error: expect.toBeMessage("delete: one period", "POLICY_CONFLICT", "raftally erase"),
+    });
+    await cluster.client.policies.delete("tokens");
+    expect((await run("delete --prefix tokens: --yes")).exitCode).toBe(0);
+    expect(await listKeys()).toEqual([]);
   });
 
   it("counts the matching Redis strings and hashes that it leaves, and the advised command deletes them", async () => {
@@ -230,6 +250,7 @@ describe("raftally delete with --prefix or --match", () => {
   it.each(["NOT_ALLOWED", "ROUTE_NOT_FOUND"] as const)(
     "deletes even if the reads for its warnings get %s",
     async (code) => {
+      await cluster.client.policies.delete("tokens");
       cluster.intercept = async (line, send) =>
         /policies|sum|small-values/.test(line) ? refusal(code) : send();
       const { exitCode, out } = await run("delete --prefix tokens: --yes --json");

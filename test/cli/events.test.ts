@@ -4,6 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { runCommandLine } from "../../src/cli/index.ts";
 import { type MemoryCluster, memoryCluster, syncClock } from "../client/memory-cluster.ts";
 import { type Ran, raftally } from "./terminal.ts";
@@ -152,9 +153,12 @@ describe("raftally usage", () => {
 
   async function record(subjects: readonly string[]): Promise<void> {
     await run("policy set tokens --max 100 --per month --late-events 3d");
+    // Only a period from before cluster version 11, or a fragment, can be negative.
+    cluster.service.logVersion = 10;
     await cluster.client.usage.record(
-      subjects.map((subject) => ({ policy: "tokens", subject, event: "e", by: -7 })),
+      subjects.map((subject) => ({ policy: "tokens", subject, event: "e", by: -7, at: NOW })),
     );
+    cluster.service.logVersion = NEWEST_VERSION;
   }
 
   it("escapes subjects that look like spreadsheet formulas in CSV, and needs only the read permission", async () => {

@@ -157,33 +157,47 @@ it.each(["update", "override"])(
 );
 
 it.each([
-  ["policy set tokens --max 1 --per day --expires 2d --dry-run", "FIELD_DROPPED"],
-  ["policy apply FILE --dry-run", "FIELD_DROPPED"],
-  ["policy override tokens acme --max 5 --dry-run", "FIELD_DROPPED"],
-  ["policy update tokens --expires 2h", "EXPIRES_TOO_SOON EXPIRES_CHANGED"],
-  ["usage tokens --closed-from 2030-01-01T00:00:00Z", "PERIODS_EXPIRED"],
+  ["policy set tokens --max 1 --per day --expires 2d --dry-run", "FIELD_DROPPED", 0],
+  ["policy apply FILE --dry-run", "FIELD_DROPPED", 0],
+  ["policy override tokens acme --max 5 --dry-run", "FIELD_DROPPED", 0],
+  ["policy update tokens --expires 30h --dry-run", "EXPIRES_CHANGED", 0],
+  ["usage tokens --closed-from 2030-01-01T00:00:00Z", "PERIODS_EXPIRED", 1],
 ])(
-  "`%s` succeeds, and prints the server's warning about a dropped setting or expiring usage, as text and as JSON",
-  async (template, code) => {
+  "`%s` prints the server's warning about a dropped setting or expiring usage, as text and as JSON",
+  async (template, code, exitCode) => {
     const folder = mkdtempSync(join(tmpdir(), "raftally-warnings-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const file = join(folder, "policies.json");
     writeFileSync(file, '{"policies":{"tokens":{"max":1,"per":"day","expires":"2d"}}}');
-    await run("policy set tokens --max 1 --per day --late-events 1h --expires 2d");
-    await run("policy update tokens acme --zone Asia/Tokyo");
+    await run("policy set tokens --max 1 --per day --late-events 1h --expires 2d --max-overage 1");
+    await run("policy update tokens acme --max-overage 2");
     await run("limit tokens acme");
     cluster.service.time += 5 * 86_400_000;
     await run("limit tokens acme");
     const line = template.replace("FILE", file);
     const { out, error } = await run(`${line} --json`);
     const { warnings } = JSON.parse(out + error);
-    expect(warnings).toMatchObject(code.split(" ").map((one) => ({ code: one })));
+    expect(warnings).toMatchObject([{ code }]);
     expect(await run(line)).toMatchObject({
-      exitCode: 0,
+      exitCode,
       error: expect.stringContaining(warnings[0].detail),
     });
   },
 );
+
+it("`usage --closed-from` writes the remaining rows and names a checkpoint that continues if periods have expired", async () => {
+  await run("policy set tokens --max 1 --per day --late-events 1h --expires 2d");
+  for (const days of [5, 2]) {
+    await run("limit tokens acme");
+    cluster.service.time += days * 86_400_000;
+  }
+  await run("limit tokens acme");
+  const { out, error, exitCode } = await run("usage tokens --closed-from 2030-01-01T00:00:00Z");
+  expect([exitCode, out.match(/tokens:acme:[\d-]+/g)]).toEqual([1, ["tokens:acme:2030-03-15"]]);
+  expect((await run(`usage tokens ${error.match(/--closed-from \S+/)}`)).exitCode).toBe(0);
+  const past = await run("usage tokens --at 2030-03-10T12:00:00Z --json");
+  expect([past.exitCode, past.error]).toEqual([0, expect.stringContaining("PERIODS_EXPIRED")]);
+});
 
 describe("raftally policy", () => {
   it("prints + for a policy that it creates, ~ for a change, = for no change and - for a deletion, and lists the stored policies", async () => {
@@ -266,6 +280,27 @@ describe("raftally policy apply", () => {
     expect(await json(`policy apply ${path} --prune`)).toEqual([]);
     const raised = file({ api: { ...API, overrides: { acme: { max: 600 } } } });
     expect((await run(`policy apply ${raised}`)).out).toBe('~ override api "acme": max 500 -> 600');
+  });
+
+  it("removes the calendar, closing and notices that the file lacks, which `policy set` and `policy override` keep", async () => {
+    const [rule, calendar] = [
+      { max: 5, per: "month" },
+      { zone: "Asia/Tokyo", anchor: "2030-01-05" },
+    ];
+    const kept = { ...calendar, lateEvents: "3d", notifyAt: [80], notifyBelow: 2 };
+    await json(`policy apply ${file({ tokens: { ...rule, ...kept, overrides: { acme: calendar } } })}`);
+    await json("policy set tokens --max 9 --per month");
+    await json("policy override tokens acme --max 7");
+    expect(await json("policy get tokens")).toMatchObject([
+      { max: 9, ...kept },
+      { max: 7, ...calendar },
+    ]);
+    const bare = { ...rule, expires: "7d" };
+    await json(`policy apply ${file({ tokens: { ...bare, overrides: { acme: { max: 7 } } } })}`);
+    expect(await json("policy get tokens")).toEqual([
+      { name: "tokens", ...bare, algorithm: "fixed", enforce: true, overrides: 1 },
+      { subject: "acme", max: 7 },
+    ]);
   });
 
   it("deletes policies and overrides missing from the file only with --prune, and keeps a policy's overrides if it has no overrides field", async () => {

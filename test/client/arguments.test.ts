@@ -46,7 +46,7 @@ describe("a client call from untyped JavaScript", () => {
 
   it("may have unknown fields that are undefined, which are not sent", async () => {
     const node = await fakeNode(counted("1"));
-    await clientOf(node).increment("k", { by: undefined, more: undefined } as never);
+    await clientOf(node).increment("k", { max: undefined, more: undefined } as never);
     expect(node.asked[0]?.body).toBe("{}");
   });
 });

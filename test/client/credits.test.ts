@@ -50,11 +50,11 @@ it("notices.follow(), which polls for quota threshold alerts, continues in order
   expect(onUnavailable).toHaveBeenCalledWith(expect.any(Unavailable));
 });
 
-it('the feed of quota alerts omits low-balance alerts unless the caller passes include: "low"', async () => {
+it("the feed of quota alerts lists low-balance alerts, with or without include", async () => {
   const { client, exceed } = await start();
   await client.policies.update("tokens", { notifyAt: null, notifyBelow: 5n, maxOverage: 3 });
   await exceed("a");
-  expect((await client.notices.page()).notices).toEqual([]);
+  expect((await client.notices.page()).notices).toMatchObject([{ kind: "low" }]);
   expect((await client.notices.follow({ include: "low" }).next()).value).toMatchObject({
     kind: "low",
     remaining: 0n,

@@ -16,7 +16,7 @@ it("an erasure that takes several requests completes through a kill of the leade
     const onProgress = (): void => {
       killed ??= cluster.kill(leader).then(() => leader);
     };
-    const erasure = await client.subjects.erase("acme", { onProgress });
+    const erasure = await client.subjects.erase("acme", { force: true, onProgress });
     expect(erasure).toMatchObject({ changed: true, policies: [{ policy: "api", counters: 200 }] });
     expect(erasure.missing).toEqual(killed === undefined ? [] : [await killed]);
   }

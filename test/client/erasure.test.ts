@@ -126,7 +126,7 @@ it("policies.applyExpiry adds up all pages, and changes nothing in a dry run", a
   await client.usage.record(
     Array.from({ length: 250 }, (_, n) => ({ policy: "tokens", subject: `s${n}`, event: "e" })),
   );
-  await client.policies.update("tokens", { expires: "10d" });
+  await client.policies.update("tokens", { expires: "34d" });
   cluster.intercept = (_, send) => inOneStep(send);
   const totals = { updated: 250, removed: 2 };
   expect(await client.policies.applyExpiry("tokens", { dryRun: true })).toEqual(totals);

@@ -152,8 +152,9 @@ describe("usage metering", () => {
     const used = { ...ACME, by: 20_000, event: "a", at };
     expect(await client.usage.record(used)).toMatchObject({ status: "counted", used: 20_000n, held: 0n });
     const late = { ...ACME, event: "b", at: new Date("2030-01-01") };
-    const results = await client.usage.record([used, { ...used, by: 1 }, late]);
-    expect(results.map(({ status }) => status)).toEqual(["duplicate", "conflict", "tooLate"]);
+    expect(await failure(client.usage.record([used, { ...used, by: 1 }, late]))).toMatchObject({
+      results: [{ status: "duplicate" }, { status: "conflict" }, { status: "tooLate" }],
+    });
     expect(await failure(client.usage.record([{ ...used, cost: 1 } as never]))).toMatchObject({
       attempts: [],
     });

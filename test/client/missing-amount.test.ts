@@ -1,65 +1,100 @@
-import { expect, it, onTestFinished, vi } from "vitest";
+import { expect, it } from "vitest";
+import { NotBilled, type RaftallyClient } from "../../src/client/index.ts";
+import { failure } from "./kit.ts";
 import { memoryCluster } from "./memory-cluster.ts";
 
 /** Without `exactOptionalPropertyTypes`, or in JavaScript, a caller needs no assertion. */
 const MISSING = undefined as never;
-const EVENT = { policy: "tokens", subject: "acme", event: "a" };
+const ACME = { policy: "tokens", subject: "acme" };
+const EVENT = { ...ACME, event: "a" };
 const LIMITS = [
   { policy: "jobs", subject: "acme" },
   { policy: "calls", subject: "acme", cost: 3 },
-  { policy: "tokens", subject: "acme", cost: 40 },
+  { ...ACME, cost: 40 },
 ];
 
 async function start() {
-  Reflect.deleteProperty(globalThis, Symbol.for("raftally.missingAmount"));
-  const { connect, client: operator } = memoryCluster();
-  await operator.policies.put("tokens", { max: 100, per: "month" });
-  await operator.policies.put("calls", { max: 100, window: "1h" });
-  await operator.policies.put("jobs", { max: 10, algorithm: "concurrent" });
-  const warnings: string[] = [];
-  const warn = vi.spyOn(console, "warn").mockImplementation((text) => void warnings.push(text));
-  onTestFinished(() => warn.mockRestore());
-  return { client: connect(), connect, warnings };
+  const cluster = memoryCluster();
+  await cluster.client.policies.put("tokens", { max: 100, per: "month" });
+  await cluster.client.policies.put("calls", { max: 100, window: "1h" });
+  await cluster.client.policies.put("jobs", { max: 10, algorithm: "concurrent" });
+  return cluster;
 }
 
-it("record() bills 1 for an undefined amount, and all clients together warn once", async () => {
-  const { client, connect, warnings } = await start();
-  await client.reserve(LIMITS, { event: EVENT.event });
-  expect(await client.usage.record({ ...EVENT, by: MISSING })).toMatchObject({ used: 1n });
-  await connect().usage.record({ ...EVENT, event: "b", by: MISSING });
-  await (await client.reserve(LIMITS)).settle({ tokens: MISSING });
-  expect(warnings).toHaveLength(1);
-  expect(warnings[0]).toBeMessage("missing amount", "record()", "tokens", "1");
+const CALLS: Record<string, (client: RaftallyClient, value: never) => Promise<unknown>> = {
+  increment: (client, by) => client.increment("k", { by }),
+  "an increment in a batch": (client, by) => client.batch([{ key: "k", by }]),
+  record: (client, by) => client.usage.record({ ...EVENT, by }),
+  "record with a list": (client, by) => client.usage.record([EVENT, { ...EVENT, by }]),
+  "limit with a policy": (client, cost) => client.limit({ ...ACME, cost }),
+  "limit with a quota": (client, cost) => client.limit("k", { max: 5, cost }),
+  "limit with a list": (client, cost) => client.limit([{ key: "k", max: 5, cost }]),
+  waitForLimit: (client, cost) => client.waitForLimit({ ...ACME, cost }),
+  reserve: (client, cost) => client.reserve([{ ...ACME, cost }], { hold: "1m" }),
+};
+const CONDITIONS: typeof CALLS = {
+  set: (client, ifRevision) => client.set("k", 1, { ifRevision }),
+  expire: (client, ifRevision) => client.expire("k", "1h", { ifRevision }),
+  delete: (client, ifRevision) => client.delete("k", { ifRevision }),
+  "a set in a batch": (client, ifRevision) => client.batch([{ op: "set", key: "k", value: 1, ifRevision }]),
+};
+
+it.each(Object.entries(CALLS))("%s sends no missing amount", async (_, call) => {
+  const { client, sent } = await start();
+  sent.length = 0;
+  for (const value of [undefined, null, Number.NaN])
+    expect(await failure(call(client, value as never))).toMatchObject({ code: "INVALID_BODY" });
+  expect(sent).toEqual([]);
+  await call(client, 1 as never);
 });
 
-it("record() warns of a duplicate in a list, even if the caller has emptied the list", async () => {
-  const { client, warnings } = await start();
-  const events = [{ ...EVENT, policy: "jobs", by: MISSING }, EVENT, { ...EVENT, by: MISSING }];
-  const results = client.usage.record(events);
-  events.length = 0;
-  expect((await results)[2]).toMatchObject({ status: "duplicate" });
-  expect(warnings[0]).toBeMessage("missing amount", "record()", "tokens", "1");
+it.each(Object.entries(CONDITIONS))("%s refuses an undefined revision", async (_, call) => {
+  const { client } = await start();
+  const { revision } = await client.set("k", 7);
+  expect(await failure(call(client, MISSING))).toMatchObject({ code: "INVALID_BODY", attempts: [] });
+  await call(client, revision as never);
+});
+
+it("an undefined amount confirms a whole hold, and an undefined label is absent", async () => {
+  const { client } = await start();
+  for (const once of ["a", "b"]) await client.increment("k", { by: 5, once, hold: "1h" });
+  await client.confirm("k", "a", { by: MISSING });
+  await client.batch([{ op: "confirm", key: "k", once: "b", by: MISSING }]);
+  expect(await client.holds("k")).toMatchObject({ value: 10n, holds: [] });
+  expect(await client.usage.record({ ...EVENT, label: undefined })).toMatchObject({ used: 1n });
+});
+
+it("an event without an amount does not settle a hold of another amount", async () => {
+  const { client } = await start();
+  await client.reserve(LIMITS, { event: EVENT.event, hold: "1m" });
+  expect(await failure(client.usage.record(EVENT))).toBeInstanceOf(NotBilled);
+  expect(await client.usage.record({ ...EVENT, by: 1 })).toMatchObject({ used: 1n, held: 0n });
+  await client.increment("k", { by: -2, event: "a", hold: "1h" });
+  expect(await failure(client.increment("k", { event: "a" }))).toMatchObject({ code: "EVENT_CONFLICT" });
 });
 
 it.each([
-  ["tokens", undefined, 40n],
-  ["tokens", null, 40n],
-  ["calls", undefined, 3n],
-])("settle({ %s: %s }) bills the estimate, and warns", async (policy, amount, used) => {
-  const { client, warnings } = await start();
-  const results = await (await client.reserve(LIMITS)).settle({ [policy]: amount as never });
-  expect(results.find((result) => result.policy === policy)).toMatchObject({ used });
-  expect(warnings[0]).toBeMessage("missing amount", "settle()", policy, `${used}`);
-});
+  ["tokens", undefined],
+  ["tokens", null],
+  ["tokens", Number.NaN],
+  ["calls", undefined],
+])(
+  "settle({ %s: %s }) records the reserved cost, frees the slot, and then throws",
+  async (policy, amount) => {
+    const { client } = await start();
+    const reservation = await client.reserve(LIMITS, { hold: "1m" });
+    expect(await failure(reservation.settle({ [policy]: amount as never }))).toBeInstanceOf(TypeError);
+    expect((await client.usage.page({ policy: "tokens" })).usage).toMatchObject([{ used: 40n }]);
+    expect(await client.policies.subject("calls", "acme")).toMatchObject({ remaining: 97n });
+    expect(await client.policies.subject("jobs", "acme")).toMatchObject({ used: 0n });
+  },
+);
 
-it("does not warn of an omitted key, of 0, or of a call that bills nothing", async () => {
-  const { client, warnings } = await start();
-  await client.usage.record({ ...EVENT, event: "b" });
-  await client.usage.record([{ ...EVENT, by: 0 }]);
-  expect(await client.usage.record({ ...EVENT, by: MISSING })).toMatchObject({ status: "conflict" });
+it("settle() accepts an omitted policy, 0, and a missing amount that bills nothing", async () => {
+  const { client } = await start();
   for (const amounts of [undefined, { tokens: 0 }, { jobs: MISSING }])
-    await (await client.reserve(LIMITS)).settle(amounts);
-  const refused = await client.reserve(LIMITS);
+    await (await client.reserve(LIMITS, { hold: "1m" })).settle(amounts);
+  expect(await client.policies.subject("tokens", "acme")).toMatchObject({ used: 80n });
+  const refused = await client.reserve(LIMITS, { hold: "1m" });
   expect(await refused.settle({ tokens: MISSING })).toEqual([]);
-  expect(warnings).toEqual([]);
 });

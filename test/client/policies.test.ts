@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from "vitest";
-import { Refused } from "../../src/client/index.ts";
+import { PeriodsExpired, Refused, type UsageListQuery } from "../../src/client/index.ts";
 import { failure } from "./kit.ts";
 import { memoryCluster } from "./memory-cluster.ts";
 
@@ -77,13 +77,10 @@ it("createToken() with the permissions `limit` and `policies` returns a token wi
 
 it("an update of a policy or override changes only the given fields and removes those set to null, and put() accepts its own result as input", async () => {
   const { policies } = memoryCluster().client;
-  const stored = await policies.put("tokens", { max: 10, per: "month", lateEvents: "3d", expires: "14d" });
-  expect(await policies.put("tokens", stored)).toMatchObject({ warnings: [{ code: "EXPIRES_TOO_SOON" }] });
+  const stored = await policies.put("tokens", { max: 10, per: "month", lateEvents: "3d", expires: "40d" });
+  expect(await policies.put("tokens", stored)).toEqual({ ...stored, changed: false });
   const { expires: _, warnings: __, ...kept } = stored;
-  expect(await policies.update("tokens", { expires: null })).toEqual({
-    ...kept,
-    warnings: [{ code: "EXPIRES_CHANGED", detail: expect.any(String) }],
-  });
+  expect(await policies.update("tokens", { expires: null })).toEqual(kept);
   await policies.override("tokens", "acme", { max: 5, enforce: false });
   expect(await policies.updateOverride("tokens", "acme", { max: null, zone: "Asia/Tokyo" })).toEqual({
     subject: "acme",
@@ -101,7 +98,9 @@ it("ifClosed: current bills a late usage event to the current period, and a peri
     key: "tokens:acme:2030-03-10",
   });
   service.time += 5 * 86_400_000;
-  expect(await client.usage.record(call)).toMatchObject({ status: "tooLate", expired: true });
+  expect(await failure(client.usage.record(call))).toMatchObject({
+    results: [{ status: "tooLate", expired: true }],
+  });
   expect(await failure(client.limit(call))).toMatchObject({ code: "EVENT_TOO_LATE", expired: true });
 
   for (const subject of ["a", "b"]) await client.limit({ policy: "tokens", subject });
@@ -111,17 +110,25 @@ it("ifClosed: current bills a late usage event to the current period, and a peri
   onTestFinished(() => warn.mockRestore());
   const query = { policy: "tokens", closedFrom: new Date(0), limit: 1 };
   const subjects: string[] = [];
-  for (const given of [query, { ...query, onWarning }])
+  const list = async (given: UsageListQuery): Promise<void> => {
     for await (const { subject } of client.usage.list(given)) subjects.push(subject);
+  };
+  const error = (await failure(list(query))) as PeriodsExpired;
+  expect(error).toBeInstanceOf(PeriodsExpired);
+  expect(error.message).toContain(error.closedTo);
+  await list({ ...query, closedFrom: error.closedTo });
+  await list({ ...query, onWarning });
   expect(subjects).toEqual(["a", "b", "a", "b"]);
   expect(onWarning.mock.calls).toMatchObject([[{ code: "PERIODS_EXPIRED" }]]);
+  expect(warn).not.toHaveBeenCalled();
+  await list({ policy: "tokens", since: new Date(0), limit: 1 });
   expect(warn).toHaveBeenCalledOnce();
 });
 
-it("after a refund of 500 recorded as negative usage, limit() reports more remaining than the limit, with a policy or a plain quota", async () => {
+it("after a decrement of a period's counter by 500, limit() reports more remaining than the limit, with a policy or a plain quota", async () => {
   const { client } = memoryCluster();
   await client.policies.put("tokens", { max: 1_000, per: "month" });
-  await client.usage.record({ policy: "tokens", subject: "acme", event: "credit", by: -500 });
+  await client.increment("tokens:acme", { by: -500, per: "month" });
   expect(await client.limit({ policy: "tokens", subject: "acme" })).toMatchObject({ remaining: 1_499n });
   for (const cost of [1, 2_000])
     expect(await client.limit("tokens:acme", { max: 1_000, per: "month", cost })).toMatchObject({

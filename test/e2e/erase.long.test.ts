@@ -252,7 +252,7 @@ it(
     // One name is a prefix of the other, so each is erased beside the other. Only the longer one can be searched for.
     await expectErasure(cluster, SHORT, LONGER, () => killLeaderDuringErasure(cluster, SHORT));
     await useLimits(url, SHORT);
-    await useBilling(url, SHORT);
+    await useBilling(url, SHORT, true);
     await succeed(url, "POST /v1/usage", { policy: "closing", subject: SHORT.subject, event: "again" });
     await expectErasure(cluster, LONGER, SHORT);
 

@@ -121,8 +121,11 @@ function tokensKey(subject: string): string {
   return `tokens:${subject}:2030-03@10T000000`;
 }
 
-/** Like {@link useLimits}, for the policies with periods. */
-export async function useBilling(url: string, { subject, tag }: Customer): Promise<void> {
+/**
+ * Like {@link useLimits}, for the policies with periods.
+ * @param wasErased - the running period then has a key that no invoice has had.
+ */
+export async function useBilling(url: string, { subject, tag }: Customer, wasErased = false): Promise<void> {
   const assign = (body: object): Promise<unknown> => succeed(url, `PATCH /v1/subjects/${subject}`, body);
   await assign({ plan: "free", anchor: "2030-01-10", asOf: new Date(NOW - 2 * DAY_MS) });
   await assign({ plan: "pro", next: { plan: "free", from: new Date(NOW + 40 * DAY_MS) } });
@@ -157,7 +160,7 @@ export async function useBilling(url: string, { subject, tag }: Customer): Promi
     allowed: true,
     used: 230,
     held: 5,
-    key: tokensKey(subject),
+    key: wasErased ? expect.stringContaining(`${tokensKey(subject)}~`) : tokensKey(subject),
   });
 }
 

@@ -25,6 +25,7 @@ const WEBHOOK_EVENTS = [
   "notices that a webhook delivered",
   "parked messages that a webhook delivered",
   "messages that a webhook repeated",
+  "periods that a webhook posted concurrently",
 ] as const;
 
 const SCRIPT_EVENTS = [

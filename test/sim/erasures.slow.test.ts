@@ -67,7 +67,7 @@ it("erasures and new expiries match the reference model through crashes and chan
     const { crashes, elections } = world.run().coverage;
     faults.crashes += crashes;
     faults.elections += elections;
-    for (const name of world.erasureCases) seen.add(name);
+    for (const name of world.modelCases) seen.add(name);
   }
   expect(
     CASES.filter((name) => !seen.has(name)),

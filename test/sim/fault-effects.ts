@@ -1,12 +1,13 @@
 /** What each kind of fault does to nodes, disks, links and clocks. nemesis.ts says when. */
 
-import { NEWEST_VERSION, type Prng } from "../../src/base/index.ts";
+import type { Prng } from "../../src/base/index.ts";
 import type { Configuration, Message, NodeId } from "../../src/raft/index.ts";
 import type { Announcer } from "./announcer.ts";
 import type { Courier } from "./courier.ts";
 import type { Counted, Coverage } from "./coverage.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { Fault, Faults } from "./faults.ts";
+import type { Links } from "./links.ts";
 import type { Network } from "./network.ts";
 import type { Operator } from "./operator.ts";
 import type { Profile } from "./profile.ts";
@@ -22,6 +23,7 @@ export interface Hurt {
   readonly queue: EventQueue;
   readonly profile: Profile;
   readonly network: Network;
+  readonly links: Links;
   readonly courier: Courier;
   readonly connections: RequestConnections;
   readonly coverage: Coverage;
@@ -71,7 +73,7 @@ export function breakLinks(hurt: Hurt, { prng }: Fault, to: NodeId): void {
 }
 
 /** Reports links between a started process and some others, to one side or both. */
-function makeLinks({ queue, coverage, roster }: Hurt, { prng }: Fault, node: SimNode): void {
+function makeLinks({ queue, coverage, roster, links }: Hurt, { prng }: Fault, node: SimNode): void {
   for (const other of roster.nodes) {
     if (other.id === node.id) continue;
     for (const [at, peer] of [
@@ -81,7 +83,7 @@ function makeLinks({ queue, coverage, roster }: Hurt, { prng }: Fault, node: Sim
       if (!prng.chance(0.5)) continue;
       queue.after(prng.real() * 50, () => {
         coverage.count("links made");
-        at.feed({ kind: "linked", peer, version: NEWEST_VERSION });
+        links.make(at, peer);
       });
     }
   }

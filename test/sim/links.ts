@@ -25,6 +25,7 @@ export class Links {
 
   /** Whether links to removed nodes still exist, as before their next handshake. */
   #lenient = false;
+  #old: ReadonlySet<NodeId> = new Set();
 
   constructor(options: LinksOptions) {
     this.#options = options;
@@ -40,11 +41,18 @@ export class Links {
    * @param upgraded - the number of nodes, from the first, that speak the newest version.
    */
   makeAll(nodes: readonly SimNode[], upgraded: number = nodes.length): void {
-    for (const [own, node] of nodes.entries())
-      for (const [other, { id: peer }] of nodes.entries()) {
-        const version = Math.max(own, other) < upgraded ? NEWEST_VERSION : OLDEST_PEER_VERSION;
-        if (peer !== node.id) node.feed({ kind: "linked", peer, version });
-      }
+    this.keepOld(nodes.slice(Math.ceil(upgraded)));
+    for (const node of nodes) for (const { id } of nodes) if (id !== node.id) this.make(node, id);
+  }
+
+  /** These nodes speak only `OLDEST_PEER_VERSION`. */
+  keepOld(nodes: readonly SimNode[]): void {
+    this.#old = new Set(nodes.map(({ id }) => id));
+  }
+
+  make(node: SimNode, peer: NodeId): void {
+    const isOld = this.#old.has(node.id) || this.#old.has(peer);
+    node.feed({ kind: "linked", peer, version: isOld ? OLDEST_PEER_VERSION : NEWEST_VERSION });
   }
 
   /** `arrive` gets the receiver, if there is one. */

@@ -4,6 +4,7 @@ import type { Prng } from "../../src/base/index.ts";
 import type { Operation, Outcome } from "../../src/state-machine/index.ts";
 import { PlanDrawer } from "../state-machine/generators/plan-commands.ts";
 import { RebillDrawer } from "../state-machine/generators/rebill-commands.ts";
+import { SafeDefaultDrawer, withFlags } from "../state-machine/generators/safe-default-commands.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { LimitClients } from "./limit-clients.ts";
 import type { Profile } from "./profile.ts";
@@ -23,6 +24,7 @@ export class PlanClients {
   readonly #options: PlanClientsOptions;
   readonly #drawer: PlanDrawer;
   readonly #rebills: RebillDrawer | undefined;
+  readonly #safeDefaults: SafeDefaultDrawer | undefined;
   /** The policies and plans that no response has confirmed yet. */
   readonly #missing: Set<Operation>;
   /** The cluster time of the latest result. */
@@ -33,6 +35,7 @@ export class PlanClients {
     this.#options = options;
     this.#drawer = new PlanDrawer(options.prng, START_MS, STEP_MS);
     this.#rebills = options.profile.rebills ? new RebillDrawer(options.prng) : undefined;
+    this.#safeDefaults = options.profile.safeDefaults ? new SafeDefaultDrawer(options.prng) : undefined;
     this.#missing = new Set(this.#drawer.setup());
   }
 
@@ -50,15 +53,23 @@ export class PlanClients {
     queue.after(prng.real() * PAUSE_MS_MAX, () => this.#next());
     const operation =
       this.#missing.size > 0 ? prng.pick([...this.#missing]) : this.#drawer.drawInFormat6(this.#time);
+    this.#send(this.#safeDefaults ? withFlags(prng, operation) : operation);
+    for (const rebill of this.#rebills?.follow(operation) ?? [])
+      limiters.write({ operation: rebill }, () => undefined);
+    if (this.#safeDefaults !== undefined && this.#missing.size === 0 && prng.chance(0.3))
+      for (const one of this.#safeDefaults.draw(this.#time, true)) this.#send(one);
+  }
+
+  #send(operation: Operation): void {
+    const { limiters } = this.#options;
     const done = (outcome?: Outcome): void => {
       if (outcome?.kind !== "done") return;
       this.#missing.delete(operation);
       this.#drawer.credits.observe(operation, outcome);
+      this.#safeDefaults?.observe(outcome);
       this.#time = outcome.time ?? this.#time;
     };
     if (operation.kind === "limit") limiters.send(operation, done);
     else limiters.write({ operation }, done);
-    for (const rebill of this.#rebills?.follow(operation) ?? [])
-      limiters.write({ operation: rebill }, () => undefined);
   }
 }

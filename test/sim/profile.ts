@@ -123,6 +123,10 @@ export interface Profile {
   readonly billers: number;
   /** With `billers`, some voids take back what their grants have paid. */
   readonly rebills: boolean;
+  /** With `billers`, clients send the flags and dated grants of cluster version 11, and requests that it refuses. */
+  readonly safeDefaults: boolean;
+  /** With `billers`, the webhook is added this late, and posts its backlog concurrently to a receiver that seldom fails. */
+  readonly webhookAfterMs: number;
   /** With `billers`, subjects are erased, and periods get new expiries (erasure-clients.ts). */
   readonly erasures: boolean;
   /**
@@ -218,6 +222,8 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     hasPorts: false,
     billers: 0,
     rebills: false,
+    safeDefaults: false,
+    webhookAfterMs: 0,
     erasures: false,
     upgradeMs: 0,
     smallValues: 0,
@@ -381,6 +387,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
     billers: hasInvoices ? 3 : 0,
     upgradeMs,
     rebills: seed > HUNTING_SEEDS,
+    safeDefaults: seed > HUNTING_SEEDS,
   };
 }
 

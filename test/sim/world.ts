@@ -113,8 +113,8 @@ export interface WorldOptions {
 }
 
 export class World {
-  /** The cases of erasures that have occurred. The coverage report has only the cases of seeds 1 to 250. */
-  readonly erasureCases: Set<string> = new Set();
+  /** The cases of the model and of erasures that have occurred. The coverage report has only the cases of seeds 1 to 250. */
+  readonly modelCases: Set<string> = new Set();
   readonly #seed: number;
   readonly #queue: EventQueue;
   readonly profile: Profile;
@@ -208,6 +208,7 @@ export class World {
     this.#nemesis = new Nemesis({
       ...known,
       prng: stream("flushes"),
+      links: this.#links,
       network: this.#network,
       courier: this.#courier,
       connections: this.#connections,
@@ -231,7 +232,7 @@ export class World {
       limiters: this.#limiters,
       billers: this.#billers,
       clusterTime: () => this.#clusterTime,
-      saw: (name) => this.erasureCases.add(name),
+      saw: (name) => this.modelCases.add(name),
     });
   }
 
@@ -307,7 +308,7 @@ export class World {
   }
 
   #checkBilling({ table }: Reference): void {
-    const model = this.#limiters.checker.ended(table, (name) => this.erasureCases.add(name));
+    const model = this.#limiters.checker.ended(table, (name) => this.modelCases.add(name));
     const { checker } = this.#billers;
     checker.ended(model);
     this.#erasures.checker.ended(table, model.erasure.unforced, checker.exempt);
@@ -454,13 +455,14 @@ export class World {
 
   #link(): void {
     const { upgradeMs, nodes: steps } = this.profile;
-    if (upgradeMs > 0)
+    if (upgradeMs > 0) {
+      this.#links.keepOld(this.#roster.nodes);
       for (let step = 1; step <= steps; step++)
         this.#queue.after((upgradeMs * step) / steps, () => {
           const { nodes } = this.#roster;
           this.#links.makeAll(nodes, (nodes.length * step) / steps);
         });
-    else if (this.#stream("versions").chance(CHANCE_OF_LINKS)) this.#links.makeAll(this.#roster.nodes);
+    } else if (this.#stream("versions").chance(CHANCE_OF_LINKS)) this.#links.makeAll(this.#roster.nodes);
   }
 
   get #forwards(): boolean {

@@ -15,6 +15,7 @@ import { erasureHistory } from "../state-machine/generators/erasure-history.ts";
 import { limiterHistory, usageHistory } from "../state-machine/generators/limiter-commands.ts";
 import { mixedHistory } from "../state-machine/generators/mixed-commands.ts";
 import { planHistory } from "../state-machine/generators/plan-commands.ts";
+import { flagItems, safeDefaultHistory } from "../state-machine/generators/safe-default-commands.ts";
 import { Coverage } from "../state-machine/independence/coverage.ts";
 import { runScript } from "../state-machine/independence/reads.ts";
 import { MemoryTable } from "../state-machine/kits/memory-table.ts";
@@ -134,17 +135,36 @@ function encode(program: Program, payload: machine.Payload): unknown {
   };
 }
 
-/** Gives the payloads the release's format, and leaves out the commands that the release does not know. */
-function comparePayloads(release: Program, seed: number, payloads: readonly machine.Payload[]): void {
-  const log = new LogMaker(seed);
+/** The fingerprints of a payload's commands, after the program has decoded the bytes. */
+function readFingerprints(program: Program, bytes: Uint8Array): unknown {
+  const { items } = program.decodePayload(bytes);
+  return items.map((one) => one.kind === "command" && program.fingerprintOf(one.command.operation));
+}
+
+/**
+ * Gives the payloads the release's format, and leaves out the commands that the release does not know. The entries then get the
+ * flags of the next cluster version, which must change nothing.
+ */
+function comparePayloads(
+  release: Program,
+  seed: number,
+  payloads: readonly machine.Payload[],
+  hasFlags = false,
+): void {
+  const [log, prng] = [new LogMaker(seed), new Prng(seed)];
   const upgrade = log.upgrade(LATEST_RELEASE.clusterVersion);
   const entries = payloads.map((given, at) => {
     const items = given.items.filter(
       (one) => one.kind === "run" || machine.commandVersion(one.command) <= LATEST_RELEASE.clusterVersion,
     );
     const payload = { budget: 100, ...given, format: FORMAT, items };
-    expectEqual(encode(OURS, payload), encode(release, payload), `seed ${seed}, payload ${at}`);
-    return log.payload(payload);
+    const where = `seed ${seed}, payload ${at}`;
+    if (!hasFlags) expectEqual(encode(OURS, payload), encode(release, payload), where);
+    const flagged = { ...payload, items: flagItems(prng, items) };
+    const expected = readFingerprints(release, release.encodePayload(payload));
+    for (const program of [OURS, release])
+      expectEqual(readFingerprints(program, machine.encodePayload(flagged)), expected, where);
+    return log.payload(flagged);
   });
   compareEntries(release, seed, [upgrade, ...entries]);
 }
@@ -203,6 +223,11 @@ it.for([
     for (const seed of drawSeeds(2)) comparePayloads(release, seed, makeHistory(seed));
   },
 );
+
+it("a leader and a follower store the same rows as the latest release for the requests that cluster version 11 treats differently", async (context) => {
+  const release = await loadRelease(context);
+  for (const seed of drawSeeds(8)) comparePayloads(release, seed, safeDefaultHistory(seed, 50), true);
+});
 
 it("a leader and a follower store the same rows as the latest release if a late change reads many events", async (context) => {
   const release = await loadRelease(context);

@@ -22,7 +22,7 @@ export interface Subscription
     | "cancel_at"
     | "ended_at"
   > {
-  items: { data: [{ price: { id: string } }] };
+  items: { data: [{ price: { id: string } }, ...{ price: { id: string } }[]] };
   schedule: Schedule | null;
 }
 
@@ -89,12 +89,17 @@ export class FakeStripe {
   }
 
   update(subscription: Subscription, fields: Partial<Subscription>): void {
+    const before = fields.items && { items: subscription.items };
     Object.assign(subscription, fields);
     const type = fields.status === "canceled" ? "deleted" : "updated";
-    this.#emit(`customer.subscription.${type}`, {
-      ...subscription,
-      schedule: subscription.schedule?.id ?? null,
-    });
+    this.#emit(
+      `customer.subscription.${type}`,
+      {
+        ...subscription,
+        schedule: subscription.schedule?.id ?? null,
+      },
+      before,
+    );
   }
 
   /** Keeps the billing anchor, and releases the schedule. */
@@ -132,7 +137,11 @@ export class FakeStripe {
   }
 
   /** A bank debit completes the session unpaid. */
-  topUp(tokens: number, status: "paid" | "unpaid" = "paid", customer: string | null = CUSTOMER): void {
+  topUp(
+    tokens: number,
+    status: Stripe.Checkout.Session.PaymentStatus = "paid",
+    customer: string | null = CUSTOMER,
+  ): void {
     this.#emit("checkout.session.completed", {
       id: `cs_${++this.#ids}`,
       object: "checkout.session",
@@ -142,9 +151,15 @@ export class FakeStripe {
     });
   }
 
-  #emit(type: Webhook["type"], object: object): void {
+  #emit(type: Webhook["type"], object: object, before?: object): void {
     const created = toSeconds(Date.now());
-    const event = { id: `evt_${++this.#ids}`, object: "event", type, created, data: { object } };
+    const event = {
+      id: `evt_${++this.#ids}`,
+      object: "event",
+      type,
+      created,
+      data: { object, previous_attributes: before },
+    };
     this.#send({ type, created, body: Buffer.from(JSON.stringify(event)) });
   }
 

@@ -11,7 +11,16 @@ from typing import Any
 
 import pytest
 
-from raftally import Client, LimitExceeded, OutcomeUnknown, RaftallyError, Refused, Unavailable
+from raftally import (
+    Client,
+    LimitExceeded,
+    NotBilled,
+    OutcomeUnknown,
+    PeriodsExpired,
+    RaftallyError,
+    Refused,
+    Unavailable,
+)
 from raftally.testing import Node
 
 Resolvers = dict[str, Callable[[], object]]
@@ -164,6 +173,8 @@ def test_errors_survive_json_and_pickle(client: Client, name: str) -> None:
         unavailable,
         OutcomeUnknown("lost", "key"),
         RaftallyError("A", "b"),
+        NotBilled([{"status": "conflict", "code": "EVENT_CONFLICT", "detail": "b"}]),
+        PeriodsExpired("b", "2100-01-01T00:00:00Z"),
     ]
     for error in errors:
         # The first copy is made like a JSON result of Celery.

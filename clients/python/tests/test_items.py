@@ -23,7 +23,7 @@ def test_the_invoice_job(node: Node, client: Client, name: str) -> None:
 
 
 def test_keeps_the_warnings_of_empty_pages_through_an_error(node: Node) -> None:
-    one, other = ({"code": "PERIODS_EXPIRED", "detail": detail} for detail in "ab")
+    one, other = ({"code": "PERIODS_NEVER_CLOSE", "detail": detail} for detail in "ab")
     script = Script(
         respond(200, policy="p", usage=[], leftOut=1, warnings=[one, other], next="2"),
         respond(404),

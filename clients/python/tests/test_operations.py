@@ -214,6 +214,9 @@ def test_trims_a_token_that_was_read_from_a_file(node: Node, name: str) -> None:
         lambda client: client.record([{"policy": "tokens", "subject": "a", "event": "a", "by": None}]),
         lambda client: client.batch(({"key": "a"}, {"key": "a", "by": None})),
         lambda client: client.limit(subject="a", limits=[{"policy": "api", "cost": None}]),
+        lambda client: client.limit("api", "a", cost=None),
+        lambda client: client.wait_for_limit("api", "a", cost=None),
+        lambda client: client.increment("a", None, expires="1h", renew=True),
         lambda client: client.request("POST", "/v1/counters/a/increment", {"by": None}),
     ],
 )
@@ -222,13 +225,6 @@ def test_an_amount_of_none_is_not_sent(node: Node, call: Any) -> None:
     with pytest.raises(Refused, match="INVALID_BODY"):
         call(Client(node.url, transport=script))
     assert not script.requests
-
-
-def test_none_as_an_optional_argument_is_the_default(client: Client, name: str) -> None:
-    assert client.limit("api", name, cost=None)["used"] == 1
-    assert client.wait_for_limit("api", name, cost=None)["used"] == 2
-    client.limit(subject=name, limits=[{"policy": "api", "cost": 3}], cost=None)
-    assert client.limit("api", name)["used"] == 6
 
 
 def test_none_confirms_a_whole_hold(client: Client, name: str) -> None:
@@ -263,7 +259,7 @@ def test_policies_and_plans(client: Client, name: str) -> None:
 
 
 def test_webhooks(node: Node, client: Client, name: str) -> None:
-    secret = client.add_webhook(f"{node.url}/old", name=name)["secret"]
+    secret = client.add_webhook(f"{node.url}/old", name=name, from_=node.advance("1s"))["secret"]
     assert client.rotate_webhook(name)["secret"] != secret
     client.update_webhook(name, f"{node.url}/new")
     assert client.retry_webhook(name)["url"] == f"{node.url}/new"

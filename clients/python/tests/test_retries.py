@@ -183,7 +183,7 @@ def test_a_repeated_rotation_rotates_once(node: Node, name: str) -> None:
         lost.append(forward().read())
         return lose_request(forward)
 
-    node.client.add_webhook(node.url, name=name)
+    node.client.add_webhook(node.url, name=name, from_=node.advance("1s"))
     rotated = Client(node.url, token=node.token, transport=Script(note, deliver)).rotate_webhook(name)
     node.client.remove_webhook(name)
     assert rotated["secret"].encode() in lost[0]

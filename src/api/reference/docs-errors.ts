@@ -187,7 +187,9 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   EVENT_CONFLICT: explain(
     "The `event` was recorded with another amount, is new for only some of the operations that share it in a " +
       "batch, occurs twice for one counter in a batch, " +
-      "or cannot name an allocation because it is held or was counted by `once`.",
+      "or cannot name an allocation because it is held or was counted by `once`. Or it has no amount while its ID " +
+      "holds more than 1. Usage also conflicts if it is over a day ahead, refunds more than its period has recorded, " +
+      "or has an empty subject, `.` or `..`.",
     "Give each event its own ID. To correct an amount, record the difference as a new event.",
     "The event was recorded with the amount 1234.",
   ),
@@ -207,8 +209,10 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "The request would change the `per`, `window`, `algorithm` or `subjects` of a policy, create a policy over existing " +
       "counters, or store an override that does not fit its policy. A cluster can also have at most 1,000 " +
       "policies, an anchor or zone can change 32 times in 800 days, and `lateEvents` and `expires` 256 times. " +
-      "`lateEvents` must stay shorter than the `expires` with which existing counters were created.",
-    'Create a policy with another name. To use existing counters, send `"adopt":true`.',
+      "`lateEvents` must stay shorter than the `expires` with which existing counters were created. " +
+      "A write to a counter fails if it would set or delete a policy's period, change its expiry, or count in it once it is closed.",
+    'Create a policy with another name. To use existing counters, send `"adopt":true`. To correct a period, ' +
+      "record a refund, or reset or erase the subject.",
     'Counters already have the prefix of this policy. Send "adopt":true to use them.',
   ),
   PLAN_NOT_FOUND: explain(

@@ -15,14 +15,22 @@ export function deleteNulls(schema: z.core.$ZodType, input: unknown): void {
       if (value === null && isAbsentIfNull(field)) Reflect.deleteProperty(input, name);
       else deleteNulls(field, value);
     }
-  } else if (schema instanceof z.ZodUnion) for (const option of schema.options) deleteNulls(option, input);
-  else if (schema instanceof z.ZodPipe) deleteNulls(schema.in, input);
+  } else if (schema instanceof z.ZodUnion) {
+    for (const option of schema.options) if (mayMatch(schema, option, input)) deleteNulls(option, input);
+  } else if (schema instanceof z.ZodPipe) deleteNulls(schema.in, input);
   else if (schema instanceof z.ZodOptional || schema instanceof z.ZodNullable)
     deleteNulls(schema.unwrap(), input);
   else if (schema instanceof z.ZodArray || schema instanceof z.ZodRecord) {
     const item = "element" in schema ? schema.element : schema.valueType;
     for (const value of Object.values(input)) deleteNulls(item, value);
   }
+}
+
+/** Variants can have a field of the same name, and differ in whether it may be null. */
+function mayMatch(union: z.ZodUnion, option: z.core.$ZodType, input: object): boolean {
+  if (!(union instanceof z.ZodDiscriminatedUnion && option instanceof z.ZodObject)) return true;
+  const { discriminator } = union.def;
+  return z.safeParse(option.shape[discriminator], ownProperty(input, discriminator) ?? undefined).success;
 }
 
 function isAbsentIfNull(field: z.ZodType): boolean {

@@ -70,10 +70,15 @@ export function toSettings(body: Partial<Record<FieldName, unknown>>): Partial<P
   return settings;
 }
 
-/** Like `fieldSchemas`, where null removes a field. */
-export function patchSchemas<Scope extends FieldScope>(scope: Scope) {
+/** Like `fieldSchemas`, where null removes a field. In the fields that are not `nullable`, it counts as absent. */
+export function patchSchemas<Scope extends FieldScope>(
+  scope: Scope,
+  nullable: readonly string[] = fieldNames(scope),
+) {
   const schemas = fieldSchemas(scope);
-  return mapFields(scope, (name, { help }) => schemas[name].unwrap().nullable().describe(help).optional());
+  return mapFields(scope, (name, { help }) =>
+    nullable.includes(name) ? schemas[name].unwrap().nullable().describe(help).optional() : schemas[name],
+  );
 }
 
 export function toPatch(body: Partial<Record<FieldName, unknown>>): RulePatch {

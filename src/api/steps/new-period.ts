@@ -13,6 +13,10 @@ import { formatTimestamp } from "./response-bodies.ts";
 /** The request waits for an anchor that is this far ahead, as from a client whose clock is a little fast. */
 const AHEAD_MS_MAX = 2_000;
 
+export function hasBegun(anchor: string, zone: string | undefined, time: number): boolean {
+  return anchorTime(anchor, zone) - time <= AHEAD_MS_MAX;
+}
+
 /**
  * Returns the value of `PutOverride.newPeriod`. It does not depend on the zone, which may differ when a request is repeated.
  * @param time - the cluster time.
@@ -20,12 +24,12 @@ const AHEAD_MS_MAX = 2_000;
  */
 export async function awaitAnchor({ anchor, zone }: Calendar, time: number): Promise<number> {
   if (anchor === undefined) throw new ProblemError("INVALID_BODY", "newPeriod needs anchor");
-  const aheadMs = anchorTime(anchor, zone) - time;
-  if (aheadMs > AHEAD_MS_MAX)
+  if (!hasBegun(anchor, zone, time))
     throw new ProblemError(
       "INVALID_BODY",
       `with newPeriod, anchor must not be after the cluster's time, ${formatTimestamp(time)}`,
     );
+  const aheadMs = anchorTime(anchor, zone) - time;
   if (aheadMs > 0) await sleep(aheadMs);
   return Math.max(0, Date.parse(anchor));
 }

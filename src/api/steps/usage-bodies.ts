@@ -1,5 +1,6 @@
 /** Usage rows and notices, as the polling routes and webhooks send them. */
 
+import { createHash } from "node:crypto";
 import type { ResponseBody } from "../../node/schemas/index.ts";
 import { describeSubject, type UsageRow } from "../../node/service/index.ts";
 import type { Grouping, Notice } from "../../state-machine/index.ts";
@@ -15,10 +16,24 @@ function describeParts({ used, subtotals }: UsageRow, groupBy: Grouping): Respon
   return rest === 0n ? parts : [...parts, { [groupBy]: null, used: rest }];
 }
 
-export function describeRow(row: UsageRow, groupBy: Grouping | undefined): ResponseBody<"UsageRow"> {
+export function hashId(...identity: readonly unknown[]): string {
+  return `msg_${createHash("sha256").update(JSON.stringify(identity)).digest("hex").slice(0, 32)}`;
+}
+
+/** A period keeps its ID, even if its events are replayed after a restore, unless a clock reset reopens it. */
+export function periodMessageId({ key, from }: UsageRow, reset: number | undefined): string {
+  return hashId("period", key, from, reset);
+}
+
+export function describeRow(
+  row: UsageRow,
+  reset: number | undefined,
+  groupBy: Grouping | undefined,
+): ResponseBody<"UsageRow"> {
   const { key, used, held, granted, overage, closesAt, isClosed: closed } = row;
   const subject = row.override?.settings?.fullSubject;
   return {
+    id: periodMessageId(row, reset),
     ...(subject === undefined ? describeSubject(row.subject) : { subject }),
     key,
     start: formatTimestamp(row.from),

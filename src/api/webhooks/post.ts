@@ -1,6 +1,6 @@
 /** Signs and posts one message, by the rules of Standard Webhooks (https://www.standardwebhooks.com). */
 
-import { createHash, createHmac, randomBytes } from "node:crypto";
+import { createHmac, randomBytes } from "node:crypto";
 import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
 import tls from "node:tls";
@@ -8,7 +8,7 @@ import { WEBHOOK_SECRET_PREFIX } from "../../base/index.ts";
 import type { ResponseBody } from "../../node/schemas/index.ts";
 import type { Message, PostFailure, Webhook } from "../../node/service/index.ts";
 import { exactJson, formatTimestamp } from "../steps/response-bodies.ts";
-import { describeNotice, describeRow } from "../steps/usage-bodies.ts";
+import { describeNotice, describeRow, hashId, periodMessageId } from "../steps/usage-bodies.ts";
 
 const TIMEOUT_MS = 15_000;
 /** Reading a short response lets the connection be reused. A longer one closes it. */
@@ -33,7 +33,11 @@ function describeMessage(message: Message): ResponseBody<"NoticeMessage" | "Peri
     return { type: "notice", timestamp, data: describeNotice({ ...message.notice, serial: message.serial }) };
   if (message.kind === "period") {
     const policy = message.key.slice(0, message.key.indexOf(":"));
-    return { type: "period.closed", timestamp, data: { policy, ...describeRow(message.row, "label") } };
+    return {
+      type: "period.closed",
+      timestamp,
+      data: { policy, ...describeRow(message.row, message.reset, "label") },
+    };
   }
   const { policy, key } = message;
   const detail =
@@ -49,14 +53,11 @@ function describeMessage(message: Message): ResponseBody<"NoticeMessage" | "Peri
   };
 }
 
-/** A restored cluster reuses the serials of notices, so their times tell them apart. A period keeps its ID unless it reopens. */
+/** A restored cluster reuses the serials of notices, so their times tell them apart. */
 function messageId(message: Message): string {
-  const identity =
-    message.kind === "period"
-      ? [message.key, message.row.from, message.reset]
-      : [message.kind === "notice" ? message.serial : (message.key ?? message.policy), message.time];
-  const hash = createHash("sha256").update(JSON.stringify([message.kind, ...identity]));
-  return `msg_${hash.digest("hex").slice(0, 32)}`;
+  if (message.kind === "period") return periodMessageId(message.row, message.reset);
+  const name = message.kind === "notice" ? message.serial : (message.key ?? message.policy);
+  return hashId(message.kind, name, message.time);
 }
 
 function signedHeaders({ secret, previous }: Webhook, id: string, body: string): Record<string, string> {

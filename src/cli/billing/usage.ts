@@ -96,7 +96,8 @@ export async function writeUsage(
     if (json)
       terminal.error(printExact({ ...summary, warnings: summary.warnings?.map((one) => ({ ...one })) }));
     else printSummary(terminal, summary, file);
-    return EXIT.done;
+    const hasExpired = summary.warnings?.some(({ code }) => code === "PERIODS_EXPIRED");
+    return hasExpired && summary.closedTo !== undefined ? EXIT.failed : EXIT.done;
   });
 }
 

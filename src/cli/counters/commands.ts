@@ -48,10 +48,9 @@ const incr = command({
   positionals: ["KEY"],
   unflagged: ["by"],
   options: {
-    by: defaulted("by", 1n, {
+    by: optional("by", {
       placeholder: "N",
-      fallbackLabel: "1",
-      help: "The amount to add. Use a negative number to subtract.",
+      help: "The amount to add, 1 by default. Use a negative number to subtract.",
       read: int64,
     }),
     min: optional("min", {
@@ -119,7 +118,8 @@ const incr = command({
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [key = ""] = parsed.positionals;
-    const { by, min, max, onLimit, once, event, expires, hold, renew, idempotencyKey, json } = parsed.values;
+    const { min, max, onLimit, once, event, expires, hold, renew, idempotencyKey, json } = parsed.values;
+    const { by = 1n } = parsed.values;
     if (renew && expires === undefined && hold === undefined)
       throw new UsageError("--renew needs --expires or --hold to set the new expiry", "incr");
     if (hold !== undefined && (once ?? event) === undefined)
@@ -132,8 +132,7 @@ const incr = command({
       const saturates = onLimit === "saturate" ? onLimit : undefined;
       const expiry = { expires, hold, renew: renew ? renew : undefined };
       const change = {
-        by,
-        ...omitUndefined({ min, max, once, event, onLimit: saturates, ...expiry }),
+        ...omitUndefined({ by: parsed.values.by, min, max, once, event, onLimit: saturates, ...expiry }),
         ...period,
       };
       const result = await createClient(parsed.values).increment(

@@ -15,7 +15,7 @@ import {
   type Terminal,
   UsageError,
 } from "../shared/index.ts";
-import { warnOfPeriods, warnOfSmallValues } from "./delete-warnings.ts";
+import { refusePeriods, warnOfSmallValues } from "./delete-warnings.ts";
 import { periodOptions } from "./period-options.ts";
 
 /** The number of keys per request, both when listing counters and when deleting them. */
@@ -46,10 +46,8 @@ export async function deleteMany(
     const more = keys.length > SAMPLE_SIZE ? ", …" : "";
     if (!json)
       terminal.error(keys.length === 0 ? "No counters match." : `${count}: ${some.join(", ")}${more}`);
-    const warnings = [
-      ...(await warnOfPeriods(client, keys)),
-      ...(await warnOfSmallValues(client, prefix, match)),
-    ];
+    await refusePeriods(client, keys);
+    const warnings = await warnOfSmallValues(client, prefix, match);
     const asks = !yes && !dryRun && keys.length > 0;
     if (asks || !json) for (const { detail } of warnings) terminal.error(`Warning: ${detail}`);
     const formatJson = (deleted: number): string =>

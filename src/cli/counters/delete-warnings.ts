@@ -1,8 +1,8 @@
-/** The warnings of `raftally delete --prefix` and `--match`. A read that fails only omits its warning. */
+/** The checks before `raftally delete --prefix` and `--match`. A read that fails only omits its check. */
 
 import { compileGlob, countOf } from "../../base/index.ts";
 import { type RaftallyClient, RaftallyError, type Warning } from "../../client/index.ts";
-import { printable } from "../shared/index.ts";
+import { commandFailure, printable } from "../shared/index.ts";
 
 /** `POLICY:SUBJECT:PERIOD`. A subject's colons are escaped, and a period's name starts with its year. */
 const PERIOD_KEY = /^([^:]+):[^:]+:\d{4}/;
@@ -12,17 +12,18 @@ function ignoreFailure(error: unknown): undefined {
   if (!(error instanceof RaftallyError)) throw error;
 }
 
-export async function warnOfPeriods(client: RaftallyClient, keys: readonly string[]): Promise<Warning[]> {
+/** The cluster would refuse only the batch with a period, after the earlier batches have been deleted. */
+export async function refusePeriods(client: RaftallyClient, keys: readonly string[]): Promise<void> {
   const owners = keys.flatMap((key) => PERIOD_KEY.exec(key)?.[1] ?? []);
   const policies = owners.length === 0 ? [] : ((await client.policies.list().catch(ignoreFailure)) ?? []);
   const periodic = new Set(policies.flatMap(({ name, per }) => (per === undefined ? [] : name)));
   const periods = owners.filter((name) => periodic.has(name));
-  if (periods.length === 0) return [];
-  const detail =
-    `this deletes ${countOf(periods.length, "period")} of a policy (${[...new Set(periods)].join(", ")}). A deleted period's ` +
-    "invoice is lost, and usage that credit has paid for becomes available again. To remove a customer, use " +
-    "raftally erase. To make a limit available again, use raftally policy reset.";
-  return [{ code: "PERIODS_DELETED", detail }];
+  if (periods.length === 0) return;
+  throw commandFailure(
+    "Nothing was deleted.",
+    `The selection has ${countOf(periods.length, "period")} of a policy (${[...new Set(periods)].join(", ")}), and invoices need them.`,
+    "a narrower --prefix or --match, raftally erase to remove a customer, or raftally policy reset to make a limit available again",
+  );
 }
 
 export async function warnOfSmallValues(

@@ -69,17 +69,22 @@ const add = command({
       help: "Forfeit the unspent part after a duration such as 90d, or at a timestamp.",
       read: text,
     }),
+    asOf: optional("as-of", {
+      placeholder: "TIMESTAMP",
+      help: "When the credit was bought. It pays the overage of the open periods since then.",
+      read: text,
+    }),
     ...CLIENT_OPTIONS,
   },
   examples: [{ description: "give acme 5,000 tokens", line: "raftally grant add tokens acme order-7 5000" }],
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const [policy = "", subject = "", id = ""] = parsed.positionals;
-    const { amount, expires, json } = parsed.values;
+    const { amount, expires, asOf, json } = parsed.values;
     if (amount === undefined) throw new UsageError("specify the AMOUNT after the ID", "grant add");
     return explainingErrors(parsed, terminal, "grant the credit", async () => {
       const client = createClient(parsed.values);
-      const put = () => client.grants.put(policy, subject, id, { amount, expires });
+      const put = () => client.grants.put(policy, subject, id, { amount, expires, asOf });
       terminal.out(await describeChange(client, parsed.positionals, put, json));
       return EXIT.done;
     });

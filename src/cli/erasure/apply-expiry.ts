@@ -13,8 +13,9 @@ export function applyExpiry(
 ): Promise<number> {
   const [policy = ""] = parsed.positionals;
   const { dryRun, yes, json } = parsed.values;
-  const formatDone = ({ updated, removed }: AppliedExpiry): string =>
-    `${countOf(updated, "period")} got another expiry, ${countOf(removed, "period")} removed`;
+  const formatDone = ({ updated, removed, incomplete }: AppliedExpiry): string =>
+    `${countOf(updated, "period")} got another expiry, ${countOf(removed, "period")} removed` +
+    (incomplete ? " (or more, because a response was lost)" : "");
   return explainingErrors(parsed, terminal, `apply the expiry of the policy ${policy}`, async () => {
     const { policies } = createScanClient(parsed);
     const expected = await policies.applyExpiry(policy, { dryRun: true });

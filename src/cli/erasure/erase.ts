@@ -67,8 +67,8 @@ async function eraseAll(
     const onProgress = json ? undefined : (): void => terminal.error(`still erasing ${name}`);
     try {
       const result = await subjects.erase(subject, { force, invoicedTo, onProgress });
-      // A request whose response was lost may have removed everything.
-      const found = result.changed ? result : { ...preview, missing: result.missing };
+      // A request whose response was lost may have removed data, which the preview has counted.
+      const found = result.changed && !result.incomplete ? result : { ...preview, missing: result.missing };
       for (const id of found.missing) missing.add(id);
       erased++;
       terminal.out(json ? JSON.stringify({ subject, status: "erased", ...found }) : `erased ${name}`);

@@ -148,7 +148,8 @@ const set = command({
   about: [
     "Stores the policy, and prints what has changed. Specify the whole rule each time: --max, and --window, --per or " +
       "--algorithm concurrent. Each subject keeps what it has used. --window, --per, --algorithm and --subjects cannot be changed later.",
-    "To change only some settings, use raftally policy update.",
+    "The policy keeps --zone, --anchor, --late-events, --notify-at and --notify-below if you leave them out. To remove " +
+      "these, or to change only some settings, use raftally policy update.",
   ],
   positionals: ["NAME"],
   options: {
@@ -208,7 +209,7 @@ const update = command({
   },
   examples: [
     { description: "raise the limit of acme", line: "raftally policy update api acme --max 500" },
-    { description: "keep new counters forever", line: "raftally policy update tokens --unset expires" },
+    { description: "keep the counters forever", line: "raftally policy update tokens --unset expires" },
   ],
   exits: WRITE_EXITS,
   run(parsed, terminal) {
@@ -269,7 +270,7 @@ const override = command({
   name: "policy override",
   summary: "give one subject its own limit, anchor or time zone",
   about: [
-    "Replaces the subject's override, and prints what has changed. The settings that you leave out come from " +
+    "Replaces the subject's override, and prints what has changed. It keeps its --anchor and --zone. Other settings that you leave out come from " +
       "its plan or the policy. The subject keeps what it has used. To change only some settings, use raftally policy update.",
   ],
   positionals: ["NAME", "SUBJECT"],

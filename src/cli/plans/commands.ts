@@ -102,8 +102,9 @@ const assign = command({
   name: "plan assign",
   summary: "give a subject a plan, now or later",
   about: [
-    "The subject keeps its usage, grants and overrides. PLAN without --until cancels a scheduled change. " +
-      "--anchor and --zone apply to each policy with weeks, months or years that the plan names.",
+    "The subject keeps its usage, grants and overrides. Another PLAN without --until cancels a scheduled change. " +
+      "--anchor and --zone apply to each policy with weeks, months or years that the plan names. PLAN with an " +
+      "--anchor that has begun starts a new period.",
   ],
   positionals: ["SUBJECT", "[PLAN]"],
   options: {
@@ -114,6 +115,7 @@ const assign = command({
       "next-period",
       "With --until: start a new period then, and keep that time as the anchor.",
     ),
+    cancelNext: toggle("cancel-next", "Cancel the scheduled change."),
     asOf: optional("as-of", {
       placeholder: "TIMESTAMP",
       help: "Apply the change from this past time on, in the periods that are still open.",
@@ -122,6 +124,7 @@ const assign = command({
     anchor: CALENDAR.anchor,
     zone: CALENDAR.zone,
     newPeriod: NEW_PERIOD,
+    keepPeriod: toggle("keep-period", "With PLAN and --anchor: let the running period finish."),
     dryRun: SHARED.dryRun,
     ...CLIENT_OPTIONS,
   },
@@ -135,27 +138,29 @@ const assign = command({
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const [subject = "", plan] = parsed.positionals;
-    const {
-      none,
-      until,
-      next = null,
-      nextPeriod,
-      asOf,
-      anchor,
-      zone,
-      newPeriod,
-      dryRun,
-      json,
-    } = parsed.values;
-    if (none ? plan !== undefined : (plan ?? until ?? anchor ?? zone) === undefined)
+    const { none, until, next = null, nextPeriod, cancelNext, keepPeriod } = parsed.values;
+    const { asOf, anchor, zone, dryRun, json } = parsed.values;
+    if (none ? plan !== undefined : (plan ?? until ?? anchor ?? zone) === undefined && !cancelNext)
       throw new UsageError("specify either a PLAN or --none", "plan assign");
     if ((next !== null || nextPeriod) && until === undefined)
       throw new UsageError(`${next === null ? "--next-period" : "--next"} needs --until`, "plan assign");
+    if (cancelNext && until !== undefined)
+      throw new UsageError("specify either --until or --cancel-next", "plan assign");
+    if (keepPeriod && parsed.values.newPeriod)
+      throw new UsageError("specify either --new-period or --keep-period", "plan assign");
+    const newPeriod = keepPeriod ? false : parsed.values.newPeriod || undefined;
     const later =
       until === undefined
         ? undefined
         : { plan: next, from: until, ...(nextPeriod && { anchor: until, newPeriod: true }) };
-    const patch = { plan: none ? null : plan, next: later, anchor, zone, newPeriod, asOf } as SubjectPatch;
+    const patch = {
+      plan: none ? null : plan,
+      next: cancelNext ? null : later,
+      anchor,
+      zone,
+      newPeriod,
+      asOf,
+    } as SubjectPatch;
     return explainingErrors(parsed, terminal, "assign the plan", async () => {
       const result = await createClient(parsed.values).subjects.update(subject, patch, { dryRun });
       terminal.out(json ? formatJson(result) : `${result.changed ? "~" : "="} ${formatAssignment(result)}`);

@@ -150,10 +150,13 @@ function explainByType(command: string, operation: string, error: RaftallyError)
     };
   }
   if (error instanceof Refused) {
+    const isPeriod =
+      error.code === "POLICY_CONFLICT" && /^(incr|set|expire|delete|confirm|allocate)$/.test(command);
+    const advice = isPeriod ? "raftally policy reset, or raftally erase" : ADVICE[error.code];
     return {
       what: `The cluster refused to ${operation}; nothing has changed (${error.code}).`,
       why: error.message,
-      try: waitAdvice(error) ?? ADVICE[error.code] ?? `raftally ${command} --help shows what is allowed`,
+      try: waitAdvice(error) ?? advice ?? `raftally ${command} --help shows what is allowed`,
       exitCode: EXIT.failed,
     };
   }

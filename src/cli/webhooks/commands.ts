@@ -1,6 +1,6 @@
 /** `raftally webhook`: the URLs to which the leader posts notices and closed periods. */
 
-import { countOf, formatTimeSpan } from "../../base/index.ts";
+import { countOf, formatTimeSpan, WEBHOOK_CONCURRENCY_MAX } from "../../base/index.ts";
 import { printExact, type Webhook, type WebhookRemoved, type WebhookSecret } from "../../client/index.ts";
 import {
   CLIENT_OPTIONS,
@@ -18,6 +18,7 @@ import {
   text,
   USUAL_EXITS,
   WRITE_EXITS,
+  wholeNumber,
 } from "../shared/index.ts";
 
 export const WEBHOOK_GROUP: CommandGroup = {
@@ -30,6 +31,11 @@ export const WEBHOOK_GROUP: CommandGroup = {
 };
 
 const OPTIONS = { data: SHARED.data, ...CLIENT_OPTIONS };
+const webhookConcurrency = optional("concurrency", {
+  placeholder: "N",
+  help: "Post up to N closed periods at once. A new webhook has 1. Notices keep their order.",
+  read: wholeNumber(1, WEBHOOK_CONCURRENCY_MAX),
+});
 /** Adding or removing a webhook cannot be retried safely, so these commands wait longer for the response. */
 const DEFAULTS = { timeout: "30s" } as const;
 
@@ -55,9 +61,10 @@ const add = command({
     }),
     webhookFrom: optional("from", {
       placeholder: "TIMESTAMP",
-      help: "Send the notices from this time on, and the periods that end after it. The default is now.",
+      help: "Send the notices from this time on, and the periods that end after it. The default is now. Required while an ended period is still open.",
       read: text,
     }),
+    webhookConcurrency,
     ...OPTIONS,
   },
   defaults: DEFAULTS,
@@ -70,9 +77,9 @@ const add = command({
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [url = ""] = parsed.positionals;
-    const { webhookName: name, webhookFrom: from, json } = parsed.values;
+    const { webhookName: name, webhookFrom: from, webhookConcurrency: concurrency, json } = parsed.values;
     return explainingErrors(parsed, terminal, "add the webhook", async () => {
-      const added = await createClient(parsed.values).webhooks.add(url, { name, from });
+      const added = await createClient(parsed.values).webhooks.add(url, { name, from, concurrency });
       return printSecret(
         added,
         json,
@@ -98,15 +105,20 @@ const list = command({
   async run(parsed, terminal) {
     return explainingErrors(parsed, terminal, "list the webhooks", async () => {
       const webhooks = await createClient(parsed.values).webhooks.list();
-      const columns = ["name", "state", "lag", "parked", "last error", "URL"].map((title) => ({ title }));
-      const rows = webhooks.map(({ name, state, lagMs, parked, lastError, lastErrorAt, url }) => [
-        name,
-        state,
-        lagMs === 0 ? "none" : formatTimeSpan(lagMs),
-        `${parked}`,
-        lastError === undefined ? "" : `${lastError} at ${lastErrorAt}`,
-        printable(url),
-      ]);
+      const columns = ["name", "state", "lag", "parked", "concurrency", "last error", "URL"].map((title) => ({
+        title,
+      }));
+      const rows = webhooks.map(
+        ({ name, state, lagMs, parked, concurrency = 1, lastError, lastErrorAt, url }) => [
+          name,
+          state,
+          lagMs === 0 ? "none" : formatTimeSpan(lagMs),
+          `${parked}`,
+          `${concurrency}`,
+          lastError === undefined ? "" : `${lastError} at ${lastErrorAt}`,
+          printable(url),
+        ],
+      );
       if (parsed.values.json) for (const webhook of webhooks) terminal.out(printExact(webhook));
       else if (rows.length === 0) terminal.error("There are no webhooks. Add one with raftally webhook add.");
       else for (const line of table(columns, rows)) terminal.out(line);
@@ -144,10 +156,10 @@ function formatRetry({ name, url, parked }: Webhook): string {
 
 const update = command({
   name: "webhook update",
-  summary: "change the URL of a webhook",
-  about: ["The webhook keeps its position and its secret, and sends its parked messages to the new URL."],
-  positionals: ["NAME", "RECEIVER_URL"],
-  options: OPTIONS,
+  summary: "change the URL or the concurrency of a webhook",
+  about: ["The webhook keeps its position and its secret, and sends its parked messages at once."],
+  positionals: ["NAME", "[RECEIVER_URL]"],
+  options: { webhookConcurrency, ...OPTIONS },
   defaults: DEFAULTS,
   examples: [
     {
@@ -157,9 +169,10 @@ const update = command({
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
-    const [name = "", url = ""] = parsed.positionals;
+    const [name = "", url] = parsed.positionals;
+    const { webhookConcurrency: concurrency } = parsed.values;
     return explainingErrors(parsed, terminal, `update the webhook ${name}`, async () => {
-      const webhook = await createClient(parsed.values).webhooks.update(name, url);
+      const webhook = await createClient(parsed.values).webhooks.update(name, { url, concurrency });
       terminal.out(parsed.values.json ? printExact(webhook) : formatRetry(webhook));
       return EXIT.done;
     });

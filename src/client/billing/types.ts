@@ -8,7 +8,7 @@ export interface UsageEvent {
   /** The name of a policy with `per`. An event only replaces its hold in a fixed window, and frees its slot in a concurrency limit. */
   readonly policy: string;
   readonly subject: string;
-  /** The amount that was used, 1 by default. A negative amount is a credit. */
+  /** The amount that was used, 1 by default. A negative amount is a refund, and needs `at`. */
   readonly by?: Int64;
   /** The ID under which the event counts once. It settles the reservation that has the same ID. */
   readonly event: string;
@@ -44,11 +44,15 @@ export interface UsageQuery extends CallOptions {
 }
 
 export interface UsageListQuery extends UsageQuery {
-  /** Receives each warning once, before the rows of its page. Throw to stop. The default writes it to `console.warn`. */
+  /** Receives each warning once, before the rows of its page. Throw to stop. It replaces `console.warn` and `PeriodsExpired`. */
   readonly onWarning?: (warning: wire.Warning) => void;
 }
 
-export type UsageResult = wire.UsageResult;
+export interface UsageResult extends wire.UsageResult {
+  /** Marks a `duplicate` after a lost response: this call's own earlier attempt may have recorded the event. */
+  readonly retried?: true;
+}
+
 export type UsageRow = wire.UsageRow;
 
 export interface UsagePage extends Omit<wire.UsagePage, "next"> {

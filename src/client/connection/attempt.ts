@@ -37,6 +37,8 @@ export type AttemptResult =
       readonly base: string;
       /** The body of a streamed response. */
       readonly stream?: ReadableStream<Uint8Array>;
+      /** True if an earlier attempt of the call may have been applied. */
+      readonly followsLoss?: boolean;
     }
   | Redirect
   /** The node redirected the request without acting on it, and the client could not find the leader. */

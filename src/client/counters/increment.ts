@@ -2,7 +2,7 @@
 
 import { formatTime, type Int64, int64 } from "../encoding/checks.ts";
 import type { Json } from "../encoding/json.ts";
-import { BOOLEAN, CHECKED_LATER, EXPIRY, type FieldType, STRING } from "../encoding/shape.ts";
+import { BOOLEAN, CHECKED_LATER, DEFINED, EXPIRY, type FieldType, STRING } from "../encoding/shape.ts";
 import { PERIOD, type PeriodOptions } from "./period.ts";
 
 export interface Increment extends PeriodOptions {
@@ -49,7 +49,7 @@ const TIME: Option<string | Date> = { ...EXPIRY, encode: formatTime };
 
 /** How each option is checked and sent, in `increment()` and in a batch. */
 export const INCREMENT: { readonly [Name in keyof Increment]-?: Option<NonNullable<Increment[Name]>> } = {
-  by: AMOUNT,
+  by: { ...AMOUNT, ...DEFINED },
   min: AMOUNT,
   max: AMOUNT,
   once: STRING,

@@ -25,7 +25,7 @@ export class Grants {
 
   /**
    * Grants credit once for each ID.
-   * @throws {Refused} GRANT_CONFLICT if the ID was granted with another amount.
+   * @throws {Refused} GRANT_CONFLICT if the ID was granted with another amount or expiry.
    */
   async put(
     policy: string,
@@ -39,6 +39,7 @@ export class Grants {
     const body = printExact({
       amount: int64("amount", settings.amount),
       expires: formatTime(settings.expires),
+      asOf: formatTime(settings.asOf, "asOf"),
     });
     const path = grantPath(policy, subject, id);
     return this.#requests.write({ method: "PUT", path, headers: {}, body }, options, decodeChange);

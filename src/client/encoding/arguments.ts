@@ -20,7 +20,7 @@ import type { EventsOptions } from "../counters/statement.ts";
 import type { FollowOptions, GrantSettings, NoticesOptions, VoidOptions } from "../credits/types.ts";
 import type { ApplyExpiryOptions, EraseOptions } from "../erasure/types.ts";
 import { Refused } from "../errors.ts";
-import { fieldTypes, patchTypes } from "../limiter/fields.ts";
+import { fieldTypes, patchTypes, putTypes } from "../limiter/fields.ts";
 import { EVENT, type LimitOptions } from "../limiter/limit.ts";
 import type {
   ActivityOptions,
@@ -57,11 +57,12 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "../types.ts";
-import type { AddWebhookOptions } from "../webhooks/types.ts";
+import type { AddWebhookOptions, WebhookPatch } from "../webhooks/types.ts";
 import {
   BOOLEAN,
   CALLBACK,
   CHECKED_LATER,
+  DEFINED,
   EXPIRY,
   type Fields,
   type FieldType,
@@ -176,7 +177,12 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
   client: new Shape(CLIENT, { subject: "the options of RaftallyClient", toError: rangeError }),
   combining: new Shape(COMBINING, { subject: "the options of combining()", toError: rangeError }),
   call: writeOptions<CallOptions>("this call", CALL),
-  addWebhook: writeOptions<AddWebhookOptions>("webhooks.add()", { ...CALL, name: STRING, from: EXPIRY }),
+  addWebhook: writeOptions<AddWebhookOptions>("webhooks.add()", {
+    ...CALL,
+    name: STRING,
+    from: EXPIRY,
+    concurrency: NUMBER,
+  }),
   createToken: writeOptions<CreateTokenOptions>("createToken()", {
     ...CALL,
     expires: EXPIRY,
@@ -193,18 +199,18 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
   set: writeOptions<SetOptions>("set()", {
     ...WRITE,
     expires: EXPIRY,
-    ifRevision: CHECKED_LATER,
+    ifRevision: DEFINED,
     withoutHolds: BOOLEAN,
     ifAbsent: orNull(BOOLEAN),
     ifExists: orNull(BOOLEAN),
     ...PERIOD,
   }),
-  expire: writeOptions<ExpireOptions>("expire()", { ...WRITE, ifRevision: CHECKED_LATER, ...PERIOD }),
+  expire: writeOptions<ExpireOptions>("expire()", { ...WRITE, ifRevision: DEFINED, ...PERIOD }),
   confirm: writeOptions<ConfirmOptions>("confirm()", { ...WRITE, ...CONFIRMATION }),
   release: writeOptions<ReleaseOptions>("release()", { ...WRITE, ...PERIOD }),
   delete: writeOptions<DeleteOptions>("delete()", {
     ...WRITE,
-    ifRevision: CHECKED_LATER,
+    ifRevision: DEFINED,
     ifExists: orNull(BOOLEAN),
     ...PERIOD,
   }),
@@ -290,13 +296,16 @@ export const RESIZE_CHANGE: Shape = body<Resize>("the resize", RESIZE, {
 
 export const GRANT_SETTINGS: Shape = body<GrantSettings>("the grant", {
   amount: CHECKED_LATER,
+  asOf: PERIOD.at,
   expires: EXPIRY,
 });
+
+export const WEBHOOK_PATCH: Shape = body<WebhookPatch>("the webhook", { url: STRING, concurrency: NUMBER });
 
 export const RESERVED_LIMIT: Shape = body<ReservedLimit>("a limit of reserve()", {
   policy: STRING,
   subject: STRING,
-  cost: CHECKED_LATER,
+  cost: DEFINED,
 });
 
 export const EVENT_HOLD: Shape = body<{ event: string }>("the ID of a hold", { event: STRING });
@@ -304,7 +313,7 @@ export const EVENT_HOLD: Shape = body<{ event: string }>("the ID of a hold", { e
 export const USAGE_EVENT: Shape = body<UsageEvent>("a usage event", {
   policy: STRING,
   subject: STRING,
-  by: CHECKED_LATER,
+  by: DEFINED,
   event: STRING,
   at: PERIOD.at,
   ifClosed: STRING,
@@ -314,7 +323,7 @@ export const USAGE_EVENT: Shape = body<UsageEvent>("a usage event", {
 type OperationOf<Op> = Extract<Operation, { readonly op?: Op }>;
 const OPERATION = { op: CHECKED_LATER, key: CHECKED_LATER };
 const IN_BATCH: Extras = { sibling: { fields: WRITE, argument: "the options of batch()" } };
-const CONDITIONAL = { ...OPERATION, ifRevision: CHECKED_LATER, ...PERIOD };
+const CONDITIONAL = { ...OPERATION, ifRevision: DEFINED, ...PERIOD };
 const ON_HOLD = { ...OPERATION, ...PERIOD, once: STRING, event: STRING };
 
 export const OPERATIONS: ReadonlyMap<unknown, Shape> = new Map([
@@ -358,7 +367,7 @@ const OF_POLICY: Extras = {
 };
 export const OVERRIDE_SETTINGS: Shape = body<OverrideSettings>(
   "the override",
-  fieldTypes("override"),
+  putTypes("override"),
   OF_OVERRIDE,
 );
 export const OVERRIDE_PATCH: Shape = body<OverrideSettings>(
@@ -366,7 +375,7 @@ export const OVERRIDE_PATCH: Shape = body<OverrideSettings>(
   patchTypes("override"),
   OF_OVERRIDE,
 );
-export const POLICY_SETTINGS: Shape = body<PolicySettings>("the policy", fieldTypes("policy"), OF_POLICY);
+export const POLICY_SETTINGS: Shape = body<PolicySettings>("the policy", putTypes("policy"), OF_POLICY);
 export const POLICY_PATCH: Shape = body<PolicySettings>("the policy", patchTypes("policy"), OF_POLICY);
 
 const RECORD: FieldType = {

@@ -7,6 +7,7 @@ export interface FieldType {
   /** Completes the message "NAME must be …". */
   readonly expected: string;
   readonly accepts: (value: unknown) => boolean;
+  readonly refusesUndefined?: boolean;
 }
 
 export function ofType(type: string): FieldType {
@@ -20,6 +21,12 @@ export function orNull({ expected, accepts }: FieldType): FieldType {
 
 /** Accepts any value. The field's type and range are checked where it is used, or by the server. */
 export const CHECKED_LATER: FieldType = { expected: "", accepts: () => true };
+/** For an amount or a condition, whose default must not replace a value that the caller has failed to get. */
+export const DEFINED: FieldType = {
+  expected: "a number, or be omitted",
+  accepts: (value) => value !== undefined,
+  refusesUndefined: true,
+};
 export const STRING: FieldType = ofType("string");
 export const NUMBER: FieldType = ofType("number");
 export const BOOLEAN: FieldType = ofType("boolean");
@@ -60,14 +67,14 @@ export class Shape {
     this.#options = options;
   }
 
-  /** Throws unless `given` is an object with known fields of the right types. Undefined fields count as absent. */
+  /** Throws unless `given` is an object with known fields of the right types. Most undefined fields count as absent. */
   check(given: unknown): void {
     const { subject, toError, ignored } = this.#options;
     if (!this.#isRecord(given)) throw toError(`${subject} must be an object, not ${describeType(given)}`);
     for (const name of Object.keys(given)) {
       const value = given[name];
-      if (value === undefined) continue;
       const type = this.#fields.get(name);
+      if (value === undefined && !type?.refusesUndefined) continue;
       if (type === undefined) {
         if (ignored?.includes(name) === true) continue;
         throw toError(`unknown field ${JSON.stringify(name)} in ${subject}; ${this.#advise(name)}`);

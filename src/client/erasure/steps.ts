@@ -9,7 +9,14 @@ import { BODY } from "../encoding/decode.ts";
 import { object, type Readers } from "../encoding/readers.ts";
 import * as wire from "../encoding/wire.ts";
 import { OutcomeUnknown, Unavailable } from "../errors.ts";
-import type { AppliedExpiry, ApplyExpiryOptions, EraseOptions, Erasure, StepOptions } from "./types.ts";
+import type {
+  AppliedExpiry,
+  ApplyExpiryOptions,
+  EraseOptions,
+  Erasure,
+  Figures,
+  StepOptions,
+} from "./types.ts";
 
 /** A node works on a request for this long before it responds, so each request gets this time on top of its timeout. */
 const STEP_MS = 2_000;
@@ -51,10 +58,21 @@ export async function applyExpiry(
   for (let cursor: string | undefined; ; ) {
     const query = formatQuery({ dryRun: formatFlag(options.dryRun), cursor });
     const request = { method: "POST", path: path + query } as const;
-    const page = await sendStep(sender, request, options, wire.AppliedExpiry, cursor !== undefined);
-    totals = { updated: totals.updated + page.updated, removed: totals.removed + page.removed };
-    if (page.next === undefined) return totals;
-    cursor = page.next;
+    const { next, ...page } = await sendStep(
+      sender,
+      request,
+      options,
+      wire.AppliedExpiry,
+      cursor !== undefined,
+    );
+    totals = {
+      ...totals,
+      ...page,
+      updated: totals.updated + page.updated,
+      removed: totals.removed + page.removed,
+    };
+    if (next === undefined) return totals;
+    cursor = next;
     options.onProgress?.(totals);
   }
 }
@@ -69,13 +87,16 @@ async function sendStep<T>(
   options: StepOptions,
   readers: Readers<T>,
   hasBegun: boolean,
-): Promise<T> {
+): Promise<T & Figures> {
   const { signal, timeoutMs = sender.timeoutMs } = callLimits(options);
   try {
     return await sender.caller.run({
       request: { ...target, headers: { accept: "application/json" }, isSlow: true },
       effect: { kind: options.dryRun === true ? "none" : "change" },
-      decode: ({ json }) => object(readers)(json, BODY),
+      decode: ({ json, followsLoss }) => ({
+        ...object(readers)(json, BODY),
+        ...(followsLoss && options.dryRun !== true && { incomplete: true as const }),
+      }),
       signal,
       timeoutMs: Math.min(timeoutMs + STEP_MS, TIMER_MS_MAX),
     });

@@ -10,19 +10,23 @@ export interface StepOptions extends CallOptions {
 export interface EraseOptions extends StepOptions {
   /** Also discards a plan, live credit, and open or unbilled periods. */
   readonly force?: boolean | undefined;
-  /** The invoice job's checkpoint: the `closedTo` of its last complete run. */
+  /** The earliest checkpoint of all invoice jobs, or now if a webhook writes the invoices. Ended periods need it. */
   readonly invoicedTo?: string | Date | undefined;
   /** Is called about every 2 s while data is left, with the data that the latest request has found. */
   readonly onProgress?: ((found: Erasure) => void) | undefined;
 }
 
-/** The data that the first answered request has found. It lacks the data that an unanswered request removed before. */
-export type Erasure = Omit<wire.Erasure, "done">;
+export interface Figures {
+  /** Set if a response was lost. The figures then lack whatever that request has changed. */
+  readonly incomplete?: true;
+}
+
+/** The data that the first answered request has found. */
+export interface Erasure extends Omit<wire.Erasure, "done">, Figures {}
 
 export interface ApplyExpiryOptions extends StepOptions {
   /** Is called about every 2 s while periods are left, with the totals so far. */
   readonly onProgress?: ((totals: AppliedExpiry) => void) | undefined;
 }
 
-/** The totals lack the changes of a request whose response was lost. */
-export type AppliedExpiry = Omit<wire.AppliedExpiry, "next">;
+export interface AppliedExpiry extends Omit<wire.AppliedExpiry, "next">, Figures {}

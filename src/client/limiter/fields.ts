@@ -1,6 +1,6 @@
 /** Checks and encodes the fields of policies, overrides and quotas. */
 
-import { type FieldName, type FieldScope, mapFields } from "../../base/index.ts";
+import { type FieldName, type FieldScope, KEPT_FIELDS, mapFields } from "../../base/index.ts";
 import { PERIOD } from "../counters/period.ts";
 import { formatTime, type Int64, int64 } from "../encoding/checks.ts";
 import type { Json } from "../encoding/json.ts";
@@ -25,6 +25,14 @@ export function fieldTypes<Scope extends FieldScope>(scope: Scope): Record<Field
   return mapFields(scope, (_, { kind }) => TYPES[kind]);
 }
 
+function isKept(name: string): boolean {
+  return KEPT_FIELDS.some((kept) => kept === name);
+}
+
+export function putTypes<Scope extends FieldScope>(scope: Scope): Record<FieldName<Scope>, FieldType> {
+  return mapFields(scope, (name, { kind }) => (isKept(name) ? orNull(TYPES[kind]) : TYPES[kind]));
+}
+
 export function patchTypes<Scope extends FieldScope>(scope: Scope): Record<FieldName<Scope>, FieldType> {
   return mapFields(scope, (_, { kind }) => orNull(TYPES[kind]));
 }
@@ -37,7 +45,7 @@ export function encodeFields(
 ): Record<string, Json | undefined> {
   return mapFields(scope, (name, { kind }) => {
     const value = settings[name];
-    if (isPatch && (value === null || value === undefined)) return value;
+    if ((value === null || value === undefined) && (isPatch || isKept(name))) return value;
     const isRequired = name === "max" && (scope === "policy" || scope === "rule");
     if (kind === "amount" && (value !== undefined || isRequired)) return int64(name, value as Int64);
     return value instanceof Date ? formatTime(value, name) : value;

@@ -1,6 +1,7 @@
 /** `reserve()`: one limit check with a hold, and the requests that renew and settle it. */
 
-import { warnOfMissingAmount } from "../billing/missing-amount.ts";
+import { NotBilled } from "../billing/errors.ts";
+import type { UsageResult } from "../billing/types.ts";
 import type { Usage } from "../billing/usage.ts";
 import { randomId } from "../connection/random-id.ts";
 import { OPTIONS, RESERVED_LIMIT } from "../encoding/arguments.ts";
@@ -103,14 +104,22 @@ async function settle(
     );
     return owners.map((owner) => ({ ...owner, status: "released" }));
   }
+  const missing = changed
+    .filter(({ kind, limit }) => kind !== "slot" && amounts.has(limit.policy))
+    .map(({ limit }) => limit.policy)
+    .filter((policy) => Number.isNaN(amounts.get(policy) ?? Number.NaN));
   const events = changed.map(({ kind, limit, by }) => ({
     ...limit,
-    by: amounts.get(limit.policy) ?? by,
+    by: kind === "slot" || missing.includes(limit.policy) ? by : (amounts.get(limit.policy) ?? by),
     ...(kind === "period" && { label, ifClosed }),
   }));
-  const results = await client.usage.record(events, options);
-  for (const [position, { policy, by }] of events.entries())
-    if (amounts.has(policy) && amounts.get(policy) !== by)
-      warnOfMissingAmount("settle()", policy, by, results[position]);
-  return results.map((result, position) => ({ ...owners[position], ...result }) as Settlement);
+  const withOwners = (results: readonly UsageResult[]): Settlement[] =>
+    results.map((result, position) => ({ ...owners[position], ...result }) as Settlement);
+  const results = await client.usage.record(events, options).catch((error) => {
+    throw error instanceof NotBilled ? new NotBilled(withOwners(error.results)) : error;
+  });
+  // Throwing any earlier would leave the call unbilled, and its slots taken.
+  if (missing.length > 0)
+    throw new TypeError(`settle() got no amount for ${missing.join(", ")}, and recorded the reserved cost`);
+  return withOwners(results);
 }

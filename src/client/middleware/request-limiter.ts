@@ -4,7 +4,7 @@ import { rateLimitHeaders } from "../../base/index.ts";
 import type { RaftallyClient } from "../client.ts";
 import { ISOLATES_REQUESTS } from "../connection/runtime.ts";
 import { describeType, type Int64, int64, milliseconds } from "../encoding/checks.ts";
-import { CALLBACK, CHECKED_LATER, type Fields, Shape } from "../encoding/shape.ts";
+import { CALLBACK, CHECKED_LATER, DEFINED, type Fields, Shape } from "../encoding/shape.ts";
 import { RaftallyError } from "../errors.ts";
 import type { LimitResult, LimitVerdict } from "../limiter/limit.ts";
 import { type CheckOutcome, CheckQueue } from "./check-queue.ts";
@@ -53,7 +53,7 @@ export interface Decision {
 const FIELDS: Fields<RateLimitOptions<[], unknown>> = {
   policy: CHECKED_LATER,
   subject: CHECKED_LATER,
-  cost: CHECKED_LATER,
+  cost: DEFINED,
   skip: CALLBACK,
   fail: {
     expected: '"open", "closed" or "local"',

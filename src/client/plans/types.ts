@@ -1,12 +1,7 @@
 /** The arguments and results of `client.plans` and `client.subjects`. */
 
 import type * as wire from "../encoding/wire.ts";
-import type {
-  OverrideChangeOptions,
-  OverridePatch,
-  OverrideSettings,
-  PolicyChange,
-} from "../limiter/policy-types.ts";
+import type { OverridePatch, OverrideSettings, PolicyChange } from "../limiter/policy-types.ts";
 
 /** A field that a plan lacks comes from the policy. */
 export type PlanLimit = Pick<OverrideSettings, "max" | "burst" | "enforce" | "maxOverage">;
@@ -22,15 +17,15 @@ export interface ScheduledChange {
   readonly from: string | Date;
   /** The subject's anchor from then on. */
   readonly anchor?: string | Date;
-  /** Ends the running periods at `from`, as at the end of a trial. Needs `anchor`. */
+  /** Ends the running periods at `from`, as at the end of a trial. Needs `anchor`, and is the default if that equals `from`. */
   readonly newPeriod?: boolean;
 }
 
 /** A missing field keeps its value, and null removes a field. */
-export interface SubjectPatch
-  extends Pick<OverridePatch, "zone" | "anchor">,
-    Pick<OverrideChangeOptions, "newPeriod"> {
-  /** Also cancels a scheduled change, unless `next` is given. */
+export interface SubjectPatch extends Pick<OverridePatch, "zone" | "anchor"> {
+  /** Ends the running periods at `anchor`. A plan with an anchor that has begun implies this, unless it is false. */
+  readonly newPeriod?: boolean;
+  /** Another plan cancels a scheduled change. While a change is scheduled, the current plan needs `next` or `asOf`. */
   readonly plan?: string | null;
   readonly next?: ScheduledChange | null;
   /**

@@ -3,10 +3,17 @@
 import type * as wire from "../encoding/wire.ts";
 import type { CallOptions } from "../types.ts";
 
-export interface AddWebhookOptions extends CallOptions {
+/** A missing field keeps its value. */
+export interface WebhookPatch {
+  readonly url?: string | undefined;
+  /** How many closed periods are posted at once: 1 to 32. A new webhook has 1 by default. */
+  readonly concurrency?: number | undefined;
+}
+
+export interface AddWebhookOptions extends CallOptions, Pick<WebhookPatch, "concurrency"> {
   /** `default` by default. */
   readonly name?: string | undefined;
-  /** The webhook gets the notices from this timestamp on, and the periods that end after it. The default is now. */
+  /** The webhook gets the notices from this timestamp on, and the periods that end after it. Required while an ended period is open. */
   readonly from?: string | Date | undefined;
 }
 

@@ -4,14 +4,14 @@ import { CHANGE_ATTEMPT_MS } from "../admin/operations.ts";
 import type { Caller } from "../connection/call.ts";
 import { randomId } from "../connection/random-id.ts";
 import type { HttpRequest } from "../connection/transport.ts";
-import { OPTIONS } from "../encoding/arguments.ts";
+import { OPTIONS, WEBHOOK_PATCH } from "../encoding/arguments.ts";
 import { callLimits, formatTime } from "../encoding/checks.ts";
 import { printExact } from "../encoding/json.ts";
 import type { Readers } from "../encoding/readers.ts";
 import * as wire from "../encoding/wire.ts";
 import { decoder, pathSegment } from "../limiter/policies.ts";
 import type { CallOptions } from "../types.ts";
-import type { AddWebhookOptions, Webhook, WebhookRemoved, WebhookSecret } from "./types.ts";
+import type { AddWebhookOptions, Webhook, WebhookPatch, WebhookRemoved, WebhookSecret } from "./types.ts";
 
 const PATH = "/v1/webhooks";
 const HEADERS = { accept: "application/json", "content-type": "application/json" };
@@ -37,7 +37,8 @@ export class Webhooks {
    */
   async add(url: string, options: AddWebhookOptions = {}): Promise<WebhookSecret> {
     OPTIONS.addWebhook.check(options);
-    const body = printExact({ url, name: options.name, from: formatTime(options.from) });
+    const { name, from, concurrency } = options;
+    const body = printExact({ url, name, from: formatTime(from), concurrency });
     return this.#change({ method: "POST", path: PATH, body }, options, wire.WebhookSecret);
   }
 
@@ -56,16 +57,15 @@ export class Webhooks {
   }
 
   /**
-   * Changes the URL. The webhook keeps its position and its secret, and retries its parked messages.
+   * Changes the URL, or the fields of a patch. The webhook keeps its position and its secret, and retries its parked messages.
    * @throws {Refused} WEBHOOK_NOT_FOUND.
    */
-  async update(name: string, url: string, options: CallOptions = {}): Promise<Webhook> {
+  async update(name: string, change: string | WebhookPatch, options: CallOptions = {}): Promise<Webhook> {
+    const patch = typeof change === "string" ? { url: change } : change;
+    WEBHOOK_PATCH.check(patch);
     OPTIONS.call.check(options);
-    return this.#change(
-      { method: "PATCH", path: webhookPath(name), body: printExact({ url }) },
-      options,
-      wire.Webhook,
-    );
+    const body = printExact({ url: patch.url, concurrency: patch.concurrency });
+    return this.#change({ method: "PATCH", path: webhookPath(name), body }, options, wire.Webhook);
   }
 
   /**

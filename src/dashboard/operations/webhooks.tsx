@@ -28,6 +28,7 @@ export function WebhooksCard(): VNode {
           ),
           Lag: ({ lagMs }) => (lagMs === 0 ? "none" : formatTimeSpan(lagMs)),
           Parked: ({ parked }) => parked,
+          Concurrency: ({ concurrency = 1 }) => concurrency,
           "Last error": ({ lastError, lastErrorAt }) =>
             lastErrorAt === undefined ? "–" : `${lastError} at ${formatTimestamp(lastErrorAt)}`,
           URL: ({ url }) => <span class="mono">{visible(url)}</span>,

@@ -20,7 +20,7 @@ export function NoticesCard(): VNode {
     async (client, options) => {
       for (let more = true; more; ) {
         const { cursor, notices } = seen.current;
-        const page = await client.notices.page({ ...options, cursor, limit: PAGE_MAX, include: "low" });
+        const page = await client.notices.page({ ...options, cursor, limit: PAGE_MAX });
         seen.current = { cursor: page.cursor, notices: [...notices, ...page.notices].slice(-ROWS_MAX) };
         more = page.more;
       }

@@ -24,7 +24,7 @@ export function PlanDialog({ of: { subject, plan = "", next }, onDone, ...callba
   const send = async (fields: FormData): Promise<void> => {
     const { changed, warnings = [] } = await writer
       .client()
-      .subjects.update(subject, { plan: readField(fields, "plan") || null });
+      .subjects.update(subject, { plan: readField(fields, "plan") || null, ...(next && { next: null }) });
     const details = warnings.flatMap(({ code, detail }) => (code === "INCLUDED_ABOVE_LIMIT" ? detail : []));
     onDone([changed ? "Changed the plan." : "The plan stays the same.", ...details].join(" "));
   };

@@ -15,7 +15,9 @@ const erasedPolicy = z.object({
 });
 
 const discarded = z.object({
-  reason: z.string().describe("`plan`, `credit`, `open` or `unbilled`. Later releases may add reasons"),
+  reason: z
+    .string()
+    .describe("`plan`, `credit`, `open`, `unbilled` or `counters`. Later releases may add reasons"),
   policy: z.string().describe("Absent for a plan").optional(),
   detail: z.string(),
   remedy: z.string().describe("How to avoid the loss"),

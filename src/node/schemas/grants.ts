@@ -19,7 +19,7 @@ const notice = z.object({
   kind: z
     .enum(["threshold", "exhausted", "low"])
     .describe(
-      "`threshold`: usage has reached `percent` of `limit`. `exhausted`: the last grant is used up. `low`, only with `include=low`: less than the policy's `notifyBelow` is left",
+      "`threshold`: usage has reached `percent` of `limit`. `exhausted`: the last grant is used up. `low`: less than the policy's `notifyBelow` is left",
     ),
   policy: z.string(),
   ...periodOwner,

@@ -28,7 +28,7 @@ export const warning = z.object({
   code: z
     .string()
     .describe(
-      "`FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `EXPIRES_CHANGED`, `EMPTY_PLAN_LIMIT`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE` or `PERIODS_STILL_OPEN` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch",
+      "`FIELD_DROPPED`, `EXPIRES_CHANGED`, `EMPTY_PLAN_LIMIT`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch",
     ),
   detail: z.string(),
 });
@@ -120,6 +120,12 @@ const planPhase = z.object({
 });
 
 const row = z.object({
+  id: z
+    .string()
+    .describe(
+      "Identifies the invoice without naming the subject. It is the ID of the period's webhook message. A node of 1.1.0 omits it",
+    )
+    .optional(),
   ...periodOwner,
   start: z.iso.datetime(),
   end: z.iso.datetime().describe("The start of the next period"),

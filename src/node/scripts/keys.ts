@@ -44,6 +44,7 @@ export function toRows(keys: readonly string[], answer: CountersAnswer): Counter
     const row = expiresAt === undefined ? { key, value, revision } : { key, value, revision, expiresAt };
     const small = answer.small?.[at];
     if (small !== undefined) return { ...row, small };
+    if (answer.isPeriod?.[at] === true) return { ...row, isPeriod: true };
     return answer.hasIds?.[at] === true ? { ...row, hasIds: true } : row;
   });
 }

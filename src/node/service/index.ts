@@ -22,7 +22,7 @@ export { type UsageRow, type UsageSelection, usagePage } from "./limiter/usage-r
 export { readList } from "./list-reads.ts";
 export { afterCallback } from "./microtask.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
-export { hasKind, Interrupted, type Steps } from "./read-steps.ts";
+export { hasKind, Interrupted, type Reads, type Steps } from "./read-steps.ts";
 export {
   type GroupResult,
   type JobResult,
@@ -110,8 +110,8 @@ export type {
 export { FORWARDED_METHODS, isAccessChanged } from "./types.ts";
 export { checkClusterVersion, withUpgradeGate } from "./upgrade-gate.ts";
 export { replaceWebhook, withRetry, withRotation } from "./webhooks/changes.ts";
-export { Delivery, type DeliveryStep, type PostFailure } from "./webhooks/delivery.ts";
-export type { Message } from "./webhooks/messages.ts";
+export { Delivery, type DeliveryStep, type Post, type PostFailure } from "./webhooks/delivery.ts";
+export { findReset, type Message } from "./webhooks/messages.ts";
 export {
   findLagMs,
   listOrphans,
@@ -123,5 +123,5 @@ export {
   WEBHOOKS_MAX,
   type Webhook,
 } from "./webhooks/settings.ts";
-export { readUndelivered } from "./webhooks/undelivered.ts";
+export { readOpenStart, readUndelivered } from "./webhooks/undelivered.ts";
 export { createWriters } from "./writers.ts";

@@ -1,6 +1,7 @@
 /** Applies the payload of a log entry to the counters, with exactly the same result on every node. */
 
 import { assert, INT64_MAX, INT64_MIN } from "../../base/index.ts";
+import { OWNED_PERIOD } from "../billing/direct-writes.ts";
 import type { Command, DecodedPayload, InvalidItem, Item } from "../commands.ts";
 import { loadPlainBatch } from "../counters/operations/batch.ts";
 import { refuseType } from "../counters/small-value.ts";
@@ -16,7 +17,7 @@ import type { WorkingSet } from "../working-set/working-set.ts";
 import { withBackgroundWork } from "./background.ts";
 import { removeExpired } from "./expiry.ts";
 import { overflow, unchanged, withHeld } from "./results.ts";
-import { beginTransaction, refused, type Transaction } from "./transaction.ts";
+import { beginTransaction, isClosed, refused, type Transaction } from "./transaction.ts";
 
 /**
  * Applies one log entry: advances the state machine's clocks, removes expired rows, and applies the entry's items in
@@ -111,9 +112,9 @@ function finish(transaction: Transaction): void {
 function applyRun(transaction: Transaction, key: string, by: bigint, count: number): ItemOutcome {
   assert(by !== 0n && count > 0, "run: adds something at least once");
   const counter = transaction.writeSet.at(key);
-  const wrongType = refuseType(counter.small);
-  if (wrongType !== undefined)
-    return { kind: "run", first: unchanged(counter), by, applied: 0, refusal: wrongType };
+  const problem = refuseType(counter.small) ?? (isClosed(transaction, key) ? OWNED_PERIOD : undefined);
+  if (problem !== undefined)
+    return { kind: "run", first: unchanged(counter), by, applied: 0, refusal: problem };
   const before = counter.value;
   const value = before + by;
   const isSingle = count === 1 && value === BigInt.asIntN(64, value);

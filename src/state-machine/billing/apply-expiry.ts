@@ -25,11 +25,10 @@ import {
 import { badKey } from "../operations/fields.ts";
 import { utf8Bytes } from "../proposal/validate.ts";
 import type { Outcome } from "../types.ts";
-import { periodExpiry } from "./past.ts";
+import { changeExpiry } from "./expiry-changes.ts";
 import { PERIODS, type PolicySubject } from "./period-rows.ts";
-import { expirePeriodNow, putPeriod } from "./period-writes.ts";
 import { decodeInferred, decodePeriodName } from "./proposal-codec.ts";
-import { periodKey, SubjectPeriods } from "./subject-periods.ts";
+import { SubjectPeriods } from "./subject-periods.ts";
 import type { InferredPeriod, StoredPeriod } from "./types.ts";
 
 /** The most periods in one operation. It must be the same on all nodes. */
@@ -132,35 +131,4 @@ function findPeriod(
   const periods = new SubjectPeriods(new EntryState(transaction), owner);
   periods.adopt({ name, nearby: [], inferred: [{ name, ...inferred }] });
   return periods.unstored[0];
-}
-
-/** Returns what has happened to the period's counter. */
-function changeExpiry(
-  transaction: Transaction,
-  owner: PolicySubject,
-  period: StoredPeriod,
-): keyof ExpiryChanges | undefined {
-  const { writeSet, totals } = transaction;
-  const counter = writeSet.at(periodKey(owner, period.name));
-  const hasCounter = counter.exists && counter.small === undefined;
-  // A period that has expired has lost the IDs of its events, so it must stay expired, even if its timer has yet to run.
-  if (!hasCounter && (period.hasExpired || (period.expiresAt ?? totals.time + 1) <= totals.time))
-    return undefined;
-  const expiresAt = periodExpiry(owner.policy, period.nominalUntil);
-  putPeriod(transaction, owner, {
-    ...period,
-    expiresAt,
-    hasExpired: false,
-    hadCounter: period.hadCounter || hasCounter,
-  });
-  if (expiresAt !== undefined && expiresAt <= totals.time) {
-    if (hasCounter) writeSet.expire(counter, ++totals.revision);
-    // Reports must warn from this entry on. They would not search for this timer, which is older than the policy's `expires`.
-    expirePeriodNow(transaction, owner, period.name);
-    return hasCounter ? "removed" : undefined;
-  }
-  if (!hasCounter || counter.expiry === expiresAt) return undefined;
-  writeSet.write(counter, counter.value, ++totals.revision);
-  writeSet.setExpiry(counter, expiresAt);
-  return "updated";
 }

@@ -17,6 +17,7 @@
  * | `NOTICE_SET` | a serial | a notice |
  */
 
+import { hash52 } from "../../base/index.ts";
 import type { Policy } from "../limiter/types.ts";
 import { lineageSet } from "./past.ts";
 
@@ -29,6 +30,14 @@ export function periodSet(
   name: string,
 ): string {
   return `${lineageSet(policy)}:${subject}:${name}`;
+}
+
+/**
+ * The key of a *tombstone*: a row of limiter state that marks the name of an erased period as taken. 20 bits identify nobody, and a
+ * collision only gives a name a suffix. The hash omits the lineage, because a policy that is created again has the same keys.
+ */
+export function tombstoneKey({ policy, subject }: Parameters<typeof periodSet>[0], name: string): string {
+  return `\u0006${hash52([policy.name, subject, name]) % 2 ** 20}`;
 }
 
 export const periodId = (subject: string, name: string): string => `${subject}:=${name}`;

@@ -8,6 +8,7 @@ import type { LimitView } from "../limiter/meters.ts";
 import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
 import { longestPeriodMs, mayHaveExpired, readPast } from "./past.ts";
 import type { PolicySubject } from "./period-rows.ts";
+import { tombstoneKey } from "./row-ids.ts";
 import type { PeriodBounds, PeriodProposal, StoredPeriod } from "./types.ts";
 
 export interface Located {
@@ -23,6 +24,12 @@ export interface Located {
 export function periodKey({ policy, subject }: PolicySubject, name: string): string {
   return `${policy.name}:${subject}:${name}`;
 }
+
+/* These limits must be the same on all nodes. */
+/** 31 days, and an hour for daylight saving time. */
+const TRIAL_MS_MAX = (31 * 24 + 1) * 3_600_000;
+/** The search for a name ignores tombstones after this many suffixes, so that it ends even if every hash has one. */
+const TOMBSTONES_MAX = 1_000;
 
 type PaidBounds = Pick<StoredPeriod, "paidFrom" | "paidUntil">;
 
@@ -130,7 +137,9 @@ export class SubjectPeriods {
   #cut(time: number, proposal: PeriodProposal, near: readonly StoredPeriod[]): StoredPeriod {
     const { policy } = this.#owner;
     const { removedUntil, legacyUntil } = readPast(policy);
-    let { name, from, until } = proposal;
+    const trialEnd = this.#findTrialEnd(proposal);
+    let { name, from } = proposal;
+    let until = trialEnd ?? proposal.until;
     for (const other of near) {
       if (other.until <= time) from = Math.max(from, other.until);
       else until = Math.min(until, other.from);
@@ -144,16 +153,34 @@ export class SubjectPeriods {
         proposal.mayCollide && mayHaveExpired(policy, [namedSince, time], this.#view.time, legacyUntil);
       if (mayLackRow || removedUntil > Math.max(0, namedSince)) name = `${name}~${from}`;
     }
-    const isTaken = (): boolean =>
-      this.#named(name) !== undefined || this.#view.counter(periodKey(this.#owner, name)) !== undefined;
-    for (let number = proposal.serial; isTaken(); number++) name = `${proposal.name}~${number}`;
-    const bounds = { name, from, until, nominalUntil: proposal.nominalUntil };
+    const tombstones = this.#view.behavior.retiresErasedNames ? TOMBSTONES_MAX : 0;
+    const isTaken = (tried: number): boolean =>
+      this.#named(name) !== undefined ||
+      this.#view.counter(periodKey(this.#owner, name)) !== undefined ||
+      (tried < tombstones && this.#view.state(tombstoneKey(this.#owner, name)) !== undefined);
+    for (let tried = 0; isTaken(tried); tried++) name = `${proposal.name}~${proposal.serial + tried}`;
+    const bounds = { name, from, until, nominalUntil: trialEnd ?? proposal.nominalUntil };
     const period = this.#create(
       bounds,
       this.#view.behavior.sharesAllowances ? findPaidBounds(from, proposal, near) : {},
     );
     this.unstored.push(period);
     return period;
+  }
+
+  /** A month lasts until a scheduled new anchor within 31 days of its start, or a 30-day trial in February would get two allowances. */
+  #findTrialEnd({ from, until, nominalUntil }: PeriodProposal): number | undefined {
+    const { plans, behavior, time } = this.#view;
+    const { policy, subject } = this.#owner;
+    if (!behavior.stretchesTrials || policy.settings.unit !== "month" || !policy.plans) return undefined;
+    // A month that another calendar has ended precedes the trial.
+    const next = until < nominalUntil ? undefined : plans.scheduled(subject);
+    // A change that is due counts as stored, so that the result does not depend on its timer.
+    if (!next?.newPeriod || next.from <= Math.max(until, time) || next.from - from > TRIAL_MS_MAX)
+      return undefined;
+    const { plan, anchor } = plans.assignment(subject);
+    const isMoved = next.anchor !== anchor && plans.plan(next.plan ?? plan)?.limits.has(policy.name);
+    return isMoved ? next.from : undefined;
   }
 
   #create(

@@ -4,9 +4,11 @@
  */
 
 import { assert } from "../../base/index.ts";
+import { findBehavior } from "../behavior.ts";
+import { findClosing } from "../billing/direct-writes.ts";
 import { compareKeys } from "../keys.ts";
 import { clampToInt64 } from "../proposal/validate.ts";
-import type { CounterRow, ExpiryRow, Period, SmallValue } from "../types.ts";
+import type { AsEntry, CounterRow, ExpiryRow, Period, SmallValue } from "../types.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import type { CounterChange } from "./change-history.ts";
 import { SMALL_REFUSALS } from "./small-value.ts";
@@ -30,7 +32,7 @@ export type CounterQuery =
       readonly keys: readonly string[];
       /** Also asks whether one of these counters has changed after this revision of the state. */
       readonly since?: { readonly revision: number; readonly keys: readonly string[] } | undefined;
-      /** Also asks which of the counters have IDs. */
+      /** Also asks which of the counters have IDs, or are periods that direct writes must spare. */
       readonly withIds?: true;
       /** The result is `tooMuch` if more keys than this hold small values. */
       readonly smallMax?: number;
@@ -80,6 +82,8 @@ export type CounterAnswer =
       readonly small?: readonly (SmallValue | undefined)[];
       /** Absent if no counter has IDs, or the query did not ask. */
       readonly hasIds?: readonly boolean[];
+      /** Absent if no key is such a period, or the query did not ask. */
+      readonly isPeriod?: readonly boolean[];
     }
   /** `more` is true if there are further counters after the last row. */
   | { readonly kind: "list"; readonly rows: readonly CounterRow[]; readonly more: boolean }
@@ -144,7 +148,10 @@ export function readCounter(workingSet: WorkingSet, { key }: Query<"get">): Answ
 }
 
 /** Reads several keys from one state. */
-export function readMany(workingSet: WorkingSet, query: Query<"getMany">): Answer<"getMany" | "tooMuch"> {
+export function readMany(
+  workingSet: WorkingSet,
+  query: Query<"getMany"> & AsEntry,
+): Answer<"getMany" | "tooMuch"> {
   const { keys, since, withIds, smallMax = keys.length } = query;
   const rows: (CounterRow | undefined)[] = [];
   let smallValues = 0;
@@ -157,6 +164,8 @@ export function readMany(workingSet: WorkingSet, query: Query<"getMany">): Answe
   const ends = rows.map((row) => row?.expiresAt);
   const held = rows.map((row) => row?.held);
   const hasIds = withIds && rows.map((row) => row !== undefined && workingSet.hasIds(row.key));
+  const isPeriod =
+    withIds && keys.map((key) => findClosing(workingSet, findBehavior(query.format), key) !== undefined);
   const hasChanged = since !== undefined && workingSet.mayHaveChanged(since.keys, since.revision);
   return {
     kind: "getMany",
@@ -167,6 +176,7 @@ export function readMany(workingSet: WorkingSet, query: Query<"getMany">): Answe
     ...(held.some((amount) => amount !== undefined) ? { held } : {}),
     ...(smallValues > 0 ? { small: rows.map((row) => row?.small) } : {}),
     ...(hasIds?.includes(true) ? { hasIds } : {}),
+    ...(isPeriod?.includes(true) ? { isPeriod } : {}),
     ...(hasChanged ? { hasChanged } : {}),
   };
 }

@@ -168,6 +168,10 @@ export class Balance {
     return this.#carried + this.#carriedDebt + (this.#sharing?.own?.granted ?? 0n);
   }
 
+  get isResetFragment(): boolean {
+    return this.#ledger.resetCarried !== undefined;
+  }
+
   /** The usage that counts against this period's own allowance. Refunds can make it negative. */
   get charged(): bigint {
     return this.#included - this.#ledger.resetIncluded - this.spilled;

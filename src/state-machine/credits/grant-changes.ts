@@ -1,11 +1,11 @@
 /** Makes or voids a grant. */
 
-import { expiryTime } from "../apply/expiry.ts";
 import type { CommandRefusal, Transaction } from "../apply/transaction.ts";
 import { LimitHistory } from "../billing/limit-history.ts";
 import { longestPeriodMs, withPast } from "../billing/past.ts";
 import type { PolicySubject } from "../billing/period-rows.ts";
 import { periodKey } from "../billing/subject-periods.ts";
+import type { StoredPeriod } from "../billing/types.ts";
 import { closingTime } from "../limiter/closing.ts";
 import { EntryState } from "../limiter/entry-state.ts";
 import { isSubjectOutdated, isWideSubject } from "../limiter/ip-subjects.ts";
@@ -32,6 +32,8 @@ export interface PutGrant extends NamedSubject {
   /** Undefined voids the grant. */
   readonly amount: bigint | undefined;
   readonly expiry?: Expiry | undefined;
+  /** When the credit was bought, ms since 1970. A later time than now means now. */
+  readonly asOf?: number | undefined;
   /** For a void: see rebill.ts. */
   readonly rebills?: boolean;
 }
@@ -45,6 +47,9 @@ export interface GrantResult {
 }
 
 type VoidDecision = GrantResult & { readonly limits: LimitHistory; readonly rebilled: Rebilling | undefined };
+
+/** A dated grant pays overage up to this many periods after its `asOf`. It must be the same on all nodes. */
+const DATED_PERIODS_MAX = 64;
 
 const RECIPE =
   "Void it without rebill, refund the usage, and record it again: see /docs/how-to/billing#refund-or-correct.";
@@ -109,15 +114,39 @@ export function changeGrant(transaction: Transaction, operation: PutGrant): Gran
     return known.amount === amount
       ? { grant: known, hasChanged: false, time }
       : conflict(`This ID was granted with the amount ${known.amount}.`);
-  const expiresAt = expiry && Math.min(expiryTime(transaction, expiry), EXPIRY_MS_MAX);
-  const grant = { id, amount, left: amount, ...nextStamp(transaction.totals), expiresAt, isVoided: false };
+  const since = Math.min(operation.asOf ?? time, time);
+  const expiresAt = expiry && Math.min("at" in expiry ? expiry.at : since + expiry.afterMs, EXPIRY_MS_MAX);
+  const grant = {
+    id,
+    amount,
+    left: amount,
+    ...nextStamp(transaction.totals),
+    since,
+    expiresAt,
+    isVoided: false,
+  };
   if (!isLive(grant, time)) return { code: "EXPIRY_PASSED", detail: "The grant would expire in the past." };
   if (account.grants.filter((other) => isLive(other, time)).length >= LIVE_GRANTS_MAX)
     return conflict(`The subject has ${LIVE_GRANTS_MAX} grants with something left, the most possible.`);
   return { grant: addGrant(transaction, state, owner, grant), hasChanged: true, time };
 }
 
-/** Returns the grant after it has paid the overage of the running paid period. */
+/** The open periods that have ended, but can have usage of a paid period that was running at `since` or later, oldest first. */
+function listEndedSince(state: EntryState, owner: PolicySubject, since: number): StoredPeriod[] {
+  const [{ time }, stepMs] = [state, longestPeriodMs(owner.policy)];
+  if (since === time) return listEndedFragments(state, new LimitHistory(state, owner, undefined));
+  const length = Math.min(Math.ceil((time - since) / stepMs), DATED_PERIODS_MAX);
+  const times = Array.from({ length }, (_, step) => since + step * stepMs);
+  const isPayable = ({ name, until, paidUntil = 0, spillUntil = 0, nominalUntil }: StoredPeriod): boolean =>
+    until <= time &&
+    since < Math.max(until, paidUntil, spillUntil) &&
+    time < closingTime(owner.policy.closings, nominalUntil) &&
+    state.counter(periodKey(owner, name)) !== undefined;
+  const near = state.periods.nearAny(owner, [...times, time]);
+  return near.filter(isPayable).sort((a, b) => a.from - b.from);
+}
+
+/** Returns the grant after it has paid the overage of the open paid periods since it was bought. */
 function addGrant(
   { workingSet, totals }: Transaction,
   state: EntryState,
@@ -146,10 +175,10 @@ function addGrant(
     balance.store(state, period);
   }
   const unspent = (): Grant => new OpenAccount(state.periods, owner).grant(grant.id) ?? grant;
-  for (const period of listEndedFragments(state, new LimitHistory(state, owner, undefined))) {
-    const { paidUntil = 0 } = period;
+  for (const period of listEndedSince(state, owner, grant.since)) {
+    const paidUntil = Math.max(period.until, period.paidUntil ?? 0);
     const balance = openBalance(workingSet, state, owner, period);
-    balance.payOverage(unspent(), paidUntil > time ? balance.overage : balance.spilledOverage);
+    balance.payOverage(unspent(), paidUntil > grant.since ? balance.overage : balance.spilledOverage);
     balance.store(state, period);
   }
   const running = near.findLast(({ from, until }) => from <= time && time < until);

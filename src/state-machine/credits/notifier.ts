@@ -38,7 +38,7 @@ export function forgetLowNotices(open: OpenLedger): void {
   if (kept.length < open.ledger.notified.length) open.edit().notified = kept;
 }
 
-/** Usage from before a late webhook may have crossed the new plan's threshold unnoticed, so the next usage reports it. */
+/** The usage need not cross a threshold itself, because a lower limit or a late webhook may have done so without a notice. */
 export function notifyThresholds(
   open: OpenLedger,
   amounts: NoticeAmounts,
@@ -47,7 +47,8 @@ export function notifyThresholds(
   const { max, before, used } = amounts;
   for (const percent of open.history.owner.policy.settings.notifyAt ?? []) {
     const threshold = BigInt(percent) * max;
-    if (threshold === 0n || 100n * used < threshold || 100n * before >= threshold) continue;
+    if (threshold === 0n || 100n * used < threshold) continue;
+    if (!open.history.view.behavior.notifiesAboveThreshold && 100n * before >= threshold) continue;
     if (!notifiedElsewhere?.includes(`${percent} ${max}`)) notifyOnce(open, amounts, percent);
   }
 }

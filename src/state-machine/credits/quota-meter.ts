@@ -81,6 +81,11 @@ export class QuotaMeter extends CounterMeter {
     return this.#balance.usedElsewhere;
   }
 
+  /** After a reset, `usedElsewhere` lacks the other fragments' earlier usage, so any refund may be justified. */
+  protected override exceedsUsage(refund: bigint): boolean {
+    return !this.#balance.isResetFragment && super.exceedsUsage(refund);
+  }
+
   get #usedAt(): number {
     return this.#quota.reservedAt ?? this.#quota.at;
   }

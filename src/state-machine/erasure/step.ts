@@ -5,18 +5,19 @@
 
 import { defined } from "../../base/index.ts";
 import type { Transaction } from "../apply/transaction.ts";
-import { lineageSet } from "../billing/past.ts";
+import { lineageSet, longestPeriodMs } from "../billing/past.ts";
 import { PERIODS, type PeriodRows, type PolicySubject } from "../billing/period-rows.ts";
 import { removePeriod } from "../billing/period-writes.ts";
-import { ASSIGNMENT_SET, periodId, subjectSeries } from "../billing/row-ids.ts";
+import { ASSIGNMENT_SET, periodId, subjectSeries, tombstoneKey } from "../billing/row-ids.ts";
 import { periodKey } from "../billing/subject-periods.ts";
+import type { StoredPeriod } from "../billing/types.ts";
 import { isLive, OpenAccount } from "../credits/account.ts";
 import { blankNotice } from "../credits/notices.ts";
 import { LIMIT_STATES } from "../limiter/limit-state-rows.ts";
 import { nextStamp } from "../limiter/rule-changes.ts";
 import { RULES, type RuleRows } from "../limiter/rule-rows.ts";
 import { calendarSerial } from "../limiter/rules.ts";
-import { removeState } from "../limiter/states.ts";
+import { liveState, putState, removeState } from "../limiter/states.ts";
 import { PERIOD_UNITS } from "../periods/periods.ts";
 import { putAssignment, storeScheduledChange } from "../plans/assignments.ts";
 import { listPolicies } from "../plans/plan-changes.ts";
@@ -120,8 +121,18 @@ export class EraseStep {
       this.#removeCounter(periodKey(owner, period.name));
       if (this.#isActive) return;
       removePeriod(this.#transaction, owner, period);
+      if (this.#transaction.behavior.retiresErasedNames) this.#retireName(owner, period);
       this.#itemsLeft--;
     }
+  }
+
+  /** A customer who returns while the period could still count usage must not get its key, which is an invoice's number. */
+  #retireName(owner: PolicySubject, { name, from }: StoredPeriod): void {
+    const key = tombstoneKey(owner, name);
+    const until = from + longestPeriodMs(owner.policy) + (owner.policy.settings.lateMs ?? 0);
+    // Another name may have the same hash.
+    const at = Math.max(until, liveState(this.#transaction.workingSet, key, 0)?.at ?? 0);
+    putState(this.#transaction, { key, since: 0, used: 0n, rest: 0n, at });
   }
 
   #removeGrantsAndSeries(owner: PolicySubject): void {

@@ -1,13 +1,14 @@
 /** Removes expired limiter state, and the rows of deleted policies, within a budget for each log entry. */
 
 import type { Transaction } from "../apply/transaction.ts";
+import { sweepExpiries } from "../billing/expiry-changes.ts";
 import { PERIODS } from "../billing/period-rows.ts";
 import { expirePeriod, PERIOD_TIMER } from "../billing/period-writes.ts";
 import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
 import { PLAN_TIMER, storeScheduledChange } from "../plans/assignments.ts";
 import { LIMIT_STATES, OFFSET_SUFFIX } from "./limit-state-rows.ts";
 import { RULES } from "./rule-rows.ts";
-import { PERIOD_CLEANUP, putState, RULE_CLEANUP, removeState } from "./states.ts";
+import { EXPIRY_SWEEP, PERIOD_CLEANUP, putState, RULE_CLEANUP, removeState } from "./states.ts";
 import type { LimitState } from "./types.ts";
 
 /** Removes at most `budget` expired rows and as many rows of sets. */
@@ -29,6 +30,7 @@ export function expireState(transaction: Transaction, row: LimitState, limit: nu
     if (removed === limit) return removed;
   }
   removeState(transaction, row);
+  if (kind === EXPIRY_SWEEP) return sweepExpiries(transaction, row.key.slice(1), limit);
   if (kind === PERIOD_TIMER) expirePeriod(transaction, row);
   if (row.key.endsWith(OFFSET_SUFFIX) && transaction.behavior.keepsPeriodOffsets)
     keepOffset(transaction, row);

@@ -56,6 +56,10 @@ export class EntryState implements LimitView, LimitWriter {
     return this.#results;
   }
 
+  closesAt(key: string): number | undefined {
+    return this.#transaction.closesAt(key);
+  }
+
   counter(key: string): ReturnType<LimitView["counter"]> {
     const counter = this.#open(key);
     if (!counter.exists || counter.small !== undefined) return undefined;

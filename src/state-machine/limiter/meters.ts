@@ -3,7 +3,7 @@
  * in `store`. All arithmetic is in integers, so no rate is rounded.
  */
 
-import { divideUp, greater, lesser } from "../../base/index.ts";
+import { DAY_MS, divideUp, greater, lesser } from "../../base/index.ts";
 import type { IdState } from "../apply/open-counters.ts";
 import { overflow } from "../apply/results.ts";
 import type { CommandRefusal } from "../apply/transaction.ts";
@@ -66,6 +66,8 @@ export interface LimitView extends HistoryView {
   /** A key that holds a small value has no counter. */
   small(key: string): SmallValue | undefined;
   id(key: string, id: string): KnownId;
+  /** See `CounterTransaction`. */
+  closesAt(key: string): number | undefined;
   /** @param time - hides the row if it is due by this time instead. */
   state(key: string, time?: number): LimitState | undefined;
 }
@@ -123,6 +125,8 @@ export const NOT_HELD: CommandRefusal = {
   code: "HOLD_NOT_FOUND",
   detail: "The hold has expired, or was settled or released.",
 };
+
+const conflict = (detail: string): CommandRefusal => ({ code: "EVENT_CONFLICT", detail });
 
 /** When a new hold expires. No hold outlasts the closing of its period. */
 export function holdExpiry(time: number, hold: Expiry, event?: OpenEvent): number {
@@ -340,6 +344,10 @@ export class CounterMeter implements Meter {
     return cost >= 0n ? cost : greater(cost, lesser(0n, -this.#refundable - this.usedElsewhere));
   }
 
+  protected exceedsUsage(refund: bigint): boolean {
+    return this.#limitRefund(refund) !== refund;
+  }
+
   get held(): bigint {
     return this.#held;
   }
@@ -366,6 +374,23 @@ export class CounterMeter implements Meter {
     return cost > this.capacity ? undefined : this.resetAt;
   }
 
+  /** Refuses an event that would bill a wrong amount, or that no invoice or erasure would reach. */
+  #refuseEvent(limit: Limit, event: OpenEvent, { isUsage }: Check): CommandRefusal | undefined {
+    const isNew = event.state === "free";
+    const reserved = isNew ? 1n : (event.hold?.hold?.by ?? 1n);
+    if (limit.lacksAmount && reserved !== 1n && this.#behavior.refusesMissingAmount)
+      return conflict(
+        `The event has no amount, but its ID holds ${reserved}. Send the amount that was used.`,
+      );
+    if (!isUsage || !event.hasPeriod || !this.#behavior.refusesImplausibleUsage) return undefined;
+    if (isNew && "policy" in limit && "..".startsWith(limit.subject))
+      return conflict('The subject cannot be empty, "." or "..", because no URL could show or erase it.');
+    if (isNew && limit.cost > 0n && event.at > this.#time + DAY_MS)
+      return conflict("The event's timestamp is more than a day ahead of the cluster's time.");
+    if (!this.exceedsUsage(limit.cost)) return undefined;
+    return conflict("The refund exceeds its period's recorded usage. Record the refunded event first.");
+  }
+
   take(
     { limit, event, check, holdsForWindow }: Call,
     amount: bigint,
@@ -378,6 +403,8 @@ export class CounterMeter implements Meter {
       // Replacing a hold lowers the counter even if the cost is not a refund.
       const lowered = requested < 0n ? amount - requested : amount;
       if (!isInt64(before + lowered)) return overflow(before, lowered);
+      const refusal = this.#refuseEvent(limit, event, check);
+      if (refusal !== undefined) return refusal;
       const { id, at, hold } = event;
       const windowEnd = holdsForWindow ? this.#windowEnd : undefined;
       const heldUntil = check.hold && (windowEnd ?? holdExpiry(this.#time, check.hold, event));

@@ -3,6 +3,7 @@
 import { fieldNames, POLICY_FIELDS } from "../../base/index.ts";
 import type { CommandRefusal, Transaction } from "../apply/transaction.ts";
 import type { Behavior } from "../behavior.ts";
+import { startExpirySweep } from "../billing/expiry-changes.ts";
 import { afterAdoption, lineageSet, withMaxChange, withPast } from "../billing/past.ts";
 import { PERIODS, type PolicySubject } from "../billing/period-rows.ts";
 import { endRunningPeriod, keepsRunningPeriod } from "../billing/period-writes.ts";
@@ -50,6 +51,8 @@ export interface PutPolicy {
   /** Without `settings` and `patch`, the policy and its overrides are deleted. */
   readonly settings: PolicySettings | undefined;
   readonly patch?: RulePatch;
+  /** `settings` without the fields that a PUT has kept, which may differ in a retry. Only the fingerprint uses it. */
+  readonly requested?: PolicySettings;
   /** See `policyConflict`. Like `adopts`, this is not part of the fingerprint, because it may differ in a retry. */
   readonly mayCreate: boolean;
   /** A new policy continues the periods, calendars, closings and limits of a deleted one with its name and `per`. */
@@ -62,6 +65,8 @@ export interface PutOverride extends NamedSubject {
   /** Undefined deletes the override. With `patch`, only `fullSubject` is used. */
   readonly settings: OverrideSettings | undefined;
   readonly patch?: RulePatch;
+  /** As in {@link PutPolicy}. Its `fullSubject` is that of `settings`, and is not encoded. */
+  readonly requested?: OverrideSettings;
   /** The anchor, ms since 1970. Ends the running period, or voids the whole change unless it is the latest such anchor. */
   readonly newPeriod?: number;
   /** With `newPeriod`, from cluster version 7. */
@@ -106,7 +111,7 @@ export function decideRuleChange(
   return decidePolicy(rules, stamp, operation);
 }
 
-function applyPatch<Settings extends object>(settings: Settings, patch: RulePatch): Settings {
+export function applyPatch<Settings extends object>(settings: Settings, patch: RulePatch): Settings {
   const changes = fieldNames("policy").flatMap((name) =>
     patch[name] === undefined ? [] : [[POLICY_FIELDS[name].stored ?? name, patch[name] ?? undefined]],
   );
@@ -181,6 +186,7 @@ function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Deci
     rules.putPolicy(totals, name, policy);
     countClosing(totals, before?.settings, settings);
     totals.ruleChanges = stamp.serial;
+    if (earlier !== undefined) startExpirySweep(transaction, earlier, policy);
   };
   return { ...result, store };
 }

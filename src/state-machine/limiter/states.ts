@@ -9,11 +9,13 @@ import type { LimitState } from "./types.ts";
 /* These begin the key of a row that schedules the removal of a set. No key of a counter begins with a control character. */
 export const RULE_CLEANUP = "\u0001";
 export const PERIOD_CLEANUP = "\u0003";
+/** Begins the key of a sweep's cursor, which continues with `POLICY:LINEAGE:` and the ID of the last visited row. */
+export const EXPIRY_SWEEP = "\u0005";
 
 /** A set can have a million rows, so later entries remove them. Nothing can reach them in the meantime. */
 export function scheduleCleanup(
   transaction: Transaction,
-  table: typeof RULE_CLEANUP | typeof PERIOD_CLEANUP,
+  table: typeof RULE_CLEANUP | typeof PERIOD_CLEANUP | typeof EXPIRY_SWEEP,
   set: string,
 ): void {
   const key = table + set;

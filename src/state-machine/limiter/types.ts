@@ -151,6 +151,8 @@ interface LimitBase {
   readonly event?: string | undefined;
   /** The label of the event. A settlement without one keeps that of its reservation. */
   readonly label?: string | undefined;
+  /** The request for an event has no amount, so `cost` is 1. Not in the fingerprint, because release 1.1.0 ignores it. */
+  readonly lacksAmount?: true | undefined;
 }
 
 export interface NamedSubject {

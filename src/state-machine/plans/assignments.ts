@@ -49,6 +49,13 @@ export interface Assign extends Authorized {
   readonly asOf?: number | undefined;
   /** The patch's anchor in each policy that takes one, from cluster version 7. */
   readonly anchors?: readonly ResolvedAnchor[] | undefined;
+  /**
+   * The `newPeriod` of a request that names a plan and an anchor, and lacks that field. Like `impliesNextPeriod`, it needs no cluster
+   * version, because older nodes and entries ignore it, and is not part of the fingerprint, so that a retry is recognized.
+   */
+  readonly impliedPeriod?: number | undefined;
+  /** The same for the `newPeriod` of `patch.next`. */
+  readonly impliesNextPeriod?: true | undefined;
 }
 
 export interface AssignmentResult {
@@ -62,6 +69,25 @@ export interface AssignmentResult {
 const NO_PLAN: CommandRefusal = planConflict(
   "An anchor or a zone applies to the policies of the subject's plan, and the subject has no plan.",
 );
+
+const REPEATED_PLAN: CommandRefusal = planConflict(
+  'The subject has this plan, and a scheduled change. Send "next":null to cancel that change, or omit plan to keep it.',
+);
+
+/** An implied `newPeriod` never voids its request, so an upgrade may repeat its anchor. */
+function withImpliedPeriods(request: Assign, before: Assignment): Assign {
+  const { patch, asOf, impliedPeriod = -1 } = request;
+  const isNew = impliedPeriod > ((asOf === undefined ? before.newPeriod : undefined) ?? -1);
+  const next =
+    request.impliesNextPeriod && patch.next ? { ...patch.next, newPeriod: true as const } : patch.next;
+  return { ...request, patch: { ...patch, next }, newPeriod: isNew ? impliedPeriod : request.newPeriod };
+}
+
+/** A job that repeats the plan must not undo a cancellation, and a customer who resumes must not keep it. */
+function isAmbiguous({ patch: { plan, next }, asOf }: Assign, before: Assignment): boolean {
+  const repeatsPlan = plan !== undefined && plan === before.plan;
+  return repeatsPlan && before.next !== undefined && next === undefined && asOf === undefined;
+}
 
 function listPlans({ plan, next }: AssignmentPatch): string[] {
   return [...new Set([plan, next?.plan])].flatMap((name) => name ?? []);
@@ -99,14 +125,16 @@ interface Change extends CalendarMove {
 export function decideAssignment(
   workingSet: WorkingSet,
   stamp: Stamp,
-  operation: Assign,
+  given: Assign,
   behavior: Behavior,
 ): Decided<AssignmentResult> {
+  const plans = workingSet.rows(PLANS);
+  const before = assignmentAt(plans.assignment(given.subject), stamp.since);
+  const operation = behavior.impliesNewPeriod ? withImpliedPeriods(given, before) : given;
   const { subject, patch, newPeriod, asOf, policies } = operation;
-  const [plans, history] = [workingSet.rows(PLANS), new PlanHistory(workingSet, subject)];
+  const history = new PlanHistory(workingSet, subject);
   const [now, since] = [stamp.since, findSince(operation, stamp.since)];
   const { calendarsFollowPlans, datesAssignments, sharesAllowances } = behavior;
-  const before = assignmentAt(plans.assignment(subject), now);
   const named = [before, patch].flatMap(listPlans).map((name) => plans.plan(name));
   const concerned = listPolicies(
     ...[...named, ...(since < now ? history.plansSince(since) : [])].map((plan) => plan?.limits),
@@ -121,6 +149,7 @@ export function decideAssignment(
       isIgnored: datesAssignments || undefined,
       store: () => undefined,
     };
+  if (behavior.keepsScheduledChange && isAmbiguous(operation, before)) return REPEATED_PLAN;
   const unknown = listPlans(patch).find((name) => plans.plan(name) === undefined);
   if (unknown !== undefined) return { code: "PLAN_NOT_FOUND", detail: `There is no plan ${unknown}.` };
   const described = applyPatch(before, operation);

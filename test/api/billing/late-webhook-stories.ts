@@ -151,7 +151,7 @@ for (const delivery of ["prompt", "late"]) {
     "still counts the usage since the payment after the customer has been idle beyond the counter's TTL",
     async (bench) => {
       const { api, pass, check } = await pay(bench, "pro", 1, true);
-      await api.patch("tokens", { expires: "4d" });
+      await api.storeShortExpiry(4);
       await api.record("call", 900);
       await pass("02-06T00:00");
       expect(await check(0)).toMatchObject({ remaining: 100 });
@@ -448,7 +448,8 @@ for (const delivery of ["prompt", "late"]) {
 
   /** The plan pays 100 of a call of 300. A direct decrement of 150 then leaves less usage than credit or overage has paid for. */
   async function callAndDecrement(bench: UsageBench, credit: number) {
-    const customer = await start(bench, { max: 0, expires: "4d" });
+    const customer = await start(bench, { max: 0 });
+    await bench.storeShortExpiry(4);
     const { api, pass, use, grant } = customer;
     if (credit > 0) await grant(credit);
     let call: Fields = {};
@@ -541,7 +542,10 @@ addStory(
     const overages: bigint[] = [];
     const steps = new Delivery(hook, { tickMs: 1, monotonic: () => 0, wallClock: () => 0 }).run();
     for (let step = steps.next().value; step && step.kind !== "wait"; ) {
-      if (step.kind === "post" && step.message.kind === "period") overages.push(step.message.row.overage);
+      for (const { message, onEnd } of step.kind === "post" ? step.posts : []) {
+        if (message.kind === "period") overages.push(message.row.overage);
+        onEnd(undefined);
+      }
       const result =
         step.kind === "post"
           ? undefined

@@ -43,8 +43,8 @@ describe("recording usage", () => {
       event("a", "1", 50_000),
       event("a", "1", 7),
       event("a", "2", 1, "2029-12-31T00:00:00Z"),
-      event("b", "1", 3, "2030-01-12T00:00:00Z"),
-      event("c", "credit", -4),
+      event("b", "1", 3, "2030-01-09T00:00:00Z"),
+      event("a", "credit", -4, "2030-01-10T00:00:00Z"),
     ];
     const { results } = (await bench.ok("POST", "/v1/usage", { events })) as { results: Fields[] };
     expect(results.map(({ status }) => status)).toEqual([
@@ -57,9 +57,8 @@ describe("recording usage", () => {
     ]);
     expect(results[0]).toMatchObject({ used: 50_000, limit: 10_000, remaining: 0 });
     expect(await bench.counters()).toEqual({
-      "tokens:a:2030-01": 50_000,
+      "tokens:a:2030-01": 49_996,
       "tokens:b:2029-12@15T000000": 3,
-      "tokens:c:2030-01": -4,
     });
   });
 
@@ -85,6 +84,7 @@ describe("recording usage", () => {
 
   it("with a negative amount raises the remaining quota that the RateLimit header reports to a gateway", async () => {
     const bench = await start();
+    await bench.record("call", 700);
     await bench.record("credit", -500);
     const headers = { "Raftally-Token": "none", "X-Customer": "acme" };
     const response = await bench.send(
@@ -93,7 +93,7 @@ describe("recording usage", () => {
       undefined,
       headers,
     );
-    expect(response.headers.get("ratelimit")).toContain(";r=10499;");
+    expect(response.headers.get("ratelimit")).toContain(";r=9799;");
   });
 
   it("needs the count permission, and listing usage needs the read permission", async () => {
@@ -175,7 +175,8 @@ describe("a reservation of quota", () => {
     const bench = await start({ max: 2 ** 53 - 1, per: "month" });
     await bench.reserve("e", 10);
     const value = 8n - 2n ** 63n;
-    await bench.service.write({ operation: { kind: "set", key: "tokens:acme:2030-01", value } });
+    for (const by of [-10n, value])
+      await bench.service.write({ operation: { kind: "add", key: "tokens:acme:2030-01", by } });
     const settle = { policy: "tokens", subject: "acme", event: "e" };
     for (const cost of [1, 0, -1])
       expect(await bench.refusal("POST", "/v1/limit", { ...settle, cost })).toBe("COUNTER_OVERFLOW");
@@ -224,12 +225,13 @@ describe("a reservation of quota", () => {
 
 describe("a closed billing period", () => {
   it("refuses new events as tooLate, and after its counter has expired also refuses the repeat of a counted event", async () => {
-    const bench = await start({ ...TOKENS, expires: "30d" });
+    const bench = await start({ ...TOKENS, expires: "34d" });
+    bench.goTo(JANUARY);
     await bench.record("a", 5, { at: JANUARY });
     await bench.passTo("2030-02-10T00:00:00Z");
-    const closed = await bench.record("b", 5, { at: JANUARY });
+    const closed = await bench.tryRecord("b", 5, { at: JANUARY });
     await bench.passTo("2030-03-10T00:00:00Z");
-    const expired = await bench.record("a", 5, { at: JANUARY });
+    const expired = await bench.tryRecord("a", 5, { at: JANUARY });
     expect([closed["status"], expired["status"]]).toEqual(["tooLate", "tooLate"]);
     expect(expired["detail"]).not.toBe(closed["detail"]);
     expect([closed["expired"], expired["expired"]]).toEqual([undefined, true]);
@@ -244,7 +246,7 @@ describe("a closed billing period", () => {
     await bench.passTo("2030-02-04T00:00:00Z");
     await bench.put("tokens", { ...TOKENS, lateEvents: "20d" });
     expect(await bench.record("a", 5, { at: JANUARY })).toMatchObject({ status: "duplicate" });
-    expect(await bench.record("b", 7, { at: JANUARY })).toMatchObject({ status: "tooLate" });
+    expect(await bench.tryRecord("b", 7, { at: JANUARY })).toMatchObject({ status: "tooLate" });
     const refund = { policy: "tokens", subject: "acme", cost: -1, at: JANUARY };
     expect(await bench.refusal("POST", "/v1/limit", refund)).toBe("EVENT_TOO_LATE");
     expect(await bench.counters()).toEqual({ "tokens:acme:2030-01": 6 });
@@ -261,9 +263,9 @@ describe("a closed billing period", () => {
     const early = { at: "2030-01-11T00:00:00Z" };
     expect(await bench.record("b", 1, early)).toMatchObject({ status: "counted", used: 1 });
     await bench.passTo("2030-02-04T00:00:00Z");
-    expect(await bench.record("c", 1, early)).toMatchObject({ status: "tooLate" });
+    expect(await bench.tryRecord("c", 1, early)).toMatchObject({ status: "tooLate" });
     await bench.passTo("2030-02-05T00:00:00Z");
-    await bench.put("tokens", { max: 1, per: "month" });
+    await bench.put("tokens", { max: 1, per: "month", lateEvents: null });
     const cut = "2030-01-15T00:00:00.000Z";
     expect(await bench.get("/v1/usage?policy=tokens&closedFrom=2030-01-01T00:00:00Z")).toMatchObject({
       usage: [
@@ -277,6 +279,7 @@ describe("a closed billing period", () => {
   it("redirects a late event with ifClosed=current into the current period, where a repeat is a duplicate", async () => {
     const bench = await start();
     const late = { at: JANUARY, ifClosed: "current" };
+    bench.goTo(JANUARY);
     await bench.record("a", 5, late);
     await bench.passTo("2030-02-10T00:00:00Z");
     expect(await bench.record("b", 7, late)).toMatchObject({
@@ -292,7 +295,8 @@ describe("a closed billing period", () => {
   });
 
   it("must close before its counters expire, so a grace period (lateEvents) that reaches their TTL is refused", async () => {
-    const bench = await start({ ...TOKENS, expires: "7d" });
+    const bench = await start();
+    await bench.storeShortExpiry(7);
     const put = (fields: object) => bench.refusal("PUT", "/v1/policies/tokens", { ...TOKENS, ...fields });
     const longer = { expires: "400d", lateEvents: "10d" };
     expect([await put({ expires: "3d" }), await put(longer)]).toEqual(["INVALID_BODY", "POLICY_CONFLICT"]);

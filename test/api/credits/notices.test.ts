@@ -50,7 +50,7 @@ it("spending the last credit grant stores one credit-exhausted alert, and anothe
 });
 
 async function readLow(api: CreditBench): Promise<unknown> {
-  const { notices } = (await api.get("/v1/notices?include=low")) as { notices: Fields[] };
+  const { notices } = await read(api);
   return notices.filter(({ kind }) => kind === "low").map(({ remaining }) => remaining);
 }
 
@@ -92,17 +92,31 @@ it.each([
   },
 );
 
-it("GET /v1/notices lists low-credit alerts only with include=low, and a cursor from either form of the list works in the other", async () => {
+it("GET /v1/notices lists low-credit alerts, with or without include=low", async () => {
   const api = await CreditBench.start({ notifyAt: [50], notifyBelow: 30 });
   await notify(api, "ab");
-  const { notices } = (await api.get("/v1/notices?include=low")) as { notices: Fields[] };
+  const { notices } = await read(api);
   expect(notices.map(({ kind }) => kind)).toEqual(["threshold", "low", "threshold", "low"]);
-  expect(await read(api)).toMatchObject({ subjects: "ab", more: false, cursor: notices[3]?.["cursor"] });
-  expect(await read(api, notices[1])).toMatchObject({ subjects: "b", gap: false });
-  expect(await read(api, notices[0], 1)).toMatchObject({ subjects: "", more: true });
-  const { cursor } = (await read(api)).notices[1] as Fields;
-  expect(await api.get(`/v1/notices?include=low&cursor=${cursor}`)).toMatchObject({ notices: [notices[3]] });
+  expect(await api.get("/v1/notices?include=low")).toMatchObject({ notices });
 });
+
+it.for([
+  [11, [650, 700]],
+  [10, []],
+] as const)(
+  "in cluster version %i, usage that is above a threshold since a new limit notifies once for each of the limits %j",
+  async ([version, limits]) => {
+    const api = await start();
+    api.service.logVersion = version;
+    await api.patch("tokens", { max: 1_000 });
+    await api.check(600);
+    for (const max of [650, 700, 650]) {
+      await api.patch("tokens", { max });
+      for (const cost of [1, 1]) await api.check(cost);
+    }
+    expect((await read(api)).notices).toMatchObject(limits.map((limit) => ({ percent: 80, limit })));
+  },
+);
 
 it("a cursor into the list of usage alerts, from a page or a single alert, continues at the same position on another replica", async () => {
   const [api, replica] = [await start("a:c"), await start("a:c")];

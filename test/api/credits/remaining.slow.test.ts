@@ -46,7 +46,7 @@ class Customer {
     if (dice < 0.1) await api.check(cost);
     else if (dice < 0.25) {
       const at = new Date(Math.max(START, api.service.time - prng.pick([0, 0, 15]) * DAY_MS));
-      await api.record(id, prng.pick([cost, cost, -cost]), { at });
+      await api.tryRecord(id, prng.pick([cost, cost, -cost]), { at });
     } else if (dice < 0.45) {
       const { allowed, key, at } = await api.reserve(id, cost, { hold: "400d" });
       if (allowed) this.#holds.push({ id, key, at, cost });

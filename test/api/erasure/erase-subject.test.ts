@@ -7,6 +7,9 @@ import type { Fields } from "../kits/limit-kit.ts";
 const SUBJECT = "/v1/subjects/acme";
 const at = (day: string): string => `2030-${day}T00:00:00.000Z`;
 
+/** The latest `invoicedTo` that is accepted. */
+const soon = ({ service }: CreditBench): string => new Date(service.time + 2_000).toISOString();
+
 /** Returns the reasons for which the erasure is refused, after checking that a refusal changes nothing. */
 async function refusals(api: CreditBench, invoicedTo?: string): Promise<unknown[]> {
   const parameter = invoicedTo === undefined ? "" : `&invoicedTo=${invoicedTo}`;
@@ -71,9 +74,9 @@ describe("an erasure without force", () => {
   it("is refused until the last period has closed, and invoicedTo is later than its closing", async () => {
     const api = await CreditBench.start({ lateEvents: "3d" });
     await api.record("e", 5);
-    expect(await refusals(api, at("12-31"))).toEqual(["open"]);
-    await api.passTo(at("02-03"));
-    expect(await refusals(api, at("12-31"))).toEqual(["open"]);
+    expect(await refusals(api, soon(api))).toEqual(["open"]);
+    await api.passTo("2030-02-03T23:59:59Z");
+    expect(await refusals(api, soon(api))).toEqual(["open"]);
     await api.passTo(at("02-05"));
     expect(await refusals(api)).toEqual(["unbilled"]);
     // A job whose checkpoint is the closing time has yet to read the period.
@@ -94,22 +97,75 @@ describe("an erasure without force", () => {
   it("needs an invoicedTo that reaches the end of a period without lateEvents", async () => {
     const api = await CreditBench.start();
     await api.check(5);
-    expect(await refusals(api, at("12-31"))).toEqual(["open"]);
+    expect(await refusals(api, soon(api))).toEqual(["open"]);
     api.goTo(at("02-02"));
     expect(await refusals(api)).toEqual(["unbilled"]);
     expect(await refusals(api, at("01-31"))).toEqual(["unbilled"]);
     expect(await refusals(api, at("02-01"))).toEqual([]);
   });
 
+  it("refuses an invoicedTo more than 2 s ahead", async () => {
+    const api = await CreditBench.start();
+    const later = new Date(api.service.time + 2_001).toISOString();
+    expect(await api.refusal("DELETE", `${SUBJECT}?invoicedTo=${later}`)).toBe("INVALID_QUERY");
+  });
+
+  it("is refused for a late event that a period without lateEvents has got after invoicedTo", async () => {
+    const api = await CreditBench.start();
+    await api.record("e", 5);
+    await api.passTo(at("02-03"));
+    expect(await refusals(api, at("02-02"))).toEqual([]);
+    await api.record("late", 5, { at: at("01-20") });
+    expect(await refusals(api, at("02-02"))).toEqual(["unbilled"]);
+    expect(await refusals(api, soon(api))).toEqual([]);
+  });
+
+  it("names the overage, and names a time only if it has seen all unbilled periods", async () => {
+    const api = await CreditBench.start({ max: 1, per: "hour", lateEvents: "400d" });
+    const preview = async (parameter = "") =>
+      ((await api.ok("DELETE", `${SUBJECT}?dryRun=true&force=true${parameter}`))["discarded"] as Fields[])[0];
+    for (let hour = 0; hour < 150; hour++)
+      await api.record(`e${hour}`, hour ? 1 : 4_322, {
+        at: new Date(api.service.time - hour * 3_600_000).toISOString(),
+      });
+    await api.passTo("2031-03-01T00:00:00Z");
+    expect((await preview())?.["remedy"]).not.toContain("2031");
+    expect(await preview("&invoicedTo=2031-02-14T00:00:00Z")).toMatchObject({
+      detail: expect.stringContaining("4321"),
+      remedy: expect.stringContaining("2031-02-14T13:00:00"),
+    });
+  });
+
+  it.for([
+    "api:acme:balance",
+    "api:acme:slots",
+    "api:acme:",
+    "tokens:acme:window",
+    "tokens:acme:2030-01:x",
+    "tokens:acme:z",
+  ])("is refused for the application's counter %s, which the preview names", async (key) => {
+    const api = await CreditBench.start({ per: "hour" });
+    await api.put("api", { max: 5, window: "1h" });
+    await api.limit({ policy: "api", subject: "acme" });
+    for (let hour = 1; hour < 120; hour++)
+      await api.record(`e${hour}`, 1, { at: new Date(api.service.time - hour * 3_600_000).toISOString() });
+    expect(await refusals(api, soon(api))).toEqual([]);
+    await api.increment(key, {});
+    expect(await refusals(api, soon(api))).toEqual(["counters"]);
+    const { discarded } = await api.ok("DELETE", `${SUBJECT}?force=true&invoicedTo=${soon(api)}`);
+    expect(discarded).toMatchObject([{ detail: expect.stringContaining(`${key} `) }]);
+    expect(api.service.search("acme")).toEqual([]);
+  });
+
   it("is refused for a reservation, for an event from the future, and for a counter that no check has stored", async () => {
     for (const use of [
       (api: CreditBench) => api.reserve("r", 5),
-      (api: CreditBench) => api.record("e", 5, { at: at("02-02") }),
+      (api: CreditBench) => api.limit({ policy: "tokens", subject: "acme", event: "e", at: at("02-02") }),
       (api: CreditBench) => api.increment("tokens:acme", { per: "month" }),
     ]) {
       const api = await CreditBench.start({ lateEvents: "3d" });
       await use(api);
-      expect(await refusals(api, at("12-31"))).toEqual(["open"]);
+      expect(await refusals(api, soon(api))).toEqual(["open"]);
     }
   });
 
@@ -175,13 +231,30 @@ describe("an erasure", () => {
     expect(lines).toMatchObject([{ request: `DELETE ${SUBJECT}`, erasure: { forced: true } }]);
   });
 
+  it("gives a customer who returns in the same period another key and ID, each time", async () => {
+    const api = await CreditBench.start({ lateEvents: "3d" });
+    const rows: Fields[] = [];
+    for (const day of ["01-10", "01-31", "02-03"]) {
+      if (rows.length > 0) await api.passTo(at(day));
+      await api.record("e", 5, { at: at("01-10") });
+      rows.push(...(await api.usage(`&at=${at("01-10")}`)));
+      await api.ok("DELETE", `${SUBJECT}?force=true`);
+      expect(api.service.search("acme")).toEqual([]);
+    }
+    expect(rows[0]).toMatchObject({ key: "tokens:acme:2030-01" });
+    for (const field of ["key", "id"]) expect(new Set(rows.map((row) => row[field])).size).toBe(3);
+    await api.record("next", 5);
+    expect(await api.usage()).toMatchObject([{ key: "tokens:acme:2030-02" }]);
+  });
+
   it("of a large subject responds with done: false after 2 s, and repeating it removes the rest", async () => {
     const api = await CreditBench.start({ per: "hour" });
     for (let hour = 0; hour < 900; hour++) await api.increment(`tokens:acme:x${hour}`, {});
     slowDownEntries(api);
-    expect(await api.ok("DELETE", SUBJECT)).toMatchObject({ policies: [{ counters: 200 }], done: false });
+    const target = `${SUBJECT}?force=true`;
+    expect(await api.ok("DELETE", target)).toMatchObject({ policies: [{ counters: 200 }], done: false });
     let requests = 1;
-    while (++requests < 10 && !(await api.ok("DELETE", SUBJECT))["done"]);
+    while (++requests < 10 && !(await api.ok("DELETE", target))["done"]);
     expect(requests).toBeLessThan(10);
     expect(api.service.search("acme")).toEqual([]);
   });

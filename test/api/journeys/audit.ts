@@ -42,7 +42,7 @@ export interface Books {
   readonly contract: Contract;
   readonly invoices: readonly Invoice[];
   readonly calls: readonly Call[];
-  /** With the time of each first webhook. */
+  /** With the time of each payment, however late its webhook was. */
   readonly topUps: readonly { readonly tokens: number; readonly time: number }[];
   readonly unspentCredit: number;
   /** From each second whose changes have no order, until its webhooks have arrived. */

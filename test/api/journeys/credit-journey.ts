@@ -73,9 +73,10 @@ export async function runCreditJourneys(
       vi.useRealTimers();
     }
   }
-  return [...CASES, ...(delivery === "late" ? ["credit before a raise's webhook"] : [])].filter(
-    (name) => !seen.has(name),
-  );
+  return [
+    ...CASES,
+    delivery === "late" ? "credit before a raise's webhook" : "ended period paid by a dated grant",
+  ].filter((name) => !seen.has(name));
 }
 
 class CreditJourney {
@@ -114,6 +115,7 @@ class CreditJourney {
       saw: (name) => this.#note(`${name}: ${this.#customer.contract.planAt(Date.now())}`),
     });
     this.#wallet = new Wallet(this.#customer.contract, (name) => seen.add(name));
+    node.onPatch = (body) => this.#customer.contract.learn(JSON.parse(body));
   }
 
   async setUp(): Promise<void> {
@@ -148,6 +150,26 @@ class CreditJourney {
       }
       if (step < STEPS) await this.#act(`s${step}`);
     }
+    if (this.#delivery === "prompt") await this.#grantLate();
+  }
+
+  /** A pack is bought in a period's last hour, and sent with `asOf` in the next period. The wallet has it from the start. */
+  async #grantLate(): Promise<void> {
+    const [wallet, id, amount] = [this.#wallet, "late", 400];
+    const { end } = this.#customer.contract.periodAt(Date.now());
+    if (this.#customer.afterTrial !== undefined || end - HOUR_MS <= Date.now()) return;
+    await this.#agenda.runUntil(end - HOUR_MS);
+    wallet.followContract();
+    const [asOf, credit] = [format(Date.now()), { id, amount, end: Infinity }];
+    this.#note(`grant ${id} of ${amount} is bought`);
+    wallet.grant(credit);
+    for (const event of ["late-1", "late-2"]) await this.#call(event);
+    if (wallet.spent(credit) > 0) this.#seen.add("ended period paid by a dated grant");
+    await this.#agenda.runUntil(end + DAY_MS);
+    wallet.followContract();
+    await this.#call("late-3");
+    await this.node.send("PUT", `${PATH}/grants/${id}`, { amount, asOf });
+    await this.#inspect();
   }
 
   #note(text: string): void {
@@ -185,6 +207,7 @@ class CreditJourney {
   async #call(event: string): Promise<void> {
     const call = { event, at: Date.now(), by: this.#prng.pick([10, 40, 90, 200, 450]) };
     this.#calls.push(call);
+    this.#customer.contract.noteCall(call.at);
     this.#wallet.use(call.by);
     if (this.#overdue.size > 0) this.#noteEarlyCall();
     await this.#record(call);

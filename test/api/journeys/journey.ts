@@ -43,6 +43,7 @@ const JOURNEY_CASES: readonly string[] = [
   "payment delayed",
   "payment abandoned",
   "trial",
+  "trial longer than its month",
   "conversion",
   "early conversion",
   "upgrade",
@@ -94,6 +95,8 @@ export async function runJourneys(seeds: readonly number[], release?: Program): 
   for (const seed of seeds)
     for (const delivery of ["prompt", "late"] as const)
       await runJourney({ seed, delivery, release, saw: (name) => seen.add(name) });
+  // The histories that begin on a release have no trial in February.
+  if (release !== undefined) seen.add("trial longer than its month");
   return JOURNEY_CASES.filter((name) => !seen.has(name));
 }
 
@@ -121,7 +124,7 @@ class Journey {
   readonly #customer: Customer;
   readonly #agenda: Agenda;
   readonly #calls: Call[] = [];
-  readonly #topUps: { readonly tokens: number; time: number }[] = [];
+  readonly #topUps: { readonly tokens: number; readonly time: number }[] = [];
   /** The subscriptions' webhooks, with the time of their first delivery. */
   readonly #webhooks = new Map<Webhook, number>();
   /** The handler had read the subscription earlier in these webhooks' second, so they count as outdated. */
@@ -194,6 +197,11 @@ class Journey {
     return { time: Date.now(), step: ++this.#step };
   }
 
+  #arrive({ at }: Call): Moment {
+    if (this.#customer.contract.noteCall(at)) this.#saw("trial longer than its month");
+    return this.#now();
+  }
+
   #note(text: string): void {
     this.notes.push(`${format(Date.now())} ${text}`);
   }
@@ -223,7 +231,7 @@ class Journey {
     if (topUp === undefined && this.#lastPatch > thisSecond()) this.#overtaken.add(webhook);
     this.#transmit(async (isFirst) => {
       this.#note(`${webhook.type} of ${format(webhook.created * 1_000)}`);
-      if (this.#isReleased && topUp === undefined) {
+      if (this.#isReleased) {
         if (isFirst) await this.#handleAsReleased(webhook);
         else return;
       } else {
@@ -234,8 +242,7 @@ class Journey {
           this.#stripe.sign(webhook),
         );
       }
-      if (topUp !== undefined) topUp.time = Math.min(topUp.time, Date.now());
-      else if (isFirst) this.#webhooks.set(webhook, Date.now());
+      if (topUp === undefined && isFirst) this.#webhooks.set(webhook, Date.now());
     });
   }
 
@@ -246,6 +253,7 @@ class Journey {
     const { plan, anchor, next, asOf } = request;
     if (asOf !== undefined) this.#requests.set(asOf, request);
     const { contract, afterTrial } = this.#customer;
+    contract.learn(request);
     const anchors = plan === null ? [] : [anchor, next?.anchor].map(Date.parse);
     for (const calendar of [...contract.calendars, afterTrial])
       if (calendar && anchors.includes(calendar.anchor)) calendar.learned ??= this.#now();
@@ -261,7 +269,15 @@ class Journey {
 
   /** Sends the requests of the guide of 0.5.0. */
   async #handleAsReleased({ body }: Webhook): Promise<void> {
-    const { status, items, billing_cycle_anchor: anchor } = JSON.parse(body.toString()).data.object;
+    const {
+      id,
+      metadata,
+      status,
+      items,
+      billing_cycle_anchor: anchor,
+    } = JSON.parse(body.toString()).data.object;
+    if (metadata?.tokens)
+      await this.node.client.grants.put("tokens", CUSTOMER, id, { amount: BigInt(metadata.tokens) });
     if (status !== "active") return;
     const plan = PRICES[items.data[0].price.id as keyof typeof PRICES];
     const isNew = anchor * 1_000 === thisSecond();
@@ -281,7 +297,7 @@ class Journey {
 
   #topUp(): void {
     const tokens = this.#prng.pick([50, 400]);
-    this.#topUps.push({ tokens, time: Infinity });
+    this.#topUps.push({ tokens, time: this.#isReleased ? Date.now() : thisSecond() });
     this.#note(`top-up of ${tokens}`);
     this.#stripe.topUp(tokens);
   }
@@ -303,7 +319,7 @@ class Journey {
     const body = { ...SUBJECT, event, cost: by, hold: "3d" };
     const { allowed, key } = await this.node.send<Receipt & { allowed: boolean }>("POST", "/v1/limit", body);
     this.#note(`${event} reserves ${by}: ${allowed} ${key}`);
-    if (allowed) [call.arrived, call.isReserved] = [this.#now(), true];
+    if (allowed) [call.arrived, call.isReserved] = [this.#arrive(call), true];
     const settle = async (isFirst: boolean): Promise<void> => {
       if (!isFirst || !allowed || route === "usage") return this.#record(call, isFirst);
       this.#saw("settlement by /confirm");
@@ -327,7 +343,7 @@ class Journey {
     };
     const { status, key, limit } = await send(call.at);
     assert.equal(status, isFirst ? "counted" : "duplicate");
-    call.arrived ??= this.#now();
+    call.arrived ??= this.#arrive(call);
     if (isFirst && this.#isOverdue()) this.#markStale(call, limit);
     if (isFirst || this.#isReleased) return;
     const { start, end } = await this.#findRow(key);
@@ -381,6 +397,9 @@ class Journey {
     assert.deepEqual([page.plan, page.limit], [plan, allowance(plan)], "the page has the contract's plan");
     const ends = [contract.periodAt(Date.now()).end];
     const trialEnd = this.#customer.afterTrial?.anchor ?? Infinity;
+    // The trial's first call will fix its end.
+    const { anchor = 0 } = contract.calendars.at(-1) ?? {};
+    if (!contract.firstEnds.has(anchor) && trialEnd <= anchor + 31 * DAY_MS) ends[0] = trialEnd;
     assert(
       [...ends, Math.min(trialEnd, ...ends)].includes(Date.parse(page.resetAt)),
       "the page has the contract's period",

@@ -1,11 +1,20 @@
 /** Requests for the tests of limit checks and policies. */
 
+import assert from "node:assert/strict";
 import type { ApiOptions } from "../../../src/api/index.ts";
+import { DAY_MS } from "../../../src/base/index.ts";
 import { type Bench, type Headers, makeBench } from "./kit.ts";
 
 export const START: number = Date.parse("2030-01-10T12:00:00Z");
 
 export type Fields = Record<string, unknown>;
+
+/** See {@link LimitBench.storeShortExpiry}. */
+export async function storeShortExpiry(service: Bench["service"], days: number): Promise<void> {
+  const change = { name: "tokens", settings: undefined, patch: { expires: days * DAY_MS }, mayCreate: false };
+  const result = await service.write({ operation: { kind: "policy", ...change } });
+  assert(result.kind === "applied" && result.outcome.kind === "done");
+}
 
 export class LimitBench {
   readonly bench: Bench;
@@ -40,6 +49,11 @@ export class LimitBench {
 
   patch(path: string, body: object, headers: Headers = {}): Promise<Fields> {
     return this.ok("PATCH", `/v1/policies/${path}`, body, headers);
+  }
+
+  /** Gives the policy `tokens` an `expires` that the API refuses as too short, but that release 1.1.0 may have stored. */
+  async storeShortExpiry(days: number): Promise<void> {
+    await storeShortExpiry(this.service, days);
   }
 
   limit(body: object, headers: Headers = {}): Promise<Fields> {

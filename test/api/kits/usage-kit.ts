@@ -19,9 +19,18 @@ export class UsageBench extends LimitBench {
     return fields["code"];
   }
 
-  /** Records an event of the policy `tokens`, by default for `acme`. */
+  /** Records an event of the policy `tokens`, by default for `acme`. A refund is dated now, unless `at` is given. */
   record(event: string, by: number, others: object = {}): Promise<Fields> {
-    return this.ok("POST", "/v1/usage", { policy: "tokens", subject: "acme", by, event, ...others });
+    const body: Fields = { policy: "tokens", subject: "acme", by, event, ...others };
+    if (by < 0) body["at"] ??= new Date(this.service.time);
+    return this.ok("POST", "/v1/usage", body);
+  }
+
+  /** Like `record`, but in a list, so that an event which is not billed has a result too. */
+  async tryRecord(event: string, by: number, others: object = {}): Promise<Fields> {
+    const events = [{ policy: "tokens", subject: "acme", by, event, ...others }];
+    const { results } = (await this.ok("POST", "/v1/usage", { events })) as { results: [Fields] };
+    return results[0];
   }
 
   reserve(event: string, cost: number, others: object = {}): Promise<Fields> {

@@ -21,13 +21,36 @@ async function startWithThreeMonths(): Promise<CreditBench> {
 }
 
 describe("a change of a policy's expires", () => {
-  it("gets the warning EXPIRES_CHANGED, and deletes nothing", async () => {
+  it("gets the warning EXPIRES_CHANGED if it is a reduction, and deletes nothing", async () => {
     const api = await startWithThreeMonths();
-    for (const expires of ["35d", "400d", null])
-      expect(codes(await api.patch("tokens", { expires }))).toEqual(["EXPIRES_CHANGED"]);
+    expect(codes(await api.patch("tokens", { expires: "35d" }))).toEqual(["EXPIRES_CHANGED"]);
+    for (const expires of ["400d", null]) expect(codes(await api.patch("tokens", { expires }))).toEqual([]);
     await api.patch("tokens", { expires: "35d" });
     await api.passTo(at("12-01"));
     expect(Object.keys(await api.counters())).toHaveLength(3);
+  });
+
+  it("keeps the longer TTL that a direct write of cluster version 10 has given a counter", async () => {
+    const api = await CreditBench.start({ expires: "40d" });
+    await api.record("e", 5);
+    api.service.logVersion = 10;
+    await api.service.write({ operation: { kind: "expire", key: "tokens:acme:2030-01", expiry: undefined } });
+    api.service.logVersion = 11;
+    await api.patch("tokens", { expires: "60d" });
+    expect(await api.get("/v1/counters/tokens:acme:2030-01")).not.toHaveProperty("expiresAt");
+  });
+
+  it("reaches no stored period in cluster version 10, and says so", async () => {
+    const api = await CreditBench.start({ expires: "40d" });
+    await api.record("e", 5);
+    const before = await api.counters();
+    api.service.logVersion = 10;
+    api.service.about = { clusterVersion: 10 };
+    expect(codes(await api.patch("tokens", { expires: "400d" }))).toEqual(["EXPIRES_CHANGED"]);
+    await api.passTo(at("03-12"));
+    expect(await api.counters()).toEqual(before);
+    await api.passTo(at("03-14"));
+    expect(await api.counters()).toEqual({});
   });
 
   it("gets no such warning for a new policy, or if expires stays as it is", async () => {
@@ -58,7 +81,9 @@ describe("applying a policy's expiry", () => {
 
   it("lets all rows of the periods go, including those whose counters were deleted", async () => {
     const api = await startWithThreeMonths();
+    api.service.logVersion = 10;
     await api.ok("DELETE", "/v1/counters/tokens:acme:2030-01");
+    api.service.logVersion = 11;
     await api.patch("tokens", { expires: "35d" });
     expect(await api.ok("POST", APPLY)).toEqual({ updated: 2, removed: 0 });
     for (const day of ["06-01", "08-01", "08-02"]) await api.passTo(at(day));
@@ -66,11 +91,13 @@ describe("applying a policy's expiry", () => {
   });
 
   it.for(["400d", null])(
-    "keeps the running month and its event IDs after expires is raised to %s",
+    "keeps the running month and its event IDs after cluster version 10 has raised expires to %s, with a warning",
     async (expires) => {
-      const api = await CreditBench.start({ lateEvents: "3d", expires: "10d" });
+      const api = await CreditBench.start({ lateEvents: "3d", expires: "34d" });
+      api.service.logVersion = 10;
+      api.service.about = { clusterVersion: 10 };
       await api.record("e", 5);
-      await api.patch("tokens", { expires });
+      expect(codes(await api.patch("tokens", { expires }))).toEqual(["EXPIRES_CHANGED"]);
       expect(await api.ok("POST", APPLY)).toEqual({ updated: 1, removed: 0 });
       await api.passTo(at("12-01"));
       const report = await closed(api);
@@ -86,7 +113,7 @@ describe("applying a policy's expiry", () => {
     await api.patch("tokens", { expires: "400d" });
     const periods = [{ subject: "acme", name: "2030-01" }];
     await api.service.write({ operation: { kind: "applyExpiry", policy: "tokens", periods } });
-    expect(await api.record("e", 5, { at: at("01-10") })).toMatchObject({ status: "tooLate" });
+    expect(await api.tryRecord("e", 5, { at: at("01-10") })).toMatchObject({ status: "tooLate" });
   });
 
   it("reaches adopted counters that no check has stored, and leaves counters that are no periods", async () => {

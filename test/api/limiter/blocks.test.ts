@@ -34,7 +34,11 @@ it("a subject that is locked out (blockFor) must retry when the lockout ends, no
   const api = await withLogins();
   await api.limit({ ...ADA, cost: 2, event: "a", hold: "5s" });
   expect(await api.limit(ADA)).toMatchObject({ retryAfterMs: 900_000 });
-  expect(await api.limit({ ...ADA, event: "a" })).toMatchObject({ allowed: true, used: 1, remaining: 0 });
+  expect(await api.limit({ ...ADA, cost: 1, event: "a" })).toMatchObject({
+    allowed: true,
+    used: 1,
+    remaining: 0,
+  });
 });
 
 it.each([{ per: "day" }, { algorithm: "concurrent" }])(

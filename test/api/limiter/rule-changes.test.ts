@@ -33,7 +33,7 @@ describe("PATCH of a policy or a per-subject override", () => {
     const warnings = [{ code: "EXPIRES_CHANGED", detail: expect.any(String) }];
     expect(await api.patch("tokens", fields)).toEqual({ ...before, ...fields, changed: true, warnings });
     const removed = await api.patch("tokens", { zone: null, anchor: null, expires: null, enforce: null });
-    expect(removed).toEqual({ ...before, max: 0, changed: true, warnings });
+    expect(removed).toEqual({ ...before, max: 0, changed: true });
     expect(await api.patch("tokens", {})).toEqual({ ...before, max: 0, changed: false });
   });
 
@@ -133,27 +133,92 @@ it("refuses a subject's 33rd change of billing anchor, even in a dry run", async
   expect(lines).toHaveLength(32);
 });
 
-it("a policy change gets a warning if a PUT omits a stored billing field such as zone, or if expires would delete counters too soon for invoicing", async () => {
-  const calendar = { zone: "Asia/Tokyo", anchor: "2030-01-05" };
-  expect(codes(await api.patch("tokens", { ...calendar, expires: "34d" }))).toEqual(["EXPIRES_CHANGED"]);
-  expect(codes(await api.patch("tokens", { expires: "33d" }))).toEqual([
-    "EXPIRES_TOO_SOON",
-    "EXPIRES_CHANGED",
-  ]);
-  expect(codes(await api.put("tokens", { max: 1, per: "month" }))).toEqual([
-    ...Array(4).fill("FIELD_DROPPED"),
-    "EXPIRES_CHANGED",
-  ]);
-  await api.put(ACME, { ...calendar, max: 5 });
-  expect(codes(await api.put(ACME, { zone: "Europe/Berlin" }))).toEqual(["FIELD_DROPPED"]);
+describe("a PUT", () => {
+  const KEPT = { zone: "Asia/Tokyo", anchor: "2030-01-05", lateEvents: "3d", notifyAt: [80], notifyBelow: 2 };
+  const RULE = { max: 7, per: "month" };
+  const CALENDAR = { zone: "Europe/Berlin", anchor: "2030-01-07" };
+
+  it.for([10, 11])(
+    "keeps a policy's calendar, closing and notices in cluster version %i",
+    async (version) => {
+      api.service.logVersion = version;
+      api.service.about = { clusterVersion: version };
+      const write = vi.spyOn(api.service, "write");
+      await api.patch("tokens", KEPT);
+      expect(codes(await api.put("tokens", RULE))).toEqual([]);
+      expect(await api.get(url("tokens"))).toMatchObject({ ...KEPT, ...RULE });
+      expect("requested" in (write.mock.lastCall?.[0].operation ?? {})).toBe(version === 11);
+    },
+  );
+
+  it.for(Object.keys(KEPT))("removes only %s if that is null", async (name) => {
+    const { [name]: _, ...rest } = await api.patch("tokens", { ...KEPT, ...RULE });
+    expect(await api.put("tokens", { ...RULE, [name]: null })).toEqual(rest);
+  });
+
+  it("keeps an override's calendar unless it is null, and starts no period with a kept anchor", async () => {
+    await api.put(ACME, { ...CALENDAR, enforce: false });
+    const stored = { subject: "acme", max: 5, changed: true };
+    expect(await api.put(ACME, { max: 5 })).toEqual({ ...stored, ...CALENDAR });
+    expect(await api.refusal("PUT", url(ACME), { max: 5, newPeriod: true })).toBe("INVALID_BODY");
+    expect(await api.put(ACME, { max: 5, anchor: null })).toEqual({ ...stored, zone: CALENDAR.zone });
+  });
+
+  it.for<[string, string, object]>([
+    ["a policy", "tokens", RULE],
+    ["a new policy", "other", RULE],
+    ["an override", ACME, { max: 5 }],
+    ["a long subject's override", ACME + "x".repeat(500), { max: 5 }],
+  ])("of %s replays its response even if a kept field has changed since", async ([, path, body]) => {
+    if (path !== "other") await api.patch(path, CALENDAR);
+    const send = (sent: object) => api.send("PUT", url(path), sent, { "Idempotency-Key": "k" });
+    const first = await (await send(body)).json();
+    await api.patch(path, { zone: "America/Lima" });
+    expect(await (await send(body)).json()).toEqual(first);
+    expect(await api.patch(path, { zone: "America/Lima" })).toMatchObject({ changed: false });
+    await expectRefusal(await send({ ...body, zone: "Asia/Tokyo" }), "IDEMPOTENCY_KEY_REUSED");
+  });
+
+  it.for([{ window: "1m" }, { per: "day" }])(
+    "of %j is refused for that, not for a kept field",
+    async (rate) => {
+      await api.put("plain", RULE);
+      await api.patch("tokens", KEPT);
+      const refuse = async (name: string) =>
+        ((await (await api.send("PUT", url(name), { max: 1, ...rate })).json()) as Fields)["detail"];
+      expect(await refuse("tokens")).toBe((await refuse("plain")) ?? expect.fail());
+    },
+  );
 });
 
-it("a PUT of a policy gets FIELD_DROPPED warnings if it omits a stored maxOverage, notifyBelow or blockFor, as a 0.5.0 client would", async () => {
+describe("an expires below lateEvents plus one period", () => {
+  it.for<[string, string, object]>([
+    ["PUT", "other", { ...MONTHLY, expires: "33d" }],
+    ["PUT", "tokens", { max: 1, per: "month", expires: "33d" }],
+    ["PATCH", "tokens", { expires: "33d" }],
+    ["PATCH", "tokens", { lateEvents: "4d" }],
+  ])("is refused in a %s of %s with %j, even in a dry run", async ([method, path, body]) => {
+    await api.patch("tokens", { expires: "34d" });
+    for (const query of ["?dryRun=true", ""])
+      expect(await api.refusal(method, url(path + query), body)).toBe("INVALID_BODY");
+  });
+
+  it("passes without lateEvents, or if the policy already has both values", async () => {
+    expect(codes(await api.put("other", { max: 1, per: "month", expires: "7d" }))).toEqual([]);
+    await api.storeShortExpiry(7);
+    expect(await api.put("tokens", { ...MONTHLY, max: 5, expires: "7d" })).toMatchObject({ max: 5 });
+    expect(await api.patch("tokens", { max: 6 })).toMatchObject({ max: 6, expires: "7d" });
+    for (const patch of [{ expires: "8d" }, { lateEvents: "2d" }])
+      expect(await api.refusal("PATCH", url("tokens"), patch)).toBe("INVALID_BODY");
+  });
+});
+
+it("a PUT of a policy gets FIELD_DROPPED warnings if it omits a stored maxOverage, expires or blockFor", async () => {
   const [quota, window] = [
     { max: 1, per: "month" },
     { max: 1, window: "1m" },
   ];
-  await api.put("credit", { ...quota, maxOverage: 5, notifyBelow: 2 });
+  await api.put("credit", { ...quota, maxOverage: 5, expires: "7d" });
   expect(codes(await api.put("credit", quota))).toEqual(["FIELD_DROPPED", "FIELD_DROPPED"]);
   await api.put("login", { ...window, blockFor: "15m" });
   expect(codes(await api.put("login", window))).toEqual(["FIELD_DROPPED"]);
@@ -208,14 +273,15 @@ it("the audit log records a policy change, a usage reset and a counter that a st
   await api.patch("tokens", { max: 5 }, AS_OPERATOR);
   await api.limit(CALL);
   await api.ok("POST", url(`${ACME}/reset`), undefined, AS_OPERATOR);
+  await api.ok("POST", "/v1/counters/visits/increment");
   for (const value of ["first", "second"]) {
-    const values = ["new", "tokens:acme:2030-01"].map((key) => ({ key, value }));
+    const values = ["new", "visits", "tokens:acme:2030-01"].map((key) => ({ key, value }));
     await api.ok("POST", "/v1/small-values", { values }, AS_OPERATOR);
   }
   const by = "operator";
   expect(lines).toMatchObject([
     { by, request: `PATCH ${url("tokens")}`, rule: { before: { max: "100" }, after: { max: "5" } } },
     { by, request: `POST ${url(ACME)}/reset`, reset: true },
-    { by, counters: [{ replace: "tokens:acme:2030-01" }] },
+    { by, counters: [{ replace: "visits" }] },
   ]);
 });

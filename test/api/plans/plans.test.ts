@@ -198,12 +198,12 @@ it.for([
   },
 );
 
-it("assigning a plan to a subject that has a scheduled plan change warns that the scheduled change is cancelled", async () => {
+it("changing the plan of a subject that has a scheduled plan change warns that the scheduled change is cancelled", async () => {
   await assign({ plan: "pro", next: DOWNGRADE });
   expect(await assign({ next: null })).toEqual({ subject: "acme", plan: "pro", changed: true });
   await assign({ next: DOWNGRADE });
   expect(await assign({ zone: "UTC" })).not.toHaveProperty("warnings");
-  expect(await assign({ plan: "pro" })).toMatchObject({
+  expect(await assign({ plan: null })).toMatchObject({
     changed: true,
     warnings: [{ code: "SCHEDULED_CHANGE_CANCELLED" }],
   });
@@ -439,8 +439,15 @@ describe("a token whose permissions are limited to key prefixes", () => {
   });
 });
 
+it("PUT of a plan refuses a max of null, unless the entry sets another field", async () => {
+  for (const tokens of [{ max: null }, { max: null, burst: null }])
+    expect((await api.send("PUT", PRO, { limits: { tokens } })).status).toBe(400);
+  const { limits } = await api.ok("PUT", PRO, { limits: { tokens: { max: null, enforce: false } } });
+  expect(limits).toEqual({ tokens: { enforce: false } });
+});
+
 it("PUT of a plan warns of each entry that sets nothing, also in a dry run and a repeat, and the policy's own limit applies", async () => {
-  const limits = { tokens: { max: null }, api: {} };
+  const limits = { tokens: { burst: null }, api: {} };
   for (const path of [`${PRO}?dryRun=true`, PRO, PRO])
     expect((await api.ok("PUT", path, { limits }))["warnings"]).toEqual(
       ["tokens", "api"].map((policy) => ({

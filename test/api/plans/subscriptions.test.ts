@@ -303,7 +303,8 @@ describe("a subscriber's quota for a billing period", () => {
 
   describe("with usage between a payment and its late webhook", () => {
     beforeEach(async () => {
-      await api.patch("tokens", { expires: "4d", notifyAt: [100] });
+      await api.storeShortExpiry(4);
+      await api.patch("tokens", { notifyAt: [100] });
       await api.passTo(at("01-11T10:03"));
       await use(60, "01-11T10:01");
       await webhook("pro", "01-11T10:00", "01-11T10:00");

@@ -130,13 +130,13 @@ describe("the manual", () => {
       if (path === "/docs/how-to/stock" || path.endsWith(".png")) return new Response("", { status: 404 });
       const response = await request(path);
       return new Response(
-        (await response.text()).replace(/ id="(?:limit-reached|raftallyabsent)"/, ""),
+        (await response.text()).replace(/ id="(?:limit-reached|raftallydiskfull)"/, ""),
         response,
       );
     });
     expect(problems).toContain("/docs links to /docs/how-to/stock: status 404");
     expect(problems).toContain(
-      "/docs/operations links to /docs/operations/alerts#raftallyabsent: no such anchor",
+      "/docs/operations/full-disk links to /docs/operations/alerts#raftallydiskfull: no such anchor",
     );
     expect(problems).toContain("/docs/reference/api links to /docs/errors#limit-reached: no such anchor");
     expect(problems.join("\n")).toMatch(/\.png: status 404/);

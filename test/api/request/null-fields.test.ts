@@ -4,6 +4,7 @@ import { expect, it } from "vitest";
 import { z } from "zod";
 import type { JsonSchema } from "../../../src/api/reference/openapi-document.ts";
 import { check } from "../../../src/api/request/body.ts";
+import { KEPT_FIELDS } from "../../../src/base/index.ts";
 import { validatorAt } from "../kits/contract.ts";
 import { OPERATIONS } from "../kits/operations-list.ts";
 
@@ -55,22 +56,32 @@ function parse(schema: z.ZodType, input: unknown): unknown {
 const CASES = OPERATIONS.flatMap(({ method, path, body }) => {
   if (body === undefined) return [];
   const plain = z.toJSONSchema(body.schema, { io: "input", unrepresentable: "any" }) as JsonSchema;
-  const isPatch = method === "PATCH" && !path.startsWith("/v1/cluster/");
+  const isPatch = method === "PATCH" && !/^\/v1\/(?:cluster|webhooks)\//.test(path);
   // These describe the change itself, and a scheduled change is replaced as a whole.
   const isOption = ({ field, absent }: Pair) =>
     ["newPeriod", "asOf"].includes(field) || "next" in Object(absent);
-  return pairs(plain).map((pair) => ({ ...pair, ...body, removes: isPatch && !isOption(pair) }));
+  const isKept = ({ field }: Pair) =>
+    method === "PUT" && path.startsWith("/v1/policies/") && KEPT_FIELDS.some((name) => name === field);
+  return pairs(plain).map((pair) => ({
+    ...pair,
+    ...body,
+    removes: isPatch ? !isOption(pair) : isKept(pair),
+  }));
 });
 
-function refusesNull(body: string, field: string): boolean {
+function refusesNull(body: string, field: string, nulled: unknown): boolean {
+  if (field === "by" || field === "cost") return !/confirm/i.test(body + JSON.stringify(nulled));
   return field === "ifRevision" || (body === "PolicyPatch" && field === "max");
 }
 
-it("null in an optional body field is parsed as if the field were absent, except where it removes a value in a PATCH, or is refused, as in ifRevision", () => {
+it("null in an optional body field is parsed as if the field were absent, except where it removes a value, or is refused, as in ifRevision", () => {
   expect(CASES.length).toBeGreaterThan(150);
   for (const { name, schema, field, absent, nulled, removes } of CASES) {
     const [parsed, label] = [parse(schema, nulled), `${name} ${JSON.stringify(nulled)}`];
-    if (refusesNull(name, field)) expect(parsed, label).toContain(field);
+    // A plan's entry accepts a null `max` only beside another field.
+    if (refusesNull(name, field, nulled) || (name === "PlanBody" && field === "max"))
+      expect(parsed, label).toContain(field);
+    else if (removes && name === "PolicyBody") expect(parsed, label).toEqual({ max: 1n, [field]: null });
     // The body of a shared call is left to its own route.
     else if (removes || field === "body") expect(parsed, label).toEqual(nulled);
     else expect(parsed, label).toStrictEqual(parse(schema, absent));
@@ -80,6 +91,6 @@ it("null in an optional body field is parsed as if the field were absent, except
 it("the OpenAPI document allows null in the same fields as the request validation", () => {
   for (const { name, field, absent, nulled } of CASES) {
     const validate = validatorAt("components", "schemas", name);
-    expect(validate(nulled), `${name} ${field}`).toBe(validate(absent) && !refusesNull(name, field));
+    expect(validate(nulled), `${name} ${field}`).toBe(validate(absent) && !refusesNull(name, field, nulled));
   }
 });

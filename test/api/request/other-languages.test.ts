@@ -58,7 +58,7 @@ it("a call inside /v1/calls is counted as if its null fields were absent, but a 
     subject: "acme",
     cost: 3,
     policy: null,
-    limits: [{ policy: "tokens", cost: null, max: null }],
+    limits: [{ policy: "tokens", at: null, max: null }],
   };
   const calls = [
     { path: "/v1/limit", body },
@@ -112,6 +112,7 @@ it("refuses a timestamp without a UTC offset, and asks for the offset", async ()
 
 it("accepts Java's timestamps without seconds in lists and queries, and stores an anchor with seconds", async () => {
   const [at, utc] = ["2031-12-31T23:30+01:00", "2031-12-31T22:30:00.000Z"];
+  api.goTo(utc);
   const events = [{ policy: "tokens", subject: "a", event: "e", at }];
   expect(await (await api.send("POST", "/v1/usage", { events })).json()).toMatchObject({
     results: [{ status: "counted", at: utc }],

@@ -19,6 +19,7 @@ import { type MemoryCluster, memoryCluster } from "../../client/memory-cluster.t
 import { until as untilFound } from "../../support/until.ts";
 import { Receiver } from "../../support/webhook-receiver.ts";
 import { OPERATOR } from "../kits/kit.ts";
+import { storeShortExpiry } from "../kits/limit-kit.ts";
 
 const until = (look: () => boolean | Promise<boolean>) => untilFound(look, String(look));
 const at = (day: string): string => `2030-${day}T00:00:00.000Z`;
@@ -96,20 +97,25 @@ it("a webhook receives a usage alert and a closed billing period with the same d
     timestamp: at("04-04"),
     data: { policy: "tokens", ...usage[0] },
   });
+  expect(usage[0]?.id).toBe(receiver.accepted[1]?.id);
 });
 
-it("a webhook receives only billing periods that end after its start time, and adding it warns of the periods that it will miss", async () => {
+it("a webhook receives only billing periods that end after its start time, which must be given while an ended period is open", async () => {
   const { client, add, use, pass } = await start();
   await client.policies.put("images", { max: 5, per: "day" });
   await use("march", 90);
   await pass("04-02");
   await use("april", 1);
-  const { warnings } = await client.webhooks.add("http://127.0.0.1:1/", { name: "unused" });
-  expect(warnings?.map(({ code }) => code)).toEqual(["PERIODS_NEVER_CLOSE", "PERIODS_STILL_OPEN"]);
+  const { url } = await Receiver.start();
+  const refusal = await client.webhooks.add(url).catch((error) => error);
+  expect(refusal.code).toBe("INVALID_BODY");
+  const [toGet, toSkip] = refusal.message.match(/2030\S+Z/g);
+  const { warnings } = await client.webhooks.add(url, { name: "unused", from: toSkip });
+  expect(warnings?.map(({ code }) => code)).toEqual(["PERIODS_NEVER_CLOSE"]);
   await client.webhooks.remove("unused");
-  const [now, earlier] = [await add(), await add({ name: "earlier", from: at("03-01") })];
+  const [now, earlier] = [await add({ from: toSkip }), await add({ name: "earlier", from: toGet })];
   await pass("05-05");
-  await until(() => now.accepted.length >= 1 && earlier.accepted.length === 3);
+  await until(() => now.accepted.length >= 1 && earlier.fields("period.closed", "key").length === 2);
   expect(now.accepted.map(({ data }) => data["subject"])).toEqual(["april"]);
   expect(earlier.fields("period.closed", "subject").sort()).toEqual(["april", "march"]);
 });
@@ -187,7 +193,8 @@ it("a webhook's messages are delivered while another webhook's receiver never re
 });
 
 it('a webhook receives "gap" messages, which report lost data, if usage alerts and billing periods expired while the sender was down', async () => {
-  const { add, use, pass, restart, cluster } = await start({ expires: "5d" });
+  const { add, use, pass, restart, cluster } = await start();
+  await storeShortExpiry(cluster.service, 5);
   const receiver = await add();
   await use("first", 90);
   await until(() => receiver.accepted.length === 1);
@@ -205,7 +212,8 @@ it('a webhook receives "gap" messages, which report lost data, if usage alerts a
 });
 
 it('a webhook receives a "gap" message, which reports lost data, instead of the retry of a failed billing period that has since expired', async () => {
-  const { add, use, pass, status, restart } = await start({ expires: "5d", notifyAt: undefined });
+  const { add, use, pass, status, restart, cluster } = await start({ notifyAt: undefined });
+  await storeShortExpiry(cluster.service, 5);
   const receiver = await add();
   receiver.respond = ({ type }) => (type === "gap" ? 200 : 500);
   for (const subject of ["a", "b"]) await use(subject, 1);
@@ -359,7 +367,7 @@ it("the commands webhook add, list, rotate and remove print the secret, the deli
   receiver.secret = added.out;
   await use("a", 90);
   await until(async () => (await status("shop"))?.parked === 1);
-  expect((await run("webhook list")).out).toMatch(/^shop +behind .* 1 +HTTP 500 at .*\/hook$/m);
+  expect((await run("webhook list")).out).toMatch(/^shop +behind .* 1 +1 +HTTP 500 at .*\/hook$/m);
   expect((await run("webhook rotate shop")).out).toMatch(/^whsec_\S{44}$/);
   expect([(await run("webhook remove shop")).exitCode, (await run("webhook remove shop")).exitCode]).toEqual([
     0, 1,
@@ -553,7 +561,7 @@ it("verifyWebhook accepts a message that the Standard Webhooks library has signe
 
 const ACTIVE = { code: "SUBJECT_ACTIVE" };
 
-it("an erasure is refused until every webhook has delivered the subject's closed period, and then needs no invoicedTo", async () => {
+it("an erasure is refused until every webhook has delivered the subject's closed period, and then still needs invoicedTo", async () => {
   const { cluster, client, add, use, pass, status } = await start();
   const [prompt, broken] = [await add(), await add({ name: "broken" })];
   broken.respond = ({ data }) => (data["subject"] === "a" ? 500 : 204);
@@ -562,10 +570,12 @@ it("an erasure is refused until every webhook has delivered the subject's closed
   await until(async () => (await readStored(cluster)).progress.closedFrom > Date.parse(at("04-04")));
   await until(() => prompt.accepted.length === 2);
   expect(await status("broken")).toMatchObject({ parked: 1 });
-  await expect(client.subjects.erase("a")).rejects.toMatchObject(ACTIVE);
+  const invoicedTo = at("04-05");
+  await expect(client.subjects.erase("a", { invoicedTo })).rejects.toMatchObject(ACTIVE);
+  await expect(client.subjects.erase("b")).rejects.toMatchObject(ACTIVE);
   await expect(client.subjects.erase("b", { invoicedTo: at("04-01") })).rejects.toMatchObject(ACTIVE);
   const isErased = (subject: string) =>
-    client.subjects.erase(subject).then(
+    client.subjects.erase(subject, { invoicedTo }).then(
       ({ changed }) => changed,
       () => false,
     );
@@ -609,13 +619,121 @@ it("a webhook neither sends nor counts the waiting and parked notices of an eras
 it.for(["04-02", "04-10"])(
   "an erasure needs invoicedTo for a period that had ended before the webhook began on %s, which never sends it",
   async (day) => {
-    const { cluster, client, add, use, pass } = await start();
+    const { client, add, use, pass, restart } = await start();
     await use("a", 1);
     await pass(day);
-    await add();
-    await pass("04-20");
-    await until(async () => (await readStored(cluster)).progress.closedFrom > Date.parse(at("04-10")));
-    await expect(client.subjects.erase("a")).rejects.toMatchObject(ACTIVE);
-    expect(await client.subjects.erase("a", { invoicedTo: at("04-05") })).toMatchObject({ changed: true });
+    await restart(async () => {
+      await add({ from: at(day) });
+      await pass("04-20");
+      await expect(client.subjects.erase("a")).rejects.toMatchObject(ACTIVE);
+      expect(await client.subjects.erase("a", { invoicedTo: at("04-05") })).toMatchObject({ changed: true });
+    });
   },
 );
+
+it("adding a webhook without a start time finds one open period behind 12,000 other counters, and succeeds once it has closed", async () => {
+  const { client, add, use, pass } = await start();
+  await use("z", 1);
+  await pass("04-02");
+  for (let first = 0; first < 12_000; first += 1_000)
+    await client.usage.record(
+      Array.from({ length: 1_000 }, (_, n) => ({ policy: "tokens", subject: `s${first + n}`, event: "e" })),
+    );
+  await expect(add()).rejects.toMatchObject({ code: "INVALID_BODY" });
+  await pass("04-04");
+  await add();
+}, 60_000);
+
+it("a webhook receives the periods of a policy that was created again with another per, even if they were parked", async () => {
+  const { client, add, use, pass, status, restart } = await start();
+  const receiver = await add();
+  for (let subject = 0; subject < 60; subject++) await use(`s${subject}`, 1);
+  await client.policies.delete("tokens");
+  await client.policies.put("tokens", { max: 100, per: "day", lateEvents: "3d" }, { adopt: true });
+  for (let subject = 30; subject < 100; subject++) await use(`s${subject}`, 1);
+  receiver.respond = ({ data }) => (data["subject"] === "s58" ? 500 : 204);
+  await restart(() => pass("04-05"));
+  await until(async () => (await status())?.parked === 2);
+  receiver.respond = () => 204;
+  await client.webhooks.retry("default");
+  await until(() => receiver.fields("period.closed", "key").length === 130);
+  expect(receiver.fields("gap", "key")).toEqual([]);
+});
+
+/** Returns the number of requests in flight at the arrival of each. After the first period, responses wait for a group of four. */
+function trackOverlap(receiver: Receiver): number[] {
+  const counts: number[] = [];
+  let inFlight = 0;
+  let periods = 0;
+  receiver.respond = async ({ type }) => {
+    counts.push(++inFlight);
+    const groupEnd = type === "notice" ? 0 : Math.min(20, 1 + 4 * Math.ceil(periods++ / 4));
+    await until(() => periods >= groupEnd);
+    inFlight--;
+    return 204;
+  };
+  return counts;
+}
+
+it("a webhook with a concurrency posts that many closed periods at once, and its notices one by one in order", async () => {
+  const { client, add, use, pass, status, restart } = await start();
+  const receiver = await add();
+  expect(await status()).toMatchObject({ concurrency: 1 });
+  for (const change of [{}, { concurrency: 0 }, { concurrency: 33 }])
+    await expect(client.webhooks.update("default", change)).rejects.toThrow();
+  await client.webhooks.update("default", { concurrency: 4 });
+  expect(await client.webhooks.update("default", receiver.url)).toMatchObject({ concurrency: 4 });
+  const counts = trackOverlap(receiver);
+  const subjects = Array.from({ length: 20 }, (_, n) => `s${n}`);
+  await restart(async () => {
+    for (const subject of subjects) await use(subject, 90);
+    await pass("04-05");
+  });
+  await until(() => receiver.accepted.length === 40);
+  expect(receiver.fields("notice", "subject")).toEqual(subjects);
+  expect([Math.max(...counts.slice(0, 20)), Math.max(...counts)]).toEqual([1, 4]);
+  expect(receiver.fields("period.closed", "key")).toHaveLength(20);
+});
+
+it("a webhook with a concurrency posts one message at a time after a failure, and has at most 32 parked or in flight", async () => {
+  const { add, use, pass, status } = await start();
+  const receiver = await add({ concurrency: 32 });
+  const subjects = Array.from({ length: 70 }, (_, n) => `s${n + 10}`);
+  for (const subject of subjects) await use(subject, 1);
+  // The acceptance of s20 follows ten parked messages.
+  receiver.respond = ({ data }) => (data["subject"] === "s20" ? 204 : 400);
+  const isParked = async (count: number) => (await status())?.parked === count;
+  await pass("04-05");
+  await until(() => isParked(PARKED_MAX));
+  const order = receiver.attempts.map(({ data }) => data["subject"]);
+  expect([...new Set(order)].slice(0, 11)).toEqual(subjects.slice(0, 11));
+  expect(order.indexOf("s11")).toBe(3);
+  expect(new Set(order).size).toBe(PARKED_MAX + 1);
+  receiver.respond = () => 204;
+  await until(async () => receiver.fields("period.closed", "key").length === 70 && (await isParked(0)));
+});
+
+it("the commands webhook add and update set the concurrency, which needs cluster version 11", async () => {
+  const { cluster, client, status } = await start();
+  vi.stubGlobal("fetch", cluster.fetch);
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const run = (line: string) =>
+    raftally(line.split(" "), { RAFTALLY_URL: "http://localhost", RAFTALLY_TOKEN: OPERATOR });
+  const { url } = await Receiver.start();
+  await run(`webhook add ${url} --concurrency 8`);
+  expect(await status()).toMatchObject({ concurrency: 8 });
+  await run("webhook update default --concurrency 3");
+  expect(await status()).toMatchObject({ url, concurrency: 3 });
+  cluster.service.about = { clusterVersion: 10 };
+  cluster.service.cluster.publish();
+  for (const [method, path] of [
+    ["POST", ""],
+    ["PATCH", "/default"],
+  ] as const) {
+    const headers = { authorization: `Bearer ${OPERATOR}`, "content-type": "application/json" };
+    const body = JSON.stringify({ url, concurrency: 2 });
+    const response = await cluster.fetch(`http://localhost/v1/webhooks${path}`, { method, headers, body });
+    expect(await response.json()).toMatchObject({ code: "UPGRADE_PENDING" });
+  }
+  await client.webhooks.update("default", url);
+});

@@ -425,6 +425,22 @@ describe("raftally import --usage", () => {
     expect(await counters()).toEqual({ [JANUARY]: 1, "llm:ada:2030-03": 2 });
   });
 
+  it("records a refund that precedes its event by more than a batch, and sends each row once", async () => {
+    const others = "bob,2030-01-05,1\n".repeat(600);
+    const { exitCode, out } = await usage(`${PLAIN}ada,2030-01-06,-4\n${others}ada,2030-01-05,9`, "--json");
+    expect([exitCode, await counters()]).toEqual([0, { [JANUARY]: 5, "llm:bob:2030-01": 600 }]);
+    expect(JSON.parse(out)).toMatchObject({ imported: 602, skipped: { existing: 0 } });
+  });
+
+  it.each(["ada,2030-02-05,-4", "ada,2099-01-05,4", "..,2030-01-05,4"])(
+    "exits with 1 for the row %s, which is not billed, and records the other rows",
+    async (row) => {
+      const { exitCode, out } = await usage(`${PLAIN}${row}\nada,2030-01-05,9`, "--json");
+      expect([exitCode, await counters()]).toEqual([1, { [JANUARY]: 9 }]);
+      expect(JSON.parse(out)).toMatchObject({ imported: 1, skipped: { bad: 1 } });
+    },
+  );
+
   it("exits with 1 if an event ID was already recorded with another amount", async () => {
     await usage(`${HEAD}a,ada,2030-01-05,1`);
     const { exitCode, out } = await usage(`${HEAD}a,ada,2030-01-05,2\nb,ada,2030-01-05,4`, "--json");
@@ -621,6 +637,17 @@ describe("raftally import --subjects, which assigns plans to customers,", () => 
       await client.subjects.update("ada", { plan: "team", next: { ...next, plan: null }, asOf });
       await subjects(OCTOBER);
       expect(await client.subjects.get("ada")).toMatchObject({ anchor: "2029-10-09", next });
+    });
+
+    it("lets the running period finish, and adds no new period to a scheduled change", async () => {
+      const from = "2031-01-01T00:00:00.000Z";
+      const next = { plan: "solo", from, anchor: from };
+      await client.subjects.update("ada", { plan: "team", next: { ...next, newPeriod: false } });
+      await usage(`${PLAIN}ada,2030-01-02,6`);
+      await subjects("subject,plan,anchor\nada,team,2030-01-05");
+      const page = await client.usage.page({ policy: "llm", subject: "ada", since: "2030-01-01T00:00:00Z" });
+      expect(page.usage).toMatchObject([{ end: "2030-02-01T00:00:00.000Z" }]);
+      expect((await client.subjects.get("ada")).next).toEqual(next);
     });
 
     it.each([

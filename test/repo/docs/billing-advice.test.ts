@@ -1,4 +1,4 @@
-/** Checks the invoices that the manual's advice on refunds and unlimited plans leads to, and those of the mistakes that it warns of. */
+/** Checks the invoices that the manual's advice on refunds and unlimited plans leads to. */
 
 import { describe, expect, it } from "vitest";
 import { CreditBench } from "../../api/kits/credit-kit.ts";
@@ -25,65 +25,35 @@ async function readInvoices(api: CreditBench): Promise<object[]> {
 }
 
 describe("a refund", () => {
-  it.for([
-    { sent: "as the manual shows it", change: {}, overage: 0 },
-    { sent: "without at", change: { at: undefined }, overage: 20_000 },
-  ])(
-    "that is sent $sent after the month's end leaves an overage of $overage",
-    async ({ change, overage }) => {
-      const api = await CreditBench.start({ max: 150_000, lateEvents: "3d" });
-      const { at } = await api.record("req-4", 170_000, { subject: "globex" });
-      await api.passTo("2030-02-02T00:00:00Z");
-      const refund = parseBody(findBlock("docs/how-to/billing.md", "refund-1"), at);
-      await api.ok("POST", "/v1/usage", { ...refund, ...change });
-      expect((await readInvoices(api))[0]).toMatchObject({ key: "tokens:globex:2030-01", overage });
-    },
-  );
-
-  it.for([
-    { dated: true, overage: 0 },
-    { dated: false, overage: 700 },
-  ])(
-    "that corrects 900 to 800 after a cancellation bills $overage (with at: $dated)",
-    async ({ dated, overage }) => {
-      const api = await subscribe({ limits: { tokens: { max: 1_000 } } });
-      const { at } = await api.record("wrong", 900);
-      await api.passTo("2030-01-12T00:00:00Z");
-      await api.ok("PATCH", "/v1/subjects/acme", { plan: null });
-      await api.passTo("2030-01-13T00:00:00Z");
-      await api.record("refund", -900, dated ? { at } : {});
-      await api.record("right", 800, dated ? { at } : {});
-      expect(await readInvoices(api)).toMatchObject([{ used: 800, overage }]);
-    },
-  );
-
-  it("counts even if no event has recorded its amount", async () => {
-    const api = await CreditBench.start();
-    await api.record("call", 10);
-    expect(await api.record("refund", -50)).toMatchObject({ status: "counted", used: -40 });
+  it("that is sent as the manual shows it after the month's end undoes that month's overage", async () => {
+    const api = await CreditBench.start({ max: 150_000, lateEvents: "3d" });
+    const { at } = await api.record("req-4", 170_000, { subject: "globex" });
+    await api.passTo("2030-02-02T00:00:00Z");
+    await api.ok("POST", "/v1/usage", parseBody(findBlock("docs/how-to/billing.md", "refund-1"), at));
+    expect(await readInvoices(api)).toMatchObject([{ key: "tokens:globex:2030-01", overage: 0 }]);
   });
 
-  it.for([
-    { way: "ifClosed", overage: 50 },
-    { way: "a grant", overage: 0 },
-  ])(
-    "of 50 for a closed period by $way leaves an overage of $overage if the next month stays within the allowance",
-    async ({ way, overage }) => {
-      const api = await CreditBench.start({ lateEvents: "3d" });
-      const { at } = await api.record("january", 150);
-      await api.passTo("2030-02-10T00:00:00Z");
-      expect(await api.record("refund", -50, { at })).toMatchObject({ status: "tooLate" });
-      if (way === "a grant") await api.grant("refund", 50);
-      else
-        expect(await api.record("refund", -50, { at, ifClosed: "current" })).toMatchObject({
-          status: "counted",
-        });
-      await api.record("february", 80);
-      expect(await readInvoices(api)).toMatchObject([{ overage: 50 }, { overage: 0 }]);
-      await api.record("march", 150);
-      expect(await api.usage()).toMatchObject([{ used: 150, overage }]);
-    },
-  );
+  it("that corrects 900 to 800 after a cancellation bills no overage", async () => {
+    const api = await subscribe({ limits: { tokens: { max: 1_000 } } });
+    const { at } = await api.record("wrong", 900);
+    await api.passTo("2030-01-12T00:00:00Z");
+    await api.ok("PATCH", "/v1/subjects/acme", { plan: null });
+    await api.passTo("2030-01-13T00:00:00Z");
+    await api.record("refund", -900, { at });
+    await api.record("right", 800, { at });
+    expect(await readInvoices(api)).toMatchObject([{ used: 800, overage: 0 }]);
+  });
+
+  it("of a closed period by a grant lasts through a month that stays within the allowance", async () => {
+    const api = await CreditBench.start({ lateEvents: "3d" });
+    await api.record("january", 150);
+    await api.passTo("2030-02-10T00:00:00Z");
+    await api.grant("refund", 50);
+    await api.record("february", 80);
+    expect(await readInvoices(api)).toMatchObject([{ overage: 50 }, { overage: 0 }]);
+    await api.record("march", 150);
+    expect(await api.usage()).toMatchObject([{ used: 150, overage: 0 }]);
+  });
 });
 
 describe("an unlimited plan", () => {
@@ -97,15 +67,6 @@ describe("an unlimited plan", () => {
     await api.passTo("2030-01-12T00:00:00Z");
     await api.ok("PATCH", "/v1/subjects/acme", { plan: null });
     expect(await readInvoices(api)).toMatchObject([{ used: COST, granted: 0, overage: 0 }]);
-  });
-
-  it("with a max of null gets a warning, and has the policy's limit", async () => {
-    const plan = { limits: { tokens: { max: null } } };
-    const api = await subscribe(plan);
-    expect(await api.ok("PUT", "/v1/plans/other", plan)).toMatchObject({
-      warnings: [{ code: "EMPTY_PLAN_LIMIT" }],
-    });
-    expect(await api.check(101)).toMatchObject({ allowed: false, limit: 100 });
   });
 
   it("that is not enforced bills the usage beyond the policy's limit as overage", async () => {

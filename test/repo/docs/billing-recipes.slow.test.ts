@@ -8,7 +8,8 @@ import { findBlock, ROOT } from "./blocks.ts";
 import { Scene } from "./scene.ts";
 import type { Printed } from "./tools.ts";
 
-const JOB = findBlock("docs/how-to/paid-api.md", "invoice-job.sh");
+/** The block's last line only prints the result. */
+const JOB = findBlock("docs/how-to/paid-api.md", "invoice-job.sh").replace(/ > invoices.jsonl\n.*/, "");
 const COPY = findBlock("docs/how-to/close-an-account.md", "events.jsonl");
 const ERASE = findBlock("docs/how-to/close-an-account.md", "raftally erase");
 const CHECKPOINT = "2026-02-01T00:00:00.000Z\n";
@@ -83,6 +84,40 @@ describe("the invoice job", { timeout: 180_000 }, () => {
     );
     const second = await run(scene, job);
     expect([second.exitCode, second.out.trim()]).toEqual([0, ""]);
+  });
+
+  it("skips the imported months that the previous system has invoiced", async (context) => {
+    const scene = await open(context);
+    const events = ["01-31", "02-01"].map((day) => ({
+      subject: "acme",
+      event: day,
+      at: `2026-${day}T09:00:00Z`,
+    }));
+    await prepare(
+      scene,
+      `raftally policy set tokens --max 100 --per month
+      ${record(events)}
+      raftally policy update tokens --late-events 3d --yes`,
+    );
+    expect(JSON.parse(await prepare(scene, JOB))).toMatchObject({
+      id: expect.any(String),
+      key: "tokens:acme:2026-02",
+    });
+  });
+
+  it("fails if a month has expired, and continues from the checkpoint that it names", async (context) => {
+    const scene = await open(context);
+    await prepare(
+      scene,
+      `raftally policy set tokens --max 100 --per month
+      ${record([{ subject: "acme", event: "e", at: "2026-02-10T09:00:00Z" }])}
+      raftally policy update tokens --late-events 3d --expires 40d --yes
+      raftally policy apply-expiry tokens --yes`,
+    );
+    const { exitCode, error } = await run(scene, JOB);
+    expect([exitCode, existsSync(join(scene.directory, "checkpoint"))]).toEqual([1, false]);
+    writeFileSync(join(scene.directory, "checkpoint"), /\d{4}-\S+Z/.exec(error)?.[0] ?? "");
+    expect(await run(scene, JOB)).toMatchObject({ exitCode: 0 });
   });
 
   it("accepts the README's policy, and fails if the policy never closes", async (context) => {
@@ -201,8 +236,11 @@ it("after a restore, the import repairs the usage exactly, and fails for a missi
 
   await prepare(scene, `${RESTORED}\nraftally policy update tokens --late-events 3d --yes`);
   await prepare(scene, repair);
-  writeFileSync(file, "e3,acme,2026-02-10T09:00:00Z,9\ne4,acme,2099-01-10T09:00:00Z,8\n", { flag: "a" });
+  const now = new Date().toISOString();
+  writeFileSync(file, `e3,acme,2026-02-10T09:00:00Z,9\ne4,acme,${now},8\n`, { flag: "a" });
   expect(await run(scene, repair)).toMatchObject({ exitCode: 1 });
-  expect(await prepare(scene, `${repair} --skip-bad-rows >&2\nraftally get tokens:acme:2099-01`)).toBe("8");
+  expect(
+    await prepare(scene, `${repair} --skip-bad-rows >&2\nraftally get tokens:acme:${now.slice(0, 7)}`),
+  ).toBe("8");
   expect(JSON.parse(await readRow(4001))).toMatchObject([{ used: 475, closed: true }]);
 });

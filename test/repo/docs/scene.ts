@@ -82,7 +82,8 @@ export class Scene {
       detached: true,
     });
     onTestFinished(() => {
-      if (child.pid !== undefined && child.exitCode === null) process.kill(-child.pid, "SIGKILL");
+      if (child.pid !== undefined && child.exitCode === null && child.signalCode === null)
+        process.kill(-child.pid, "SIGKILL");
     });
     let text = "";
     return new Promise((resolve, reject) => {

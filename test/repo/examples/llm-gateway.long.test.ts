@@ -276,10 +276,7 @@ async function expectRightInvoices(shop: Shop, runs: readonly InvoiceRun[]): Pro
       count: calls.length,
     });
   }
-  expect([
-    shop.errors.filter((error) => error.includes("not billed")),
-    runs.flatMap(({ warnings }) => warnings),
-  ]).toEqual([[], []]);
+  expect(shop.errors.filter((error) => error.includes("not billed"))).toEqual([]);
   expect(sum(invoices)).toBe(sum(shop.calls));
   expect(new Set(shop.calls.map(periodStart)).size).toBeGreaterThan(1);
 }

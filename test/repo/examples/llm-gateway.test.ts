@@ -1,7 +1,7 @@
 /** The plans, credits, notices and invoices of the LLM gateway, with a clock that the test sets. */
 
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,6 +11,7 @@ import { writeInvoices } from "../../../examples/llm-gateway/invoices.ts";
 import type { Completion } from "../../../examples/llm-gateway/model.ts";
 import { sendNotices } from "../../../examples/llm-gateway/notices.ts";
 import { setUp } from "../../../examples/llm-gateway/plans.ts";
+import { NotBilled } from "../../../src/client/index.ts";
 import { memoryCluster, syncClock } from "../../client/memory-cluster.ts";
 
 async function* model({ prompt, maxTokens }: Completion, signal: AbortSignal): AsyncGenerator<string> {
@@ -18,13 +19,13 @@ async function* model({ prompt, maxTokens }: Completion, signal: AbortSignal): A
   else yield* Array<string>(maxTokens).fill("word");
 }
 
-async function start() {
+async function start(onError = (error: unknown): void => expect.soft(error).toBeUndefined()) {
   const cluster = memoryCluster();
   syncClock(cluster);
   const { client, service } = cluster;
   await setUp(client, "month");
   await client.subjects.update("acme", { plan: "free" });
-  const gateway = createGateway({ client, model, onError: (error) => expect.soft(error).toBeUndefined() });
+  const gateway = createGateway({ client, model, onError });
   onTestFinished(() => gateway.close().closeAllConnections());
   await once(gateway.listen(0, "127.0.0.1"), "listening");
   const post = (fields: object): Promise<Response> =>
@@ -72,6 +73,8 @@ it("appends exactly two log entries for each completion request", async () => {
 
 it("a customer who uses up the quota and then prepaid credits gets each warning (80%, 100%, credits) once, and an invoice by model", async () => {
   const { client, directory, complete, invoiceMarch } = await start();
+  // The job must skip the notices of the kind `low`.
+  await client.policies.update("llm-tokens", { notifyBelow: 5 });
   const sent: string[] = [];
   const notify = (total: number): Promise<void> => {
     const stop = new AbortController();
@@ -93,6 +96,33 @@ it("a customer who uses up the quota and then prepaid credits gets each warning 
     prepaid: 10,
     cents: 0,
   });
+});
+
+it("reports a settlement that is not billed, and does not retry it", async () => {
+  const errors: unknown[] = [];
+  const { client, service, post } = await start((error) => errors.push(error));
+  await client.policies.update("llm-tokens", { expires: "40d" });
+  const response = await post({ prompt: "wait" });
+  service.time = Date.parse("2030-08-01T00:00:00Z");
+  await client.increment("tick");
+  await response.body?.cancel();
+  await vi.waitUntil(() => errors.length > 0, 20_000);
+  expect(String(errors)).toContain(NotBilled.name);
+});
+
+it("the invoice job fails after its last invoice if a month has expired, and continues from the checkpoint that it names", async () => {
+  const { client, service, directory, complete } = await start();
+  await client.policies.update("llm-tokens", { expires: "40d" });
+  for (const time of ["2030-04-10", "2030-05-20"]) {
+    await complete("small", 1);
+    service.time = Date.parse(time);
+    await client.increment("tick");
+  }
+  const job = { client, policy: "llm-tokens", directory, pageSize: 10 };
+  const failure = await writeInvoices(job).catch(String);
+  expect(readdirSync(directory)).toEqual(["1.json"]);
+  writeFileSync(join(directory, "checkpoint"), /2030-\S+Z/.exec(String(failure))?.[0] ?? "");
+  expect(await writeInvoices(job)).toMatchObject({ numbers: [] });
 });
 
 it("bills a Pro customer for usage above the quota, and responds with 429 to a request that would exceed the plan's overage cap", async () => {

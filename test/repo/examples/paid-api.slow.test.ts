@@ -20,7 +20,7 @@ it("the paid API example refuses a customer over quota with 429, and sends a war
   const sent = new Map<string, unknown>();
   const { app, subscribe, topUp } = await createApp(
     client,
-    (await client.webhooks.add(`${url}/raftally`)).secret,
+    (await client.webhooks.add(`${url}/raftally`, { concurrency: 8 })).secret,
     {
       complete: async (prompt) => ({
         text: "ok",
@@ -34,8 +34,10 @@ it("the paid API example refuses a customer over quota with 429, and sends a war
   const ask = async (prompt: string) =>
     (await fetch(`${url}/complete/acme`, { method: "POST", body: prompt })).status;
 
+  await client.subjects.update("acme", { plan: "pro", next: { plan: null, from: "2030-01-20T00:00:00Z" } });
   await subscribe("acme", "pro");
-  await topUp("acme", "order-7", 10_000);
+  expect((await client.subjects.get("acme")).next).toBeUndefined();
+  await topUp("acme", "order-7", 10_000, await node.now());
   expect([await ask("fail"), await ask("107000"), await ask("22000"), await ask("1")]).toEqual([
     502, 200, 200, 429,
   ]);

@@ -8,7 +8,7 @@ import { memoryCluster, syncClock } from "../../client/memory-cluster.ts";
 import { CUSTOMER, FakeStripe, toSeconds, WEBHOOK_SECRET, type Webhook } from "../../support/fake-stripe.ts";
 
 const POLICY = "llm-tokens";
-const PLANS = { price_pro: "pro", price_free: "free" };
+const PLANS = { price_pro: "pro", price_free: "free", price_support: null };
 
 /** The time starts at 2030-03-10T12:15:00Z. */
 async function start() {
@@ -62,6 +62,77 @@ it("fails the webhook of a subscription whose Stripe price maps to no plan, so t
   const { deliver, buy } = await start();
   buy("price_new");
   await expect(deliver()).rejects.toThrow("price_new");
+});
+
+it.for([
+  { price: "price_support", isListed: true },
+  { price: "price_new", isListed: false },
+])(
+  "a customer with a newer subscription to $price gets its plan, and can cancel it",
+  async ({ price, isListed }) => {
+    const { stripe, outbox, deliver, buy, goTo, read } = await start();
+    const deliverEach = async (): Promise<void> => {
+      for (const webhook of outbox.splice(0)) {
+        if (isListed) await deliver([webhook]);
+        else await expect(deliver([webhook])).rejects.toThrow(price);
+      }
+    };
+    const subscription = buy();
+    goTo("03-15T08:00");
+    buy(price);
+    await deliverEach();
+    expect(await read()).toMatchObject({ plan: "pro", resetAt: "04-10T12:15" });
+    goTo("03-20T08:00");
+    stripe.cancel(subscription);
+    await deliverEach();
+    expect(await read()).toMatchObject({ plan: undefined, resetAt: "04-10T12:15" });
+  },
+);
+
+it("takes the plan from the first item that has one, and ends it when that item is removed", async () => {
+  const { stripe, deliver, buy, goTo, read } = await start();
+  const subscription = buy("price_support");
+  await deliver();
+  expect(await read()).toMatchObject({ plan: undefined, resetAt: "04-01T00:00" });
+  const others = ["price_new", "price_pro", "price_free"].map((id) => ({ price: { id } }));
+  stripe.update(subscription, { items: { data: [...subscription.items.data, ...others] } });
+  await deliver();
+  expect(await read()).toMatchObject({ plan: "pro" });
+  goTo("03-20T08:00");
+  stripe.changePrice(subscription, "price_support");
+  await deliver();
+  expect(await read()).toMatchObject({ plan: undefined });
+});
+
+it("keeps the plan after a change to an unlisted price, until the subscription ends", async () => {
+  const { stripe, deliver, buy, goTo, read } = await start();
+  const subscription = buy();
+  await deliver();
+  goTo("03-15T08:00");
+  stripe.changePrice(subscription, "price_new");
+  await expect(deliver()).rejects.toThrow("price_new");
+  expect(await read()).toMatchObject({ plan: "pro" });
+  stripe.cancel(subscription);
+  await deliver();
+  expect(await read()).toMatchObject({ plan: undefined });
+});
+
+it("starts the paid plan at the end of a trial that ends before the billing anchor, and then renews at the anchor", async () => {
+  const { stripe, outbox, deliver, goTo, read, use } = await start();
+  const subscription = stripe.subscribe("price_pro", toSeconds(Date.parse("2030-03-24T12:15Z")));
+  outbox.length = 0;
+  stripe.update(subscription, { billing_cycle_anchor: toSeconds(Date.parse("2030-04-01T06:00Z")) });
+  await deliver();
+  await use(400);
+  goTo("03-24T12:15");
+  await use(30);
+  expect(await read()).toMatchObject({ plan: "pro", remaining: 3_970 });
+  goTo("03-24T13:00");
+  stripe.update(subscription, { status: "active" });
+  await deliver();
+  expect(await read()).toMatchObject({ plan: "pro", remaining: 3_970 });
+  goTo("04-01T06:00");
+  expect(await read()).toMatchObject({ plan: "pro", remaining: 4_000, resetAt: "05-01T06:00" });
 });
 
 it("gives an incomplete subscription no plan until it is paid", async () => {
@@ -125,10 +196,11 @@ it("renews the monthly quota on the 30th after a trial from 31 March to 30 April
 
 it.for([
   { days: 27, source: "plan", remaining: 100 },
-  { days: 30, source: "plan", remaining: 500 },
-  { days: 30, source: "grant", remaining: 100 },
+  { days: 30, source: "plan", remaining: 100 },
+  { days: 35, source: "plan", remaining: 500 },
+  { days: 35, source: "grant", remaining: 100 },
 ])(
-  "a trial of $days days from 5 February that used 400 of 500 tokens from a $source ends with $remaining left (plans renew monthly, credit grants never)",
+  "a trial of $days days from 5 February that used 400 of 500 tokens from a $source ends with $remaining left",
   async ({ days, source, remaining }) => {
     const { client, service, stripe, deliver, read, use } = await start();
     service.time = Date.parse("2031-02-05T09:00Z");
@@ -185,6 +257,26 @@ it("adds the credits of a paid purchase once although its webhook arrives twice,
   stripe.topUp(500, "unpaid");
   await deliver([...outbox, ...outbox]);
   expect(await read()).toMatchObject({ remaining: 70 });
+});
+
+it("adds the credits of a purchase with a 100% coupon", async () => {
+  const { stripe, deliver, read } = await start();
+  stripe.topUp(70, "no_payment_required");
+  await deliver();
+  expect(await read()).toMatchObject({ remaining: 70 });
+});
+
+it("a top-up pays for its own month's usage although its webhook arrives in the next month", async () => {
+  const { client, service, stripe, deliver, goTo, use } = await start();
+  goTo("03-31T20:00");
+  const at = new Date(service.time);
+  stripe.topUp(500);
+  await use(400);
+  goTo("04-01T08:00");
+  await deliver();
+  expect((await client.usage.page({ policy: POLICY, at })).usage).toMatchObject([
+    { granted: 400n, overage: 0n },
+  ]);
 });
 
 function permute<Item>(items: readonly Item[]): Item[][] {

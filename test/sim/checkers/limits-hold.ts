@@ -43,6 +43,14 @@ const SIMULATED_EVENT_CASES = [
   "usage above the limit",
 ] as const;
 
+/** The rules of cluster version 11 that every seed can reach. safe-defaults.slow.test.ts requires the others. */
+const SIMULATED_SAFE_DEFAULTS = [
+  "refunds refused for lack of usage",
+  "events refused for their subject",
+  "repeated plans refused",
+  "notices of a threshold that usage had passed",
+] as const;
+
 const CHECK_EVENTS = [
   "dry runs of a limit check",
   "limit checks refused by a read",
@@ -55,6 +63,7 @@ export const LIMITER_EVENTS: readonly [
   ...typeof PERIOD_CASES,
   ...typeof PLAN_CASES,
   ...typeof SIMULATED_EVENT_CASES,
+  ...typeof SIMULATED_SAFE_DEFAULTS,
   ...typeof CHECK_EVENTS,
 ] = [
   ...LIMITER_CASES,
@@ -62,6 +71,7 @@ export const LIMITER_EVENTS: readonly [
   ...PERIOD_CASES,
   ...PLAN_CASES,
   ...SIMULATED_EVENT_CASES,
+  ...SIMULATED_SAFE_DEFAULTS,
   ...CHECK_EVENTS,
 ];
 
@@ -235,6 +245,7 @@ export class LimitsHold {
         ({ command: { operation } }) =>
           ({ kind: "command", command: { operation: translate(operation) } }) as const,
       );
+      saw?.(`entries of payload format ${format}`);
       const expected = model.applyPayload({ format, elapsed: 0, time: time ?? 0, resetTo, items, trace });
       revisions.set(revision, model.revision);
       if (!model.limiter.isExact) continue;

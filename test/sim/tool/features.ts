@@ -73,6 +73,8 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   hasPorts: { hasPorts: false },
   billers: { billers: 0 },
   rebills: { rebills: false },
+  safeDefaults: { safeDefaults: false },
+  webhookAfterMs: "size",
   erasures: { erasures: false },
   upgradeMs: { upgradeMs: 0 },
   smallValues: { smallValues: 0 },

@@ -102,6 +102,7 @@ export class Auditor {
       isNew !== true ? reply.status === "duplicate" : reply.status !== "duplicate",
       "3: exactly the redeliveries are duplicates",
     );
+    if (reply.status === "ahead") return;
     const isClosed = this.#timeline.isClosed(own, time);
     if (!("key" in reply))
       return assert(isClosed && usage.ifClosed === undefined, "3: the event has an open period");

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { NEWEST_VERSION } from "../../../src/base/index.ts";
+import { DAY_MS, NEWEST_VERSION } from "../../../src/base/index.ts";
 import { applyExpiry, type Erasure, eraseSubject } from "../../../src/node/service/index.ts";
 import { Limiter } from "../../../src/node/service/limiter/limiter.ts";
 import {
@@ -61,7 +61,7 @@ export interface Receipt extends Pick<UsageRow, "key" | "from" | "until" | "max"
   readonly status: "counted" | "held" | "duplicate" | "exceeded";
 }
 
-export type Reply = Receipt | { readonly status: "closed" | "expired" };
+export type Reply = Receipt | { readonly status: "closed" | "expired" | "ahead" };
 
 export interface Report {
   readonly rows: readonly UsageRow[];
@@ -126,6 +126,14 @@ export class StateMachineCluster {
     return this.#program.outcomeOf(outcomes, { item: 0, offset: 0 });
   }
 
+  /** Applies a direct write as cluster version 10 does, which lets it change a stored period. */
+  applyUnguarded(operation: counter.Operation): void {
+    const program = this.#program;
+    this.#program = { ...program, format: counter.payloadFormat(10) };
+    assert.equal(this.apply(operation).kind, "done");
+    this.#program = program;
+  }
+
   advanceTo(time: number): void {
     assert(time >= this.time);
     this.time = time;
@@ -164,6 +172,8 @@ export class StateMachineCluster {
     });
     const outcome = (whole.kind === "done" && whole.parts?.[0]) || whole;
     if (outcome.kind === "refused") {
+      if (outcome.code === "EVENT_CONFLICT" && (usage.at ?? 0) > this.time + DAY_MS)
+        return { status: "ahead" };
       assert.equal(outcome.code, "EVENT_TOO_LATE", outcome.detail);
       return { status: counter.isExpiredPeriod(outcome) ? "expired" : "closed" };
     }

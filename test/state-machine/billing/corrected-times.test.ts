@@ -120,12 +120,12 @@ describe("usage dated exactly at the first millisecond of a billing period", () 
   it("is counted even after the previous period has expired or been removed", () => {
     const account = new Account({ keepMs: DAY_MS, lateMs: undefined });
     account.on("01-31").record("a");
-    account.patchPolicy({ expires: null });
-    expect(account.on("02-05").record("b", "02-01")).toBe("counted 2030-02");
+    account.on("02-05").patchPolicy({ expires: null });
+    expect(account.record("b", "02-01")).toBe("counted 2030-02");
     const idle = new Account({ keepMs: DAY_MS, lateMs: undefined });
     idle.on("01-31").record("a");
-    idle.patchPolicy({ expires: null });
-    expect(idle.on("02-05").on("04-05").record("b", "02-01")).toBe("counted 2030-02");
+    idle.on("02-05").patchPolicy({ expires: null });
+    expect(idle.on("04-05").record("b", "02-01")).toBe("counted 2030-02");
     expect(idle.record("a", "01-31T23:59:59.999")).toBe("expired");
   });
 });
@@ -146,7 +146,7 @@ describe("a billing period that has expired, together with its events' deduplica
   it("refuses a resent event that arrives exactly at the period's end, if a TTL removed the period's counter early", () => {
     const account = new Account();
     account.on("01-10").record("a", "01-10");
-    account.apply(expire("p:acme:2030-01", { afterMs: DAY_MS }));
+    account.applyUnguarded(expire("p:acme:2030-01", { afterMs: DAY_MS }));
     account.record("b");
     expect(account.on("02-01").record("a", "01-10")).toBe("expired");
   });

@@ -7,7 +7,7 @@ import { Account, MONTHLY, OR_CURRENT, parseTime } from "./account.ts";
 it("refuses a redelivered event of an expired period, even after the policy's retention was raised", () => {
   const account = new Account({ keepMs: 30 * DAY_MS });
   account.on("01-10").record("a");
-  account.on("02-10").patchPolicy({ expires: 400 * DAY_MS });
+  account.on("03-03").patchPolicy({ expires: 400 * DAY_MS });
   for (const day of ["03-03", "06-01"]) {
     expect(account.on(day).record("a", "01-10")).toBe("expired");
     expect(account.record("a", "01-10", OR_CURRENT)).toBe("expired");
@@ -110,13 +110,13 @@ it("still invoices a period after its retention if the TTL of its counter was re
   const account = new Account({ keepMs: 14 * DAY_MS });
   account.on("01-20").patchOverride({ anchor: "2030-01-05" });
   account.record("a", "01-03");
-  account.apply({ kind: "expire", key: "p:acme:2030-01", expiry: undefined });
+  account.applyUnguarded({ kind: "expire", key: "p:acme:2030-01", expiry: undefined });
   expect(account.on("03-01").on("09-01").invoice()).toEqual(["2030-01 01-01..01-05 1/100"]);
 });
 
 it("refuses a redelivered event after the counter of its closed period was deleted", () => {
   const account = new Account();
   account.on("01-10").record("a");
-  account.on("02-10").apply({ kind: "delete", key: "p:acme:2030-01" });
+  account.on("02-10").applyUnguarded({ kind: "delete", key: "p:acme:2030-01" });
   expect(account.record("a", "01-10", OR_CURRENT)).toBe("expired");
 });

@@ -28,7 +28,7 @@ it("a late event that was billed in a later month is a duplicate when resent, an
 it("refuses a resent late event once the period of its timestamp has expired, even after the policy's retention is made unlimited", () => {
   const account = new Account({ keepMs: 90 * DAY_MS });
   account.on("03-10").record("a", "01-11", OR_CURRENT);
-  account.patchPolicy({ expires: null });
+  account.on("05-02").patchPolicy({ expires: null });
   for (const day of ["05-02", "09-01"])
     expect(account.on(day).record("a", "01-11", OR_CURRENT)).toBe("expired");
 });

@@ -6,7 +6,7 @@ import {
   type Operation,
   runQuery,
 } from "../../../src/state-machine/index.ts";
-import { set } from "../generators/commands.ts";
+import { add } from "../generators/commands.ts";
 import { eraseStep } from "../generators/erasure-commands.ts";
 import { check, DAY_MS, HOUR_MS, putOverride, putPolicy } from "../generators/limiter-commands.ts";
 import { assign, putGrant, putPlan } from "../generators/plan-commands.ts";
@@ -126,6 +126,8 @@ describe("an erased subject", () => {
 describe("a subject that returns at once", () => {
   it("keeps its new ledger while the backlog is worked off", () => {
     const node = new ErasingNode({ ...DAILY, max: 1n });
+    // From payload format 10 on, only an older period gets its key again.
+    node.format = 9;
     // Even an entry without a budget removes a few rows, so the period needs many draws.
     for (let at = 0; at < 50; at++) node.apply(putGrant("p", ADA, `g${at}`, 1n));
     node.record(ADA, "e", { cost: 60n });
@@ -225,6 +227,8 @@ describe("an erasure without force that has found no obstacle", () => {
     const node = new ErasingNode(DAILY);
     node.apply(putPlan("pro", { p: { max: 20n } }));
     node.record(ADA, "e", { at: node.time - DAY_MS });
+    // The invoice job's checkpoint must be later than the event's arrival.
+    node.pass(1);
     const erasure = node.begin(ADA, false);
     expect(erasure.read()).toBeDefined();
     return { node, finish: () => node.finish(erasure) };
@@ -235,7 +239,7 @@ describe("an erasure without force that has found no obstacle", () => {
     ["a scheduled plan", (node) => node.apply(assign(ADA, { next: { plan: "pro", from: node.time + 1 } }))],
     ["a grant", (node) => node.apply(putGrant("p", ADA, "g", 1n))],
     ["a late event", (node) => node.record(ADA, "late", { at: node.time - DAY_MS })],
-    ["a direct write", (node) => node.apply(set(`p:${ADA}:2026-01-09`, 7n))],
+    ["a direct write", (node) => node.apply(add(`p:${ADA}:2026-01-09`, 7n))],
   ])("stops at %s, and changes nothing", (_, race) => {
     const { node, finish } = begin();
     race(node);

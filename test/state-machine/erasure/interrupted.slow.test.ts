@@ -36,7 +36,7 @@ const FILLS: Readonly<Record<string, Fill>> = {
   periods: (node) => node.run(manyPeriods("p", ADA, node.time)),
   "periods with ledgers and notices": (node) => {
     node.apply(putGrant("p", ADA, "large", 1_000n));
-    recordAll(node, (day) => ({ cost: day % 4 === 0 ? 7n : 1n, at: node.time + day * DAY_MS }));
+    recordAll(node, (day) => ({ cost: day % 4 === 0 ? 7n : 1n, at: node.time - day * DAY_MS }));
   },
   "grants and draws": (node) => {
     // The grants that are left sort last, and have rows that are out of date.
@@ -76,7 +76,7 @@ function drawCall(prng: Prng, subject: string, time: number): Operation {
   ]);
 }
 
-/** Returns what a caller sees of the call and of the subject's grants, without serials and revisions. */
+/** Returns what a caller sees of the call and of the subject's grants, without serials, revisions and the suffixes of keys. */
 function send(node: ErasingNode, operation: Operation, subject: string): string {
   const outcome = operation.kind === "limit" ? node.run(operation) : node.apply(operation);
   const page = { after: "", limit: 9 };
@@ -84,7 +84,7 @@ function send(node: ErasingNode, operation: Operation, subject: string): string 
   return JSON.stringify([outcome, grants], (name, value) => {
     if (["revision", "serial", "encoded"].includes(name)) return undefined;
     return typeof value === "string"
-      ? value.replace(/~\d+/, "~")
+      ? value.replace(/~\d+/, "")
       : typeof value === "bigint"
         ? `${value}`
         : value;

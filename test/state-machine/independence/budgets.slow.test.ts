@@ -29,6 +29,7 @@ import {
   mixedHistory,
   NEWEST_FORMAT,
 } from "../generators/mixed-commands.ts";
+import { withSafeDefaults } from "../generators/safe-default-commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { memorySubjectKeys } from "../kits/subject-keys.ts";
 import { Coverage } from "./coverage.ts";
@@ -228,7 +229,7 @@ function compare(seed: number, coverage: Coverage): boolean {
   const pair = new Pair(new Prng(seed), coverage);
   let at = 0;
   const { table } = pair.prompt;
-  const history = mixedHistory(seed, table);
+  const history = withSafeDefaults(mixedHistory(seed, table), seed);
   for (const entry of seed > HISTORIES ? withErasures(history, new Prng(seed), table) : history) {
     pair.where = `seed ${seed}, entry ${at++}`;
     if (!pair.run(entry)) return false;

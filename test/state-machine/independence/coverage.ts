@@ -1,11 +1,17 @@
 /** Records what a property has compared, so that its test fails if the histories lack an operation or a read. */
 
-import { type Item, type ItemOutcome, QUERY_KINDS } from "../../../src/state-machine/index.ts";
+import {
+  type Item,
+  type ItemOutcome,
+  type Operation,
+  QUERY_KINDS,
+} from "../../../src/state-machine/index.ts";
 import { OPERATION_KINDS } from "../../../src/state-machine/operations/all.ts";
 
 const REQUIRED: readonly string[] = [
   ...OPERATION_KINDS.map((kind) => `operation ${kind}`),
   ...QUERY_KINDS.map((kind) => `read ${kind}`),
+  "dated grant",
   "run",
   "script",
   "replay by key",
@@ -13,6 +19,8 @@ const REQUIRED: readonly string[] = [
   "SESSION_EXPIRED",
   "IDEMPOTENCY_CAPACITY",
   "IDEMPOTENCY_KEY_REUSED",
+  "PLAN_CONFLICT",
+  "POLICY_CONFLICT",
 ];
 
 export class Coverage {
@@ -29,8 +37,13 @@ export class Coverage {
       if (one.kind === "run" || item?.kind !== "command") this.note("run");
       else if (one.outcome.replayed) this.note(`replay by ${item.command.idempotency?.kind}`);
       else if (one.outcome.kind === "refused") this.note(one.outcome.code);
-      else this.note(`operation ${item.command.operation.kind}`);
+      else this.#noteOperation(item.command.operation);
     }
+  }
+
+  #noteOperation(operation: Operation): void {
+    this.note(`operation ${operation.kind}`);
+    if (operation.kind === "grant" && operation.asOf !== undefined) this.note("dated grant");
   }
 
   /** @param also - the cases that only this property needs. */

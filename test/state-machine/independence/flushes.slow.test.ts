@@ -20,6 +20,7 @@ import { expectEqual } from "../../support/equal.ts";
 import { item } from "../generators/commands.ts";
 import { resolveOperation, withErasures } from "../generators/erasure-commands.ts";
 import { drawLimits, mixedHistory } from "../generators/mixed-commands.ts";
+import { withSafeDefaults } from "../generators/safe-default-commands.ts";
 import { checkContracts } from "../kits/contracts.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
@@ -129,7 +130,7 @@ function compare(seed: number, coverage: Coverage): void {
   };
   let at = 0;
   const erases = seed > HISTORIES;
-  const history = mixedHistory(seed, reference, erases ? 0 : prng.pick([0, 0, 8]));
+  const history = withSafeDefaults(mixedHistory(seed, reference, erases ? 0 : prng.pick([0, 0, 8])), seed);
   const resolve = (one: Item, time = 0): Item => {
     if (one.kind === "run" || !erases) return one;
     const operation = resolveOperation(reference, one.command.operation, time, () => reference.subjectKeys());

@@ -1,21 +1,35 @@
 /** The limiter, compared with its naive model on seeded histories. */
 
 import { describe, expect, it } from "vitest";
-import { Prng } from "../../../src/base/index.ts";
-import { EMPTY_TOTALS, type Limits, runQuery, WorkingSet } from "../../../src/state-machine/index.ts";
+import { NEWEST_VERSION, Prng } from "../../../src/base/index.ts";
+import {
+  EMPTY_TOTALS,
+  type Limits,
+  payloadFormat,
+  runQuery,
+  WorkingSet,
+} from "../../../src/state-machine/index.ts";
 import { sized, slowCases } from "../../support/cases.ts";
 import { SMALL, WIDE, withRetries } from "../generators/commands.ts";
 import { erasureHistory, LEAVER, STAYER } from "../generators/erasure-history.ts";
 import { addressHistory, limiterHistory } from "../generators/limiter-commands.ts";
 import { planHistory, SUBJECTS } from "../generators/plan-commands.ts";
 import { rebillHistory } from "../generators/rebill-commands.ts";
+import { safeDefaultHistory } from "../generators/safe-default-commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { applyBoth } from "../model/apply-both.ts";
 import { withBudgets } from "../model/expiry-trace.ts";
 import { ERASURE_CASES } from "../model/naive-erasure.ts";
 import { BLOCK_CASES, LEGACY_CASES, LIMITER_CASES, RARE_BLOCK_CASES } from "../model/naive-limiter.ts";
 import { bareOutcomes, NaiveModel } from "../model/naive-model.ts";
-import { PLAN_CASES, RARE_PLAN_CASES, REBILL_CASES, SUBSCRIPTION_CASES } from "../model/naive-plans.ts";
+import {
+  PLAN_CASES,
+  RARE_PLAN_CASES,
+  RARE_SAFE_DEFAULT_CASES,
+  REBILL_CASES,
+  SAFE_DEFAULT_CASES,
+  SUBSCRIPTION_CASES,
+} from "../model/naive-plans.ts";
 import { PlanAudit } from "../model/plan-audit.ts";
 
 /** The model does not know the size of a remembered outcome. */
@@ -171,7 +185,7 @@ describe("the limiter", () => {
         withBudgets(limiterHistory(seed, entries, 0, 6), seed),
       );
       expectAgreement(seed, WIDE, undefined, 0, (_, entries) =>
-        withBudgets(planHistory(seed, entries, 0, 7), seed),
+        withBudgets(planHistory(seed, entries, 0, payloadFormat(NEWEST_VERSION)), seed),
       );
     }
   });
@@ -184,6 +198,16 @@ describe("the limiter", () => {
     const results = ["erasure done", "erasure refused", "erasure active", "search for the name"];
     expect(
       [...ERASURE_CASES, ...results].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("matches the reference model in logs of cluster version 10 that continue in version 11, and reaches each rule of version 11", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(80, 300); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, safeDefaultHistory);
+    expect(
+      [...SAFE_DEFAULT_CASES, ...RARE_SAFE_DEFAULT_CASES].filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });

@@ -43,6 +43,7 @@ export interface Account {
   occupy?(id: string | undefined, cost: bigint, until: number): Account;
   /** The usage in other counters that a refund can take too. */
   readonly usedElsewhere?: bigint;
+  readonly isResetFragment?: boolean;
   charge(cost: bigint, usedElsewhere?: bigint): Account;
   clear(): Account;
   /** The counter with other amounts: as it was earlier, or as it will be after `edit`. */

@@ -208,7 +208,12 @@ export class NaiveAssignments {
   }
 
   /** `isReplay` is true if the change repeats a `newPeriod`, and so takes no serial. */
-  assign(operation: Assign, stamp: Stamp): (AssignmentResult & { readonly isReplay?: true }) | RefusalCode {
+  assign(
+    request: Assign,
+    stamp: Stamp,
+    hasSafeDefaults: boolean,
+  ): (AssignmentResult & { readonly isReplay?: true }) | RefusalCode {
+    const operation = hasSafeDefaults ? this.#imply(request) : request;
     const { plans, note } = this.#world;
     const { subject, patch, newPeriod, asOf, anchors = [] } = operation;
     const { since: now, isDated } = stamp;
@@ -228,6 +233,11 @@ export class NaiveAssignments {
     if (![...concerned, ...owners].every((one) => operation.policies.includes(one))) return "POLICY_CHANGED";
     if (asOf === undefined && newPeriod !== undefined && newPeriod <= (before.newPeriod ?? -1))
       return { before, after: before, startsPeriod: false, isIgnored: isDated || undefined, isReplay: true };
+    const isRepeated = before.plan !== undefined && patch.plan === before.plan;
+    if (hasSafeDefaults && isRepeated && before.next && asOf === undefined && patch.next === undefined) {
+      note("repeated plans refused");
+      return "PLAN_CONFLICT";
+    }
     if (named.some((plan) => plan && !plans.plans.has(plan))) return "PLAN_NOT_FOUND";
     const latest = newPeriod === undefined ? undefined : Math.max(newPeriod, before.newPeriod ?? 0);
     const fields = [before, patch.plan === undefined ? {} : { next: null }, patch, { newPeriod: latest }]
@@ -351,6 +361,19 @@ export class NaiveAssignments {
       newPeriod !== undefined &&
       (!isDated || after.anchor !== before.anchor || (moved.length > 0 && calendar.anchor === patch.anchor));
     return { before, after, startsPeriod, isIgnored: isDated ? false : undefined };
+  }
+
+  /** The request as if it had asked for the periods that it implies, unless that would void it. */
+  #imply(request: Assign): Assign {
+    const { plans, note } = this.#world;
+    const { subject, patch, asOf, impliedPeriod, impliesNextPeriod } = request;
+    const next =
+      patch.next && impliesNextPeriod ? { ...patch.next, newPeriod: impliesNextPeriod } : patch.next;
+    const explicit = { ...request, patch: { ...patch, next } };
+    if (impliedPeriod === undefined) return explicit;
+    const hasBegun = asOf === undefined && impliedPeriod <= (plans.subjects.get(subject)?.newPeriod ?? -1);
+    note(hasBegun ? "implied periods that had begun already" : "new periods implied");
+    return hasBegun ? explicit : { ...explicit, newPeriod: impliedPeriod };
   }
 
   #prepareBills(

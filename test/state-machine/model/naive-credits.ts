@@ -59,6 +59,8 @@ interface Bill {
   roomForHolds?: bigint;
   /** The percentages that the change has reached, and undefined if it has used up the last grant. */
   reached: readonly (number | undefined)[];
+  /** The percentages that usage had reached before the change. */
+  passed?: readonly number[];
   /** What is left, if the change has taken it below `notifyBelow`. */
   low: bigint | undefined;
   /** When more than the included usage last changed. */
@@ -91,6 +93,8 @@ interface Surroundings {
   datesOverage(): boolean;
   /** Whether a late raise returns credit, as from payload format 7. */
   returnsCredit(): boolean;
+  /** Whether the rules of payload format 10 apply. */
+  hasSafeDefaults(): boolean;
   /** The usage of a counter before its latest reset. */
   offset(key: string): bigint;
   isClosed(period: NaivePeriod): boolean;
@@ -185,10 +189,11 @@ export class NaiveCredits {
       if (this.#isSharing(period)) this.#put(this.#open({ subject, period, now }));
   }
 
+  /** @param ended - the periods that have ended, but are open. */
   put(
-    { subject, id, amount, expiry, rebills }: PutGrant,
+    { subject, id, amount, expiry, rebills, asOf = NEVER }: PutGrant,
     now: number,
-    near: readonly NaivePeriod[],
+    { near, ended }: Readonly<Record<"near" | "ended", readonly NaivePeriod[]>>,
     nextSerial: () => number,
   ): Outcome | RefusalCode {
     const { note, history } = this.#world;
@@ -208,9 +213,10 @@ export class NaiveCredits {
       return done(known, voids);
     }
     if (amount === undefined) return "GRANT_NOT_FOUND";
-    const expiresAt = expiry && holdExpiry(expiry, now);
+    const since = Math.min(asOf, now);
+    const expiresAt = expiry && holdExpiry(expiry, since);
     if ((expiresAt ?? NEVER) <= now) return "EXPIRY_PASSED";
-    const grant = { subject, id, amount, since: now, serial: nextSerial(), expiresAt, isVoided: false };
+    const grant = { subject, id, amount, since, serial: nextSerial(), expiresAt, isVoided: false };
     this.#grants.push(grant);
     this.#hadGrants = true;
     for (const period of this.#world.datesOverage() ? near : [])
@@ -218,11 +224,13 @@ export class NaiveCredits {
         const bill = this.#open({ subject, period, now });
         this.#put({ ...bill, roomForHolds: room(bill, this.#allowance(bill)) });
       }
-    for (const period of near.toSorted((a, b) => a.from - b.from)) {
+    note("dated grants", since < now);
+    for (const period of ended.toSorted((a, b) => a.from - b.from)) {
       const { until, paidUntil = 0, spillUntil = 0 } = period;
-      if (!this.#isSharing(period) || until > now || Math.max(paidUntil, spillUntil) <= now) continue;
+      if (Math.max(until, paidUntil, spillUntil) <= since) continue;
       const bill = this.#open({ subject, period, now });
-      const due = paidUntil > now ? bill.overage : spilledOverage(bill);
+      const due = Math.max(until, paidUntil) > since ? bill.overage : spilledOverage(bill);
+      note("ended periods paid by a dated grant", due > 0n && Math.max(paidUntil, spillUntil) <= now);
       this.#payOverage(bill, due, grant);
       this.#save(withinUsage(bill), this.#allowance(bill));
     }
@@ -454,6 +462,7 @@ export class NaiveCredits {
       return {
         ...account,
         usedElsewhere,
+        isResetFragment: bill.resetCarried !== undefined,
         payer: hasGrants ? period.base : undefined,
         usedAt: (time) =>
           account.usedAt(time) + (time === now || time < (account.resetAt ?? NEVER) ? bill.carried : 0n),
@@ -767,10 +776,11 @@ export class NaiveCredits {
       };
     const limit = bill.next?.max ?? max;
     const reaches = (usage: bigint, percent: number): boolean => 100n * usage >= BigInt(percent) * limit;
+    bill.passed = notifyAt.filter((percent) => reaches(own + least(0n, others), percent));
     bill.reached = notifyAt.filter(
       (percent) =>
         limit > 0n &&
-        !reaches(own + least(0n, others), percent) &&
+        (this.#world.hasSafeDefaults() || !bill.passed?.includes(percent)) &&
         reaches(own + others + by, percent) &&
         !this.#isNotifiedElsewhere(bill, `${percent} ${limit}`),
     );
@@ -873,8 +883,10 @@ export class NaiveCredits {
       const isNew = percent
         ? isFirst(`${period.key} ${percent} ${about.max}`)
         : isFirst(`${subject} ${this.#own(subject).length}`, "");
-      note("thresholds crossed again", percent !== undefined && !isNew);
+      const hadPassed = bill.passed?.includes(percent ?? 0) === true;
+      note("thresholds crossed again", percent !== undefined && !isNew && !hadPassed);
       if (!isNew) continue;
+      note("notices of a threshold that usage had passed", hadPassed);
       note(percent ? "notices of a threshold" : "notices of the last grant");
       notices.push({ ...about, percent, left: undefined });
     }

@@ -13,6 +13,7 @@ import type { Notice } from "../../../src/state-machine/index.ts";
 import { PERIOD_UNITS } from "../../../src/state-machine/periods/periods.ts";
 import type { LimiterCounters } from "./naive-account.ts";
 import type { Policy } from "./naive-assignments.ts";
+import type { NaivePeriod } from "./naive-periods.ts";
 import { type NaivePlans, takeDue } from "./naive-plans.ts";
 
 export const ERASURE_CASES = [
@@ -29,6 +30,7 @@ export const ERASURE_CASES = [
   "steps stopped by a plan",
   "steps stopped by a grant",
   "steps stopped by a counter",
+  "erased names avoided",
   "expiries changed",
   "counters removed by a new expiry",
 ] as const;
@@ -51,6 +53,8 @@ interface Surroundings {
   /** The timers of the periods that no policy has adopted, with the keys of their counters. */
   readonly orphanedTimers: { readonly key: string; readonly at: number }[];
   nextSerial(): number;
+  /** Keeps the name of an erased period from being used again. */
+  retire(period: NaivePeriod, policy: Policy): void;
   note(name: ErasureCase, isReached?: boolean): void;
 }
 
@@ -93,6 +97,7 @@ export class NaiveErasure {
         if (revision !== undefined && value !== undefined) this.unforced.push({ key, value });
         policy.periods.stored.delete(period);
         policy.credits.forgetPeriod(key);
+        this.#world.retire(period, policy);
         note(policy === live ? "periods erased" : "periods of a deleted policy erased");
         note("periods erased without force", revision !== undefined && value !== undefined);
         note("partial steps", --periodsLeft === 0);
@@ -105,7 +110,11 @@ export class NaiveErasure {
   }
 
   /** Returns the numbers of updated and of removed counters. */
-  applyExpiry({ policy: name, periods: listed }: ApplyExpiry, policy: Policy, now: number): [number, number] {
+  applyExpiry(
+    { policy: name, periods: listed }: Omit<ApplyExpiry, "kind">,
+    policy: Policy,
+    now: number,
+  ): [number, number] {
     const { counters, note } = this.#world;
     let [updated, removed] = [0, 0];
     for (const { subject, name: periodName, inferred } of listed) {

@@ -53,6 +53,7 @@ import {
   CALENDARS_MAX,
   type CalendarChange,
   type Era,
+  findCalendarPeriod,
   findPeriod,
   mayHaveHad,
   recordCalendar,
@@ -190,11 +191,20 @@ interface Charge extends Opened {
   readonly block?: { readonly name: string; readonly ms: number; until: number } | undefined;
 }
 
+const DIRECT_WRITES = {
+  overwrite: "overwrites of a period refused",
+  increment: "increments of a closed period refused",
+  expiry: "increments refused for a period's expiry",
+  confirmation: "confirmations in a closed period refused",
+} as const;
+
+type DirectWrite = keyof typeof DIRECT_WRITES;
+
 const DAY_MS = 86_400_000;
 const NEVER = Number.POSITIVE_INFINITY;
 
 export class NaiveLimiter {
-  /** False once a change has fallen into overage that a ledger has merged. The ledger then estimates, and the model does not. */
+  /** False once the model cannot follow, as after a change that falls into overage which a ledger has merged and then estimates. */
   isExact = true;
   readonly notes: Map<string, Note> = new Map();
   readonly policies: Map<string, Policy> = new Map();
@@ -212,6 +222,8 @@ export class NaiveLimiter {
   hasSubscriptions = false;
   /** Whether the rules of payload format 7 apply. */
   hasLateTimers = false;
+  /** Whether the rules of payload format 10 apply. */
+  hasSafeDefaults = false;
   readonly #assignments = new NaiveAssignments({
     plans: this.plans,
     policies: this.policies,
@@ -235,6 +247,10 @@ export class NaiveLimiter {
     this.erasure = new NaiveErasure({
       ...{ counters, policies, deleted, plans, notes, notices, orphanedTimers },
       nextSerial: () => ++this.#changes,
+      retire: ({ key, from }, { settings: { unit = "day", lateMs = 0 } }) => {
+        const until = from + LONGEST_PERIOD_MS[unit] + lateMs;
+        if (this.hasSafeDefaults && until > this.#now) this.#write(`retired ${key}`, until, {});
+      },
       note: this.#note.bind(this),
     });
   }
@@ -330,10 +346,21 @@ export class NaiveLimiter {
   }
 
   #assign(operation: Assign): Outcome {
-    const result = this.#assignments.assign(operation, this.#stamp);
+    const result = this.#assignments.assign(operation, this.#stamp, this.hasSafeDefaults);
     if (typeof result === "string") return refusal(result, 0);
     if (!result.isReplay) this.#changes++;
     return toPlanOutcome(result);
+  }
+
+  /** Why an operation on counters may not make this write, if the key is a stored period of a live policy. */
+  guard(key: string, write: DirectWrite, now: number): RefusalCode | undefined {
+    const periods = this.hasSafeDefaults ? this.policies.get(key.split(":")[0] ?? "")?.periods : undefined;
+    const period = [...(periods?.stored ?? [])].find((one) => one.key === key);
+    if (periods === undefined || period === undefined) return undefined;
+    const isOpen = closingTime(periods.retentions, period.nominalUntil) > now;
+    if (isOpen && (write === "increment" || write === "confirmation")) return undefined;
+    this.#note(DIRECT_WRITES[write]);
+    return "POLICY_CONFLICT";
   }
 
   changeHold(change: HoldChange, now: number): void {
@@ -357,13 +384,13 @@ export class NaiveLimiter {
     if (policy.settings.unit === undefined) return refusal("GRANT_CONFLICT", 0);
     if (now === 0) return refusal("CLOCK_SKEW", 0);
     const longest = LONGEST_PERIOD_MS[policy.settings.unit];
-    const near = [...policy.periods.stored].filter(
-      ({ base, from }) =>
-        base === `${operation.policy}:${operation.subject}` &&
-        from >= now - 2 * longest &&
-        from <= now + longest,
+    const { policy: name, subject, asOf = now } = operation;
+    const own = [...policy.periods.stored].filter(({ base }) => base === `${name}:${subject}`);
+    const near = own.filter(({ from }) => from >= now - 2 * longest && from <= now + longest);
+    const ended = (asOf < now ? own : near).filter(
+      ({ until, nominalUntil }) => until <= now && now < closingTime(policy.periods.retentions, nominalUntil),
     );
-    const result = policy.credits.put(operation, now, near, () => ++this.#changes);
+    const result = policy.credits.put(operation, now, { near, ended }, () => ++this.#changes);
     return typeof result === "string" ? refusal(result, 0) : result;
   }
 
@@ -421,7 +448,22 @@ export class NaiveLimiter {
       lateMs: settings.lateMs,
     });
     this.#recordMax(policy, undefined, settings.max, this.#now);
+    if (this.hasSafeDefaults && (settings.keepMs ?? NEVER) > keepMs) this.#extendExpiries(name, policy);
     return result;
+  }
+
+  /** Visits all periods at once, in the order of their rows, so a history must not give a policy more than 500 rows. */
+  #extendExpiries(name: string, policy: Policy): void {
+    const { keepMs = NEVER } = policy.settings;
+    const periods = [...policy.periods.stored]
+      .filter(({ key, expiry, nominalUntil }) => {
+        const { expiry: own = NEVER } = this.#counter(key) ?? { expiry };
+        return this.#now < expiry && Math.max(expiry, own) < nominalUntil + keepMs;
+      })
+      .sort((a, b) => (a.key < b.key ? -1 : 1))
+      .map(({ key }) => ({ subject: key.split(":")[1] ?? "", name: key.split(":")[2] ?? "" }));
+    const [updated] = this.erasure.applyExpiry({ policy: name, periods }, policy, this.#now);
+    this.#note("expiries extended by a raise", updated > 0);
   }
 
   #create({ name, adopts }: PutPolicy, settings: PolicySettings): Policy {
@@ -464,6 +506,7 @@ export class NaiveLimiter {
       },
       counter: this.#counter.bind(this),
       note: this.#note.bind(this),
+      hasSafeDefaults: () => this.hasSafeDefaults,
       returnsCredit: () => this.hasLateTimers,
       offset: (key) => this.#read(`offset ${key}`)?.amount ?? 0n,
       datesOverage: () => this.hasSubscriptions,
@@ -578,7 +621,9 @@ export class NaiveLimiter {
         if (isElsewhere && id?.state === "recorded") savePeriods?.(true);
       return { kind: "done", results: [], verdicts, time: now, replayed: false };
     }
-    for (const [position, { account, id, closesAt, isExpired, isReopened }] of charges.entries()) {
+    for (const [position, { account, id, closesAt, isExpired, isReopened, limit }] of charges.entries()) {
+      const isOwned = !("policy" in limit) && this.guard(account.name, "increment", now);
+      if (isOwned) return refusal(isOwned, position);
       if (closesAt <= now) this.#reachedInEvents("checks refused by a closed period");
       if (isReopened)
         this.#reachedInEvents("checks refused by a period that closed under a shorter lateEvents");
@@ -588,6 +633,38 @@ export class NaiveLimiter {
     }
     const settles = !hold && deciding.some(({ id }) => id?.state === "held");
     return this.#countAll(charges, check, { settles, isDryRun });
+  }
+
+  /** Whether a counter refuses an event that it would otherwise count. */
+  #refusesEvent({ account, limit, id }: Charge, { isUsage }: CheckLimits): boolean {
+    if (!this.hasSafeDefaults || id === undefined || account.kind === "slots") return false;
+    const { value = 0n, held = 0n, usedElsewhere = 0n } = account;
+    const [isBilled, isNew] = [isUsage === true && account.kind === "a period", id.state === "free"];
+    const reasons = [
+      ["checks refused for a missing amount", limit.lacksAmount && !isNew && id.hold?.hold?.by !== 1n],
+      [
+        "events refused for their subject",
+        isBilled && isNew && "policy" in limit && /^\.{0,2}$/.test(limit.subject),
+      ],
+      ["events refused as too far ahead", isBilled && isNew && limit.cost > 0n && id.at > this.#now + DAY_MS],
+      [
+        "refunds refused for lack of usage",
+        isBilled && !account.isResetFragment && -limit.cost > this.#refundable(value + usedElsewhere, held),
+      ],
+    ] as const;
+    const [reason] = reasons.find(([, applies]) => applies) ?? [];
+    if (reason !== undefined) this.#note(reason);
+    return reason !== undefined;
+  }
+
+  /** The start of the subject's scheduled new period in a monthly policy, if that brings another anchor. */
+  #findTrialEnd(policy: string, subject: string, { unit }: PolicySettings): number | undefined {
+    const { plan, anchor, next } = this.plans.subjects.get(subject) ?? {};
+    if (!this.hasSafeDefaults || unit !== "month" || !next?.newPeriod || next.anchor === anchor)
+      return undefined;
+    return this.plans.policiesOf(next.plan ?? plan).includes(policy) && next.from > this.#now
+      ? next.from
+      : undefined;
   }
 
   #isSeat(hold: Expiry | undefined): boolean {
@@ -671,8 +748,12 @@ export class NaiveLimiter {
       return { charge, wait, after: limit.cost === 0n ? account : account.charge(limit.cost) };
     });
     const isAllowed = steps.every(({ charge, wait }) => wait === 0 || !charge.isEnforced);
-    const overflowing = steps.findIndex(({ after: { value = 0n } }) => value !== clamped(value));
-    if (isAllowed && overflowing >= 0) return refusal("COUNTER_OVERFLOW", overflowing);
+    for (const [position, step] of isAllowed ? steps.entries() : []) {
+      const { value = 0n } = step.after;
+      if (value !== clamped(value)) return refusal("COUNTER_OVERFLOW", position);
+      if (!("isSkipped" in step) && this.#refusesEvent(step.charge, check))
+        return refusal("EVENT_CONFLICT", position);
+    }
     const results: Changed[] = [];
     const verdicts = steps.map((step): Verdict => {
       const { charge, wait } = step;
@@ -834,7 +915,7 @@ export class NaiveLimiter {
   }
 
   #openStored(
-    { periods, history, credits, settings, overrides }: Policy,
+    { periods, history, credits, settings, overrides, changes }: Policy,
     limit: Extract<Limit, { policy: string }>,
     rule: PolicyRule,
     eras: readonly Era[],
@@ -844,6 +925,11 @@ export class NaiveLimiter {
     const fits = (range: typeof proposal, time: number): boolean =>
       range === undefined || (range.from <= time && time < range.until);
     if (proposal === undefined || !fits(proposal, at ?? now) || !fits(running, now)) return "POLICY_CHANGED";
+    // Until an erasure's last step, a scheduled anchor keeps the serial, so a check in flight can still bring an erased calendar.
+    const { next, serial = NEVER } = this.plans.subjects.get(subject) ?? {};
+    const isErased = this.erasure.subjects.has(subject) && changes.every((one) => one.subject !== subject);
+    const mayBeStale = isErased && next?.anchor && serial === proposal.serial;
+    if (mayBeStale && proposal.name !== findCalendarPeriod(eras, at ?? now).name) this.isExact = false;
     const open = (period: NaivePeriod): Opened => {
       const max =
         period.until > now ? rule.max : history.maxAt(subject, period.until - 1, period.nominalUntil);
@@ -859,6 +945,8 @@ export class NaiveLimiter {
       hasSubscriptions: this.hasSubscriptions,
       proposal,
       running,
+      trialEnd: this.#findTrialEnd(limit.policy, subject, settings),
+      isRetired: (key) => this.#read(`retired ${key}`) !== undefined,
       isClosed: (period) => open(period).closesAt <= now,
       hasEvent: (period) => event !== undefined && open(period).id?.state !== "free",
     });

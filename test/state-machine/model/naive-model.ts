@@ -189,6 +189,7 @@ export class NaiveModel {
   readonly #changedNow: Map<string, number> = new Map();
   readonly #limits: Limits;
   readonly #reached: (name: BillingCase) => void;
+  readonly #reachedInLimiter: (name: LimiterCase) => void;
   /** Reports the rules for events, like `reached` in the constructor. */
   reachedInEvents: (name: EventCase) => void = () => undefined;
   reachedInSmall: (name: SmallCase) => void = () => undefined;
@@ -208,6 +209,7 @@ export class NaiveModel {
   ) {
     this.#limits = limits;
     this.#reached = reached;
+    this.#reachedInLimiter = reachedInLimiter;
     const put: LimiterCounters["put"] = (key, value, expiry, edit = (counter) => counter) => {
       this.#changedNow.clear();
       const before = this.counters.get(key);
@@ -224,7 +226,7 @@ export class NaiveModel {
       moveHold,
       remove: (key: string) => {
         this.#changedNow.clear();
-        this.#change({ kind: "delete", key });
+        this.#delete(key);
       },
       revision: () => this.#skipRemovals(),
     };
@@ -238,6 +240,7 @@ export class NaiveModel {
     this.limiter.isLegacy = (format ?? 1) < 5;
     this.limiter.hasSubscriptions = (format ?? 1) >= 6;
     this.limiter.hasLateTimers = (format ?? 1) >= 7;
+    this.limiter.hasSafeDefaults = (format ?? 1) >= 10;
     this.now += elapsed;
     this.time = Math.max(this.time, time);
     this.#removals = trace?.removals;
@@ -512,6 +515,10 @@ export class NaiveModel {
       const result = this.#withHeld(this.#attempt(placed));
       return "code" in result ? result : { ...result, event: duplicate(known, at) };
     }
+    if (event?.lacksAmount && this.limiter.hasSafeDefaults && (hold?.hold?.by ?? 1n) !== 1n) {
+      this.#reachedInLimiter("increments refused for a missing amount");
+      return refusal("EVENT_CONFLICT");
+    }
     if (isEarlier) this.reachedInEvents("holds settled in the previous period");
     return this.#withHeld(this.#countEvent(placed, key, at));
   }
@@ -698,11 +705,12 @@ export class NaiveModel {
     const { content, reported } = edited;
     if (content === undefined) {
       if (counter !== undefined) this.reachedInSmall("hashes deleted with their last field");
-      return { ...(this.#change({ kind: "delete", key }) as Changed), ...reported };
+      return { ...this.#delete(key), ...reported };
     }
     const [value, small] = typeof content === "bigint" ? [content, undefined] : [0n, toSmall(content)];
     if (counter?.value === value && counter.small === small && counter.expiry === expiry)
       return { ...same, ...reported };
+    if (this.#isOwned(key)) return "POLICY_CONFLICT";
     if (small !== undefined && counter?.ids.length) {
       this.reachedInSmall("counters with IDs that had to stay integers");
       return "WRONG_TYPE";
@@ -743,6 +751,8 @@ export class NaiveModel {
       const isGiven =
         change.expiry !== undefined && (counter?.expiry === undefined || change.expiry.renews === true);
       const expiry = isGiven && change.expiry !== undefined ? this.#momentOf(change.expiry) : counter?.expiry;
+      const guarded = this.#guardAdd(key, expiry);
+      if (guarded) return guarded;
       const written = this.#write(key, {
         ids: [],
         ...counter,
@@ -762,7 +772,7 @@ export class NaiveModel {
       if (by === "COUNTER_OVERFLOW") return by;
       if (by === undefined || (by === 0n && change.by !== 0n)) return { ...same, applied: 0n };
       const result = this.#change({ ...plain, by });
-      if (result === "EXPIRY_PASSED") return result;
+      if (result === "EXPIRY_PASSED" || result === "POLICY_CONFLICT") return result;
       if (typeof result === "string") throw new Error("what fits is not refused");
       return { ...result, applied: result.changed ? by : 0n };
     }
@@ -781,6 +791,8 @@ export class NaiveModel {
         const held = this.#hold(key, change.once);
         if (counter !== undefined && expiry?.holds !== true) {
           if (held?.hold === undefined) return same;
+          const guarded = this.limiter.guard(key, "confirmation", this.time);
+          if (guarded) return guarded;
           const applied = held.hold.by;
           this.#noteHoldChange(counter, held, applied);
           const revision = (this.#format ?? 1) >= 4 ? this.#next(key) : counter.revision;
@@ -798,7 +810,10 @@ export class NaiveModel {
             isHeld && change.counterExpiry ? this.#momentOf(change.counterExpiry) : counter.expiry;
           if (until !== undefined && until <= this.time) return "EXPIRY_PASSED";
           if (until !== counter.expiry)
-            return this.#write(key, { ...counter, holds: moved, expiry: until, revision: this.#next(key) });
+            return (
+              this.#guardAdd(key, until) ??
+              this.#write(key, { ...counter, holds: moved, expiry: until, revision: this.#next(key) })
+            );
           this.counters.set(key, { ...counter, holds: moved });
         }
         return same;
@@ -823,6 +838,8 @@ export class NaiveModel {
           counter?.expiry === undefined || change.expiry.renews ? change.counterExpiry : undefined;
         if (this.#hasPassed(given)) return "EXPIRY_PASSED";
         const expiry = given === undefined ? counter?.expiry : this.#momentOf(given);
+        const guarded = this.#guardAdd(key, expiry);
+        if (guarded) return guarded;
         return this.#write(key, {
           ...counter,
           value: sum,
@@ -835,7 +852,10 @@ export class NaiveModel {
       const isGiven =
         change.expiry !== undefined && (counter?.expiry === undefined || change.expiry.renews === true);
       const expiry = isGiven && change.expiry !== undefined ? this.#momentOf(change.expiry) : counter?.expiry;
-      return this.#write(key, { ...counter, value: sum, revision: this.#next(key), ids, expiry });
+      return (
+        this.#guardAdd(key, expiry) ??
+        this.#write(key, { ...counter, value: sum, revision: this.#next(key), ids, expiry })
+      );
     }
     if (change.ifRevision === "any" && counter === undefined) return "REVISION_MISMATCH";
     const expected = change.ifRevision ?? "any";
@@ -852,9 +872,9 @@ export class NaiveModel {
         sooner: before !== Infinity && after < before,
       };
       if (change.ifExpiry !== undefined && !fits[change.ifExpiry]) return "REVISION_MISMATCH";
-      return expiry === counter.expiry
-        ? same
-        : this.#write(key, { ...counter, revision: this.#next(key), expiry });
+      if (expiry === counter.expiry) return same;
+      if (this.#isOwned(key)) return "POLICY_CONFLICT";
+      return this.#write(key, { ...counter, revision: this.#next(key), expiry });
     }
     if (change.kind === "set") {
       if (expected !== "any" && !change.withoutHolds && this.#awaitsReleases(key)) return "REVISION_MISMATCH";
@@ -865,8 +885,10 @@ export class NaiveModel {
       let { value } = change;
       if (change.withoutHolds) for (const { hold } of counter?.holds ?? []) value += hold?.by ?? 0n;
       if (value !== clamped(value)) return "COUNTER_OVERFLOW";
+      const isSame = counter?.value === value && counter.expiry === expiry && !counter.small;
+      if ((!isSame || this.#awaitsReleases(key)) && this.#isOwned(key)) return "POLICY_CONFLICT";
       this.#override(key, change.withoutHolds !== true);
-      if (counter?.value === value && counter.expiry === expiry && !counter.small) return same;
+      if (isSame) return same;
       const { small: _, ...plain } = this.counters.get(key) ?? {};
       return this.#write(key, {
         ids: [],
@@ -876,10 +898,24 @@ export class NaiveModel {
         expiry,
       });
     }
-    if (counter === undefined) return same;
+    return counter !== undefined && this.#isOwned(key) ? "POLICY_CONFLICT" : this.#delete(key);
+  }
+
+  #isOwned(key: string): boolean {
+    return this.limiter.guard(key, "overwrite", this.time) !== undefined;
+  }
+
+  #delete(key: string): Changed {
+    if (!this.counters.has(key)) return this.#unchanged(key);
     const revision = this.#next(key);
     this.counters.delete(key);
     return { key, value: 0n, revision, changed: true };
+  }
+
+  /** @param expiry - that of the counter after the add. */
+  #guardAdd(key: string, expiry: number | undefined): RefusalCode | undefined {
+    const write = expiry === this.counters.get(key)?.expiry ? "increment" : "expiry";
+    return this.limiter.guard(key, write, this.time);
   }
 
   /** Whether the counter has overdue holds, or is taken to have some. */
@@ -910,6 +946,8 @@ export class NaiveModel {
       this.#note("confirmations of more than was held");
       return "HOLD_TOO_SMALL";
     }
+    const guarded = this.limiter.guard(key, "confirmation", this.time);
+    if (guarded) return guarded;
     this.#note("holds confirmed in part", kept !== all);
     const value = clamped(counter.value - all + kept);
     this.#noteHoldChange(counter, held, kept);
@@ -1138,6 +1176,9 @@ function asText(operation: Operation): string {
         "accepts",
         "policies",
         "anchors",
+        "lacksAmount",
+        "impliedPeriod",
+        "impliesNextPeriod",
       ].includes(name)
     )
       return undefined;

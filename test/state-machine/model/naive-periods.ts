@@ -8,6 +8,7 @@ import type { NamedPeriod } from "../../../src/state-machine/billing/apply-expir
 import { LONGEST_PERIOD_MS, type PeriodProposal, type PeriodUnit } from "../../../src/state-machine/index.ts";
 import { type Era, findCalendarPeriod } from "./naive-calendars.ts";
 import type { Counter } from "./naive-events.ts";
+import type { PlanCase } from "./naive-plans.ts";
 
 /** The rules of payload format 5, which the model reports when they decide an outcome. */
 export const PERIOD_CASES = [
@@ -77,6 +78,10 @@ export interface PeriodRequest {
   readonly hasSubscriptions: boolean;
   readonly proposal: PeriodProposal;
   readonly running: PeriodProposal | undefined;
+  /** The start of a scheduled new period with another anchor, if a month may last until then. */
+  readonly trialEnd: number | undefined;
+  /** Whether an erased period had this key. */
+  isRetired(key: string): boolean;
   isClosed(period: NaivePeriod): boolean;
   hasEvent(period: NaivePeriod): boolean;
 }
@@ -91,6 +96,8 @@ interface Placement {
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
+/** 31 days and an hour. */
+const LONGEST_TRIAL_MS = 745 * 3_600_000;
 
 export class NaivePeriods {
   readonly stored: Set<NaivePeriod> = new Set();
@@ -100,14 +107,14 @@ export class NaivePeriods {
   readonly retentions: { since: number; readonly keepMs: number; readonly lateMs: number | undefined }[] = [];
   readonly #lengthMs: number;
   readonly #counter: (key: string) => Counter | undefined;
-  readonly #note: (name: PeriodCase, isReached?: boolean) => void;
+  readonly #note: (name: PeriodCase | PlanCase | "erased names avoided", isReached?: boolean) => void;
   hasExpiredCounters = false;
   #removedUntil = 0;
 
   constructor(
     unit: PeriodUnit,
     counter: (key: string) => Counter | undefined,
-    note: (name: PeriodCase, isReached?: boolean) => void,
+    note: (name: PeriodCase | PlanCase | "erased names avoided", isReached?: boolean) => void,
   ) {
     this.#lengthMs = LONGEST_PERIOD_MS[unit];
     this.#counter = counter;
@@ -304,14 +311,20 @@ export class NaivePeriods {
 
   /** The known period with an instant, or else the part of the calendar's period that is free around the instant. */
   #periodAt(
-    { base, eras, now, proposal, hasSubscriptions }: PeriodRequest,
+    { base, eras, now, proposal, hasSubscriptions, trialEnd = 0, isRetired }: PeriodRequest,
     known: readonly NaivePeriod[],
     time: number,
   ): NaivePeriod {
     const having = latestFirst(known).filter((period) => contains(period, time));
     const found = having.find(({ isAdopted }) => !isAdopted) ?? having[0];
     if (found !== undefined) return found;
-    const wanted = findCalendarPeriod(eras, time);
+    const month = findCalendarPeriod(eras, time);
+    const isTrial =
+      month.until === month.nominalUntil &&
+      month.until < trialEnd &&
+      trialEnd <= month.from + LONGEST_TRIAL_MS;
+    this.#note("trials stretched", isTrial);
+    const wanted = isTrial ? { ...month, until: trialEnd, nominalUntil: trialEnd } : month;
     const borders = [this.#removedUntil, ...[wanted, ...known].flatMap((one) => [one.from, one.until])];
     const from = Math.max(...borders.filter((border) => border <= time));
     const until = Math.min(...borders.slice(1).filter((border) => border > time));
@@ -323,7 +336,8 @@ export class NaivePeriods {
       (proposal.mayCollide && this.#mayHaveLost({ from: namedSince, until: time + 1 }, now));
     let key = mayRepeat && this.#removedUntil <= time ? `${plain}~${from}` : plain;
     const taken = known.map((period) => period.key);
-    for (let number = proposal.serial; taken.includes(key) || this.#counter(key); number++)
+    this.#note("erased names avoided", isRetired(key));
+    for (let number = proposal.serial; taken.includes(key) || this.#counter(key) || isRetired(key); number++)
       key = `${plain}~${number}`;
     this.#note("periods cut to fit", from !== wanted.from || until !== wanted.until);
     const followsCut = known.some((one) => one.until === from && contains(one.stamps, from));

@@ -59,7 +59,34 @@ export const SUBSCRIPTION_CASES = [
 
 export const REBILL_CASES = ["draws rebilled", "rebills refused", "rebills paid by another grant"] as const;
 
+/** The rules of payload format 10. */
+export const SAFE_DEFAULT_CASES = [
+  "overwrites of a period refused",
+  "increments of a closed period refused",
+  "increments refused for a period's expiry",
+  "refunds refused for lack of usage",
+  "events refused as too far ahead",
+  "events refused for their subject",
+  "checks refused for a missing amount",
+  "new periods implied",
+  "implied periods that had begun already",
+  "repeated plans refused",
+  "notices of a threshold that usage had passed",
+  "dated grants",
+] as const;
+
+/** These rules of payload format 10 need days, or direct holds. */
+export const RARE_SAFE_DEFAULT_CASES = [
+  "increments refused for a missing amount",
+  "confirmations in a closed period refused",
+  "expiries extended by a raise",
+  "trials stretched",
+  "ended periods paid by a dated grant",
+] as const;
+
 export type PlanCase = (
+  | typeof SAFE_DEFAULT_CASES
+  | typeof RARE_SAFE_DEFAULT_CASES
   | typeof REBILL_CASES
   | typeof PLAN_CASES
   | typeof RARE_PLAN_CASES

@@ -1,7 +1,15 @@
 """The client for Raftally, a replicated counter service that limits, meters and reserves."""
 
 from ._client import AsyncClient, Client
-from ._errors import LimitExceeded, OutcomeUnknown, RaftallyError, Refused, Unavailable
+from ._errors import (
+    LimitExceeded,
+    NotBilled,
+    OutcomeUnknown,
+    PeriodsExpired,
+    RaftallyError,
+    Refused,
+    Unavailable,
+)
 from ._items import AsyncItems, Items
 from ._reservation import AsyncReservation, Reservation
 from ._webhooks import InvalidWebhook, WebhookMessage, verify_webhook
@@ -14,7 +22,9 @@ __all__ = [
     "InvalidWebhook",
     "Items",
     "LimitExceeded",
+    "NotBilled",
     "OutcomeUnknown",
+    "PeriodsExpired",
     "RaftallyError",
     "Refused",
     "Reservation",

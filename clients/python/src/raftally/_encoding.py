@@ -49,15 +49,12 @@ def format_json(body: object) -> str:
 
 
 def refuse_missing_amounts(fields: object, prefix: str = "") -> None:
-    """The cluster reads None as 1, and would then refuse the event's true amount as a conflict."""
-    # A confirmation without an amount keeps the whole hold. A renewal and the other operations take none.
+    """The default of 1 must not replace an amount that the caller has failed to get."""
+    # A confirmation without an amount keeps the whole hold. The other operations take none.
     if not isinstance(fields, Mapping) or fields.get("op") not in (None, "increment", "resize"):
         return
-    if fields.get("renew") or fields.get("release"):
-        return
     for name, value in fields.items():
-        # Outside a list, a cost of None selects the default, like any optional argument.
-        if value is None and (name == "by" or (prefix and name == "cost")):
+        if value is None and name in ("by", "cost"):
             raise Refused("INVALID_BODY", f"{prefix}{name} must be an integer, not None")
         if name in ("events", "operations", "limits") and isinstance(value, list | tuple):
             for index, item in enumerate(value):

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from ._results import format_headers
-from .types import LimitResult, Problem
+from .types import LimitResult, Problem, UsageResult
 
 
 class RaftallyError(Exception):
@@ -58,6 +58,28 @@ class LimitExceeded(Refused):
         self.policy = policies[result.get("position", 0)]
         self.headers = format_headers(policies, result)
         super().__init__("LIMIT_REACHED", f"the policy {self.policy} has {result['remaining']} left")
+
+
+class NotBilled(RaftallyError):
+    """The events whose `results` have a `code` were refused, and would be again. The others are recorded."""
+
+    def __init__(self, results: list[UsageResult], _attributes: object = None) -> None:
+        if self._restore(results, _attributes):
+            return
+        self.results = results
+        refused = [result for result in results if "code" in result]
+        detail = f"{len(refused)} of {len(results)} events not billed: {refused[0].get('detail')}"
+        super().__init__(refused[0]["code"], detail)
+
+
+class PeriodsExpired(RaftallyError):
+    """`iter_usage` has yielded every stored row, but other periods in its range may have expired."""
+
+    def __init__(self, detail: str, checkpoint: str) -> None:
+        if not self._restore(detail, checkpoint):
+            self.checkpoint = checkpoint
+            advice = f"The remaining rows were listed. Continue with closed_from {checkpoint}."
+            super().__init__("PERIODS_EXPIRED", f"{detail} {advice}")
 
 
 class Unavailable(RaftallyError):

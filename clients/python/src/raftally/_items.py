@@ -7,6 +7,7 @@ from typing import Any, Generic, TypeVar
 from typing_extensions import Self
 
 from . import types as t
+from ._errors import PeriodsExpired
 
 T = TypeVar("T")
 
@@ -38,6 +39,11 @@ class BaseItems(Generic[T]):
             raise RuntimeError("only notices, and usage with closed_from or closed_to, have a checkpoint")
         return self._checkpoint
 
+    def _check_complete(self) -> None:
+        for warning in self.warnings:
+            if warning["code"] == "PERIODS_EXPIRED" and self._checkpoint is not None:
+                raise PeriodsExpired(warning["detail"], self._checkpoint)
+
     def _add(self, page: Mapping[str, Any]) -> None:
         self._items.extend(page[self._field])
         self.warnings += [warning for warning in page.get("warnings", []) if warning not in self.warnings]
@@ -56,6 +62,7 @@ class Items(BaseItems[T]):
     def __next__(self) -> T:
         while not self._items:
             if self._next is None:
+                self._check_complete()
                 raise StopIteration
             self._add(self._read(**self._next))
         return self._items.popleft()
@@ -70,6 +77,7 @@ class AsyncItems(BaseItems[T]):
     async def __anext__(self) -> T:
         while not self._items:
             if self._next is None:
+                self._check_complete()
                 raise StopAsyncIteration
             self._add(await self._read(**self._next))
         return self._items.popleft()

@@ -23,7 +23,7 @@ from ._encoding import (
     refuse_missing_amounts,
     rename_fields,
 )
-from ._errors import OutcomeUnknown, Refused, Unavailable
+from ._errors import NotBilled, OutcomeUnknown, Refused, Unavailable
 from ._methods import Awaiting, Blocking, listing, operation
 from ._results import POLL_SECONDS, find_pause, list_verdicts
 from ._retries import Call, Caller, Steps, pause_call
@@ -43,6 +43,14 @@ CHANGE_ATTEMPT_SECONDS = 8
 # A node works on a request of a long operation for this long before it responds.
 STEP_SECONDS = 2
 SCAN_TIMEOUT_FACTOR = 1.6
+
+
+class Default(int):
+    """An argument that the caller has omitted."""
+
+
+# An event without an amount must not settle a hold of another amount, so the cluster has to see the omission.
+ONE = Default(1)
 
 
 def classify_route(route: str) -> Kind:
@@ -127,27 +135,34 @@ class Operations:
         call.path += format_query(rename_fields(query))
         call.is_write = not query.get("dry_run")
         try:
-            return cast(T, (yield from self._caller.run(call)))
+            found = yield from self._caller.run(call)
         except Unavailable as error:
             # This error would promise that nothing has changed.
             if has_begun and call.is_write:
                 raise OutcomeUnknown(f"only a part was done: {error}", None) from error
             raise
+        return cast(T, {**found, "incomplete": True} if call.has_lost_response else found)
 
     def _limit(self, fields: Mapping[str, Any]) -> Steps[t.LimitResult]:
         return self._call(t.LimitResult, "POST", "/v1/limit", fields)
 
     def _record(self, fields: Mapping[str, Any]) -> Steps[list[t.UsageResult]]:
-        return (yield from self._call(Recorded, "POST", "/v1/usage", fields, "unkeyed"))["results"]
+        call = self._prepare(Recorded, "POST", "/v1/usage", fields, "unkeyed")
+        results: list[t.UsageResult] = (yield from self._caller.run(call))["results"]
+        for result in results:
+            if call.has_lost_response and result["status"] == "duplicate":
+                result["retried"] = True
+        if any("code" in result for result in results):
+            raise NotBilled(results)
+        return results
 
     @operation
     def increment(
-        self, key: str, by: int = 1, **options: Unpack[t.IncrementCounterOptions]
+        self, key: str, by: int = ONE, **options: Unpack[t.IncrementCounterOptions]
     ) -> Steps[t.Incremented]:
         """Adds to a counter. With `hold`, the amount returns unless it is confirmed."""
-        return self._call(
-            t.Incremented, "POST", format_path(f"{COUNTER}/increment", key), {"by": by, **options}
-        )
+        fields = options if by is ONE else {"by": by, **options}
+        return self._call(t.Incremented, "POST", format_path(f"{COUNTER}/increment", key), fields)
 
     @operation
     def get(self, key: str, **options: Unpack[t.ReadCounterOptions]) -> Steps[t.Counter | None]:
@@ -304,7 +319,7 @@ class Operations:
     def record(
         self, events: Sequence[t.UsageEvent], **options: Unpack[t.CallOptions]
     ) -> Steps[list[t.UsageResult]]:
-        """Records up to 1,000 events. Check each `status`. A repeat with the same `at` counts once."""
+        """Records up to 1,000 events, or raises `NotBilled`. A repeat with the same `at` counts once."""
         return self._record({"events": events, **options})
 
     @operation
@@ -387,7 +402,10 @@ class Operations:
 
     @operation
     def put_policy(self, name: str, **options: Unpack[t.PutPolicyOptions]) -> Steps[t.Policy]:
-        """Creates a policy, or replaces all its settings."""
+        """Creates a policy, or replaces its settings.
+
+        It keeps `zone`, `anchor`, `late_events`, `notify_at` and `notify_below`, unless they are None.
+        """
         return self._call(t.Policy, "PUT", format_path(POLICY, name), options)
 
     @operation
@@ -411,6 +429,8 @@ class Operations:
             page = yield from self._step(t.AppliedExpiry, "POST", path, query, has_begun=cursor is not None)
             totals["updated"] += page["updated"]
             totals["removed"] += page["removed"]
+            if "incomplete" in page:
+                totals["incomplete"] = True
             if (cursor := page.get("next")) is None:
                 return totals
 
@@ -457,9 +477,18 @@ class Operations:
         return self._call(t.WebhookSecret, "POST", "/v1/webhooks", {"url": url, **options}, "once")
 
     @operation
-    def update_webhook(self, name: str, url: str, **options: Unpack[t.CallOptions]) -> Steps[t.Webhook]:
-        """Changes the URL. The webhook keeps its position and its secret."""
-        return self._call(t.Webhook, "PATCH", format_path(WEBHOOK, name), {"url": url, **options}, "change")
+    def update_webhook(
+        self,
+        name: str,
+        url: str | None = None,
+        *,
+        concurrency: int | None = None,
+        **options: Unpack[t.CallOptions],
+    ) -> Steps[t.Webhook]:
+        """Changes the URL or the concurrency. The webhook keeps its position and its secret."""
+        given = {"url": url, "concurrency": concurrency}
+        fields = {field: value for field, value in given.items() if value is not None}
+        return self._call(t.Webhook, "PATCH", format_path(WEBHOOK, name), {**fields, **options}, "change")
 
     @operation
     def rotate_webhook(self, name: str, **options: Unpack[t.CallOptions]) -> Steps[t.WebhookSecret]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import threading
 import uuid
 from collections.abc import AsyncIterator, Iterator, Mapping
@@ -13,7 +14,7 @@ from typing import Any, Literal
 
 from ._clock import sleep
 from ._encoding import format_body, format_path, parse_seconds
-from ._errors import LimitExceeded, OutcomeUnknown, RaftallyError, Unavailable
+from ._errors import LimitExceeded, NotBilled, OutcomeUnknown, RaftallyError, Unavailable
 from ._operations import AsyncOperations, BlockingOperations, Operations
 from ._results import format_headers, list_verdicts
 from ._retries import Steps
@@ -29,9 +30,12 @@ def is_window(verdict: LimitVerdict) -> bool:
     return verdict.get("key", "").endswith(":window")
 
 
+def is_missing(amount: object) -> bool:
+    return amount is None or (isinstance(amount, float) and math.isnan(amount))
+
+
 def check_amounts(amounts: Mapping[str, int]) -> None:
     for policy, amount in amounts.items():
-        # The cluster would read None as 1.
         if not isinstance(amount, int):
             raise TypeError(f"the amount of {policy} must be an integer, not {amount!r}")
 
@@ -101,8 +105,9 @@ class BaseReservation:
         for policy in amounts:
             if policy not in self._costs:
                 raise ValueError(f"the reservation has no policy {policy!r}")
-        check_amounts(amounts)
-        for policy, amount in amounts.items():
+        known = {policy: amount for policy, amount in amounts.items() if not is_missing(amount)}
+        check_amounts(known)
+        for policy, amount in known.items():
             if amount < 0:
                 raise ValueError(
                     f"the amount of {policy} must not be negative; record a refund as its own event"
@@ -121,7 +126,7 @@ class BaseReservation:
             return {policy: {"status": "released"} for policy in changed}
         events: list[dict[str, object]] = []
         for policy, held in changed.items():
-            by = amounts.get(policy, 0 if "slot" in held else held["by"])
+            by = known.get(policy, 0 if "slot" in held else held["by"])
             event: dict[str, object] = {
                 "policy": policy,
                 "subject": self._subject,
@@ -137,10 +142,21 @@ class BaseReservation:
         except (Unavailable, OutcomeUnknown) as error:
             log.error("perhaps not billed (%s): %s", error.code, format_body({"events": events}))
             raise
+        except NotBilled as error:
+            self._open = {}
+            # A caller that was cancelled does not get the error.
+            for event, result in zip(events, error.results, strict=True):
+                if "code" in result:
+                    log.error("not billed (%s): %s", result["status"], format_body(event))
+            raise
         self._open = {}
-        for event, result in zip(events, results, strict=True):
-            if result["status"] in ("conflict", "tooLate"):
-                log.error("not billed (%s): %s", result["status"], format_body(event))
+        # Raising any earlier would let the block free the holds unbilled.
+        if missing := [
+            p for p, held in changed.items() if "slot" not in held and is_missing(amounts.get(p, 0))
+        ]:
+            raise TypeError(
+                f"settle() got no amount for {', '.join(missing)}, and recorded the reserved cost"
+            )
         return dict(zip(changed, results, strict=True))
 
     def _release_slots(self, policies: list[str]) -> Steps[None]:
@@ -181,7 +197,10 @@ class Reservation(BaseReservation):
         if_closed: Literal["current"] | None = None,
         **named: int,
     ) -> dict[str, UsageResult]:
-        """Records the amounts, and frees the slots. Other policies keep their cost. Safe to repeat."""
+        """Records the amounts, and frees the slots. Other policies keep their cost. Safe to repeat.
+
+        Raises `NotBilled`, or `TypeError` after recording the reserved cost in place of None.
+        """
         return self._client._run(self._settle({**(amounts or {}), **named}, label, if_closed))
 
     @contextmanager
@@ -215,7 +234,10 @@ class AsyncReservation(BaseReservation):
         if_closed: Literal["current"] | None = None,
         **named: int,
     ) -> dict[str, UsageResult]:
-        """Records the amounts, and frees the slots. Other policies keep their cost. Safe to repeat."""
+        """Records the amounts, and frees the slots. Other policies keep their cost. Safe to repeat.
+
+        Raises `NotBilled`, or `TypeError` after recording the reserved cost in place of None.
+        """
         steps = self._settle({**(amounts or {}), **named}, label, if_closed)
         self._pending = settling = self._client._spawn(self._client._run(steps))
         return await asyncio.shield(settling)

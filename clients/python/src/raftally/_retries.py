@@ -42,6 +42,8 @@ class Call:
     is_repeatable: bool
     # The name lookups that have outlasted their attempts.
     abandoned_lookups: list[Any] = field(default_factory=list)
+    # True once an attempt of a write may have been applied without a response.
+    has_lost_response: bool = False
 
 
 @dataclass
@@ -163,7 +165,7 @@ class Caller:
                         raise OutcomeUnknown(detail, call.idempotency_key)
                     raise Refused(result.code, result.detail, result.problem)
                 if call.is_write and result.may_have_counted:
-                    is_unknown = True
+                    is_unknown = call.has_lost_response = True
                     if call.idempotency_key is not None:
                         # This makes a refusal final, so that a delayed attempt cannot count after it.
                         call.headers["Raftally-Retry"] = "true"

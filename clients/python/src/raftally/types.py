@@ -443,7 +443,7 @@ class BatchDoneResults(TypedDict):
 
 class Warning(TypedDict):
     code: str
-    """`FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `EXPIRES_CHANGED`, `EMPTY_PLAN_LIMIT`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE` or `PERIODS_STILL_OPEN` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch"""
+    """`FIELD_DROPPED`, `EXPIRES_CHANGED`, `EMPTY_PLAN_LIMIT`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch"""
     detail: str
 
 
@@ -759,7 +759,7 @@ class Limit(TypedDict):
 
 
 class WaitForLimitOptions(CallOptions):
-    cost: NotRequired[int | None]
+    cost: NotRequired[int]
     """How much the call uses, 1 by default. A negative cost is a refund"""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
@@ -922,7 +922,7 @@ class PutPolicyOptions(WriteOptions):
     expires: NotRequired[Time | None]
     """With `per`: how long a period's counter is kept after the period; forever by default"""
     late_events: NotRequired[Time | None]
-    """With `per`: how long after its end a period closes, and accepts no more events; never by default. `expires` must be longer"""
+    """With `per`: how long after its end a period closes, and accepts no more events; never by default. `expires` must be at least one period longer"""
     notify_at: NotRequired[Sequence[int] | None]
     """With `per`: up to 10 percentages of the limit, each from 1 to 1,000. Recorded usage that reaches one stores a notice"""
     notify_below: NotRequired[int | None]
@@ -982,7 +982,7 @@ class PatchPolicyOptions(WriteOptions):
     expires: NotRequired[Time | None]
     """With `per`: how long a period's counter is kept after the period; forever by default"""
     late_events: NotRequired[Time | None]
-    """With `per`: how long after its end a period closes, and accepts no more events; never by default. `expires` must be longer"""
+    """With `per`: how long after its end a period closes, and accepts no more events; never by default. `expires` must be at least one period longer"""
     notify_at: NotRequired[Sequence[int] | None]
     """With `per`: up to 10 percentages of the limit, each from 1 to 1,000. Recorded usage that reaches one stores a notice"""
     notify_below: NotRequired[int | None]
@@ -1160,9 +1160,9 @@ class EraseSubjectOptions(CallOptions):
     dry_run: NotRequired[bool]
     """With `true`, respond as usual, but change nothing."""
     force: NotRequired[bool]
-    """With `true`, also discard a plan, live credit, and open or unbilled periods."""
+    """With `true`, also discard a plan, live credit, open or unbilled periods, and other counters."""
     invoiced_to: NotRequired[Time]
-    """The invoice job's checkpoint: the `closedTo` of its last complete run."""
+    """The earliest `closedTo` among the last complete runs of all invoice jobs, or the current time if a webhook writes the invoices. It must not be in the future."""
 
 
 class ErasurePolicies(TypedDict):
@@ -1177,7 +1177,7 @@ class ErasurePolicies(TypedDict):
 
 class ErasureDiscarded(TypedDict):
     reason: str
-    """`plan`, `credit`, `open` or `unbilled`. Later releases may add reasons"""
+    """`plan`, `credit`, `open`, `unbilled` or `counters`. Later releases may add reasons"""
     policy: NotRequired[str]
     """Absent for a plan"""
     detail: str
@@ -1200,6 +1200,8 @@ class Erasure(TypedDict):
     """If false, repeat the request. Always true for a dry run"""
     missing: list[str]
     """The IDs of the members that did not respond. They may still list the subject's recent refusals"""
+    incomplete: NotRequired[bool]
+    """True if a response was lost. The figures then lack whatever that request has changed"""
 
 
 class ApplyPolicyExpiryOptions(CallOptions):
@@ -1214,6 +1216,8 @@ class AppliedExpiry(TypedDict):
     """The number of periods whose counters were removed, because their new expiry has passed"""
     next: NotRequired[str]
     """The `cursor` for the next page. Absent on the last page"""
+    incomplete: NotRequired[bool]
+    """True if a response was lost. The figures then lack whatever that request has changed"""
 
 
 class PatchOverrideOptions(WriteOptions):
@@ -1298,7 +1302,7 @@ class UsageEvent(TypedDict):
     subject: str | UUID | int
     """Whose usage this is: any text, such as a customer's ID"""
     by: NotRequired[int]
-    """The amount that was used, 1 by default. A negative amount is a credit"""
+    """The amount that was used, 1 by default. A negative amount is a refund, and needs `at`"""
     event: str | UUID | int
     """The ID of an event, 1 to 512 bytes of UTF-8. Like a `once` ID, it counts only once. It also remembers its amount, its time and its result"""
     label: NotRequired[str | None]
@@ -1328,6 +1332,8 @@ class UsageResult(TypedDict):
     """How much was reserved right after the event"""
     limit: NotRequired[int]
     remaining: NotRequired[int]
+    retried: NotRequired[bool]
+    """Marks a `duplicate` after a lost response: this call's own earlier attempt may have recorded the event"""
 
 
 class UsageRecorded(TypedDict):
@@ -1386,6 +1392,8 @@ class UsagePart(TypedDict):
 
 
 class UsageRow(TypedDict):
+    id: NotRequired[str]
+    """Identifies the invoice without naming the subject. It is the ID of the period's webhook message. A node of 1.1.0 omits it"""
     subject: str
     shortened: NotRequired[bool]
     """True if `subject` is only the beginning of a long subject; otherwise absent"""
@@ -1436,6 +1444,8 @@ class UsagePage(TypedDict):
 class PutGrantOptions(WriteOptions):
     expires: NotRequired[Time | None]
     """When the unspent part is forfeited, as a duration or a timestamp"""
+    as_of: NotRequired[Time | None]
+    """When the credit was bought, which starts a duration in `expires`. The default is now, and a later time means now"""
 
 
 class GrantChangeRebilled(TypedDict):
@@ -1488,14 +1498,14 @@ class ListNoticesOptions(CallOptions):
     cursor: NotRequired[str]
     """The `cursor` of a page or a notice. Without it, the page begins with the oldest notice."""
     include: NotRequired[Literal["low"]]
-    """With `low`, also list the notices of `notifyBelow`. A cursor works with and without this parameter."""
+    """Has no effect."""
 
 
 class Notice(TypedDict):
     cursor: str
     """Continues after this notice. It also identifies the notice"""
     kind: Literal["threshold", "exhausted", "low"]
-    """`threshold`: usage has reached `percent` of `limit`. `exhausted`: the last grant is used up. `low`, only with `include=low`: less than the policy's `notifyBelow` is left"""
+    """`threshold`: usage has reached `percent` of `limit`. `exhausted`: the last grant is used up. `low`: less than the policy's `notifyBelow` is left"""
     policy: str
     subject: str
     shortened: NotRequired[bool]
@@ -1546,7 +1556,7 @@ class DeletePlanOptions(WriteOptions):
     """With `true`, respond as usual, but change nothing."""
 
 
-Webhook = TypedDict("Webhook", {"name": str, "url": str, "from": str, "state": Literal["active", "behind", "paused"], "lagMs": int, "parked": int, "lastError": NotRequired[str], "lastErrorAt": NotRequired[str]})
+Webhook = TypedDict("Webhook", {"name": str, "url": str, "from": str, "concurrency": NotRequired[int], "state": Literal["active", "behind", "paused"], "lagMs": int, "parked": int, "lastError": NotRequired[str], "lastErrorAt": NotRequired[str]})
 
 
 class Webhooks(TypedDict):
@@ -1557,7 +1567,9 @@ class AddWebhookOptions(CallOptions):
     name: NotRequired[str | None]
     """The webhook's name, `default` by default"""
     from_: NotRequired[Time | None]
-    """The webhook gets the notices from this timestamp on, and the periods that end after it. The default is now."""
+    """The webhook gets the notices from this timestamp on, and the periods that end after it. The default is now. Required while an ended period is still open."""
+    concurrency: NotRequired[int | None]
+    """The most closed periods that are posted at once, from 1 to 32. A new webhook has 1. Notices keep their order"""
 
 
 WebhookSecret = TypedDict("WebhookSecret", {"name": str, "url": str, "from": str, "secret": str, "warnings": NotRequired[list[Warning]]})
@@ -1622,6 +1634,8 @@ class NoticeMessage(TypedDict):
 
 
 class ClosedPeriod(TypedDict):
+    id: NotRequired[str]
+    """Identifies the invoice without naming the subject. It is the ID of the period's webhook message. A node of 1.1.0 omits it"""
     subject: str
     shortened: NotRequired[bool]
     """True if `subject` is only the beginning of a long subject; otherwise absent"""

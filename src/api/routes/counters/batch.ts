@@ -272,6 +272,7 @@ export const writeBatch = route({
     "EXPIRY_PASSED",
     "EVENT_TOO_LATE",
     "EVENT_CONFLICT",
+    "POLICY_CONFLICT",
     "CLOCK_SKEW",
     "UPGRADE_PENDING",
   ],

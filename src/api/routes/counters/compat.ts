@@ -95,7 +95,7 @@ const incrementElsewhere = route({
       }),
     },
   },
-  errors: ["WRONG_TYPE", "COUNTER_OVERFLOW", "INVALID_KEY"],
+  errors: ["WRONG_TYPE", "COUNTER_OVERFLOW", "POLICY_CONFLICT", "INVALID_KEY"],
   curl: { options: `--json '{"key":"visits","value":1}'`, target: "/increment" },
   handle: ({ call, body: { key, value } }, node) =>
     write(call, [{ kind: "add", key, by: value }], {
@@ -130,7 +130,7 @@ const incrementData = route({
       }),
     },
   },
-  errors: ["WRONG_TYPE", "COUNTER_OVERFLOW", "INVALID_KEY"],
+  errors: ["WRONG_TYPE", "COUNTER_OVERFLOW", "POLICY_CONFLICT", "INVALID_KEY"],
   curl: { options: `--json '{"key":"visits","value":1}'`, target: "/api/v1/increment" },
   handle({ call, body: input }, node) {
     const errors = problemsByField(keyValueBody, input);
@@ -255,7 +255,7 @@ const countItems = route({
       }),
     },
   },
-  errors: ["WRONG_TYPE", "COUNTER_OVERFLOW", "INVALID_KEY", "INVALID_BATCH"],
+  errors: ["WRONG_TYPE", "COUNTER_OVERFLOW", "POLICY_CONFLICT", "INVALID_KEY", "INVALID_BATCH"],
   curl: { options: `--json '[{"id":"order-17","tenant":"acme"}]'`, target: "/items" },
   handle({ call, body: items }, node) {
     const changes = items.map(({ id, tenant }): Change => {
@@ -352,7 +352,7 @@ const incrementLabels = route({
       content: jsonContent("LabelValues", { two: { a: 5, b: 7 } }),
     },
   },
-  errors: ["WRONG_TYPE", "COUNTER_OVERFLOW", "INVALID_KEY", "INVALID_BATCH"],
+  errors: ["WRONG_TYPE", "COUNTER_OVERFLOW", "POLICY_CONFLICT", "INVALID_KEY", "INVALID_BATCH"],
   curl: { options: `--json '{"labels":["a","b"],"increment":1}'`, target: "/metrics" },
   handle({ call, body: { labels, increment } }, node) {
     const changes = labels.map((key): Change => ({ kind: "add", key, by: increment }));

@@ -111,7 +111,14 @@ export const confirmHold = writeRoute({
   responses: {
     200: counterDone("The hold is confirmed.", "Changed", { kept: { ...ROW, changed: true, ...POSITION } }),
   },
-  errors: ["WRONG_TYPE", "HOLD_NOT_FOUND", "HOLD_TOO_SMALL", "CLOCK_SKEW", "UPGRADE_PENDING"],
+  errors: [
+    "WRONG_TYPE",
+    "HOLD_NOT_FOUND",
+    "HOLD_TOO_SMALL",
+    "POLICY_CONFLICT",
+    "CLOCK_SKEW",
+    "UPGRADE_PENDING",
+  ],
   curl: { options: `--json '{"once":"order-17"}'`, target: "/v1/counters/visits/confirm" },
   toWrite: ({ param: key, headers: idempotency, body }) => ({
     command: toCommand(toResolveHold(key, "confirm", body), idempotency),

@@ -3,6 +3,7 @@ import type { Add, Draft } from "../../../state-machine/index.ts";
 import { check, customBody } from "../../request/body.ts";
 import { eventId, expiry, int64, onceId, oneOf } from "../../request/fields.ts";
 import { parseJson } from "../../request/json.ts";
+import { NOT_NULL } from "../../request/nulls.ts";
 import { IDEMPOTENT, KEY } from "../../request/parameters.ts";
 import { checkEventPeriod, periodOptions, toEventPeriods, toPeriodChoice } from "../../request/period.ts";
 import { toCommand } from "../../steps/write.ts";
@@ -11,7 +12,10 @@ import { counterDone, POSITION, ROW } from "../content.ts";
 
 /** The options of an increment, alone or in a batch. */
 export const incrementOptions = z.strictObject({
-  by: int64.describe("The amount to add, 1 by default. A negative amount decrements the counter").optional(),
+  by: int64
+    .describe("The amount to add, 1 by default. A negative amount decrements the counter")
+    .optional()
+    .meta(NOT_NULL),
   min: int64.describe("The lowest value that the counter may reach").optional(),
   max: int64.describe("The highest value that the counter may reach").optional(),
   onLimit: oneOf(["reject", "saturate"])
@@ -75,6 +79,7 @@ export function toAdd(key: string, body: IncrementBody, details?: { readonly pos
   if (body.event !== undefined) {
     add.once = body.event;
     add.event = body.per === undefined && body.at !== undefined ? { at: body.at } : {};
+    if (body.by === undefined && hold === undefined) add.event = { ...add.event, lacksAmount: true };
     Object.assign(add, toEventPeriods(key, body, details));
   } else if (body.per !== undefined) Object.assign(add, toPeriodChoice(key, body, details));
   return add;
@@ -134,8 +139,8 @@ export const incrementCounter = writeRoute({
     'returns the original result with `"duplicate":true`, and a repeat with another amount fails with ' +
     "`EVENT_CONFLICT`. With `hold`, the increment reserves the event. Without `hold`, it records the event, and " +
     "replaces the event's hold by the amount in `by`; `min` and `max` then apply only to an amount beyond the " +
-    "hold. With `per`, the ID is also searched in the previous period. `GET /v1/counters/{key}/events` lists the " +
-    "recorded events.\n\n" +
+    "hold. Without `by`, it fails with `EVENT_CONFLICT` unless the hold is for 1. With `per`, the ID is also " +
+    "searched in the previous period. `GET /v1/counters/{key}/events` lists the recorded events.\n\n" +
     "**Expiry (TTL).** With `expires`, the counter expires after a duration or at a timestamp. The next " +
     "increment then starts a new counter at 0. By default, an increment keeps an existing expiry, so the " +
     'time window starts at the counter\'s first increment. With `"renew":true`, every increment that ' +
@@ -216,6 +221,7 @@ export const incrementCounter = writeRoute({
     "EXPIRY_PASSED",
     "EVENT_TOO_LATE",
     "EVENT_CONFLICT",
+    "POLICY_CONFLICT",
     "CLOCK_SKEW",
     "UPGRADE_PENDING",
   ],

@@ -103,6 +103,7 @@ const setCounter = route({
     "COUNTER_OVERFLOW",
     "REVISION_MISMATCH",
     "EXPIRY_PASSED",
+    "POLICY_CONFLICT",
     "CLOCK_SKEW",
     "UPGRADE_PENDING",
   ],
@@ -162,7 +163,14 @@ const expireCounter = route({
       ending: { ...ROW, expiresAt: "2030-01-31T12:00:00.000Z", changed: true, ...POSITION },
     }),
   },
-  errors: ["WRONG_TYPE", "COUNTER_NOT_FOUND", "REVISION_MISMATCH", "CLOCK_SKEW", "UPGRADE_PENDING"],
+  errors: [
+    "WRONG_TYPE",
+    "COUNTER_NOT_FOUND",
+    "REVISION_MISMATCH",
+    "POLICY_CONFLICT",
+    "CLOCK_SKEW",
+    "UPGRADE_PENDING",
+  ],
   curl: { options: `-X PUT --json '{"expires":"1h"}'`, target: "/v1/counters/visits/expiry" },
   handle({ call, param: key, headers, body }, node) {
     const command = toCommand(
@@ -197,7 +205,7 @@ const deleteCounter = route({
       }),
     },
   },
-  errors: ["REVISION_MISMATCH", "CLOCK_SKEW", "UPGRADE_PENDING"],
+  errors: ["REVISION_MISMATCH", "POLICY_CONFLICT", "CLOCK_SKEW", "UPGRADE_PENDING"],
   curl: { options: "-X DELETE", target: "/v1/counters/visits" },
   handle({ call, param: key, query: given, headers }, node) {
     const period = parsePeriodParameters(key, given);
@@ -272,6 +280,7 @@ const allocateNumbers = route({
     "COUNTER_OVERFLOW",
     "LIMIT_REACHED",
     "EVENT_CONFLICT",
+    "POLICY_CONFLICT",
     "CLOCK_SKEW",
     "UPGRADE_PENDING",
   ],

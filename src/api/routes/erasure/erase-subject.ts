@@ -17,8 +17,10 @@ import { SUBJECT_ALONE } from "../../request/rules.ts";
 import { route } from "../../route.ts";
 import { DRY_RUN } from "../../steps/change-rule.ts";
 import { LINEARIZABLE, readAsCaller } from "../../steps/read.ts";
+import { formatTimestamp } from "../../steps/response-bodies.ts";
 import { RULE_ERRORS } from "../../steps/rules.ts";
 import { runSteps, STEPS_MS_MAX } from "../../steps/run-steps.ts";
+import { AHEAD_MS_MAX } from "../billing/list-usage.ts";
 import { jsonContent } from "../content.ts";
 import { uncached } from "../respond.ts";
 import { describeObstacle } from "./obstacle-text.ts";
@@ -72,10 +74,10 @@ export const eraseSubject = route({
     "policies, including deleted policies with periods. The subject then reads like one that never existed, and its name is free. " +
     "In a policy for IP addresses, an IPv6 address selects its /64 network.\n\n" +
     "Without `force`, the request changes nothing and fails with `SUBJECT_ACTIVE` if the subject has a plan or is scheduled to get " +
-    "one, has a live grant, or has a period with a counter that is open or may be unbilled. A closed period counts as billed once " +
-    "every webhook has delivered it, and if it closed before `invoicedTo`. A period needs `invoicedTo` if there is no webhook, or if it had ended before all webhooks began. A period " +
-    "without `lateEvents` counts as billed if it ended by `invoicedTo`. If the subject is used during the erasure, the request stops " +
-    "with the same error.\n\n" +
+    "one, has a live grant, has a period with a counter that is open or may be unbilled, or has a counter under `POLICY:SUBJECT:` that " +
+    "is not the policy's own. A closed period counts as billed if it closed before `invoicedTo`, and every webhook has delivered it. A period " +
+    "without `lateEvents` counts as billed if it ended by `invoicedTo`, and its last event was recorded before that. If the subject is " +
+    "used during the erasure, the request stops with the same error.\n\n" +
     `The request responds after about ${STEPS_MS_MAX / 1_000} s. Repeat it until \`done\` is true, and after any other error, which can ` +
     "follow a partial erasure. The caller needs the permissions `customers` and `write` for all keys.",
   help: "?dryRun=true&force=true&invoicedTo=; repeat until done is true",
@@ -83,12 +85,14 @@ export const eraseSubject = route({
   headers: NOT_IDEMPOTENT,
   query: query({
     ...DRY_RUN,
-    force: choice(["true", "false"])
-      .optional()
-      .meta({ description: "With `true`, also discard a plan, live credit, and open or unbilled periods." }),
+    force: choice(["true", "false"]).optional().meta({
+      description:
+        "With `true`, also discard a plan, live credit, open or unbilled periods, and other counters.",
+    }),
     invoicedTo: periodOptions.at.meta({
       type: "string",
-      description: "The invoice job's checkpoint: the `closedTo` of its last complete run.",
+      description:
+        "The earliest `closedTo` among the last complete runs of all invoice jobs, or the current time if a webhook writes the invoices. It must not be in the future.",
     }),
   }),
   body: noBody("erasing a subject"),
@@ -111,12 +115,15 @@ export const eraseSubject = route({
   errors: [...RULE_ERRORS, "QUERY_TOO_LARGE", "SUBJECT_ACTIVE"],
   curl: { options: "-X DELETE", target: "/v1/subjects/globex" },
   async handle({ call, param, query: { dryRun, force, invoicedTo } }, node) {
-    await readAsCaller(
-      call,
-      node.service,
-      { kind: "getMany", keys: [] },
-      { ...LINEARIZABLE, needs: () => ERASE_NEEDS },
-    );
+    const options = { ...LINEARIZABLE, needs: () => ERASE_NEEDS };
+    const { answer } = await readAsCaller(call, node.service, { kind: "rules", subjects: [] }, options);
+    // A cluster has no time before its first entry that needs one.
+    const now = answer.time || Date.now();
+    if (invoicedTo !== undefined && invoicedTo > now + AHEAD_MS_MAX)
+      throw new ProblemError(
+        "INVALID_QUERY",
+        `invoicedTo must not be after the cluster's time, ${formatTimestamp(now)}`,
+      );
     const request = {
       subject: escapeSubject(param),
       isDryRun: dryRun === "true",

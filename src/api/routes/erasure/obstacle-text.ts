@@ -20,26 +20,33 @@ export function describeObstacle(obstacle: Obstacle): { readonly loss: string; r
       remedy: "Refund it if it was paid for, and void the grants.",
     };
   const [first, ...others] = obstacle.keys;
-  const periods =
-    others.length === 0
-      ? `The period ${first} is`
-      : `The period ${first} and at least ${others.length} more are`;
-  const finalAt = formatTimestamp(obstacle.finalAt);
+  const keys = others.length === 0 ? `${first} is` : `${first} and at least ${others.length} more are`;
+  if (obstacle.reason === "counters")
+    return {
+      loss: `The key ${keys} under the subject's prefix, but unknown to the policy ${obstacle.policy}.`,
+      remedy: "Move or delete such keys.",
+    };
+  const periods = `The period ${keys}`;
+  const overage = obstacle.overage > 0n ? `, with an overage of ${obstacle.overage}` : "";
+  const finalAt = obstacle.finalAt === undefined ? undefined : formatTimestamp(obstacle.finalAt);
   if (obstacle.reason === "open")
-    return { loss: `${periods} still open.`, remedy: `Wait until ${finalAt}, and invoice the usage.` };
+    return {
+      loss: `${periods} still open${overage}.`,
+      remedy: `Wait until ${finalAt ?? "the last has closed"}, and invoice the usage.`,
+    };
   const { webhook, isParked } = obstacle;
   if (webhook === undefined)
     return {
-      loss: `${periods} not known to be invoiced.`,
-      remedy: `Invoice the usage, and give the invoice job's checkpoint as invoicedTo. It must be later than ${finalAt}.`,
+      loss: `${periods} not known to be invoiced${overage}.`,
+      remedy: `Invoice the usage, and give your invoice jobs' earliest checkpoint, or the current time if a webhook writes the invoices, as invoicedTo.${finalAt ? ` It must be later than ${finalAt}.` : ""}`,
     };
   if (isParked)
     return {
-      loss: `${periods} parked at the webhook ${webhook}.`,
+      loss: `${periods} parked at the webhook ${webhook}${overage}.`,
       remedy: "Fix its receiver, and retry the webhook.",
     };
   return {
-    loss: `${periods} waiting for the webhook ${webhook}.`,
+    loss: `${periods} waiting for the webhook ${webhook}${overage}.`,
     remedy: "Wait for the delivery. If the webhook is failing, fix its receiver or remove it.",
   };
 }

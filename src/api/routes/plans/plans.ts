@@ -10,7 +10,7 @@ import {
 import type { Call } from "../../http/call.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { jsonBody, noBody } from "../../request/body.ts";
-import { describeSettings, fieldSchemas, PLAN, policyName, toSettings } from "../../request/rules.ts";
+import { describeSettings, PLAN, patchSchemas, policyName, toSettings } from "../../request/rules.ts";
 import { type RouteServices, route } from "../../route.ts";
 import { RULE_CHANGE, type RuleRequest } from "../../steps/change-rule.ts";
 import { exactJson } from "../../steps/response-bodies.ts";
@@ -56,6 +56,14 @@ function storePlan(request: RuleRequest<string>, limits: PlanLimits | undefined,
   return changePlans(request, { prepare, describe }, node);
 }
 
+/** Beside another value, a null `max` is a serializer's absent field. */
+const PLAN_LIMIT = z
+  .strictObject(patchSchemas("plan", ["max"]))
+  .refine(
+    (limit) => limit.max !== null || Object.keys(limit).length > 1,
+    "has only a max of null. Send a very large max for no limit, or {} for the policy's own",
+  );
+
 const putPlan = route({
   method: "PUT",
   path: PATH,
@@ -67,14 +75,14 @@ const putPlan = route({
     "A plan names limits for several policies. For each field, an override beats the plan, which beats the policy. " +
     "A change applies to all subjects of the plan at once, and keeps their usage, grants and periods. The " +
     "permission must cover `POLICY:` for each policy that the plan names before or after the change. " +
-    'An entry that sets nothing, such as `{}` or `{"max":null}`, keeps the limit of the policy, and gets the warning `EMPTY_PLAN_LIMIT`.',
+    'An entry of `{}` keeps the limit of the policy, and gets the warning `EMPTY_PLAN_LIMIT`. `{"max":null}` is refused, unless the entry sets another field.',
   help: '{"limits":{"api":{"max":600}}}; also GET and DELETE',
   param: PLAN,
   body: jsonBody({
     name: "PlanBody",
     schema: z.strictObject({
       limits: z
-        .record(policyName, z.strictObject(fieldSchemas("plan")), "is not the name of a policy")
+        .record(policyName, PLAN_LIMIT, "is not the name of a policy")
         .refine((limits) => Object.keys(limits).length > 0, "must name a policy")
         .meta({ maxProperties: PLAN_LIMITS_MAX })
         .describe(`The name of a policy, and its limit in this plan. From 1 to ${PLAN_LIMITS_MAX} entries`),

@@ -1,10 +1,10 @@
 /**
- * Finds what an erasure would lose: a plan, live credit, and periods that may be on no invoice yet. These rules use only reads,
- * so they can change without a cluster version.
+ * Finds what an erasure would lose: a plan, live credit, periods that may be on no invoice yet, and the application's counters. These
+ * rules use only reads, so they can change without a cluster version.
  */
 
-import { closingTime, type Inventory, type Policy, withNetwork } from "../../../state-machine/index.ts";
-import { type UsageRow, type UsageSelection, usagePage } from "../limiter/usage-report.ts";
+import { type Inventory, type Policy, withNetwork } from "../../../state-machine/index.ts";
+import { resolveCounters, type UsageRow, type UsageSelection, usagePage } from "../limiter/usage-report.ts";
 import { Interrupted, type Reads, readAnswer } from "../read-steps.ts";
 import { parseWebhooks, type StoredWebhook } from "../webhooks/settings.ts";
 
@@ -18,8 +18,17 @@ export type Obstacle =
       readonly endsAt?: number | undefined;
     }
   | { readonly reason: "credit"; readonly policy: string; readonly left: bigint }
-  /** `finalAt` is when the last of the periods closes, or ends if it never closes. */
-  | ({ readonly policy: string; readonly keys: readonly string[]; readonly finalAt: number } & PeriodState);
+  /** The keys under `POLICY:SUBJECT:` that are not the policy's own. */
+  | { readonly reason: "counters"; readonly policy: string; readonly keys: readonly string[] }
+  | (Periods & PeriodState);
+
+interface Periods {
+  readonly policy: string;
+  readonly keys: readonly string[];
+  readonly overage: bigint;
+  /** The latest result of `findFinalTime`. Undefined if the search was cut short, so that there may be later periods. */
+  readonly finalAt: number | undefined;
+}
 
 type PeriodState =
   | { readonly reason: "open" }
@@ -62,9 +71,13 @@ export function* findObstacles(
         policy: name,
         left: live.reduce((sum, { left }) => sum + left, 0n),
       });
-    for (const policy of policies)
-      if (policy.name === name && withNetwork(policy.settings, { subject }).subject === subject)
-        obstacles.push(...(yield* findPeriods(policy, subject, { time, invoicedTo, webhooks })));
+    const owners = policies.filter(
+      (policy) => policy.name === name && withNetwork(policy.settings, { subject }).subject === subject,
+    );
+    for (const policy of owners)
+      obstacles.push(...(yield* findPeriods(policy, subject, { time, invoicedTo, webhooks })));
+    const keys = yield* findOtherKeys(owners, `${name}:${subject}:`);
+    if (keys.length > 0) obstacles.push({ reason: "counters", policy: name, keys });
   }
   return obstacles;
 }
@@ -77,13 +90,32 @@ function* findPlan(subject: string): Reads<Obstacle[]> {
   return next?.plan === undefined ? [] : [{ reason: "plan", plan: next.plan, startsAt: next.from }];
 }
 
+/** Returns the first keys under `prefix` that are neither a period, nor the window or the slots, of one of these policies. */
+function* findOtherKeys(policies: readonly Policy[], prefix: string): Reads<string[]> {
+  for (let after: string | undefined; ; ) {
+    const { rows } = yield* readAnswer({ kind: "list", prefix, after, limit: PERIODS_MAX, withSmall: true });
+    const others = new Set(rows.map(({ key }) => key));
+    for (const policy of policies) {
+      const { unit, algorithm } = policy.settings;
+      if (unit === undefined) others.delete(prefix + (algorithm === "concurrent" ? "slots" : "window"));
+      const counters = rows.filter(({ type }) => type === undefined);
+      const found = unit === undefined ? [] : yield* resolveCounters(policy, counters, false);
+      if ("kind" in found) throw new Interrupted(found.detail);
+      for (const { row, period } of found) if (period !== undefined) others.delete(row.key);
+    }
+    if (others.size > 0 || rows.length < PERIODS_MAX) return [...others];
+    after = rows.at(-1)?.key;
+  }
+}
+
 /** Returns one obstacle for each state in which the subject has periods. */
 function* findPeriods(policy: Policy, subject: string, billing: Billing): Reads<Obstacle[]> {
   const { unit } = policy.settings;
   if (unit === undefined) return [];
   const prefix = `${policy.name}:${subject}:`;
-  const groups = new Map<string, Extract<Obstacle, { readonly keys: unknown }>>();
+  const groups = new Map<string, Periods & PeriodState>();
   const found = new Set<string>();
+  let isCutShort = false;
   for (const selection of selectUnbilled(policy, prefix, billing)) {
     const enough = found.size + PERIODS_MAX;
     let after: string | undefined;
@@ -99,17 +131,23 @@ function* findPeriods(policy: Policy, subject: string, billing: Billing): Reads<
       });
       if ("kind" in page) throw new Interrupted(page.detail);
       for (const row of page.rows) {
-        const state = found.has(row.key) ? undefined : classify(row, billing);
+        const final = yield* findFinalTime(row);
+        const state = found.has(row.key) ? undefined : classify(row, final, billing);
         if (state === undefined) continue;
         found.add(row.key);
-        const { keys = [], finalAt = 0 } = groups.get(JSON.stringify(state)) ?? {};
-        const group = { keys: [...keys, row.key], finalAt: Math.max(finalAt, findFinalTime(row)) };
+        const { keys = [], overage = 0n, finalAt = 0 } = groups.get(JSON.stringify(state)) ?? {};
+        const group = {
+          keys: [...keys, row.key],
+          overage: overage + row.overage,
+          finalAt: Math.max(finalAt, final),
+        };
         groups.set(JSON.stringify(state), { ...state, policy: policy.name, ...group });
       }
       after = page.next;
     } while (after !== undefined && found.size < enough);
+    isCutShort ||= after !== undefined;
   }
-  return [...groups.values()];
+  return [...groups.values()].map((group) => (isCutShort ? { ...group, finalAt: undefined } : group));
 }
 
 /** Selects at least the periods that {@link classify} refuses. A subject can have thousands of others, which need not be read. */
@@ -122,41 +160,41 @@ function selectUnbilled(
   if (closings.some(({ lateMs }) => lateMs !== undefined)) {
     const parked = webhooks.flatMap(({ parked }) => [...parked.values()]);
     const checkpoints = [
-      invoicedTo ?? time,
+      invoicedTo ?? 0,
       ...webhooks.map(({ progress }) => progress.closedFrom),
       ...parked.flatMap((one) => (one.kind === "period" && one.key.startsWith(prefix) ? one.time : [])),
     ];
-    // No webhook sends the periods that had ended by the earliest start.
-    const unsentUntil = closingTime(closings, Math.min(LAST_TIME, ...webhooks.map(findStart)));
-    if (invoicedTo === undefined)
-      selections.push({ kind: "closed", from: 0, to: Math.min(time, unsentUntil) + 1 });
     selections.push({ kind: "closed", from: Math.min(time, ...checkpoints), to: LAST_TIME });
   }
-  if (settings.lateMs === undefined)
-    selections.push({ kind: "containing", time: LAST_TIME, since: Math.min(time, invoicedTo ?? 0) });
+  // A period that never closes can get an event at any age.
+  if (settings.lateMs === undefined) selections.push({ kind: "containing", time: LAST_TIME, since: 0 });
   return selections;
 }
 
-function findStart({ webhook, progress }: StoredWebhook): number {
-  return progress.from ?? webhook.from;
+/** The last ms that an invoice job must have passed: the period's closing, or else its last ms or the arrival of its last event. */
+function* findFinalTime({ key, closesAt, until }: UsageRow): Reads<number> {
+  if (Number.isFinite(closesAt)) return closesAt;
+  const { events } = yield* readAnswer({ kind: "statement", key, isNewestFirst: true, limit: 1 });
+  return Math.max(until - 1, events[0]?.time ?? 0);
 }
 
-function findFinalTime({ closesAt, until }: UsageRow): number {
-  return Number.isFinite(closesAt) ? closesAt : until;
-}
-
-/** Returns undefined if the period counts as billed. */
-function classify(row: UsageRow, { time, invoicedTo, webhooks }: Billing): PeriodState | undefined {
+/** Returns undefined if the period counts as billed. A delivery proves no invoice, because the receiver may only send e-mails. */
+function classify(
+  row: UsageRow,
+  finalAt: number,
+  { time, invoicedTo = 0, webhooks }: Billing,
+): PeriodState | undefined {
   const { key, closesAt, until, nominalUntil } = row;
-  if (findFinalTime(row) > time) return { reason: "open" };
-  // No webhook sends a period that never closes. A period excludes its end, so a job that has reached the end has all of it.
-  if (!Number.isFinite(closesAt)) return until <= (invoicedTo ?? 0) ? undefined : { reason: "unbilled" };
-  const senders = webhooks.filter((one) => nominalUntil > findStart(one));
+  const closes = Number.isFinite(closesAt);
+  if ((closes ? closesAt : until) > time) return { reason: "open" };
+  // No webhook sends a period that never closes.
+  const senders = webhooks.filter(
+    ({ webhook, progress }) => closes && nominalUntil > (progress.from ?? webhook.from),
+  );
   for (const { webhook, progress, parked } of senders) {
     const isParked = [...parked.values()].some((one) => one.kind === "period" && one.key === key);
     if (isParked || closesAt >= progress.closedFrom)
       return { reason: "unbilled", webhook: webhook.name, isParked };
   }
-  const isInvoiced = invoicedTo === undefined ? senders.length > 0 : closesAt < invoicedTo;
-  return isInvoiced ? undefined : { reason: "unbilled" };
+  return finalAt < invoicedTo ? undefined : { reason: "unbilled" };
 }

@@ -40,6 +40,8 @@ export interface UsageRequest {
   readonly unit: PeriodUnit;
   readonly appliedTime: number;
   readonly selection: UsageSelection;
+  /** Replaces the policy's for the selection and `closesAt`. Amounts and expiries follow the stored closings. */
+  readonly closings?: Policy["closings"];
   /** `POLICY:SUBJECT:` selects one subject. The default is `POLICY:`. */
   readonly prefix?: string;
   readonly groupBy?: Grouping | undefined;
@@ -91,7 +93,11 @@ const SCANS_MAX = 100;
 const ZONE_MARGIN_MS = 16 * HOUR_MS;
 
 export function* usagePage(request: UsageRequest): Reads<UsagePage | NodeRefusal> {
-  const page = yield* scanPage(request);
+  const listed = {
+    ...request,
+    policy: { ...request.policy, closings: request.closings ?? request.policy.closings },
+  };
+  const page = yield* scanPage(listed);
   if ("kind" in page) return page;
   const { policy, groupBy } = request;
   const rows: UsageRow[] = [];
@@ -111,7 +117,7 @@ export function* usagePage(request: UsageRequest): Reads<UsagePage | NodeRefusal
     }));
     // This read follows the scans, so it knows of each counter that expired before they reached it.
     const read = yield* readStep(
-      { kind: "periodLimits", policy, periods, groupBy, ends: selectedEnds(request), afterTimer },
+      { kind: "periodLimits", policy, periods, groupBy, ends: selectedEnds(listed), afterTimer },
       "stale",
     );
     if (!("answer" in read)) return read;

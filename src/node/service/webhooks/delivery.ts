@@ -10,7 +10,6 @@ import {
   type Message,
   noticeMessage,
   PAGE_NOTICES,
-  periodMessage,
   readAgain,
   readClosed,
   readClosingPolicies,
@@ -29,8 +28,14 @@ export type DeliveryStep =
   | ReadStep
   | WriteStep
   | { readonly kind: "wait"; readonly ms: number }
-  /** Its runner calls `onFailure` before it continues, unless the receiver has accepted the message. */
-  | { readonly kind: "post"; readonly message: Message; onFailure(failure: PostFailure): void };
+  /** Its runner starts these posts, and continues as soon as any post in flight has ended. */
+  | { readonly kind: "post"; readonly posts: readonly Post[] };
+
+export interface Post {
+  readonly message: Message;
+  /** @param failure - undefined if the receiver has accepted the message. */
+  onEnd(failure: PostFailure | undefined): void;
+}
 
 export interface PostFailure {
   /** Such as "HTTP 500" or "ECONNREFUSED". */
@@ -78,6 +83,10 @@ export class Delivery {
   readonly #options: DeliveryOptions;
   readonly #pace: Pace;
   readonly #parked = new Map<number, Parked>();
+  /** The posts whose results the position has yet to reach. */
+  readonly #posts = new Map<Message, "inFlight" | PostFailure | undefined>();
+  /** False after a failure, until a later post is accepted. An earlier leader may have seen a failure too. */
+  #isAccepting = false;
   #progress: Progress = { closedFrom: 0 };
   #saved = { text: "", atMs: 0 };
   #hasUnsavedMessages = false;
@@ -207,16 +216,22 @@ export class Delivery {
     const { closedTo } = pass;
     const after = pass.after.startsWith(`${policy.name}:`) ? pass.after : undefined;
     const beganMs = this.#options.monotonic();
-    const { rows, next, mayHaveExpired } = yield* readClosed(policy, [from, closedTo], { after });
+    const { messages, next, mayHaveExpired } = yield* readClosed(
+      this.#policies,
+      policy.name,
+      [from, closedTo],
+      { after },
+    );
     this.#passMs += this.#options.monotonic() - beganMs;
     const gap = `${policy.name} ${from}`;
     if (mayHaveExpired && gap !== this.#lastGap) {
       if (!(yield* this.#send({ kind: "gap", time: from, policy: policy.name }))) return false;
       this.#lastGap = gap;
     }
-    for (const row of rows) {
-      if (row.nominalUntil > this.#from && !(yield* this.#send(periodMessage(policy, row)))) return false;
-      this.#advance({ pass: { closedTo, after: row.key } });
+    const wanted = messages.filter(({ row }) => row.nominalUntil > this.#from);
+    for (const [at, message] of wanted.entries()) {
+      if (!(yield* this.#send(message, wanted.slice(at + 1)))) return false;
+      this.#advance({ pass: { closedTo, after: message.key } });
     }
     this.#advance({ pass: { closedTo, after: next ?? lastKey(policy) } });
     return true;
@@ -260,13 +275,16 @@ export class Delivery {
     return false;
   }
 
-  /** Returns false if the message is neither delivered nor parked. */
-  *#send(message: Message): Steps<boolean> {
-    if (this.#isPaused) return false;
+  /**
+   * Returns false if the message is neither delivered nor parked.
+   * @param later - may be posted meanwhile. The next calls must send them, in this order.
+   */
+  *#send(message: Message, later: readonly Message[] = []): Steps<boolean> {
+    if (this.#isPaused && !this.#posts.has(message)) return false;
     this.#advance({ pendingSince: message.time });
     if (this.#hasUnsavedMessages && this.#ticksSinceSave >= 1) yield* this.#save();
     for (let attempts = 1; ; attempts++) {
-      const failure = yield* this.#post(message);
+      const failure = yield* this.#post(message, attempts === 1 ? later : []);
       if (failure === undefined) break;
       yield* this.#save();
       const isParked = attempts >= ATTEMPTS_MAX[UNAVAILABLE.has(failure.status) ? "unavailable" : "refused"];
@@ -280,14 +298,34 @@ export class Delivery {
     return true;
   }
 
-  *#post(message: Message): Steps<PostFailure | undefined> {
-    const failures: PostFailure[] = [];
-    yield { kind: "post", message, onFailure: (failure) => failures.push(failure) };
-    const [failure] = failures;
+  /** After any failure, waits for all posts in flight, so that a retry is alone. */
+  *#post(message: Message, later: readonly Message[] = []): Steps<PostFailure | undefined> {
+    for (;;) {
+      const inFlight = [...this.#posts.values()].filter((state) => state === "inFlight").length;
+      const hasEnded = this.#posts.has(message) && this.#posts.get(message) !== "inFlight";
+      if (hasEnded && (this.#isAccepting || inFlight === 0)) break;
+      // Each message in flight may need a slot among the parked ones.
+      const width = Math.min(this.#webhook.concurrency ?? 1, PARKED_MAX - this.#parked.size);
+      const room = Math.max(0, Math.max(1, this.#isAccepting ? width : 1) - inFlight);
+      const waiting = [message, ...later].filter((one) => !this.#posts.has(one));
+      yield { kind: "post", posts: waiting.slice(0, room).map((one) => this.#beginPost(one)) };
+    }
+    const failure = this.#posts.get(message) as PostFailure | undefined;
+    this.#posts.delete(message);
     if (failure === undefined) return undefined;
     const lastError = { reason: failure.reason, time: this.#options.wallClock() };
     this.#advance({ lastError });
     return failure;
+  }
+
+  #beginPost(message: Message): Post {
+    const isProbe = !this.#isAccepting;
+    this.#posts.set(message, "inFlight");
+    const onEnd: Post["onEnd"] = (failure) => {
+      this.#posts.set(message, failure);
+      this.#isAccepting = failure === undefined && (isProbe || this.#isAccepting);
+    };
+    return { message, onEnd };
   }
 
   /** An earlier leader may have parked the message, and not have stored its position. */

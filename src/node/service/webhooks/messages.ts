@@ -1,6 +1,12 @@
 /** Reads the messages of webhooks, with the reads that the polling routes use. */
 
-import { type Notice, type Policy, readPast } from "../../../state-machine/index.ts";
+import {
+  closingTime,
+  compareKeys,
+  type Notice,
+  type Policy,
+  readPast,
+} from "../../../state-machine/index.ts";
 import { type UsagePage, type UsageRequest, type UsageRow, usagePage } from "../limiter/usage-report.ts";
 import { Interrupted, type Reads, readAnswer } from "../read-steps.ts";
 import type { MessageKey } from "./settings.ts";
@@ -14,51 +20,61 @@ export type Message =
     })
   | Extract<MessageKey, { readonly kind: "gap" }>;
 
+export type PeriodMessage = Extract<Message, { readonly kind: "period" }>;
+
 /** As in a page of `GET /v1/usage` with labels. */
 const PAGE_ROWS = 50;
 export const PAGE_NOTICES = 100;
 
 /**
- * Reads the policies that close periods or have closed any, with the latest policy of each name, even if it is deleted.
+ * Reads the policies that close periods or have closed any, even if they are deleted. A name has at most one for each unit.
  * @throws {Interrupted}
  */
 export function* readClosingPolicies(): Reads<Policy[]> {
   const { policies } = yield* readAnswer({ kind: "policies", withDeleted: true });
-  const closing = policies.filter(({ closings }) => closings.some(({ lateMs }) => lateMs !== undefined));
-  return [...new Map(closing.sort((a, b) => a.id - b.id).map((policy) => [policy.name, policy])).values()];
+  return policies.filter(({ closings }) => closings.some(({ lateMs }) => lateMs !== undefined));
 }
 
 /**
- * Reads a page of the periods that close from `from` on, and before `to`.
+ * Reads a page of the periods that close from `from` on, and before `to`. A position has only a key, so the page merges the
+ * periods of all `policies` with this name.
  * @throws {Interrupted}
  */
 export function* readClosed(
-  policy: Policy,
+  policies: readonly Policy[],
+  name: string,
   [from, to]: readonly [number, number],
   part: Pick<UsageRequest, "after" | "prefix">,
-): Reads<UsagePage> {
-  const { unit = "month" } = policy.settings;
-  const selection = { kind: "closed", from, to } as const;
-  const page = yield* usagePage({
-    policy,
-    unit,
+): Reads<Pick<UsagePage, "next" | "mayHaveExpired"> & { readonly messages: PeriodMessage[] }> {
+  const request = {
     appliedTime: to,
-    selection,
+    selection: { kind: "closed", from, to },
     groupBy: "label",
     limit: PAGE_ROWS,
-    ...part,
-  });
-  if ("kind" in page) throw new Interrupted(page.detail);
-  return page;
+  } as const;
+  const found: PeriodMessage[] = [];
+  const pages: UsagePage[] = [];
+  for (const policy of policies.filter((one) => one.name === name)) {
+    const page = yield* usagePage({ policy, unit: policy.settings.unit ?? "month", ...request, ...part });
+    if ("kind" in page) throw new Interrupted(page.detail);
+    pages.push(page);
+    for (const row of page.rows)
+      found.push({ kind: "period", time: row.closesAt, key: row.key, row, reset: findReset(policy, row) });
+  }
+  const [next] = pages.flatMap((page) => page.next ?? []).sort(compareKeys);
+  const messages = found.filter(({ key }) => compareKeys(key, next ?? key) <= 0);
+  messages.sort((a, b) => compareKeys(a.key, b.key));
+  return { messages, next, mayHaveExpired: pages.some((page) => page.mayHaveExpired) };
 }
 
 export function noticeMessage(notice: Notice & { readonly serial: number }): Message {
   return { kind: "notice", time: notice.time, serial: notice.serial, notice };
 }
 
-export function periodMessage(policy: Policy, row: UsageRow): Message {
-  const reset = readPast(policy).resets.findLast(({ time }) => time < row.closesAt)?.serial;
-  return { kind: "period", time: row.closesAt, key: row.key, row, reset };
+/** Returns the `reset` of a period's message. It follows from the stored closing time, which a listing may backdate. */
+export function findReset(policy: Policy, { nominalUntil }: UsageRow): number | undefined {
+  return readPast(policy).resets.findLast(({ time }) => time < closingTime(policy.closings, nominalUntil))
+    ?.serial;
 }
 
 export function toKey(message: Message): MessageKey {
@@ -79,14 +95,16 @@ export function* readAgain(key: MessageKey): Reads<Message> {
     return notice?.serial === key.serial ? noticeMessage(notice) : { kind: "gap", time };
   }
   const [name = "", subject] = key.key.split(":");
-  const policy = (yield* readClosingPolicies()).find((one) => one.name === name);
+  const policies = yield* readClosingPolicies();
   let after: string | undefined;
   do {
-    const page =
-      policy && (yield* readClosed(policy, [time, time + 1], { after, prefix: `${name}:${subject}:` }));
-    const row = page?.rows.find((one) => one.key === key.key);
-    if (policy && row) return periodMessage(policy, row);
-    after = page?.next;
+    const page = yield* readClosed(policies, name, [time, time + 1], {
+      after,
+      prefix: `${name}:${subject}:`,
+    });
+    const message = page.messages.find((one) => one.key === key.key);
+    if (message !== undefined) return message;
+    after = page.next;
   } while (after !== undefined);
   return { kind: "gap", time, policy: name, key: key.key };
 }

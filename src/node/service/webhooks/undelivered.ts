@@ -1,6 +1,6 @@
 /** Finds what a webhook has not delivered, according to its stored position. */
 
-import { isBlank, type Policy } from "../../../state-machine/index.ts";
+import { closingTime, isBlank, type Policy } from "../../../state-machine/index.ts";
 import { firstEndClosingAt } from "../limiter/usage-report.ts";
 import { Interrupted, type Reads, readAnswer } from "../read-steps.ts";
 import { PAGE_NOTICES, readClosed, readClosingPolicies } from "./messages.ts";
@@ -47,6 +47,26 @@ export function* readUndelivered(stored: StoredWebhook, isLate: () => boolean): 
   };
 }
 
+/**
+ * Returns a start with which a webhook gets the periods that have ended by `now` and are still open, if there are any.
+ * @throws {Interrupted}
+ */
+export function* readOpenStart(now: number, appliedTime: number): Reads<number | undefined> {
+  const starts: number[] = [];
+  for (const policy of yield* readClosingPolicies()) {
+    const range = [appliedTime + 1, closingTime(policy.closings, now) + 1] as const;
+    let after: string | undefined;
+    while (policy.settings.lateMs !== undefined && range[0] < range[1]) {
+      const { messages, next } = yield* readClosed([policy], policy.name, range, { after });
+      const isOpen = messages.some(({ row }) => row.nominalUntil <= now);
+      if (isOpen) starts.push(firstEndClosingAt(policy, range[0]) - 1);
+      if (isOpen || next === undefined) break;
+      after = next;
+    }
+  }
+  return starts.length === 0 ? undefined : Math.min(...starts);
+}
+
 function* countPeriods(
   { webhook, progress, parked }: StoredWebhook,
   policies: readonly Policy[],
@@ -56,14 +76,14 @@ function* countPeriods(
   const { from = webhook.from, closedFrom, pass } = progress;
   const keys = new Set([...parked.values()].flatMap((one) => (one.kind === "period" ? one.key : [])));
   try {
-    for (const policy of closedFrom < now ? policies : []) {
+    for (const name of new Set(closedFrom < now ? policies.map((policy) => policy.name) : [])) {
       let after: string | undefined;
       do {
         if (isLate()) return { periods: keys.size, complete: false };
-        const page = yield* readClosed(policy, [closedFrom, now], { after });
-        for (const { key, closesAt, nominalUntil } of page.rows) {
-          const isPassed = pass !== undefined && closesAt < pass.closedTo && key <= pass.after;
-          if (nominalUntil > from && !isPassed) keys.add(key);
+        const page = yield* readClosed(policies, name, [closedFrom, now], { after });
+        for (const { key, time, row } of page.messages) {
+          const isPassed = pass !== undefined && time < pass.closedTo && key <= pass.after;
+          if (row.nominalUntil > from && !isPassed) keys.add(key);
         }
         after = page.next;
       } while (after !== undefined);

@@ -37,8 +37,9 @@ const SATURATES = 1;
 const RENEWS = 2;
 const HOLDS = 4;
 const STRICT = 8;
-/** Only for an event. */
+/* Only for an event. */
 const ALLOCATES = 16;
+const LACKS_AMOUNT = 32;
 
 /** Adds are too frequent for `tupleCodec`, so they are written and checked without an array of their fields. */
 export function writeAdd(out: WireWriter, add: Add): void {
@@ -72,7 +73,8 @@ function encodeFlags({ saturate, expiry, strict, event }: Add): number {
     (expiry?.renews === true ? RENEWS : 0) +
     (expiry?.holds === true ? HOLDS : 0) +
     (strict === true ? STRICT : 0) +
-    (event?.allocates === true ? ALLOCATES : 0)
+    (event?.allocates === true ? ALLOCATES : 0) +
+    (event?.lacksAmount === true ? LACKS_AMOUNT : 0)
   );
 }
 
@@ -177,8 +179,10 @@ function decodeEvent({ once, strict }: Add, flags: number, tail: readonly unknow
   const [counterExpiry, at] = wire.decodeArray(tail[0]);
   const fields: Draft<EventFields> = decodePeriodChoice(tail.slice(1), 2);
   if (isSet(counterExpiry)) fields.counterExpiry = decodeCounterExpiry(counterExpiry, (flags & HOLDS) !== 0);
-  const event = isSet(at) ? { at: decodeMs(at) } : {};
-  fields.event = (flags & ALLOCATES) === 0 ? event : { ...event, allocates: true };
+  const event: Draft<NonNullable<Add["event"]>> = isSet(at) ? { at: decodeMs(at) } : {};
+  if ((flags & ALLOCATES) !== 0) event.allocates = true;
+  if ((flags & LACKS_AMOUNT) !== 0) event.lacksAmount = true;
+  fields.event = event;
   return fields;
 }
 

@@ -1,0 +1,210 @@
+/** The periods that sign-ups and trials get, and requests that repeat a plan. */
+
+import { beforeEach, describe, expect, it } from "vitest";
+import { NEWEST_VERSION } from "../../../src/base/index.ts";
+import type { Headers } from "../kits/kit.ts";
+import type { Fields } from "../kits/limit-kit.ts";
+import { UsageBench } from "../kits/usage-kit.ts";
+
+/** Such as "01-10T10:00", in 2030. */
+const at = (time: string): string => `2030-${time}:00.000Z`;
+const PATH = "/v1/subjects/acme";
+const START = at("02-05T10:00");
+const END = at("03-07T10:00");
+
+let api: UsageBench;
+const assign = (body: object, headers: Headers = {}): Promise<Fields> => api.ok("PATCH", PATH, body, headers);
+const check = (cost: number, policy = "tokens"): Promise<Fields> =>
+  api.limit({ policy, subject: "acme", cost });
+const periods = async () =>
+  (await api.usage(`&since=${at("01-01T00:00")}`)).map(({ start, end, used }) => [start, end, used]);
+
+beforeEach(async () => {
+  api = new UsageBench();
+  await api.put("tokens", { max: 5, per: "month", lateEvents: "3d" });
+  await api.put("weekly", { max: 5, per: "week" });
+  for (const [name, max] of Object.entries({ small: 100, pro: 1_000 }))
+    await api.ok("PUT", `/v1/plans/${name}`, { limits: { tokens: { max }, weekly: { max } } });
+  await api.passTo(START);
+  return () => api.service.telemetry.close();
+});
+
+describe("a plan with an anchor", () => {
+  const SIGN_UP = { plan: "pro", anchor: START };
+  const [KEPT, STARTED] = [{ used: 5 }, { used: 0, remaining: 1_000 }];
+
+  it.for([
+    ["starts a period", SIGN_UP, STARTED],
+    ["starts a period with asOf", { ...SIGN_UP, asOf: START }, STARTED],
+    ["keeps the period with newPeriod false", { ...SIGN_UP, newPeriod: false }, KEPT],
+    ["keeps the period if the anchor is in the future", { ...SIGN_UP, anchor: at("02-06T10:00") }, KEPT],
+    ["keeps the period if the anchor is on its boundary", { ...SIGN_UP, anchor: "2030-01-01" }, KEPT],
+  ] as const)("that follows usage %s", async ([, body, expected]) => {
+    await check(5);
+    await api.passTo(at("02-05T10:01"));
+    await assign(body);
+    await api.passTo(at("02-05T10:02"));
+    expect(await check(0)).toMatchObject(expected);
+  });
+
+  it("keeps the period if the request has only the anchor", async () => {
+    await assign({ plan: "pro" });
+    await check(5);
+    await api.passTo(at("02-05T10:01"));
+    await assign({ anchor: START });
+    await api.passTo(at("02-05T10:02"));
+    expect(await check(0)).toMatchObject(KEPT);
+  });
+
+  it("upgrades, and keeps the usage, if it repeats the anchor", async () => {
+    await assign({ plan: "small", anchor: START });
+    await api.passTo(at("02-10T00:00"));
+    await check(70);
+    expect(await assign(SIGN_UP)).toEqual({ subject: "acme", ...SIGN_UP, changed: true });
+    expect(await check(0)).toMatchObject({ used: 70, remaining: 930 });
+  });
+
+  it.for([
+    ["starts a period if that equals from", { anchor: END }, true],
+    [
+      "starts a period if that date begins at from in the zone",
+      { anchor: "2030-03-07", from: at("03-06T23:00") },
+      true,
+    ],
+    ["starts none with newPeriod false", { anchor: END, newPeriod: false }, undefined],
+    ["starts none if that differs from from", { anchor: at("03-01T00:00") }, undefined],
+  ] as const)("in next %s", async ([, fields, expected]) => {
+    const { next } = await assign({
+      plan: "small",
+      zone: "Europe/Berlin",
+      next: { plan: "pro", from: END, ...fields },
+    });
+    expect((next as Fields)["newPeriod"]).toBe(expected);
+  });
+
+  it("starts no period before cluster version 11, and its retry after the upgrade gets the same response", async () => {
+    const body = { ...SIGN_UP, next: { plan: "small", from: END, anchor: END } };
+    const headers = { "Idempotency-Key": "sign-up-of-acme-2030" };
+    api.service.logVersion = 10;
+    await check(5);
+    await api.passTo(at("02-05T10:01"));
+    const first = await assign(body, headers);
+    expect(first["next"]).toEqual(body.next);
+    api.service.logVersion = NEWEST_VERSION;
+    expect(await assign(body, headers)).toEqual(first);
+    // This request has the operation that a node of 1.1.0 makes of `body`.
+    const plain = { ...body, newPeriod: false, next: { ...body.next, newPeriod: false } };
+    expect(await assign(plain, headers)).toEqual(first);
+    await api.passTo(at("02-05T10:02"));
+    expect(await check(0)).toMatchObject(KEPT);
+  });
+});
+
+describe("while a change is scheduled", () => {
+  const next = { plan: null, from: END };
+  beforeEach(() => assign({ plan: "pro", next }).then(() => undefined));
+
+  it("repeating the plan is refused, even in a dry run", async () => {
+    for (const path of [PATH, `${PATH}?dryRun=true`])
+      expect(await api.refusal("PATCH", path, { plan: "pro" })).toBe("PLAN_CONFLICT");
+    expect(await api.get(PATH)).toMatchObject({ plan: "pro", next });
+  });
+
+  it.for([{ plan: "small" }, { plan: null }, { plan: "pro", next: null }, { plan: "pro", asOf: START }])(
+    "%j cancels the change",
+    async (body) => expect(await assign(body)).not.toHaveProperty("next"),
+  );
+
+  it("repeating the plan cancels the change before cluster version 11", async () => {
+    api.service.logVersion = 10;
+    expect(await assign({ plan: "pro" })).not.toHaveProperty("next");
+  });
+
+  it("repeating the plan succeeds once the change is due", async () => {
+    await api.passTo(END);
+    expect(await assign({ plan: "pro" })).toMatchObject({ plan: "pro", changed: true });
+  });
+});
+
+describe("a trial from 5 February", () => {
+  const trial = (end: string, anchor = end) => ({
+    plan: "small",
+    anchor: START,
+    asOf: START,
+    next: { plan: "pro", from: end, anchor, newPeriod: true },
+  });
+  const start = async (body: object): Promise<void> => {
+    await assign(body);
+    await check(100);
+  };
+  const remainingAt = async (time: string, policy?: string): Promise<unknown> => {
+    await api.passTo(at(time));
+    return (await check(0, policy))["remaining"];
+  };
+
+  it("of 30 days has one allowance and one usage row, despite a repeated webhook and a late event", async () => {
+    await start(trial(END));
+    expect(await remainingAt("03-06T00:00")).toBe(0);
+    await assign(trial(END));
+    expect(await check(0)).toMatchObject({ remaining: 0 });
+    expect(await remainingAt("03-09T00:00")).toBe(1_000);
+    await api.record("late", 7, { at: at("03-06T12:00") });
+    expect(await periods()).toEqual([[START, END, 107]]);
+  });
+
+  it.for([
+    ["03-08T11:00", 0],
+    ["03-08T11:01", 100],
+  ] as const)("until %s has %i left on 6 March", async ([end, expected]) => {
+    await start(trial(at(end)));
+    expect(await remainingAt("03-06T00:00")).toBe(expected);
+  });
+
+  it("renews its weekly quota", async () => {
+    await start(trial(END));
+    await check(100, "weekly");
+    expect(await remainingAt("02-13T00:00", "weekly")).toBe(100);
+  });
+
+  it("renews on 5 March before cluster version 11", async () => {
+    api.service.logVersion = 10;
+    await start(trial(END));
+    expect(await remainingAt("03-06T00:00")).toBe(100);
+  });
+
+  it("renews on 5 March if the scheduled change keeps the anchor", async () => {
+    await assign({ plan: "small", anchor: START, asOf: START });
+    await start({ next: trial(END, START).next });
+    expect(await remainingAt("03-06T00:00")).toBe(100);
+  });
+
+  it("renews on 5 March if its period was stored before the schedule", async () => {
+    await start({ plan: "small", anchor: START, asOf: START });
+    await assign(trial(END));
+    expect(await remainingAt("03-06T00:00")).toBe(100);
+  });
+
+  it("still ends on 7 March if the schedule is dropped, and the next period has a whole allowance", async () => {
+    await start(trial(END));
+    await assign({ next: null });
+    expect([await remainingAt("03-06T00:00"), await remainingAt("03-08T00:00")]).toEqual([0, 100]);
+  });
+
+  it("ends at an early conversion", async () => {
+    await start(trial(END));
+    const anchor = at("03-06T00:00");
+    await api.passTo(anchor);
+    await assign({ plan: "pro", anchor, asOf: anchor });
+    expect(await check(1)).toMatchObject({ remaining: 999 });
+    expect(await periods()).toEqual([
+      [START, anchor, 100],
+      [anchor, at("04-06T00:00"), 1],
+    ]);
+  });
+
+  it("does not stretch the month before it for a late event", async () => {
+    await assign(trial(at("03-03T10:00")));
+    await api.record("late", 3, { at: at("02-05T09:00") });
+    expect(await periods()).toEqual([[at("02-01T00:00"), START, 3]]);
+  });
+});

@@ -1,0 +1,79 @@
+/** Redis commands and scripts on the period of a policy. */
+
+import { expect, it, onTestFinished } from "vitest";
+import { SAFE_DEFAULTS_VERSION } from "../../src/base/index.ts";
+import { assertCounters, toRows } from "../../src/node/scripts/keys.ts";
+import { ScratchView } from "../../src/state-machine/index.ts";
+import { UsageBench } from "../api/kits/usage-kit.ts";
+import { exchange } from "./restricted.ts";
+import { serveMemory } from "./service.ts";
+
+async function start() {
+  const api = new UsageBench();
+  const server = await serveMemory({ service: api.service });
+  onTestFinished(async () => {
+    await server.close(0);
+    api.service.telemetry.close();
+  });
+  await api.put("tokens", { max: 1_000, per: "month", expires: "400d" });
+  await api.limit({ policy: "tokens", subject: "acme", cost: 500 });
+  const [key = ""] = Object.keys(await api.counters());
+  const send = (...commands: string[]) =>
+    exchange(server.port, commands.map((command) => `${command.replaceAll("@", key)}\r\n`).join(""));
+  return { api, key, send };
+}
+
+it.for([
+  "DEL @",
+  "UNLINK absent @",
+  "GETDEL @",
+  "EXPIRE @ 1",
+  "PERSIST @",
+  "GETEX @ EX 1",
+  "GETEX @ PERSIST",
+  "SET @ 1",
+  "SET @ text",
+  "GETSET @ 1",
+  "MSET @ 1",
+  "INCRBYFLOAT @ 0.5",
+  "INCREX @ EX 1",
+  `EVAL "return redis.call('INCR',KEYS[1])" 1 @`,
+  `EVAL "return redis.call('DEL',ARGV[1])" 0 @`,
+])("refuses %s with an error", async (command) => {
+  const { api, send } = await start();
+  const { counters } = await api.get("/v1/counters");
+  expect(await send(command)).toMatch(/^-POLICY_CONFLICT /);
+  expect(await api.get("/v1/counters")).toMatchObject({ counters });
+});
+
+it("increments and reads an open period, and reports failed conditions as usual", async () => {
+  const { send } = await start();
+  const script = `EVAL "return redis.call('INCRBY','copy',redis.call('GET',KEYS[1]))" 1 @`;
+  expect(await send("INCR @", "SETNX @ 1", "EXPIRE @ 1 NX", script)).toBe(":501\r\n:0\r\n:0\r\n:501\r\n");
+});
+
+it("lets a script change a period in the previous cluster version", async () => {
+  const { api, key, send } = await start();
+  api.service.logVersion = SAFE_DEFAULTS_VERSION - 1;
+  expect(await send(`EVAL "return redis.call('INCR',KEYS[1])" 1 @`)).toBe(":501\r\n");
+  expect(await api.counters()).toEqual({ [key]: 501 });
+});
+
+it("applies nothing of a watched list that sets a period, as a script's effects are after a stale read", async () => {
+  const { api, key, send } = await start();
+  expect(await send("WATCH @", "MULTI", "SET other 1", "SET @ 1", "EXEC")).toContain("\n-POLICY_CONFLICT ");
+  expect(await api.counters()).toEqual({ [key]: 500 });
+});
+
+it("tells a script that it cannot change a period", async () => {
+  const { api, key } = await start();
+  const keys = [key, "other"];
+  const read = await api.service.read({ kind: "getMany", keys, withIds: true }, "stale");
+  if (read.kind === "failed") return expect.unreachable();
+  assertCounters(read.answer);
+  const view = new ScratchView(toRows(keys, read.answer), api.service.time);
+  expect(keys.map((one) => view.perform({ kind: "add", key: one, by: 1n }))).toMatchObject([
+    { code: "POLICY_CONFLICT" },
+    { kind: "done" },
+  ]);
+});
