@@ -16,13 +16,14 @@ import {
   fillCounters,
   fillCustomers,
   fillHolds,
+  fillLogins,
   fillOnce,
   fillPlans,
   fillProbe,
   fillQuotas,
 } from "./rows.ts";
 
-export type DataSet = "counters" | "holds" | "plans" | "once" | "quotas" | "customers" | "all";
+export type DataSet = "counters" | "holds" | "plans" | "once" | "quotas" | "customers" | "logins" | "all";
 
 const CONTENTS: Readonly<Record<DataSet, readonly Fill[]>> = {
   counters: [fillCounters],
@@ -31,6 +32,7 @@ const CONTENTS: Readonly<Record<DataSet, readonly Fill[]>> = {
   once: [fillOnce],
   quotas: [fillQuotas],
   customers: [fillQuotas, fillCustomers],
+  logins: [fillLogins],
   all: [fillQuotas, fillCounters, fillHolds, fillPlans, fillOnce],
 };
 

@@ -11,6 +11,8 @@ export const HOLD_PREFIX = "stock:";
 export const OLD_PLAN = "trial";
 /** The number of counters that share the holds, or the `once` IDs. */
 export const SHARED_COUNTERS = 100;
+/** The most limits in one check. */
+const LIMITS_MAX = 16;
 const AMPLE = 1_000_000_000;
 
 /** @param url the leader's URL */
@@ -121,4 +123,25 @@ export const fillPlans: Fill = async (url, scale) => {
   await send("PUT", `${url}/v1/plans/free`, { limits: { exports: { max: 10 } } });
   const change = { plan: OLD_PLAN, next: { plan: "free", from: new Date(DEADLINE) } };
   await inParallel(100_000 * scale, 128, (row) => send("PATCH", `${url}/v1/subjects/team-${row}`, change));
+};
+
+/** A million subjects of a sliding window. `blockFor` blocks 1% of them, and an override 0.1%. */
+export const fillLogins: Fill = async (url, scale) => {
+  const policy = `${url}/v1/policies/logins`;
+  await send("PUT", policy, { max: 1, window: "7d", algorithm: "sliding", blockFor: "7d" });
+  const check = (count: number, step: number): Promise<void> =>
+    inParallel((count * scale) / LIMITS_MAX, 32, (call) => {
+      const subjects = Array.from(
+        { length: LIMITS_MAX },
+        (_, at) => `user-${(call * LIMITS_MAX + at) * step}`,
+      );
+      return send("POST", `${url}/v1/limit`, {
+        limits: subjects.map((subject) => ({ policy: "logins", subject })),
+      });
+    });
+  await check(1_000_000, 1);
+  await check(10_000, 100);
+  await inParallel(1_000 * scale, 32, (at) =>
+    send("PUT", `${policy}/subjects/user-${at * 1_000 + 1}`, { max: 0 }),
+  );
 };

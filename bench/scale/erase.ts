@@ -37,7 +37,7 @@ for (const option of ["scale", "customers", "parallel", "nodes", "seconds", "tai
 
 const PROBE = { intervalMs: 10, timeoutMs: 5_000 };
 const WARM_UP_MS = 2_000;
-/** The middleware fails open after this time. */
+/** The middleware gives up a check after this time. */
 const WAIT_MS_MAX = 250;
 
 /** The subjects that each case erases. */

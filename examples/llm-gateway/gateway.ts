@@ -51,8 +51,8 @@ async function handle(
     { policy: "llm-streams", subject },
     { policy: "llm-tokens", subject, cost: tokens + call.maxTokens },
   ];
-  // `reserve` chooses the ID. A caller that could repeat an ID would get its second completion for free.
-  const reservation = await client.reserve(limits, { label: call.model });
+  // `reserve` chooses the ID. Concurrent calls with one ID would share a hold, and be billed once.
+  const reservation = await client.reserve(limits, { hold: "1m", label: call.model });
   const { allowed, event: id, at, position, retryAfterMs } = reservation;
   if (!allowed) {
     if (Number.isFinite(retryAfterMs)) response.setHeader("Retry-After", Math.ceil(retryAfterMs / 1_000));

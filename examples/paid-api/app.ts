@@ -30,8 +30,8 @@ export async function createApp(
 
   const app = new Hono();
   app.post("/complete/:customer", async (c) => {
-    const cost = 4_000;
-    const call = await client.reserve([{ policy: "tokens", subject: c.req.param("customer"), cost }]);
+    const [subject, cost] = [c.req.param("customer"), 4_000];
+    const call = await client.reserve([{ policy: "tokens", subject, cost }], { hold: "5m" });
     if (!call.allowed) return c.text("Your tokens are used up.", 429);
     const answer = await services.complete(await c.req.text()).catch(() => undefined);
     // A failed call is free, and an answer without usage costs the estimate.

@@ -47,6 +47,8 @@ const DECODED = {
   Policies: RESPONSES.Policies,
   Override: RESPONSES.Override,
   Overrides: RESPONSES.Overrides,
+  BlockedSubject: RESPONSES.BlockedSubject,
+  BlockedSubjects: RESPONSES.BlockedSubjects,
   OverrideFields: RESPONSES.SubjectUsage.shape.override.unwrap(),
   SubjectUsage: RESPONSES.SubjectUsage,
   PolicyActivity: RESPONSES.PolicyActivity,

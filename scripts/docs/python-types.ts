@@ -33,6 +33,7 @@ const OPERATIONS: Readonly<Record<string, readonly string[]>> = {
   applyPolicyExpiry: ["cursor"],
   patchOverride: [],
   resetSubject: [],
+  listBlocked: [],
   recordUsage: ["events"],
   listUsage: ["policy"],
   putGrant: ["amount"],

@@ -63,6 +63,7 @@ export type ErrorCode =
   | "GATEWAY_MISCONFIGURED"
   | "SETTINGS_LIMIT"
   | "WRONG_TYPE"
+  | "COUNTER_HAS_HOLDS"
   | "COUNTER_OVERFLOW"
   | "LIMIT_REACHED"
   | "REVISION_MISMATCH"
@@ -140,6 +141,7 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorInfo>> = {
   GATEWAY_MISCONFIGURED: refused(500, "The gateway's request for a limit check is not valid."),
   SETTINGS_LIMIT: decided(409, "The setting is too long, or there are too many settings."),
   WRONG_TYPE: decided(409, "The key holds a Redis string or hash."),
+  COUNTER_HAS_HOLDS: decided(409, "The set does not say whether its value includes the holds."),
   COUNTER_OVERFLOW: decided(409, "The counter would leave the signed 64-bit range."),
   LIMIT_REACHED: decided(409, "The counter would exceed its limit."),
   REVISION_MISMATCH: decided(412, "The counter has changed since the given revision."),

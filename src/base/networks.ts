@@ -5,8 +5,13 @@ const IPV4 = new RegExp(`^(?:${OCTET}\\.){3}${OCTET}$`);
 const GROUP = /^[0-9a-f]{1,4}$/i;
 /** An address, its zone, and the length of its prefix. */
 const PARTS = /^([0-9a-f:.]{2,45})(%[0-9a-z.:-]+)?(?:\/([0-9]{1,3}))?$/i;
+/** The start of an address in `2000::/3` with three groups, or with two and the length of its prefix. */
+const GLOBAL_UNICAST = /^[23][0-9a-f]{3}:+[0-9a-f]+[:/]+[0-9a-f]/i;
 /** `a.b.c.d:port`, `[v6]:port` or `[v6]`. */
 const WITH_PORT = /^(?:(\d+(?:\.\d+){3}):\d+|\[([\da-f]*:[\w:.%-]+)\](?::\d+)?)$/i;
+
+/** Which subjects of a policy count as addresses: all that can be one, those that can be nothing else, or none. */
+export type SubjectMode = "ip" | "auto" | "text";
 
 /** Some proxies report a client's port, which differs with each connection. Returns any other text unchanged. */
 export function withoutPort(address: string): string {
@@ -17,19 +22,20 @@ export function withoutPort(address: string): string {
  * Reduces an IPv6 address to its /64 network, because one machine can use every address in that network, and unmaps an
  * IPv4 address such as `::ffff:10.0.0.1`. Returns a wider network, and any other text, unchanged.
  */
-export function networkOf(address: string = "unknown"): string {
-  const parsed = parseNetwork(address);
+export function networkOf(address: string = "unknown", mode: SubjectMode = "ip"): string {
+  const parsed = parseNetwork(address, mode);
   return parsed === undefined || parsed.isWide ? address : parsed.client;
 }
 
 /** Whether the text is a network of several clients, such as `10.0.0.0/8` or `2001:db8::/48`. */
-export function isWideNetwork(text: string): boolean {
-  return parseNetwork(text)?.isWide === true;
+export function isWideNetwork(text: string, mode: SubjectMode): boolean {
+  return parseNetwork(text, mode)?.isWide === true;
 }
 
-function parseNetwork(text: string): { readonly client: string; readonly isWide: boolean } | undefined {
+function parseNetwork(text: string, mode: SubjectMode): { client: string; isWide: boolean } | undefined {
+  if (mode === "text") return undefined;
   const [, address = "", zone, length] = PARTS.exec(text) ?? [];
-  if (zone === undefined && IPV4.test(address)) {
+  if (mode === "ip" && zone === undefined && IPV4.test(address)) {
     const bits = Number(length ?? 32);
     return bits > 32 ? undefined : { client: address, isWide: bits < 32 };
   }
@@ -39,6 +45,8 @@ function parseNetwork(text: string): { readonly client: string; readonly isWide:
     const [high = 0, low = 0] = groups.slice(6);
     return { client: `${high >> 8}.${high & 255}.${low >> 8}.${low & 255}`, isWide: bits < 128 };
   }
+  // IDs such as `7::42` and `2001::42` are valid addresses too.
+  if (mode === "auto" && !GLOBAL_UNICAST.test(text)) return undefined;
   const prefix = groups.slice(0, 4).map((group) => group.toString(16));
   return { client: `${prefix.join(":")}::/64`, isWide: bits < 64 };
 }

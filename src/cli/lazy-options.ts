@@ -23,6 +23,11 @@ import {
 export const DELETE_OPTIONS = {
   prefix: SHARED.prefix,
   match: SHARED.match,
+  strings: optional("strings", {
+    placeholder: "ACTION",
+    help: "Required if Redis strings or hashes match too: delete or keep.",
+    read: choice("delete", "keep"),
+  }),
   dryRun: SHARED.dryRun,
   yes: SHARED.yes,
   ifRevision: SHARED.ifRevision,

@@ -57,6 +57,12 @@ export function parseCommandLine(argv: readonly string[], environment: Environme
   if (named.kind === "group") return { kind: "help", about: named.found };
   const { found: command, rest } = named;
   const line = readLine(command, [...leading, ...rest]);
+  // The exit code 0 of `limit` allows a call, and a visitor's subject can look like an option.
+  if (command.name === "limit" && argv.length > 2 && (line.flags.has("help") || line.flags.has("version")))
+    throw new UsageError(
+      "--help and --version take no other arguments; put -- before a subject with a dash",
+      command.name,
+    );
   if (line.flags.has("help")) return { kind: "help", about: command };
   if (line.flags.has("version")) return { kind: "version" };
   const empty = findEmptyCredential(argv, command.name);

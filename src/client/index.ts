@@ -117,6 +117,7 @@ export type {
 export type { Policies } from "./limiter/policies.ts";
 export type {
   ActivityOptions,
+  BlockedSubject,
   LimitActivity,
   LimitAlgorithm,
   Override,
@@ -136,12 +137,15 @@ export type {
   Warning,
 } from "./limiter/policy-types.ts";
 export type {
+  OpenReservation,
   Renewal,
   Reservation,
   ReservedLimit,
   ReserveOptions,
   Settlement,
   SettleOptions,
+  Ticket,
+  TicketLimit,
 } from "./limiter/reservation-types.ts";
 export type { WaitForLimitOptions } from "./limiter/wait.ts";
 export { fetchRateLimit, honoRateLimit, nodeRateLimit } from "./middleware/middleware.ts";

@@ -166,7 +166,9 @@ export function makeSet(
 ): SetValue | SetSmall {
   const value = encodeString(bytes);
   return {
-    ...(typeof value === "bigint" ? { kind: "set", value } : { kind: "setSmall", small: value }),
+    ...(typeof value === "bigint"
+      ? { kind: "set", value, refusesHolds: true }
+      : { kind: "setSmall", small: value }),
     key,
     accepts,
     ...(ifRevision === undefined ? {} : { ifRevision }),

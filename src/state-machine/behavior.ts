@@ -78,12 +78,17 @@ const SINCE_VERSION = {
   impliesNewPeriod: 11,
   /** Repeating a subject's plan is refused while a change is scheduled. */
   keepsScheduledChange: 11,
+  /** Only a release or a renewal ends a seat. */
+  keepsSeats: 11,
   /** A threshold notifies even if usage was above it already, such as after a lower limit. */
   notifiesAboveThreshold: 11,
   /** An event without an amount is refused if its ID holds anything but 1. */
   refusesMissingAmount: 11,
   /** New usage is refused if it is over a day ahead, or if no URL can name its subject. A refund needs recorded usage. */
   refusesImplausibleUsage: 11,
+  refusesSetOverHolds: 11,
+  /** A hold is refused if its ID is recorded, or holds another amount. So is a batch's second line with one ID. */
+  refusesUsedIds: 11,
   /** The name of an erased period counts as taken. */
   retiresErasedNames: 11,
   /** A month lasts until a scheduled new period within 31 days. */

@@ -14,6 +14,7 @@ import type {
 } from "../raft/index.ts";
 import type {
   Background,
+  BlockListing,
   CounterRow,
   FoundSubjects,
   HoldsPage,
@@ -153,6 +154,7 @@ type Scan =
     }
   | SubjectSearch
   | InventoryQuery
+  | BlockListing
   | PlanListing;
 
 /** The sum of a key's counters in several periods. It is exact and may exceed the 64-bit range. */
@@ -183,6 +185,8 @@ export type QueryAnswer =
       readonly more: boolean;
       /** The number of small values under the prefix. Absent if it is 0. */
       readonly skipped?: number;
+      /** The key of the first skipped string that is a number. */
+      readonly skippedNumber?: string;
     }
   | { readonly kind: "select"; readonly rows: readonly CounterRow[]; readonly more: boolean }
   | {
@@ -195,6 +199,8 @@ export type QueryAnswer =
       readonly count: number;
       /** The number of counters whose periods overlap the range, but have another anchor. Absent if it is 0. */
       readonly leftOut?: number;
+      /** A counter of another unit in a year of the range. Set only if the prefix has no counter of the query's unit. */
+      readonly otherUnit?: string;
     }
   | { readonly kind: "scanHolds"; readonly page: HoldsPage }
   | StateAnswer

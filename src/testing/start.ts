@@ -1,6 +1,4 @@
 import { randomBytes } from "node:crypto";
-import { superviseNode } from "../cli/serve/supervisor/index.ts";
-import { reservePort } from "../cli/shared/index.ts";
 
 export interface TestNodeOptions {
   /** The time at which the node's clock starts, such as "2030-01-31T23:00:00Z". The default is the real time. */
@@ -33,6 +31,14 @@ export interface TestNode {
 
 /** Resolves when the node accepts requests. Rejects with the reason if the node cannot start. */
 export async function startTestNode(options: TestNodeOptions = {}): Promise<TestNode> {
+  const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
+  if (major * 1_000 + minor < 22_018)
+    throw new Error(
+      `raftally needs Node.js 22.18 or newer, but this is ${process.versions.node}: install Node.js 24.`,
+    );
+  // An older Node.js cannot load these modules.
+  const { superviseNode } = await import("../cli/serve/supervisor/index.ts");
+  const { reservePort } = await import("../cli/shared/index.ts");
   const [port, redisPort] = [options.port || (await reservePort()), await reservePort()];
   const args = [
     ...["--port", `${port}`, "--listen-redis", `127.0.0.1:${redisPort}`],

@@ -27,7 +27,7 @@ it("IP address parsing agrees with node:net, and maps IPv6 addresses to their /6
     const network = networkOf(text);
     const [[address = ""], [base = "", bits]] = [text.split("%"), network.split("/")];
     seen.add(`${isIP(text)} to ${isIP(base)}`);
-    expect([isWideNetwork(`${text}/8`), networkOf(network)], text).toEqual([isIP(text) !== 0, network]);
+    expect([isWideNetwork(`${text}/8`, "ip"), networkOf(network)], text).toEqual([isIP(text) !== 0, network]);
     if (isIP(text) !== 6) {
       expect(network).toBe(text);
       continue;
@@ -71,7 +71,7 @@ it.each([
     true,
   ],
 ])("the CIDR %s", (_, text, network, isWide) => {
-  expect([networkOf(text), isWideNetwork(text)]).toEqual([network, isWide]);
+  expect([networkOf(text), isWideNetwork(text, "ip")]).toEqual([network, isWide]);
 });
 
 it("removes the port of any address, and leaves bare addresses and host names unchanged", () => {
@@ -81,4 +81,16 @@ it("removes the port of any address, and leaves bare addresses and host names un
     expect([withoutPort(text), withoutPort(`${host}:${prng.between(1, 65_535)}`)]).toEqual([text, text]);
   }
   for (const text of ["db:5432", "1.2:3", "10.0.0.1:a", "[a]:1"]) expect(withoutPort(text)).toBe(text);
+});
+
+it.for([
+  ["2001:db8::1", "2001:db8:0:0::/64"],
+  ["2A02:8108:1:2:3:4:5:6", "2a02:8108:1:2::/64"],
+  ["2001:db8::/64", "2001:db8:0:0::/64"],
+  ["3fff::1:2", "3fff:0:0:0::/64"],
+  ["::ffff:203.0.113.7", "203.0.113.7"],
+  ...["7::42", "2001::42", "2001:db8::", "200:1:2::3", "4000:1::2", "fe80:1::1", "::1"].map((id) => [id, id]),
+  ...["10.0.0.1:5432", "10.0.0.1/32", "[2001:db8::1]:443", "20:00:00:25:b5:00:00:0f"].map((id) => [id, id]),
+])("by default, the subject %s counts as %s", ([text, counted]) => {
+  expect([networkOf(text, "auto"), networkOf(text, "text")]).toEqual([counted, text]);
 });

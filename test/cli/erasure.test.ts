@@ -207,9 +207,6 @@ describe("raftally policy apply-expiry", () => {
 });
 
 describe("raftally delete with --prefix or --match", () => {
-  const readWarnings = async (selection: string): Promise<unknown> =>
-    JSON.parse((await run(`delete ${selection} --dry-run --json`)).out).warnings;
-
   it("refuses the periods of a policy before it deletes anything, and no other counters", async () => {
     await cluster.client.policies.put("api", { max: 1, window: "1d" });
     for (const line of ["limit api acme", "incr visits:acme --per month", "incr tokens:acme:note"])
@@ -233,28 +230,29 @@ describe("raftally delete with --prefix or --match", () => {
     expect(await listKeys()).toEqual([]);
   });
 
-  it("counts the matching Redis strings and hashes that it leaves, and the advised command deletes them", async () => {
-    const values = ["s:a1", "s:a2", "s:b", "t:a1"].map((key) => ({ key, value: "text" }));
+  it("refuses before it deletes anything if Redis strings or hashes match, until --strings says what to do", async () => {
+    const values = ["s:a1", "s:a2", "s:b", "t:a1"].map((key) => ({ key, value: "9.5" }));
     await cluster.client.copySmallValues([...values, { key: "s:a3", value: [["field", "text"]] }], false);
-    await cluster.client.batch(Array.from({ length: 1_000 }, (_, n) => ({ key: `s:a1-${n}` })));
-    expect(await readWarnings("--prefix s:a1-")).toBeUndefined();
-    expect(await readWarnings("--prefix s:")).toMatchObject([{ detail: expect.stringContaining("4 keys") }]);
+    await cluster.client.batch(["s:a4", "s:c"].map((key) => ({ key })));
+    const deleted = async (options: string) =>
+      JSON.parse((await run(`delete ${options} --yes --json`)).out).deleted;
+    expect(await deleted("--prefix s:c")).toBe(1);
     expect(await run("delete --prefix s: --match *a? --yes")).toMatchObject({
-      exitCode: 0,
-      error: expect.toBeMessage("delete: strings", "3 keys", "s:a1"),
+      exitCode: 1,
+      error: expect.toBeMessage("delete: strings", "3 keys", "s:a1", "--strings"),
     });
-    await run("delete s:b");
-    expect(await readWarnings("--prefix s:b")).toBeUndefined();
+    expect(await deleted("--prefix s: --strings keep")).toBe(1);
+    expect(await deleted("--prefix s: --match *a? --strings delete")).toBe(3);
+    expect((await cluster.client.smallValueKeys("", undefined)).keys).toMatchObject([
+      { key: "s:b" },
+      { key: "t:a1" },
+    ]);
   });
 
-  it.each(["NOT_ALLOWED", "ROUTE_NOT_FOUND"] as const)(
-    "deletes even if the reads for its warnings get %s",
-    async (code) => {
-      await cluster.client.policies.delete("tokens");
-      cluster.intercept = async (line, send) =>
-        /policies|sum|small-values/.test(line) ? refusal(code) : send();
-      const { exitCode, out } = await run("delete --prefix tokens: --yes --json");
-      expect([exitCode, JSON.parse(out)]).toEqual([0, { matching: 2, deleted: 2 }]);
-    },
-  );
+  it("deletes even if the token may not list the policies", async () => {
+    await cluster.client.policies.delete("tokens");
+    cluster.intercept = async (line, send) => (/policies|sum/.test(line) ? refusal("NOT_ALLOWED") : send());
+    const { exitCode, out } = await run("delete --prefix tokens: --yes --json");
+    expect([exitCode, JSON.parse(out)]).toEqual([0, { matching: 2, deleted: 2 }]);
+  });
 });

@@ -298,7 +298,7 @@ describe("raftally policy apply", () => {
     const bare = { ...rule, expires: "7d" };
     await json(`policy apply ${file({ tokens: { ...bare, overrides: { acme: { max: 7 } } } })}`);
     expect(await json("policy get tokens")).toEqual([
-      { name: "tokens", ...bare, algorithm: "fixed", enforce: true, overrides: 1 },
+      { name: "tokens", ...bare, algorithm: "fixed", enforce: true, subjectMode: "text", overrides: 1 },
       { subject: "acme", max: 7 },
     ]);
   });

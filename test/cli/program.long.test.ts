@@ -35,9 +35,9 @@ describe("the executable", () => {
         exitCode: 1,
         signal: undefined,
         out: "",
-        error:
-          `raftally needs Node.js 22.18 or newer, but this is ${version}: ` +
-          "in the project directory, run npm start or npx raftally, which use a supported version.\n",
+        error: expect.stringMatching(
+          `^raftally needs Node.js 22.18 .* ${version}: .*npm start or npx raftally.*\n$`,
+        ),
       });
     },
   );

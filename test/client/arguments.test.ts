@@ -118,7 +118,9 @@ const METHODS: Readonly<Record<string, readonly unknown[]>> = {
 };
 
 describe("every client method validates its options", () => {
-  const methods = Object.getOwnPropertyNames(Client.prototype).filter((name) => name !== "constructor");
+  const methods = Object.getOwnPropertyNames(Client.prototype).filter(
+    (name) => !["constructor", "reservation"].includes(name),
+  );
 
   it.each(methods)(
     "%s() throws for a misspelt option, and for options that are not an object",

@@ -337,3 +337,19 @@ describe("a program that does not await the increments that the client sums into
     expect(thrown).toEqual([mistake]);
   });
 });
+
+it.for(["flush", "close"] as const)(
+  "%s() throws an earlier loss once, unless onFailure has received it",
+  PATIENT,
+  async (method) => {
+    const node = await batchNode({ instead: (at) => (at % 2 === 0 ? problem("BODY_TOO_LARGE") : undefined) });
+    for (const options of [{}, { onFailure: () => undefined }]) {
+      const counting = patientClient(node).combining(options);
+      const lost = await failure(counting.increment("a"));
+      await counting.increment("b");
+      expect(await failure(counting[method]())).toBe(options.onFailure ? "it resolved" : lost);
+      await counting.flush();
+    }
+    expect(sent(node)).toEqual(["a 1", "b 1", "a 1", "b 1"]);
+  },
+);

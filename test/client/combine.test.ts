@@ -272,7 +272,11 @@ describe("flush() of a client that buffers increments and sends their sums", PAT
 describe("close() of a client that buffers increments and sends their sums", PATIENT, () => {
   it("sends the buffered increments, waits for all responses, and rejects new calls", async () => {
     const node = await batchNode({ hold: true });
-    const counting = patientClient(node).combining({ lingerMs: 3_600_000, maxKeys: 2 });
+    const counting = patientClient(node).combining({
+      lingerMs: 3_600_000,
+      maxKeys: 2,
+      onFailure: () => undefined,
+    });
     const calls = ["a", "b", "c"].map((key) => counting.increment(key));
     const closed = counting.close();
     // Not even what would only join a sum that waits.

@@ -1,6 +1,6 @@
 /** The transport without `fetch`. dispatcher.long.test.ts shows when the client chooses it. */
 
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { dispatchTransport, globalTransport } from "../../src/client/connection/dispatcher.ts";
 import { Abort, type HttpRequest } from "../../src/client/connection/transport.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
@@ -106,4 +106,14 @@ it("passes the API token to a custom fetch function in a Headers object, as earl
   });
   await client.increment("k");
   expect(sent).toEqual(["Bearer old", "Bearer new"]);
+});
+
+it("asks a replaced fetch, such as that of Next.js 14, to bypass its cache", async () => {
+  const replaced = vi.fn<typeof fetch>(async () =>
+    Response.json({ key: "a", value: 1, revision: 1, index: 1, term: 1 }),
+  );
+  vi.stubGlobal("fetch", replaced);
+  onTestFinished(() => void vi.unstubAllGlobals());
+  await new RaftallyClient({ urls: ["http://localhost"], discoverMs: 0 }).get("a");
+  expect(replaced.mock.lastCall?.[1]).toMatchObject({ next: { internal: true } });
 });

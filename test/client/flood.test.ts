@@ -70,6 +70,7 @@ function start(max: bigint, options: Partial<RateLimitOptions<[string], unknown>
   const decide = requestLimiter<[string]>(cluster as unknown as RaftallyClient, {
     policy: "api",
     subject: (name) => name,
+    fail: "open",
     onError,
     ...options,
   });
@@ -271,12 +272,12 @@ it("reports a failed probe to onError, and reopens the circuit breaker at the fi
   expect(await run("a", 1, 0)).toEqual({ 503: 1 });
 });
 
-it("in an outage, fail: local serves a known subject its remaining quota, then its limit in each new window, and does not limit new subjects", async () => {
+it("in an outage, fail: local serves a known subject its remaining quota, then its limit in each new window, and gives a new subject that limit", async () => {
   const { cluster, run } = start(5n, { fail: "local" });
   await run("a", 2);
   cluster.latencyMs = Infinity;
   expect(await run("a", 10)).toEqual({ 200: 3, 429: 7 });
-  expect(await run("b", 10)).toEqual({ 200: 10 });
+  expect(await run("b", 10)).toEqual({ 200: 5, 429: 5 });
   for (let round = 0; round < 3; round++) expect(await run("a", 10)).toEqual({ 429: 10 });
   for (let window = 0; window < 2; window++) {
     await vi.advanceTimersByTimeAsync(HOUR_MS);
@@ -349,7 +350,7 @@ it("keeps refusing a flooding subject, and serves others, while the cluster resp
   await vi.advanceTimersByTimeAsync(1_000);
   cluster.limit = () => Promise.reject(new Unavailable("TOO_MANY_REQUESTS", "throttled", []));
   for (let round = 0; round < 6; round++) {
-    const statuses = [send("flood", 10), send("other", 1)];
+    const statuses = [send("flood", 10), send(`other${round}`, 1)];
     await vi.advanceTimersByTimeAsync(300);
     expect(statuses).toEqual([{ 429: 10 }, { 200: 1 }]);
   }
@@ -374,7 +375,7 @@ it.each([
     { 200: 4, 429: 6 },
   ],
   ["shares one local limit among the ports of an IPv6 address", "[::1]", "0:0:0:0::/64", { 200: 4, 429: 6 }],
-  ["keeps the ports apart if the policy does", "203.0.113.7", undefined, { 200: 10 }],
+  ["keeps the ports apart if the policy does", "203.0.113.7", undefined, { 200: 5, 429: 5 }],
 ])("in an outage, the middleware %s", async (_, address, network, expected) => {
   const { cluster, send } = start(5n, { fail: "local" });
   const count = cluster.count.bind(cluster);

@@ -44,7 +44,13 @@ function toArguments({ kind, key, body }: DrawnCall, options: object): unknown[]
 
 async function reserveAndSettle(client: RaftallyClient, amount: unknown): Promise<unknown> {
   const limits = ["tokens", "slots"].map((policy) => ({ policy, subject: "acme" }));
-  const { renew: _, settle, ...result } = await client.reserve(limits);
+  const {
+    renew: _,
+    cancel: __,
+    ticket: ___,
+    settle,
+    ...result
+  } = await client.reserve(limits, { hold: "1m" });
   return [result, await settle({ tokens: amount as number })];
 }
 

@@ -129,3 +129,9 @@ it("a second pass refuses a request that the first has refused, without further 
   expect(next).not.toHaveBeenCalled();
   expect(response.getHeader("RateLimit-Policy")).toBe('"api";q=6;w=3600');
 });
+
+it("a refusal is the response even if the caller of the Hono middleware drops its result, as some() did before Hono 4.13", async () => {
+  const limit = hono({ cost: 7 });
+  const app = new Hono().use(async (context, next) => void (await limit(context, next)));
+  expect((await app.get("/", (context) => context.text("ok")).request("/")).status).toBe(429);
+});

@@ -4,7 +4,7 @@ import { failure } from "./kit.ts";
 import { memoryCluster } from "./memory-cluster.ts";
 
 const RULE = { max: 2n ** 60n + 1n, window: "1m", algorithm: "sliding" } as const;
-const STORED = { name: "api", ...RULE, enforce: true, overrides: 0 };
+const STORED = { name: "api", ...RULE, enforce: true, subjectMode: "auto", overrides: 0 };
 
 it("stores, reads, lists and deletes a policy, and changes nothing in a dry run", async () => {
   const { policies } = memoryCluster().client;

@@ -59,7 +59,7 @@ it.each([
   "finalizing a reservation of 10 with settle() charges a fixed window %s",
   async (_, names, amounts, left) => {
     const cluster = await start();
-    await (await cluster.client.reserve(limits(...names))).settle(amounts);
+    await (await cluster.client.reserve(limits(...names), { hold: "1m" })).settle(amounts);
     await pass(cluster, 120_000);
     expect(await remaining(cluster, "window")).toEqual([left]);
   },
@@ -83,7 +83,7 @@ it("a token with only the limit permission can renew and free a concurrency slot
   const cluster = await start();
   const { token } = await cluster.client.createToken("web", { limit: [""] });
   await cluster.client.setAccess({});
-  const call = await cluster.connect({ token }).reserve(limits("window", "jobs"));
+  const call = await cluster.connect({ token }).reserve(limits("window", "jobs"), { hold: "1m" });
   expect((await call.renew("5m")).slot).toEqual({ id: call.event, expiresAt: "2030-03-10T12:20:00.000Z" });
   await call.settle();
   expect(await remaining(cluster, "window", "jobs")).toEqual([90n, 10n]);
@@ -97,7 +97,7 @@ it.for(Object.keys(POLICIES))(
   "finalizing a reservation across five policies fails with INVALID_BODY, and leaves it open, if the amount for the policy '%s' is negative",
   async (policy) => {
     const cluster = await start();
-    const call = await cluster.client.reserve(limits(...Object.keys(POLICIES)));
+    const call = await cluster.client.reserve(limits(...Object.keys(POLICIES)), { hold: "1m" });
     for (const amount of [-500, -1n])
       expect(await failure(call.settle({ calls: 1, [policy]: amount }))).toMatchObject({
         code: "INVALID_BODY",
@@ -110,8 +110,8 @@ it.for(Object.keys(POLICIES))(
 
 it("settle(), which records a reservation's final usage, records nothing if the reservation was denied or a policy name is misspelled", async () => {
   const cluster = await start();
-  const first = await cluster.client.reserve(limits("tokens", "jobs"));
-  const second = await cluster.client.reserve(limits("tokens", "jobs"));
+  const first = await cluster.client.reserve(limits("tokens", "jobs"), { hold: "1m" });
+  const second = await cluster.client.reserve(limits("tokens", "jobs"), { hold: "1m" });
   expect([second.allowed, await second.settle({ tokens: 5 })]).toEqual([false, []]);
   expect(await failure(first.settle({ token: 5 }))).toMatchObject({ code: "INVALID_BODY" });
   expect(await remaining(cluster, "tokens", "jobs")).toEqual([90n, 0n]);

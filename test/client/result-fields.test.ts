@@ -9,7 +9,7 @@ it("only the call that makes a hold returns the fields of its event", async () =
   for (const event of ["a", "b"])
     expect(eventFields(await client.increment("booked", { by: 5, event, hold: "1m" }))).toEqual(EVENT_FIELDS);
   await client.policies.put("tokens", { max: 100, per: "month" });
-  const call = await client.reserve([{ policy: "tokens", subject: "acme" }]);
+  const call = await client.reserve([{ policy: "tokens", subject: "acme" }], { hold: "1m" });
   expect(eventFields(call.limits?.[0])).toEqual(EVENT_FIELDS);
   const renewal = await call.renew();
   const results = [

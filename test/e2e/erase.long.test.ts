@@ -97,6 +97,7 @@ async function readSubject(cluster: ProcessCluster, customer: Customer): Promise
       .replaceAll(customer.subject, "NAME")
       .replaceAll(customer.network, "NETWORK")
       .replaceAll(customer.network.replaceAll(":", "%3A"), "NETWORK")
+      .replace(/~\d+/g, "")
       .replace(VOLATILE, '"$1":0');
   };
   return await Promise.all(

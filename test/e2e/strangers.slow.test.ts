@@ -21,7 +21,7 @@ const READER_STATUSES: Readonly<Record<number, string>> = {
     readData readItemCount queryLabels readMetrics`,
   403: `incrementCounter setCounter expireCounter confirmHold releaseHold resizeHold deleteCounter allocateNumbers
     writeBatch runCalls openSession checkLimit putPolicy patchPolicy deletePolicy applyPolicyExpiry putOverride
-    patchOverride resetSubject deleteOverride putPlan deletePlan assignPlan eraseSubject recordUsage putGrant voidGrant
+    patchOverride listBlocked resetSubject deleteOverride putPlan deletePlan assignPlan eraseSubject recordUsage putGrant voidGrant
     listWebhooks addWebhook rotateWebhookSecret updateWebhook retryWebhook removeWebhook addMember promoteMember
     removeMember replaceMember moveMember transferLeadership resetClock resume enableDatabases copySmallValues
     takeBackup expectBackup reportOneOffBackup endBackupSchedule recordBackup backupStatus listTokens createToken

@@ -2,6 +2,7 @@
 
 import type { Prng } from "../../src/base/index.ts";
 import type { Operation, Outcome } from "../../src/state-machine/index.ts";
+import { JOB_POLICIES, JobDrawer } from "../state-machine/generators/job-commands.ts";
 import { PlanDrawer } from "../state-machine/generators/plan-commands.ts";
 import { RebillDrawer } from "../state-machine/generators/rebill-commands.ts";
 import { SafeDefaultDrawer, withFlags } from "../state-machine/generators/safe-default-commands.ts";
@@ -25,6 +26,7 @@ export class PlanClients {
   readonly #drawer: PlanDrawer;
   readonly #rebills: RebillDrawer | undefined;
   readonly #safeDefaults: SafeDefaultDrawer | undefined;
+  readonly #jobs: JobDrawer | undefined;
   /** The policies and plans that no response has confirmed yet. */
   readonly #missing: Set<Operation>;
   /** The cluster time of the latest result. */
@@ -36,7 +38,8 @@ export class PlanClients {
     this.#drawer = new PlanDrawer(options.prng, START_MS, STEP_MS);
     this.#rebills = options.profile.rebills ? new RebillDrawer(options.prng) : undefined;
     this.#safeDefaults = options.profile.safeDefaults ? new SafeDefaultDrawer(options.prng) : undefined;
-    this.#missing = new Set(this.#drawer.setup());
+    this.#jobs = options.profile.jobs ? new JobDrawer(options.prng) : undefined;
+    this.#missing = new Set([...this.#drawer.setup(), ...(this.#jobs ? JOB_POLICIES : [])]);
   }
 
   start(): void {
@@ -58,6 +61,7 @@ export class PlanClients {
       limiters.write({ operation: rebill }, () => undefined);
     if (this.#safeDefaults !== undefined && this.#missing.size === 0 && prng.chance(0.3))
       for (const one of this.#safeDefaults.draw(this.#time, true)) this.#send(one);
+    if (this.#jobs !== undefined && this.#missing.size === 0) this.#send(this.#jobs.draw(true));
   }
 
   #send(operation: Operation): void {
@@ -67,6 +71,7 @@ export class PlanClients {
       this.#missing.delete(operation);
       this.#drawer.credits.observe(operation, outcome);
       this.#safeDefaults?.observe(outcome);
+      this.#jobs?.observe(outcome);
       this.#time = outcome.time ?? this.#time;
     };
     if (operation.kind === "limit") limiters.send(operation, done);

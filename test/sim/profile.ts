@@ -125,6 +125,8 @@ export interface Profile {
   readonly rebills: boolean;
   /** With `billers`, clients send the flags and dated grants of cluster version 11, and requests that it refuses. */
   readonly safeDefaults: boolean;
+  /** With `billers`, clients retry jobs, check seats, and set stock that has holds. */
+  readonly jobs: boolean;
   /** With `billers`, the webhook is added this late, and posts its backlog concurrently to a receiver that seldom fails. */
   readonly webhookAfterMs: number;
   /** With `billers`, subjects are erased, and periods get new expiries (erasure-clients.ts). */
@@ -223,6 +225,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     billers: 0,
     rebills: false,
     safeDefaults: false,
+    jobs: false,
     webhookAfterMs: 0,
     erasures: false,
     upgradeMs: 0,
@@ -388,6 +391,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
     upgradeMs,
     rebills: seed > HUNTING_SEEDS,
     safeDefaults: seed > HUNTING_SEEDS,
+    jobs: seed > HUNTING_SEEDS,
   };
 }
 

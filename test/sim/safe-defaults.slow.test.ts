@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { SAFE_DEFAULT_CASES } from "../state-machine/model/naive-plans.ts";
+import { JOB_CASES, SAFE_DEFAULT_CASES } from "../state-machine/model/naive-plans.ts";
 import { sized } from "../support/cases.ts";
 import { range } from "./batch.ts";
 import { calm } from "./tool/features.ts";
@@ -24,6 +24,23 @@ it("billing matches the reference model in logs of cluster versions 10 and 11, a
   }
   expect(
     SAFE_DEFAULT_CASES.filter((name) => !seen.has(name)),
+    "never happened",
+  ).toEqual([]);
+});
+
+it("retried jobs, seats and stock match the reference model through faults and the upgrade", {
+  timeout: 300_000,
+}, () => {
+  const seen = new Set<string>();
+  for (const seed of range(251, sized(254, 260))) {
+    const drawn = new World(seed, { length: "short" }).profile;
+    const profile = { ...calm(drawn), ...PROFILE, safeDefaults: false, jobs: true };
+    const world = new World(seed, { length: "short", profile });
+    world.run();
+    for (const name of world.modelCases) seen.add(name);
+  }
+  expect(
+    JOB_CASES.filter((name) => !seen.has(name)),
     "never happened",
   ).toEqual([]);
 });

@@ -2,12 +2,14 @@
 
 import Sqlite, { type Database } from "better-sqlite3";
 import type { SnapshotMeta } from "../../src/raft/index.ts";
+import { SMALL_VALUES } from "../../src/state-machine/counters/small-rows.ts";
 import {
   EMPTY_TOTALS,
   type Flush,
   type StoredRows,
   SUMS,
   type Totals,
+  unpackArray,
 } from "../../src/state-machine/index.ts";
 import { withHeldAmounts } from "../../src/store/state/held-amounts.ts";
 import { RowWriter } from "../../src/store/state/row-writer.ts";
@@ -83,11 +85,16 @@ class MemoryRows implements FileRows {
       return held === 0n ? row : { ...row, held };
     });
     const live = rows.filter(({ expiresAt }) => expiresAt === undefined || expiresAt > time);
-    const smallKeys = (prefix: string): string[] =>
-      live.flatMap(({ key, type }) => (type !== undefined && key.startsWith(prefix) ? key : []));
+    const smallValues = (prefix: string): [string, string][] =>
+      live
+        .filter(({ key, type }) => type !== undefined && key.startsWith(prefix))
+        .map(({ key }) => [
+          key,
+          String(unpackArray(this.stored.get(SMALL_VALUES, key, "v")?.values[0] as Uint8Array)[0]),
+        ]);
     return {
       ...memorySource(live.filter(({ type }) => type === undefined)),
-      smallKeys,
+      smallValues,
       subjectKeys: () => memorySubjectKeys(this.stored),
     };
   }
@@ -142,7 +149,7 @@ export class SqliteRows implements FileRows {
     const source: RowSource = {
       row: (key) => counters.row(key, totals),
       rows: (prefix, after) => counters.rows(prefix, after, totals),
-      smallKeys: (prefix) => counters.smallKeys(prefix, totals),
+      smallValues: (prefix) => counters.smallValues(prefix, totals),
       subjectKeys: () => subjectKeys(database),
     };
     return totals.heldCounters ? withHeldAmounts(source, database, new RowReader(database.name)) : source;

@@ -14,6 +14,7 @@ from test_middleware import Site
 from test_wsgi import get, limit
 
 from raftally import AsyncClient, Client, Unavailable
+from raftally._checks import Checker
 
 pytestmark = pytest.mark.anyio
 
@@ -221,3 +222,66 @@ with freezegun.freeze_time("2031-01-01"):
 """
     result = subprocess.run([sys.executable, "-c", program], capture_output=True, timeout=60, text=True)
     assert result.stdout.split() == ["503"] * 8, result.stderr
+
+
+async def test_an_unknown_subject_gets_the_largest_recent_limit(
+    client: Client,
+    aclient: AsyncClient,
+    network: Network,
+    name: str,
+    clock: Clock,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("raftally._allowance.monotonic", lambda: clock.now)
+    for plan, most in {"pro": 4, "free": 2, "blocked": 0}.items():
+        client.update_override("api", name + plan, max=most)
+    site = Site(aclient)
+
+    async def count_served(*seen: str) -> int:
+        for plan in seen:
+            await site.get(name + plan)
+        with monkeypatch.context() as outage:
+            outage.setattr(Checker, "is_paused", True)
+            return [(await site.get(f"{name}{clock.now}")).status_code for _ in range(9)].count(200)
+
+    assert await count_served("pro", "free", "blocked") == 4
+    clock.now += 600
+    assert await count_served("free", "blocked") == 2
+
+
+async def send_every_second(site: Site, aclient: AsyncClient, clock: Clock, count: int) -> list[int]:
+    statuses = []
+    for _ in range(count):
+        clock.now += 1
+        statuses.append((await site.get(f"visitor {clock.now}")).status_code)
+        await until(lambda: not aclient._find_pool().tasks)
+    return statuses
+
+
+@pytest.mark.parametrize(("fail", "status"), [(None, 503), ("open", 200)])
+async def test_a_process_without_a_known_limit_serves_for_ten_seconds(
+    aclient: AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch, fail: str | None, status: int
+) -> None:
+    async def refuse(**_: Any) -> None:
+        raise Unavailable("UNREACHABLE", "down")
+
+    site = Site(aclient, timeout=0.25, **({"fail": fail} if fail else {}))
+    with monkeypatch.context() as outage:
+        outage.setattr(aclient, "limit", refuse)
+        statuses = await send_every_second(site, aclient, clock, 16)
+    assert (statuses[:11], statuses[-1]) == ([200] * 11, status)
+    monkeypatch.setattr(aclient, "limit", lambda timeout, limit=aclient.limit, **fields: limit(**fields))
+    clock.now += 60
+    assert await send_every_second(site, aclient, clock, 2) == [200, 200]
+
+
+async def test_a_cluster_that_is_slower_than_the_timeout_causes_no_503(
+    aclient: AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def respond_slowly(timeout: float, limit: Any = aclient.limit, **fields: Any) -> Any:
+        if timeout < 2:
+            raise Unavailable("UNREACHABLE", "timeout")
+        return await limit(**fields)
+
+    monkeypatch.setattr(aclient, "limit", respond_slowly)
+    assert await send_every_second(Site(aclient, timeout=0.25), aclient, clock, 30) == [200] * 30

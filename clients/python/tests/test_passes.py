@@ -142,3 +142,22 @@ def test_fastapi_runs_a_repeated_dependency_once(node: Node, name: str) -> None:
     router.get("/", dependencies=[limit])(lambda: "hello")
     app.include_router(router)
     assert TestClient(app).get("/").headers["RateLimit"] == '"api";r=19;t=3600'
+
+
+@pytest.mark.parametrize("outer", ["decorators", "method_decorators"])
+def test_a_flask_class_and_its_method_count_once(client: Client, name: str, outer: str) -> None:
+    limit = create_limit("flask", client, subject=lambda _: name)
+
+    class Page(MethodView):
+        decorators = [limit] if outer == "decorators" else []
+
+        def dispatch_request(self, **_: Any) -> Any:
+            """Flask-RESTful applies its `method_decorators` like this."""
+            return (self.get if outer == "decorators" else limit(self.get))()
+
+        get = limit(lambda _: "hello")
+
+    app = flask.Flask(__name__)
+    app.add_url_rule("/", view_func=Page.as_view("page"))
+    assert app.test_client().get("/").text == "hello"
+    assert client.limit("api", name, cost=0)["used"] == 1

@@ -78,8 +78,8 @@ def test_an_exception_frees_the_hold_and_the_id(
     assert remaining(client, name) == FREED
     with client.reserve(name, COSTS, event="job-1") as call:
         assert call.settle(tokens=5)["tokens"]["status"] == "counted"
-    with client.reserve(name, COSTS, event="job-1") as call:
-        assert call.result["limits"][2]["duplicate"]
+    with pytest.raises(Refused, match="EVENT_CONFLICT"), client.reserve(name, COSTS, event="job-1"):
+        pass
     assert remaining(client, name)["tokens"] == 95
     assert not caplog.messages
 

@@ -82,6 +82,7 @@ const REQUEST_HEADERS = [
   "Authorization",
   "Content-Type",
   "Idempotency-Key",
+  "X-Idempotency-Key",
   "If-Match",
   "If-None-Match",
   "Last-Event-ID",

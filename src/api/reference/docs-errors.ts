@@ -166,6 +166,11 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "Use another key, or delete this one.",
     "The key holds a Redis hash, which is not a counter.",
   ),
+  COUNTER_HAS_HOLDS: explain(
+    "A set has neither `withoutHolds` nor a revision, and its counter has holds. The counter is unchanged.",
+    "Send `withoutHolds`: true for a count of the items on a shelf, or false for a value that includes the holds.",
+    "The counter has holds.",
+  ),
   HOLD_TOO_SMALL: explain(
     "The `by` of a confirmation is not between 0 and the held amount. The hold is unchanged.",
     "Give `by` the same sign as the hold. To confirm more than the held amount, resize the hold first.",

@@ -35,7 +35,8 @@ const IDEMPOTENCY_KEY: Parameter = {
     "idempotency key. A retry gets the response to the first attempt, with the header " +
     "`Idempotency-Replayed: true`. The cluster remembers each idempotency key for at least 10 minutes, or " +
     "for at least 1 minute if the storage for these keys is full. A request that was refused with " +
-    "`LIMIT_REACHED` runs again if the counter has reset since, or had holds, unless it had `Raftally-Retry`.",
+    "`LIMIT_REACHED` runs again if the counter has reset since, or had holds, unless it had `Raftally-Retry`. " +
+    "`X-Idempotency-Key` is an alias.",
 };
 
 const SESSION: Parameter = {

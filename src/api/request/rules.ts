@@ -64,7 +64,7 @@ export function toSettings(body: Partial<Record<FieldName, unknown>>): Partial<P
   const settings: Record<string, unknown> = {};
   for (const name of fieldNames("policy")) {
     const [value, { kind, stored = name }] = [body[name], POLICY_FIELDS[name]];
-    if (value !== undefined && value !== null)
+    if (value !== undefined && value !== null && !(name === "subjects" && value === "text"))
       settings[stored] = kind === "anchor" ? anchorText(value as Anchor) : value;
   }
   return settings;
@@ -93,6 +93,8 @@ export function toPatch(body: Partial<Record<FieldName, unknown>>): RulePatch {
 export function describeSettings(settings: object): object {
   return mapFields("policy", (name, { kind, stored = name }) => {
     const value: unknown = Reflect.get(settings, stored);
+    // Clients of release 1.1.0 know only `ip`.
+    if (name === "subjects" && value === "auto") return undefined;
     return kind === "duration" && typeof value === "number" ? formatExactDuration(value) : value;
   });
 }

@@ -1,7 +1,6 @@
 /** Rewords refusals for HTTP clients. The state machine's own texts are replicated state, and so cannot change. */
 
 import {
-  type Add,
   type Change,
   changesOf,
   NOT_RELEASABLE,
@@ -40,13 +39,11 @@ function explainRepeatedLine(changes: readonly Change[], position: number): stri
       // A batch may reserve an event, and then settle it.
       (!other.expiry?.holds || line.expiry?.holds || line.event === undefined),
   );
-  return first === position ? undefined : repeatedLineText(first, position, line);
-}
-
-export function repeatedLineText(first: number, second: number, { key, once, event }: Add): string {
+  if (first === position) return undefined;
+  const { key, once, event } = line;
   const id = event === undefined ? "once ID" : "event";
   return (
-    `Operations ${first} and ${second} both have the key ${JSON.stringify(key)} and the ${id} ` +
+    `Operations ${first} and ${position} both have the key ${JSON.stringify(key)} and the ${id} ` +
     `${JSON.stringify(once)}, but a counter counts each ${id} only once. Add up their amounts in one operation.`
   );
 }

@@ -21,18 +21,26 @@ export function usageCheck({ policy, subject }: SubjectPath): CheckLimits {
 }
 
 /** The route must have authorized the caller for the subject and its network. */
-export async function readUsage(call: Call, node: RouteServices, path: SubjectPath): Promise<Checked> {
-  const check = node.limiter.check({ operation: usageCheck(path) }, true, (limits) => {
+export function readUsage(call: Call, node: RouteServices, path: SubjectPath): Promise<Checked> {
+  return dryRun(node, usageCheck(path), (limits) => {
     if (limits.every((limit) => mayInspect(call, `${limitKey(limit)}:`))) return;
     if (withoutPort(path.subject) !== path.subject)
       throw new ProblemError("NOT_ALLOWED", "the permission must also cover this address without its port");
     throw new ProblemError("POLICY_CHANGED", "the policy was replaced during the request");
   });
-  const result = await runCheck(node.service, check);
+}
+
+/** @param authorize - is called if a network replaces an address. */
+export async function dryRun(
+  node: RouteServices,
+  operation: CheckLimits,
+  authorize?: (limits: CheckLimits["limits"]) => void,
+): Promise<Checked> {
+  const result = await runCheck(node.service, node.limiter.check({ operation }, true, authorize));
   assert(result.kind !== "redirect", "limit: every node serves a dry run");
   if (result.kind === "failed") throw toProblemError(result);
   if (result.outcome.kind === "refused")
-    throw new ProblemError(result.outcome.code, explainRefusal(result.outcome, usageCheck(path)));
+    throw new ProblemError(result.outcome.code, explainRefusal(result.outcome, operation));
   return toChecked(result.outcome);
 }
 

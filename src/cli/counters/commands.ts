@@ -303,6 +303,10 @@ const set = command({
   positionals: ["KEY", "VALUE"],
   options: {
     withoutHolds: toggle("without-holds", "VALUE is the count on the shelf: apply the open holds to it."),
+    withHolds: toggle(
+      "with-holds",
+      "VALUE includes the open holds. A counter with holds needs one of these two.",
+    ),
     expires: SHARED.expires,
     ifRevision: SHARED.ifRevision,
     ifAbsent: toggle("if-absent", "Write only if the counter does not exist."),
@@ -327,7 +331,10 @@ const set = command({
   async run(parsed, terminal) {
     const [key = "", text = ""] = parsed.positionals;
     const value = parseInt64Argument(parsed, "VALUE", text);
-    const { ifRevision, ifAbsent, ifExists, expires, withoutHolds, idempotencyKey } = parsed.values;
+    const { ifRevision, ifAbsent, ifExists, expires, withHolds, idempotencyKey } = parsed.values;
+    const withoutHolds = parsed.values.withoutHolds || (withHolds ? false : undefined);
+    if (withHolds && withoutHolds)
+      throw new UsageError("specify either --with-holds or --without-holds", "set");
     if ([ifRevision !== undefined, ifAbsent, ifExists].filter((is) => is).length > 1) {
       throw new UsageError("specify only one of --if-revision, --if-absent and --if-exists", "set");
     }
@@ -498,6 +505,10 @@ const sum = command({
       help: "Group the keys by the next N colon-separated segments after PREFIX, 0 to 8.",
       read: wholeNumber(0, 8),
     }),
+    skipNumbers: toggle(
+      "skip-numbers",
+      "Leave out Redis strings such as 99.5, which otherwise fail the sum.",
+    ),
     consistency: SHARED.consistency,
     minIndex: SHARED.minIndex,
     ...CLIENT_OPTIONS,
@@ -509,10 +520,10 @@ const sum = command({
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
     const [prefix = ""] = parsed.positionals;
-    const { depth, consistency, minIndex, json } = parsed.values;
+    const { depth, skipNumbers, consistency, minIndex, json } = parsed.values;
     return explainingErrors(parsed, terminal, "sum up counters", async () => {
       const scope = { prefix: prefix === "" ? undefined : prefix, depth: depth === 0 ? undefined : depth };
-      const options = { consistency, ...omitUndefined({ ...scope, minIndex }) };
+      const options = { consistency, skipNumbers, ...omitUndefined({ ...scope, minIndex }) };
       const found = await createScanClient(parsed).sum(options);
       if (json) {
         terminal.out(printExact({ ...found, groups: found.groups.map((group) => ({ ...group })) }));

@@ -15,7 +15,7 @@ import {
   type Terminal,
   UsageError,
 } from "../shared/index.ts";
-import { refusePeriods, warnOfSmallValues } from "./delete-warnings.ts";
+import { listSmallValues, refusePeriods } from "./delete-checks.ts";
 import { periodOptions } from "./period-options.ts";
 
 /** The number of keys per request, both when listing counters and when deleting them. */
@@ -26,7 +26,7 @@ export async function deleteMany(
   parsed: ParsedBy<typeof DELETE_OPTIONS>,
   terminal: Terminal,
 ): Promise<number> {
-  const { prefix, match, dryRun, yes, json, ifRevision, ifExists, idempotencyKey } = parsed.values;
+  const { prefix, match, strings, dryRun, yes, json, ifRevision, ifExists, idempotencyKey } = parsed.values;
   if (prefix === "" && match === undefined)
     throw new UsageError("specify a KEY, or --prefix or --match to delete many counters", "delete");
   if (ifRevision !== undefined || ifExists || idempotencyKey !== undefined)
@@ -41,23 +41,27 @@ export async function deleteMany(
     const wanted = { ...(prefix === "" ? {} : { prefix }), ...omitUndefined({ match }), limit: BATCH_SIZE };
     const keys: string[] = [];
     for await (const { key } of client.counters(wanted)) keys.push(key);
-    const count = countOf(keys.length, "counter");
+    await refusePeriods(client, keys);
+    const small = strings === "keep" ? [] : await listSmallValues(client, prefix, match);
+    if (small[0] !== undefined && strings === undefined)
+      throw commandFailure(
+        "Nothing was deleted.",
+        `The selection has ${countOf(small.length, "key")} with a Redis string or hash, such as ${displayKey(terminal, small[0])}. Exports omit such keys.`,
+        "--strings delete or --strings keep",
+      );
+    for (const key of small) keys.push(key);
+    const count = countOf(keys.length, small.length > 0 ? "key" : "counter");
     const some = keys.slice(0, SAMPLE_SIZE).map((key) => displayKey(terminal, key));
     const more = keys.length > SAMPLE_SIZE ? ", …" : "";
     if (!json)
       terminal.error(keys.length === 0 ? "No counters match." : `${count}: ${some.join(", ")}${more}`);
-    await refusePeriods(client, keys);
-    const warnings = await warnOfSmallValues(client, prefix, match);
-    const asks = !yes && !dryRun && keys.length > 0;
-    if (asks || !json) for (const { detail } of warnings) terminal.error(`Warning: ${detail}`);
-    const formatJson = (deleted: number): string =>
-      JSON.stringify({ matching: keys.length, deleted, ...(warnings.length > 0 && { warnings }) });
+    const formatJson = (deleted: number): string => JSON.stringify({ matching: keys.length, deleted });
     if (dryRun || keys.length === 0) {
       const none = dryRun ? `${count} would be deleted` : "0 counters deleted";
       terminal.out(json ? formatJson(0) : none);
       return EXIT.done;
     }
-    if (asks && !(await confirmDeletion(terminal, keys.length === 1 ? "it" : "them"))) return EXIT.refused;
+    if (!yes && !(await confirmDeletion(terminal, keys.length === 1 ? "it" : "them"))) return EXIT.refused;
     for (let at = 0; at < keys.length; at += BATCH_SIZE) {
       const operations = keys.slice(at, at + BATCH_SIZE).map((key): Operation => ({ op: "delete", key }));
       await client.batch(operations).catch((error: unknown) => {

@@ -16,7 +16,6 @@ import {
   omitUndefined,
   optional,
   type ParsedBy,
-  printable,
   SHARED,
   type Terminal,
   table,
@@ -143,12 +142,8 @@ const history = command({
     return explainingErrors(parsed, terminal, `read the history of "${key}"`, async () => {
       const found = await createClient(parsed.values).history(key, options);
       const rows = found.periods.map(({ period, value }) => [period, String(value)]);
-      const warnings = found.warnings?.map((warning) => ({ ...warning }));
-      for (const { detail } of warnings ?? []) terminal.error(`Warning: ${printable(detail)}`);
       if (json)
-        terminal.out(
-          printExact({ ...found, warnings, periods: found.periods.map((period) => ({ ...period })) }),
-        );
+        terminal.out(printExact({ ...found, periods: found.periods.map((period) => ({ ...period })) }));
       else
         for (const line of tableWithHeld(
           terminal,

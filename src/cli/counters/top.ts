@@ -102,7 +102,10 @@ async function read(
     order: "-value",
     limit: Math.min(limit, PAGE_MAX),
   } as const;
-  const [page, total] = await Promise.all([client.list(options), client.sum(scope)]);
+  const [page, total] = await Promise.all([
+    client.list(options),
+    client.sum({ ...scope, skipNumbers: true }),
+  ]);
   return { atMs: performance.now(), counters: page.counters, sum: total.sum, count: total.counters };
 }
 

@@ -2,6 +2,7 @@
 
 import { BATCH_MAX, REDIS_EXPIRY_TOLERANCE_MS } from "../../base/index.ts";
 import { type Counter, type Operation, type RaftallyClient, Refused } from "../../client/index.ts";
+import { ImportError, quote } from "./findings.ts";
 import { knownCounters } from "./known.ts";
 import type { RedisCounter } from "./redis-scan.ts";
 
@@ -26,6 +27,7 @@ interface CopyOptions {
   /** Without a client, the counters are only counted. */
   readonly client: RaftallyClient | undefined;
   readonly dryRun: boolean;
+  readonly withHolds: boolean;
   /** Called after each batch, with the totals so far. */
   readonly onBatch: (copied: Copied) => void;
 }
@@ -33,12 +35,18 @@ interface CopyOptions {
 /** In a dry run, the result describes what a real run would write. */
 export async function copyCounters(
   groups: AsyncIterable<readonly RedisCounter[]>,
-  { client, dryRun, onBatch }: CopyOptions,
+  { client, dryRun, withHolds, onBatch }: CopyOptions,
 ): Promise<Copied> {
   const copied: Copied = { found: 0, created: 0, updated: 0, examples: [] };
   for await (const batch of inBatches(groups)) {
     copied.found += batch.length;
     const differences = client === undefined ? [] : await findDifferences(batch, client);
+    const held = withHolds ? undefined : differences.find(({ inCluster }) => inCluster?.held);
+    if (held !== undefined)
+      throw new ImportError(
+        `the import would overwrite ${quote(held.inRedis.key)}, which has holds.`,
+        "--with-holds if the values in Redis include the holds, or a narrower --match",
+      );
     if (client !== undefined && !dryRun && differences.length > 0) await write(differences, client);
     for (const { inCluster } of differences) copied[inCluster === undefined ? "created" : "updated"] += 1;
     copied.examples.push(...differences.slice(0, EXAMPLES_MAX - copied.examples.length));
@@ -101,5 +109,11 @@ async function write(differences: readonly Difference[], client: RaftallyClient)
 
 function toOperation({ key, value, expiresAt }: RedisCounter, now: number): Operation {
   if (expiresAt !== undefined && expiresAt <= now) return { op: "delete", key };
-  return { op: "set", key, value, ...(expiresAt === undefined ? {} : { expires: new Date(expiresAt) }) };
+  return {
+    op: "set",
+    key,
+    value,
+    withoutHolds: false,
+    ...(expiresAt === undefined ? {} : { expires: new Date(expiresAt) }),
+  };
 }

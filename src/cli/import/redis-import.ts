@@ -132,7 +132,7 @@ async function copy(run: Run, client: RaftallyClient | undefined): Promise<Outco
     run.hasWritten ||= !run.values.dryRun && created + updated > 0;
     progress.show(Math.min(scan.keys, run.source.size));
   };
-  const options = { client, dryRun: run.values.dryRun, onBatch };
+  const options = { client, dryRun: run.values.dryRun, withHolds: run.values.withHolds, onBatch };
   const copier = new SmallValueCopier(scan, client, run.values.dryRun);
   async function* counters(): AsyncGenerator<readonly RedisCounter[], void, void> {
     for await (const group of scan.counters()) {

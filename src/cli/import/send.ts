@@ -9,8 +9,8 @@ import { type Entry, hasExpired } from "./entries.ts";
 import { ImportError } from "./findings.ts";
 import { knownCounters } from "./known.ts";
 
-/** `add` increments; `set` replaces the value, and `shelf` the value without holds; `absent` leaves existing counters unchanged. */
-export type WriteMode = "add" | "set" | "shelf" | "absent";
+/** `add` increments; `set` replaces the value, `held` one with holds, and `shelf` one without; `absent` keeps existing counters. */
+export type WriteMode = "add" | "set" | "held" | "shelf" | "absent";
 
 /** A batch holds at most 1,000 operations, and one of them increments the marker. */
 const ENTRIES_MAX = 999;
@@ -147,7 +147,8 @@ function operationOf({ key, value, expires }: Entry, mode: WriteMode): Operation
   const expiry =
     expires === undefined ? {} : { expires: typeof expires === "number" ? new Date(expires) : expires };
   if (mode === "add") return { key, by: value, ...expiry };
-  if (mode === "shelf") return { op: "set", key, value, ...expiry, withoutHolds: true };
+  if (mode === "shelf" || mode === "held")
+    return { op: "set", key, value, ...expiry, withoutHolds: mode === "shelf" };
   return { op: "set", key, value, ...expiry, ...(mode === "absent" ? { ifRevision: 0 } : {}) };
 }
 

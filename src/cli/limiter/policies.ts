@@ -10,7 +10,9 @@ import {
   type Command,
   type CommandGroup,
   command,
+  commandFailure,
   createClient,
+  createScanClient,
   EXIT,
   explainingErrors,
   type Parsed,
@@ -309,20 +311,63 @@ const override = command({
 const reset = command({
   name: "policy reset",
   summary: "make the whole limit of a subject available again",
-  about: ["The counter of a period or a fixed window keeps its value, so that no usage is lost for billing."],
+  about: [
+    "The counter of a period or a fixed window keeps its value, so that no usage is lost for billing. The command fails if slots, holds or a limit of 0 still block the subject.",
+  ],
   positionals: ["NAME", "SUBJECT"],
   options: CLIENT_OPTIONS,
   examples: [{ description: "unlock a user who was locked out", line: "raftally policy reset logins ada" }],
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const [name = "", subject = ""] = parsed.positionals;
-    return explainingErrors(parsed, terminal, `reset a subject of the policy ${name}`, async () =>
-      printUsage(
-        terminal,
-        await createClient(parsed.values).policies.reset(name, subject),
-        parsed.values.json,
-      ),
-    );
+    return explainingErrors(parsed, terminal, `reset a subject of the policy ${name}`, async () => {
+      const usage = await createClient(parsed.values).policies.reset(name, subject);
+      printUsage(terminal, usage, parsed.values.json);
+      if (usage.remaining > 0n || !usage.enforce) return EXIT.done;
+      const [why, remedy] =
+        usage.override?.max === 0n
+          ? ["Its override is 0.", `raftally policy update ${name} SUBJECT --unset max`]
+          : usage.limit === 0n
+            ? ["Its limit is 0.", `raftally policy override ${name} SUBJECT --max N`]
+            : usage.windowMs === undefined
+              ? [
+                  "Its slots are taken.",
+                  `raftally holds ${name}:SUBJECT:slots, and raftally limit ${name} SUBJECT --release --event ID`,
+                ]
+              : ["Its holds use the whole limit.", `raftally holds ${usage.key}, and raftally release`];
+      throw commandFailure("The subject was reset, but is still blocked.", why, remedy);
+    });
+  },
+});
+
+const blocked = command({
+  name: "policy blocked",
+  summary: "list the subjects that a policy blocks",
+  about: [
+    "Prints each subject that an override of 0 or --block-for blocks now, with the reason and the end.",
+  ],
+  positionals: ["NAME"],
+  options: CLIENT_OPTIONS,
+  examples: [{ description: "see who is locked out", line: "raftally policy blocked logins" }],
+  exits: USUAL_EXITS,
+  run(parsed, terminal) {
+    const [name = ""] = parsed.positionals;
+    return explainingErrors(parsed, terminal, `list the blocked subjects of the policy ${name}`, async () => {
+      const rows: string[][] = [];
+      for await (const row of createScanClient(parsed).policies.blocked(name))
+        if (parsed.values.json) terminal.out(JSON.stringify(row));
+        else
+          rows.push([
+            printable(row.subject) + (row.shortened ? "…" : ""),
+            row.reason,
+            row.until ?? "removed",
+          ]);
+      if (rows.length > 0)
+        for (const line of table([{ title: "subject" }, { title: "reason" }, { title: "until" }], rows))
+          terminal.out(line);
+      else if (!parsed.values.json) terminal.error(`The policy ${name} blocks no subject.`);
+      return EXIT.done;
+    });
   },
 });
 
@@ -356,5 +401,6 @@ export const POLICY_COMMANDS: readonly Command[] = [
   deleteCommand,
   override,
   reset,
+  blocked,
   apply,
 ];

@@ -15,7 +15,7 @@ import { printable, type Terminal } from "../shared/index.ts";
 /** The rate comes first. */
 const FIELDS = [...new Set<FieldName>(["max", "window", "per", ...fieldNames("policy")])];
 
-export type Settings = Partial<Pick<Policy, FieldName>>;
+export type Settings = Partial<Pick<Policy, FieldName | "subjectMode">>;
 
 /** `before` is undefined for a new policy or override, and `after` for a deleted one. */
 export interface Diff {
@@ -100,8 +100,11 @@ export async function confirmClosing(
 }
 
 function settingsJson(settings: Settings): Readonly<Record<string, Json>> {
+  // A copy of the policy needs this setting, which is not the default of a new rate limit.
+  const shown =
+    settings.subjectMode === "text" && !settings.per ? { ...settings, subjects: "text" } : settings;
   return Object.fromEntries(
-    FIELDS.flatMap((name) => (settings[name] === undefined ? [] : [[name, settings[name]]])),
+    FIELDS.flatMap((name) => (shown[name] === undefined ? [] : [[name, shown[name]]])),
   );
 }
 

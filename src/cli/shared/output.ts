@@ -202,7 +202,8 @@ const SEE_MEMBERS = "raftally member list shows the members and their progress";
 const ADVICE: Readonly<Record<string, string>> = {
   COUNTER_NOT_FOUND: "raftally list shows the counters that exist",
   HOLD_NOT_FOUND: "raftally incr with --hold to create a new hold, if enough is still available",
-  WRONG_TYPE: "another key, or raftally delete to remove this one",
+  WRONG_TYPE: "another key, raftally delete to remove this one, or --skip-numbers for a sum",
+  COUNTER_HAS_HOLDS: "--without-holds for a count of the items on a shelf, or --with-holds",
   HOLD_TOO_SMALL: "--by with the same sign as the hold, or raftally resize to hold more first",
   EXPIRY_PASSED: "a later timestamp, or a duration such as 15m",
   COUNTER_OVERFLOW: "a smaller amount, or another counter: values are signed 64-bit integers",

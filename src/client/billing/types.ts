@@ -10,6 +10,8 @@ export interface UsageEvent {
   readonly subject: string;
   /** The amount that was used, 1 by default. A negative amount is a refund, and needs `at`. */
   readonly by?: Int64;
+  /** For a sliding window or a bucket: the reserved cost, above which `by` counts. An earlier event of the list must settle the ID. */
+  readonly reserved?: Int64;
   /** The ID under which the event counts once. It settles the reservation that has the same ID. */
   readonly event: string;
   /** At most 64 bytes, such as a model's name. The default is the label of the reservation. */

@@ -53,10 +53,15 @@ function findGlobalDispatcher(): Dispatcher | undefined {
   return isPlain(first, "Agent") || (second && isPlain(first, "Dispatcher1Wrapper")) ? first : undefined;
 }
 
+/** Next.js 14 caches every other response. `cache: "no-store"` would fail the build of static pages. */
+const PAST_NEXT_CACHE: object = { next: { internal: true } };
+
 /** The transport of a client without the options `fetch` and `ca`. */
 export function globalTransport(): Transport {
   // Browsers require fetch to be called on the global object.
-  return dispatchTransport(findGlobalDispatcher, (input, init) => fetch(input, init));
+  return dispatchTransport(findGlobalDispatcher, (input, init) =>
+    fetch(input, { ...init, ...PAST_NEXT_CACHE }),
+  );
 }
 
 /** @param fetchFn - sends the requests without a dispatcher, and those for a long stream, which needs back pressure. */

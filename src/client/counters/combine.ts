@@ -63,8 +63,8 @@ export interface CombiningOptions {
    */
   readonly signal?: AbortSignal;
   /**
-   * Called for every sum that was not applied or has an unknown outcome. Useful for programs that do not await their
-   * increments.
+   * Called for every sum that was not applied or has an unknown outcome. Without it, the next `flush` or `close`
+   * throws the first failure.
    */
   readonly onFailure?: (failure: CombiningFailure) => void;
 }
@@ -157,6 +157,8 @@ export class Combining {
   /** The error of the latest request that was sent, if it timed out without a definite response from any node. */
   #outage: Error | undefined;
   #closed: Promise<void> | undefined;
+  /** Without `onFailure`: the first failure since the last flush. */
+  #unreported: readonly [error: unknown] | undefined;
 
   /** @throws {RangeError} with a message that names the invalid option. */
   constructor(send: SendBatch, options: CombiningOptions, timeoutMs: number) {
@@ -205,7 +207,7 @@ export class Combining {
 
   /**
    * Sends the collected increments without further delay, and resolves when every earlier increment has an outcome.
-   * Rejects with the first failure among the increments that were still pending.
+   * Rejects with the first failure among the increments that were still pending, or, without `onFailure`, since the last flush.
    */
   async flush(): Promise<void> {
     const last = this.#queue.at(-1);
@@ -214,6 +216,8 @@ export class Combining {
       this.#schedule();
     }
     const failures = await Promise.all([...this.#inFlight, ...this.#queue].map((combined) => combined.ended));
+    failures.unshift(this.#unreported);
+    this.#unreported = undefined;
     for (const failure of failures) if (failure !== undefined) throw failure[0];
   }
 
@@ -412,6 +416,7 @@ export class Combining {
   }
 
   #report(failure: CombiningFailure): void {
+    if (this.#onFailure === undefined) this.#unreported ??= [failure.error];
     try {
       this.#onFailure?.(failure);
     } catch (error) {

@@ -250,7 +250,12 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     limit: CHECKED_LATER,
     cursor: STRING,
   }),
-  sum: readOptions<SumOptions>("sum()", { ...READ, prefix: STRING, depth: CHECKED_LATER }),
+  sum: readOptions<SumOptions>("sum()", {
+    ...READ,
+    prefix: STRING,
+    depth: CHECKED_LATER,
+    skipNumbers: BOOLEAN,
+  }),
   holds: readOptions<HoldsOptions>("holds()", { ...READ, ...PERIOD, ...PAGE }),
   events: readOptions<EventsOptions>("events()", {
     ...READ,
@@ -314,6 +319,7 @@ export const USAGE_EVENT: Shape = body<UsageEvent>("a usage event", {
   policy: STRING,
   subject: STRING,
   by: DEFINED,
+  reserved: DEFINED,
   event: STRING,
   at: PERIOD.at,
   ifClosed: STRING,
@@ -362,7 +368,7 @@ const OF_OVERRIDE: Extras = {
   sibling: { fields: { newPeriod: BOOLEAN, dryRun: BOOLEAN }, argument: "the options, the fourth argument" },
 };
 const OF_POLICY: Extras = {
-  ignored: ["name", "overrides", "changed", "warnings"],
+  ignored: ["name", "subjectMode", "overrides", "changed", "warnings"],
   sibling: { fields: { adopt: BOOLEAN, dryRun: BOOLEAN }, argument: "the options, the third argument" },
 };
 export const OVERRIDE_SETTINGS: Shape = body<OverrideSettings>(

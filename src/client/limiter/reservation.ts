@@ -1,32 +1,38 @@
-/** `reserve()`: one limit check with a hold, and the requests that renew and settle it. */
+/** `reserve()`: one limit check with a hold, and the requests that renew, settle and cancel it. */
 
+import { NEVER_TIMESTAMP } from "../../base/index.ts";
 import { NotBilled } from "../billing/errors.ts";
 import type { UsageResult } from "../billing/types.ts";
 import type { Usage } from "../billing/usage.ts";
 import { randomId } from "../connection/random-id.ts";
 import { OPTIONS, RESERVED_LIMIT } from "../encoding/arguments.ts";
-import { checkArray, type Int64 } from "../encoding/checks.ts";
+import { checkArray, formatTime, type Int64 } from "../encoding/checks.ts";
 import { CHECKED_LATER, Shape } from "../encoding/shape.ts";
-import { invalid, type LimitOptions, type LimitResult, type PolicyLimit } from "./limit.ts";
+import { RaftallyError, Refused } from "../errors.ts";
+import type { CallOptions } from "../types.ts";
+import {
+  invalid,
+  isConcurrent,
+  type LimitOptions,
+  type LimitResult,
+  type LimitVerdict,
+  type PolicyLimit,
+} from "./limit.ts";
 import type {
+  OpenReservation,
   Reservation,
   ReservedLimit,
   ReserveOptions,
   Settlement,
   SettleOptions,
+  Ticket,
+  TicketLimit,
 } from "./reservation-types.ts";
 
 interface Client {
   readonly usage: Usage;
   limit(limits: readonly PolicyLimit[], options: LimitOptions): Promise<LimitResult>;
-}
-
-/** A limit in which the reservation has a hold or a slot. */
-interface Held {
-  readonly kind: "period" | "window" | "slot";
-  /** Only a period has `at`. */
-  readonly limit: ReservedLimit & { readonly event: string; readonly at?: string };
-  readonly by: Int64;
+  release(key: string, id: { event: string }, options: CallOptions): Promise<unknown>;
 }
 
 export async function reserve(
@@ -34,92 +40,155 @@ export async function reserve(
   limits: readonly ReservedLimit[],
   options: ReserveOptions,
 ): Promise<Reservation> {
-  OPTIONS.reserve.check(options);
+  const hold = formatTime(options?.hold, "hold");
+  if (options !== undefined) OPTIONS.reserve.check(options);
   checkArray("limits", limits, "INVALID_BODY");
   for (const limit of limits) RESERVED_LIMIT.check(limit);
-  const { event = randomId(), hold = "1m", signal } = options;
-  const result = await client.limit(limits, { ...options, ...(signal && { signal }), event, hold });
-  const held = result.allowed ? findHeld(limits, result, event) : [];
-  const names = Object.fromEntries(limits.map(({ policy }) => [policy, CHECKED_LATER]));
+  if (hold === undefined)
+    throw invalid('reserve() needs a hold that outlasts the work, such as { hold: "5m" }');
+  const { event = randomId(), label, signal, timeoutMs } = options;
+  const call = { ...(signal && { signal }), ...(timeoutMs && { timeoutMs }) };
+  const open = (result: LimitResult): Reservation => {
+    const held = limits.map((limit, at) =>
+      toTicketLimit(limit, result.limits?.[at] ?? result, result.allowed),
+    );
+    return {
+      ...result,
+      event,
+      ...openReservation(client, { event, hold, ...(label && { label }), limits: held }),
+    };
+  };
+  const first = open(await client.limit(limits, { ...options, ...call, event, hold }));
+  const verdicts = first.limits ?? [first];
+  if (!verdicts.some(({ duplicate, state }) => duplicate && state === "held") || verdicts.some(isSeat))
+    return first;
+  // A retried job would get only the rest of its first hold. The repeat reports the new expiry, or replaces a lost hold.
+  await first.renew(hold, call).catch(unlessGone);
+  return open(await client.limit(limits, { ...call, event, hold, ...(label && { label }) }));
+}
+
+function isSeat({ slot }: LimitVerdict): boolean {
+  return slot?.expiresAt === NEVER_TIMESTAMP;
+}
+
+function unlessGone(error: unknown): void {
+  if (!(error instanceof Refused && /^(?:HOLD|COUNTER)_NOT_FOUND$/.test(error.code))) throw error;
+}
+
+function toTicketLimit(
+  { policy, subject, cost = 1 }: ReservedLimit,
+  verdict: LimitVerdict,
+  isAllowed: boolean,
+): TicketLimit {
+  const { slot, by = cost, at, key } = verdict;
+  const limit = { policy, subject, by: `${by}` };
+  if (!isAllowed) return limit;
+  if (isConcurrent(verdict)) return slot === undefined ? limit : { ...limit, kind: "slot" };
+  if (key === undefined) return { ...limit, kind: "rate" };
+  if (at === undefined) return limit;
+  return key.endsWith(":window") ? { ...limit, kind: "window", key } : { ...limit, kind: "period", key, at };
+}
+
+export function openReservation(client: Client, ticket: Ticket): OpenReservation {
+  if (typeof ticket?.event !== "string" || !Array.isArray(ticket.limits))
+    throw invalid("reservation() needs the ticket of a reservation");
+  const { event, limits }: Ticket = ticket;
+  const held = limits.filter(({ kind }) => kind !== undefined && kind !== "rate");
+  // Beside a period or a slot, a fixed window holds the cost until the window ends.
+  const ending = held.every(({ kind }) => kind === "window")
+    ? held
+    : held.filter(({ kind }) => kind !== "window");
   return {
-    ...result,
-    event,
-    async renew(until = hold, given = {}) {
+    ticket,
+    async renew(hold = ticket.hold, given = {}) {
       OPTIONS.call.check(given);
       if (held.length === 0) throw invalid("this reservation holds nothing that could be renewed");
-      return await client.limit(
-        held.map(({ limit }) => ({ ...limit, hold: until, renew: true })),
-        given,
-      );
+      return await client.limit(held.map(toLimit), { ...given, event, hold, renew: true });
+    },
+    async cancel(given = {}) {
+      OPTIONS.call.check(given);
+      await releaseSlots(client, event, ending, given);
+      for (const { key } of ending)
+        if (key !== undefined) await client.release(key, { event }, given).catch(unlessGone);
     },
     async settle(amounts = {}, given = {}) {
       OPTIONS.settle.check(given);
+      const names = Object.fromEntries(limits.map(({ policy }) => [policy, CHECKED_LATER]));
       new Shape(names, { subject: "the amounts of settle()", toError: invalid }).check(amounts);
-      for (const [policy, amount] of Object.entries(amounts))
+      const known = new Map(
+        Object.entries(amounts).filter(([, amount]) => !Number.isNaN(amount ?? Number.NaN)),
+      );
+      for (const [policy, amount] of known)
         if (amount < 0)
           throw invalid(`the amount of ${policy} must not be negative; record a refund as its own event`);
+      const changed = held.filter((limit) => ending.includes(limit) || Object.hasOwn(amounts, limit.policy));
+      const excess = limits.filter(
+        ({ kind, policy, by }) => kind === "rate" && (known.get(policy) ?? 0) > BigInt(by),
+      );
       // An expired hold has lost its label.
-      const { label = options.label, signal } = given;
-      return await settle(client, held, new Map(Object.entries(amounts)), {
-        ...given,
-        ...(signal && { signal }),
-        label,
+      const { label = ticket.label, signal } = given;
+      const send = (settled: readonly TicketLimit[]): Promise<Settlement[]> =>
+        settle(client, { event, limits: settled }, known, { ...given, ...(signal && { signal }), label });
+      const results = await send([...changed, ...excess]).catch(async (error: unknown) => {
+        // A narrow token or an older cluster refuses the excess, which must not leave the call unbilled.
+        const isRefused =
+          error instanceof Refused || (error instanceof RaftallyError && error.code === "UPGRADE_PENDING");
+        if (isRefused && excess.length > 0) await send(changed);
+        throw error;
       });
+      // Throwing any earlier would leave the call unbilled, and its slots taken.
+      const missing = limits
+        .filter(
+          ({ kind = "slot", policy }) =>
+            kind !== "slot" && Object.hasOwn(amounts, policy) && !known.has(policy),
+        )
+        .map(({ policy }) => policy);
+      if (missing.length > 0)
+        throw new TypeError(
+          `settle() got no amount for ${missing.join(", ")}, and recorded the reserved cost`,
+        );
+      return results;
     },
   };
 }
 
-function findHeld(limits: readonly ReservedLimit[], result: LimitResult, event: string): Held[] {
-  return limits.flatMap(({ policy, subject }, position): Held[] => {
-    const { slot, by, at, key } = result.limits?.[position] ?? result;
-    const limit = { policy, subject, event };
-    if (slot !== undefined) return [{ kind: "slot", limit, by: 0 }];
-    if (by === undefined || at === undefined) return [];
-    return [
-      key?.endsWith(":window")
-        ? { kind: "window", limit, by }
-        : { kind: "period", limit: { ...limit, at }, by },
-    ];
-  });
+function toLimit({ policy, subject, at }: TicketLimit): PolicyLimit {
+  return { policy, subject, ...(at && { at }) };
+}
+
+async function releaseSlots(
+  client: Client,
+  event: string,
+  limits: readonly TicketLimit[],
+  options: CallOptions,
+): Promise<void> {
+  const slots = limits.filter(({ kind }) => kind === "slot");
+  if (slots.length > 0) await client.limit(slots.map(toLimit), { ...options, event, release: true });
 }
 
 async function settle(
   client: Client,
-  held: readonly Held[],
+  { event, limits }: Pick<Ticket, "event" | "limits">,
   amounts: ReadonlyMap<string, Int64>,
   { label, ifClosed, ...options }: SettleOptions,
 ): Promise<Settlement[]> {
-  // Beside a period or a slot, a fixed window holds the cost until the window ends.
-  const onlyWindows = held.every(({ kind }) => kind === "window");
-  const changed = held.filter(
-    ({ kind, limit }) => kind !== "window" || onlyWindows || amounts.has(limit.policy),
-  );
-  if (changed.length === 0) return [];
-  const owners = changed.map(({ limit: { policy, subject } }) => ({ policy, subject }));
-  if (changed.every(({ kind }) => kind === "slot")) {
+  const owners = limits.map(({ policy, subject }) => ({ policy, subject }));
+  if (limits.every(({ kind }) => kind === "slot")) {
     // Unlike usage, a release needs only the `limit` permission.
-    await client.limit(
-      changed.map(({ limit }) => ({ ...limit, release: true })),
-      options,
-    );
+    await releaseSlots(client, event, limits, options);
     return owners.map((owner) => ({ ...owner, status: "released" }));
   }
-  const missing = changed
-    .filter(({ kind, limit }) => kind !== "slot" && amounts.has(limit.policy))
-    .map(({ limit }) => limit.policy)
-    .filter((policy) => Number.isNaN(amounts.get(policy) ?? Number.NaN));
-  const events = changed.map(({ kind, limit, by }) => ({
-    ...limit,
-    by: kind === "slot" || missing.includes(limit.policy) ? by : (amounts.get(limit.policy) ?? by),
-    ...(kind === "period" && { label, ifClosed }),
+  const events = limits.map(({ kind, policy, subject, by, at }) => ({
+    policy,
+    subject,
+    event,
+    by: kind === "slot" ? 0 : (amounts.get(policy) ?? BigInt(by)),
+    ...(kind === "period" && { at, label, ifClosed }),
+    ...(kind === "rate" && { reserved: BigInt(by) }),
   }));
   const withOwners = (results: readonly UsageResult[]): Settlement[] =>
     results.map((result, position) => ({ ...owners[position], ...result }) as Settlement);
-  const results = await client.usage.record(events, options).catch((error) => {
+  return await client.usage.record(events, options).then(withOwners, (error) => {
     throw error instanceof NotBilled ? new NotBilled(withOwners(error.results)) : error;
   });
-  // Throwing any earlier would leave the call unbilled, and its slots taken.
-  if (missing.length > 0)
-    throw new TypeError(`settle() got no amount for ${missing.join(", ")}, and recorded the reserved cost`);
-  return withOwners(results);
 }

@@ -3,7 +3,7 @@
  * in flight. Its other requests wait in its own queue, and are never served merely because they have waited too long.
  */
 
-import { networkOf, withoutPort } from "../../base/index.ts";
+import { networkOf, type SubjectMode, withoutPort } from "../../base/index.ts";
 import type { RaftallyClient } from "../client.ts";
 import { ISOLATES_REQUESTS } from "../connection/runtime.ts";
 import { OutcomeUnknown } from "../errors.ts";
@@ -11,6 +11,7 @@ import { isConcurrent, type LimitOptions, type LimitResult, type PolicyLimit } f
 import { Allowance, Allowances } from "./allowance.ts";
 import {
   type CircuitBreaker,
+  EXTENDED_TIMEOUT_MS_MAX,
   FAILURES_MAX,
   findBreaker,
   isOutage,
@@ -24,8 +25,6 @@ import { StallClock } from "./stall-clock.ts";
 const IN_FLIGHT_MAX = { allowed: 128, unknown: 32, exhausted: 4 };
 /** A check that failed during a stall is repeated this often. */
 const STALL_REPEATS_MAX = 2;
-/** A repeated check gets a longer timeout, up to this one. */
-const EXTENDED_TIMEOUT_MS_MAX = 2_500;
 /** Before its first result, a lane waits this many timeouts, in which the breaker can tell a flood from an outage. */
 const COLD_TIMEOUTS = 8;
 /** The checks of this many subjects at once can all time out at a healthy cluster. */
@@ -70,7 +69,7 @@ export class CheckQueue {
   readonly #breaker: CircuitBreaker;
   readonly #remembered = new Allowances();
   /** The policies that count addresses by their network. A visitor could otherwise open a lane for each of its addresses. */
-  readonly #ipPolicies = new Set<string>();
+  readonly #modes = new Map<string, SubjectMode>();
   readonly #concurrentPolicies = new Set<string>();
   readonly #clock = new StallClock();
   readonly #lanes = new Map<string, Lane>();
@@ -104,9 +103,8 @@ export class CheckQueue {
 
   #key(policies: readonly string[], subject: string): string {
     const names = policies.join("\n");
-    const counted = policies.every((policy) => this.#ipPolicies.has(policy))
-      ? networkOf(withoutPort(subject))
-      : subject;
+    const isGrouped = (policy: string): boolean => countAs(this.#modes.get(policy), subject) !== subject;
+    const counted = policies.every(isGrouped) ? countAs("ip", subject) : subject;
     return `${policies.length} ${names.length} ${names}${counted}`;
   }
 
@@ -169,7 +167,8 @@ export class CheckQueue {
   async #probe(lane: Lane, cost: bigint): Promise<unknown> {
     lane.inFlight += 1;
     try {
-      await this.#breaker.run(() => this.#limit(lane, cost, [], { dryRun: true }), true);
+      const result = await this.#breaker.run(() => this.#limit(lane, cost, [], { dryRun: true }), true);
+      if (result !== undefined) this.#learn(lane, result);
       return undefined;
     } catch (error) {
       if (isOverload(error)) this.#noteOverload();
@@ -202,22 +201,28 @@ export class CheckQueue {
   #remember(lane: Lane, result: LimitResult): void {
     this.#breaker.results += 1;
     lane.last = new Allowance(result);
-    const known = this.#ipPolicies.size;
-    for (const [at, policy] of lane.policies.entries()) {
-      const verdict = result.limits?.[at] ?? result;
-      if (isConcurrent(verdict)) this.#concurrentPolicies.add(policy);
-      if (verdict.network !== undefined) this.#ipPolicies.add(policy);
-      else if (this.#ipPolicies.has(policy) && networkOf(withoutPort(lane.subject)) !== lane.subject)
-        this.#ipPolicies.delete(policy);
-    }
-    const key = known === this.#ipPolicies.size ? lane.key : this.#key(lane.policies, lane.subject);
+    this.#learn(lane, result);
+    const key = (result.network ?? result.limits) ? this.#key(lane.policies, lane.subject) : lane.key;
     if (this.#settings.fail !== "closed") this.#remembered.set(key, lane.last);
+  }
+
+  /** Notes what a result shows about its policies. */
+  #learn({ policies, subject }: Lane, result: LimitResult): void {
+    for (const [at, policy] of policies.entries()) {
+      const verdict = result.limits?.[at] ?? result;
+      this.#breaker.largest.note(policy, verdict);
+      if (isConcurrent(verdict)) this.#concurrentPolicies.add(policy);
+      const isGrouped = countAs(this.#modes.get(policy), subject) !== subject;
+      if (verdict.network === undefined && isGrouped) this.#modes.delete(policy);
+      else if (verdict.network !== undefined && !isGrouped)
+        this.#modes.set(policy, countAs("auto", subject) === subject ? "ip" : "auto");
+    }
   }
 
   /** @param errors - the failures of this check so far, to which further failures are added. */
   async #limit(lane: Lane, cost: bigint, errors: unknown[], options?: LimitOptions): Promise<LimitResult> {
     const target = toLimits(lane, cost);
-    const usualMs = this.#settings.timeoutMs;
+    const usualMs = this.#breaker.timeoutMs;
     for (let stalledMs = 0; ; ) {
       const extendedMs = usualMs * (1 + errors.length) + 4 * stalledMs;
       const timeoutMs = Math.max(usualMs, Math.min(extendedMs, EXTENDED_TIMEOUT_MS_MAX));
@@ -237,10 +242,16 @@ export class CheckQueue {
   #decideLocally(lane: Lane, cost: bigint, requests = 1): CheckOutcome {
     const isFlood = this.#flooded.has(lane) && !this.#breaker.isOpen;
     const isLocal = this.#settings.fail === "local" || performance.now() < this.#breaker.overloadedUntilMs;
-    const allowance =
+    if (this.#settings.fail === "closed") return { kind: "unavailable" };
+    let allowance =
       (isLocal ? this.#remembered.get(lane.key) : undefined) ?? (isFlood ? lane.last : undefined);
-    if (this.#settings.fail === "closed" || (isFlood && allowance === undefined))
-      return { kind: "unavailable" };
+    if (isFlood && allowance === undefined) return { kind: "unavailable" };
+    if (isLocal && allowance === undefined) {
+      allowance = this.#breaker.largest.allowance(lane.policies);
+      if (allowance !== undefined) this.#remembered.set(lane.key, allowance);
+      else if (this.#settings.fail === "local" && !this.#breaker.admitsBlindly())
+        return { kind: "unavailable" };
+    }
     const result = allowance?.spend(cost);
     if (result !== undefined) return { kind: "estimated", result };
     if (allowance === undefined || !this.hasSlots(lane.policies)) return { kind: "unchecked" };
@@ -289,6 +300,10 @@ export class CheckQueue {
     const outcome = this.#send(lane, total, fitting.length);
     for (const { resolve } of fitting) resolve(outcome);
   }
+}
+
+function countAs(mode: SubjectMode | undefined, subject: string): string {
+  return networkOf(mode === "ip" ? withoutPort(subject) : subject, mode ?? "text");
 }
 
 function toLimits({ policies, subject }: Lane, cost: bigint): PolicyLimit | PolicyLimit[] {

@@ -6,6 +6,12 @@ import { TokenFailure } from "../connection/token.ts";
 import { CannotSend } from "../connection/transport.ts";
 import { Malformed } from "../encoding/readers.ts";
 import { OutcomeUnknown, RaftallyError, Refused } from "../errors.ts";
+import { LargestLimits } from "./largest-limits.ts";
+
+/** The longest timeout that the middleware chooses by itself. */
+export const EXTENDED_TIMEOUT_MS_MAX = 2_500;
+/** Requests without any known limit are served until checks have failed for this long, which outlasts a failover. */
+const BLIND_MS_MAX = 10_000;
 
 /** The number of consecutive failures that opens the breaker. */
 export const FAILURES_MAX = 3;
@@ -34,6 +40,7 @@ export class CircuitBreaker {
   results = 0;
   /** Until then, `open` acts like `local`. Visitors can cause an overload, and must not turn the limit off that way. */
   overloadedUntilMs = 0;
+  readonly largest: LargestLimits = new LargestLimits();
   readonly #pauseMs: number;
   readonly #timeoutMs: number;
   #failures = 0;
@@ -42,6 +49,9 @@ export class CircuitBreaker {
   #probeAtMs = 0;
   #staleAtMs = 0;
   #requestedAtMs = 0;
+  #failedAtMs = 0;
+  /** How long checks have failed since a request found no limit. Idle or frozen time does not count. */
+  #blindMs: number | undefined;
 
   /**
    * @param pauseMs - the time from a failure to the next probe.
@@ -54,6 +64,18 @@ export class CircuitBreaker {
 
   get isOpen(): boolean {
     return this.#failures >= FAILURES_MAX;
+  }
+
+  /** A cluster that is only slow must get the chance to report a limit before requests are refused. */
+  get timeoutMs(): number {
+    const isBlind = this.isOpen && this.#blindMs !== undefined;
+    return isBlind ? Math.max(this.#timeoutMs, EXTENDED_TIMEOUT_MS_MAX) : this.#timeoutMs;
+  }
+
+  /** Notes a request for which no limit is known, and returns whether it may still be served. */
+  admitsBlindly(): boolean {
+    this.#blindMs ??= 0;
+    return this.#blindMs < BLIND_MS_MAX || performance.now() > this.#staleAtMs;
   }
 
   /** Cloudflare Workers would cancel a probe in the background. */
@@ -75,26 +97,32 @@ export class CircuitBreaker {
    * @param isProbe - a probe writes nothing, so one failed call after it opens the breaker again.
    */
   async run<T>(call: () => Promise<T>, isProbe = false): Promise<T | undefined> {
-    if (this.isOpen) {
-      if (performance.now() < this.#probeAtMs) return undefined;
+    const [startMs, { timeoutMs, isOpen }] = [performance.now(), this];
+    if (isOpen) {
+      if (startMs < this.#probeAtMs) return undefined;
       // The next probe must not depend on the end of this one, which Cloudflare Workers may cancel.
-      this.#probeAtMs = performance.now() + this.#timeoutMs + this.#pauseMs;
+      this.#probeAtMs = startMs + timeoutMs + this.#pauseMs;
     }
     const countedAtStart = this.#counted;
-    const lateAtMs = performance.now() + PROBE_TIMEOUTS_MAX * this.#timeoutMs;
+    const lateAtMs = startMs + PROBE_TIMEOUTS_MAX * timeoutMs;
     try {
       const result = await call();
       this.#failures = isProbe ? Math.min(this.#failures, FAILURES_MAX - 1) : 0;
+      this.#blindMs = undefined;
       return result;
     } catch (error) {
-      if (!isOutage(error)) this.#failures = 0;
+      if (!isOutage(error)) [this.#failures, this.#blindMs] = [0, undefined];
       else if (isProbe && performance.now() > lateAtMs && STALLED_FAILURES.has(Object(error))) throw error;
       else if (countedAtStart === this.#counted && !isForgottenRepeat(error)) {
         this.#failures += 1;
         this.#counted += 1;
       }
-      this.#probeAtMs = performance.now() + this.#pauseMs;
-      this.#staleAtMs = performance.now() + STALE_PAUSES * this.#pauseMs;
+      const nowMs = performance.now();
+      if (isOpen && this.#blindMs !== undefined && !STALLED_FAILURES.has(Object(error)))
+        this.#blindMs += Math.min(nowMs - this.#failedAtMs, timeoutMs + this.#pauseMs);
+      this.#failedAtMs = nowMs;
+      this.#probeAtMs = nowMs + this.#pauseMs;
+      this.#staleAtMs = nowMs + STALE_PAUSES * this.#pauseMs;
       throw error;
     }
   }

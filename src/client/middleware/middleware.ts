@@ -77,8 +77,11 @@ export function honoRateLimit<Context extends HonoContext = HonoContext>(
   const decide = requestLimiter(client, options, (context) => context);
   return async (context, next) => {
     const { headers, refusal, end } = await decide(context);
-    if (refusal !== undefined)
-      return withHeaders(await refusalResponse(refusal, options, [context]), headers);
+    if (refusal !== undefined) {
+      // Before Hono 4.13, `some` drops the response that a middleware returns.
+      context.res = withHeaders(await refusalResponse(refusal, options, [context]), headers);
+      return context.res as Response;
+    }
     await (end === undefined ? next() : nextWithSlot(context, next, end));
     if (!canCopy(context.res)) return undefined;
     const response = context.res as Response;

@@ -25,9 +25,9 @@ export interface RateLimitOptions<Args extends unknown[], Reply> {
   /** A request for which this returns true is served without a check. */
   readonly skip?: FromRequest<Args, boolean>;
   /**
-   * While the cluster is unavailable, `open` (the default) serves requests, and `closed` responds with 503. `local` gives
-   * each subject its last known `remaining`, then its limit for each window, and serves unknown subjects. `open` acts
-   * like `local` while the cluster still responds to other checks.
+   * While the cluster is unavailable, `local` (the default) limits each subject by its last result, or by the largest recent
+   * limit. If it knows no limit, it responds with 503 after 10 s. `closed` always responds with 503. `open` serves every
+   * request, but acts like `local` while the cluster still responds to other checks.
    */
   readonly fail?: "open" | "closed" | "local";
   /** The timeout of a check, in ms. 250 by default. During a flood, a request can wait for several timeouts. */
@@ -87,7 +87,7 @@ export function requestLimiter<Args extends unknown[]>(
   if (typeof client?.limit !== "function")
     throw new RangeError("the first argument must be a RaftallyClient");
   OPTIONS.check(options);
-  const { policy, subject, cost = 1n, fail = "open" } = options;
+  const { policy, subject, cost = 1n, fail = "local" } = options;
   if (typeof policy !== "function") policyNames(policy);
   if (typeof subject !== "function") throw new RangeError("subject must be a function of the request");
   const timeoutMs = milliseconds("timeoutMs", options.timeoutMs ?? 250);

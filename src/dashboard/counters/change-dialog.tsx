@@ -29,10 +29,11 @@ export function ChangeDialog({ counterKey, kind, guard, caution, onClose }: Chan
   const dialog = useRef<HTMLDialogElement>(null);
   const [text, setText] = useState<string>(initial);
   const [isForced, setForced] = useState(false);
+  const [withoutHolds, setWithoutHolds] = useState<boolean>();
   const flow = useChange(counterKey, (result) => dialog.current?.close(describeOutcome(kind, result)));
   useLayoutEffect(() => dialog.current?.showModal(), []);
   const { before, isBusy, unresolved } = flow;
-  const parsed = before && parseChange(kind, text, { before, guard, nowMs: Date.now() });
+  const parsed = before && parseChange(kind, text, { before, guard, nowMs: Date.now(), withoutHolds });
   const change = typeof parsed === "object" ? parsed : undefined;
   const isSent = unresolved !== undefined || (isBusy === true && before !== undefined);
   const usedGuard = isForced ? "none" : guard;
@@ -65,6 +66,22 @@ export function ChangeDialog({ counterKey, kind, guard, caution, onClose }: Chan
             onInput={setText}
           />
         )}
+        {kind === "set" &&
+          Boolean(before?.held) &&
+          [true, false].map((choice) => (
+            <label class="change-force" key={choice}>
+              <input
+                type="radio"
+                name="holds"
+                checked={withoutHolds === choice}
+                disabled={isSent}
+                onChange={() => setWithoutHolds(choice)}
+              />
+              {choice
+                ? "The value excludes the holds, like a count of the items on a shelf."
+                : "The value includes the holds."}
+            </label>
+          ))}
         {before === undefined && isBusy && <p class="faint">Reading the counter…</p>}
         {before !== undefined && <Preview change={change} before={before} guard={usedGuard} />}
         {label === undefined && typeof parsed === "string" && <p>{parsed}</p>}

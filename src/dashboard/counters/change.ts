@@ -6,7 +6,7 @@ import { formatInteger } from "../format.ts";
 
 export type Edit =
   | { readonly kind: "add"; readonly by: bigint }
-  | { readonly kind: "set"; readonly value: bigint }
+  | { readonly kind: "set"; readonly value: bigint; readonly withoutHolds?: boolean | undefined }
   /** `expires` is a duration, a timestamp or "never". */
   | { readonly kind: "expire"; readonly expires: string }
   | { readonly kind: "delete" };
@@ -29,7 +29,12 @@ const TIMESTAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\
 export function parseChange(
   kind: Edit["kind"],
   input: string,
-  { before, guard, nowMs }: { readonly before: Before; readonly guard: Guard; readonly nowMs: number },
+  {
+    before,
+    guard,
+    nowMs,
+    withoutHolds,
+  }: { before: Before; guard: Guard; nowMs: number; withoutHolds?: boolean | undefined },
 ): Edit | string {
   const text = input.trim();
   if (before.revision === 0 && (kind === "delete" || kind === "expire")) return "The counter does not exist.";
@@ -38,7 +43,9 @@ export function parseChange(
   if (!/^[+-]?(?:\d{1,30}|\d{1,3}(?:,\d{3}){1,9})$/.test(text)) return "Enter a whole number.";
   const number = BigInt(text.replaceAll(",", ""));
   if (!isInt64(number)) return "The number must fit a signed 64-bit integer.";
-  if (kind === "set") return { kind, value: number };
+  if (kind === "set" && before.held && withoutHolds === undefined)
+    return "Choose how the value treats the holds.";
+  if (kind === "set") return { kind, value: number, withoutHolds };
   if (number === 0n) return "Enter an amount other than 0.";
   if (guard === "none" && (number < 1n || number > INCREMENT_MAX))
     return `You may add only 1 to ${INCREMENT_MAX}.`;
@@ -71,7 +78,10 @@ export function changeOperations(
   guard: Guard,
 ): readonly (Operation | ExpireOperation)[] {
   const condition = guard === "none" ? {} : { ifRevision: revision };
-  if (change.kind === "set") return [{ op: "set", key, value: change.value, expires: "keep", ...condition }];
+  if (change.kind === "set") {
+    const holds = change.withoutHolds !== undefined && { withoutHolds: change.withoutHolds };
+    return [{ op: "set", key, value: change.value, expires: "keep", ...holds, ...condition }];
+  }
   if (change.kind === "expire") return [{ op: "expire", key, expires: change.expires, ...condition }];
   if (change.kind === "delete") return [{ op: "delete", key, ...condition }];
   const add = { key, by: change.by };
@@ -109,7 +119,8 @@ export function previewChange(change: Edit | undefined, before: Before, nowMs: n
     const notes = [`When the counter expires, it is deleted with ${lost}.`];
     return { value: [value, value], expiry: [expiry, after], notes };
   }
-  const after = formatInteger(change.kind === "add" ? before.value + change.by : change.value);
+  const held = change.kind === "set" && change.withoutHolds ? (before.held ?? 0n) : 0n;
+  const after = formatInteger(change.kind === "add" ? before.value + change.by : change.value + held);
   const notes =
     change.kind === "set" && holds !== undefined
       ? [`The counter keeps ${holds}. A hold that expires or is released is subtracted from the new value.`]

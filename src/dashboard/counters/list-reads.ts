@@ -95,7 +95,7 @@ export async function readTree(
   const rows: Row[] = [];
   let ageMs = 0;
   const readLevel = async (prefix: string, parents: readonly string[]): Promise<Totals> => {
-    const level = await client.sum({ prefix, depth: 1, ...readOptions(signal) });
+    const level = await client.sum({ prefix, depth: 1, skipNumbers: true, ...readOptions(signal) });
     ageMs = Math.max(ageMs, level.ageMs);
     for (const { prefix: key, sum: value, held, counters, expiresAt } of level.groups) {
       // A key may end with a colon. Such a counter is listed inside the group of the same name.
@@ -111,7 +111,7 @@ export async function readTree(
 }
 
 export function readTotals({ client, signal }: Source, prefixes: readonly string[]): Promise<Totals> {
-  return addUp(prefixes, (prefix) => client.sum({ prefix, ...readOptions(signal) }));
+  return addUp(prefixes, (prefix) => client.sum({ prefix, skipNumbers: true, ...readOptions(signal) }));
 }
 
 async function addUp(

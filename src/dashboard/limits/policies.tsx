@@ -93,7 +93,7 @@ function PolicyRow({
 }
 
 /** `enforce` and `overrides` have their own places in the row. */
-function describeRule({ name, overrides, enforce, expires, ...rule }: Policy): string {
+function describeRule({ name, overrides, enforce, expires, subjectMode, ...rule }: Policy): string {
   const { max, window, per, algorithm, zone, anchor, lateEvents, subjects, notifyAt, blockFor, ...others } =
     rule;
   const parts = [
@@ -106,6 +106,7 @@ function describeRule({ name, overrides, enforce, expires, ...rule }: Policy): s
     ),
     blockFor && `blocks for ${blockFor}`,
     subjects && "by IP address",
+    subjectMode === "text" && per === undefined && "subjects as text",
     anchor && `from ${anchor}`,
     zone,
     lateEvents && `late events for ${lateEvents}`,

@@ -59,7 +59,11 @@ export function SubjectDialog({ target, change, override, onDone, ...callbacks }
     const texts = mapFields("override", (name) => readField(fields, name));
     if (change === "override") await saveOverride(writer.client(), target, { stored, texts });
     else if (change === "remove") await policies.deleteOverride(policy, subject);
-    else await policies.reset(policy, subject);
+    else {
+      const { remaining, enforce } = await policies.reset(policy, subject);
+      if (enforce && remaining === 0n)
+        return onDone("Reset, but slots, holds or a limit of 0 still block the subject.");
+    }
     onDone(done);
   };
   return (

@@ -3,6 +3,7 @@
 import type { VNode } from "preact";
 import { Card } from "../app/card.tsx";
 import { usePermissions } from "../app/permissions.ts";
+import { BlockedCard } from "../limits/blocked.tsx";
 import { PlansCard } from "../limits/plans.tsx";
 import { PoliciesCard } from "../limits/policies.tsx";
 import { RefusedCard } from "../limits/refused.tsx";
@@ -27,6 +28,7 @@ export function LimitsPage({ query }: { readonly query: URLSearchParams }): VNod
 }
 
 function Limits({ query, seesAll }: { readonly query: URLSearchParams; readonly seesAll: boolean }): VNode {
+  const permissions = usePermissions();
   const policy = query.get("policy") || undefined;
   const subject = query.get("subject") ?? undefined;
   const [policies] = useLimits("policies", (client, options) => client.policies.list(options));
@@ -40,6 +42,9 @@ function Limits({ query, seesAll }: { readonly query: URLSearchParams; readonly 
     <>
       {hasSubjects && <SubjectCard policies={policies.data ?? []} policy={policy} subject={subject} />}
       {hasSubjects && <RefusedCard activity={activity} policy={policy} />}
+      <BlockedCard
+        policies={policies.data?.filter(({ name }) => permissions?.may("customers", `${name}:`)) ?? []}
+      />
       <PoliciesCard policies={policies} activity={activity.data} seesAll={seesAll} />
       {hasSubjects && <PlansCard />}
     </>

@@ -36,7 +36,7 @@ const verdict = z.object({
   enforce: z.boolean().describe("False if the limit is not enforced; otherwise absent").optional(),
   network: z
     .string()
-    .describe('The subject that was counted, if `"subjects":"ip"` has replaced the address')
+    .describe("The subject that was counted, if the policy has replaced the address")
     .optional(),
   ...usage.shape,
   retryAfterMs: whole
@@ -74,6 +74,11 @@ const policy = z.object({
   max: max.unwrap(),
   algorithm: algorithm.unwrap(),
   ...optionalFields,
+  subjects: z.enum(["ip"]).optional(),
+  subjectMode: z
+    .enum(["ip", "auto", "text"])
+    .describe("The `subjects` in force. `auto` is the default of a new policy without `per`")
+    .optional(),
   enforce: enforce.unwrap(),
   overrides: whole.describe("The number of subjects that have an override"),
   changed,
@@ -103,6 +108,13 @@ const refusedSubject = z.object({
   ...overLimit,
 });
 
+const blockedSubject = z.object({
+  subject: z.string(),
+  shortened: refusedSubject.shape.shortened,
+  reason: z.enum(["override", "blockFor"]),
+  until: z.iso.datetime().describe("The end of the block. An override has none").optional(),
+});
+
 export const LIMIT_SCHEMAS = {
   LimitVerdict: verdict,
   LimitResult: verdict.extend({
@@ -124,6 +136,11 @@ export const LIMIT_SCHEMAS = {
   Override: override,
   Overrides: z.object({
     overrides: z.array(override),
+    next: z.string().describe("The `cursor` for the next page. Absent on the last page").optional(),
+  }),
+  BlockedSubject: blockedSubject,
+  BlockedSubjects: z.object({
+    subjects: z.array(blockedSubject),
     next: z.string().describe("The `cursor` for the next page. Absent on the last page").optional(),
   }),
   SubjectUsage: z.object({

@@ -168,7 +168,7 @@ function releaseHoldsBeforeSets(transaction: Transaction, items: Entry["items"])
   if (keys.size === 0) return;
   spend(transaction, HOLDS, transaction.limits.expiredRemoved * COSTS.hold);
   if (isDue(transaction, HOLDS))
-    transaction.writeSet.keysWithExpiredHolds = selectWithExpiredHolds(transaction, keys);
+    transaction.writeSet.keysWithExpiredHolds = selectWithExpiredHolds(transaction, keys.keys());
 }
 
 function isDue(state: State, work: Work): boolean {

@@ -18,19 +18,22 @@ export function listSetKeys(transaction: Transaction, items: DecodedPayload["ite
   return new Set(keys);
 }
 
-/** A counter with too many holds to read is taken to have expired ones. */
+/** Maps each key to whether all its holds have expired. A counter with too many holds to read is taken to have both kinds. */
 export function selectWithExpiredHolds(
   transaction: Transaction,
-  keys: ReadonlySet<string>,
-): ReadonlySet<string> {
+  keys: Iterable<string>,
+): ReadonlyMap<string, boolean> {
   const { workingSet, totals, limits } = transaction;
   let readsLeft = READS_PER_RELEASE * limits.expiredRemoved;
-  const hasExpiredHolds = (key: string): boolean => {
+  const selected = new Map<string, boolean>();
+  for (const key of keys) {
     const { count } = workingSet.sumRows.sum("holds", key);
-    if (count === 0 || count > readsLeft) return count > 0;
-    readsLeft -= count;
-    const holds = workingSet.expiryRows.holds(workingSet.openIdSet(key), NO_LIMIT);
-    return holds?.some(({ at }) => at <= totals.time) ?? true;
-  };
-  return new Set([...keys].filter(hasExpiredHolds));
+    if (count === 0) continue;
+    const holds =
+      count > readsLeft ? undefined : workingSet.expiryRows.holds(workingSet.openIdSet(key), NO_LIMIT);
+    if (count <= readsLeft) readsLeft -= count;
+    const expired = holds?.filter(({ at }) => at <= totals.time).length;
+    if (expired !== 0) selected.set(key, expired === count);
+  }
+  return selected;
 }

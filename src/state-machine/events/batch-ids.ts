@@ -16,12 +16,17 @@ const OTHER_AMOUNT: CommandRefusal = {
   detail: "An earlier operation of the batch has this key and ID, with another amount.",
 };
 
+const SECOND_LINE: CommandRefusal = {
+  code: "EVENT_CONFLICT",
+  detail: "An earlier operation of the batch has this key and ID.",
+};
+
 export class BatchIds {
   readonly #transaction: CounterTransaction;
   /** Whether each event so far was a duplicate. */
   readonly #duplicates = new Map<string, boolean>();
   /** The latest add for each counter and ID, unless its hold has been resized since. */
-  readonly #amounts = new Map<string, Pick<Add, "by" | "event">>();
+  readonly #amounts = new Map<string, Add>();
 
   constructor(transaction: CounterTransaction) {
     this.#transaction = transaction;
@@ -44,8 +49,12 @@ export class BatchIds {
       // The retry of a batch that reserves and settles an event has two amounts.
       if (earlier?.event !== undefined) return result;
     }
-    const losesAmount = isDuplicate && earlier !== undefined && earlier.by !== change.by;
-    return losesAmount && this.#transaction.behavior.refusesOtherAmount ? OTHER_AMOUNT : result;
+    if (!isDuplicate || earlier === undefined) return result;
+    const { refusesOtherAmount, refusesUsedIds } = this.#transaction.behavior;
+    if (earlier.by !== change.by) return refusesOtherAmount ? OTHER_AMOUNT : result;
+    // A unique visitor may come twice, and a hold may be made permanent.
+    const isSecondLine = change.by !== 1n && earlier.expiry?.holds === change.expiry?.holds;
+    return isSecondLine && refusesUsedIds ? SECOND_LINE : result;
   }
 
   #isRepeatedOnce(change: Change): boolean {

@@ -10,6 +10,15 @@ export function otherAmount({ requested }: EventRecord): CommandRefusal {
   return { code: "EVENT_CONFLICT", detail: `The event was recorded with the amount ${requested}.` };
 }
 
+/** @param held - the amount that the ID holds; undefined if it is recorded. */
+export function usedId(held: bigint | undefined): CommandRefusal {
+  const detail =
+    held === undefined
+      ? "This ID is recorded, so it cannot be reserved again. Use a new ID."
+      : `This ID holds ${held}. Send that amount, or resize the hold.`;
+  return { code: "EVENT_CONFLICT", detail };
+}
+
 export const NOT_ALLOCATED: CommandRefusal = {
   code: "EVENT_CONFLICT",
   detail: "This ID is held, or was counted without allocating numbers.",

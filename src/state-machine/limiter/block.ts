@@ -1,6 +1,9 @@
 /** `blockFor`: a limit that has refused a subject keeps refusing it for a time. */
 
 import { type Change, type LimitView, type LimitWriter, stateKey } from "./meters.ts";
+import type { FoundSubjects, SubjectKeys } from "./subject-search.ts";
+
+const KIND = "block";
 
 /** One subject's block in one policy. Its row has the block's start in `since`, and expires with the block. */
 export class Block implements Change {
@@ -12,7 +15,7 @@ export class Block implements Change {
   readonly #blockMs: number;
 
   constructor(view: LimitView, key: string, blockMs: number) {
-    this.#key = stateKey(key, "block");
+    this.#key = stateKey(key, KIND);
     this.#time = view.time;
     this.#blockMs = blockMs;
     const row = view.state(this.#key);
@@ -42,5 +45,34 @@ export class Block implements Change {
 
   store(writer: LimitWriter): void {
     writer.putState({ key: this.#key, since: this.#time, used: 0n, rest: 0n, at: this.until ?? 0 });
+  }
+}
+
+export interface BlockListing {
+  readonly kind: "subjects";
+  /** The name of the policy. */
+  readonly blocksOf: string;
+  /** The `last` of the previous page: a row's key without the policy. */
+  readonly after: string | undefined;
+  readonly limit: number;
+  readonly examinedMax: number;
+}
+
+/** Lists the subjects with a stored block, which may have ended. No index has them, so a page reads the policy's other rows too. */
+export function listBlocks(
+  { kind, blocksOf, after, limit, examinedMax }: BlockListing,
+  source: SubjectKeys,
+): FoundSubjects {
+  const [prefix, suffix] = [`${blocksOf}:`, stateKey("", KIND)];
+  const subjects: string[] = [];
+  for (let [last, examined] = [after ?? "", 0]; ; ) {
+    const keys = source.page({ table: "limit_states" }, prefix, `${prefix}${last}\0`);
+    if (keys.length === 0) return { kind, subjects, more: false };
+    for (const key of keys) {
+      if (subjects.length === limit || examined++ === examinedMax)
+        return { kind, subjects, more: true, last };
+      last = key.slice(prefix.length);
+      if (last.endsWith(suffix)) subjects.push(last.slice(0, -suffix.length));
+    }
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The subjects of a policy with `"subjects":"ip"`. A front end replaces an address with its network, so that keys and
+ * The subjects of a policy that counts addresses. A front end replaces an address with its network, so that keys and
  * permissions follow from the command alone. The state machine verifies that, because the policy may have been re-created.
  */
 
@@ -18,7 +18,7 @@ function unescapeAddress(subject: string): string {
 function countedSubject({ subjects }: Settings, subject: string): string {
   if (subjects === undefined || !/[%/]/.test(subject)) return subject;
   const address = unescapeAddress(subject);
-  const network = networkOf(address);
+  const network = networkOf(address, subjects);
   return network === address ? subject : network.replaceAll(":", "%3A");
 }
 
@@ -33,5 +33,5 @@ export function isSubjectOutdated(settings: Settings, { subject, address }: Name
 }
 
 export function isWideSubject({ subjects }: Settings, subject: string): boolean {
-  return subjects !== undefined && isWideNetwork(unescapeAddress(subject));
+  return subjects !== undefined && isWideNetwork(unescapeAddress(subject), subjects);
 }

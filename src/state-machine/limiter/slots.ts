@@ -72,6 +72,7 @@ export class SlotMeter implements Meter {
 
   amount(call: Call): bigint | undefined {
     if (call.check.hold !== undefined) return eventAmount(call, this.#view.behavior);
+    if (this.slot?.until === FOREVER && this.#view.behavior.keepsSeats) return undefined;
     return endsCall(call) ? (call.event?.state === "held" ? 0n : undefined) : call.limit.cost;
   }
 

@@ -30,7 +30,7 @@ export interface FoundSubjects {
   readonly subjects: readonly string[];
   /** Whether the search has stopped at one of its limits. */
   readonly more: boolean;
-  /** If a plan's list has more: the subject after which its next page begins. */
+  /** If a list has more: the position after which its next page begins. */
   readonly last?: string;
 }
 

@@ -1,6 +1,6 @@
 /** The rules of rate limits and quotas, and the limits that a call is checked against. */
 
-import type { FieldName } from "../../base/index.ts";
+import type { FieldName, SubjectMode } from "../../base/index.ts";
 import type { PeriodProposal, PolicyPast } from "../billing/types.ts";
 import type { PeriodUnit } from "../periods/periods.ts";
 import type { Expiry, Period } from "../types.ts";
@@ -47,7 +47,8 @@ export interface PolicySettings extends Rule, Calendar {
   readonly notifyBelow?: bigint | undefined;
   /** How far checks may go beyond the allowance and the grants; 0 by default. */
   readonly maxOverage?: bigint | undefined;
-  readonly subjects?: "ip" | undefined;
+  /** Absent for `text`. */
+  readonly subjects?: Exclude<SubjectMode, "text"> | undefined;
   /** How long a window or a bucket refuses a subject that has exceeded it. */
   readonly blockMs?: number | undefined;
 }
@@ -153,6 +154,8 @@ interface LimitBase {
   readonly label?: string | undefined;
   /** The request for an event has no amount, so `cost` is 1. Not in the fingerprint, because release 1.1.0 ignores it. */
   readonly lacksAmount?: true | undefined;
+  /** For usage in a sliding window or a bucket: the part of `cost` that its reservation has counted. */
+  readonly reserved?: bigint | undefined;
 }
 
 export interface NamedSubject {

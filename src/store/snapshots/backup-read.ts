@@ -81,7 +81,7 @@ export async function* countersIn(
       const reader = new RowReader(path);
       const idUsage = idUsageReader(database, reader);
       const counters = new VisibleCounters(database, reader);
-      for (const key of counters.smallKeys(prefix, totals)) onSmallValue?.(key);
+      for (const [key] of counters.smallValues(prefix, totals)) onSmallValue?.(key);
       for (const row of counters.rows(prefix, undefined, totals)) {
         const usage = idUsage(row.key);
         // The holds are added up, because the backups of earlier releases have no stored sums.

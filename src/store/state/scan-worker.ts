@@ -63,7 +63,7 @@ function scan(query: ScanQuery, limit: ScanLimit, given: ScanRows | undefined): 
         rows: (prefix, after) =>
           counters.rows(prefix, after, totals, query.kind === "scan" && query.withSmall),
         manyRows: (prefix, after) => packedCounters({ database, counters, totals }, prefix, after),
-        smallKeys: (prefix) => counters.smallKeys(prefix, totals),
+        smallValues: (prefix) => counters.smallValues(prefix, totals),
         subjectKeys: () => subjectKeys(database),
         holds: (key) => ({ holds: counters.holds(key, totals), time: totals.time }),
       };

@@ -9,6 +9,7 @@ import {
   type CounterRow,
   compareKeys,
   type HoldSource,
+  listBlocks,
   listPlanSubjects,
   pageOfHolds,
   readInventory,
@@ -26,8 +27,8 @@ export interface RowSource {
   rows(prefix: string, after: string | undefined): Iterable<CounterRow>;
   /** Like `rows`, but faster for many rows. The rows may lack `expiresAt`. */
   manyRows?(prefix: string, after: string | undefined): Iterable<CounterRow>;
-  /** The keys of the small values that start with `prefix`. */
-  smallKeys?(prefix: string): Iterable<string>;
+  /** The small values whose keys start with `prefix`. */
+  smallValues?(prefix: string): Iterable<readonly [key: string, value: string]>;
   /** Missing if the source has only counters. */
   holds?(key: string): Omit<HoldSource, "row">;
   subjectKeys?(): SubjectKeys;
@@ -119,7 +120,7 @@ function stoppable(source: RowSource, whyStop: () => string | undefined): Source
     row: (key) => source.row(key),
     rows: (prefix, after) => limited(source.rows(prefix, after)),
     manyRows: (prefix, after) => limited(source.manyRows?.(prefix, after) ?? source.rows(prefix, after)),
-    smallKeys: (prefix) => limited(source.smallKeys?.(prefix) ?? []),
+    smallValues: (prefix) => limited(source.smallValues?.(prefix) ?? []),
     subjectKeys() {
       const keys = defined(source.subjectKeys?.(), "scan: subjects are read from state.db");
       return { ...keys, page: (...range) => [...limited(keys.page(...range))] };
@@ -159,6 +160,7 @@ function evaluate(query: ScanQuery, source: Source): QueryAnswer {
     case "inventory":
       return readInventory(query, source.subjectKeys());
     case "subjects":
+      if ("blocksOf" in query) return listBlocks(query, source.subjectKeys());
       return "plan" in query
         ? listPlanSubjects(query, source.subjectKeys())
         : searchSubjects(query, source.subjectKeys());
@@ -243,6 +245,9 @@ export function takeFirst(rows: Iterable<CounterRow>, limit: number): CounterRow
   return found;
 }
 
+/** A `SmallValue` with a number that no counter can hold, such as 99.5. */
+const NUMBER_STRING = /^s[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?$/;
+
 type OpenGroup = { -readonly [Field in keyof GroupSum]: GroupSum[Field] };
 
 function sum(
@@ -274,9 +279,19 @@ function sum(
     addHeld(group, held);
     group.counters++;
   }
-  let skipped = 0;
-  for (const _ of source.smallKeys(prefix)) skipped++;
-  return { kind: "sum", total, groups, more, ...(skipped > 0 && { skipped }) };
+  let [skipped, skippedNumber] = [0, ""];
+  for (const [key, value] of source.smallValues(prefix)) {
+    skipped++;
+    if (NUMBER_STRING.test(value)) skippedNumber ||= key;
+  }
+  return {
+    kind: "sum",
+    total,
+    groups,
+    more,
+    ...(skipped > 0 && { skipped }),
+    ...(skippedNumber && { skippedNumber }),
+  };
 }
 
 /** Returns the key up to and including the `depth`-th colon after `prefix`, or the whole key if it has fewer colons. */

@@ -12,8 +12,17 @@ export function topKeys(
   const best = new TopRows<KeyTotal>(query.limit, "highest");
   const sums: { total: bigint; held?: bigint; count: number; leftOut?: number } = { total: 0n, count: 0 };
   const overlaps = overlapTest(query);
+  const [unit, years] = [
+    unitOf(query.periods[0] ?? ""),
+    new Set(query.periods.map((name) => name.slice(0, 4))),
+  ];
+  let [otherUnit, hasUnit] = ["", false];
   const onOther = (key: string, name: string): void => {
-    if (key.startsWith(query.prefix) && overlaps(name)) sums.leftOut = (sums.leftOut ?? 0) + 1;
+    if (!key.startsWith(query.prefix)) return;
+    if (overlaps(name)) sums.leftOut = (sums.leftOut ?? 0) + 1;
+    const found = hasUnit || sums.count > 0 ? undefined : unitOf(name);
+    if (found === unit) hasUnit = true;
+    else if (found !== undefined && years.has(name.slice(0, 4))) otherUnit ||= `${key}:${name}`;
   };
   for (const row of keyTotals(rows, query.periods, onOther)) {
     // The prefix "visits:" matches the counter "visits:2026-12-24", but not the key "visits".
@@ -23,7 +32,19 @@ export function topKeys(
     addHeld(sums, row.held);
     sums.count++;
   }
-  return { kind: "top", rows: best.sorted(), ...sums };
+  return {
+    kind: "top",
+    rows: best.sorted(),
+    ...sums,
+    ...(otherUnit !== "" && !hasUnit && sums.count === 0 && { otherUnit }),
+  };
+}
+
+const PERIOD_NAME = /^\d{4}(?:-W\d\d|-\d\d(?:-\d\d(?:T\d\d(?:[a-z:]?\d\d|[a-z])?)?)?)?(?=$|[@~])/;
+
+/** A number that differs between the units of periods. Undefined if the name is not a period's. */
+function unitOf(name: string): number | undefined {
+  return PERIOD_NAME.exec(name)?.[0].replace(/[a-z:]/, "").length;
 }
 
 export function addHeld(total: { held?: bigint }, held: bigint | undefined): void {

@@ -13,6 +13,7 @@ import {
   idSetName,
   isVisible,
   type Totals,
+  unpackArray,
 } from "../../state-machine/index.ts";
 import { lowerBound, upperBound } from "./scan.ts";
 import { type RowQuery, type RowReader, selectRows } from "./sqlite-rows.ts";
@@ -101,16 +102,16 @@ export class VisibleCounters {
       yield this.#reader.row(EXPIRIES, columns);
   }
 
-  /** Lazily yields the keys of the small values that start with `prefix`. */
-  *smallKeys(prefix: string, { smallValues, time }: Totals): Generator<string> {
+  /** Lazily yields the small values whose keys start with `prefix`. */
+  *smallValues(prefix: string, { smallValues, time }: Totals): Generator<[key: string, value: string]> {
     if (!smallValues) return;
     const select =
-      "SELECT iif(EXISTS (SELECT 1 FROM ends e WHERE e.key = s.key AND e.member = '' AND e.at <= ?), NULL, key) " +
+      "SELECT iif(EXISTS (SELECT 1 FROM ends e WHERE e.key = s.key AND e.member = '' AND e.at <= ?), NULL, key), value " +
       "FROM small_values s WHERE key >= ? AND key < CAST(? AS TEXT)";
-    const keys = this.#database.prepare<unknown[], string | null>(select).pluck();
-    for (const key of keys.iterate(time, prefix, upperBound(prefix) ?? AFTER_ALL_KEYS)) {
+    const rows = this.#database.prepare<unknown[], [string | null, Uint8Array]>(select).raw();
+    for (const [key, value] of rows.iterate(time, prefix, upperBound(prefix) ?? AFTER_ALL_KEYS)) {
       if (key === null) this.#onSkip?.();
-      else yield key;
+      else yield [key, String(unpackArray(value)[0])];
     }
   }
 

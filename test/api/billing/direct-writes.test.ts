@@ -76,7 +76,11 @@ describe.for(Object.entries(OVERWRITES))("%s", ([, request]) => {
 
   it("succeeds once the policy is deleted", async () => {
     await api.ok("DELETE", "/v1/policies/tokens");
-    expect(await api.ok(...request)).not.toMatchObject({ changed: false });
+    const [method, path, body] = request;
+    const isSet = body !== undefined && "value" in body;
+    expect(await api.ok(method, path, isSet ? { withoutHolds: false, ...body } : body)).not.toMatchObject({
+      changed: false,
+    });
   });
 
   it("succeeds in the previous cluster version", async () => {

@@ -70,13 +70,12 @@ it("reports an IP address's usage by its network, and only to a token that may r
   expect(await api.statuses(tokens, "GET", "/v1/usage?policy=tokens&subject=::2")).toEqual([403, 200]);
 });
 
-it("a daily history of a subject whose policy counts monthly has the warning OTHER_PERIOD, and other empty histories have none", async () => {
+it("a daily history of a subject whose policy counts monthly is refused, and other empty histories are not", async () => {
   const api = await CreditBench.start();
   await api.check(1);
   await api.increment("tokens:daily", { per: "day" });
-  const warnings = async (key: string, per: string) =>
-    (await api.get(`/v1/counters/${key}/history?per=${per}&from=2030-01&to=2030-01`))["warnings"];
-  expect(await warnings("tokens:acme", "day")).toMatchObject([{ code: "OTHER_PERIOD" }]);
-  expect(await warnings("tokens:idle", "month")).toBeUndefined();
-  for (const key of ["tokens:daily", "other:acme"]) expect(await warnings(key, "day")).toBeUndefined();
+  const status = async (key: string, per: string) =>
+    (await api.send("GET", `/v1/counters/${key}/history?per=${per}&from=2030-01&to=2030-01`)).status;
+  expect([await status("tokens:acme", "day"), await status("tokens:idle", "month")]).toEqual([400, 200]);
+  for (const key of ["tokens:daily", "other:acme"]) expect(await status(key, "day")).toBe(200);
 });

@@ -135,14 +135,14 @@ describe("a reservation of quota", () => {
         state: "held",
         duplicate: false,
       });
-      expect(await bench.reserve("e", 9_999)).toMatchObject({
+      expect(await bench.reserve("e", 4_000)).toMatchObject({
         allowed: true,
         duplicate: true,
         by: 4_000,
         at: held["at"],
       });
       expect(await bench.record("e", by)).toMatchObject({ status: "counted", used: by, held: 0 });
-      expect(await bench.reserve("e", 4_000)).toMatchObject({ state: "recorded", duplicate: true, by });
+      await expect(bench.reserve("e", 4_000)).rejects.toThrow("EVENT_CONFLICT");
       expect(await bench.get("/v1/counters/tokens:acme:2030-01/events")).toMatchObject({
         unexplained: 0,
         events: [{ by, reserved: 4_000 }],

@@ -44,7 +44,7 @@ describe("an increment with an event ID", () => {
       const bench = new UsageBench();
       const held = await bench.increment("a", { by: 4_000, event: "e", hold: "1m" });
       expect(held).toMatchObject({ value: 4_000, held: 4_000, state: "held", duplicate: false, at: NOON });
-      const again = await bench.increment("a", { by: 7, event: "e", hold: "1h" });
+      const again = await bench.increment("a", { by: 4_000, event: "e", hold: "1h" });
       expect(again).toMatchObject({
         changed: false,
         state: "held",
@@ -54,8 +54,9 @@ describe("an increment with an event ID", () => {
       });
       const settled = await bench.increment("a", { by, event: "e", at: held["at"] });
       expect([settled["value"], settled["held"], settled["changed"]]).toEqual([by, undefined, true]);
-      const late = await bench.increment("a", { by: 4_000, event: "e", hold: "1m" });
-      expect(late).toMatchObject({ value: by, state: "recorded", duplicate: true, by });
+      await expect(bench.increment("a", { by: 4_000, event: "e", hold: "1m" })).rejects.toThrow(
+        "EVENT_CONFLICT",
+      );
       await bench.passTo("2030-01-11T00:00:00Z");
       expect(await bench.counters()).toEqual({ a: by });
     },

@@ -187,7 +187,8 @@ describe("a hold (a temporary increment)", () => {
     for (const changed of [true, false])
       expect(await (await settle("confirm", "order-1")).json()).toMatchObject({ value: 1, changed });
     bench.service.time += 900_000;
-    expect(await (await increment(order)).json()).toMatchObject({ value: 1, changed: false });
+    await expectRefusal(await increment(order), "EVENT_CONFLICT");
+    expect(bench.service.counter("hits")).toMatchObject({ value: 1n });
     await expectRefusal(await settle("release", "order-1"), "HOLD_NOT_FOUND", /was confirmed/);
   });
 
@@ -218,12 +219,12 @@ describe("a hold (a temporary increment)", () => {
   });
 
   it("is still undone on expiry after its counter was set to another value, and stops at the 64-bit maximum instead of overflowing", async () => {
-    await put(HITS, { value: 0 });
+    await put(HITS, { value: 0, withoutHolds: false });
     await post(bench, HITS.replace("hits", "full/increment"), { body: '{"by":-5,"once":"m","hold":"1m"}' });
     await bench.api.request("/v1/counters/full", {
       method: "PUT",
       headers: { "Content-Type": "application/json" },
-      body: '{"value":9223372036854775806}',
+      body: '{"value":9223372036854775806,"withoutHolds":false}',
     });
     bench.service.time += 900_000;
     await post(bench, "/v1/counters/other/increment");

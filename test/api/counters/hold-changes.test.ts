@@ -26,7 +26,17 @@ const CART = { by: -1, min: 0, once: "cart", hold: "15m" };
 const HELD_UNTIL = "2030-02-01T00:14:00.000Z";
 
 describe("a hold that is sent again with the same ID and another amount", () => {
-  it("changes nothing, and gets the original amount and expiry in the response", async () => {
+  it("is refused, unless it saturates, or renews without an amount", async () => {
+    await succeed("increment", { by: 9 });
+    await succeed("increment", { ...CART, by: -3 });
+    for (const other of [{ by: -2 }, { by: -2, renew: true }, { by: undefined }])
+      await expectRefusal(await send("increment", { ...CART, ...other }), "EVENT_CONFLICT");
+    for (const other of [{ by: -3 }, { by: -20, onLimit: "saturate" }, { by: undefined, renew: true }])
+      expect(await succeed("increment", { ...CART, ...other })).toMatchObject({ value: 6, hold: { by: -3 } });
+  });
+
+  it("changes nothing in cluster version 10, and gets the original amount and expiry in the response", async () => {
+    bench.service.logVersion = 10;
     await succeed("increment", { by: 2 });
     const hold = { by: -1, expiresAt: HELD_UNTIL };
     expect(await succeed("increment", CART)).toMatchObject({ value: 1, hold });

@@ -64,10 +64,38 @@ it("setting a shelf count (withoutHolds) gets COUNTER_OVERFLOW if subtracting th
   expect(await api.counters()).toEqual({ plums: 3 });
 });
 
+it("a set over holds is refused unless it says whether it includes them, or names a revision", async () => {
+  const { revision } = await api.get(PATH);
+  for (const headers of [{}, { "If-Match": "*" }])
+    await expectRefusal(await api.send("PUT", PATH, { value: 10 }, headers), "COUNTER_HAS_HOLDS");
+  expect(
+    await api.refusal("POST", "/v1/batch", { operations: [{ op: "set", key: "plums", value: 10 }] }),
+  ).toBe("COUNTER_HAS_HOLDS");
+  expect(await api.ok("PUT", PATH, { value: 10 }, { "If-Match": `"${revision}"` })).toMatchObject({
+    value: 10,
+  });
+  expect(await api.ok("PUT", PATH, { value: 9, withoutHolds: false })).toMatchObject({ value: 9 });
+  api.service.time += 86_400_000;
+  expect(await api.ok("PUT", PATH, { value: 8 })).toMatchObject({ value: 8 });
+});
+
+it("X-Idempotency-Key is another name of Idempotency-Key, and must not differ from it", async () => {
+  const send = (headers: Record<string, string>) =>
+    api.send("POST", "/v1/counters/hits/increment", {}, headers);
+  for (const headers of [{}, {}, { "Idempotency-Key": '"k"' }])
+    await send({ "X-Idempotency-Key": "k", ...headers });
+  await send({ "Idempotency-Key": "k" });
+  await expectRefusal(await send({ "X-Idempotency-Key": "k", "Idempotency-Key": "l" }), "INVALID_HEADER");
+  expect(await api.counters()).toMatchObject({ hits: 1 });
+});
+
 it("retrying a plain set under its idempotency key is replayed with withoutHolds: false, and refused with withoutHolds: true", async () => {
   const send = (withoutHolds?: boolean) =>
     api.send("PUT", PATH, { value: 10, expires: "keep", withoutHolds }, { "Idempotency-Key": "k" });
+  api.service.logVersion = 10;
   expect(await (await send()).json()).toMatchObject({ value: 10, held: -4 });
+  api.service.logVersion = 11;
+  expect((await send()).headers.get("idempotency-replayed")).toBe("true");
   expect((await send(false)).headers.get("idempotency-replayed")).toBe("true");
   await expectRefusal(await send(true), "IDEMPOTENCY_KEY_REUSED");
 });

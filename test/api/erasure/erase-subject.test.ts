@@ -282,7 +282,7 @@ describe("an erasure", () => {
 
   it("of an IPv6 address removes its network from policies for IP addresses, and only the address from others", async () => {
     const api = await CreditBench.start({ subjects: "ip", notifyAt: [1] });
-    await api.put("plain", { max: 5, window: "1h" });
+    await api.put("plain", { max: 5, window: "1h", subjects: "text" });
     for (const policy of ["tokens", "plain"])
       for (const subject of ["2001:db8::1", "2001:db8::2"]) await api.limit({ policy, subject });
     expect(await api.ok("DELETE", "/v1/subjects/2001:db8::1?force=true")).toMatchObject({

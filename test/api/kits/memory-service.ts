@@ -47,6 +47,7 @@ import {
   isStateQuery,
   keyInPeriod,
   LIMITS,
+  listBlocks,
   type Outcome,
   outcomeOf,
   payloadFormat,
@@ -83,6 +84,7 @@ export class MemoryService implements NodeService {
   time = 0;
   /** The cluster version whose rules the log follows. */
   logVersion: number = NEWEST_VERSION;
+  #clusterVersion: number = NEWEST_VERSION;
   /** The number of applied commands. */
   get index(): number {
     return this.#index;
@@ -236,12 +238,19 @@ export class MemoryService implements NodeService {
     if (query.kind === "holds" || query.kind === "scanHolds") return answerHolds(this.#table, query);
     if (query.kind === "inventory")
       return this.insteadOfAnswers ?? readInventory(query, this.#table.subjectKeys());
+    if ("blocksOf" in query) return listBlocks(query, this.#table.subjectKeys());
     if (isStateQuery(query) && query.kind !== "list")
       return runQuery(
         this.#table,
         Object.assign({ time: this.time, format: payloadFormat(this.logVersion) ?? 1 }, query),
       );
     return this.insteadOfAnswers ?? answerMany(this.#table.shown(true), query);
+  }
+
+  /** Unlike `logVersion`, this also changes what the front end sees. */
+  setVersion(version: number): void {
+    [this.logVersion, this.#clusterVersion] = [version, version];
+    this.cluster.publish();
   }
 
   /** Forgets all changes so far, like a node that was restarted or has received a snapshot. */
@@ -286,7 +295,7 @@ export class MemoryService implements NodeService {
       idempotencyWindowMs: LIMITS.windowMs,
       settingsChanged: totals.settingsChanged,
       configuration: { voters: [ID], outgoing: [], learners: [], members: [], removed: [] },
-      clusterVersion: NEWEST_VERSION,
+      clusterVersion: this.#clusterVersion,
       redisRefusals: this.telemetry.redisRefusals.list(),
       upgradeAwaits: undefined,
       peers: [],

@@ -16,7 +16,7 @@ async function start(options: Partial<ApiOptions> = {}): Promise<Bench> {
   const bench = makeBench(options);
   onTestFinished(() => bench.service.telemetry.close());
   bench.service.time = Date.parse("2030-01-10T12:00:00Z");
-  await put(bench, "api", { max: 2, window: "1m" });
+  await put(bench, "api", { max: 2, window: "1m", subjects: "text" });
   return bench;
 }
 

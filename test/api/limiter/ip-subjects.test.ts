@@ -1,8 +1,10 @@
 import { beforeEach, describe, expect, it, vi } from "vitest";
+import { SAFE_DEFAULTS_VERSION } from "../../../src/base/index.ts";
 import { OPERATOR } from "../kits/kit.ts";
 import { UsageBench } from "../kits/usage-kit.ts";
 
-const TEXT = { max: 2, window: "1h", adopt: true };
+const DEFAULT = { max: 2, window: "1h", adopt: true };
+const TEXT = { ...DEFAULT, subjects: "text" };
 const IP = { ...TEXT, subjects: "ip" };
 const [FIRST, SECOND, NETWORK] = ["2001:db8::1", "2001:DB8:0:0:a::2%eth0", "2001:db8:0:0::/64"];
 const [FIRST_KEY, NETWORK_KEY] = ["p:2001%3Adb8%3A%3A1:", "p:2001%3Adb8%3A0%3A0%3A%3A/64:"];
@@ -176,5 +178,47 @@ describe.each([
       statuses.push((await api.send("GET", url(at(1).subject), undefined, headers)).status);
     }
     expect(statuses).toEqual([403, 403, 403, 403, 200, 200]);
+  });
+});
+
+describe("a new rate limit without subjects", () => {
+  beforeEach(() => recreate(DEFAULT));
+
+  it("counts an IPv6 client by its network, and blocks the mapped form of a blocked address", async () => {
+    await api.limit(call(FIRST));
+    await api.ok("PUT", url("203.0.113.7"), { max: 0 });
+    expect([await api.admitted(call(SECOND), 2), await api.admitted(call("::ffff:203.0.113.7"), 1)]).toEqual([
+      1, 0,
+    ]);
+    await api.ok("PUT", "/v1/plans/pro", { limits: { p: {} } });
+    expect(await api.refusal("PATCH", `/v1/subjects/${FIRST}`, { plan: "pro" })).toBe("PLAN_CONFLICT");
+    await api.ok("PATCH", "/v1/subjects/7::42", { plan: "pro" });
+  });
+
+  it("keeps IDs and ports apart", async () => {
+    for (const subject of ["7::42", "7::43", "2001::42", "2001::43", "10.0.0.1:5432", "10.0.0.1:5433"])
+      expect(await api.limit(call(subject)), subject).toMatchObject({ used: 1 });
+  });
+
+  it.for([DEFAULT, TEXT, IP])("keeps the mode of %j through a PUT without the field", async (policy) => {
+    await recreate(policy);
+    const { subjects, subjectMode } = await api.put("p", { ...DEFAULT, max: 3 });
+    expect([subjects, subjectMode]).toEqual([
+      policy === IP ? "ip" : undefined,
+      Reflect.get(policy, "subjects") ?? "auto",
+    ]);
+  });
+
+  it("replays its creation", async () => {
+    const create = () => api.send("PUT", "/v1/policies/q", DEFAULT, { "Idempotency-Key": "k" });
+    await create();
+    expect((await create()).headers.get("idempotency-replayed")).toBe("true");
+  });
+
+  it("counts text in the previous cluster version, and afterwards", async () => {
+    api.service.setVersion(SAFE_DEFAULTS_VERSION - 1);
+    await recreate(DEFAULT);
+    api.service.setVersion(SAFE_DEFAULTS_VERSION);
+    expect(await api.put("p", DEFAULT)).toMatchObject({ subjectMode: "text", changed: false });
   });
 });

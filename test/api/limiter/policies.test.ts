@@ -15,7 +15,14 @@ const PATH = "/v1/policies/api";
 describe("a policy", () => {
   it("is read back as it was written", async () => {
     const body = { max: 5, per: "month", zone: "Europe/Berlin", anchor: "2030-01-31", expires: "400d" };
-    const policy = { name: "api", ...body, algorithm: "fixed", enforce: true, overrides: 0 };
+    const policy = {
+      name: "api",
+      ...body,
+      algorithm: "fixed",
+      enforce: true,
+      subjectMode: "text",
+      overrides: 0,
+    };
     expect(await api.put("api", body)).toEqual({ ...policy, changed: true });
     expect(await api.put("api", body)).toEqual({ ...policy, changed: false });
     expect(await api.ok("GET", PATH)).toEqual(policy);

@@ -169,7 +169,7 @@ describe("a PUT", () => {
     ["a new policy", "other", RULE],
     ["an override", ACME, { max: 5 }],
     ["a long subject's override", ACME + "x".repeat(500), { max: 5 }],
-  ])("of %s replays its response even if a kept field has changed since", async ([, path, body]) => {
+  ])("replays its response even if a kept field has changed since, for %s", async ([, path, body]) => {
     if (path !== "other") await api.patch(path, CALENDAR);
     const send = (sent: object) => api.send("PUT", url(path), sent, { "Idempotency-Key": "k" });
     const first = await (await send(body)).json();

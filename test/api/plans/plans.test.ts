@@ -17,7 +17,7 @@ const assign = (body: object): Promise<Fields> => api.ok("PATCH", ACME, body);
 beforeEach(async () => {
   lines = [];
   api = new UsageBench({ onOperated: (line) => void lines.push(JSON.parse(JSON.stringify(line))) });
-  await api.put("api", { max: 6, window: "1m" });
+  await api.put("api", { max: 6, window: "1m", subjects: "text" });
   await api.put("tokens", { max: 10, per: "month" });
   await api.ok("PUT", PRO, { limits: LIMITS });
   await api.ok("PUT", FREE, { limits: { tokens: { max: 50 } } });

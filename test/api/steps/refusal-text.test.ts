@@ -1,5 +1,4 @@
 import { beforeEach, expect, it } from "vitest";
-import { NEWEST_VERSION } from "../../../src/base/index.ts";
 import { hashOfToken } from "../../../src/node/access/index.ts";
 import { RELEASE_0_5 } from "../../support/released.ts";
 import { expectRefusal, INCREMENT, message } from "../kits/kit.ts";
@@ -29,7 +28,7 @@ it.each([
   },
 );
 
-it.each([{ key: "pears" }, { event: "order-8" }, { per: "day" }, { hold: "1m" }])(
+it.each([{ key: "pears" }, { event: "order-8" }, { per: "day" }])(
   "EVENT_CONFLICT for an event ID reused from an earlier request names that request's amount, even after a batch operation that differs only in %j",
   async (other) => {
     await api.ok("POST", "/v1/batch", { operations: [{ ...LINE, by: -5 }] });
@@ -97,11 +96,25 @@ it.each([{}, { hold: "1m" }, { per: "day", min: -3 }])(
   },
 );
 
+it("refuses a batch's second line with one ID and the same amount, unless it adds 1 or makes the hold permanent", async () => {
+  await api.ok("PUT", "/v1/counters/plums", { value: 9 });
+  const send = (...operations: object[]) => api.send("POST", "/v1/batch", { operations });
+  for (const line of [CART_LINE, { ...CART_LINE, by: -1 }, { ...CART_LINE, hold: "1m" }])
+    await expectRefusal(
+      await send(line, line),
+      "EVENT_CONFLICT",
+      message("two once lines", 0, 1, "plums", "order-7"),
+    );
+  await send({ ...CART_LINE, hold: "1m" }, CART_LINE);
+  await send({ key: "visitors", once: "ada" }, { key: "visitors", once: "ada" });
+  expect(await api.counters()).toEqual({ plums: 7, visitors: 1 });
+});
+
 it.each([
-  { by: -2, version: NEWEST_VERSION },
+  { by: -2, version: 10 },
   { by: -3, version: RELEASE_0_5.clusterVersion },
 ])(
-  "a batch that adds -2 and then $by under one deduplication ID applies only the first, with a warning, at cluster version $version",
+  "a batch that adds -2 and then $by under one deduplication ID applies only the first at cluster version $version",
   async ({ by, version }) => {
     api.service.logVersion = version;
     await api.ok("PUT", "/v1/counters/plums", { value: 3 });
@@ -110,9 +123,6 @@ it.each([
         await api.ok("POST", "/v1/batch", { operations: [CART_LINE, { ...CART_LINE, by }] }),
       ).toMatchObject({
         results: [{ value: 1 }, { value: 1, changed: false }],
-        warnings: [
-          { code: "REPEATED_ID", detail: expect.toBeMessage("two once lines", 0, 1, "plums", "order-7") },
-        ],
       });
   },
 );

@@ -235,7 +235,7 @@ it("Retry-After is the first second at which the retry of a random refused batch
   const operation = fc.oneof(
     { weight: 6, arbitrary: fc.record({ key, by, ...limits }, { requiredKeys: ["key", "by", "max"] }) },
     fc.record({ key, by }),
-    fc.record({ op: fc.constant("set"), key, value: by }),
+    fc.record({ op: fc.constant("set"), key, value: by, withoutHolds: fc.constant(false) }),
   );
   const operations = fc.array(operation, { minLength: 1, maxLength: 3 });
   await fc.assert(

@@ -902,11 +902,11 @@ describe("an import of counters", () => {
     expect(await counters()).toEqual(expected);
   });
 
-  it("warns if an imported counter has an open hold, and with --without-holds imports 8 as 5 if 3 are held", async () => {
+  it("stops if an imported counter has an open hold, and with --without-holds imports 8 as 5 if 3 are held", async () => {
     await client.set("cup", 20);
     await client.increment("cup", { by: -3, event: "order", hold: "5m" });
     const content = "sku,qty\ncup,8\njug,2";
-    expect((await run(content)).error.split("\n").at(-1)).toBeMessage("holds", "cup", -3);
+    expect((await run(content)).error.split("\n").at(-2)).toBeMessage("holds", "cup", -3);
     expect((await run(content, "--without-holds")).error).not.toContain("--without-holds");
     expect(await counters()).toEqual({ cup: 5, jug: 2 });
   });

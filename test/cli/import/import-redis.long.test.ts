@@ -101,7 +101,7 @@ it("a Redis import deletes the existing counter of a key whose expiry is already
       { key: "soon", value: 3n, expiresAt: Date.now() + 1_800_000 },
     ];
   }
-  await copyCounters(scan(), { client, dryRun: false, onBatch: () => undefined });
+  await copyCounters(scan(), { client, dryRun: false, withHolds: false, onBatch: () => undefined });
   expect([service.counter("later")?.value, service.counter("soon")]).toEqual([2n, undefined]);
 });
 

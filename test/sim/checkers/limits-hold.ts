@@ -18,6 +18,7 @@ import {
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
 import { changesQuotaHold } from "../../state-machine/generators/credit-commands.ts";
+import { isJobChange } from "../../state-machine/generators/job-commands.ts";
 import type { ExpiryTrace, Release, TracedPayload } from "../../state-machine/model/expiry-trace.ts";
 import {
   BLOCK_CASES,
@@ -120,7 +121,7 @@ export class LimitsHold {
   readonly #options: LimitsHoldOptions;
   readonly #entries: CommittedEntry[] = [];
   readonly #reads: { readonly call: LimitCall; readonly result: Applied }[] = [];
-  readonly #policies: Set<string> = new Set();
+  readonly #policies: Set<string> = new Set(["shelf"]);
   #acknowledged = 0;
 
   constructor(options: LimitsHoldOptions) {
@@ -135,7 +136,8 @@ export class LimitsHold {
     revision: number = 0,
   ): void {
     const executions = all.filter(
-      ({ command: { operation } }) => isLimiterOperation(operation) || changesQuotaHold(operation),
+      ({ command: { operation } }) =>
+        isLimiterOperation(operation) || changesQuotaHold(operation) || isJobChange(operation),
     );
     if (executions.some(({ outcome }) => outcome.replayed && "encoded" in outcome))
       this.#options.count("changes of rules replayed");

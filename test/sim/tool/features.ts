@@ -74,6 +74,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   billers: { billers: 0 },
   rebills: { rebills: false },
   safeDefaults: { safeDefaults: false },
+  jobs: { jobs: false },
   webhookAfterMs: "size",
   erasures: { erasures: false },
   upgradeMs: { upgradeMs: 0 },

@@ -12,6 +12,7 @@ import {
 import { sized, slowCases } from "../../support/cases.ts";
 import { SMALL, WIDE, withRetries } from "../generators/commands.ts";
 import { erasureHistory, LEAVER, STAYER } from "../generators/erasure-history.ts";
+import { jobHistory } from "../generators/job-commands.ts";
 import { addressHistory, limiterHistory } from "../generators/limiter-commands.ts";
 import { planHistory, SUBJECTS } from "../generators/plan-commands.ts";
 import { rebillHistory } from "../generators/rebill-commands.ts";
@@ -23,6 +24,7 @@ import { ERASURE_CASES } from "../model/naive-erasure.ts";
 import { BLOCK_CASES, LEGACY_CASES, LIMITER_CASES, RARE_BLOCK_CASES } from "../model/naive-limiter.ts";
 import { bareOutcomes, NaiveModel } from "../model/naive-model.ts";
 import {
+  JOB_CASES,
   PLAN_CASES,
   RARE_PLAN_CASES,
   RARE_SAFE_DEFAULT_CASES,
@@ -208,6 +210,16 @@ describe("the limiter", () => {
       expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, safeDefaultHistory);
     expect(
       [...SAFE_DEFAULT_CASES, ...RARE_SAFE_DEFAULT_CASES].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("matches the reference model when jobs are retried, settled and cancelled, before and after version 11", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(40, 200); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, jobHistory);
+    expect(
+      JOB_CASES.filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });

@@ -33,7 +33,7 @@ export interface ExpiryTrace {
   /** The expired counters that were removed, by revision. A command that finds one can reuse the revision for its write. */
   readonly removals: Map<number, { readonly key: string; isReused: boolean }>;
   /** The counters that were set, and were taken to have expired holds. An entry reads only a limited number of holds. */
-  keysWithExpiredHolds?: ReadonlySet<string> | undefined;
+  keysWithExpiredHolds?: ReadonlyMap<string, boolean> | undefined;
   /** The timers that ran, each with the number of items that were complete. */
   readonly timers: (Timer & { readonly position: number })[];
 }

@@ -534,7 +534,7 @@ export class NaiveLimiter {
     const isAligned = this.#assignments.isAligned(subject, resolved);
     const running = before?.anchor ?? assigned?.anchor ?? policy.settings.anchor ?? given?.anchor;
     const after = given && isAligned ? { ...given, anchor: running } : given;
-    if (after && policy.settings.subjects && subject === WIDE_NETWORK) return "POLICY_CONFLICT";
+    if (after && policy.settings.subjects === "ip" && subject === WIDE_NETWORK) return "POLICY_CONFLICT";
     const { burst, zone, anchor, max } = after ?? {};
     if (!isConsistent({ ...policy.settings, burst, zone, anchor })) return "POLICY_CONFLICT";
     const calendar = { zone: zone ?? assigned?.zone, anchor: anchor ?? assigned?.anchor };
@@ -570,10 +570,31 @@ export class NaiveLimiter {
       const opened = this.#open(limit, isDryRun);
       if (typeof opened === "string") return refusal(opened, position);
       const { kind } = opened.account;
-      if (kind !== "a period" && (this.isLegacy || (kind !== "a fixed window" && kind !== "slots")))
-        return refusal("INVALID_BODY", position);
+      const hasIds =
+        kind === "a period" || (!this.isLegacy && (kind === "a fixed window" || kind === "slots"));
+      const isPreceded = check.limits.slice(0, position).some(({ event }) => event === limit.event);
+      const isMisplaced = limit.reserved !== undefined && (hasIds || !isPreceded);
+      this.#note("misplaced excesses refused", isMisplaced);
+      if (isMisplaced || (!hasIds && limit.reserved === undefined)) return refusal("INVALID_BODY", position);
     }
-    const parts = check.limits.map((limit) => this.#decide({ ...check, limits: [limit] }, isDryRun));
+    const ended: unknown[] = [];
+    const parts = check.limits.map((limit): Outcome => {
+      const { cost, reserved } = limit;
+      const isFirst = ended.includes(limit.event);
+      const by = reserved !== undefined && isFirst && cost > reserved ? cost - reserved : 0n;
+      const counted = reserved === undefined ? limit : { ...limit, cost: by, event: undefined };
+      const part = this.#decide({ ...check, limits: [counted] }, isDryRun);
+      const [verdict] = (part.kind === "done" && part.verdicts) || [];
+      if (part.kind !== "done" || verdict === undefined) return part;
+      const isFreed = verdict.slot !== undefined && verdict.slot.until !== FOREVER;
+      if (isFreed || (verdict.event && !verdict.event.isDuplicate)) ended.push(limit.event);
+      if (reserved === undefined) return part;
+      this.#note(isFirst ? "excesses counted" : "excesses repeated", cost > reserved);
+      return {
+        ...part,
+        verdicts: [{ ...verdict, event: { isHeld: false, isDuplicate: !isFirst, by, at: undefined } }],
+      };
+    });
     return { kind: "done", results: [], parts, time: this.#now, replayed: false };
   }
 
@@ -615,7 +636,20 @@ export class NaiveLimiter {
     const isProlonged =
       this.#isSeat(hold) && charges.some(({ account }) => (account.slot?.until ?? FOREVER) < FOREVER);
     this.#note("slots turned into seats", isProlonged);
-    if (!isRerun && !isProlonged && deciding.some(({ id }) => isRepeat(id, hold))) {
+    let isDuplicate = !isRerun && !isProlonged && deciding.some(({ id }) => isRepeat(id, hold));
+    if (isDuplicate && hold && this.hasSafeDefaults) {
+      const used = charges.findIndex(({ id }) => id?.state === "recorded");
+      this.#note("reservations of a recorded ID refused", used >= 0);
+      if (used >= 0) return refusal("EVENT_CONFLICT", used);
+      isDuplicate = periods.every(({ id }) => id?.state === "held");
+      this.#note("reservations that replaced a lost hold", !isDuplicate);
+      const resized = charges.findIndex(
+        ({ id, limit }) => id?.state === "held" && id.hold?.hold?.by !== limit.cost,
+      );
+      this.#note("reservations with another amount refused", isDuplicate && resized >= 0);
+      if (isDuplicate && resized >= 0) return refusal("EVENT_CONFLICT", resized);
+    }
+    if (isDuplicate) {
       const verdicts = charges.map((charge) => this.#repeat(charge, hold));
       for (const { id, isElsewhere, savePeriods } of isDryRun ? [] : charges)
         if (isElsewhere && id?.state === "recorded") savePeriods?.(true);
@@ -631,7 +665,10 @@ export class NaiveLimiter {
       if ((id || account.kind === "slots") && hold && holdExpiry(hold, now) <= now)
         return refusal("EXPIRY_PASSED", position);
     }
-    const settles = !hold && deciding.some(({ id }) => id?.state === "held");
+    const settles =
+      !hold &&
+      deciding.some(({ id }) => id?.state === "held") &&
+      counters.some((one) => one.id?.state === "held" && !this.#keepsSeat(one, check));
     return this.#countAll(charges, check, { settles, isDryRun });
   }
 
@@ -665,6 +702,12 @@ export class NaiveLimiter {
     return this.plans.policiesOf(next.plan ?? plan).includes(policy) && next.from > this.#now
       ? next.from
       : undefined;
+  }
+
+  #keepsSeat({ account }: Charge, { hold }: CheckLimits): boolean {
+    const isKept = this.hasSafeDefaults && !hold && account.slot?.until === FOREVER;
+    this.#note("seats kept by a check or an event", isKept);
+    return isKept;
   }
 
   #isSeat(hold: Expiry | undefined): boolean {
@@ -737,6 +780,7 @@ export class NaiveLimiter {
     );
     const steps = charges.map((charge) => {
       const { account, id, limit } = charge;
+      if (this.#keepsSeat(charge, check)) return { charge, after: account, wait: 0, isSkipped: true };
       if (account.kind === "slots")
         return { charge, ...stepSlots(charge, check, { settles, isSeat: this.#isSeat(check.hold) }, now) };
       if (this.#skips(charge, check, settles)) return { charge, after: account, wait: 0, isSkipped: true };
@@ -875,6 +919,10 @@ export class NaiveLimiter {
     if (policy === undefined) return "POLICY_NOT_FOUND";
     const { settings, overrides, closedUpTo } = policy;
     if (!isResolved(settings, limit)) return "POLICY_CHANGED";
+    this.#note(
+      "mapped addresses counted by default",
+      settings.subjects === "auto" && limit.address !== undefined,
+    );
     const { eras, serial: latest } = this.hasLateTimers
       ? this.#assignments.scheduleAt(limit.policy, limit.subject, this.#now)
       : this.#assignments.schedule(limit.policy, limit.subject);

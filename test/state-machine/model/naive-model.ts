@@ -106,6 +106,7 @@ interface Line {
   /** Undefined for a resize, after which any amount may follow. */
   readonly by: bigint | undefined;
   readonly isEvent: boolean;
+  readonly isHold?: boolean;
 }
 
 type Tenant = string | undefined;
@@ -166,7 +167,7 @@ export class NaiveModel {
   readonly unremoved: Set<string> = new Set();
   /** The expired holds that the budget has left for the commands of this entry. */
   #overdue: readonly Hold[] = [];
-  #keysWithExpiredHolds: ReadonlySet<string> | undefined;
+  #keysWithExpiredHolds: ReadonlyMap<string, boolean> | undefined;
   /** The revisions of removals that the next write of each counter takes too. */
   readonly #reused: Map<string, number> = new Map();
   #removals: ExpiryTrace["removals"] | undefined;
@@ -455,8 +456,14 @@ export class NaiveModel {
     if (change.kind === "resizeHold") lines.push({ key, id: change.id, by: undefined, isEvent: false });
     if (change.kind !== "add" || change.once === undefined) return false;
     const earlier = lines.findLast((line) => line.key === key && line.id === change.once);
-    lines.push({ key, id: change.once, by: change.by, isEvent: event !== undefined });
+    const isHold = change.expiry?.holds === true;
+    lines.push({ key, id: change.once, by: change.by, isEvent: event !== undefined, isHold });
     const isSkipped = event === undefined ? hadId : event.isDuplicate && earlier?.isEvent === false;
+    const isSecond = isSkipped && earlier?.by === change.by && earlier.isHold === isHold;
+    if (isSecond && change.by !== 1n && this.limiter.hasSafeDefaults) {
+      this.#reachedInLimiter("second lines of a batch refused");
+      return true;
+    }
     if (!isSkipped || earlier?.by === undefined || earlier.by === change.by || (this.#format ?? 1) < 6)
       return false;
     this.reachedInEvents("batches with two amounts for one ID");
@@ -576,6 +583,7 @@ export class NaiveModel {
       this.#note(hasCounted ? "late events that had already counted" : "events refused as too late");
       if (!hasCounted) return refusal("EVENT_TOO_LATE");
     }
+    if (change.kind === "add" && this.#reusesId(change)) return refusal("EVENT_CONFLICT");
     const result = this.#change(change);
     if (typeof result !== "string") return { ...result, ...this.#heldAfter(change) };
     if (result !== "LIMIT_REACHED" || this.#format === undefined) return refusal(result);
@@ -585,6 +593,16 @@ export class NaiveModel {
     const at = Math.min(expiry ?? Infinity, resetsAt ?? Infinity);
     const limit = isEvent || at === Infinity ? { value } : { value, expiry: { at, inMs: at - this.time } };
     return { ...refusal(result), limit };
+  }
+
+  #reusesId({ key, once = "", by, expiry, saturate }: Add): boolean {
+    if (!this.limiter.hasSafeDefaults || !expiry?.holds || !this.#hasId(key, once)) return false;
+    const held = this.#hold(key, once)?.hold?.by;
+    if (held !== undefined && (held === by || saturate || (expiry.renews && by === 1n))) return false;
+    this.#reachedInLimiter(
+      held === undefined ? "holds of a recorded ID refused" : "holds with another amount refused",
+    );
+    return true;
   }
 
   #heldAfter(change: Change): Pick<Changed, "hold"> {
@@ -887,6 +905,12 @@ export class NaiveModel {
       if (value !== clamped(value)) return "COUNTER_OVERFLOW";
       const isSame = counter?.value === value && counter.expiry === expiry && !counter.small;
       if ((!isSame || this.#awaitsReleases(key)) && this.#isOwned(key)) return "POLICY_CONFLICT";
+      const isUnread = holds.length > 0 && this.#keysWithExpiredHolds?.get(key) === false;
+      const isHeld = isUnread || holds.some(({ at }) => at > this.time);
+      if (change.refusesHolds && expected === "any" && isHeld && this.limiter.hasSafeDefaults) {
+        this.#reachedInLimiter("sets over holds refused");
+        return "COUNTER_HAS_HOLDS";
+      }
       this.#override(key, change.withoutHolds !== true);
       if (isSame) return same;
       const { small: _, ...plain } = this.counters.get(key) ?? {};

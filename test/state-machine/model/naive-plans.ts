@@ -84,7 +84,24 @@ export const RARE_SAFE_DEFAULT_CASES = [
   "ended periods paid by a dated grant",
 ] as const;
 
+/** The rules of payload format 10 for holds, seats and addresses. */
+export const JOB_CASES = [
+  "holds of a recorded ID refused",
+  "holds with another amount refused",
+  "second lines of a batch refused",
+  "sets over holds refused",
+  "reservations of a recorded ID refused",
+  "reservations with another amount refused",
+  "reservations that replaced a lost hold",
+  "seats kept by a check or an event",
+  "excesses counted",
+  "excesses repeated",
+  "misplaced excesses refused",
+  "mapped addresses counted by default",
+] as const;
+
 export type PlanCase = (
+  | typeof JOB_CASES
   | typeof SAFE_DEFAULT_CASES
   | typeof RARE_SAFE_DEFAULT_CASES
   | typeof REBILL_CASES

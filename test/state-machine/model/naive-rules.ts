@@ -118,6 +118,8 @@ export class MaxHistory {
 
 export const IPV4 = "192.0.2.1";
 export const MAPPED_IPV4 = "%3A%3Affff%3A192.0.2.1";
+/** `7::42`, which only `ip` takes for an address. */
+export const ID_LIKE_ADDRESS = "7%3A%3A42";
 export const WIDE_NETWORK = "192.0.2.0/24";
 
 /** Whether a front end has resolved the subject for this kind of policy. The model knows only the addresses above. */
@@ -125,5 +127,6 @@ export function isResolved(
   { subjects }: PolicySettings,
   { subject, address = subject }: { readonly subject: string; readonly address?: string },
 ): boolean {
-  return subject === (subjects === "ip" && address === MAPPED_IPV4 ? IPV4 : address);
+  if (subjects === "ip" && address === ID_LIKE_ADDRESS) return subject === "7%3A0%3A0%3A0%3A%3A/64";
+  return subject === (subjects !== undefined && address === MAPPED_IPV4 ? IPV4 : address);
 }

@@ -11,7 +11,7 @@ from ._errors import (
     Unavailable,
 )
 from ._items import AsyncItems, Items
-from ._reservation import AsyncReservation, Reservation
+from ._reservation import AsyncReservation, Reservation, Ticket
 from ._webhooks import InvalidWebhook, WebhookMessage, verify_webhook
 
 __all__ = [
@@ -28,6 +28,7 @@ __all__ = [
     "RaftallyError",
     "Refused",
     "Reservation",
+    "Ticket",
     "Unavailable",
     "WebhookMessage",
     "verify_webhook",

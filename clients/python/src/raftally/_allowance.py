@@ -1,14 +1,18 @@
-"""Estimates from a subject's last result how much the subject may still use."""
+"""Estimates from a subject's last result, or from those of others, how much the subject may still use."""
 
 import math
+from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Any, cast
 
 from ._clock import monotonic
 from ._results import find_room, is_concurrent, list_verdicts
-from .types import LimitResult
+from .types import LimitResult, LimitVerdict
 
 # The wait that the cluster gives for a concurrency limit.
 SLOT_RETRY_MS = 1000
+# A limit is forgotten after only smaller ones have been seen for this long.
+FORGET_SECONDS = 600
 
 
 class Allowance:
@@ -47,3 +51,49 @@ class Allowance:
         """Returns the cost of a request that has ended to the concurrency limits."""
         for verdict in filter(is_concurrent, self._verdicts):
             verdict["remaining"] += cost
+
+
+def find_size(verdict: LimitVerdict) -> float:
+    """Credit can make `remaining` exceed the limit."""
+    return math.inf if verdict.get("enforce") is False else max(verdict["limit"], verdict["remaining"])
+
+
+@dataclass
+class Seen:
+    largest: LimitVerdict
+    # The largest of the verdicts since the last one of that size, and when the first of them arrived.
+    smaller: LimitVerdict | None = None
+    since: float = 0
+
+
+class LargestLimits:
+    """Subjects without a result get the largest recent limit in an outage, so no plan gets too little."""
+
+    def __init__(self) -> None:
+        self._policies: dict[str, Seen] = {}
+
+    def note(self, policy: str, verdict: LimitVerdict) -> None:
+        size, seen = find_size(verdict), self._policies.get(policy)
+        # The limit of a blocked subject says nothing about the others.
+        if size == 0:
+            return
+        if seen is None or size >= find_size(seen.largest):
+            self._policies[policy] = Seen(verdict)
+            return
+        if seen.smaller is None:
+            seen.smaller, seen.since = verdict, monotonic()
+        seen.smaller = max(seen.smaller, verdict, key=find_size)
+        if monotonic() - seen.since >= FORGET_SECONDS:
+            self._policies[policy] = Seen(seen.smaller)
+
+    def find_allowance(self, policies: Sequence[str]) -> Allowance | None:
+        """Returns None unless each policy has a known limit."""
+        limits = []
+        for policy in policies:
+            if (seen := self._policies.get(policy)) is None:
+                return None
+            limit, window = max(seen.largest["limit"], seen.largest["remaining"]), seen.largest["windowMs"]
+            unused = {"allowed": True, "limit": limit, "used": 0, "remaining": limit, "retryAfterMs": 0}
+            enforce = {"enforce": False} if seen.largest.get("enforce") is False else {}
+            limits.append({**unused, **enforce, "windowMs": window, "resetAfterMs": window, "resetAt": None})
+        return Allowance(cast(LimitResult, {"limits": limits}))

@@ -9,9 +9,11 @@ from contextlib import suppress
 from typing import Any
 from weakref import WeakValueDictionary
 
+from ._allowance import LargestLimits
 from ._client import AsyncClient
 from ._clock import call_later, monotonic
 from ._errors import OutcomeUnknown, RaftallyError, Refused
+from ._results import list_verdicts
 from ._retries import OVERLOAD
 from .types import LimitResult
 
@@ -29,6 +31,8 @@ TICK_SECONDS = 0.01
 STALE_PAUSES = 5
 # A probe that fails later than this, in a stall, proves nothing: the process may be frozen, as on Lambda.
 PROBE_TIMEOUTS_MAX = 2
+# Requests without any known limit are served until checks have failed this long, which outlasts a failover.
+BLIND_SECONDS_MAX = 10
 
 
 def is_outage(error: RaftallyError) -> bool:
@@ -44,6 +48,9 @@ class Checker:
         self._stale_at = self._requested_at = 0.0
         # The time for which the event loop has been blocked. Timers then fire before responses are read.
         self._stalled = self._ticked_at = 0.0
+        self.largest = LargestLimits()
+        # How long checks have failed since a request found no limit. Idle or frozen time does not count.
+        self._blind: float | None = None
         self._timer: asyncio.TimerHandle | threading.Timer | None = None
 
     @property
@@ -57,6 +64,17 @@ class Checker:
     @property
     def is_overloaded(self) -> bool:
         return monotonic() < self._overloaded_until
+
+    @property
+    def _usual_timeout(self) -> float:
+        """A cluster that is only slow must get the chance to report a limit before requests are refused."""
+        is_blind = self.is_open and self._blind is not None
+        return max(self._timeout, EXTENDED_TIMEOUT_SECONDS_MAX) if is_blind else self._timeout
+
+    def admits_blindly(self) -> bool:
+        """Notes a request for which no limit is known, and returns whether it may still be served."""
+        self._blind = self._blind or 0
+        return self._blind < BLIND_SECONDS_MAX or monotonic() > self._stale_at
 
     def note_request(self) -> None:
         """An outage does not grow stale on a busy route, even if a blocked loop makes every probe late."""
@@ -80,21 +98,20 @@ class Checker:
 
     async def _repeat(self, fields: dict[str, Any], is_flood: Callable[[], bool]) -> LimitResult | None:
         results_before, stalled, is_probe = self._results, 0.0, "dry_run" in fields
-        late_at = monotonic() + PROBE_TIMEOUTS_MAX * self._timeout
+        usual, was_open = self._usual_timeout, self.is_open
+        late_at = monotonic() + PROBE_TIMEOUTS_MAX * usual
         for attempt in range(1, FAILURES_MAX + 1):
             if not is_probe and self._skip(fields):
                 break
             start, stalled_before = monotonic(), self._measure_stalls()
-            timeout = max(
-                self._timeout, min(attempt * self._timeout + 4 * stalled, EXTENDED_TIMEOUT_SECONDS_MAX)
-            )
+            timeout = max(usual, min(attempt * usual + 4 * stalled, EXTENDED_TIMEOUT_SECONDS_MAX))
             if self.is_open and not is_probe:
                 self._probe_at = start + timeout + self._pause
             try:
                 result = await self._client.limit(**fields, timeout=timeout)
             except RaftallyError as error:
                 if not is_outage(error):
-                    self._failures = 0
+                    self._failures, self._blind = 0, None
                     raise
                 log.error("a rate limit check failed: %s", error)
                 if isinstance(error, OutcomeUnknown):
@@ -107,6 +124,8 @@ class Checker:
                     continue
                 if is_probe and now > late_at and stalled > timeout / 4:
                     break
+                if was_open and self._blind is not None and stalled <= timeout / 4:
+                    self._blind += min(now - self._failed_at, timeout + self._pause)
                 # Checks that overlap a counted failure belong to the same stall of the cluster.
                 if start >= self._failed_at:
                     self._failures, self._failed_at = self._failures + 1, now
@@ -117,7 +136,9 @@ class Checker:
             else:
                 # A probe writes nothing, so one failed check after it opens the breaker again.
                 self._failures = min(self._failures, FAILURES_MAX - 1) if is_probe else 0
-                self._results += 1
+                self._results, self._blind = self._results + 1, None
+                for limit, verdict in zip(fields["limits"], list_verdicts(result), strict=True):
+                    self.largest.note(limit["policy"], verdict)
                 return result
         return None
 
@@ -127,7 +148,7 @@ class Checker:
             return self.is_open
         if monotonic() > self._stale_at:
             return False
-        self._probe_at = monotonic() + self._timeout + self._pause
+        self._probe_at = monotonic() + self._usual_timeout + self._pause
         self._client._spawn(self._probe({name: fields[name] for name in ("subject", "cost", "limits")}))
         return True
 

@@ -22,7 +22,7 @@ from ._clock import call_later, monotonic, sleep
 from ._items import find_cursor
 from ._network import install_backend
 from ._operations import AsyncOperations, BlockingOperations, Operations
-from ._reservation import AsyncReservation, Reservation
+from ._reservation import AsyncReservation, Reservation, Ticket, make_ticket
 from ._retries import Caller, Reply, Send, Steps
 from ._transports import Owner, find_connections, find_owner
 
@@ -107,7 +107,11 @@ class Client(BaseClient, BlockingOperations):
         label: str | None = None,
     ) -> AbstractContextManager[Reservation]:
         """Reserves the cost in each policy for a `with` block, or raises `LimitExceeded`."""
-        return Reservation(self, subject, costs, hold, event, label)._keep()
+        return Reservation(self, make_ticket(subject, costs, hold, event, label))._keep()
+
+    def reservation(self, ticket: Ticket) -> Reservation:
+        """Continues a reservation from its ticket, as in the worker of a job queue. It sends no request."""
+        return Reservation(self, ticket)
 
     def pages(self, read: Callable[P, Page], /, *args: P.args, **kwargs: P.kwargs) -> Iterator[Page]:
         """Iterates over the pages of a method, as in `client.pages(client.usage, "tokens")`."""
@@ -177,7 +181,11 @@ class AsyncClient(BaseClient, AsyncOperations):
         label: str | None = None,
     ) -> AbstractAsyncContextManager[AsyncReservation]:
         """Reserves the cost in each policy for an `async with` block, or raises `LimitExceeded`."""
-        return AsyncReservation(self, subject, costs, hold, event, label)._keep()
+        return AsyncReservation(self, make_ticket(subject, costs, hold, event, label))._keep()
+
+    def reservation(self, ticket: Ticket) -> AsyncReservation:
+        """Continues a reservation from its ticket, as in the worker of a job queue. It sends no request."""
+        return AsyncReservation(self, ticket)
 
     async def pages(
         self, read: Callable[P, Awaitable[Page]], /, *args: P.args, **kwargs: P.kwargs

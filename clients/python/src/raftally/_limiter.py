@@ -32,6 +32,8 @@ R = TypeVar("R")
 
 # `a.b.c.d:port`, `[v6]:port` or `[v6]`, as the nodes match them.
 WITH_PORT = re.compile(r"(\d+(?:\.\d+){3}):\d+|\[([\da-fA-F]*:[\w:.%-]+)\](?::\d+)?", re.ASCII)
+# The start of an address in `2000::/3` with three groups.
+GLOBAL_UNICAST = re.compile(r"[23][0-9a-f]{3}:+[0-9a-f]+:+[0-9a-f]", re.IGNORECASE)
 T = TypeVar("T")
 FromRequest = Callable[[R], T | Awaitable[T]]
 Refuse = Callable[[LimitResult, R], T | Awaitable[T]]
@@ -103,13 +105,15 @@ def list_undecided(waiters: list[Waiter]) -> list[Waiter]:
     return [waiter for waiter in waiters if not waiter.decision.done()]
 
 
-def find_network(subject: str) -> str:
-    """Returns what a policy with `subjects="ip"` counts."""
-    if match := WITH_PORT.fullmatch(subject):
+def find_network(subject: str, mode: str | None) -> str:
+    """Returns what a policy with this `subjectMode` counts."""
+    if mode == "ip" and (match := WITH_PORT.fullmatch(subject)):
         subject = match[1] or match[2]
-    with suppress(ValueError):
-        address = ipaddress.IPv6Address(subject)
-        return str(address.ipv4_mapped or ipaddress.IPv6Network((int(address), 64), strict=False))
+    if mode is not None and ":" in subject:
+        with suppress(ValueError):
+            address = ipaddress.IPv6Address(subject)
+            if mode == "ip" or address.ipv4_mapped or GLOBAL_UNICAST.match(subject):
+                return str(address.ipv4_mapped or ipaddress.IPv6Network((int(address), 64), strict=False))
     return subject
 
 
@@ -151,7 +155,7 @@ class Limiter(Generic[R]):
         if unknown := options.keys() - Options.__optional_keys__:
             raise TypeError(f"unknown options: {', '.join(unknown)}")
         self._client, self._policy, self._options = client, policy, options
-        self._fail, self._pause = options.get("fail", "open"), options.get("pause", 1)
+        self._fail, self._pause = options.get("fail", "local"), options.get("pause", 1)
         if self._fail not in ("open", "closed", "local"):
             raise ValueError('fail must be "open", "closed" or "local"')
         self._timeout = timeout = options.get("timeout", 0.25)
@@ -160,7 +164,7 @@ class Limiter(Generic[R]):
         self._checker = find_checker(client, timeout, self._pause)
         self._lanes: dict[int, Lane] = {}
         self._remembered: OrderedDict[int, Allowance] = OrderedDict()
-        self._ip_policies: set[str] = set()
+        self._modes: dict[str, str] = {}
         self._concurrent_policies: set[str] = set()
         self._has_warned = False
 
@@ -209,8 +213,11 @@ class Limiter(Generic[R]):
 
     def _find_key(self, lane: Lane) -> int:
         """A hash keeps long subjects out of memory. The addresses of one network share a lane."""
-        is_ip = self._ip_policies.issuperset(lane.policies)
-        return hash((lane.policies, find_network(lane.subject) if is_ip else lane.subject))
+        is_grouped = all(self._is_grouped(policy, lane.subject) for policy in lane.policies)
+        return hash((lane.policies, find_network(lane.subject, "ip") if is_grouped else lane.subject))
+
+    def _is_grouped(self, policy: str, subject: str) -> bool:
+        return find_network(subject, self._modes.get(policy)) != subject
 
     def _enqueue(self, lane: Lane) -> None:
         key = hash((self._find_key(lane), asyncio.get_running_loop()))
@@ -286,16 +293,20 @@ class Limiter(Generic[R]):
         for policy, verdict in zip(lane.policies, verdicts, strict=True):
             if is_concurrent(verdict):
                 self._concurrent_policies.add(policy)
-            if "network" in verdict:
-                self._ip_policies.add(policy)
-            elif policy in self._ip_policies and find_network(lane.subject) != lane.subject:
-                self._ip_policies.remove(policy)
+            is_grouped = self._is_grouped(policy, lane.subject)
+            if "network" in verdict and not is_grouped:
+                self._modes[policy] = "ip" if find_network(lane.subject, "auto") == lane.subject else "auto"
+            elif "network" not in verdict and is_grouped:
+                del self._modes[policy]
         if self._fail != "closed":
-            key = self._find_key(lane)
-            self._remembered[key] = lane.last
-            self._remembered.move_to_end(key)
-            if len(self._remembered) > REMEMBERED_SUBJECTS_MAX:
-                self._remembered.popitem(last=False)
+            self._keep(lane, lane.last)
+
+    def _keep(self, lane: Lane, allowance: Allowance) -> None:
+        key = self._find_key(lane)
+        self._remembered[key] = allowance
+        self._remembered.move_to_end(key)
+        if len(self._remembered) > REMEMBERED_SUBJECTS_MAX:
+            self._remembered.popitem(last=False)
 
     def _decide_locally(self, lane: Lane, waiters: list[Waiter]) -> bool:
         """Returns whether any request is served."""
@@ -304,9 +315,15 @@ class Limiter(Generic[R]):
         is_local = self._fail == "local" or self._checker.is_overloaded
         allowance = self._remembered.get(self._find_key(lane)) if is_local else None
         allowance = allowance or (lane.last if is_flood else None)
+        is_unavailable = self._fail == "closed" or (is_flood and allowance is None)
+        if is_local and allowance is None and not is_unavailable:
+            if allowance := self._checker.largest.find_allowance(lane.policies):
+                self._keep(lane, allowance)
+            else:
+                is_unavailable = self._fail == "local" and not self._checker.admits_blindly()
         is_served = False
         for waiter in list_undecided(waiters):
-            if self._fail == "closed" or (is_flood and allowance is None):
+            if is_unavailable:
                 decision = Decision(503, {"Retry-After": str(math.ceil(self._pause))})
             elif allowance is None:
                 decision = Decision()

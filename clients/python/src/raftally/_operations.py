@@ -373,6 +373,11 @@ class Operations:
         return self._call(t.SubjectUsage, "POST", format_path(f"{OVERRIDE}/reset", policy, subject), options)
 
     @operation
+    def blocked(self, policy: str, **options: Unpack[t.ListBlockedOptions]) -> Steps[t.BlockedSubjects]:
+        """Returns a page of the subjects that an override of 0 or `block_for` blocks now."""
+        return self._call(t.BlockedSubjects, "GET", format_path(f"{POLICY}/blocked", policy), options, "scan")
+
+    @operation
     def grant(
         self,
         policy: str,

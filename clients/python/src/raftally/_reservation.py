@@ -1,22 +1,25 @@
-"""`reserve()`: one limit check with a hold, and the requests that renew, settle and free it."""
+"""`reserve()`: one limit check with a hold, and the requests that renew, settle and cancel it."""
 
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 import math
 import threading
 import uuid
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from datetime import timedelta
-from typing import Any, Literal
+from typing import Any, Literal, cast
+
+from typing_extensions import NotRequired, TypedDict
 
 from ._clock import sleep
-from ._encoding import format_body, format_path, parse_seconds
-from ._errors import LimitExceeded, NotBilled, OutcomeUnknown, RaftallyError, Unavailable
+from ._encoding import format_body, format_json, format_path, parse_seconds
+from ._errors import LimitExceeded, NotBilled, OutcomeUnknown, RaftallyError, Refused, Unavailable
 from ._operations import AsyncOperations, BlockingOperations, Operations
-from ._results import format_headers, list_verdicts
+from ._results import format_headers, is_concurrent, list_verdicts
 from ._retries import Steps
 from .types import Changed, LimitResult, LimitVerdict, UsageResult
 
@@ -24,10 +27,29 @@ log = logging.getLogger("raftally")
 
 # A hold survives one failed renewal.
 RENEWALS_PER_HOLD = 3
+GONE = ("HOLD_NOT_FOUND", "COUNTER_NOT_FOUND")
 
 
-def is_window(verdict: LimitVerdict) -> bool:
-    return verdict.get("key", "").endswith(":window")
+class TicketLimit(TypedDict):
+    policy: str
+    subject: str
+    # `rate` is a sliding window or a bucket. Absent if the limit has nothing to settle.
+    kind: NotRequired[Literal["period", "window", "slot", "rate"]]
+    # The reserved cost.
+    by: str
+    # The counter of a period or a window.
+    key: NotRequired[str]
+    # Only a period has `at`.
+    at: NotRequired[str]
+
+
+class Ticket(TypedDict):
+    """Plain JSON for `reservation()`. The TypeScript client has the same format."""
+
+    event: str
+    hold: str
+    label: NotRequired[str]
+    limits: list[TicketLimit]
 
 
 def is_missing(amount: object) -> bool:
@@ -40,58 +62,102 @@ def check_amounts(amounts: Mapping[str, int]) -> None:
             raise TypeError(f"the amount of {policy} must be an integer, not {amount!r}")
 
 
+def to_text(value: object) -> str:
+    """Returns the text that a request would have. The nodes refuse a value that has none."""
+    plain = json.loads(format_json(value))
+    return cast(str, str(plain) if type(plain) is int else plain)
+
+
+def make_ticket(
+    subject: str | int | uuid.UUID,
+    costs: Mapping[str, int],
+    hold: str | timedelta,
+    event: str | uuid.UUID | None,
+    label: str | None,
+) -> Ticket:
+    """The ticket has no holds until its costs are reserved."""
+    check_amounts(costs)
+    limits: list[TicketLimit] = [
+        {"policy": to_text(policy), "subject": to_text(subject), "by": f"{cost:d}"}
+        for policy, cost in costs.items()
+    ]
+    event = uuid.uuid4().hex if event is None else event
+    ticket: Ticket = {"event": to_text(event), "hold": to_text(hold), "limits": limits}
+    return ticket if label is None else {**ticket, "label": label}
+
+
+def add_hold(limit: TicketLimit, verdict: LimitVerdict) -> TicketLimit:
+    if is_concurrent(verdict):
+        return {**limit, "kind": "slot"} if "slot" in verdict else limit
+    if "key" not in verdict:
+        return {**limit, "kind": "rate"}
+    if "by" not in verdict:
+        return limit
+    held: TicketLimit = {**limit, "by": str(verdict["by"]), "key": verdict["key"]}
+    if verdict["key"].endswith(":window"):
+        return {**held, "kind": "window"}
+    return {**held, "kind": "period", "at": verdict["at"]}
+
+
+def select(limits: Sequence[TicketLimit], *kinds: str) -> list[TicketLimit]:
+    return [limit for limit in limits if limit.get("kind") in kinds]
+
+
 class BaseReservation:
+    # A reservation that continues a ticket has no result, and so no headers.
     result: LimitResult
 
-    def __init__(
-        self,
-        client: Operations,
-        subject: str | int | uuid.UUID,
-        costs: Mapping[str, int],
-        hold: str | timedelta,
-        event: str | uuid.UUID | None,
-        label: str | None,
-    ) -> None:
-        check_amounts(costs)
-        event = str(event) if isinstance(event, uuid.UUID) else event
-        self.event = uuid.uuid4().hex if event is None else event
-        self._client, self._subject, self._costs = client, subject, dict(costs)
-        self._hold, self._label = hold, label
-        self._renew_seconds = parse_seconds(hold) / RENEWALS_PER_HOLD
-        self._held: dict[str, LimitVerdict] = {}
-        # The holds and slots that have to be renewed, and then settled or freed.
-        self._open: dict[str, LimitVerdict] = {}
+    def __init__(self, client: Operations, ticket: Ticket) -> None:
+        self._client, self.ticket, self.event = client, ticket, ticket["event"]
+        # Whether the block has nothing left to free.
+        self._is_done = False
         self._is_ending = False
 
     @property
     def headers(self) -> dict[str, str]:
         """`RateLimit` and `RateLimit-Policy`, as they were when the costs were reserved."""
-        return format_headers(list(self._costs), self.result)
+        return format_headers([limit["policy"] for limit in self.ticket["limits"]], self.result)
 
-    def _limit(self, limits: list[dict[str, Any]], **fields: object) -> Steps[LimitResult]:
-        return self._client._limit(
-            {"subject": self._subject, "event": self.event, "limits": limits, **fields}
-        )
+    @property
+    def _open(self) -> list[TicketLimit]:
+        """Beside a period or a slot, a fixed window holds the cost until the window ends."""
+        return select(self.ticket["limits"], "period", "slot") or select(self.ticket["limits"], "window")
+
+    def _limit(self, limits: Sequence[TicketLimit], **fields: object) -> Steps[LimitResult]:
+        named = [{"policy": one["policy"], "subject": one["subject"], "at": one.get("at")} for one in limits]
+        return self._client._limit({"event": self.event, "limits": named, **fields})
 
     def _reserve(self) -> Steps[None]:
-        limits = [{"policy": policy, "cost": cost} for policy, cost in self._costs.items()]
-        self.result = yield from self._limit(limits, hold=self._hold, label=self._label)
-        if not self.result["allowed"]:
-            raise LimitExceeded(list(self._costs), self.result)
-        verdicts = zip(self._costs, list_verdicts(self.result), strict=True)
-        self._held = {policy: verdict for policy, verdict in verdicts if "slot" in verdict or "by" in verdict}
-        # Beside a period or a slot, a fixed window holds the cost until the window ends.
-        self._open = {
-            policy: held for policy, held in self._held.items() if not is_window(held)
-        } or self._held
+        wanted = self.ticket["limits"]
+        yield from self._check(wanted)
+        verdicts = list_verdicts(self.result)
+        is_seat = any(one["slot"]["expiresAt"].startswith("9999") for one in verdicts if "slot" in one)
+        if not is_seat and any(one.get("duplicate") and one.get("state") == "held" for one in verdicts):
+            # A retried job would get only the rest of its first hold. The repeat replaces a lost hold.
+            yield from unless_gone(self._renew(self.ticket["hold"]))
+            yield from self._check(wanted)
 
-    def _renew(self) -> Steps[bool]:
+    def _check(self, wanted: list[TicketLimit]) -> Steps[None]:
+        limits = [
+            {"policy": one["policy"], "subject": one["subject"], "cost": int(one["by"])} for one in wanted
+        ]
+        fields = {"event": self.event, "hold": self.ticket["hold"], "label": self.ticket.get("label")}
+        self.result = yield from self._client._limit({"limits": limits, **fields})
+        if not self.result["allowed"]:
+            raise LimitExceeded([one["policy"] for one in wanted], self.result)
+        self.ticket["limits"] = list(map(add_hold, wanted, list_verdicts(self.result)))
+
+    def _renew(self, hold: str | timedelta | None) -> Steps[LimitResult]:
+        if not self._open:
+            raise ValueError("this reservation holds nothing that could be renewed")
+        return self._limit(self._open, hold=hold or self.ticket["hold"], renew=True)
+
+    def _keep_alive(self) -> Steps[bool]:
         """Returns whether another renewal is useful."""
-        limits = [{"policy": policy, "at": find_period(held)} for policy, held in self._open.items()]
-        if not limits:
+        if self._is_done or not self._open:
             return False
         try:
-            yield from self._limit(limits, hold=self._hold, renew=True)
+            yield from self._renew(None)
         except RaftallyError as error:
             # The settlement may have overtaken this renewal.
             if not self._is_ending:
@@ -99,12 +165,18 @@ class BaseReservation:
             return error.code != "HOLD_NOT_FOUND"
         return True
 
+    def _detach(self, hold: str | timedelta) -> Steps[Ticket]:
+        if self._open:
+            yield from self._renew(hold)
+        self.ticket["hold"], self._is_done = to_text(hold), True
+        return self.ticket
+
     def _settle(
         self, amounts: Mapping[str, int], label: str | None, if_closed: str | None
     ) -> Steps[dict[str, UsageResult]]:
-        for policy in amounts:
-            if policy not in self._costs:
-                raise ValueError(f"the reservation has no policy {policy!r}")
+        limits = self.ticket["limits"]
+        for policy in amounts.keys() - {limit["policy"] for limit in limits}:
+            raise ValueError(f"the reservation has no policy {policy!r}")
         known = {policy: amount for policy, amount in amounts.items() if not is_missing(amount)}
         check_amounts(known)
         for policy, amount in known.items():
@@ -112,81 +184,108 @@ class BaseReservation:
                 raise ValueError(
                     f"the amount of {policy} must not be negative; record a refund as its own event"
                 )
-        has_only_windows = all(is_window(held) for held in self._held.values())
-        changed = {
-            p: held
-            for p, held in self._held.items()
-            if has_only_windows or p in amounts or not is_window(held)
-        }
+        held = select(limits, "period", "slot", "window")
+        changed = [one for one in held if one in self._open or one["policy"] in amounts]
+        excess = [one for one in select(limits, "rate") if known.get(one["policy"], 0) > int(one["by"])]
+        # An expired hold has lost its label.
+        fields = {"label": self.ticket.get("label") if label is None else label, "ifClosed": if_closed}
         self._is_ending = True
-        if all("slot" in held for held in changed.values()):
+        try:
+            results = yield from self._record([*changed, *excess], known, fields)
+        except RaftallyError as error:
+            # A narrow token or an older cluster refuses the excess, which must not leave the call unbilled.
+            if excess and (isinstance(error, Refused) or error.code == "UPGRADE_PENDING"):
+                yield from self._record(changed, known, fields)
+            raise
+        # Raising any earlier would let the block free the holds unbilled.
+        counted = [one["policy"] for one in select(limits, "period", "window", "rate")]
+        if missing := [policy for policy in counted if is_missing(amounts.get(policy, 0))]:
+            raise TypeError(
+                f"settle() got no amount for {', '.join(missing)}, and recorded the reserved cost"
+            )
+        return results
+
+    def _record(
+        self, limits: list[TicketLimit], amounts: Mapping[str, int], fields: Mapping[str, object]
+    ) -> Steps[dict[str, UsageResult]]:
+        if limits == select(limits, "slot"):
             # Unlike usage, a release needs only the `limit` permission.
-            yield from self._release_slots(list(changed))
-            self._open = {}
-            return {policy: {"status": "released"} for policy in changed}
+            yield from self._release_slots(limits)
+            self._is_done = True
+            return {limit["policy"]: {"status": "released"} for limit in limits}
         events: list[dict[str, object]] = []
-        for policy, held in changed.items():
-            by = known.get(policy, 0 if "slot" in held else held["by"])
-            event: dict[str, object] = {
-                "policy": policy,
-                "subject": self._subject,
-                "event": self.event,
-                "by": by,
-            }
-            if at := find_period(held):
-                # An expired hold has lost its label.
-                event.update(at=at, label=self._label if label is None else label, ifClosed=if_closed)
-            events.append(event)
+        for limit in limits:
+            policy, kind, cost = limit["policy"], limit["kind"], int(limit["by"])
+            by = 0 if kind == "slot" else amounts.get(policy, cost)
+            events.append({"policy": policy, "subject": limit["subject"], "event": self.event, "by": by})
+            if kind == "period":
+                events[-1].update(at=limit["at"], **fields)
+            if kind == "rate":
+                events[-1].update(reserved=cost)
         try:
             results = yield from self._client._record({"events": events})
         except (Unavailable, OutcomeUnknown) as error:
             log.error("perhaps not billed (%s): %s", error.code, format_body({"events": events}))
             raise
         except NotBilled as error:
-            self._open = {}
+            self._is_done = True
             # A caller that was cancelled does not get the error.
             for event, result in zip(events, error.results, strict=True):
                 if "code" in result:
                     log.error("not billed (%s): %s", result["status"], format_body(event))
             raise
-        self._open = {}
-        # Raising any earlier would let the block free the holds unbilled.
-        if missing := [
-            p for p, held in changed.items() if "slot" not in held and is_missing(amounts.get(p, 0))
-        ]:
-            raise TypeError(
-                f"settle() got no amount for {', '.join(missing)}, and recorded the reserved cost"
-            )
-        return dict(zip(changed, results, strict=True))
+        self._is_done = True
+        return {limit["policy"]: result for limit, result in zip(limits, results, strict=True)}
 
-    def _release_slots(self, policies: list[str]) -> Steps[None]:
-        if policies:
-            yield from self._limit([{"policy": policy} for policy in policies], release=True)
+    def _release_slots(self, limits: list[TicketLimit]) -> Steps[None]:
+        if slots := select(limits, "slot"):
+            yield from self._limit(slots, release=True)
 
-    def _free(self) -> Steps[None]:
+    def _cancel(self) -> Steps[None]:
         """Recording 0 instead would use up the ID, so that no retry or late settlement could bill."""
         self._is_ending = True
-        unsettled, self._open = self._open, {}
-        paths = [
-            format_path("/v1/counters/{}/release", h["key"]) for h in unsettled.values() if "slot" not in h
-        ]
-        releases = [self._client._call(Changed, "POST", path, {"event": self.event}) for path in paths]
-        for steps in [self._release_slots([p for p, held in unsettled.items() if "slot" in held]), *releases]:
-            try:
-                yield from steps
-            except RaftallyError as error:
-                if error.code not in ("HOLD_NOT_FOUND", "COUNTER_NOT_FOUND"):
-                    log.warning("cannot free the reservation %s, which will expire: %s", self.event, error)
-                if isinstance(error, Unavailable | OutcomeUnknown):
-                    return
+        yield from self._release_slots(self._open)
+        for limit in select(self._open, "period", "window"):
+            path = format_path("/v1/counters/{}/release", limit["key"])
+            yield from unless_gone(self._client._call(Changed, "POST", path, {"event": self.event}))
+        self._is_done = True
+
+    def _end_block(self) -> Steps[None]:
+        try:
+            if not self._is_done:
+                yield from self._cancel()
+        except RaftallyError as error:
+            log.warning("cannot free the reservation %s, which will expire: %s", self.event, error)
 
 
-def find_period(held: LimitVerdict) -> str | None:
-    return None if "slot" in held or is_window(held) else held["at"]
+def unless_gone(steps: Steps[Any]) -> Steps[None]:
+    try:
+        yield from steps
+    except Refused as error:
+        if error.code not in GONE:
+            raise
 
 
 class Reservation(BaseReservation):
     _client: BlockingOperations
+
+    def __init__(self, client: Operations, ticket: Ticket) -> None:
+        super().__init__(client, ticket)
+        # A renewal of the block that overtook `detach` would shorten the hold.
+        self._renewing = threading.Lock()
+
+    def renew(self, hold: str | timedelta | None = None) -> LimitResult:
+        """Extends the holds and slots, by default for the `hold` of the ticket."""
+        return self._client._run(self._renew(hold))
+
+    def cancel(self) -> None:
+        """Frees the holds and slots, and leaves the ID free. Safe to repeat, even after `settle`."""
+        self._client._run(self._cancel())
+
+    def detach(self, hold: str | timedelta) -> Ticket:
+        """Renews once, and returns the ticket. The block then neither renews nor frees the reservation."""
+        with self._renewing:
+            return self._client._run(self._detach(hold))
 
     def settle(
         self,
@@ -205,11 +304,13 @@ class Reservation(BaseReservation):
 
     @contextmanager
     def _keep(self) -> Iterator[Reservation]:
-        ended = threading.Event()
+        ended, pause = threading.Event(), parse_seconds(self.ticket["hold"]) / RENEWALS_PER_HOLD
 
         def renew() -> None:
-            while not ended.wait(self._renew_seconds) and self._client._run(self._renew()):
-                pass
+            is_useful = True
+            while is_useful and not ended.wait(pause):
+                with self._renewing:
+                    is_useful = self._client._run(self._keep_alive())
 
         try:
             self._client._run(self._reserve())
@@ -217,13 +318,31 @@ class Reservation(BaseReservation):
             yield self
         finally:
             ended.set()
-            self._client._run(self._free())
+            self._client._run(self._end_block())
 
 
 class AsyncReservation(BaseReservation):
     _client: AsyncOperations
     # The request that reserves or settles. It continues if its caller is cancelled.
     _pending: asyncio.Task[Any]
+
+    def __init__(self, client: Operations, ticket: Ticket) -> None:
+        super().__init__(client, ticket)
+        # A renewal of the block that overtook `detach` would shorten the hold.
+        self._renewing = asyncio.Lock()
+
+    async def renew(self, hold: str | timedelta | None = None) -> LimitResult:
+        """Extends the holds and slots, by default for the `hold` of the ticket."""
+        return await self._client._run(self._renew(hold))
+
+    async def cancel(self) -> None:
+        """Frees the holds and slots, and leaves the ID free. Safe to repeat, even after `settle`."""
+        await self._client._run(self._cancel())
+
+    async def detach(self, hold: str | timedelta) -> Ticket:
+        """Renews once, and returns the ticket. The block then neither renews nor frees the reservation."""
+        async with self._renewing:
+            return await self._client._run(self._detach(hold))
 
     async def settle(
         self,
@@ -244,15 +363,18 @@ class AsyncReservation(BaseReservation):
 
     @asynccontextmanager
     async def _keep(self) -> AsyncIterator[AsyncReservation]:
+        pause = parse_seconds(self.ticket["hold"]) / RENEWALS_PER_HOLD
+
         async def renew() -> None:
             is_useful = True
             while is_useful:
-                await sleep(self._renew_seconds)
-                is_useful = await self._client._run(self._renew())
+                await sleep(pause)
+                async with self._renewing:
+                    is_useful = await self._client._run(self._keep_alive())
 
         async def free() -> None:
             await asyncio.wait([self._pending])
-            await self._client._run(self._free())
+            await self._client._run(self._end_block())
 
         self._pending = self._client._spawn(self._client._run(self._reserve()))
         try:

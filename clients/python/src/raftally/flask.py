@@ -3,7 +3,8 @@
 import copy
 import functools
 import inspect
-from collections.abc import Callable, Iterable
+import itertools
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
@@ -33,15 +34,15 @@ def rate_limit(
     def decorate(view: Callable[..., Any]) -> Callable[..., Any]:
         @functools.wraps(view)
         def limited(*args: Any, **kwargs: Any) -> Any:
-            # A hook's check covers later hooks and the request's view. Other functions count at every call.
+            # The hooks and the request's view share one check. Other functions count at every call.
             checked: list[object] = vars(request).setdefault("_raftally_checked", [])
-            is_hook = any(is_among(limited, hooks) for hooks in current_app.before_request_funcs.values())
-            is_covered = is_hook or is_among(limited, find_views())
+            hooks = itertools.chain(*current_app.before_request_funcs.values())
+            is_covered = unwrap(view) in map(unwrap, [*hooks, *find_views()])
             admission = limiter.admit(request, checked=checked if is_covered else [])
             after_this_request(functools.partial(add_headers, admission.headers))
             if admission.status is not None:
                 abort(admission.status)
-            if is_hook:
+            if is_covered:
                 checked.append(admission.key)
             try:
                 result = current_app.ensure_sync(view)(*args, **kwargs)
@@ -68,9 +69,10 @@ def find_views() -> list[Any]:
     return [view, *(getattr(getattr(view, "view_class", None), name, None) for name in names)]
 
 
-def is_among(function: object, handlers: Iterable[Any]) -> bool:
-    """A handler may wrap the function in further decorators."""
-    return any(inspect.unwrap(one, stop=lambda wrapper: wrapper is function) is function for one in handlers)
+def unwrap(handler: Any) -> object:
+    """Returns the function below all decorators. Flask-RESTful decorates a bound method for each request."""
+    function = inspect.unwrap(handler)
+    return getattr(function, "__func__", function)
 
 
 def copy_response(original: Response) -> Response:

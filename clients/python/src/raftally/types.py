@@ -87,7 +87,7 @@ class Incremented(TypedDict):
 
 class SetCounterOptions(WriteOptions):
     without_holds: NotRequired[bool | None]
-    """`value` excludes the holds, like a count of the items on a shelf. The counter becomes `value` plus `held`"""
+    """If true, `value` excludes the holds, like a count of the items on a shelf, and the counter becomes `value` plus `held`. A counter with holds needs true or false, unless the request names a revision"""
     expires: NotRequired[Time | None]
     """When the counter expires, as a duration or a timestamp. \"keep\" is also accepted"""
     per: NotRequired[Literal["minute", "hour", "day", "week", "month", "year"] | None]
@@ -291,7 +291,7 @@ class SetOperation(TypedDict):
     value: int
     """The new value"""
     withoutHolds: NotRequired[bool | None]
-    """`value` excludes the holds, like a count of the items on a shelf. The counter becomes `value` plus `held`"""
+    """If true, `value` excludes the holds, like a count of the items on a shelf, and the counter becomes `value` plus `held`. A counter with holds needs true or false, unless the request names a revision"""
     expires: NotRequired[Time | None]
     """When the counter expires, as a duration or a timestamp. \"keep\" is also accepted"""
     per: NotRequired[Literal["minute", "hour", "day", "week", "month", "year"] | None]
@@ -441,16 +441,8 @@ class BatchDoneResults(TypedDict):
     """With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period"""
 
 
-class Warning(TypedDict):
-    code: str
-    """`FIELD_DROPPED`, `EXPIRES_CHANGED`, `EMPTY_PLAN_LIMIT`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch"""
-    detail: str
-
-
 class BatchDone(TypedDict):
     results: list[BatchDoneResults]
-    warnings: NotRequired[list[Warning]]
-    """Names an increment that repeats an earlier one of the batch, and was skipped"""
     index: int
     """The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry"""
     term: int
@@ -506,6 +498,8 @@ class SumCountersOptions(CallOptions):
     """Include only counters whose keys start with this prefix (up to 512 bytes of UTF-8). If the prefix contains a plus sign, write it as `%2B`."""
     depth: NotRequired[int]
     """How many key segments after the prefix are used to group the counters. With 0, the response has no groups."""
+    skip_numbers: NotRequired[bool]
+    """With `true`, leave out Redis strings such as 99.5. Otherwise they fail the sum with `WRONG_TYPE`."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
     """A `linearizable` read includes every write that any node acknowledged before the read began. A `stale` read returns this node's local data immediately, and works without a majority. The `Raftally-Age-Ms` header of the response shows how old the data may be."""
     min_index: NotRequired[int]
@@ -726,7 +720,7 @@ class HistoryPeriods(TypedDict):
     """The part of the amount that is held. Absent if nothing is held"""
 
 
-History = TypedDict("History", {"key": str, "from": str, "to": str, "total": int, "held": NotRequired[int], "warnings": NotRequired[list[Warning]], "periods": list[HistoryPeriods], "index": int, "term": int, "ageMs": NotRequired[int]})
+History = TypedDict("History", {"key": str, "from": str, "to": str, "total": int, "held": NotRequired[int], "periods": list[HistoryPeriods], "index": int, "term": int, "ageMs": NotRequired[int]})
 
 
 class Limit(TypedDict):
@@ -822,7 +816,7 @@ class LimitVerdict(TypedDict):
     enforce: NotRequired[bool]
     """False if the limit is not enforced; otherwise absent"""
     network: NotRequired[str]
-    """The subject that was counted, if `\"subjects\":\"ip\"` has replaced the address"""
+    """The subject that was counted, if the policy has replaced the address"""
     limit: int
     """The most that can be used at once: `max`, or the `burst` of a bucket"""
     used: int
@@ -865,7 +859,7 @@ class LimitResult(TypedDict):
     enforce: NotRequired[bool]
     """False if the limit is not enforced; otherwise absent"""
     network: NotRequired[str]
-    """The subject that was counted, if `\"subjects\":\"ip\"` has replaced the address"""
+    """The subject that was counted, if the policy has replaced the address"""
     limit: int
     """The most that can be used at once: `max`, or the `burst` of a bucket"""
     used: int
@@ -931,12 +925,18 @@ class PutPolicyOptions(WriteOptions):
     """With `per`: how far checks may go beyond `max` and the grants in one period; 0 by default"""
     block_for: NotRequired[Time | None]
     """With `window`: once a subject exceeds the limit, it is refused for this long. Further refusals do not extend the block, and a reset lifts it"""
-    subjects: NotRequired[Literal["ip"] | None]
-    """With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. Checks and usage events ignore a port after an address. Other text stays as it is. It cannot be changed later"""
+    subjects: NotRequired[Literal["ip", "text"] | None]
+    """With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. Checks and usage events ignore a port after an address. With `text`, every subject counts as it is written. By default, a new policy without `per` groups only what cannot be another ID: `::ffff:a.b.c.d`, and an address in `2000::/3` with at least three groups and no port. It cannot be changed later"""
     enforce: NotRequired[bool | None]
     """If false, every call is allowed and counted, and a call over the limit is reported as `exceeded`"""
     adopt: NotRequired[bool | None]
     """Create the policy even if counters have its prefix, and count in them"""
+
+
+class Warning(TypedDict):
+    code: str
+    """`FIELD_DROPPED`, `EXPIRES_CHANGED`, `EMPTY_PLAN_LIMIT`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE`, `INCLUDED_ABOVE_LIMIT` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, and `PERIODS_NEVER_CLOSE` for a webhook"""
+    detail: str
 
 
 class Policy(TypedDict):
@@ -955,6 +955,8 @@ class Policy(TypedDict):
     maxOverage: NotRequired[int]
     blockFor: NotRequired[str]
     subjects: NotRequired[Literal["ip"]]
+    subjectMode: NotRequired[Literal["ip", "auto", "text"]]
+    """The `subjects` in force. `auto` is the default of a new policy without `per`"""
     enforce: bool
     overrides: int
     """The number of subjects that have an override"""
@@ -991,8 +993,8 @@ class PatchPolicyOptions(WriteOptions):
     """With `per`: how far checks may go beyond `max` and the grants in one period; 0 by default"""
     block_for: NotRequired[Time | None]
     """With `window`: once a subject exceeds the limit, it is refused for this long. Further refusals do not extend the block, and a reset lifts it"""
-    subjects: NotRequired[Literal["ip"] | None]
-    """With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. Checks and usage events ignore a port after an address. Other text stays as it is. It cannot be changed later"""
+    subjects: NotRequired[Literal["ip", "text"] | None]
+    """With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. Checks and usage events ignore a port after an address. With `text`, every subject counts as it is written. By default, a new policy without `per` groups only what cannot be another ID: `::ffff:a.b.c.d`, and an address in `2000::/3` with at least three groups and no port. It cannot be changed later"""
     enforce: NotRequired[bool | None]
     """If false, every call is allowed and counted, and a call over the limit is reported as `exceeded`"""
 
@@ -1296,6 +1298,28 @@ class SubjectUsage(TypedDict):
     """The fields of the subject's plan, and the anchor and zone that were set with a plan. The override beats them. Absent if there are none"""
 
 
+class ListBlockedOptions(CallOptions):
+    limit: NotRequired[int]
+    """The maximum number of subjects to return."""
+    cursor: NotRequired[str]
+    """The `next` value of the previous page."""
+
+
+class BlockedSubject(TypedDict):
+    subject: str
+    shortened: NotRequired[bool]
+    """True if `subject` is only the beginning of a long subject; otherwise absent"""
+    reason: Literal["override", "blockFor"]
+    until: NotRequired[str]
+    """The end of the block. An override has none"""
+
+
+class BlockedSubjects(TypedDict):
+    subjects: list[BlockedSubject]
+    next: NotRequired[str]
+    """The `cursor` for the next page. Absent on the last page"""
+
+
 class UsageEvent(TypedDict):
     policy: str
     """The name of a policy"""
@@ -1303,6 +1327,8 @@ class UsageEvent(TypedDict):
     """Whose usage this is: any text, such as a customer's ID"""
     by: NotRequired[int]
     """The amount that was used, 1 by default. A negative amount is a refund, and needs `at`"""
+    reserved: NotRequired[int | None]
+    """For a sliding window or a bucket: the cost of the reservation. The part of `by` above it counts, if an earlier event of the request newly settles this ID or frees its slot"""
     event: str | UUID | int
     """The ID of an event, 1 to 512 bytes of UTF-8. Like a `once` ID, it counts only once. It also remembers its amount, its time and its result"""
     label: NotRequired[str | None]
@@ -1600,7 +1626,7 @@ class Problem(TypedDict):
     """A description of what went wrong with this request"""
     instance: str
     """The request ID, which also appears in the node's log"""
-    code: Literal["INVALID_JSON", "INVALID_BODY", "INVALID_KEY", "INVALID_QUERY", "INVALID_HEADER", "MALFORMED_REQUEST", "INVALID_BATCH", "BODY_TOO_LARGE", "UNSUPPORTED_MEDIA_TYPE", "ROUTE_NOT_FOUND", "METHOD_NOT_ALLOWED", "QUERY_TOO_LARGE", "FOREIGN_ORIGIN", "TOKEN_REQUIRED", "NOT_ALLOWED", "PREFIX_IN_USE", "TOKEN_EXISTS", "TOKEN_NOT_FOUND", "TOO_MANY_REQUESTS", "UPGRADE_PENDING", "WEBHOOK_EXISTS", "WEBHOOK_NOT_FOUND", "COUNTER_NOT_FOUND", "HOLD_NOT_FOUND", "HOLD_TOO_SMALL", "EXPIRY_PASSED", "EVENT_TOO_LATE", "EVENT_CONFLICT", "CLOCK_SKEW", "POLICY_NOT_FOUND", "POLICY_CONFLICT", "PLAN_NOT_FOUND", "PLAN_CONFLICT", "SUBJECT_ACTIVE", "GRANT_NOT_FOUND", "GRANT_CONFLICT", "POLICY_CHANGED", "GATEWAY_MISCONFIGURED", "SETTINGS_LIMIT", "WRONG_TYPE", "COUNTER_OVERFLOW", "LIMIT_REACHED", "REVISION_MISMATCH", "IDEMPOTENCY_KEY_REUSED", "IDEMPOTENCY_CAPACITY", "SESSION_EXPIRED", "DISK_FULL", "NOT_LEADER", "NO_LEADER", "OVERLOADED", "SHUTTING_DOWN", "READ_TIMEOUT", "STATE_DIVERGED", "OUTCOME_UNKNOWN", "MEMBER_NOT_FOUND", "MEMBER_UNREACHABLE", "ID_USED", "ALREADY_CHANGING", "WOULD_LOSE_QUORUM", "NOT_CAUGHT_UP", "INVALID_CHANGE", "TRANSFER_FAILED", "INTERNAL"]
+    code: Literal["INVALID_JSON", "INVALID_BODY", "INVALID_KEY", "INVALID_QUERY", "INVALID_HEADER", "MALFORMED_REQUEST", "INVALID_BATCH", "BODY_TOO_LARGE", "UNSUPPORTED_MEDIA_TYPE", "ROUTE_NOT_FOUND", "METHOD_NOT_ALLOWED", "QUERY_TOO_LARGE", "FOREIGN_ORIGIN", "TOKEN_REQUIRED", "NOT_ALLOWED", "PREFIX_IN_USE", "TOKEN_EXISTS", "TOKEN_NOT_FOUND", "TOO_MANY_REQUESTS", "UPGRADE_PENDING", "WEBHOOK_EXISTS", "WEBHOOK_NOT_FOUND", "COUNTER_NOT_FOUND", "HOLD_NOT_FOUND", "HOLD_TOO_SMALL", "EXPIRY_PASSED", "EVENT_TOO_LATE", "EVENT_CONFLICT", "CLOCK_SKEW", "POLICY_NOT_FOUND", "POLICY_CONFLICT", "PLAN_NOT_FOUND", "PLAN_CONFLICT", "SUBJECT_ACTIVE", "GRANT_NOT_FOUND", "GRANT_CONFLICT", "POLICY_CHANGED", "GATEWAY_MISCONFIGURED", "SETTINGS_LIMIT", "WRONG_TYPE", "COUNTER_HAS_HOLDS", "COUNTER_OVERFLOW", "LIMIT_REACHED", "REVISION_MISMATCH", "IDEMPOTENCY_KEY_REUSED", "IDEMPOTENCY_CAPACITY", "SESSION_EXPIRED", "DISK_FULL", "NOT_LEADER", "NO_LEADER", "OVERLOADED", "SHUTTING_DOWN", "READ_TIMEOUT", "STATE_DIVERGED", "OUTCOME_UNKNOWN", "MEMBER_NOT_FOUND", "MEMBER_UNREACHABLE", "ID_USED", "ALREADY_CHANGING", "WOULD_LOSE_QUORUM", "NOT_CAUGHT_UP", "INVALID_CHANGE", "TRANSFER_FAILED", "INTERNAL"]
     """The error code, for programs to check"""
     outcome: Literal["not-applied", "unknown"]
     """`not-applied` means that the request had no effect and never will. `unknown` means that the write may or may not have been applied"""

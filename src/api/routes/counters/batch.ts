@@ -2,15 +2,7 @@
 
 import { z } from "zod";
 import { BATCH_MAX } from "../../../base/index.ts";
-import type { ResponseBody } from "../../../node/schemas/index.ts";
-import {
-  type Add,
-  type Batch,
-  type Change,
-  type Changed,
-  changesOf,
-  type ExpectedRevision,
-} from "../../../state-machine/index.ts";
+import type { Add, Batch, Change, ExpectedRevision } from "../../../state-machine/index.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { check, customBody } from "../../request/body.ts";
 import { counterKey, exactInteger } from "../../request/fields.ts";
@@ -19,7 +11,6 @@ import { NOT_NULL } from "../../request/nulls.ts";
 import { IDEMPOTENT } from "../../request/parameters.ts";
 import { checkPeriod, periodOptions, toPeriodChoice } from "../../request/period.ts";
 import { route } from "../../route.ts";
-import { repeatedLineText } from "../../steps/refusal-text.ts";
 import { batchText } from "../../steps/response-bodies.ts";
 import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../../steps/write.ts";
 import { jsonContent, POSITION, ROW } from "../content.ts";
@@ -181,34 +172,13 @@ export function parseCommonBatch(text: string): Batch | undefined {
   return { kind: "batch", changes, order: order.slice(0, size) };
 }
 
-function batchResponder(batch: Batch): WriteResponder {
-  return {
-    positions: true,
-    done(call, outcome, at) {
-      // The body is converted to a buffer, which takes less memory than a string concatenated from thousands of pieces.
-      // Memory matters here: when many requests share a log entry, all their responses are built before the first is
-      // sent.
-      const body = Buffer.from(batchText(outcome, at, warnOfRepeat(batch, outcome.results)));
-      return new Response(body, { status: 200, headers: writeHeaders(call, outcome) });
-    },
-  };
-}
-
-/** Reports the first increment that was skipped after an earlier one with the same key and `once` ID. */
-function warnOfRepeat(batch: Batch, results: readonly Changed[]): ResponseBody<"Warning"> | undefined {
-  if (!batch.changes.some((change) => change.kind === "add" && change.once !== undefined)) return undefined;
-  const positions = new Map<string, number>();
-  for (const [position, line] of changesOf(batch).entries()) {
-    const result = results[position];
-    if (line.kind !== "add" || line.once === undefined || result === undefined) continue;
-    const name = `${result.key}\0${line.once}`;
-    const first = positions.get(name);
-    if (first === undefined) positions.set(name, position);
-    else if (line.event === undefined && !result.changed)
-      return { code: "REPEATED_ID", detail: repeatedLineText(first, position, line) };
-  }
-  return undefined;
-}
+const BATCH_RESPONDER: WriteResponder = {
+  positions: true,
+  // The body is converted to a buffer, which takes less memory than a string concatenated from thousands of pieces. When many
+  // requests share a log entry, all their responses are built before the first is sent.
+  done: (call, outcome, at) =>
+    new Response(Buffer.from(batchText(outcome, at)), { status: 200, headers: writeHeaders(call, outcome) }),
+};
 
 export const writeBatch = route({
   method: "POST",
@@ -228,7 +198,7 @@ export const writeBatch = route({
     'must have. Set `ifRevision` to 0 if the counter must not exist, or to `"any"` if it must exist.\n\n' +
     "Operations that share an `event` must be all new or all repeats; otherwise the batch fails with " +
     "`EVENT_CONFLICT`. Different events are deduplicated one by one. Two increments with the same `key` and `once` ID " +
-    "fail with `EVENT_CONFLICT` if their amounts differ. Otherwise the second is a repeat, and the response has a warning.\n\n" +
+    "fail with `EVENT_CONFLICT` unless both add 1, or the second makes the hold of the first permanent.\n\n" +
     "If the batch exceeds several quotas, the error describes the quota that resets last. " +
     "`Retry-After` gives the earliest time at which the whole batch fits.",
   help: '{"operations":[{"key":"a","by":1}, ...]}, all or nothing',
@@ -263,6 +233,7 @@ export const writeBatch = route({
     "INVALID_KEY",
     "INVALID_BATCH",
     "WRONG_TYPE",
+    "COUNTER_HAS_HOLDS",
     "COUNTER_OVERFLOW",
     "LIMIT_REACHED",
     "REVISION_MISMATCH",
@@ -281,5 +252,5 @@ export const writeBatch = route({
     target: "/v1/batch",
   },
   handle: ({ call, headers: idempotency, body }, node) =>
-    performWrite({ call, command: toCommand(body, idempotency), responder: batchResponder(body) }, node),
+    performWrite({ call, command: toCommand(body, idempotency), responder: BATCH_RESPONDER }, node),
 });

@@ -1,6 +1,7 @@
 import { PAGE_MAX } from "../../../base/index.ts";
 import type { NodeService } from "../../../node/service/index.ts";
 import { keyInPeriod, type PeriodUnit, POLICY_NAME } from "../../../state-machine/index.ts";
+import { ProblemError } from "../../http/problem.ts";
 import { KEY } from "../../request/parameters.ts";
 import { findRange, PERIODS_MAX, RANGE } from "../../request/period-range.ts";
 import { query, wholeNumber } from "../../request/query.ts";
@@ -23,10 +24,10 @@ const TOP_DEFAULT = 10;
 const RANGE_RULE = `A range can have at most ${`${PERIODS_MAX}`.replace(/\d{3}$/, ",$&")} periods.`;
 const TWO_DAYS = { from: "2026-12-23T00:00:00.000Z", to: "2026-12-25T00:00:00.000Z" };
 
-/** Explains an empty history if the key is `POLICY:SUBJECT`, and the policy has periods of another length. */
-async function warnOfOtherPeriod(service: NodeService, key: string, per: PeriodUnit) {
+/** An empty history is wrong if the key is `POLICY:SUBJECT`, and the policy has periods of another length. */
+async function refuseOtherPeriod(service: NodeService, key: string, per: PeriodUnit): Promise<void> {
   const [policy = "", ...rest] = key.split(":");
-  if (rest.length !== 1 || !POLICY_NAME.test(policy)) return undefined;
+  if (rest.length !== 1 || !POLICY_NAME.test(policy)) return;
   const { answer } = await readState(
     service,
     { kind: "rules", subjects: [{ policy }] },
@@ -36,7 +37,7 @@ async function warnOfOtherPeriod(service: NodeService, key: string, per: PeriodU
   const detail =
     `The policy ${policy} has a counter for each ${unit}, not for each ${per}. For the daily totals of its events, ` +
     "use GET /v1/usage with subject and groupBy=day, or raftally usage with --group-by day.";
-  return unit === per ? undefined : { code: "OTHER_PERIOD", detail };
+  if (unit !== per) throw new ProblemError("INVALID_QUERY", detail);
 }
 
 const readHistory = route({
@@ -80,12 +81,11 @@ const readHistory = route({
     const keys = range.periods.map((period) => keyInPeriod(key, period));
     const read = await readAsCaller(call, service, { kind: "getMany", keys }, given);
     const { values, held } = read.answer;
-    const isEmpty = values.every((value) => value === undefined);
-    const warning = isEmpty ? await warnOfOtherPeriod(service, key, given.per) : undefined;
+    if (values.every((value) => value === undefined)) await refuseOtherPeriod(service, key, given.per);
     return readResponse(
       call,
       read.age,
-      historyText({ key, range, values, held, warning }, readFields(read, ageMsOf(read))),
+      historyText({ key, range, values, held }, readFields(read, ageMsOf(read))),
     );
   },
 });
@@ -102,7 +102,7 @@ const rankKeys = route({
     "Ranks the keys that start with `prefix` and are incremented with `per`. For each key, the node adds " +
     "up the values of the periods in the range. The response lists the keys with the highest totals, and " +
     "sorts equal totals by key. All values are read from one consistent snapshot. Only periods of the " +
-    "length given in `per` are included, so `per=day` ignores hourly counters. `leftOut` is the number of " +
+    "length given in `per` are included, so `per=day` ignores hourly counters. If the prefix has only other lengths, the request fails. `leftOut` is the number of " +
     "counters that are ignored because their `anchor` differs from that of the request. " +
     `${RANGE_RULE}\n\n` +
     "The request scans all counters with the prefix. A scan that takes too long fails with `QUERY_TOO_LARGE`.",
@@ -142,6 +142,10 @@ const rankKeys = route({
     const periods = range.periods.map(({ name }) => name);
     const { neighbors } = range;
     const read = await readAsCaller(call, service, { kind: "top", prefix, periods, neighbors, limit }, given);
+    if (read.answer.otherUnit !== undefined) {
+      const detail = `No counter with this prefix is for one ${given.per}, but ${read.answer.otherUnit} exists. Send the per of the increments.`;
+      throw new ProblemError("INVALID_QUERY", detail);
+    }
     return readResponse(call, read.age, topText(prefix, range, read.answer, readFields(read, ageMsOf(read))));
   },
 });

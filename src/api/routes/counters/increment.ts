@@ -150,7 +150,7 @@ export const incrementCounter = writeRoute({
     "**Holds.** A hold is a temporary increment. It can represent a reservation, a running job or an online " +
     "user. To create a hold, send `hold` (a duration or a timestamp) together with a `once` ID. When the " +
     "hold expires, the cluster undoes the increment, regardless of `min` and `max`, and forgets the ID. A " +
-    "second increment with the same ID does not change the held amount. If the second increment has " +
+    "second hold with the same ID changes nothing, and fails with `EVENT_CONFLICT` if the ID is recorded or holds another amount. If the second increment has " +
     '`"renew":true`, it resets the hold\'s expiry. If it has no `hold` field, it makes the hold permanent, ' +
     "and `applied` in the response is the held amount. " +
     "The `hold` field of the response shows the hold's current amount and expiry. A hold can also have " +

@@ -186,6 +186,10 @@ const sumCounters = route({
           "groups.",
       }),
     ...FRESHNESS,
+    skipNumbers: choice(["true", "false"]).optional().meta({
+      description:
+        "With `true`, leave out Redis strings such as 99.5. Otherwise they fail the sum with `WRONG_TYPE`.",
+    }),
   }),
   responses: {
     200: {
@@ -206,11 +210,16 @@ const sumCounters = route({
       }),
     },
   },
-  errors: [...READ_ERRORS, "QUERY_TOO_LARGE"],
+  errors: [...READ_ERRORS, "QUERY_TOO_LARGE", "WRONG_TYPE"],
   curl: { target: "/v1/sum?prefix=items:&depth=1" },
   async handle({ call, query: given }, { service }) {
     const { prefix = "", depth } = given;
     const read = await readAsCaller(call, service, { kind: "sum", prefix, depth, limit: GROUPS_MAX }, given);
+    const { skippedNumber } = read.answer;
+    if (skippedNumber !== undefined && given.skipNumbers !== "true") {
+      const detail = `${JSON.stringify(skippedNumber)} holds a number that is not a 64-bit integer, so the sum would be wrong. To leave such keys out, send skipNumbers=true.`;
+      throw new ProblemError("WRONG_TYPE", detail);
+    }
     const last = { ...readFields(read, ageMsOf(read)), hint: findHint(call, read.answer.total.counters) };
     return readResponse(call, read.age, sumText(read.answer, last));
   },

@@ -38,7 +38,8 @@ export const setBody = z.strictObject({
   withoutHolds: z
     .boolean()
     .describe(
-      "`value` excludes the holds, like a count of the items on a shelf. The counter becomes `value` plus `held`",
+      "If true, `value` excludes the holds, like a count of the items on a shelf, and the counter becomes `value` plus " +
+        "`held`. A counter with holds needs true or false, unless the request names a revision",
     )
     .optional(),
   expires: expiry("keep").optional(),
@@ -56,6 +57,7 @@ export function toSet(
     key,
     value,
     ...(withoutHolds && { withoutHolds }),
+    ...(withoutHolds === undefined && { refusesHolds: true as const }),
     ...toPeriodChoice(key, body, details),
   } as const;
   if (expires === undefined) return set;
@@ -100,6 +102,7 @@ const setCounter = route({
   },
   errors: [
     "WRONG_TYPE",
+    "COUNTER_HAS_HOLDS",
     "COUNTER_OVERFLOW",
     "REVISION_MISMATCH",
     "EXPIRY_PASSED",

@@ -1,13 +1,13 @@
-/** The checks before `raftally delete --prefix` and `--match`. A read that fails only omits its check. */
+/** The checks before `raftally delete --prefix` and `--match`. */
 
 import { compileGlob, countOf } from "../../base/index.ts";
-import { type RaftallyClient, RaftallyError, type Warning } from "../../client/index.ts";
-import { commandFailure, printable } from "../shared/index.ts";
+import { type RaftallyClient, RaftallyError } from "../../client/index.ts";
+import { commandFailure } from "../shared/index.ts";
 
 /** `POLICY:SUBJECT:PERIOD`. A subject's colons are escaped, and a period's name starts with its year. */
 const PERIOD_KEY = /^([^:]+):[^:]+:\d{4}/;
 
-/** The token may lack a permission, or the node may be too old for the request. */
+/** The token may lack a permission, or a sum may fail. */
 function ignoreFailure(error: unknown): undefined {
   if (!(error instanceof RaftallyError)) throw error;
 }
@@ -26,20 +26,7 @@ export async function refusePeriods(client: RaftallyClient, keys: readonly strin
   );
 }
 
-export async function warnOfSmallValues(
-  client: RaftallyClient,
-  prefix: string,
-  match: string | undefined,
-): Promise<Warning[]> {
-  const keys = (await listSmallValues(client, prefix, match).catch(ignoreFailure)) ?? [];
-  if (keys[0] === undefined) return [];
-  const detail =
-    `this leaves ${countOf(keys.length, "key")} (${printable(keys[0])}${keys.length > 1 ? ", ..." : ""}) with a Redis ` +
-    "string or hash. To delete such keys, use raftally delete KEY, or SCAN and DEL on the Redis port.";
-  return [{ code: "KEYS_SKIPPED", detail }];
-}
-
-async function listSmallValues(
+export async function listSmallValues(
   client: RaftallyClient,
   prefix: string,
   match: string | undefined,

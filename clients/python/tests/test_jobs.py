@@ -1,0 +1,91 @@
+"""Reservations that a job queue passes on, retries and cancels."""
+
+import json
+from datetime import timedelta
+
+import pytest
+from test_reservations import COSTS, FREED, remaining
+
+from raftally import AsyncClient, Client, Refused
+from raftally.testing import Node
+
+HELD = {"api": 19, "jobs": 1, "tokens": 60}
+
+
+def test_a_detached_reservation_outlasts_its_block(client: Client, node: Node, name: str) -> None:
+    with client.reserve(name, COSTS, label="small") as call:
+        ticket = json.loads(json.dumps(call.detach(timedelta(minutes=5))))
+    node.advance("4m")
+    client.reservation(ticket).renew()
+    node.advance("4m")
+    assert remaining(client, name) == HELD
+    assert client.reservation(ticket).settle(tokens=25)["tokens"]["status"] == "counted"
+    client.reservation(ticket).cancel()
+    [row] = client.usage("tokens", subject=name, group_by="label")["usage"]
+    assert row["parts"] == [{"label": "small", "used": 25}]
+
+
+def test_the_ticket_has_the_format_of_the_typescript_client(client: Client) -> None:
+    with client.reserve(17, {"tokens": 4, "jobs": 1, "sliding": 2}, event="job") as call:
+        quota = call.result["limits"][0]
+        limits = [
+            {"policy": "tokens", "by": "4", "kind": "period", "key": quota["key"], "at": quota["at"]},
+            {"policy": "jobs", "by": "1", "kind": "slot"},
+            {"policy": "sliding", "by": "2", "kind": "rate"},
+        ]
+        assert call.ticket == {
+            "event": "job",
+            "hold": "1m",
+            "limits": [{**one, "subject": "17"} for one in limits],
+        }
+
+
+@pytest.mark.anyio
+async def test_a_cancelled_job_can_be_retried_until_it_is_settled(
+    client: Client, aclient: AsyncClient, name: str
+) -> None:
+    async with aclient.reserve(name, COSTS, event="job") as call:
+        ticket = await call.detach("1h")
+    for _ in range(2):
+        await aclient.reservation(ticket).cancel()
+    assert remaining(client, name) == FREED
+    async with aclient.reserve(name, COSTS, event="job") as call:
+        await call.settle()
+    with pytest.raises(Refused) as refusal, client.reserve(name, COSTS, event="job"):
+        pass
+    assert refusal.value.code == "EVENT_CONFLICT"
+
+
+def test_a_retry_renews_a_hold_that_is_left(client: Client, node: Node, name: str) -> None:
+    with client.reserve(name, COSTS, event="job") as call:
+        call.detach("5m")
+    node.advance("4m")
+    with client.reserve(name, COSTS, event="job", hold="5m"):
+        node.advance("2m")
+        assert remaining(client, name) == HELD
+
+
+def test_a_sliding_window_counts_an_excess_once_and_refunds_nothing(client: Client, name: str) -> None:
+    with client.reserve(name, {"jobs": 1, "sliding": 2}) as call:
+        assert [call.settle(sliding=9)["sliding"]["status"] for _ in range(2)] == ["counted", "duplicate"]
+    with client.reserve(name, {"jobs": 1, "sliding": 2}) as call:
+        call.settle(sliding=1)
+    assert client.limit("sliding", name, cost=0)["used"] == 11
+
+
+def test_a_refused_excess_leaves_the_call_billed(client: Client, name: str) -> None:
+    client.put_policy(name, max=9, window="1h", algorithm="bucket")
+    with pytest.raises(Refused), client.reserve(name, {"tokens": 1, name: 1}) as call:
+        client.delete_policy(name)
+        call.settle({"tokens": 30, name: 5})
+    assert remaining(client, name)["tokens"] == 70
+
+
+def test_lists_the_blocked_subjects(client: Client, name: str) -> None:
+    client.put_policy(name, max=1, window="1m", block_for="1h")
+    client.update_override(name, "eve", max=0)
+    for _ in range(2):
+        client.limit(name, "ada")
+    rows = [row for page in client.pages(client.blocked, name) for row in page["subjects"]]
+    assert [(row["subject"], row["reason"]) for row in rows] == [("eve", "override"), ("ada", "blockFor")]
+    client.delete_policy(name)

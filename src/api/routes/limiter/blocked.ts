@@ -1,0 +1,111 @@
+/** Lists the subjects that a policy blocks. Stored rows only suggest them, and a dry run decides. */
+
+import { z } from "zod";
+import { LIMITS_MAX, PAGE_MAX } from "../../../base/index.ts";
+import { describeSubject } from "../../../node/service/index.ts";
+import { availableAmount, type Policy, type Verdict } from "../../../state-machine/index.ts";
+import { ProblemError } from "../../http/problem.ts";
+import { pageCursor } from "../../request/cursor.ts";
+import { query, wholeNumber } from "../../request/query.ts";
+import { POLICY } from "../../request/rules.ts";
+import { type RouteServices, route } from "../../route.ts";
+import { LINEARIZABLE, readAsCaller, readState } from "../../steps/read.ts";
+import { formatTimestamp } from "../../steps/response-bodies.ts";
+import { RULE_ERRORS, requirePolicy } from "../../steps/rules.ts";
+import { dryRun } from "../../steps/subject-usage.ts";
+import { jsonContent } from "../content.ts";
+import { uncached } from "../respond.ts";
+
+const EXAMINED_MAX = 100_000;
+
+type Reason = "override" | "blockFor";
+
+/** `last` is where the next page with this reason begins. */
+async function findCandidates(
+  { service }: RouteServices,
+  { name: policy, settings }: Policy,
+  { reason, after, limit }: { reason: Reason; after: string | undefined; limit: number },
+): Promise<{ readonly subjects: readonly string[]; readonly last?: string | undefined }> {
+  if (reason === "blockFor") {
+    if (settings.blockMs === undefined) return { subjects: [] };
+    const scan = { kind: "subjects", blocksOf: policy, after, limit, examinedMax: EXAMINED_MAX } as const;
+    return (await readState(service, scan, LINEARIZABLE)).answer;
+  }
+  const { answer } = await readState(
+    service,
+    { kind: "overrides", policy, after, limit: PAGE_MAX },
+    LINEARIZABLE,
+  );
+  const { overrides, next } = requirePolicy(answer.page, policy);
+  const subjects = overrides.flatMap(({ subject, settings }) => (settings.max === 0n ? [subject] : []));
+  return { subjects: subjects.slice(0, limit), last: subjects.length > limit ? subjects[limit - 1] : next };
+}
+
+/** Credit, overage and `enforce` can let a subject pass. A limit of 0 also starts a block, which is not its reason. */
+function isBlocked(reason: Reason, verdict: Verdict): boolean {
+  if (reason === "blockFor") return verdict.blockedUntil !== undefined && verdict.capacity > 0n;
+  return verdict.isEnforced && verdict.capacity === 0n && availableAmount(verdict) <= 0n;
+}
+
+export const listBlocked = route({
+  method: "GET",
+  path: "/v1/policies/:policy/blocked",
+  permission: "customers",
+  shed: "first",
+  id: "listBlocked",
+  tag: "Limiting",
+  summary: "List the subjects that a policy blocks",
+  description:
+    "Lists the subjects that an override of 0 blocks now, and then those that `blockFor` does. Continue until a page " +
+    "has no `next`, even after a short or empty page. The permission must cover the prefix `POLICY:`.",
+  help: "lists the blocked subjects",
+  param: POLICY,
+  query: query({
+    limit: wholeNumber(1, PAGE_MAX)
+      .default(100)
+      .meta({ example: 100, description: "The maximum number of subjects to return." }),
+    cursor: z.string().optional().meta({ description: "The `next` value of the previous page." }),
+  }),
+  responses: {
+    200: {
+      description: "One page of blocked subjects.",
+      content: jsonContent("BlockedSubjects", {
+        one: {
+          subjects: [{ subject: "203.0.113.7", reason: "blockFor", until: "2026-12-24T08:15:00.000Z" }],
+        },
+      }),
+    },
+  },
+  errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CHANGED", "QUERY_TOO_LARGE", "CLOCK_SKEW"],
+  curl: { target: "/v1/policies/api/blocked" },
+  async handle({ call, param: name, query: { limit, cursor } }, node) {
+    const read = { ...LINEARIZABLE, needs: () => [{ permission: "customers", start: `${name}:` } as const] };
+    const { answer } = await readAsCaller(
+      call,
+      node.service,
+      { kind: "rules", subjects: [{ policy: name }] },
+      read,
+    );
+    const policy = requirePolicy(answer.rules[0]?.policy, name);
+    const [reason, after] =
+      cursor === undefined ? [policy.overrides > 0 ? "override" : "blockFor"] : pageCursor.decode(cursor);
+    if (reason !== "override" && reason !== "blockFor")
+      throw new ProblemError("INVALID_QUERY", "cursor must be the `next` of a page of blocked subjects");
+    const { subjects: candidates, last } = await findCandidates(node, policy, { reason, after, limit });
+    const subjects = [];
+    for (let start = 0; start < candidates.length; start += LIMITS_MAX) {
+      const limits = candidates
+        .slice(start, start + LIMITS_MAX)
+        .map((subject) => ({ policy: name, subject, cost: 0n }));
+      for (const [at, verdict] of (await dryRun(node, { kind: "limit", limits })).verdicts.entries()) {
+        const until =
+          reason === "blockFor" && verdict.blockedUntil ? formatTimestamp(verdict.blockedUntil) : undefined;
+        if (isBlocked(reason, verdict))
+          subjects.push({ ...describeSubject(limits[at]?.subject ?? ""), reason, until });
+      }
+    }
+    const hasBlocks = reason === "override" && policy.settings.blockMs !== undefined;
+    const next = last === undefined ? hasBlocks && ["blockFor"] : [reason, last];
+    return uncached(call, JSON.stringify({ subjects, next: next ? pageCursor.encode(next) : undefined }));
+  },
+});
