@@ -1,25 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { encodingOf, parseJson } from "../../src/base/index.ts";
-
-function swapped(text: string): Buffer {
-  return Buffer.from(text, "utf16le").swap16();
-}
-
-describe("the encoding that is detected from a text file's first bytes", () => {
-  it.each([
-    ["an empty file", Buffer.from(""), "utf-8", ""],
-    ["a file of one character", Buffer.from("{"), "utf-8", "{"],
-    ["UTF-8", Buffer.from("{é"), "utf-8", "{é"],
-    ["UTF-8 with a BOM", Buffer.from("\ufeff{é"), "utf-8", "{é"],
-    ["UTF-16LE with a BOM", Buffer.from("\ufeff{é", "utf16le"), "utf-16le", "{é"],
-    ["UTF-16LE without a BOM", Buffer.from("{é", "utf16le"), "utf-16le", "{é"],
-    ["UTF-16BE with a BOM", swapped("\ufeff{é"), "utf-16be", "{é"],
-    ["UTF-16BE without a BOM", swapped("{é"), "utf-16be", "{é"],
-  ])("is the right one, and decodes the text unchanged, for %s", (_, bytes, encoding, text) => {
-    expect(encodingOf(bytes)).toBe(encoding);
-    expect(new TextDecoder(encodingOf(bytes), { fatal: true }).decode(bytes)).toBe(text);
-  });
-});
+import { parseJson } from "../../src/base/index.ts";
 
 describe("parseJson", () => {
   it("returns the value of valid JSON with surrounding whitespace", () => {

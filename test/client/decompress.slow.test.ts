@@ -31,7 +31,6 @@ it.each([
   ["gzip without its trailer", "gzip", GZIP.subarray(0, -8), TEXT],
   ["padded gzip", "gzip", Buffer.concat([GZIP, Buffer.alloc(4)]), TEXT],
   ["deflate", "deflate", zlib.deflateSync(TEXT), TEXT],
-  ["raw deflate", "deflate", zlib.deflateRawSync(TEXT), TEXT],
   ["Brotli", "br", zlib.brotliCompressSync(TEXT), TEXT],
   ["zstd", "zstd", zlib.zstdCompressSync(TEXT), TEXT],
   ["gzip followed by Brotli", "gzip, br", zlib.brotliCompressSync(GZIP), TEXT],
@@ -43,9 +42,9 @@ it.each([
     const node = await fakeNode(encoded(coding, bytes));
     for (const transport of [fetchTransport(fetch), globalTransport()])
       expect((await transport(node.url, REQUEST, new Abort())).body).toBe(text);
-    const [reference, own] = node.asked.map(({ headers }) => headers);
+    const own = node.asked[1]?.headers;
     expect(own).not.toHaveProperty("sec-fetch-mode");
-    expect(own?.["accept-encoding"]).toBe(reference?.["accept-encoding"]);
+    expect(own?.["accept-encoding"]).toBe("gzip");
   },
 );
 

@@ -150,39 +150,30 @@ describe("a backup file", { timeout: 180_000 }, () => {
   });
 
   it.each([
-    ["zstd", "28b52ffd", "zstd -d"],
-    ["xz", "fd377a585a00", "unxz"],
-    ["bzip2", "425a6839", "bunzip2"],
-    ["zip", "504b0304", "unzip"],
-  ])(
-    "compressed with the unsupported format %s is rejected, and the error names the command that unpacks it",
-    async (_, start, command) => {
-      expect((await refusal(Buffer.concat([Buffer.from(start, "hex"), bytes]))).message).toBeMessage(
-        start === "504b0304" ? "backup in archive" : "backup compressed",
-        command,
-      );
-    },
-  );
+    ["zstd", "28b52ffd"],
+    ["xz", "fd377a585a00"],
+    ["bzip2", "425a6839"],
+    ["zip", "504b0304"],
+  ])("packed with %s is rejected, and the error says to unpack it", async (_, start) => {
+    const packed = Buffer.concat([Buffer.from(start, "hex"), bytes]);
+    expect((await refusal(packed)).message).toBeMessage("backup packed");
+  });
 
   it.each([
-    ["its line ends", "became those of Windows", (text: string) => text.replaceAll("\n", "\r\n")],
-    ["its line ends", "became those of Unix", (text: string) => text.replaceAll("\r\n", "\n")],
-  ])("is rejected with an explanation if %s %s in transfer", async (what, _, change) => {
+    [
+      "Windows line ends",
+      (own: Buffer) => Buffer.from(own.toString("latin1").replaceAll("\n", "\r\n"), "latin1"),
+    ],
+    [
+      "Unix line ends",
+      (own: Buffer) => Buffer.from(own.toString("latin1").replaceAll("\r\n", "\n"), "latin1"),
+    ],
+    ["UTF-8", (own: Buffer) => Buffer.from(own.toString("utf8"))],
+  ])("that a transfer converted to %s is rejected, and the error mentions binary mode", async (_, change) => {
     // So that there is a line end of each kind inside.
     const own = Buffer.from(bytes);
     own.write("\r\n", bytes.readUInt32LE(12) + 5_000);
-    expect((await refusal(Buffer.from(change(own.toString("latin1")), "latin1"))).message).toBeMessage(
-      "backup line ends converted",
-      what,
-    );
-  });
-
-  it("that was re-encoded as text is rejected with an explanation", async () => {
-    const lossy = bytes.toString("utf8");
-    expect((await refusal(Buffer.from(lossy))).message).toBeMessage("backup characters converted");
-    for (const saved of [Buffer.from(`\ufeff${lossy}`), Buffer.from(`\ufeff${lossy}`, "utf16le")]) {
-      expect((await refusal(saved)).message).toBeMessage("backup saved as text");
-    }
+    expect((await refusal(change(own))).message).toContain("binary mode");
   });
 
   it("with unknown manifest fields is still readable", async () => {

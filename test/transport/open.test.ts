@@ -4,8 +4,9 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import fc from "fast-check";
 import { afterAll, describe, expect, it } from "vitest";
+import { isLoopback } from "../../src/base/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
-import { isLoopback, parseAddress } from "../../src/transport/address.ts";
+import { parseAddress } from "../../src/transport/address.ts";
 import { openTransport, type TransportOptions } from "../../src/transport/index.ts";
 import { TransportError } from "../../src/transport/types.ts";
 import { type Heard, World } from "./nodes.ts";
@@ -101,7 +102,8 @@ describe("opening the transport between nodes", () => {
   });
 
   it("treats 127.x.x.x, ::1 and localhost as loopback, but not 0.0.0.0 or names such as localhost.example.org", () => {
-    for (const host of ["127.0.0.1", "127.8.9.10", "::1", "localhost"]) expect(isLoopback(host)).toBe(true);
+    for (const host of ["127.0.0.1", "127.8.9.10", "::1", "[::1]", "localhost"])
+      expect(isLoopback(host)).toBe(true);
     for (const host of [
       "0.0.0.0",
       "::",

@@ -16,10 +16,7 @@ export interface ExpiryOptions {
   readonly zone?: string | undefined;
   /** The meaning of a plain number in the expiry column. */
   readonly expiresFormat?: "ttl" | "ttl-ms" | "unix" | "unix-ms" | undefined;
-  /** Never guessed for expiries, or `--skip-bad-rows` could not resume an import that 0.7.0 began. */
   readonly dateOrder?: DateOrder | undefined;
-  /** Skips month names as 0.8.0 did. Otherwise an `--add` that it began would restart, and add twice. */
-  readonly skipsNames?: boolean;
 }
 
 export type ParsedExpiry =
@@ -88,11 +85,8 @@ function parseNamedDate(text: string, options: ExpiryOptions): ParsedExpiry {
   const month = MONTHS.split(" ").findIndex((full) => name && full.startsWith(name.toLowerCase())) + 1;
   if (month === 0 || day.length > 2) return SERIAL.test(text) ? SERIAL_DATE : UNKNOWN;
   if (year.length !== 4) return SHORT_YEAR;
-  if (options.skipsNames) return invalid("has a month name, which --add --skip-bad-rows skips", "");
   const time = normalizeTime(text.slice(date?.length), undefined);
-  const parsed = parseExpiry(`${year}-${month}-${day}${time}`, "", options);
-  // Advice that starts with an option would stop `--skip-bad-rows`, which skipped this row in 0.8.0.
-  return parsed === NO_ZONE ? { ...NO_ZONE, advice: `use ${NO_ZONE.advice}` } : parsed;
+  return parseExpiry(`${year}-${month}-${day}${time}`, "", options);
 }
 
 /** The API takes the times of events and anchors until this one. */

@@ -14,11 +14,18 @@ export class ImportError extends Error {
   readonly advice: string;
   /** One sentence for each error, if there are several. */
   readonly details: readonly string[];
+  /** Options that would resolve the error, if only by a guess. They serve to find further errors. */
+  assumed: Readonly<Record<string, string | number | boolean>> | undefined;
 
   constructor(message: string, advice: string, details: readonly string[] = []) {
     super(message);
     this.advice = advice;
     this.details = details;
+  }
+
+  assuming(options: ImportError["assumed"]): this {
+    this.assumed = options;
+    return this;
   }
 }
 
@@ -48,7 +55,10 @@ export class Findings {
   add(sentence: string, advice?: string): void {
     this.count += 1;
     if (advice !== undefined && this.count === ERRORS_MAX) this.throwIfAny();
-    if (this.#sentences.length === LISTED_MAX) return;
+    // Many errors of one kind must not hide an option that another needs.
+    const isNewOption =
+      advice?.startsWith("--") && !this.#advice.has(advice) && this.#advice.size < LISTED_MAX;
+    if (this.#sentences.length >= LISTED_MAX && !isNewOption) return;
     this.#sentences.push(sentence);
     if (advice !== undefined) this.#advice.add(advice);
   }

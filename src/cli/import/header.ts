@@ -18,6 +18,8 @@ export interface Start {
 
 /** Matches a cell that has a digit before any letter, such as `$40` or `12 pcs`. */
 const STARTS_WITH_DIGIT = /^[^\p{L}0-9]*[0-9]/u;
+/** Matches such a cell if it is a name, as in `2014 World Cup`, `2026_sales` or `7 day average`. */
+const NAME_WITH_DIGIT = /^(?:(?:19|20)[0-9]{2}[ _]\p{L}|[0-9]+[ _-]?\p{L}+[ _]\p{L}{3})/u;
 /** Matches the first cell of a comment, of Excel's `sep=;`, or of a labeled line such as `Exported:,2026-01-31`. */
 const REMARK = /^(?:#[#\s]|sep=)|:$/;
 const INDEX_NAME = /(?:^| )(?:key|name|id|sku)$|^(?:page|url|path|user|customer|product|item)$/;
@@ -82,7 +84,7 @@ function findNamedHeader(
   throw new ImportError(
     `Line ${header.line} looks like a header, but line ${first.line} above it looks like data.`,
     `remove line ${header.line} or split the file there, or use --header-line ${header.line} to skip all lines above it`,
-  );
+  ).assuming({ headerLine: header.line });
 }
 
 export function countFilled({ cells }: Cells): number {
@@ -125,7 +127,8 @@ function hasChosenName({ cells }: Cells, { keyColumn, valueColumn }: LayoutOptio
 function isData(row: Cells, options: LayoutOptions): boolean {
   if (hasChosenName(row, options)) return false;
   const [{ cells }, { valueColumn }] = [row, options];
-  const isValue = (cell = ""): boolean => STARTS_WITH_DIGIT.test(cell) || PLACEHOLDER.test(cell.trim());
+  const isValue = (cell = ""): boolean =>
+    (STARTS_WITH_DIGIT.test(cell) && !NAME_WITH_DIGIT.test(cell.trim())) || PLACEHOLDER.test(cell.trim());
   if (valueColumn !== undefined && isPosition(valueColumn)) return isValue(cells[Number(valueColumn) - 1]);
   return isNumeric(cells[0] ?? "") || cells.slice(1).some(isValue);
 }
@@ -144,5 +147,5 @@ function refuseNumericName({ cells, line }: Cells, below: readonly Cells[]): voi
   throw new ImportError(
     `Line ${line} could be a header${isYear ? " with a year" : ""}, or the counter ${quote(name)} with the value ${rest[0]}.`,
     `--header-line ${line} if it is the header, or --no-header if it is a counter`,
-  );
+  ).assuming({ headerLine: line });
 }

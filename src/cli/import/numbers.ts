@@ -29,10 +29,7 @@ export function isNumeric(text: string): boolean {
   return written.kind !== "wrong" || written.why !== NO_NUMBER;
 }
 
-/**
- * @param scale - multiplies the number, so that a fraction can become whole, and rounds floating-point noise. Without a scale,
- * noise stays invalid, or `--skip-bad-rows` could not resume an import that 0.7.0 began.
- */
+/** @param scale - multiplies the number, so that a fraction can become whole, and rounds floating-point noise. */
 export function readNumber(text: string, scale?: number): Written {
   if (text.length > NUMBER_CHARACTERS_MAX) return { kind: "wrong", why: NO_NUMBER };
   const trimmed = text.trim().replace(PARENTHESES, "-$1").trimEnd();

@@ -1,10 +1,19 @@
 /** Finds the columns of usage events and subjects by the names that billing systems and databases give them. */
 
-import { type Column, findParts, isChosen, listNames, suggest, UNITS, words } from "./columns.ts";
+import {
+  type Column,
+  findParts,
+  isChosen,
+  listNames,
+  nameOrPosition,
+  suggest,
+  UNITS,
+  words,
+} from "./columns.ts";
 import { type DateOrder, SHORT_DATE } from "./expiries.ts";
 import { ImportError } from "./findings.ts";
 import type { RecordRow, Records } from "./records.ts";
-import type { Values } from "./steps.ts";
+import type { Values } from "./run.ts";
 
 const START = /^(?:subscription )?(?:start|started|subscribed) ?(?:at|on|date)?(?: utc)?$/;
 
@@ -71,7 +80,7 @@ export function findRole(columns: readonly Column[], role: Role, values: Values)
   throw new ImportError(
     `Several columns could be the ${role}: ${listNames(found)}.`,
     `${suggest(option, found)}. Combine columns with +`,
-  );
+  ).assuming({ [`${role}Column`]: nameOrPosition(found[0]) });
 }
 
 /** @throws {ImportError} if no column or several columns fit. */
@@ -86,7 +95,7 @@ export function requireRole(
   throw new ImportError(
     `The names do not show where to find the ${role}. The columns are ${listNames(columns) || "missing"}.`,
     `--${role}-column with a name or a position${alternative}`,
-  );
+  ).assuming({ [`${role}Column`]: role === "value" ? "none" : nameOrPosition(columns[0]) });
 }
 
 /** Joins the cells of a role. Returns undefined if one of them is empty or SQL's NULL. */

@@ -19,12 +19,14 @@ type DatabaseSize = { readonly database: number; readonly keys: number };
 
 interface RedisUrl {
   readonly host: string;
+  readonly hostname: string;
   readonly password: string;
   /** The database as the URL gives it, which may not be a number. */
   readonly database: string;
 }
 
 const LOADING_POLL_MS = 200;
+const STANDALONE = "a standalone Redis; the import cannot read a Redis Cluster";
 
 /** @throws {CommandFailure} if the URL is malformed, the connection fails, or Redis refuses a command. */
 export async function withRedis<T>(
@@ -32,9 +34,13 @@ export async function withRedis<T>(
   timeoutMs: number,
   use: (source: RedisSource) => Promise<T>,
 ): Promise<T> {
-  const { host, password, database: given } = parseRedisUrl(url);
+  const { host, hostname, password, database: given } = parseRedisUrl(url);
   const database = parseDatabase(given);
   const redis = new Redis(url, {
+    // ioredis sends no server name, without which a host that chooses by SNI fails.
+    ...(url.startsWith("rediss://") &&
+      /[a-z]/i.test(hostname) &&
+      !hostname.includes(":") && { tls: { servername: hostname } }),
     lazyConnect: true,
     connectTimeout: timeoutMs,
     // The ready check prints a warning for users who may not run INFO. `sizeOnceLoaded` replaces it.
@@ -51,11 +57,17 @@ export async function withRedis<T>(
     // ioredis stays in database 0 if its own SELECT fails, so repeat the command and check the reply.
     if (database !== 0) await redis.select(database);
     const size = await sizeOnceLoaded(redis, timeoutMs);
+    if (await isCluster(redis))
+      throw commandFailure(
+        `Redis at ${host} cannot be read.`,
+        "It is one node of a Redis Cluster, and has only some of the keys.",
+        STANDALONE,
+      );
     const otherDatabases = (await listDatabases(redis))?.filter((other) => other.database !== database);
     return await use({ redis, host, database, size, otherDatabases });
   } catch (error) {
     if (!(error instanceof Error) || !isRedisError(error)) throw error;
-    throw explainRedisError(firstError ?? error, { host, password, database: given });
+    throw explainRedisError(firstError ?? error, { host, hostname, password, database: given });
   } finally {
     redis.disconnect();
   }
@@ -77,6 +89,7 @@ function parseRedisUrl(text: string): RedisUrl {
       const [, password] = [url.username, url.password].map(decodeURIComponent);
       return {
         host: url.host,
+        hostname: url.hostname,
         password: password || (url.searchParams.get("password") ?? ""),
         database: url.pathname.replace(/^\/|\/$/g, "") || (url.searchParams.get("db") ?? "0"),
       };
@@ -113,6 +126,14 @@ async function sizeOnceLoaded(redis: Redis, timeoutMs: number): Promise<number> 
       await sleep(LOADING_POLL_MS);
     }
   }
+}
+
+/** A read-only ACL user may not run INFO, and a server before Redis 6.2 lacks this form of HELLO. */
+async function isCluster(redis: Redis): Promise<boolean> {
+  const replies = await Promise.allSettled([redis.call("HELLO"), redis.info("cluster")]);
+  return /"mode"[:,]"cluster"|cluster_enabled:1/.test(
+    JSON.stringify(replies.map((one) => "value" in one && one.value)),
+  );
 }
 
 /** Returns the databases that have keys, or undefined if Redis refuses INFO. */
@@ -157,8 +178,7 @@ function explainRedisError(error: Error, { host, password, database }: RedisUrl)
       why,
       "a Redis user with +@read, and a --match that fits the user's keys",
     );
-  if (/^(?:CROSSSLOT|MOVED|ASK) /.test(why))
-    return commandFailure(unreadable, why, "a standalone Redis; the import cannot read a Redis Cluster");
+  if (/^(?:CROSSSLOT|MOVED|ASK) /.test(why)) return commandFailure(unreadable, why, STANDALONE);
   return commandFailure(unreadable, why, "another URL, such as redis://user:password@host");
 }
 

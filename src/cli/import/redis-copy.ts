@@ -44,7 +44,7 @@ export async function copyCounters(
     const held = withHolds ? undefined : differences.find(({ inCluster }) => inCluster?.held);
     if (held !== undefined)
       throw new ImportError(
-        `the import would overwrite ${quote(held.inRedis.key)}, which has holds.`,
+        `The import would overwrite ${quote(held.inRedis.key)}, which has holds.`,
         "--with-holds if the values in Redis include the holds, or a narrower --match",
       );
     if (client !== undefined && !dryRun && differences.length > 0) await write(differences, client);

@@ -10,7 +10,8 @@ import type { DecimalMark } from "./numbers.ts";
 import { findNamed, findRole, NAMES, readCell, requireRole } from "./record-columns.ts";
 import type { Item } from "./record-import.ts";
 import type { RecordRow, Records } from "./records.ts";
-import type { Values } from "./steps.ts";
+import type { Values } from "./run.ts";
+import { isTotalLabel } from "./totals.ts";
 
 export interface ImportedEvent extends Item {
   readonly subject: string;
@@ -88,6 +89,26 @@ interface EventOptions {
   readonly scale: number | undefined;
   /** The ignored columns that an earlier import may have used as IDs. */
   readonly unusedIds: readonly Column[];
+}
+
+/** A total row has a label in place of its subject or time, or has neither. */
+export function findTotal(
+  row: RecordRow,
+  columns: EventColumns,
+  { exactNames }: Values,
+): Invalid | undefined {
+  const [subject, time] = [readCell(row, columns.subject, ":"), readCell(row, columns.time)];
+  const cells = subject === undefined || time === undefined ? row.cells : [exactNames ? "" : subject, time];
+  const label = cells.find((cell = "") => isTotalLabel(cell) && !/^(?:null|\\N)$/i.test(cell));
+  if (label !== undefined)
+    return {
+      why: `${quote(label)} looks like a total row`,
+      advice: label === subject && time ? `${FIX}, or use --exact-names` : FIX,
+    };
+  const isSum = (subject ?? time) === undefined && readCell(row, columns.value) !== undefined;
+  return isSum
+    ? { why: "a value without a subject and a time looks like a total row", advice: FIX }
+    : undefined;
 }
 
 export function parseEvent(

@@ -15,10 +15,9 @@ interface Decoder extends AsyncIterable<Uint8Array> {
   end(): void;
 }
 type Factory = (options?: object) => Decoder;
-type Zlib = Readonly<Record<`create${"Gunzip" | "Inflate" | "InflateRaw" | "BrotliDecompress"}`, Factory>> & {
+type Zlib = Readonly<Record<`create${"Gunzip" | "Inflate" | "BrotliDecompress"}`, Factory>> & {
   readonly createZstdDecompress?: Factory;
 };
-type CreateDecoder = (firstByte: number) => Decoder;
 
 /** Unlike an import, this is invisible to the bundlers of browser builds. */
 const runtime = (globalThis as { readonly process?: { getBuiltinModule?(name: string): unknown } }).process;
@@ -39,20 +38,17 @@ export function decompress(
   return decoders.reduceRight((stream, create) => decode(stream, create, signal), body);
 }
 
-function findDecoder(zlib: Zlib, coding: string): CreateDecoder | undefined {
+function findDecoder(zlib: Zlib, coding: string): Factory | undefined {
   if (coding === "gzip" || coding === "x-gzip") return () => zlib.createGunzip(LENIENT_ZLIB);
   if (coding === "br") return () => zlib.createBrotliDecompress(LENIENT_BROTLI);
-  // Some servers omit the zlib header, whose first byte names the method 8.
-  if (coding === "deflate")
-    return (firstByte) => zlib[(firstByte & 15) === 8 ? "createInflate" : "createInflateRaw"](LENIENT_ZLIB);
-  const { createZstdDecompress } = zlib;
-  return coding === "zstd" && createZstdDecompress ? () => createZstdDecompress() : undefined;
+  if (coding === "deflate") return () => zlib.createInflate(LENIENT_ZLIB);
+  return coding === "zstd" ? zlib.createZstdDecompress : undefined;
 }
 
 /** Decodes only as much as is read, because a few bytes can expand to gigabytes. */
 function decode(
   source: ReadableStream<Uint8Array>,
-  create: CreateDecoder,
+  create: Factory,
   signal: AbortSignal,
 ): ReadableStream<Uint8Array> {
   const reader = source.getReader();
@@ -72,7 +68,7 @@ function decode(
     signal.throwIfAborted();
     if (value?.[0] === undefined) return value && start();
     // The iterator reports the errors, even those from before its first use.
-    decoder = create(value[0]).on("error", () => stop());
+    decoder = create().on("error", () => stop());
     feed(decoder, value).catch(stop);
     return decoder[Symbol.asyncIterator]();
   };

@@ -77,7 +77,7 @@ export function dispatchTransport(
       const { method, path, body } = request;
       const slash = base.indexOf("/", "https://".length);
       const origin = slash < 0 ? base : base.slice(0, slash);
-      const accepted = base.startsWith("https:") ? "br, gzip, deflate" : "gzip, deflate";
+      const accepted = base.startsWith("https:") ? "br, gzip" : "gzip";
       // Some firewalls refuse a request without a user agent.
       const headers = { "user-agent": "node", "accept-encoding": accepted, ...request.headers };
       const options = {

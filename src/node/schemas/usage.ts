@@ -24,7 +24,7 @@ export const eventFields = {
     .optional(),
 };
 
-export const warning = z.object({
+const warning = z.object({
   code: z
     .string()
     .describe(

@@ -27,7 +27,7 @@ import type { BackupManifest } from "../types.ts";
 
 const MAGIC: Buffer = Buffer.from("RFTLYBAK", "latin1");
 /** The magic at the start of the trailer. */
-export const END: Buffer = Buffer.from("RFTLYEND", "latin1");
+const END: Buffer = Buffer.from("RFTLYEND", "latin1");
 const FORMAT = 1;
 const CRC_BYTES = 4;
 const SHA256 = /^[0-9a-f]{64}$/;
@@ -121,7 +121,7 @@ function parseManifest(text: string): BackupManifest {
   };
 }
 
-const ADVICE = "take another backup, or use an older one";
+const ADVICE = "copy it again in binary mode, take another backup, or use an older one";
 
 export function damaged(path: string, found: string, cause?: unknown): BackupError {
   return new BackupError("damaged", `${path} is damaged (${found}); ${ADVICE}.`, cause);

@@ -174,11 +174,7 @@ describe("an increment", () => {
 
   it("is refused with INVALID_JSON if its body is invalid UTF-8", async () => {
     const body = Buffer.from('{"once":"\xff"}', "latin1");
-    await refuses(
-      () => post(bench, INCREMENT, { body }),
-      "INVALID_JSON",
-      message("invalid UTF-8 in a body", "10"),
-    );
+    await refuses(() => post(bench, INCREMENT, { body }), "INVALID_JSON", message("invalid UTF-8 in a body"));
   });
 
   it("is refused with BODY_TOO_LARGE if its body is longer than 1 MiB, but accepted at exactly 1 MiB", async () => {

@@ -43,16 +43,20 @@ describe("a UTF-8 byte-order mark before a request body", () => {
 describe("an unparsable request body", () => {
   const utf16 = Buffer.from('{"by":5}', "utf16le");
   it.each<[string, string | Uint8Array, Detail]>([
-    ["UTF-16 with a byte-order mark", Buffer.concat([Buffer.from([0xff, 0xfe]), utf16]), message("UTF-16")],
-    ["UTF-16 whose zeros curl -d has dropped", Buffer.from('\xff\xfe{"by":5}', "latin1"), message("UTF-16")],
-    ["big-endian UTF-16", Buffer.concat([Buffer.from([0xfe, 0xff]), utf16.swap16()]), message("UTF-16")],
-    ["UTF-16 without a byte-order mark", Buffer.from('{"by":5}', "utf16le"), message("UTF-16")],
     [
-      "Latin-1 text instead of UTF-8",
-      Buffer.from('{"once":"caf\xe9"}', "latin1"),
-      message("Western code page", "13", "E9", '{"once":"café"}'),
+      "UTF-16 with a byte-order mark",
+      Buffer.concat([Buffer.from([0xff, 0xfe]), utf16]),
+      message("not UTF-8"),
     ],
-    ["gzip without Content-Encoding", gzipSync('{"by":5}'), message("gzip")],
+    [
+      "UTF-16 whose zeros curl -d has dropped",
+      Buffer.from('\xff\xfe{"by":5}', "latin1"),
+      message("not UTF-8"),
+    ],
+    ["big-endian UTF-16", Buffer.concat([Buffer.from([0xfe, 0xff]), utf16.swap16()]), message("not UTF-8")],
+    ["UTF-16 without a byte-order mark", Buffer.from('{"by":5}', "utf16le"), /; got \{<U\+0000>/],
+    ["Latin-1 text instead of UTF-8", Buffer.from('{"once":"caf\xe9"}', "latin1"), message("not UTF-8")],
+    ["gzip without Content-Encoding", gzipSync('{"by":5}'), message("not UTF-8")],
     [
       "no quotes around a field name, because PowerShell removed them",
       "{by:5}",

@@ -64,11 +64,14 @@ describe("raftally import --usage with several columns of numbers", () => {
     [TOKENS, NAMES.join("+")],
     [lines({ user: "ada", date: "2030-01-05", tokens: 2, data: { tokens_in: 8 } }), "tokens+data.tokens_in"],
     ["user,date,tokens,inputTokenCount\nada,2030-01-05,2,8", "tokens+inputTokenCount"],
-  ])("warns of ignored columns in the same unit in %j", async (content, sum) => {
-    const { exitCode, error } = await usage(content);
-    expect(error).toContain(`--value-column ${sum}`);
-    expect([exitCode, await counters()]).toEqual([0, { [JANUARY]: 2 }]);
-  });
+  ])(
+    "records nothing, and suggests the sum, if several columns have the same unit in %j",
+    async (content, sum) => {
+      const { exitCode, error } = await usage(content);
+      expect(error).toContain(`--value-column ${sum}`);
+      expect([exitCode, await counters()]).toEqual([1, {}]);
+    },
+  );
 
   it.each([
     ["their sum is chosen", TOKENS, `--value-column ${NAMES.join("+")}`, 10],
@@ -79,7 +82,7 @@ describe("raftally import --usage with several columns of numbers", () => {
       "",
       2,
     ],
-  ])("does not warn if %s", async (_, content, flags, used) => {
+  ])("records the usage if %s", async (_, content, flags, used) => {
     expect((await usage(content, flags)).error).not.toContain("--value-column");
     expect(await counters()).toEqual({ [JANUARY]: used });
   });
@@ -262,11 +265,15 @@ describe("raftally import --usage", () => {
   });
 
   it.each(["Ada Inc", "ada\u00a0inc", "ada inc\u200b"])(
-    "warns that the subject %j differs from another only in case or invisible characters",
+    'stops at the subject %j beside "ada inc", and records both with --exact-names',
     async (name) => {
-      const { error } = await usage(`${PLAIN}ada inc,2030-01-05,1\nbob,2030-01-05,1\n${name},2030-01-05,1`);
-      expect(error.split("\n").filter((line) => line.includes('"ada inc"'))).toHaveLength(1);
+      const content = `${PLAIN}ada inc,2030-01-05,1\nbob,2030-01-05,1\n${name},2030-01-05,1`;
+      const { error } = await usage(content);
+      expect(error).toMatch(/"ada inc".*--exact-names/s);
       expect(error).not.toContain('"bob"');
+      expect(await counters()).toEqual({});
+      await usage(content, "--exact-names");
+      expect(Object.values(await counters())).toEqual([1, 1, 1]);
     },
   );
 
@@ -588,9 +595,9 @@ describe("raftally import --subjects, which assigns plans to customers,", () => 
         [50, 0],
       ],
       [
-        "against the imported plan's limit from a start time that has no time zone",
+        "against the imported plan's limit from a start time in --zone",
         "subject,plan,anchor,start\nada,team,2029-10-09,2029-10-09 09:00:00",
-        "",
+        "--zone UTC",
         [50, 0],
       ],
       [
@@ -611,17 +618,21 @@ describe("raftally import --subjects, which assigns plans to customers,", () => 
       expect(await overage()).toEqual(expected);
     });
 
-    it("ignores an invalid start date with a warning, but exits with 1 if --start-column names that column", async () => {
-      const content = "subject,plan,anchor,start\nada,team,2029-10-09,soon";
-      expect((await subjects(content, "--start-column start")).exitCode).toBe(1);
-      const { exitCode, out, error } = await subjects(content);
-      expect([exitCode, out + error]).toEqual([0, expect.stringMatching(/line 2 are ignored/)]);
-    });
-
-    it("names the item's position in the warning if an item of a JSON array has an invalid start date", async () => {
-      const item = { subject: "ada", plan: "team", anchor: "2029-10-09", start: "soon" };
-      expect((await subjects(JSON.stringify([item]))).error).toContain("item 1 are ignored");
-    });
+    it.each([
+      ["subject,plan,anchor,start\nada,team,2029-10-09,soon", /Line 2: .*--start-column none/s],
+      [
+        '[{"subject":"ada","plan":"team","anchor":"2029-10-09","start":"soon"}]',
+        /Item 1: .*--start-column none/s,
+      ],
+      ["subject,plan,anchor,start\nada,team,2029-10-09,2029-10-09 09:00:00", /Line 2: .*--zone/s],
+    ])(
+      "assigns no plan for the unclear start date in %j, until --start-column none ignores it",
+      async (content, why) => {
+        expect(await subjects(content)).toMatchObject({ exitCode: 1, error: expect.stringMatching(why) });
+        expect((await client.subjects.get("ada")).plan).toBeUndefined();
+        expect((await subjects(content, "--start-column none")).exitCode).toBe(0);
+      },
+    );
 
     it("moves the start of a plan that the customer already has back to the file's date, and keeps a scheduled plan change", async () => {
       const next = { plan: "solo", from: "2031-01-01T00:00:00.000Z" };
@@ -787,61 +798,23 @@ describe("an import of counters", () => {
     expect([exitCode, error.includes("--scale")]).toEqual([1, false]);
   });
 
-  it("reads an expiry with a month name in --zone, and without a zone lets --skip-bad-rows skip it as 0.8.0 did", async () => {
+  it("reads an expiry with a month name in --zone, and does not skip it as a bad row without a zone", async () => {
     const content = "key,value,expires\ncup,1,\nmug,2,3 Feb 2131";
-    expect((await run(content)).error).toContain("--zone");
-    expect((await run(content, "--skip-bad-rows")).exitCode).toBe(0);
-    expect(await counters()).toEqual({ cup: 1 });
-    await run(content, "--skip-bad-rows --zone UTC");
+    expect((await run(content, "--skip-bad-rows")).error).toContain("--zone");
+    expect(await counters()).toEqual({});
+    await run(content, "--zone UTC");
     expect(await counters()).toEqual({ cup: 1, mug: 2 });
   });
 
-  it("resumes an interrupted --add of release 0.8.0, which skipped a month name, without adding twice", async () => {
-    const content = "key,value,expires\ncup,1,\nmug,1,3 Feb 2131";
-    const badRows = ["badRows", hash("sha256", "3,")];
-    const identity = JSON.stringify([hash("sha256", content), "add", null, "key", "value", badRows]);
-    await client.set(`raftally-import:${hash("sha256", identity).slice(0, 16)}:0`, 1);
-    await client.set("cup", 1);
-    expect((await run(content, "--add --skip-bad-rows --zone UTC")).exitCode).toBe(0);
-    expect(await counters()).toEqual({ cup: 1 });
-  });
-
-  it("resumes an interrupted --add of release 0.7.0 without adding twice, and still skips the rows that this release skipped as bad", async () => {
-    const content = "key,value,expires\ncup,1,\njug,3.0000000000000004,\nmug,1,25/11/2031";
-    const badRows = ["badRows", hash("sha256", "3,4,")];
-    const identity = JSON.stringify([hash("sha256", content), "add", null, "key", "value", badRows]);
-    await client.set(`raftally-import:${hash("sha256", identity).slice(0, 16)}:0`, 1);
-    await client.set("cup", 1);
-    expect((await run(content, "--add --skip-bad-rows --zone UTC")).exitCode).toBe(0);
-    expect(await counters()).toEqual({ cup: 1 });
-  });
-
-  it.each([
-    ["--scale 10 --date-order dmy", 15],
-    ["--scale 100 --date-order dmy", 165],
-    ["--scale 10 --date-order mdy", 30],
-  ])(
-    "repeats an interrupted --add of 1.5 (--scale 10 --date-order dmy) only if these options change: a rerun with %s ends at %i",
-    async (flags, cup) => {
-      const content = "key,value,expires\ncup,1.5,02/03/2031";
-      // Failing to delete the markers leaves the state of an import that was interrupted after its last batch.
-      vi.stubGlobal("fetch", ((url, init) =>
-        String(init?.body).includes('"delete"')
-          ? Promise.resolve(new Response("", { status: 400 }))
-          : cluster.fetch(url, init)) satisfies typeof fetch);
-      await run(content, "--add --zone UTC --scale 10 --date-order dmy");
-      vi.stubGlobal("fetch", cluster.fetch);
-      await run(content, `--add --zone UTC ${flags}`);
-      expect(await counters()).toMatchObject({ cup });
-    },
-  );
-
   it.each(["red\u00a0cup", "red cup\u200b"])(
-    'warns that the key %j differs from "red cup" only in invisible characters, and imports both keys',
+    'stops at the key %j beside "red cup", and imports both with --exact-names',
     async (key) => {
-      const { error } = await run(`sku,qty\nred cup,1\njug,5\nJug,9\n${key},2`, "--key-prefix S:");
-      const warnings = error.split("\n").filter((line) => /"S:(?:red cup|jug)"/.test(line));
-      expect(warnings).toEqual([expect.stringContaining("<U+")]);
+      const content = `sku,qty\nred cup,1\njug,5\nJug,9\n${key},2`;
+      const { error } = await run(content, "--key-prefix S:");
+      expect(error).toMatch(/<U\+.*--exact-names/s);
+      expect(error).not.toContain("jug");
+      expect(await counters()).toEqual({});
+      await run(content, "--key-prefix S: --exact-names");
       expect(await counters()).toEqual({ "S:red cup": 1, "S:jug": 5, "S:Jug": 9, [`S:${key}`]: 2 });
     },
   );
@@ -876,9 +849,11 @@ describe("an import of counters", () => {
       "key,value\nllm:bob:2030-01,1",
       false,
     ],
-  ])("%s", async (_, content, warns) => {
+  ])("%s", async (_, content, stops) => {
     await client.limit({ policy: "llm", subject: "ada" });
-    expect((await run(content)).error.includes("--usage llm")).toBe(warns);
+    const { exitCode, error } = await run(content);
+    expect([exitCode, /--usage llm.*--counters/.test(error)]).toEqual([stops ? 1 : 0, stops]);
+    expect((await run(content, "--counters")).exitCode).toBe(0);
   });
 
   it.each([
@@ -907,6 +882,7 @@ describe("an import of counters", () => {
     await client.increment("cup", { by: -3, event: "order", hold: "5m" });
     const content = "sku,qty\ncup,8\njug,2";
     expect((await run(content)).error.split("\n").at(-2)).toBeMessage("holds", "cup", -3);
+    expect(await counters()).toEqual({ cup: 17 });
     expect((await run(content, "--without-holds")).error).not.toContain("--without-holds");
     expect(await counters()).toEqual({ cup: 5, jug: 2 });
   });

@@ -72,11 +72,25 @@ const AMBIGUOUS: readonly (readonly [string, string, string, Counters, string?])
   ["a duplicate JSON key", '{"nuts":5,"bolts":3,"nuts":3}', "--add", BOTH],
   [
     "keys that a spreadsheet rounded",
-    "ean,qty\n5.90123E+12,8\n5.90123E+12,3\n",
-    "--add",
-    { "5.90123E+12": 11 },
-    "two keys that a spreadsheet rounded to the same 5.90123E+12",
+    "ean,qty\n5.90123E+12,8\n501,3\n",
+    "--exact-names",
+    { "5.90123E+12": 8, 501: 3 },
+    "a key that a spreadsheet rounded to 5.90123E+12",
   ],
+  [
+    "two numeric columns",
+    "shop,sold\n501,8\n",
+    "--key-column shop",
+    { 501: 8 },
+    "two numeric columns with unknown names",
+  ],
+  [
+    "a comma in a JSON string",
+    '{"nuts":"8,125","bolts":"3"}',
+    "--decimal-mark point",
+    { nuts: 8125, bolts: 3 },
+  ],
+  ["a comma before round digits", "nuts;8,200\nbolts;3\n", "--decimal-mark point", { nuts: 8200, bolts: 3 }],
   [
     "two key columns",
     "ID,Name,Count\n7,Kim,8\n9,Kim,3\n",
@@ -366,13 +380,6 @@ const CLEAR: readonly (readonly [string, Content, string, Counters, string?])[] 
     "a Quantity column before a numeric ID column",
   ],
   [
-    "two numeric columns",
-    "shop,sold\n501,8\n",
-    "",
-    { 501: 8 },
-    "numbers in both the key column and the value column",
-  ],
-  [
     "a text key named like a value",
     "stock,trades\nACME,8\n",
     "",
@@ -443,13 +450,7 @@ const CLEAR: readonly (readonly [string, Content, string, Counters, string?])[] 
   ],
   ["gzip", gzipSync("key,value\nnuts,8\nbolts,3\n"), "", BOTH, "gzip compression"],
   ["a key prefix", "nuts,8\n", "--key-prefix bin:", { "bin:nuts": 8 }, "keys that are to get a prefix"],
-  ["UTF-8 and Windows-1252", bytes("k\xc3\xa4se,8\np\xe2t\xe9,3\n"), "", { käse: 8, pâté: 3 }],
-  [
-    "UTF-8 and Windows-1252",
-    bytes("k\xc3\xa4se,8\np\xe2t\xe9,3\n"),
-    "--encoding latin-1",
-    { käse: 8, pâté: 3 },
-  ],
+  ["Windows-1252", bytes("p\xe2t\xe9,3\n"), "--encoding latin1", { pâté: 3 }],
   ["Windows-1250 that is valid UTF-8 by chance", bytes("P\xd3\xa3,8\n"), "--encoding cp1250", { PÓŁ: 8 }],
   [
     "a first row that may be data",
@@ -529,12 +530,6 @@ it.for<readonly [string, string, Counters?]>([
   ["an index in JSON Lines", '{"index":0,"part":"nuts","sold":8}\n{"index":1,"part":"bolts","sold":3}\n'],
   ["JSON pairs", '[["nuts",8],["bolts",3]]'],
   ["brackets and escapes in JSON keys", String.raw`{"a]\",{":8,"b\\":3}`, { 'a]",{': 8, "b\\": 3 }],
-  ["thousands separators in JSON strings", '{"nuts":"8,125","bolts":"3"}', { nuts: 8125, bolts: 3 }],
-  [
-    "semicolons between cells and commas as thousands separators",
-    "nuts;8,200\nbolts;3\n",
-    { nuts: 8200, bolts: 3 },
-  ],
   [
     "a JSON document with an object on each line",
     '{"rows":[\n{"part":"nuts","n":8},\n{"part":"bolts","n":3}]}',
@@ -644,15 +639,12 @@ it.each([
   ["windows-1250", "\x8cruby", "Śruby"],
   ["windows-1251", "\xe3\xe0\xe9\xea\xe8", "гайки"],
   ["shift_jis", "\x82\xcb\x82\xb6", "ねじ"],
-])(
-  "raftally import warns that it reads a %s file as windows-1252, and decodes its keys properly with --encoding",
-  async (encoding, raw, key) => {
-    const content = bytes(`key;value\r\n${raw};8\r\n`);
-    expect((await run(content, "--dry-run")).error).toMatch(/read as windows-1252.*--encoding/);
-    expect((await run(content, `--encoding ${encoding}`)).error).not.toContain("windows-1252");
-    expectCounters({ [key]: 8 });
-  },
-);
+])("raftally import stops at a %s file, and decodes its keys with --encoding", async (encoding, raw, key) => {
+  const content = bytes(`key;value\r\n${raw};8\r\n`);
+  expect(await run(content)).toMatchObject({ exitCode: 1, error: expect.stringContaining("--encoding") });
+  expect((await run(content, `--encoding ${encoding}`)).error).not.toContain("windows-1252");
+  expectCounters({ [key]: 8 });
+});
 
 it.each<readonly [string, Content, string]>([
   ["an Excel workbook", bytes("PK\x03\x04\x14\0\0\0xl/workbook.xml\x9c\0"), ""],

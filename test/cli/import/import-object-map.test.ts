@@ -144,30 +144,21 @@ describe("the import of a column whose name may mean a time", () => {
       expect((await read(text)).rows).toEqual([`a=${first}`, `b=${second}`]);
   });
 
-  it.each([
-    ["the count beside Unix times", "page,views,seen\na,1,1717249655\nb,2,NULL\n", ["a=1", "b=2"]],
-    ["a map of numbers", '{"created":12}', ["created=12"]],
-  ])("reads %s", async (_, text, rows) => {
-    expect((await read(text)).rows).toEqual(rows);
+  it("reads a map of numbers", async () => {
+    expect((await read('{"created":12}')).rows).toEqual(["created=12"]);
   });
 
   it.each([
     ["two columns", "user,seen\na,1717249655\n", { headerLine: 1 }],
     ["a list with --key-column", '[{"user":"a","seen":1717249655}]', { keyColumn: "user" }],
-  ])(
-    "reads Unix times as the only choice in %s, and warns unless they were chosen",
-    async (_, text, options) => {
-      const rows = ["a=1717249655"];
-      expect(await read(text, options)).toMatchObject({
-        rows,
-        notes: [expect.stringContaining("--value-column")],
-      });
-      expect(await read(text, { ...options, valueColumn: "seen" })).toMatchObject({ rows, notes: [] });
-    },
-  );
+  ])("reads numbers that could be Unix times if they are the only choice in %s", async (_, text, options) => {
+    expect(await read(text, options)).toMatchObject({ rows: ["a=1717249655"], notes: [] });
+  });
 });
 
-describe("the warning about a rival of the value column", () => {
+const advising = (option: string) => ({ name: "ImportError", advice: expect.stringContaining(option) });
+
+describe("a rival of the value column", () => {
   /** The same two rows as a map, a list and a table. */
   const files = (fields: Readonly<Record<string, unknown>>): readonly string[] => [
     JSON.stringify({ a: fields, b: fields }),
@@ -184,46 +175,30 @@ describe("the warning about a rival of the value column", () => {
     ["seen", { seen: BIG, port: 443 }, "port"],
     ["tokens_this_month", { tokens_this_month: 9, tokens: 443 }, "tokens"],
     ["credits_used", { credits_used: 0.5, credits: 443 }, "credits"],
-  ])("names %s, unless --value-column has chosen", async (rival, fields, valueColumn) => {
-    const [rows, notes] = [["a=443", "b=443"], [expect.stringContaining(`--value-column ${rival}`)]];
+    ["balance", { phone: 443, balance: 12.5 }, "phone"],
+  ])("named %s stops the import until --value-column chooses", async (rival, fields, valueColumn) => {
+    const refusal = advising(`--value-column ${rival}`);
     for (const text of files(fields)) {
-      expect(await readRows(text)).toMatchObject({ rows, notes });
-      expect(await readRows(text, { valueColumn })).toMatchObject({ rows, notes: [] });
+      await expect(readRows(text)).rejects.toMatchObject(refusal);
+      expect(await readRows(text, { valueColumn })).toMatchObject({ rows: ["a=443", "b=443"], notes: [] });
     }
     for (const text of files(fields).slice(1))
-      expect(await readRows(text, { keyColumn: "sku" })).toMatchObject({ rows, notes });
+      await expect(readRows(text, { keyColumn: "sku" })).rejects.toMatchObject(refusal);
   });
 
   it.each([
     { views: 443, lastUpdated: BIG },
     { views: 443, created: BIG, user_last_seen_ms: BIG * 1_000, updatedat: BIG },
     { count: 443, bytes_seen: BIG },
-    { value_bytes: 443, bytes_per_second: 0.5, bytes_note: true, tokens: 0.5 },
+    { value_bytes: 443, bytes_per_second: 0.5, bytes_note: true, price: 0.5 },
   ])("is absent for %j", async (fields) => {
     for (const text of files(fields))
       expect(await readRows(text)).toMatchObject({ rows: ["a=443", "b=443"], notes: [] });
   });
 
-  it("names a field that few objects have", async () => {
+  it("stops the import even if few objects have it", async () => {
     const text = '[{"id":"a","bytes":1},{"id":"b","bytes":2},{"id":"c","bytes":3,"bytes_out":4}]';
-    expect((await readRows(text)).notes).toEqual([expect.stringContaining("--value-column bytes_out")]);
-  });
-});
-
-describe("the warning that the values are Unix times", () => {
-  it("accompanies the warning about row numbers", async () => {
-    expect((await read("id,seen\n1,1717249655\n2,1717249656\n", { headerLine: 1 })).notes).toEqual([
-      expect.stringContaining("--key-column"),
-      expect.stringContaining("--value-column"),
-    ]);
-  });
-
-  it("appears if the key field is named key, whose numbers get no warning", async () => {
-    const text = '[{"key":1,"seen":1717249655},{"key":2,"seen":1717249656}]';
-    expect((await read(text, { keyColumn: "key" })).notes).toEqual([
-      expect.stringContaining("--value-column"),
-    ]);
-    expect((await read(text, { valueColumn: "seen" })).notes).toEqual([]);
+    await expect(readRows(text)).rejects.toMatchObject(advising("--value-column bytes_out"));
   });
 });
 
@@ -234,8 +209,9 @@ describe("the import of a JSON map with numbers as names", () => {
   it.each([
     ["pandas", pages(0, 1), ["0=10", "1=5"]],
     ["TinyDB", `{"_default":${pages(1, 2)}}`, ["1=10", "2=5"]],
-  ])("keeps the row numbers of %s as keys, and suggests a --key-column that works", async (_, text, rows) => {
-    expect(await read(text)).toMatchObject({ rows, notes: [expect.stringContaining("--key-column page")] });
+  ])("stops at the row numbers of %s until --key-column or --exact-names decides", async (_, text, rows) => {
+    await expect(read(text)).rejects.toMatchObject(advising("--key-column page, or --exact-names"));
+    expect(await read(text, { exactNames: true })).toMatchObject({ rows, notes: [] });
     expect(await read(text, { keyColumn: "page" })).toMatchObject({
       rows: ["home=10", "about=5"],
       notes: [],
@@ -247,7 +223,7 @@ describe("the import of a JSON map with numbers as names", () => {
     ["the names have a gap", pages(1, 3)],
     ["no field has text", '{"0":{"views":10},"1":{"views":5}}'],
     ["the only text is a description", pages(0, 1, "description")],
-  ])("does not warn if %s", async (_, text) => {
+  ])("needs no option if %s", async (_, text) => {
     expect((await read(text)).notes).toEqual([]);
   });
 });

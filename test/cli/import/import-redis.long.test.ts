@@ -1,7 +1,9 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
+import { createServer as createTlsServer } from "node:tls";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it, type TestContext, vi } from "vitest";
+import { freePorts } from "../../../chaos/index.ts";
 import { createApi, serveApi } from "../../../src/api/index.ts";
 import { copyCounters } from "../../../src/cli/import/redis-copy.ts";
 import { deleteUnchanged } from "../../../src/cli/import/redis-missing.ts";
@@ -451,3 +453,41 @@ async function closingPort(): Promise<number> {
   ends.push(() => server.close());
   return (server.address() as AddressInfo).port;
 }
+
+it("a Redis import refuses a node of a Redis Cluster, even if --match selects only its own keys", async (context) => {
+  requires(context, "redis-server");
+  const directory = temporaryDirectory();
+  ends.push(() => directory.remove());
+  const [bus] = await freePorts(1);
+  const server = await startRedis(directory.path, [
+    "--cluster-enabled",
+    "yes",
+    "--cluster-port",
+    String(bus),
+  ]);
+  ends.push(() => server.stop());
+  const { url } = await node();
+  const source = `redis://127.0.0.1:${server.port}`;
+  expect(await raftally(["import", source, "--match", "{a}*", "--yes", "--url", url])).toMatchObject({
+    exitCode: 1,
+    error: expect.stringContaining("one node of a Redis Cluster"),
+  });
+});
+
+it.each([
+  ["localhost", ["localhost"]],
+  ["127.0.0.1", []],
+])("a Redis import from rediss://%s sends the server names %j", async (host, wanted) => {
+  const names: string[] = [];
+  const server = createTlsServer({
+    SNICallback(name, done) {
+      names.push(name);
+      done(new Error("test: no certificate"));
+    },
+  }).listen(0, "127.0.0.1");
+  ends.push(() => server.close());
+  await once(server, "listening");
+  const { port } = server.address() as AddressInfo;
+  await raftally(["import", `rediss://${host}:${port}`, "--dry-run", "--url", (await node()).url]);
+  expect([...new Set(names)]).toEqual(wanted);
+});

@@ -74,11 +74,6 @@ describe("raftally import, without format options,", () => {
       UTF16,
       { café: 7n },
     ],
-    [
-      "imports the right counters from a file in Windows-1252",
-      Buffer.from("key;value\ncaf\u00e9;7\n", "latin1"),
-      { café: 7n },
-    ],
     ["imports the right counters from a file with a byte order mark", "\ufeffkey,value\na,1\n", { a: 1n }],
     [
       "imports the right counters from a file in JSON Lines",

@@ -498,12 +498,12 @@ class SumCountersOptions(CallOptions):
     """Include only counters whose keys start with this prefix (up to 512 bytes of UTF-8). If the prefix contains a plus sign, write it as `%2B`."""
     depth: NotRequired[int]
     """How many key segments after the prefix are used to group the counters. With 0, the response has no groups."""
-    skip_numbers: NotRequired[bool]
-    """With `true`, leave out Redis strings such as 99.5. Otherwise they fail the sum with `WRONG_TYPE`."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
     """A `linearizable` read includes every write that any node acknowledged before the read began. A `stale` read returns this node's local data immediately, and works without a majority. The `Raftally-Age-Ms` header of the response shows how old the data may be."""
     min_index: NotRequired[int]
     """Wait until the node has applied the log entry with this index. To make sure that the read includes a particular write, pass the `index` from that write's response. This works on any node, even with `consistency=stale`."""
+    skip_numbers: NotRequired[bool]
+    """With `true`, leave out Redis strings such as 99.5. Otherwise they fail the sum with `WRONG_TYPE`."""
 
 
 class SumGroups(TypedDict):

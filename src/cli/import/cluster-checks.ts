@@ -1,35 +1,26 @@
-/** Compares a file of counters with the cluster, and warns if the import may not do what the user expects. */
+/** Compares a file of counters with the cluster, and stops an import that may not do what the user expects. */
 
 import { countOf, PAGE_MAX } from "../../base/index.ts";
 import { type RaftallyClient, RaftallyError } from "../../client/index.ts";
-import type { Checked } from "./check.ts";
+import { isExport } from "./check.ts";
 import { ImportError, quote } from "./findings.ts";
 import { knownCounters } from "./known.ts";
+import { findMarker, type Plan } from "./markers.ts";
 import { fitsRole } from "./record-columns.ts";
-import type { Values } from "./steps.ts";
 
-/** A failed read gives no warning, because a dry run needs no cluster, and a token may only have the permission to write. */
-export async function findWarnings(
-  client: RaftallyClient,
-  checked: Checked,
-  keyColumn: string,
-  values: Values,
-): Promise<readonly string[]> {
-  const searches = [warnOfSubjects(client, checked, fitsRole(keyColumn, "subject", values))];
-  if (!values.add && !values.ifAbsent && !values.withoutHolds && !values.withHolds)
-    searches.push(refuseHolds(client, checked, values));
-  return (await Promise.allSettled(searches)).flatMap((search) => {
-    if (search.status === "fulfilled") return search.value ?? [];
-    if (search.reason instanceof RaftallyError) return [];
-    throw search.reason;
-  });
+/** A failed read omits its check, because a dry run needs no cluster, and a token may only have the permission to write. */
+export async function checkAgainstCluster(plan: Plan, client: RaftallyClient): Promise<void> {
+  const checks = [findMarker, refuseSubjects, refuseHolds].map((check) => check(plan, client));
+  for (const result of await Promise.allSettled(checks))
+    if (result.status === "rejected" && !(result.reason instanceof RaftallyError)) throw result.reason;
 }
 
-async function warnOfSubjects(
+async function refuseSubjects(
+  { layout, checked: { examples }, values }: Plan,
   client: RaftallyClient,
-  { examples }: Checked,
-  isSubjectColumn: boolean,
-): Promise<string | undefined> {
+): Promise<void> {
+  if (values.counters || isExport(layout)) return;
+  const isSubjectColumn = !values.keyPrefix && fitsRole(layout.columns().key, "subject", values);
   const quotas = (await client.policies.list()).flatMap(({ name, per }) => (per === undefined ? [] : name));
   for (const { key } of quotas.length === 0 ? [] : examples) {
     const prefix = quotas.find((name) => key.startsWith(`${name}:`));
@@ -41,21 +32,22 @@ async function warnOfSubjects(
     );
     const policy = prefix ?? known?.policy ?? (isSubjectColumn ? quotas[0] : undefined);
     if (policy !== undefined)
-      return `Warning: ${quote(key)} looks like a subject of the policy ${policy}, which ignores these counters. To record usage, use --usage ${policy}.`;
+      throw new ImportError(
+        `${quote(key)} looks like a subject of the policy ${policy}, which ignores plain counters.`,
+        `--usage ${policy} to record usage, or --counters to import plain counters`,
+      );
   }
-  return undefined;
 }
 
 /** The cluster would refuse such a counter only after the rows before it have been written. */
 async function refuseHolds(
+  { checked: { entries }, values, mode }: Plan,
   client: RaftallyClient,
-  { entries }: Checked,
-  { keyPrefix = "" }: Values,
-): Promise<undefined> {
+): Promise<void> {
+  if (mode !== "set") return;
   // One page spares an import into a nearly empty cluster from looking up each key.
-  const page = await client.list({ prefix: keyPrefix, limit: PAGE_MAX }).catch(() => undefined);
-  if (page !== undefined && page.cursor === undefined && !page.counters.some(({ held }) => held))
-    return undefined;
+  const page = await client.list({ prefix: values.keyPrefix ?? "", limit: PAGE_MAX }).catch(() => undefined);
+  if (page !== undefined && page.cursor === undefined && !page.counters.some(({ held }) => held)) return;
   let [count, example] = [0, ""];
   for await (const some of entries())
     for (let start = 0; start < some.length; start += PAGE_MAX) {
@@ -65,9 +57,9 @@ async function refuseHolds(
         example ||= `${quote(key)} (${held} held)`;
       }
     }
-  if (count === 0) return undefined;
+  if (count === 0) return;
   throw new ImportError(
-    `the import would overwrite ${countOf(count, "counter")} with holds, such as ${example}.`,
+    `The import would overwrite ${countOf(count, "counter")} with holds, such as ${example}.`,
     "--without-holds if the file has the counts on the shelf, or --with-holds if its values include the holds",
   );
 }

@@ -1,0 +1,266 @@
+/** Files with more than one reading, and the options that choose one. */
+
+import { hash } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import fc from "fast-check";
+import { beforeEach, describe, expect, it, vi } from "vitest";
+import { FORMATS, formatLines } from "../../../src/cli/shared/formats.ts";
+import type { RaftallyClient } from "../../../src/client/index.ts";
+import { OPERATOR } from "../../api/kits/kit.ts";
+import { type MemoryCluster, memoryCluster, syncClock } from "../../client/memory-cluster.ts";
+import { temporaryDirectory } from "../../store/real-log.ts";
+import { cases } from "../../support/cases.ts";
+import { type Ran, raftally } from "../terminal.ts";
+
+const ENVIRONMENT = { RAFTALLY_URL: "http://localhost", RAFTALLY_TOKEN: OPERATOR };
+
+let cluster: MemoryCluster;
+let client: RaftallyClient;
+let file: string;
+
+beforeEach(() => {
+  const directory = temporaryDirectory();
+  file = join(directory.path, "rows");
+  cluster = memoryCluster();
+  ({ client } = cluster);
+  syncClock(cluster);
+  vi.stubGlobal("fetch", cluster.fetch);
+  return () => {
+    vi.unstubAllGlobals();
+    directory.remove();
+  };
+});
+
+function run(content: string | Buffer, flags = ""): Promise<Ran> {
+  writeFileSync(file, content);
+  return raftally(["import", file, "--yes", ...flags.split(" ").filter(Boolean)], ENVIRONMENT);
+}
+
+async function counters(): Promise<Record<string, number>> {
+  return Object.fromEntries((await client.list()).counters.map(({ key, value }) => [key, Number(value)]));
+}
+
+/** Expects a refusal whose advice names each option, and that nothing was written. */
+async function expectStop(content: string | Buffer, flags: string, ...options: readonly string[]) {
+  const before = await counters();
+  const { exitCode, error } = await run(content, flags);
+  for (const option of options) expect(error.split("try: ")[1], error).toContain(option);
+  expect([exitCode, await counters()]).toEqual([1, before]);
+  return error;
+}
+
+const latin1 = (text: string): Buffer => Buffer.from(text, "latin1");
+const PHONES = [
+  { customer: "ada", phone: 5_550_101, balance: 12.5 },
+  { customer: "bob", phone: 5_550_102, balance: 3.25 },
+];
+
+describe("an import of counters", () => {
+  it.each<[string, string | Buffer, string, Record<string, number>]>([
+    ["weights", "item,kg\napples,1.250\npears,2.375", "--decimal-mark comma", { apples: 1250, pears: 2375 }],
+    ["Swiss weights", "a;1.250\nb;2.375", "--decimal-mark comma", { a: 1250, b: 2375 }],
+    ["weights in JSON strings", '{"a":"1.250","b":"2"}', "--decimal-mark comma", { a: 1250, b: 2 }],
+    ["a comma between tabs", "a\t1,200\nb\t3", "--decimal-mark point", { a: 1200, b: 3 }],
+    [
+      "a phone number beside a balance",
+      `customer,phone,balance\n${PHONES.map(Object.values).join("\n")}`,
+      "--value-column balance --scale 100",
+      { ada: 1250, bob: 325 },
+    ],
+    [
+      "the same in JSON",
+      JSON.stringify(PHONES),
+      "--value-column balance --scale 100",
+      { ada: 1250, bob: 325 },
+    ],
+    ["a Polish code page", latin1("key,value\nM\xb9ka,400"), "--encoding windows-1250", { Mąka: 400 }],
+    ["the same in JSON", latin1('{"M\xb9ka":400}'), "--encoding windows-1250", { Mąka: 400 }],
+    ["UTF-16 without a mark", Buffer.from("a,1\nb,2", "utf16le"), "--encoding utf-16le", { a: 1, b: 2 }],
+    ["a total that is not the sum", "a,10\nb,12\nTotal,25", "--totals skip", { a: 10, b: 12 }],
+    ["the same in JSON", '{"a":10,"b":12,"Total":25}', "--totals keep", { a: 10, b: 12, Total: 25 }],
+    ["a sum named All", "a,10\nb,20\nAll,30", "--totals skip", { a: 10, b: 20 }],
+    ["a sum with an unknown label", "a,50\nb,20\nc,40\nKokku,110", "--totals skip", { a: 50, b: 20, c: 40 }],
+    ["a replaced character", "key,value\nM\ufffdka,4", "--exact-names", { "M\ufffdka": 4 }],
+  ])("stops at %s, and names the option that decides", async (_, content, flags, wanted) => {
+    await expectStop(content, "", flags.split(" ")[0] ?? "");
+    expect((await run(content, flags)).exitCode).toBe(0);
+    expect(await counters()).toEqual(wanted);
+  });
+
+  it.each<[string, string | Buffer, Record<string, number>]>([
+    ["Excel's thousands marks", 'a,"1,200"\nb,30', { a: 1200, b: 30 }],
+    ["a mark that another number proves", "a\t1,200\nb\t1,234,567", { a: 1200, b: 1_234_567 }],
+    ["UTF-16 with a mark", Buffer.from("\ufeffkey\tvalue\r\nMąka\t4\r\n", "utf16le"), { Mąka: 4 }],
+    ["a price beside the stock", "item,left,price\ncup,8,2.50", { cup: 8 }],
+    ["the values 1, 2 and 3", "a,1\nb,2\nc,3", { a: 1, b: 2, c: 3 }],
+    ["a single row named total", "total,5", { total: 5 }],
+    ["keys that differ in case", "Ab,1\nab,2", { Ab: 1, ab: 2 }],
+    [
+      "a header that starts with a digit",
+      "Team,2014 World Cup\nGermany,18\nBrazil,11",
+      { Germany: 18, Brazil: 11 },
+    ],
+  ])("needs no option for %s", async (_, content, wanted) => {
+    expect((await run(content)).exitCode).toBe(0);
+    expect(await counters()).toEqual(wanted);
+  });
+
+  it("prefers a byte order mark to --encoding, and otherwise obeys the option", async () => {
+    await run("\ufeffMüller,1", "--encoding windows-1252");
+    await run("Müller,2", "--encoding windows-1252");
+    expect(await counters()).toEqual({ Müller: 1, "MÃ¼ller": 2 });
+  });
+
+  it("refuses a workbook even with a single-byte --encoding", async () => {
+    await expectStop(latin1("PK\x03\x04\0\0,1\n"), "--encoding windows-1252", "CSV UTF-8");
+  });
+
+  it("stops at an invalid byte far down the file before it writes the first row", async () => {
+    const rows = Array.from({ length: 30_000 }, (_, at) => `customer${at},1\n`).join("");
+    await expectStop(latin1(`${rows}caf\xe9,1\n`), "", "--encoding");
+  });
+
+  it("names all that is unclear in its first refusal", async () => {
+    const content = latin1(
+      "item;in;out;expires\ncaf\xe9;1,250;2;2131-02-03 10:00\ntea;3;4;\nTotal;1253;6;\n",
+    );
+    await expectStop(content, "", "--encoding", "--value-column", "--decimal-mark", "--zone");
+  });
+
+  it.each(FORMATS)("restores any keys from an export as %s, without an option", async (format) => {
+    const key = fc.oneof(
+      fc.constantFrom(
+        "Total",
+        "All",
+        "4.00638E+12",
+        "a\ufffd",
+        "a b",
+        "a\u00a0b",
+        "a b\u200b",
+        "1",
+        "2",
+        "llm:ada",
+      ),
+      fc.stringMatching(/^[a-z0-9,;"= ]{0,5}x$/),
+    );
+    await client.policies.put("llm", { max: 10, per: "month" });
+    const stored = fc.dictionary(key, fc.integer({ min: 1, max: 2_000 }), {
+      minKeys: 1,
+      noNullPrototype: true,
+    });
+    const restores = fc.asyncProperty(stored, async (wanted) => {
+      const rows = Object.entries(wanted).map(([name, value]) => ({ key: name, value: BigInt(value) }));
+      rows.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)));
+      let exported = "";
+      for await (const line of formatLines(rows, format)) exported += `${line}\n`;
+      expect(await run(exported), exported).toMatchObject({ exitCode: 0 });
+      expect(await counters()).toEqual(wanted);
+      for (const name of Object.keys(wanted)) await client.delete(name);
+    });
+    await fc.assert(restores, { numRuns: cases(15) });
+  });
+});
+
+describe("an import of usage", () => {
+  const USAGE = "--usage llm";
+  beforeEach(async () => {
+    await client.policies.put("llm", { max: 10, per: "month" });
+  });
+
+  it.each([
+    ["a code page", latin1("tenant,date,units\nM\xb9ka,2030-01-05,400"), "--encoding"],
+    ["a weight", "tenant,date,units\nada,2030-01-05,1.250\nbob,2030-01-05,2.375", "--decimal-mark"],
+    ["a rounded subject", "tenant,date,units\n4.00638E+12,2030-01-05,1", "fix or remove the line"],
+  ])("stops at %s", async (_, content, option) => {
+    await expectStop(content, USAGE, option);
+  });
+
+  it.each([",,3", "Total,,3"])("names the total row %j", async (row) => {
+    const content = `tenant,date,units\nada,2030-01-05,1\nbob,2030-01-05,2\n${row}`;
+    expect(await expectStop(content, USAGE, "--skip-bad-rows")).toMatch(/Line 4.* total/);
+    await run(content, `${USAGE} --skip-bad-rows`);
+    expect(await counters()).toEqual({ "llm:ada:2030-01": 1, "llm:bob:2030-01": 2 });
+  });
+
+  it("stops at a second file whose row numbers are the IDs of the first, and counts it with --id-column none", async () => {
+    const day = (date: string): string =>
+      `id,tenant,date,units\n1,ada,${date},1\n2,ada,${date},2\n3,ada,${date},4`;
+    for (const _ of ["import", "rerun"]) expect((await run(day("2030-01-05"), USAGE)).exitCode).toBe(0);
+    await expectStop(day("2030-01-06"), USAGE, "--id-column none");
+    await run(day("2030-01-06"), `${USAGE} --id-column none`);
+    expect(await counters()).toEqual({ "llm:ada:2030-01": 14 });
+  });
+});
+
+describe("an import of customers", () => {
+  it.each([
+    ["a code page", latin1("subject,plan\nM\xb9ka,team"), "--encoding"],
+    ["two spellings of a subject", "subject,plan\nAda,team\nada,team", "--exact-names"],
+  ])("stops at %s", async (_, content, option) => {
+    await client.policies.put("llm", { max: 10, per: "month" });
+    await client.plans.put("team", { limits: { llm: { max: 99 } } });
+    await expectStop(content, "--subjects", option);
+    expect((await client.subjects.get("ada")).plan).toBeUndefined();
+  });
+});
+
+describe("an interrupted --add", () => {
+  const CONTENT = "key,value,expires\ncup,1.5,02/03/2131";
+  const FLAGS = "--add --zone UTC --scale 10 --date-order dmy";
+
+  /** Failing to delete the markers leaves the state of an import that was interrupted after its last batch. */
+  async function interrupt(): Promise<void> {
+    vi.stubGlobal("fetch", ((url, init) =>
+      String(init?.body).includes('"delete"')
+        ? Promise.resolve(new Response("", { status: 400 }))
+        : cluster.fetch(url, init)) satisfies typeof fetch);
+    await run(CONTENT, FLAGS);
+    vi.stubGlobal("fetch", cluster.fetch);
+  }
+
+  it("resumes with the same options, and then leaves no marker", async () => {
+    await interrupt();
+    await run(CONTENT, FLAGS);
+    expect(await counters()).toEqual({ cup: 15 });
+  });
+
+  it.each(["--scale 100", "--date-order mdy", "--encoding utf-8", "--key-prefix x"])(
+    "is not started again with %s",
+    async (flag) => {
+      await interrupt();
+      const [option = ""] = flag.split(" ");
+      await expectStop(
+        CONTENT,
+        `${FLAGS.replace(new RegExp(`${option} \\w+`), "")} ${flag}`,
+        "raftally-import:v2:",
+      );
+    },
+  );
+
+  it("does not block the import of another file", async () => {
+    await interrupt();
+    await run("cup,1", "--add");
+    expect(await counters()).toMatchObject({ cup: 16 });
+  });
+
+  describe("of release 1.1.0", () => {
+    const PLAIN = "key,value\ncup,1";
+    const identity = JSON.stringify([hash("sha256", PLAIN), "add", null, "key", "value"]);
+    const marker = `raftally-import:${hash("sha256", identity).slice(0, 16)}:0`;
+    beforeEach(async () => {
+      for (const key of [marker, "cup"]) await client.set(key, 1);
+    });
+
+    it("resumes with the same options", async () => {
+      expect((await run(PLAIN, "--add")).exitCode).toBe(0);
+      expect(await counters()).toEqual({ cup: 1 });
+    });
+
+    it("blocks --add with other options or another file, but no other mode", async () => {
+      await expectStop(PLAIN, "--add --encoding utf-8", marker);
+      await expectStop("jug,2", "--add", marker);
+      expect((await run("jug,2")).exitCode).toBe(0);
+    });
+  });
+});
