@@ -160,6 +160,21 @@ describe.for(["sliding", "bucket"])("settling a %s limit", (rate) => {
     expect(await remaining(rate)).toEqual([100]);
   });
 
+  it("counts the excess of a call that outlasts its fixed window", async () => {
+    await client.policies.put("second", { max: 1_000, window: "1s" });
+    const call = await reserve(`second ${rate}`);
+    await pass(2_000);
+    expect((await call.settle({ [rate]: 900 })).at(-1)).toMatchObject({ status: "counted", used: 900n });
+  });
+
+  it("counts no excess again after a fixed window has ended, if a quota knows the ID", async () => {
+    await client.policies.put("second", { max: 1_000, window: "1s" });
+    const call = await reserve(`second tokens ${rate}`);
+    await pass(2_000);
+    for (const status of ["counted", "duplicate"])
+      expect((await call.settle({ second: 1, [rate]: 900 })).at(-1)).toMatchObject({ status, used: 900n });
+  });
+
   it("refunds nothing", async () => {
     await (await reserve(`tokens ${rate}`)).settle({ tokens: 10, [rate]: 10 });
     expect(await remaining(`tokens ${rate}`)).toEqual([990, 900]);

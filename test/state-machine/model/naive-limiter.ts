@@ -577,14 +577,16 @@ export class NaiveLimiter {
       this.#note("misplaced excesses refused", isMisplaced);
       if (isMisplaced || (!hasIds && limit.reserved === undefined)) return refusal("INVALID_BODY", position);
     }
-    const ended: unknown[] = [];
+    const [ended, knowing]: [unknown[], unknown[]] = [[], []];
     const parts = check.limits.map((limit): Outcome => {
       const { cost, reserved } = limit;
-      const isFirst = ended.includes(limit.event);
+      const isFirst = ended.includes(limit.event) || !knowing.includes(limit.event);
       const by = reserved !== undefined && isFirst && cost > reserved ? cost - reserved : 0n;
       const counted = reserved === undefined ? limit : { ...limit, cost: by, event: undefined };
       const part = this.#decide({ ...check, limits: [counted] }, isDryRun);
       const [verdict] = (part.kind === "done" && part.verdicts) || [];
+      const hasForgotten = verdict?.counter !== undefined && verdict.event === undefined;
+      if (reserved === undefined && !hasForgotten) knowing.push(limit.event);
       if (part.kind !== "done" || verdict === undefined) return part;
       const isFreed = verdict.slot !== undefined && verdict.slot.until !== FOREVER;
       if (isFreed || (verdict.event && !verdict.event.isDuplicate)) ended.push(limit.event);
