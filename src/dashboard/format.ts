@@ -22,6 +22,25 @@ export function formatInteger(value: number | bigint): string {
   return INTEGER.format(value);
 }
 
+/** Accepts thousands separators, because the page shows numbers with them. */
+export function parseInteger(text: string): bigint | undefined {
+  const isInteger = /^[+-]?(?:\d{1,30}|\d{1,3}(?:,\d{3}){1,9})$/.test(text);
+  return isInteger ? BigInt(text.replaceAll(",", "")) : undefined;
+}
+
+/** "2026-12-24 08:15:00 UTC". */
+export function formatTimestamp(time: string | number): string {
+  return `${new Date(time).toISOString().slice(0, -5).replace("T", " ")} UTC`;
+}
+
+export const EXPIRY_HINT = "A duration such as 90d, or a date such as 2030-01-31, which means 00:00 UTC.";
+
+/** Rewrites a date, or a time from {@link formatTimestamp}, as the API's timestamp. Any other text stays as it is. */
+export function normalizeExpiry(text: string): string {
+  const [, date, time = "00:00"] = /^(\d{4}-\d\d-\d\d)(?: (\d\d:\d\d(?::\d\d)?) UTC)?$/i.exec(text) ?? [];
+  return date === undefined ? text : `${date}T${time}Z`;
+}
+
 /** Abbreviates a large number: "12.3K". Beyond the trillions, which have the last suffix: "4.6E18". */
 export function formatCompact(value: number): string {
   return (Math.abs(value) < 1e15 ? COMPACT : SCIENTIFIC).format(value);

@@ -34,4 +34,4 @@ render(
   </ServicesContext.Provider>,
   document.body,
 );
-void access.start();
+void access.follow(() => document.hidden);

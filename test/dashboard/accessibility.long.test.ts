@@ -36,14 +36,14 @@ describe("the manual", { timeout: 180_000 }, () => {
     },
   );
 
-  it("shows its table of contents at /docs, and scrolls to the API reference for an old link such as /docs#writeBatch", async (context) => {
+  it("shows its table of contents at /docs, and scrolls to the route that a link to the API reference names", async (context) => {
     const cluster = await stage.real(context);
     const { page: index } = await stage.open(new URL("/docs", cluster.home).href);
     expect(await index.locator("#how-to-guides").isVisible()).toBe(true);
-    expect(await index.locator("#writeBatch").isVisible()).toBe(false);
-    const { page } = await stage.open(new URL("/docs#writeBatch", cluster.home).href);
+    expect(await index.locator("#post-v1batch").isVisible()).toBe(false);
+    const { page } = await stage.open(new URL("/docs/reference/api#post-v1batch", cluster.home).href);
     await expect
-      .poll(async () => Math.abs((await page.locator("#writeBatch").boundingBox())?.y ?? 1000))
+      .poll(async () => Math.abs((await page.locator("#post-v1batch").boundingBox())?.y ?? 1000))
       .toBeLessThan(50);
   });
 });

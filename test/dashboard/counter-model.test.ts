@@ -63,15 +63,18 @@ describe("the form that changes a counter", () => {
     ["a value beyond 64 bits", "set", "9223372036854775808", /64-bit/],
     ["an addition that would overflow 64 bits", "add", "2", /result must fit/],
     ["a TTL with the ambiguous unit M", "expire", "3M", /minutes/],
-    ["an expiry date without a time", "expire", "2030-01-01", /Enter a duration/],
+    ["an expiry with a time but no zone", "expire", "2030-01-01 09:30", /duration/],
     ["an expiry in the past", "expire", "2026-12-24T12:30:00+01:00", /future/],
   ] as const)("shows an error for %s", (_, kind, text, message) => {
     expect(parseChange(kind, text, { before, guard: "revision", nowMs })).toMatch(message);
   });
 
-  it("accepts an expiry without seconds", () => {
-    const expires = "2030-12-31T23:30+01:00";
-    expect(parseChange("expire", expires, { before, guard: "revision", nowMs })).toEqual({
+  it.each([
+    ["2030-12-31T23:30+01:00", "2030-12-31T23:30+01:00"],
+    ["2030-12-31", "2030-12-31T00:00Z"],
+    ["2030-12-31 08:15:00 UTC", "2030-12-31T08:15:00Z"],
+  ])("accepts the expiry %s", (text, expires) => {
+    expect(parseChange("expire", text, { before, guard: "revision", nowMs })).toEqual({
       kind: "expire",
       expires,
     });

@@ -119,6 +119,7 @@ it(
     await expectText(page.locator(".one-value"), ["105"]);
 
     await beginChange(page, "Set", "9007199254740993");
+    await dialog.getByLabel("includes").check();
     await dialog.getByText("keeps its 12 holds (-12 in total)").waitFor();
     // The value is the same afterward, so only the revision shows this change.
     await client.batch([{ key: "seats" }, { key: "seats", by: -1 }]);
@@ -145,6 +146,26 @@ it(
     expect(await client.get("seats")).toBeUndefined();
   },
 );
+
+it("asks whether a new value includes the counter's holds", LONG, async (context) => {
+  const cluster = await stage.real(context);
+  const client = operator(cluster);
+  await client.set("plums", 10);
+  await client.holdCart({ event: "order-1", items: { plums: 4 }, hold: "1h" });
+  const { page } = await stage.open(cluster.home + counterAddress("plums"));
+  for (const [choice, value] of [
+    ["excludes", 16n],
+    ["includes", 20n],
+  ] as const) {
+    const dialog = await beginChange(page, "Set", "20");
+    expect(await button(dialog, "Set").isDisabled()).toBe(true);
+    await dialog.getByLabel(choice).check();
+    await expectText(dialog.locator(".change-new"), [`${value}`]);
+    await button(dialog, "Set").click();
+    await dialog.waitFor({ state: "detached" });
+    expect((await client.get("plums"))?.value).toBe(value);
+  }
+});
 
 it(
   "adding creates a missing counter, and keeps the TTL and the deduplication IDs of an existing counter",

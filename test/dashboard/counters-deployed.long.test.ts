@@ -89,7 +89,9 @@ it("finds and changes one of 100,000 counters through a load balancer", LONG, as
   await client.increment("user:99998", { by: 2, once: "order-1", hold: "1h" });
   await expectText(page.locator(".one-value"), ["100,000"]);
   await expectText(page.locator(".one-holds tbody th"), ["order-1"]);
-  await button(await beginChange(page, "Set", "5"), "Set").click();
+  const dialog = await beginChange(page, "Set", "5");
+  await dialog.getByLabel("includes").check();
+  await button(dialog, "Set").click();
   await expectText(page.locator(".one-value"), ["5"]);
   expect((await client.get("user:99998"))?.value).toBe(5n);
   expect(await violations(page)).toEqual([]);

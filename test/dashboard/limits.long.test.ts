@@ -193,3 +193,25 @@ it("the limits page overrides a subject's limit, resets its usage, and offers on
   await limiting.locator("#policies-card .list-status").waitFor();
   expect(await limiting.locator("#subject-card").count()).toBe(0);
 });
+
+it("the limits page lists the subjects that a lockout or an override of 0 blocks", {
+  timeout: 300_000,
+}, async (context) => {
+  await stage.begin(context);
+  const [node] = await startHiddenNodes({ size: 1, advertised: "own", writes: "redirect" });
+  const url = node?.url ?? "";
+  const { policies } = operator(url);
+  await policies.put("login", { max: 1, window: "1m", blockFor: "1h" });
+  await policies.override("login", "<b>eve", { max: 0 });
+  await check(url, { policy: "login", subject: "ada" });
+  await check(url, { policy: "login", subject: "bob" }, 2);
+  const { page } = await stage.open(`${url}/limits`);
+  await page.getByRole("button", { name: "List for login" }).click();
+  await expect
+    .poll(async () => (await readRows(page, "blocked")).toSorted(), WAIT)
+    .toEqual([
+      ["<b>eve", expect.stringContaining("override"), expect.stringContaining("removed")],
+      ["bob", expect.stringContaining("exceeded"), expect.stringMatching(/ UTC$/)],
+    ]);
+  expect(await violations(page)).toEqual([]);
+});

@@ -26,9 +26,9 @@ async function start(context: TestContext): Promise<Browser> {
   if (browser !== undefined) return browser;
   requires(context, "chromium");
   const { api } = makeBench();
-  proxy = createServer(async ({ url = "" }, response) => {
+  proxy = createServer(async ({ url = "", headers: { accept = "" } }, response) => {
     if (!url.startsWith(PREFIX)) return void response.writeHead(404).end();
-    const answer = await api.request(url.slice(PREFIX.length));
+    const answer = await api.request(url.slice(PREFIX.length), { headers: { accept } });
     // @hono/node-server replaces the global `Response` once any test file has listened, and its `bytes()` throws.
     const body = Buffer.from(await answer.arrayBuffer());
     response.writeHead(answer.status, Object.fromEntries(answer.headers)).end(body);
@@ -103,7 +103,7 @@ describe("the manual", { timeout: 120_000 }, () => {
       tiers: "how-to/paid-api",
       prepaid: "how-to/paid-api",
       backfill: "how-to/import-export",
-      downgrade: "how-to/paid-api",
+      downgrade: "how-to/subscriptions",
       concurrency: "how-to/concurrency",
       Python: "how-to/python",
     })) {
@@ -112,6 +112,19 @@ describe("the manual", { timeout: 120_000 }, () => {
       expect.soft(first?.split("#")[0], query).toBe(`${root}/docs/${guide}`);
     }
   });
+
+  it.for(["/docs/architecture", "/docs/how-to/per-tenant"])(
+    "shows a browser a page with the search for the unknown path %s",
+    async (path, context) => {
+      const { page } = await visit(context, path);
+      expect([(await page.reload())?.status(), await violations(page)]).toEqual([404, []]);
+      await page.getByRole("button", { name: "Search" }).click();
+      await search(page, "prepaid");
+      await page.locator("dialog li a").first().click();
+      await page.waitForURL(({ href }) => href.startsWith(`${root}/docs/how-to/paid-api`));
+      expect((await fetch(root + path)).headers.get("content-type")).toContain("json");
+    },
+  );
 
   it("does not fuzzy-match short search words, and labels results that are only fuzzy matches", async (context) => {
     const { page } = await visit(context, "/docs/errors");

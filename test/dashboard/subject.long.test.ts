@@ -95,8 +95,8 @@ it(
     }
     await page.goto(`${node.url}/counters?key=tokens:acme:2030-02`);
     await expectTexts(page, "#one-summary .tag", ["closed"]);
-    await page.getByRole("button", { name: "Set…" }).click();
-    await page.locator(".change-caution", { hasText: "closed" }).waitFor();
+    await page.getByRole("link", { name: "Grant credit" }).waitFor();
+    expect(await page.locator(".one-actions button").count()).toBe(0);
     expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
   },
 );
@@ -289,12 +289,14 @@ it(
 
     await page.getByRole("button", { name: "Bill again…" }).last().click();
     await page.getByRole("dialog").getByRole("alert").waitFor();
-    expect(await page.getByRole("dialog").getByRole("button", { name: "Void" }).isDisabled()).toBe(true);
+    expect(await page.getByRole("dialog").getByRole("button", { name: "Bill again" }).isDisabled()).toBe(
+      true,
+    );
     await page.getByRole("button", { name: "Cancel" }).click();
     await page.getByRole("button", { name: "Bill again…" }).first().click();
     await expectTexts(page, "dialog dd", ["5,000,000", "0", "5,000,000", "100", "100"]);
     expect(await violations(page)).toEqual([]);
-    await page.getByRole("dialog").getByRole("button", { name: "Void" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Bill again" }).click();
     await expectTexts(page, ".limits-used[data-part=overage]", ["100 of 20,000 overage used"]);
     expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
   },
@@ -412,7 +414,7 @@ it(
     await page.getByRole("button", { name: "Sign in" }).click();
     await page.getByLabel("Token", { exact: true }).fill(node.token);
     await page.keyboard.press("Enter");
-    await expectRows(page, "Webhooks", [["default", "active", "none", "0", "–", `${node.url}/no-receiver`]]);
+    await expectRows(page, "Webhooks", [["default", "active", "none", "0", "1", "–", `${node.url}/no-receiver`]]);
   },
 );
 

@@ -26,13 +26,13 @@ describe("the lookup of a counter's quota", () => {
     await client.policies.override("tokens", subject, { max: 500, anchor: "2030-01-12", zone: AUCKLAND });
     await client.limit({ policy: "tokens", subject, cost: 70 });
     expect(await findQuota(client, base, seesAll, {})).toMatchObject({
-      ...{ subject, key: `${base}:2030-02@12T000000`, zone: AUCKLAND, limit: 500n, remaining: 430n },
+      ...{ subject, key: `${base}:2030-02@12T000000`, zone: AUCKLAND, usage: { limit: 500n, remaining: 430n } },
       period: { per: "month", anchor: "12T000000" },
     });
     setTime(cluster, "2030-03-11T11:00:00Z");
     expect(await findQuota(client, base, seesAll, {})).toMatchObject({
       key: `${base}:2030-03@12T000000`,
-      remaining: 500n,
+      usage: { remaining: 500n },
     });
     expect((await findQuota(client, "tokens:other", seesAll, {}))?.zone).toBe("Europe/Berlin");
   });
@@ -63,7 +63,7 @@ describe("the lookup of a counter's quota", () => {
     const client = cluster.connect({ token });
     const maySee = (prefix: string): boolean => prefix.startsWith("tokens:acme:");
     const quota = (await findQuota(client, "tokens:acme", maySee, {})) ?? undefined;
-    expect(quota).toMatchObject({ key: "tokens:acme:2030-03-11", zone: undefined, limit: 100n });
+    expect(quota).toMatchObject({ key: "tokens:acme:2030-03-11", zone: undefined, usage: { limit: 100n } });
     const { periods } = await client.history("tokens:acme", chartRange({ per: "day", last: "7" }, quota));
     expect(periods.at(-1)).toMatchObject({ period: "2030-03-11", value: 7n });
   });

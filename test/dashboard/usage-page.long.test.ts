@@ -84,7 +84,8 @@ it("a subject's counter page shows the current period's usage, holds and events,
   const value = page.locator(".one-value");
   const statement = page.locator("#one-statement-card");
   await expectText(value, ["5,234"]);
-  expect(await page.locator(".one-facts").last().textContent()).toMatch(/4,000.*10,000.*4,766/);
+  expect(await page.locator(".one-facts").last().textContent()).toMatch(/1,234 of 10,000.*4,000/);
+  await expectText(page.locator(".limits-left"), ["4,766 left"]);
   await expectText(page.locator(".one-holds tbody th"), ["<i>running"]);
   await expectText(statement.locator("dd"), ["1,200", "4,000", "34"]);
   await expectText(statement.locator("tbody th"), EVENTS.slice(2).reverse());
@@ -108,7 +109,8 @@ it("a subject's counter page shows the current period's usage, holds and events,
   expect(values).toEqual([5_240n, 9n, undefined]);
   await page.unrouteAll({ behavior: "wait" });
 
-  await page.locator(".one-limit").click();
+  await page.locator(".one-limit").getByRole("link").click();
+  await button(page, "Override…").waitFor();
   await expectText(page.locator(".limits-used"), ["1,240 of 10,000 used"]);
   await page.locator(".limits-subject").getByText("4,000 held").waitFor();
   await page.locator("#policies-card td", { hasText: "3d" }).waitFor();

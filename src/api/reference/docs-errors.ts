@@ -177,8 +177,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "The hold is for -2, so -3 cannot be confirmed.",
   ),
   EXPIRY_PASSED: explain(
-    "The `expires` or `hold` field is in the past, so the increment or the value that is set would expire " +
-      "immediately.",
+    "The `expires` or `hold` field is in the past, so the increment, the value that is set or the new token " +
+      "would expire immediately.",
     "Send a later timestamp, or a duration. To delete a counter, use `DELETE`.",
     "The expiry is in the past, so the count would be lost at once.",
   ),

@@ -3,6 +3,15 @@
 /** Stands for the node's URL in the example commands of a cached page. It is one word, so that highlighting keeps it whole. */
 export const NODE_URL = "URL_OF_THIS_NODE";
 
+export const MANUAL_HEADERS: Readonly<Record<string, string>> = {
+  "Content-Type": "text/html; charset=utf-8",
+  // The content can change when the node is upgraded.
+  "Cache-Control": "no-cache",
+  "Content-Security-Policy":
+    "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+  "X-Content-Type-Options": "nosniff",
+};
+
 const ENTITIES: Readonly<Record<string, string>> = {
   "&": "&amp;",
   "<": "&lt;",

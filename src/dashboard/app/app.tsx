@@ -14,7 +14,7 @@ import { View } from "./view.tsx";
 
 export function App(): VNode {
   const route = useRoute();
-  const { state, refused, lockedOut, statusDenied, beyondLoopback } = useAccess();
+  const { state, refused, tokenExpired, lockedOut, statusDenied, beyondLoopback } = useAccess();
   const isExposed = useAnonymousFrom() !== "loopback" && beyondLoopback;
   const [isFormRequested, setFormRequested] = useState(false);
   const isSignedIn = state === "signedIn";
@@ -23,7 +23,7 @@ export function App(): VNode {
   const isSupport = isSignedIn && permissions?.helpsOnlyCustomers === true;
   const seesNodes = useCluster(({ nodes }) => !statusDenied || nodes.some(({ fresh }) => fresh));
   const showsNothing = lockedOut || (!seesNodes && !readsCounters);
-  const showsForm = !isSignedIn && (refused || lockedOut || isFormRequested);
+  const showsForm = !isSignedIn && (refused || tokenExpired || lockedOut || isFormRequested);
   // While no token is required, only the management of tokens needs one.
   const offersSignIn = state === "required" || (state === "open" && route.view === "operations");
   const hasNoClusterView = !seesNodes && route.view === "cluster";

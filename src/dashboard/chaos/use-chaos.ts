@@ -1,4 +1,5 @@
 import { useLayoutEffect, useState } from "preact/hooks";
+import { useServices } from "../app/services.ts";
 import type { ChaosAction, ControlAddress } from "./control.ts";
 import { type ChaosView, chaosSession } from "./session.ts";
 
@@ -10,12 +11,16 @@ export interface Chaos extends ChaosView {
 
 /** Polls the control server while the page is visible. */
 export function useChaos(control: ControlAddress): Chaos {
+  const { access } = useServices();
   const session = chaosSession(control);
   const [view, setView] = useState(session.view);
   useLayoutEffect(() => session.subscribe(setView), [session]);
   useLayoutEffect(() => {
     const timer = setInterval(() => {
-      if (document.visibilityState === "visible") void session.refresh();
+      if (document.hidden) return;
+      void session.refresh();
+      // A control server that has restarted has another token, and may have another port.
+      if (session.view.problem !== "") void access.refresh();
     }, POLL_MS);
     void session.refresh();
     return () => clearInterval(timer);

@@ -2,8 +2,8 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";
 import type { Changed } from "../../client/index.ts";
-import { formatInteger } from "../format.ts";
-import { type Before, type Edit, formatTimestamp, type Guard, parseChange, previewChange } from "./change.ts";
+import { formatInteger, formatTimestamp } from "../format.ts";
+import { type Before, type Edit, type Guard, parseChange, previewChange } from "./change.ts";
 import { type ChangeFlow, useChange } from "./use-change.ts";
 
 const TEXTS = {

@@ -2,7 +2,7 @@
 
 import { durationMs, INCREMENT_MAX, isAmbiguousDuration } from "../../base/index.ts";
 import type { Counter, ExpireOperation, Operation } from "../../client/index.ts";
-import { formatInteger } from "../format.ts";
+import { EXPIRY_HINT, formatInteger, formatTimestamp, normalizeExpiry, parseInteger } from "../format.ts";
 
 export type Edit =
   | { readonly kind: "add"; readonly by: bigint }
@@ -36,12 +36,12 @@ export function parseChange(
     withoutHolds,
   }: { before: Before; guard: Guard; nowMs: number; withoutHolds?: boolean | undefined },
 ): Edit | string {
-  const text = input.trim();
+  const text = kind === "expire" ? normalizeExpiry(input.trim()) : input.trim();
   if (before.revision === 0 && (kind === "delete" || kind === "expire")) return "The counter does not exist.";
   if (kind === "delete") return { kind };
   if (kind === "expire") return expiryProblem(text, nowMs) ?? { kind, expires: text };
-  if (!/^[+-]?(?:\d{1,30}|\d{1,3}(?:,\d{3}){1,9})$/.test(text)) return "Enter a whole number.";
-  const number = BigInt(text.replaceAll(",", ""));
+  const number = parseInteger(text);
+  if (number === undefined) return "Enter a whole number.";
   if (!isInt64(number)) return "The number must fit a signed 64-bit integer.";
   if (kind === "set" && before.held && withoutHolds === undefined)
     return "Choose how the value treats the holds.";
@@ -62,8 +62,7 @@ function expiryProblem(text: string, nowMs: number): string | undefined {
   if (text === "never") return undefined;
   if (isAmbiguousDuration(text)) return "Write m for minutes. For months, use days, such as 30d.";
   const atMs = expiryMs(text, nowMs);
-  if (Number.isNaN(new Date(atMs).getTime()))
-    return "Enter a duration such as 90m or 30d, a timestamp such as 2030-01-31T09:30:00Z, or never.";
+  if (Number.isNaN(new Date(atMs).getTime())) return `${EXPIRY_HINT} To keep the counter, enter never.`;
   return atMs > nowMs ? undefined : "The expiry must be in the future. To remove the counter now, delete it.";
 }
 
@@ -133,9 +132,4 @@ function describeHolds({ holds }: Before): string | undefined {
   if (holds.count === 0) return undefined;
   const count = holds.count === 1 ? "1 hold" : `${formatInteger(holds.count)} holds`;
   return `its ${count} (${formatInteger(holds.held)} in total)`;
-}
-
-/** "2026-12-24 08:15:00 UTC". */
-export function formatTimestamp(time: string | number): string {
-  return `${new Date(time).toISOString().slice(0, -5).replace("T", " ")} UTC`;
 }

@@ -5,10 +5,9 @@ import type { Counter, ListedHold } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { usePermissions } from "../app/permissions.ts";
 import { useServices } from "../app/services.ts";
-import { formatInteger } from "../format.ts";
+import { formatInteger, formatTimestamp } from "../format.ts";
 import { Dialog } from "../operations/dialog.tsx";
 import { RequestForm } from "../operations/request-form.tsx";
-import { formatTimestamp } from "./change.ts";
 import { usePages } from "./use-pages.tsx";
 
 export function Holds({ counter: { key, revision } }: { readonly counter: Counter }): VNode {

@@ -3,10 +3,11 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { formatTimeSpan, visible } from "../../base/index.ts";
 import type { Counter } from "../../client/index.ts";
 import type { Permissions } from "../app/permissions.ts";
-import { counterAddress, limitsAddress } from "../app/route.ts";
+import { counterAddress, limitsAddress, subjectAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
-import { formatInteger } from "../format.ts";
-import { type Edit, formatTimestamp } from "./change.ts";
+import { formatInteger, formatTimestamp } from "../format.ts";
+import { Usage } from "../limits/usage.tsx";
+import type { Edit } from "./change.ts";
 import { ChangeDialog } from "./change-dialog.tsx";
 import type { Quota } from "./current-period.ts";
 import { type Selection, selectionParameters, splitKey } from "./periods.ts";
@@ -30,13 +31,7 @@ interface SummaryProps {
 const CAUTIONS = {
   plain: "This changes only the counter with exactly this key, not its periods.",
   ended: "This period is no longer the current one. To change the current period, cancel and start again.",
-};
-
-const PAST_CAUTIONS = {
-  ended:
-    "This period has ended. A change alters the usage on its invoice, and not what the subject has left now.",
-  closed:
-    "This period is closed, and may have been invoiced. After a change, its usage will differ from the invoice.",
+  past: "This period has ended. A change alters the usage on its invoice, and not what the subject has left now.",
 };
 
 export function Summary(props: SummaryProps): VNode {
@@ -75,7 +70,6 @@ export function Summary(props: SummaryProps): VNode {
                 {isCurrent ? (ended ?? "live") : "connecting"}
               </span>
               {data.held !== undefined && <span>including {formatInteger(data.held)} held</span>}
-              {quota?.key === data.key && <Limit {...quota} />}
               <Facts {...data} />
             </p>
           </>
@@ -86,7 +80,8 @@ export function Summary(props: SummaryProps): VNode {
           </p>
         )}
       </div>
-      <Actions {...props} caution={ended && PAST_CAUTIONS[ended]} />
+      <Actions {...props} ended={ended} />
+      {quota !== undefined && quota.key === data?.key && <Limit {...quota} />}
     </section>
   );
 }
@@ -121,12 +116,14 @@ function Scope(props: SummaryProps & { readonly shownKey: string }): VNode | nul
   );
 }
 
-function Limit({ policy, subject, limit, remaining, enforce }: Quota): VNode {
+function Limit({ policy, subject, usage: { key: _, ...usage } }: Quota): VNode {
   return (
-    <Link class="one-limit" href={limitsAddress(policy, subject)}>
-      {limit > 0n && `limit ${formatInteger(limit)}, `}
-      {formatInteger(remaining)} left{!enforce && ", not enforced"}
-    </Link>
+    <div class="limits-subject one-limit">
+      <h3>
+        <Link href={limitsAddress(policy, subject)}>Limit in {policy}</Link>
+      </h3>
+      <Usage {...usage} />
+    </div>
   );
 }
 
@@ -172,8 +169,9 @@ function Actions({
   permissions,
   onSwitch,
   onChanged,
-  caution,
-}: SummaryProps & { readonly caution: string | undefined }): VNode | null {
+  quota,
+  ended,
+}: SummaryProps & { readonly ended: ReturnType<typeof useEnded> }): VNode | null {
   // An open dialog keeps its counter when the next period begins, so that it changes only what it has previewed.
   const [open, setOpen] = useState<{ readonly kind: Edit["kind"]; readonly key: string }>();
   const [outcome, setOutcome] = useState<string>();
@@ -181,6 +179,8 @@ function Actions({
   if (key === undefined || !permissions.may("increment", key)) return null;
   const exists = data !== undefined && data.revision > 0;
   const mayWrite = permissions.may("write", key);
+  // The cluster refuses to set, expire or delete a policy's period, and to add to a closed one.
+  const owner = quota?.period.per === splitKey(key).period?.per ? quota : undefined;
   const guard = mayWrite ? "revision" : permissions.may("count", key) ? "value" : "none";
   const hasEnded = key !== counterKey && data !== undefined && data.key !== key;
   const isPlain = key === counterKey && onSwitch !== undefined;
@@ -204,11 +204,18 @@ function Actions({
   return (
     <div class="one-actions">
       <div>
-        {button("add", "Add…")}
-        {mayWrite && button("set", "Set…")}
-        {mayWrite && button("expire", "Expire…", exists)}
-        {mayWrite && button("delete", "Delete…", exists)}
+        {ended !== "closed" && button("add", "Add…")}
+        {mayWrite && !owner && button("set", "Set…")}
+        {mayWrite && !owner && button("expire", "Expire…", exists)}
+        {mayWrite && !owner && button("delete", "Delete…", exists)}
       </div>
+      {owner && (
+        <p class="faint small">
+          {ended === "closed" ? "A closed period is final." : "This period belongs to a policy."}{" "}
+          <Link href={subjectAddress(owner.subject)}>Grant credit</Link>, or{" "}
+          <Link href={limitsAddress(owner.policy, owner.subject)}>reset the running period</Link>.
+        </p>
+      )}
       <p class="small" role="status">
         {outcome}
       </p>
@@ -218,7 +225,7 @@ function Actions({
           counterKey={key}
           kind={open.kind}
           guard={guard}
-          caution={hasEnded ? CAUTIONS.ended : isPlain ? CAUTIONS.plain : caution}
+          caution={hasEnded ? CAUTIONS.ended : isPlain ? CAUTIONS.plain : ended && CAUTIONS.past}
           onClose={onClose}
         />
       )}

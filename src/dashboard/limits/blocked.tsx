@@ -4,7 +4,7 @@ import type { BlockedSubject, Policy } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { Table } from "../app/table.tsx";
-import { formatTimestamp } from "../counters/change.ts";
+import { formatTimestamp } from "../format.ts";
 import { SubjectName } from "./refused.tsx";
 import { useLimits } from "./use-limits.ts";
 

@@ -2,6 +2,7 @@
 
 import { type FieldName, fieldNames, mapFields } from "../../base/index.ts";
 import type { OverridePatch, RaftallyClient, SubjectUsage } from "../../client/index.ts";
+import { parseInteger } from "../format.ts";
 
 const NAMES = fieldNames("override");
 
@@ -31,8 +32,8 @@ export async function saveOverride(
   await policies.updateOverride(policy, subject, patch as OverridePatch);
 }
 
-/** Accepts thousands separators, because the page shows numbers with them. */
 export function parseAmount(name: string, text: string): bigint {
-  if (/^(?:\d+|\d{1,3}(?:,\d{3})+)$/.test(text)) return BigInt(text.replaceAll(",", ""));
+  const amount = parseInteger(text);
+  if (amount !== undefined && amount >= 0n) return amount;
   throw new Error(`The ${name} must be a whole number, such as 500.`);
 }

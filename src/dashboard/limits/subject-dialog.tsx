@@ -1,13 +1,15 @@
-import type { VNode } from "preact";
+import type { ComponentProps, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type FieldName, fieldNames, mapFields, POLICY_FIELDS } from "../../base/index.ts";
-import type { Policy, SubjectUsage } from "../../client/index.ts";
+import type { Policy } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
-import { formatSubject } from "../format.ts";
+import { formatInteger, formatSubject, parseInteger } from "../format.ts";
 import { Dialog } from "../operations/dialog.tsx";
 import { Field, readField, Select } from "../operations/field.tsx";
 import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
 import { fillForm, saveOverride } from "./override-form.ts";
+import { type LimitUsage, sumOverage } from "./read-usage.ts";
+import { WriteOff } from "./write-off.tsx";
 
 export interface Target {
   readonly policy: string;
@@ -44,16 +46,18 @@ export type SubjectChange = keyof typeof CHANGES;
 interface DialogProps extends RequestCallbacks {
   readonly target: Target;
   readonly change: SubjectChange;
-  readonly override: SubjectUsage["override"];
+  readonly usage: LimitUsage;
   readonly onDone: (outcome: string) => void;
 }
 
-export function SubjectDialog({ target, change, override, onDone, ...callbacks }: DialogProps): VNode {
+export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: DialogProps): VNode {
   const { writer } = useServices();
   const { policy, subject, rule } = target;
   const { title, action, effect, done } = CHANGES[change];
   // A poll must not change the form while the user edits it.
-  const [stored] = useState(() => fillForm(override));
+  const [stored] = useState(() => fillForm(usage.override));
+  const [max, setMax] = useState(change === "override" ? stored.max : "");
+  const inherited = { ...rule, ...usage.fromPlan };
   const send = async (fields: FormData): Promise<void> => {
     const { policies } = writer.client();
     const texts = mapFields("override", (name) => readField(fields, name));
@@ -76,23 +80,41 @@ export function SubjectDialog({ target, change, override, onDone, ...callbacks }
         {...callbacks}
       >
         <p>{effect}</p>
+        {change !== "reset" && (
+          <WriteOff {...{ policy, usage }} max={max ? (parseInteger(max) ?? usage.limit) : inherited.max} />
+        )}
+        {change === "reset" && sumOverage(usage) > 0n && (
+          <p class="change-caution">
+            The overage of {formatInteger(sumOverage(usage))} stays due. To waive it, grant credit.
+          </p>
+        )}
         {change === "override" &&
           fieldNames("override").map((name) => (
-            <OverrideField key={name} {...{ name, rule }} initial={stored[name]} />
+            <OverrideField
+              key={name}
+              {...{ name, rule }}
+              initial={stored[name]}
+              placeholder={`${inherited[name] ?? ""}`}
+              onInput={({ currentTarget }) => name === "max" && setMax(currentTarget.value.trim())}
+            />
           ))}
       </RequestForm>
     </Dialog>
   );
 }
 
-type FieldProps = Pick<Target, "rule"> & { readonly name: FieldName; readonly initial: string };
+interface FieldProps
+  extends Pick<Target, "rule">,
+    Pick<ComponentProps<typeof Field>, "placeholder" | "onInput"> {
+  readonly name: FieldName;
+  readonly initial: string;
+}
 
-function OverrideField({ name, rule, initial }: FieldProps): VNode | null {
+function OverrideField({ name, rule, initial, ...input }: FieldProps): VNode | null {
   const { kind, label = name, help, needs: [other, ...values] = [] } = POLICY_FIELDS[name];
   if (rule && other && !(values.length > 0 ? values.includes(rule[other] ?? "") : rule[other])) return null;
   const hint = `${help.replaceAll("`max`", "the limit").replaceAll("`", "")}.`;
-  if (kind !== "boolean")
-    return <Field {...{ name, label, hint }} defaultValue={initial} placeholder={`${rule?.[name] ?? ""}`} />;
+  if (kind !== "boolean") return <Field {...{ name, label, hint }} {...input} defaultValue={initial} />;
   const [yes, no] = name === "enforce" ? ["Refuse", "Allow and count"] : ["Yes", "No"];
   const options = Object.entries({ "": "As in the plan or policy", true: yes, false: no });
   return <Select {...{ label, name, initial, options }} />;

@@ -9,6 +9,7 @@ import { Link, navigate } from "../app/router.tsx";
 import { useShortcuts } from "../app/shortcuts.tsx";
 import { formatSubject } from "../format.ts";
 import { Field, readField } from "../operations/field.tsx";
+import { readUsage } from "./read-usage.ts";
 import { type SubjectChange, SubjectDialog, type Target } from "./subject-dialog.tsx";
 import { Usage } from "./usage.tsx";
 import { useLimits } from "./use-limits.ts";
@@ -60,9 +61,9 @@ export function SubjectCard({ policies, policy, subject }: SubjectProps): VNode 
 }
 
 function Subject(target: Target): VNode {
-  const { policy, subject } = target;
+  const { subject } = target;
   const [{ data, error }, refresh] = useLimits("subject", (client, options) =>
-    client.policies.subject(policy, subject, options),
+    readUsage(client, target, options),
   );
   const [change, setChange] = useState<SubjectChange>();
   const [outcome, setOutcome] = useState<string>();
@@ -97,7 +98,7 @@ function Subject(target: Target): VNode {
       </p>
       {data !== undefined && change !== undefined && (
         <SubjectDialog
-          {...{ target, change, override: data.override }}
+          {...{ target, change, usage: data }}
           onDone={setOutcome}
           onSettled={refresh}
           onClose={() => setChange(undefined)}

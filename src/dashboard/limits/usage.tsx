@@ -2,14 +2,11 @@
 
 import type { VNode } from "preact";
 import { formatTimeSpan } from "../../base/index.ts";
-import type { SubjectLimit, SubjectUsage } from "../../client/index.ts";
 import { usePermissions } from "../app/permissions.ts";
 import { counterAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
-import { formatTimestamp } from "../counters/change.ts";
-import { formatInteger } from "../format.ts";
-
-type UsageProps = SubjectUsage & Partial<Pick<SubjectLimit, "grants" | "granted" | "overage" | "maxOverage">>;
+import { formatInteger, formatTimestamp } from "../format.ts";
+import { type LimitUsage, sumOverage } from "./read-usage.ts";
 
 interface Part {
   readonly name: "allowance" | "credit" | "overage";
@@ -20,7 +17,7 @@ interface Part {
 const positive = (amount: bigint): bigint => (amount > 0n ? amount : 0n);
 
 /** After a refund, `used` can be negative. Without `granted` and `overage`, the allowance has all usage. */
-function splitUsage(usage: UsageProps): Part[] {
+function splitUsage(usage: LimitUsage): Part[] {
   const { used, limit, grants = [], granted = 0n, overage = 0n, maxOverage = overage } = usage;
   const credit = grants.reduce((sum, { remaining }) => sum + remaining, granted);
   const parts: Part[] = [
@@ -47,12 +44,13 @@ function scalePart(
 }
 
 /** Overage comes first, because it is billed. */
-export function summarizeUsage({ overage = 0n, remaining }: UsageProps): readonly [string, ...string[]] {
-  const left = `${formatInteger(remaining)} left`;
-  return overage > 0n ? [`${formatInteger(overage)} overage`, left] : [left];
+export function summarizeUsage(usage: LimitUsage): readonly [string, ...string[]] {
+  const due = sumOverage(usage);
+  const left = `${formatInteger(usage.remaining)} left`;
+  return due > 0n ? [`${formatInteger(due)} overage`, left] : [left];
 }
 
-export function UsageBar(usage: UsageProps): VNode {
+export function UsageBar(usage: LimitUsage): VNode {
   const parts = splitUsage(usage);
   const prepaid = parts.reduce((sum, { name, size }) => (name === "overage" ? sum : sum + Number(size)), 0);
   let held = positive(usage.held ?? 0n);
@@ -82,8 +80,8 @@ export function UsageBar(usage: UsageProps): VNode {
   );
 }
 
-export function Usage(usage: UsageProps): VNode {
-  const { used, held = 0n, resetAfterMs, enforce, override, fromPlan, key } = usage;
+export function Usage(usage: LimitUsage): VNode {
+  const { used, held = 0n, earlierOverage, resetAfterMs, enforce, override, fromPlan, key } = usage;
   const [headline, left] = summarizeUsage(usage);
   const readsCounter = usePermissions()?.may("read", key ?? "") === true;
   const parts = splitUsage(usage);
@@ -101,6 +99,9 @@ export function Usage(usage: UsageProps): VNode {
       </p>
       <UsageBar {...usage} />
       <p class="one-facts">
+        {earlierOverage && (
+          <span>{formatInteger(earlierOverage)} overage from before a reset, still due</span>
+        )}
         {parts.map((part) => (
           <span key={part.name} class="limits-used" data-part={parts.length > 1 ? part.name : undefined}>
             {describe(part)}

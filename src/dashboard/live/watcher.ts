@@ -91,15 +91,15 @@ export function keepWatching(
       try {
         client = writer.client(prefer);
         suspects = suspectedNodes(store.get());
-        const start = startOptions(after, suspects);
+        if (suspects !== "") after = undefined;
         const events = client.watch({
           ...target,
-          ...start,
+          ...startOptions(after, suspects),
           signal,
           onConnection: (connection) => {
             nodeUrl = connection.kind === "connected" ? connection.url : undefined;
             // A resumed watch gets no event until something changes, so it counts as caught up once it is connected.
-            upToDate = nodeUrl !== undefined && start.after !== undefined;
+            upToDate = nodeUrl !== undefined && after !== undefined;
             reportState();
           },
         });

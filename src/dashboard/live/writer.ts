@@ -1,6 +1,12 @@
 /** Sends the increments of this page. Each click counts once, even if it is sent several times. */
 
-import { type Incremented, OutcomeUnknown, RaftallyClient, RaftallyError } from "../../client/index.ts";
+import {
+  type Incremented,
+  OutcomeUnknown,
+  RaftallyClient,
+  RaftallyError,
+  Refused,
+} from "../../client/index.ts";
 import { type ClusterView, currentClusterId, hasWorkingUrl } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 import type { Access } from "./access.ts";
@@ -226,7 +232,10 @@ export class Writer {
 
   #recordFailure(error: unknown, key: string): ClickResult {
     const unknown = !(error instanceof RaftallyError) || error.outcome === "unknown";
-    const text = error instanceof Error ? error.message : String(error);
+    const outage = unknown
+      ? "No node confirmed a click, so it may or may not have counted."
+      : "No node accepted a click, so it did not count.";
+    const text = error instanceof Refused ? error.message : outage;
     this.#totals = unknown
       ? { ...this.#totals, unknown: this.#totals.unknown + 1 }
       : { ...this.#totals, refused: this.#totals.refused + 1 };

@@ -3,6 +3,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";
 import type { CreateTokenOptions, NewToken, Right, Rights } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
+import { EXPIRY_HINT, normalizeExpiry } from "../format.ts";
 import { Dialog } from "./dialog.tsx";
 import { Field, readField } from "./field.tsx";
 import { type RequestCallbacks, RequestForm } from "./request-form.tsx";
@@ -53,12 +54,7 @@ export function CreateToken({
         />
         <GrantFields grants={grants} onChange={setGrants} />
         <div class="ops-pair">
-          <Field
-            label="Expires"
-            name="expires"
-            placeholder="never"
-            hint="A duration such as 90d, or a timestamp."
-          />
+          <Field label="Expires" name="expires" placeholder="never" hint={EXPIRY_HINT} />
           <Field
             label="Tenant"
             name="tenant"
@@ -96,7 +92,7 @@ function readOptions(fields: FormData): CreateTokenOptions {
   if (seconds && !requests)
     throw new Error("Enter the number of requests for the rate limit, or clear the seconds.");
   return {
-    ...(expires && expires !== "never" ? { expires } : {}),
+    ...(expires && expires !== "never" ? { expires: normalizeExpiry(expires) } : {}),
     ...(tenant ? { tenant } : {}),
     ...(requests ? { rateLimit: { requests: Number(requests), seconds: Number(seconds || 1) } } : {}),
   };

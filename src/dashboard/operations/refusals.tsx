@@ -4,9 +4,8 @@ import type { VNode } from "preact";
 import { Card } from "../app/card.tsx";
 import { Table } from "../app/table.tsx";
 import type { Polled } from "../app/use-poll.ts";
-import { formatInteger, formatList } from "../format.ts";
+import { formatInteger, formatList, formatTimestamp } from "../format.ts";
 import type { Examination } from "./examine.ts";
-import { Time } from "./time.tsx";
 
 const REASONS = {
   unsupported_command: "Unsupported command",
@@ -36,7 +35,7 @@ export function RefusalsCard({ examination }: { readonly examination: Polled<Exa
           Reason: ({ kind }) => REASONS[kind] ?? kind,
           Node: ({ id }) => id,
           Count: ({ count }) => formatInteger(count),
-          "Last refused": ({ ageMs }) => <Time at={atMs - ageMs} />,
+          "Last refused": ({ ageMs }) => formatTimestamp(atMs - ageMs),
           "Last client": ({ client }) => client ?? "–",
         }}
       />

@@ -9,11 +9,12 @@ interface RevokeProps extends RequestCallbacks {
 }
 
 export function RevokeToken({ name, onRevoked, ...callbacks }: RevokeProps): VNode {
-  const { writer } = useServices();
+  const { writer, access } = useServices();
   const { caller } = useAccess();
   const send = async (): Promise<void> => {
     await writer.client().revokeToken(name);
     onRevoked(name);
+    if (caller?.token === name) await access.refresh();
   };
   return (
     <Dialog title={`Revoke the token ${name}?`} onClose={callbacks.onClose}>

@@ -6,11 +6,10 @@ import { Card } from "../app/card.tsx";
 import { type AnonymousFrom, useAnonymousFrom } from "../app/permissions.ts";
 import { useServices } from "../app/services.ts";
 import { usePoll } from "../app/use-poll.ts";
-import { formatInteger } from "../format.ts";
+import { formatInteger, formatTimestamp } from "../format.ts";
 import { CreateToken, TokenSecret } from "./create-token.tsx";
 import { PollStatus } from "./poll-status.tsx";
 import { RevokeToken } from "./revoke-token.tsx";
-import { Time } from "./time.tsx";
 
 const POLL_MS = 30_000;
 const COLUMNS = ["Name", "Permissions", "Tenant", "Rate limit", "Created", "Expires", "Last used"];
@@ -131,11 +130,9 @@ function TokenRow({
       <td data-label="Rate limit">
         {rateLimit === undefined ? "–" : `${formatInteger(rateLimit.requests)} per ${rateLimit.seconds} s`}
       </td>
-      <td data-label="Created">
-        <Time at={created} />
-      </td>
-      <td data-label="Expires">{expiresAt === undefined ? "Never" : <Time at={expiresAt} />}</td>
-      <td data-label="Last used">{lastUsed === undefined ? "–" : <Time at={lastUsed} />}</td>
+      <td data-label="Created">{formatTimestamp(created)}</td>
+      <td data-label="Expires">{expiresAt === undefined ? "Never" : formatTimestamp(expiresAt)}</td>
+      <td data-label="Last used">{lastUsed === undefined ? "–" : formatTimestamp(lastUsed)}</td>
       <td class="ops-row-action">
         <button
           class="button small danger"

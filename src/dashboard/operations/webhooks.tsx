@@ -3,7 +3,7 @@ import { formatTimeSpan, visible } from "../../base/index.ts";
 import { Card } from "../app/card.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { Table } from "../app/table.tsx";
-import { formatTimestamp } from "../counters/change.ts";
+import { formatTimestamp } from "../format.ts";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 
 export function WebhooksCard(): VNode {

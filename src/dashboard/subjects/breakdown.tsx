@@ -3,9 +3,8 @@ import { visible } from "../../base/index.ts";
 import type { UsageRow } from "../../client/index.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { BarChart } from "../counters/bar-chart.tsx";
-import { formatTimestamp } from "../counters/change.ts";
 import { UNITS } from "../counters/periods.ts";
-import { formatInteger } from "../format.ts";
+import { formatInteger, formatTimestamp } from "../format.ts";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 
 interface BreakdownProps {

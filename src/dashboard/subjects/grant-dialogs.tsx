@@ -2,13 +2,13 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { visible } from "../../base/index.ts";
+import { greater, lesser, visible } from "../../base/index.ts";
 import { type Grant, Refused, type SubjectLimit } from "../../client/index.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { useServices } from "../app/services.ts";
 import { Figures } from "../counters/figures.tsx";
 import { useRead } from "../counters/use-read.ts";
-import { formatInteger, formatSubject } from "../format.ts";
+import { EXPIRY_HINT, formatInteger, formatSubject, normalizeExpiry, parseInteger } from "../format.ts";
 import { parseAmount } from "../limits/override-form.ts";
 import { POLL_MS, useLimits } from "../limits/use-limits.ts";
 import { loadFromTab, saveInTab } from "../live/tab-storage.ts";
@@ -52,7 +52,10 @@ export function GrantDialog({ subject, quotas, onDone, ...callbacks }: GrantProp
   });
   const send = async (fields: FormData): Promise<void> => {
     const text = (key: keyof Draft): string => readField(fields, key);
-    const settings = { amount: parseAmount("amount", text("amount")), expires: text("expires") || undefined };
+    const settings = {
+      amount: parseAmount("amount", text("amount")),
+      expires: normalizeExpiry(text("expires")) || undefined,
+    };
     const earlier = loadFromTab(name);
     saveInTab(name, JSON.stringify(draft));
     try {
@@ -79,12 +82,7 @@ export function GrantDialog({ subject, quotas, onDone, ...callbacks }: GrantProp
         />
         <Field label="Amount" required {...field("amount")} />
         <Preview quota={quotas.find(({ policy }) => policy === draft.policy)} draft={draft} />
-        <Field
-          label="Expires"
-          placeholder="never"
-          hint="A duration such as 90d, or a timestamp."
-          {...field("expires")}
-        />
+        <Field label="Expires" placeholder="never" hint={EXPIRY_HINT} {...field("expires")} />
         <Field
           label="ID"
           required
@@ -111,19 +109,21 @@ function Preview({
     null,
   );
   const credit = grants.reduce((sum, { remaining }) => sum + remaining, 0n);
-  const digits = draft.amount.trim().replaceAll(",", "");
-  const isNew = ![...grants, ...earlier].some(({ id }) => id === draft.grant);
-  const amount = /^\d+$/.test(digits) && isNew ? BigInt(digits) : 0n;
-  const due = overage + earlierOverage;
-  const paid = amount < due ? amount : due;
+  const known = [...grants, ...earlier].find(({ id }) => id === draft.grant.trim());
+  const amount = known ? 0n : greater(0n, parseInteger(draft.amount.trim()) ?? 0n);
+  const paid = lesser(amount, overage + earlierOverage);
+  const after = credit + amount - paid;
   return (
-    <Figures
-      figures={{
-        "Credit now": credit,
-        ...(paid > 0n && { "Pays overage": paid }),
-        "Credit after": credit + amount - paid,
-      }}
-    />
+    <>
+      <Figures
+        figures={{ "Credit now": credit, ...(paid > 0n && { "Pays overage": paid }), "Credit after": after }}
+      />
+      {known && (
+        <p class="change-caution">
+          This ID has already granted {formatInteger(known.amount)}. To grant more, enter another ID.
+        </p>
+      )}
+    </>
   );
 }
 
@@ -135,7 +135,8 @@ export interface VoidProps extends RequestCallbacks {
 
 export function VoidDialog({ limit: { policy, subject }, grant, onDone, ...callbacks }: VoidProps): VNode {
   const { writer } = useServices();
-  const [rebill, setRebill] = useState(grant.state !== "live");
+  const [isLive] = useState(grant.state === "live");
+  const [rebill, setRebill] = useState(!isLive);
   const [preview] = useRead({
     id: rebill ? grant.id : undefined,
     intervalMs: POLL_MS,
@@ -145,17 +146,20 @@ export function VoidDialog({ limit: { policy, subject }, grant, onDone, ...callb
   const send = async (): Promise<void> => {
     const { used, rebilled } = await writer.client().grants.void(policy, subject, grant.id, { rebill });
     const billed = rebilled ? ` ${formatInteger(rebilled.amount)} is billed again.` : "";
-    onDone(`Voided the grant. ${formatInteger(used)} stays spent.${billed}`);
+    onDone(`${isLive ? "Voided the grant. " : ""}${formatInteger(used)} stays spent.${billed}`);
   };
   const shown = rebill ? preview.data : undefined;
   const { used } = shown ?? grant;
   const form = { send, isDisabled: rebill && shown === undefined, ...callbacks };
+  const title = isLive
+    ? `Void the grant ${visible(grant.id)}?`
+    : `Bill the usage of ${visible(grant.id)} again?`;
   return (
-    <Dialog title={`Void the grant ${visible(grant.id)}?`} onClose={callbacks.onClose}>
-      <RequestForm action="Void" tone="danger" ifUnknown={IF_UNKNOWN} {...form}>
+    <Dialog title={title} onClose={callbacks.onClose}>
+      <RequestForm action={isLive ? "Void" : "Bill again"} tone="danger" ifUnknown={IF_UNKNOWN} {...form}>
         <Figures figures={{ Granted: grant.amount, "Stays spent": used, Forfeited: grant.amount - used }} />
         <label class="change-force">
-          <input type="checkbox" checked={rebill} onChange={() => setRebill(!rebill)} />
+          <input type="checkbox" checked={rebill} disabled={!isLive} onChange={() => setRebill(!rebill)} />
           Bill the usage again that this grant has paid for in the running period
         </label>
         {rebill && <ReadStatus {...preview} />}

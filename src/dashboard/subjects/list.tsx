@@ -9,6 +9,7 @@ import type {
   SubjectLimit,
 } from "../../client/index.ts";
 import { Table } from "../app/table.tsx";
+import { sumOverage } from "../limits/read-usage.ts";
 import { SubjectName } from "../limits/refused.tsx";
 import { summarizeUsage, UsageBar } from "../limits/usage.tsx";
 
@@ -73,7 +74,11 @@ async function isBlocked(
 
 export function SubjectList({ subjects }: { readonly subjects: readonly Row[] }): VNode {
   const isShown = (limit: Limit): boolean =>
-    limit.used !== 0n || limit.held !== undefined || limit.grants.length > 0 || limit.isBlocked;
+    limit.used !== 0n ||
+    sumOverage(limit) > 0n ||
+    limit.held !== undefined ||
+    limit.grants.length > 0 ||
+    limit.isBlocked;
   return (
     <Table
       label="Subjects"
@@ -90,7 +95,7 @@ export function SubjectList({ subjects }: { readonly subjects: readonly Row[] })
             {limits?.filter(isShown).map((limit) => (
               <div key={limit.policy}>
                 {limit.policy}: {summarizeUsage(limit).join(", ")}
-                {!limit.overage && !!limit.maxOverage && " including overage"}
+                {!sumOverage(limit) && !!limit.maxOverage && " including overage"}
                 <UsageBar {...limit} />
               </div>
             ))}

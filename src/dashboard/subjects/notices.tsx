@@ -5,26 +5,30 @@ import type { Notice } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { Table } from "../app/table.tsx";
-import { formatTimestamp } from "../counters/change.ts";
-import { formatInteger } from "../format.ts";
+import { formatInteger, formatTimestamp } from "../format.ts";
 import { SubjectName } from "../limits/refused.tsx";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 
 const ROWS_MAX = 20;
 
-/** The API lists the oldest notice first, so the first read passes all notices. Later reads continue at its cursor. */
+/**
+ * The API lists the oldest notice first, so the first read passes all notices. Later reads begin just before the notices that the card
+ * shows, so that those of an erased subject disappear.
+ */
 export function NoticesCard(): VNode {
-  const seen = useRef<{ readonly cursor?: string; readonly notices: readonly Notice[] }>({ notices: [] });
+  const start = useRef<string>(undefined);
   const [read] = useLimits(
     "notices",
     async (client, options) => {
-      for (let more = true; more; ) {
-        const { cursor, notices } = seen.current;
-        const page = await client.notices.page({ ...options, cursor, limit: PAGE_MAX });
-        seen.current = { cursor: page.cursor, notices: [...notices, ...page.notices].slice(-ROWS_MAX) };
-        more = page.more;
+      const notices: Notice[] = [];
+      for (let page = { cursor: start.current, more: true }; page.more; ) {
+        const next = await client.notices.page({ ...options, cursor: page.cursor, limit: PAGE_MAX });
+        notices.push(...next.notices);
+        const passed = notices.length === 0 ? next : notices.splice(0, notices.length - ROWS_MAX).at(-1);
+        start.current = passed?.cursor ?? start.current;
+        page = next;
       }
-      return seen.current.notices.toReversed();
+      return notices.toReversed();
     },
     SLOW_POLL_MS,
   );

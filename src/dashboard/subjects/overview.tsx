@@ -5,11 +5,11 @@ import { usePermissions } from "../app/permissions.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { limitsAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
-import { formatTimestamp } from "../counters/change.ts";
 import type { Read } from "../counters/use-read.ts";
-import { formatSubject } from "../format.ts";
+import { formatSubject, formatTimestamp } from "../format.ts";
 import { keyPrefix } from "../limits/subject.tsx";
 import { Usage } from "../limits/usage.tsx";
+import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 import { GrantDialog } from "./grant-dialogs.tsx";
 import { PlanDialog } from "./plan-dialog.tsx";
 
@@ -50,6 +50,7 @@ export function Overview({ name, data, error, outcome, onDone, onSettled }: Over
           {anchor && <span>periods from {anchor}</span>}
           {zone && <span>{zone}</span>}
         </p>
+        {data && limits?.length !== 0 && isBlank(data) && <NothingStored name={name} />}
       </div>
       <div class="one-actions">
         <div>
@@ -68,6 +69,28 @@ export function Overview({ name, data, error, outcome, onDone, onSettled }: Over
       {data && dialog === "plan" && <PlanDialog of={data} {...callbacks} />}
       {data && dialog === "grant" && <GrantDialog subject={name} quotas={quotas} {...callbacks} />}
     </section>
+  );
+}
+
+function isBlank({ plan, next, anchor, zone, limits }: Subject): boolean {
+  const hasData = ({ used, held, override, grants, blockedUntil }: SubjectLimit): unknown =>
+    used || held || override || grants.length > 0 || blockedUntil;
+  return !(plan || next || anchor || zone || limits.some(hasData));
+}
+
+/** A subject without usage now can still have past periods or spent grants, which the search finds. */
+function NothingStored({ name }: { readonly name: string }): VNode | null {
+  const [{ data }] = useLimits(
+    name,
+    (client, options) => client.subjects.search(name, options),
+    SLOW_POLL_MS,
+  );
+  if (data === undefined || data.subjects.some(({ subject, shortened }) => subject === name || shortened))
+    return null;
+  return (
+    <p class="change-caution">
+      Nothing that you may see is stored for this subject. It is new or erased, or its name is mistyped.
+    </p>
   );
 }
 

@@ -1,11 +1,13 @@
 import type { VNode } from "preact";
-import type { Subject } from "../../client/index.ts";
+import { useState } from "preact/hooks";
+import type { Subject, SubjectLimit } from "../../client/index.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { useServices } from "../app/services.ts";
 import { formatInteger, formatSubject } from "../format.ts";
 import { useLimits } from "../limits/use-limits.ts";
+import { WriteOff } from "../limits/write-off.tsx";
 import { Dialog } from "../operations/dialog.tsx";
-import { readField, Select } from "../operations/field.tsx";
+import { Select } from "../operations/field.tsx";
 import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
 
 interface DialogProps extends RequestCallbacks {
@@ -18,13 +20,21 @@ const FORM = {
   ifUnknown: "The cluster did not confirm the change. It is safe to send this form again.",
 } as const;
 
-export function PlanDialog({ of: { subject, plan = "", next }, onDone, ...callbacks }: DialogProps): VNode {
+export function PlanDialog({ of, onDone, ...callbacks }: DialogProps): VNode {
+  const { subject, plan = "", next } = of;
+  const [chosen, choose] = useState(plan);
   const { writer } = useServices();
   const [plans] = useLimits("plans", (client, options) => client.plans.list(options), null);
-  const send = async (fields: FormData): Promise<void> => {
+  const [policies] = useLimits("policies", (client, options) => client.policies.list(options), null);
+  const findMax = ({ policy, override, limit }: SubjectLimit): bigint | undefined => {
+    if (chosen === plan) return limit;
+    const planned = plans.data?.find(({ name }) => name === chosen)?.limits[policy];
+    return override?.max ?? planned?.max ?? policies.data?.find(({ name }) => name === policy)?.max;
+  };
+  const send = async (): Promise<void> => {
     const { changed, warnings = [] } = await writer
       .client()
-      .subjects.update(subject, { plan: readField(fields, "plan") || null, ...(next && { next: null }) });
+      .subjects.update(subject, { plan: chosen || null, ...(next && { next: null }) });
     const details = warnings.flatMap(({ code, detail }) => (code === "INCLUDED_ABOVE_LIMIT" ? detail : []));
     onDone([changed ? "Changed the plan." : "The plan stays the same.", ...details].join(" "));
   };
@@ -44,9 +54,13 @@ export function PlanDialog({ of: { subject, plan = "", next }, onDone, ...callba
         <Select
           label="Plan"
           name="plan"
-          initial={plan}
+          initial={chosen}
+          onInput={({ currentTarget }) => choose(currentTarget.value)}
           options={[...names].map((name) => [name, describe(name)])}
         />
+        {of.limits.map((usage) => (
+          <WriteOff key={usage.policy} policy={usage.policy} usage={usage} max={findMax(usage)} />
+        ))}
         <ReadStatus {...plans} />
       </RequestForm>
     </Dialog>

@@ -10,9 +10,8 @@ import { usePermissions } from "../app/permissions.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { useServices } from "../app/services.ts";
 import { Table } from "../app/table.tsx";
-import { formatTimestamp } from "../counters/change.ts";
 import { UNITS } from "../counters/periods.ts";
-import { formatInteger } from "../format.ts";
+import { formatInteger, formatTimestamp } from "../format.ts";
 import { keyPrefix } from "../limits/subject.tsx";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 import { Breakdown } from "./breakdown.tsx";
@@ -28,10 +27,14 @@ const ALLOWANCE_COLUMNS = {
   Included: ({ included }: UsageRow) => formatInteger(included),
 };
 
-/** A change of `revision` reads the periods again. */
-type QuotaProps = { readonly limit: SubjectLimit; readonly revision: unknown };
+/** `revision` counts the page's changes. A grant that the overage uses up at once is not among the limit's grants. */
+type QuotaProps = { readonly limit: SubjectLimit; readonly revision: number };
 
-export function QuotaCard({ limit, ...callbacks }: Omit<VoidProps, "grant" | "onClose">): VNode {
+export function QuotaCard({
+  limit,
+  revision,
+  ...callbacks
+}: QuotaProps & Omit<VoidProps, "grant" | "onClose">): VNode {
   const { policy, subject } = limit;
   const permissions = usePermissions();
   const mayRead = permissions?.may("read", keyPrefix(limit));
@@ -41,7 +44,7 @@ export function QuotaCard({ limit, ...callbacks }: Omit<VoidProps, "grant" | "on
     (client, options) => client.grants.list(policy, subject, options),
     SLOW_POLL_MS,
   );
-  useLayoutEffect(refresh, [limit.grants.length, voiding]);
+  useLayoutEffect(refresh, [limit.grants.length, revision]);
   // The subject is polled more often than its list of grants.
   const shown = [...limit.grants, ...(grants.data ?? [])].find(({ id }) => id === voiding);
   const voidButton = ({ id, state, used }: Grant) =>
@@ -54,7 +57,7 @@ export function QuotaCard({ limit, ...callbacks }: Omit<VoidProps, "grant" | "on
   return (
     <Card name={`quota-${policy}`} title={`Usage of ${policy}`}>
       {mayRead ? (
-        <Periods limit={limit} revision={voiding} />
+        <Periods limit={limit} revision={revision} />
       ) : (
         <p class="faint">You need the read permission to see periods.</p>
       )}

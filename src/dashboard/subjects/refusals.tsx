@@ -4,8 +4,7 @@ import { formatRefusal } from "../../base/index.ts";
 import { Card } from "../app/card.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { Table } from "../app/table.tsx";
-import { formatTimestamp } from "../counters/change.ts";
-import { formatInteger, formatList } from "../format.ts";
+import { formatInteger, formatList, formatTimestamp } from "../format.ts";
 import { useLimits } from "../limits/use-limits.ts";
 
 const FIRST_ROWS = 5;

@@ -4,7 +4,7 @@ import { Card } from "../app/card.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { subjectAddress } from "../app/route.ts";
 import { Link, navigate } from "../app/router.tsx";
-import { useLimits } from "../limits/use-limits.ts";
+import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 import { Field, Select } from "../operations/field.tsx";
 import { findSubjects, SubjectList } from "./list.tsx";
 
@@ -28,7 +28,7 @@ export function SearchCard({ search, plan }: { readonly search: string; readonly
   const [found] = useLimits(
     `${plan}:${name}`,
     (client, options) => findSubjects(client, { text: name, plan }, options),
-    null,
+    SLOW_POLL_MS,
   );
   const [plans] = useLimits("plans", (client, options) => client.plans.list(options), null);
   const planNames = new Set(["", ...(plans.data ?? []).map((one) => one.name), plan]);

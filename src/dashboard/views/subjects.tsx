@@ -1,7 +1,7 @@
 /** The search for a subject, and the page of one subject. */
 
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import { useLimits } from "../limits/use-limits.ts";
 import { NoticesCard } from "../subjects/notices.tsx";
 import { Overview } from "../subjects/overview.tsx";
@@ -23,13 +23,15 @@ export function SubjectsPage({ query }: { readonly query: URLSearchParams }): VN
 function SubjectPage({ name }: { readonly name: string }): VNode {
   const [read, refresh] = useLimits(name, (client, options) => client.subjects.get(name, options));
   const [outcome, onDone] = useState<string>();
-  const callbacks = { onDone, onSettled: refresh };
+  const [revision, setRevision] = useState(0);
+  useLayoutEffect(() => void (revision > 0 && refresh()), [revision]);
+  const callbacks = { onDone, onSettled: () => setRevision((count) => count + 1) };
   return (
     <>
       <Overview name={name} outcome={outcome} {...read} {...callbacks} />
       <RefusalsCard subject={name} />
       {read.data?.limits.map(
-        (limit) => limit.per && <QuotaCard key={limit.policy} limit={limit} {...callbacks} />,
+        (limit) => limit.per && <QuotaCard key={limit.policy} {...{ limit, revision }} {...callbacks} />,
       )}
     </>
   );

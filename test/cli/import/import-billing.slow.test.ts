@@ -753,7 +753,7 @@ describe("an import of counters", () => {
       "--decimal-mark",
     ],
     [
-      "two columns could be the value, and suggests --value-column",
+      "the value is one of two columns, and suggests --value-column",
       "sku,kg,shelf\ncup,1.5,7\njug,2.5,9",
       "--value-column kg",
     ],

@@ -75,7 +75,7 @@ const AMBIGUOUS: readonly (readonly [string, string, string, Counters, string?])
     "ean,qty\n5.90123E+12,8\n501,3\n",
     "--exact-names",
     { "5.90123E+12": 8, 501: 3 },
-    "a key that a spreadsheet rounded to 5.90123E+12",
+    "the rounded key 5.90123E+12",
   ],
   [
     "two numeric columns",

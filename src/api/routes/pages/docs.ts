@@ -8,15 +8,12 @@ import { ERRORS_PATH, ProblemError } from "../../http/problem.ts";
 import { pathOf } from "../../http/target.ts";
 import { acceptsEncoding } from "../../pages/page.ts";
 import { DOCS_STYLE } from "../../reference/docs-style.ts";
-import { completePage } from "../../reference/docs-text.ts";
+import { completePage, MANUAL_HEADERS } from "../../reference/docs-text.ts";
 import { DOCUMENT_PATH, ManualThread, type Rendered, SEARCH_PATH } from "../../reference/manual-thread.ts";
 import { ANY_QUERY } from "../../request/query.ts";
 import { perNode, type RouteDeclaration, type RouteServices, route } from "../../route.ts";
 import { HTML, TEXT } from "../content.ts";
 import { requestBaseUrl } from "../respond.ts";
-
-const POLICY =
-  "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 const manual = perNode(({ service }) => new ManualThread(service.version));
 
@@ -49,7 +46,7 @@ type Page = Pick<RouteDeclaration, "path" | "id" | "summary"> &
   };
 
 function page({
-  type = "text/html; charset=utf-8",
+  type,
   render = (node, call) => readManual(pathOf(call.target), node, call),
   ...declaration
 }: Page): RouteDeclaration {
@@ -67,11 +64,8 @@ function page({
     ...declaration,
     async handle({ call }, node) {
       const headers = {
-        "Content-Type": type,
-        // The content can change when the node is upgraded.
-        "Cache-Control": "no-cache",
-        "Content-Security-Policy": POLICY,
-        "X-Content-Type-Options": "nosniff",
+        ...MANUAL_HEADERS,
+        ...(type && { "Content-Type": type }),
         "X-Request-Id": call.requestId(),
       };
       const content = await render(node, call);
