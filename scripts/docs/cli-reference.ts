@@ -18,7 +18,7 @@ export function generatedCli(): string {
       "To configure a node, see [`serve`](#raftally-serve). `raftally COMMAND --help` also prints examples and exit " +
       "codes, and `raftally --version` prints the version.",
     "## Shared options",
-    "Each command below names the shared options that it accepts.",
+    "Each command below names the shared options that it accepts. The *client options* are all of them except `--data`.",
     optionTable(SHARED_OPTIONS),
     ...Object.entries(SECTIONS).flatMap(([heading, commands]) => [
       `## ${heading}`,
@@ -51,9 +51,9 @@ function commandSection(command: Command): readonly string[] {
     ...COMMANDS.filter((other) => other !== command).flatMap((other) =>
       listItem(`Options as for ${link(other)}`, flags(other)),
     ),
-    ...listItem("[Shared options](#shared-options)", flags(undefined)),
+    ...listSharedOptions(flags(undefined)),
     ...listItem(
-      "Defaults for this command",
+      "Defaults",
       Object.entries(defaults).map(([key, value]) => `--${command.options[key]?.flag} ${value}`),
     ),
     ...listItem("Aliases", aliases),
@@ -79,6 +79,14 @@ function findOwner(option: Option<unknown>): Command | undefined {
   if (SHARED_OPTIONS.some(isSame)) return undefined;
   const users = COMMANDS.filter(({ options }) => Object.values(options).some(isSame));
   return users.find(({ name }) => name === "serve") ?? users[0];
+}
+
+function listSharedOptions(flags: readonly string[]): readonly string[] {
+  const client = Object.values(CLIENT_OPTIONS).map(({ flag }) => `--${flag}`);
+  if (!client.every((flag) => flags.includes(flag)))
+    return listItem("[Shared options](#shared-options)", flags);
+  const others = flags.filter((flag) => !client.includes(flag)).map(code);
+  return [`- ${["[Client options](#shared-options)", ...others].join(", ")}`];
 }
 
 function optionTable(options: readonly Option<unknown>[]): string {

@@ -160,14 +160,8 @@ export const RESTORE_OPTIONS = {
   advertise: SHARED.advertise,
   advertisePeer: SHARED.advertisePeer,
   ...SECURITY_OPTIONS,
-  withoutTokens: toggle(
-    "without-tokens",
-    "Do not restore API tokens. Create new ones with raftally token create.",
-  ),
-  withoutWebhooks: toggle(
-    "without-webhooks",
-    "Do not restore webhooks. Create new ones with raftally webhook add.",
-  ),
+  withoutTokens: toggle("without-tokens", "Do not restore API tokens."),
+  withoutWebhooks: toggle("without-webhooks", "Do not restore webhooks."),
   resetClock: toggle(
     "reset-clock",
     "Set the cluster time back to this machine's clock, if the backup's time is ahead.",
@@ -180,10 +174,7 @@ export const RECOVER_OPTIONS = {
   data: SHARED.data,
   clusterId: SHARED.clusterId,
   ...SECURITY_OPTIONS,
-  yesLoseData: toggle(
-    "yes-lose-data",
-    "Do not ask for confirmation. Acknowledged writes may be lost, as described above.",
-  ),
+  yesLoseData: toggle("yes-lose-data", "Do not ask for confirmation."),
   resume: SKIP_PAUSE,
   json: SHARED.json,
 };

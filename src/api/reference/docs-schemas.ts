@@ -47,7 +47,10 @@ function fieldLines(schema: JsonSchema, owner: string, described: Described): re
       for (const other of shared) done.add(other.identity);
       continue;
     }
-    if (words !== "") described.get(owner)?.add(identity);
+    // The fields of a PATCH differ from those of a PUT only in their types.
+    const [twin] = [...described].find(([name, texts]) => name !== owner && texts.has(words)) ?? [];
+    const text = twin && words.length >= 2 * SHORT_CHARACTERS ? `as in ${schemaLink(twin)}` : words;
+    if (words !== "") described.get(owner)?.add(identity).add(words);
     done.add(identity);
     const values = typeof field.additionalProperties === "object" ? field.additionalProperties : undefined;
     const inner = field.items ?? values ?? field;
@@ -60,7 +63,7 @@ function fieldLines(schema: JsonSchema, owner: string, described: Described): re
           " or ",
         )
       : typeText(field);
-    lines.push(`- ${label} (${type})${words && `: ${words}`}`, ...(isNested ? nest(inner) : []));
+    lines.push(`- ${label} (${type})${text && `: ${text}`}`, ...(isNested ? nest(inner) : []));
   }
   return lines;
 }

@@ -14,7 +14,7 @@ export interface RouteOperation extends Omit<RouteDeclaration, "body" | "errors"
 const PERMISSION_TEXTS: Readonly<Record<RoutePermission, string>> = {
   nothing: "",
   known: "Permission: any token.",
-  operator: "Permission: a token with `operate`, even if authentication is off.",
+  operator: "Permission: a token with `operate`.",
   read: "Permission: `read`.",
   increment: "Permission: `count`, or `increment` for a small increment.",
   limit: "Permission: `limit` or `count`.",
@@ -24,8 +24,7 @@ const PERMISSION_TEXTS: Readonly<Record<RoutePermission, string>> = {
   policies: "Permission: `policies`.",
   count: "Permission: `count`.",
   write: "Permission: `write`.",
-  operate:
-    "Permission: `operate`. On a node with a secret, a backup or a change needs a token even if authentication is off.",
+  operate: "Permission: `operate`.",
 };
 
 /** The errors of every route whose method is not GET. */

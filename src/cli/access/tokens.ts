@@ -45,8 +45,8 @@ export const TOKEN_GROUP: CommandGroup = {
   name: "token",
   summary: "create, list and revoke API tokens",
   about: [
-    "An API token authenticates a client and grants it permissions, optionally only for some key prefixes. " +
-      "Until you run raftally access require, permissions are not enforced for the clients that need no token.",
+    "An API token has permissions for key prefixes. Until you run raftally access require, permissions are not enforced for the " +
+      "clients that need no token.",
     "These commands need the cluster secret, or a token with the operate permission. For a local cluster " +
       "in ./data, they find the secret automatically.",
   ],
@@ -187,10 +187,7 @@ const tokenList = command({
   name: "token list",
   aliases: ["token ls"],
   summary: "list the API tokens with their permissions and last use",
-  about: [
-    "Lists the API tokens, and shows what clients may do without a token. Each node keeps the time of last " +
-      "use in memory, and forgets it on restart.",
-  ],
+  about: ["Also shows what anonymous clients may do. A node forgets the times of last use at a restart."],
   positionals: [],
   unflagged: ["url"],
   options: { data: SHARED.data, ...CLIENT_OPTIONS },
@@ -291,9 +288,7 @@ const tokenOperator = command({
   name: "token operator",
   summary: "print the operator token, which has every permission",
   about: [
-    "The operator token is derived from the cluster secret, and changes when the secret changes. This " +
-      "command does not contact the cluster. Use the token in programs that administer a cluster. raftally " +
-      "commands derive it automatically if they know the secret.",
+    "The operator token is derived from the cluster secret, without contacting the cluster, and changes with that secret.",
   ],
   positionals: [],
   options: { data: SHARED.data, secretFile: SHARED.secretFile, secret: SHARED.secret },
@@ -320,17 +315,13 @@ const accessRequire = command({
   name: "access require",
   summary: "require an API token for requests",
   about: [
-    "Turns authentication on: every request then needs a token with the necessary permission. Create and " +
-      "distribute the tokens first, because clients without a token are refused immediately. The operator " +
-      "token always works.",
+    "Clients without a token are refused at once, so distribute the tokens first. The operator token always works.",
   ],
   positionals: [],
   options: {
     anyoneMay: optional("anyone-may", {
       placeholder: "PERMISSION[=PREFIX][,…]",
-      help:
-        "The permissions of clients without a token, in the format of raftally token create --may. By default, " +
-        "they have no permissions. They can never have operate.",
+      help: "The permissions of anonymous clients, as for --may, except operate. The default is none.",
       read: grants,
       isList: true,
     }),

@@ -114,8 +114,7 @@ const history = command({
   name: "history",
   summary: "read a counter over a range of periods",
   about: [
-    "Prints the value for each period, and the total. A period without a counter shows 0. --per is " +
-      "required. Use the same --per, --zone and --anchor as for the increments.",
+    "Prints each period's value, and the total. Use the same --per, --zone and --anchor as for the increments.",
   ],
   positionals: ["KEY"],
   options: {

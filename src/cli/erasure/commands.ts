@@ -31,9 +31,9 @@ export const applyExpiryCommand: Command = command({
   name: "policy apply-expiry",
   summary: "give a policy's stored periods its current expiry",
   about: [
-    "A stored period keeps its expiry when the policy's --expires changes. This command gives each period the " +
-      "current one. If that time has passed for some periods, it asks for confirmation, and removes them with their " +
-      "events, even if they are on no invoice. Rerun the command to resume if it is interrupted.",
+    "A stored period keeps its expiry when the policy's --expires is shortened. This command gives each period the current one. " +
+      "If that time has passed for some periods, it asks for confirmation, and removes them with their events, even if they are " +
+      "on no invoice. Rerun the command to resume if it is interrupted.",
     "The token needs the policies and write permissions for the prefix NAME:.",
   ],
   positionals: ["NAME"],

@@ -54,8 +54,7 @@ export const limitCommand = command({
     "Counts one call if it fits the limit, and prints how much is left. Exits with 4 if the call does not fit.",
     "With a SUBJECT, NAME is a policy (see raftally policy). Without one, NAME is a key, and --max with " +
       "--window or --per is the rule.",
-    "In a script, put the options first and -- before NAME. Otherwise a SUBJECT such as --help is read as an " +
-      "option, and the command exits with 0.",
+    "In a script, put -- before NAME, so that a SUBJECT such as --help is not read as an option.",
   ],
   positionals: ["NAME", "[SUBJECT]"],
   options: OPTIONS,

@@ -39,8 +39,7 @@ export const POLICY_GROUP: CommandGroup = {
   name: "policy",
   summary: "manage the policies of rate limits and quotas",
   about: [
-    "A policy is a named rule that limits each subject separately, such as each customer or IP address. An " +
-      "override gives one subject its own limit. raftally limit checks a call against a policy.",
+    "A policy limits each subject separately, and an override gives one subject its own limit.",
     "Changes need a token with the policies permission, or the cluster secret.",
   ],
 };
@@ -148,10 +147,10 @@ const set = command({
   aliases: ["policy put", "policy create", "policy add"],
   summary: "create or replace a policy",
   about: [
-    "Stores the policy, and prints what has changed. Specify the whole rule each time: --max, and --window, --per or " +
-      "--algorithm concurrent. Each subject keeps what it has used. --window, --per, --algorithm and --subjects cannot be changed later.",
-    "The policy keeps --zone, --anchor, --late-events, --notify-at and --notify-below if you leave them out. To remove " +
-      "these, or to change only some settings, use raftally policy update.",
+    "Specify the whole rule: --max, and --window, --per or --algorithm concurrent. Each subject keeps what it has used. " +
+      "--window, --per, --algorithm and --subjects cannot be changed later.",
+    "The policy keeps --zone, --anchor, --late-events, --notify-at and --notify-below if you leave them out. raftally policy " +
+      "update removes them.",
   ],
   positionals: ["NAME"],
   options: {
@@ -197,8 +196,8 @@ const update = command({
   name: "policy update",
   summary: "change some settings of a policy, or of one subject",
   about: [
-    "Changes the settings that you specify, keeps the others, and prints what has changed. With a SUBJECT, " +
-      "changes or creates that subject's override, and deletes it if no setting is left.",
+    "Keeps the settings that you leave out. With a SUBJECT, changes or creates that subject's override, and deletes it if no " +
+      "setting is left.",
   ],
   positionals: ["NAME", "[SUBJECT]"],
   options: {
@@ -272,8 +271,8 @@ const override = command({
   name: "policy override",
   summary: "give one subject its own limit, anchor or time zone",
   about: [
-    "Replaces the subject's override, and prints what has changed. It keeps its --anchor and --zone. Other settings that you leave out come from " +
-      "its plan or the policy. The subject keeps what it has used. To change only some settings, use raftally policy update.",
+    "Replaces the subject's override, except for --anchor and --zone. Omitted settings come from its plan or the policy. The " +
+      "subject keeps its usage.",
   ],
   positionals: ["NAME", "SUBJECT"],
   options: {
@@ -378,9 +377,8 @@ const apply = command({
     "Validates the whole file, then makes the changes and prints each. Rerun the command to " +
       "resume if it is interrupted. Nothing is deleted without --prune, which asks for confirmation before it " +
       "deletes a policy that has overrides.",
-    'FILE has the form {"policies": {"api": {"max": 100, "window": "1m", "overrides": {"acme": {"max": 500}}}}}. ' +
-      "The fields have the names of the options of raftally policy set and raftally policy override, with " +
-      "lateEvents for --late-events.",
+    'FILE has the form {"policies": {"api": {"max": 100, "window": "1m", "overrides": {"acme": {"max": 500}}}}}. The fields are ' +
+      "those of the HTTP API, such as lateEvents.",
     'FILE can also have "plans": {"pro": {"limits": {"api": {"max": 600}}}}.',
   ],
   positionals: ["FILE"],

@@ -162,7 +162,7 @@ function AboveLimit({ row: { key, aboveLimit } }: { readonly row: UsageRow }): V
     <p class="change-caution">
       After a dated change of plan, the included usage of <bdi>{visible(key)}</bdi> is{" "}
       {formatInteger(aboveLimit)} above its limit. If the higher limit was a mistake,{" "}
-      <a href="./docs/how-to/billing#undo-a-mistaken-plan">bill that usage again</a>.
+      <a href="./docs/how-to/support#undo-a-mistaken-plan">bill that usage again</a>.
     </p>
   );
 }

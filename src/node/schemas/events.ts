@@ -7,9 +7,7 @@ import { RESPONSE_SCHEMAS } from "./responses.ts";
 const opened = z.object({
   revision: whole.meta({ description: "The stream contains the changes after this revision" }),
   index: whole.meta({
-    description:
-      "Pass this index as `minIndex` when you list the counters. The listed values then include every change " +
-      "that was made before the stream started",
+    description: "A list with this `minIndex` includes every change from before the stream",
   }),
   term: whole,
   value: int64
@@ -72,17 +70,13 @@ const clusterEvent = z.object({
 const clusterResync = z.object({ reason: z.string().describe("Why the stream could not resume") });
 
 const percentiles = (what: string) =>
-  z
-    .object({ count: whole, p50: ms, p99: ms, max: ms })
-    .meta({ description: `Percentiles of ${what}, in ms` });
+  z.object({ count: whole, p50: ms, p99: ms, max: ms }).meta({ description: `Percentiles of ${what}` });
 const statusSnapshot = z.looseObject({
   status: RESPONSE_SCHEMAS.NodeStatus,
   atMs: whole.meta({ description: "The Unix time in ms, according to the node's clock" }),
   via: nodeId
     .meta({
-      description:
-        "Only with `node=*`: the node that relayed this status snapshot from another member. Absent if the " +
-        "snapshot describes the node that serves the stream",
+      description: "Only with `node=*`: the node that relayed this snapshot from another member",
     })
     .optional(),
   checks: z.array(z.object({ name: z.string(), ok: z.boolean(), detail: z.string() })),

@@ -70,9 +70,9 @@ const result = z.object({
   status: z
     .enum(["counted", "duplicate", "conflict", "tooLate", "ignored", "released"])
     .describe(
-      "`duplicate`: the event was recorded before. `conflict`: its ID was recorded with another amount, or the " +
-        "counter would overflow. `tooLate`: its period is closed or has expired. `ignored`: the policy has a fixed window, in which the ID has no hold to replace. " +
-        "`released`: the policy is a concurrency limit, in which the ID no longer has a slot",
+      "`duplicate`: the event was recorded before. `conflict`: `detail` has the reason, such as a known ID with another amount. " +
+        "`tooLate`: its period is closed or has expired. `ignored`: the policy has a fixed window, in which the ID has no hold to " +
+        "replace. `released`: the policy is a concurrency limit, in which the ID no longer has a slot",
     ),
   code: z.string().describe("For `conflict` and `tooLate`: the error code").optional(),
   detail: z.string().describe("For `conflict`, `tooLate` and `ignored`: the reason").optional(),

@@ -111,19 +111,17 @@ export const COUNTS: Readonly<Record<CountName, CountMetric | undefined>> = {
   revisionsAcknowledged: undefined,
   replays: {
     name: "idempotency_replays",
-    help: "Retried writes that got the stored response of an earlier attempt instead of being applied again.",
+    help: "Retried writes that got the stored response of an earlier attempt.",
   },
   snapshotsTaken: { name: "snapshots_taken", help: "Snapshots that this node took of its state." },
   snapshotsInstalled: {
     name: "snapshots_installed",
-    help: "Snapshots that this node received from another node and installed in place of its own state.",
+    help: "Snapshots that this node received and installed.",
   },
   snapshotsSent: { name: "snapshots_sent", help: "Snapshots that this node sent to a peer successfully." },
   snapshotsFailed: {
     name: "snapshots_failed",
-    help:
-      "Snapshot transfers from this node that failed because the peer did not receive the whole snapshot or " +
-      "could not use it.",
+    help: "Snapshots from this node that the peer did not receive whole, or could not use.",
   },
   slowWrites: {
     name: "slow_disk_writes",

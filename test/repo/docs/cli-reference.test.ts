@@ -4,9 +4,12 @@ import { CLI_FILE, generatedCli } from "../../../scripts/docs/cli-reference.ts";
 import { renderMarkdown } from "../../../src/api/reference/docs-html.ts";
 import { escapeHtml } from "../../../src/api/reference/docs-text.ts";
 import { COMMANDS } from "../../../src/cli/index.ts";
-import { SHARED } from "../../../src/cli/shared/index.ts";
+import { CLIENT_OPTIONS, SHARED } from "../../../src/cli/shared/index.ts";
 
 const PAGE = readFileSync(CLI_FILE, "utf8");
+const CLIENT_FLAGS = Object.values(CLIENT_OPTIONS)
+  .map(({ flag }) => `\`--${flag}\``)
+  .join();
 
 it("docs/reference/cli.md is what `npm run docs` writes", () => {
   expect(PAGE).toBe(generatedCli());
@@ -16,7 +19,9 @@ it("the rendered CLI reference has every option, variable and help text, and des
   const { html } = renderMarkdown(PAGE, { file: "docs/reference/cli.md", paths: new Map() });
   const text = html.replace(/<[^>]+>/g, "");
   for (const { name, about, options } of COMMANDS) {
-    const section = PAGE.split(/^#+ /m).find((part) => part.startsWith(`raftally ${name}\n`));
+    const section = PAGE.split(/^#+ /m)
+      .find((part) => part.startsWith(`raftally ${name}\n`))
+      ?.replace("[Client options]", CLIENT_FLAGS);
     for (const { flag } of Object.values(options))
       expect(section, name).toMatch(new RegExp(`\`--${flag}[ \`]`));
     const wanted = [...about, ...Object.values(options).flatMap(({ help, env = "" }) => [help, env])];

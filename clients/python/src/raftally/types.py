@@ -26,7 +26,7 @@ class IncrementCounterOptions(WriteOptions):
     max: NotRequired[int | None]
     """The highest value that the counter may reach"""
     on_limit: NotRequired[Literal["reject", "saturate"] | None]
-    """What to do if the result would be below `min` or above `max`. With `reject` (the default), the request fails. With `saturate`, it adds as much as the limit allows"""
+    """Beyond `min` or `max`, `reject` (the default) fails, and `saturate` adds as much as fits"""
     once: NotRequired[str | UUID | int | None]
     """An ID of 1 to 512 bytes of UTF-8. The counter counts each ID only once. If the increment is a hold, the ID also identifies the hold"""
     event: NotRequired[str | UUID | int | None]
@@ -42,7 +42,7 @@ class IncrementCounterOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
 
@@ -62,7 +62,7 @@ class Incremented(TypedDict):
     held: NotRequired[int]
     """The part of the amount that is held. Absent if nothing is held"""
     revision: int
-    """The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number"""
+    """The revision of the counter's latest change"""
     expiresAt: NotRequired[str]
     """When the counter expires. Absent if the counter has no expiry"""
     changed: bool
@@ -80,7 +80,7 @@ class Incremented(TypedDict):
     at: NotRequired[str]
     """With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period"""
     index: int
-    """The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry"""
+    """The log entry that this response reflects, for `minIndex`"""
     term: int
     """The Raft term of the log entry at `index`"""
 
@@ -95,7 +95,7 @@ class SetCounterOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     if_revision: NotRequired[int]
@@ -110,13 +110,13 @@ class Changed(TypedDict):
     held: NotRequired[int]
     """The part of the amount that is held. Absent if nothing is held"""
     revision: int
-    """The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number"""
+    """The revision of the counter's latest change"""
     expiresAt: NotRequired[str]
     """When the counter expires. Absent if the counter has no expiry"""
     changed: bool
     """False if nothing changed, for example because the `once` ID was already counted"""
     index: int
-    """The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry"""
+    """The log entry that this response reflects, for `minIndex`"""
     term: int
     """The Raft term of the log entry at `index`"""
 
@@ -127,7 +127,7 @@ class DeleteCounterOptions(WriteOptions):
     zone: NotRequired[str]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time]
     """Instead of the current period, use the period that contains this timestamp."""
     if_revision: NotRequired[int]
@@ -140,13 +140,13 @@ class ReadCounterOptions(CallOptions):
     zone: NotRequired[str]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time]
     """Instead of the current period, use the period that contains this timestamp."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
-    """A `linearizable` read includes every write that any node acknowledged before the read began. A `stale` read returns this node's local data immediately, and works without a majority. The `Raftally-Age-Ms` header of the response shows how old the data may be."""
+    """`linearizable` includes every write that was acknowledged before the read began. `stale` returns the node's local data, even without a majority, and its age in `Raftally-Age-Ms`."""
     min_index: NotRequired[int]
-    """Wait until the node has applied the log entry with this index. To make sure that the read includes a particular write, pass the `index` from that write's response. This works on any node, even with `consistency=stale`."""
+    """Wait until the node has applied this log entry. Pass a write's `index`, so that even a stale read includes it."""
 
 
 class Counter(TypedDict):
@@ -157,15 +157,15 @@ class Counter(TypedDict):
     held: NotRequired[int]
     """The part of the amount that is held. Absent if nothing is held"""
     revision: int
-    """The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number"""
+    """The revision of the counter's latest change"""
     expiresAt: NotRequired[str]
     """When the counter expires. Absent if the counter has no expiry"""
     index: int
-    """The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry"""
+    """The log entry that this response reflects, for `minIndex`"""
     term: int
     """The Raft term of the log entry at `index`"""
     ageMs: NotRequired[int]
-    """Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader"""
+    """Only for stale reads: the time since this node last heard from a leader, if it ever has"""
 
 
 class ExpireCounterOptions(WriteOptions):
@@ -174,7 +174,7 @@ class ExpireCounterOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     if_revision: NotRequired[int]
@@ -191,7 +191,7 @@ class ConfirmHoldOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     by: NotRequired[int | None]
@@ -208,7 +208,7 @@ class ReleaseHoldOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
 
@@ -223,7 +223,7 @@ class ResizeHoldOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     min: NotRequired[int | None]
@@ -244,7 +244,7 @@ class AllocateNumbersOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
 
@@ -263,7 +263,7 @@ class IncrementOperation(TypedDict):
     max: NotRequired[int | None]
     """The highest value that the counter may reach"""
     onLimit: NotRequired[Literal["reject", "saturate"] | None]
-    """What to do if the result would be below `min` or above `max`. With `reject` (the default), the request fails. With `saturate`, it adds as much as the limit allows"""
+    """Beyond `min` or `max`, `reject` (the default) fails, and `saturate` adds as much as fits"""
     once: NotRequired[str | UUID | int | None]
     """An ID of 1 to 512 bytes of UTF-8. The counter counts each ID only once. If the increment is a hold, the ID also identifies the hold"""
     event: NotRequired[str | UUID | int | None]
@@ -279,7 +279,7 @@ class IncrementOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
 
@@ -299,7 +299,7 @@ class SetOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     ifRevision: NotRequired[int | Literal["any"]]
@@ -319,7 +319,7 @@ class ConfirmOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     by: NotRequired[int | None]
@@ -339,7 +339,7 @@ class ReleaseOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
 
@@ -357,7 +357,7 @@ class ResizeOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     by: int
@@ -381,7 +381,7 @@ class ExpireOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     ifRevision: NotRequired[int | Literal["any"]]
@@ -397,7 +397,7 @@ class DeleteOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     ifRevision: NotRequired[int | Literal["any"]]
@@ -422,7 +422,7 @@ class BatchDoneResults(TypedDict):
     held: NotRequired[int]
     """The part of the amount that is held. Absent if nothing is held"""
     revision: int
-    """The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number"""
+    """The revision of the counter's latest change"""
     expiresAt: NotRequired[str]
     """When the counter expires. Absent if the counter has no expiry"""
     changed: bool
@@ -444,16 +444,16 @@ class BatchDoneResults(TypedDict):
 class BatchDone(TypedDict):
     results: list[BatchDoneResults]
     index: int
-    """The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry"""
+    """The log entry that this response reflects, for `minIndex`"""
     term: int
     """The Raft term of the log entry at `index`"""
 
 
 class ListCountersOptions(CallOptions):
     prefix: NotRequired[str]
-    """Include only counters whose keys start with this prefix (up to 512 bytes of UTF-8). If the prefix contains a plus sign, write it as `%2B`."""
+    """Include only counters whose keys start with this prefix (up to 512 bytes of UTF-8). Write `+` as `%2B`."""
     match: NotRequired[str]
-    """Return only keys that match this glob pattern. If a key contains a plus sign, write it as `%2B`."""
+    """Return only keys that match this glob pattern. Write `+` as `%2B`."""
     order: NotRequired[Literal["key", "value", "-value"]]
     """The sort order."""
     limit: NotRequired[int]
@@ -461,9 +461,9 @@ class ListCountersOptions(CallOptions):
     cursor: NotRequired[str]
     """The `next` value of the previous page. `prefix`, `match` and `order` must be the same as for that page."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
-    """A `linearizable` read includes every write that any node acknowledged before the read began. A `stale` read returns this node's local data immediately, and works without a majority. The `Raftally-Age-Ms` header of the response shows how old the data may be."""
+    """`linearizable` includes every write that was acknowledged before the read began. `stale` returns the node's local data, even without a majority, and its age in `Raftally-Age-Ms`."""
     min_index: NotRequired[int]
-    """Wait until the node has applied the log entry with this index. To make sure that the read includes a particular write, pass the `index` from that write's response. This works on any node, even with `consistency=stale`."""
+    """Wait until the node has applied this log entry. Pass a write's `index`, so that even a stale read includes it."""
 
 
 class CounterRow(TypedDict):
@@ -474,7 +474,7 @@ class CounterRow(TypedDict):
     held: NotRequired[int]
     """The part of the amount that is held. Absent if nothing is held"""
     revision: int
-    """The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number"""
+    """The revision of the counter's latest change"""
     expiresAt: NotRequired[str]
     """When the counter expires. Absent if the counter has no expiry"""
 
@@ -484,24 +484,24 @@ class Page(TypedDict):
     next: NotRequired[str]
     """The `cursor` for the next page. Absent on the last page"""
     index: int
-    """The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry"""
+    """The log entry that this response reflects, for `minIndex`"""
     term: int
     """The Raft term of the log entry at `index`"""
     ageMs: NotRequired[int]
-    """Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader"""
+    """Only for stale reads: the time since this node last heard from a leader, if it ever has"""
     hint: NotRequired[str]
     """Only if nothing was found: a hint about a possible mistake in the query"""
 
 
 class SumCountersOptions(CallOptions):
     prefix: NotRequired[str]
-    """Include only counters whose keys start with this prefix (up to 512 bytes of UTF-8). If the prefix contains a plus sign, write it as `%2B`."""
+    """Include only counters whose keys start with this prefix (up to 512 bytes of UTF-8). Write `+` as `%2B`."""
     depth: NotRequired[int]
-    """How many key segments after the prefix are used to group the counters. With 0, the response has no groups."""
+    """The number of segments that form a group; 0 for no groups."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
-    """A `linearizable` read includes every write that any node acknowledged before the read began. A `stale` read returns this node's local data immediately, and works without a majority. The `Raftally-Age-Ms` header of the response shows how old the data may be."""
+    """`linearizable` includes every write that was acknowledged before the read began. `stale` returns the node's local data, even without a majority, and its age in `Raftally-Age-Ms`."""
     min_index: NotRequired[int]
-    """Wait until the node has applied the log entry with this index. To make sure that the read includes a particular write, pass the `index` from that write's response. This works on any node, even with `consistency=stale`."""
+    """Wait until the node has applied this log entry. Pass a write's `index`, so that even a stale read includes it."""
     skip_numbers: NotRequired[bool]
     """With `true`, leave out Redis strings such as 99.5. Otherwise they fail the sum with `WRONG_TYPE`."""
 
@@ -510,7 +510,7 @@ class SumGroups(TypedDict):
     prefix: str
     """The group's prefix, which ends with `:`. If the group is a single counter, this is the counter's key"""
     sum: int
-    """The exact sum of the group's counters, which may exceed 64 bits"""
+    """The exact sum of the group's counters"""
     held: NotRequired[int]
     """The part of the amount that is held. Absent if nothing is held"""
     counters: int
@@ -522,7 +522,7 @@ class SumGroups(TypedDict):
 class Sum(TypedDict):
     prefix: str
     sum: int
-    """The exact sum of all counters with the prefix, which may exceed 64 bits"""
+    """The exact sum of all counters with the prefix"""
     held: NotRequired[int]
     """The part of the amount that is held. Absent if nothing is held"""
     counters: int
@@ -533,20 +533,20 @@ class Sum(TypedDict):
     more: bool
     """True if there are more results than this response contains"""
     index: int
-    """The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry"""
+    """The log entry that this response reflects, for `minIndex`"""
     term: int
     """The Raft term of the log entry at `index`"""
     ageMs: NotRequired[int]
-    """Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader"""
+    """Only for stale reads: the time since this node last heard from a leader, if it ever has"""
     hint: NotRequired[str]
     """Only if nothing was found: a hint about a possible mistake in the query"""
 
 
 class QueryCountersOptions(CallOptions):
     consistency: NotRequired[Literal["linearizable", "stale"]]
-    """A `linearizable` read includes every write that any node acknowledged before the read began. A `stale` read returns this node's local data immediately, and works without a majority. The `Raftally-Age-Ms` header of the response shows how old the data may be."""
+    """`linearizable` includes every write that was acknowledged before the read began. `stale` returns the node's local data, even without a majority, and its age in `Raftally-Age-Ms`."""
     min_index: NotRequired[int]
-    """Wait until the node has applied the log entry with this index. To make sure that the read includes a particular write, pass the `index` from that write's response. This works on any node, even with `consistency=stale`."""
+    """Wait until the node has applied this log entry. Pass a write's `index`, so that even a stale read includes it."""
 
 
 class Selection(TypedDict):
@@ -554,11 +554,11 @@ class Selection(TypedDict):
     more: NotRequired[bool]
     """True if there are more results than this response contains"""
     index: int
-    """The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry"""
+    """The log entry that this response reflects, for `minIndex`"""
     term: int
     """The Raft term of the log entry at `index`"""
     ageMs: NotRequired[int]
-    """Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader"""
+    """Only for stale reads: the time since this node last heard from a leader, if it ever has"""
     hint: NotRequired[str]
     """Only if nothing was found: a hint about a possible mistake in the query"""
 
@@ -569,7 +569,7 @@ class ListHoldsOptions(CallOptions):
     zone: NotRequired[str]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time]
     """Instead of the current period, use the period that contains this timestamp."""
     limit: NotRequired[int]
@@ -577,9 +577,9 @@ class ListHoldsOptions(CallOptions):
     cursor: NotRequired[str]
     """The `next` value of the previous page."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
-    """A `linearizable` read includes every write that any node acknowledged before the read began. A `stale` read returns this node's local data immediately, and works without a majority. The `Raftally-Age-Ms` header of the response shows how old the data may be."""
+    """`linearizable` includes every write that was acknowledged before the read began. `stale` returns the node's local data, even without a majority, and its age in `Raftally-Age-Ms`."""
     min_index: NotRequired[int]
-    """Wait until the node has applied the log entry with this index. To make sure that the read includes a particular write, pass the `index` from that write's response. This works on any node, even with `consistency=stale`."""
+    """Wait until the node has applied this log entry. Pass a write's `index`, so that even a stale read includes it."""
 
 
 class HoldsHolds(TypedDict):
@@ -603,18 +603,18 @@ class Holds(TypedDict):
     expiresAt: NotRequired[str]
     """When the counter expires. Absent if the counter has no expiry"""
     held: int
-    """The exact total amount of the holds on all pages, which may exceed 64 bits"""
+    """The exact total amount of the holds on all pages"""
     count: int
     """The number of holds on all pages"""
     holds: list[HoldsHolds]
     next: NotRequired[str]
     """The `cursor` for the next page. Absent on the last page"""
     index: int
-    """The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry"""
+    """The log entry that this response reflects, for `minIndex`"""
     term: int
     """The Raft term of the log entry at `index`"""
     ageMs: NotRequired[int]
-    """Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader"""
+    """Only for stale reads: the time since this node last heard from a leader, if it ever has"""
 
 
 class ListEventsOptions(CallOptions):
@@ -623,7 +623,7 @@ class ListEventsOptions(CallOptions):
     zone: NotRequired[str]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     at: NotRequired[Time]
     """Instead of the current period, use the period that contains this timestamp."""
     event: NotRequired[str | UUID]
@@ -635,9 +635,9 @@ class ListEventsOptions(CallOptions):
     cursor: NotRequired[str]
     """The `next` value of the previous page."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
-    """A `linearizable` read includes every write that any node acknowledged before the read began. A `stale` read returns this node's local data immediately, and works without a majority. The `Raftally-Age-Ms` header of the response shows how old the data may be."""
+    """`linearizable` includes every write that was acknowledged before the read began. `stale` returns the node's local data, even without a majority, and its age in `Raftally-Age-Ms`."""
     min_index: NotRequired[int]
-    """Wait until the node has applied the log entry with this index. To make sure that the read includes a particular write, pass the `index` from that write's response. This works on any node, even with `consistency=stale`."""
+    """Wait until the node has applied this log entry. Pass a write's `index`, so that even a stale read includes it."""
 
 
 class StatementEvents(TypedDict):
@@ -683,11 +683,11 @@ class Statement(TypedDict):
     next: NotRequired[str]
     """The `cursor` for the next page. Absent on the last page"""
     index: int
-    """The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry"""
+    """The log entry that this response reflects, for `minIndex`"""
     term: int
     """The Raft term of the log entry at `index`"""
     ageMs: NotRequired[int]
-    """Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader"""
+    """Only for stale reads: the time since this node last heard from a leader, if it ever has"""
 
 
 class ReadHistoryOptions(CallOptions):
@@ -696,22 +696,22 @@ class ReadHistoryOptions(CallOptions):
     zone: NotRequired[str]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that time, in `zone`."""
     from_: NotRequired[Time]
-    """The start of the range: a timestamp, or a date such as `2026-12-01`, `2026-12` or `2026`. A date is interpreted in the time zone given in `zone`. The range includes the whole period that contains this time. In a UTC offset such as `+01:00`, write the plus sign as `%2B`."""
+    """The range begins with the period that contains this timestamp, or this date in `zone`, such as `2026-12-01`, `2026-12` or `2026`. Write `+` as `%2B`."""
     to: NotRequired[Time]
-    """The end of the range, by default the current time. If you send a timestamp, the range ends just before that time. If you send a date, the range includes that date."""
+    """The end of the range, by default now. A timestamp is exclusive, and a date inclusive."""
     last: NotRequired[int]
-    """The number of periods, counted back from the end of the range. Use `last` as an alternative to `from`. The default is 30."""
+    """Instead of `from`: the number of periods, 30 by default."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
-    """A `linearizable` read includes every write that any node acknowledged before the read began. A `stale` read returns this node's local data immediately, and works without a majority. The `Raftally-Age-Ms` header of the response shows how old the data may be."""
+    """`linearizable` includes every write that was acknowledged before the read began. `stale` returns the node's local data, even without a majority, and its age in `Raftally-Age-Ms`."""
     min_index: NotRequired[int]
-    """Wait until the node has applied the log entry with this index. To make sure that the read includes a particular write, pass the `index` from that write's response. This works on any node, even with `consistency=stale`."""
+    """Wait until the node has applied this log entry. Pass a write's `index`, so that even a stale read includes it."""
 
 
 class HistoryPeriods(TypedDict):
     period: str
-    """The period's name. The key of the period's counter is the requested key, followed by a colon and this name"""
+    """The period's name, which ends its counter's key"""
     start: str
     """The start of the period"""
     value: int
@@ -1328,7 +1328,7 @@ class UsageEvent(TypedDict):
     by: NotRequired[int]
     """The amount that was used, 1 by default. A negative amount is a refund, and needs `at`"""
     reserved: NotRequired[int | None]
-    """For a sliding window or a bucket: the cost of the reservation. The part of `by` above it counts, if an earlier event of the request newly settles this ID or frees its slot"""
+    """For a sliding window or a bucket: the cost of the reservation. The part of `by` above it counts, if an earlier event of the request newly settles this ID, frees its slot, or is for a fixed window that has ended"""
     event: str | UUID | int
     """The ID of an event, 1 to 512 bytes of UTF-8. Like a `once` ID, it counts only once. It also remembers its amount, its time and its result"""
     label: NotRequired[str | None]
@@ -1341,7 +1341,7 @@ class UsageEvent(TypedDict):
 
 class UsageResult(TypedDict):
     status: Literal["counted", "duplicate", "conflict", "tooLate", "ignored", "released"]
-    """`duplicate`: the event was recorded before. `conflict`: its ID was recorded with another amount, or the counter would overflow. `tooLate`: its period is closed or has expired. `ignored`: the policy has a fixed window, in which the ID has no hold to replace. `released`: the policy is a concurrency limit, in which the ID no longer has a slot"""
+    """`duplicate`: the event was recorded before. `conflict`: `detail` has the reason, such as a known ID with another amount. `tooLate`: its period is closed or has expired. `ignored`: the policy has a fixed window, in which the ID has no hold to replace. `released`: the policy is a concurrency limit, in which the ID no longer has a slot"""
     code: NotRequired[str]
     """For `conflict` and `tooLate`: the error code"""
     detail: NotRequired[str]
@@ -1364,7 +1364,7 @@ class UsageResult(TypedDict):
 
 class UsageRecorded(TypedDict):
     status: NotRequired[Literal["counted", "duplicate", "conflict", "tooLate", "ignored", "released"]]
-    """`duplicate`: the event was recorded before. `conflict`: its ID was recorded with another amount, or the counter would overflow. `tooLate`: its period is closed or has expired. `ignored`: the policy has a fixed window, in which the ID has no hold to replace. `released`: the policy is a concurrency limit, in which the ID no longer has a slot"""
+    """`duplicate`: the event was recorded before. `conflict`: `detail` has the reason, such as a known ID with another amount. `tooLate`: its period is closed or has expired. `ignored`: the policy has a fixed window, in which the ID has no hold to replace. `released`: the policy is a concurrency limit, in which the ID no longer has a slot"""
     code: NotRequired[str]
     """For `conflict` and `tooLate`: the error code"""
     detail: NotRequired[str]
@@ -1631,7 +1631,7 @@ class Problem(TypedDict):
     outcome: Literal["not-applied", "unknown"]
     """`not-applied` means that the request had no effect and never will. `unknown` means that the write may or may not have been applied"""
     retryAfterMs: NotRequired[int]
-    """How long to wait before a retry, in ms. The `Retry-After` header gives the same delay in seconds"""
+    """How long to wait before a retry. The `Retry-After` header gives the same delay in seconds"""
     position: NotRequired[int]
     """The zero-based index of the operation that made a batch fail"""
     leader: NotRequired[Leader]

@@ -34,10 +34,8 @@ const takeBackup = route({
   tag: "Cluster",
   summary: "Download a backup of all counters",
   description:
-    "The node that receives the request returns a consistent copy of its data. The node keeps serving " +
-    "requests during the download. `raftally backup` downloads and verifies the file, and `raftally " +
-    "restore` creates a new cluster from it. If a majority of the nodes is down, only the operator token gets a " +
-    "backup, unless the node has no cluster secret.",
+    "Returns a consistent copy of the node's data, while the node keeps serving. If a majority of the nodes is down, only the " +
+    "operator token gets a backup, unless the node has no cluster secret.",
   help: "download a backup of all counters;\nPUT /v1/backup/last records a backup, and GET /v1/backup/status shows the record;\nPOST /v1/backup/one-off records one outside the schedule, and DELETE /v1/backup/schedule ends the schedule",
   responses: {
     200: {
@@ -122,9 +120,8 @@ const expectBackup = route({
   tag: "Cluster",
   summary: "Set the time by which the next backup is due",
   description:
-    "Backup jobs call this route so that a missed backup is noticed. Every node reports the time in the " +
-    "metric `raftally_backup_due_timestamp_seconds`, and the alert `RaftallyBackupMissing` fires after that " +
-    "time has passed.",
+    "Backup jobs set this time, which becomes `raftally_backup_due_timestamp_seconds`. After it, the alert " +
+    "`RaftallyBackupMissing` fires.",
   help: false,
   headers: NOT_IDEMPOTENT,
   body: jsonBody({

@@ -32,11 +32,11 @@ export const applyPolicyExpiry = route({
   tag: "Limiting",
   summary: "Give a policy's stored periods its current expiry",
   description:
-    "A period keeps the expiry of its first write when the policy's `expires` changes. This request gives each period the " +
-    "current one. It removes the periods for which that time has passed, with their events, even if they are on no invoice. " +
-    "A dry run counts them. Reports of usage then warn that periods have expired.\n\n" +
-    `The request responds after about ${STEPS_MS_MAX / 1_000} s. Continue until a response has no \`next\`. It is safe to repeat a ` +
-    "request after an error. The caller needs the permissions `policies` and `write` for the prefix `POLICY:`.",
+    "A stored period keeps its expiry when the policy's `expires` is shortened. This request gives each period the current one. " +
+    "It removes the periods for which that time has passed, with their events, even if they are on no invoice. A dry run counts " +
+    "them. Reports of usage then warn that periods have expired.\n\n" +
+    `The request responds after about ${STEPS_MS_MAX / 1_000} s. Continue until a response has no \`next\`. It is safe to repeat ` +
+    "a request after an error. The caller needs the permissions `policies` and `write` for the prefix `POLICY:`.",
   help: "?dryRun=true&cursor=; gives stored periods the current expires",
   param: POLICY,
   headers: NOT_IDEMPOTENT,

@@ -27,9 +27,7 @@ const home = route({
   id: "home",
   tag: "Pages",
   summary: "Show the dashboard, or a list of routes in plain text",
-  description:
-    "A client that accepts `text/html`, such as a browser, gets the dashboard, provided that the dashboard " +
-    "has been built. Other clients get a list of the routes.",
+  description: "A client that accepts `text/html` gets the dashboard, if it is built.",
   help: false,
   query: ANY_QUERY,
   responses: {
@@ -82,8 +80,7 @@ function viewRoute(path: string, id: string, summary: string): RouteDeclaration 
     id,
     tag: "Pages",
     summary,
-    description:
-      "Returns the same HTML as `/`. The page loads its data from the API, using the user's token.",
+    description: "Returns the same HTML as `/`.",
     help: false,
     query: ANY_QUERY,
     responses: {

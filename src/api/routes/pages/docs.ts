@@ -149,7 +149,7 @@ export const DOCS_ROUTES = [
     path: "/docs/style.css",
     id: "readDocsStyle",
     summary: "Get the style sheet of the manual",
-    description: "Every page of the manual loads this style sheet.",
+    description: "",
     responses: { 200: { description: "The style sheet.", content: { "text/css": { schema: TEXT } } } },
     type: "text/css; charset=utf-8",
     render: async () => DOCS_STYLE,
