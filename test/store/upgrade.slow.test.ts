@@ -381,6 +381,7 @@ describe.each(fixturesSince("1.1.0"))(
           notices: [
             ...[5, 6].map((serial) => ({ serial, policy: "", subject: "" })),
             { serial: 7, subject: "soylent" },
+            ...(release.version === "1.1.0" ? [] : [{ serial: 8, subject: "stark" }]),
           ],
         },
       ]);
@@ -398,6 +399,32 @@ describe.each(fixturesSince("1.1.0"))(
         [3n, undefined],
         [3n, Date.parse("2026-01-10") + 30 * DAY_MS],
         [10n, Date.parse("2026-01-11") + 30 * DAY_MS],
+      ]);
+    });
+  },
+);
+
+describe.each(fixturesSince("2.0.0"))(
+  "the current store, reading late changes written by release $version,",
+  { timeout: 180_000 },
+  (release) => {
+    const store = shareFixture(release);
+
+    it("returns the subject mode, the excess in a sliding window, and the overage after a dated grant", async () => {
+      const subjects = ["guests", "billed"].map((policy) => ({ policy, subject: "stark" }));
+      const [answer] = (await store().query([{ kind: "rules", subjects }])).answers;
+      const [guests, billed] = answer?.kind === "rules" ? answer.rules : [];
+      expect(guests?.policy?.settings.subjects).toBe("auto");
+      const policy = defined(billed?.policy, "test: it exists");
+      const [from, until] = [Date.parse("2026-01-10"), Date.parse("2026-01-11")];
+      const periods = [{ subject: "stark", key: "billed:stark:2026-01-10", from, until, used: 0n, held: 0n }];
+      const { answers } = await store().query([
+        { kind: "limit", command: { operation: check({ policy: "sliding", subject: "stark", cost: 0n }) } },
+        { kind: "periodLimits", policy, periods, ends: [until, until] },
+      ]);
+      expect(answers).toMatchObject([
+        { outcome: { verdicts: [{ used: 9n }] } },
+        { amounts: [{ used: 56n, max: 50n, granted: 4n, overage: 2n }] },
       ]);
     });
   },
