@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { afterAll, afterEach, expect, it, onTestFinished } from "vitest";
 import { freePortRange } from "../../chaos/index.ts";
 import { DEMO_KEY } from "../../src/dashboard/live/demo.ts";
-import { start } from "../cli/processes.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
+import { start } from "../cli/processes.ts";
 import { raftally } from "../cli/terminal.ts";
 import { until } from "../support/until.ts";
 import { messagePattern, verdict } from "./browser.ts";
@@ -39,7 +39,8 @@ it("shows a joining node as a learner, as a voter after its promotion, and drops
   expect(await page.locator(".topology-node").count()).toBe(3);
 
   const member = async (...words: readonly string[]): Promise<string> =>
-    (await raftally(["member", ...words, "--url", cluster.home], { RAFTALLY_TOKEN: operatorToken(secret) })).out;
+    (await raftally(["member", ...words, "--url", cluster.home], { RAFTALLY_TOKEN: operatorToken(secret) }))
+      .out;
   expect(await member("add", url)).toContain("n9 is a learner and has caught up.");
   const learner = page.locator('.topology-node[data-node="n9"][data-look="learner"]');
   await learner.waitFor();

@@ -414,7 +414,9 @@ it(
     await page.getByRole("button", { name: "Sign in" }).click();
     await page.getByLabel("Token", { exact: true }).fill(node.token);
     await page.keyboard.press("Enter");
-    await expectRows(page, "Webhooks", [["default", "active", "none", "0", "1", "–", `${node.url}/no-receiver`]]);
+    await expectRows(page, "Webhooks", [
+      ["default", "active", "none", "0", "1", "–", `${node.url}/no-receiver`],
+    ]);
   },
 );
 

@@ -26,7 +26,12 @@ describe("the lookup of a counter's quota", () => {
     await client.policies.override("tokens", subject, { max: 500, anchor: "2030-01-12", zone: AUCKLAND });
     await client.limit({ policy: "tokens", subject, cost: 70 });
     expect(await findQuota(client, base, seesAll, {})).toMatchObject({
-      ...{ subject, key: `${base}:2030-02@12T000000`, zone: AUCKLAND, usage: { limit: 500n, remaining: 430n } },
+      ...{
+        subject,
+        key: `${base}:2030-02@12T000000`,
+        zone: AUCKLAND,
+        usage: { limit: 500n, remaining: 430n },
+      },
       period: { per: "month", anchor: "12T000000" },
     });
     setTime(cluster, "2030-03-11T11:00:00Z");
